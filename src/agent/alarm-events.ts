@@ -1,7 +1,7 @@
 /** Kubernetes Events of storage alarms, on the Node with the volume: one for each kind and peer, for they come by the hundred. Adapter shell. */
-import type { Alarm } from '../drbd/alarms.ts'
+import type { Alarm } from '../storage/drbd/alarms.ts'
 import { type EventWriter, startEventWriter } from '../failover/run/events.ts'
-import { isoTime, nowMs } from './clock.ts'
+import { isoTime, nowMs } from '../time/clock.ts'
 import type { Surroundings } from './surroundings.ts'
 
 const AGAIN_AFTER_MS = 10 * 60_000

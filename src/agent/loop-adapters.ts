@@ -2,17 +2,17 @@
 import { fencedNodes } from '../protocol/membership.ts'
 import type { NodeId } from '../protocol/ids.ts'
 import type { NoteCode, State } from '../protocol/state.ts'
-import { isoTime, nowMs, sleep } from './clock.ts'
-import type { Datastore } from './datastore/datastore.ts'
+import { isoTime, nowMs, sleep } from '../time/clock.ts'
+import type { Datastore } from '../datastore/runtime/datastore.ts'
 import type { Fences } from './fences/fences.ts'
 import { podsNotBound } from './guard/bound-pods.ts'
 import type { Guard } from './guard/guard.ts'
-import { keepPodsAway } from './keep-pods-away.ts'
+import { keepPodsAway } from './guard/keep-pods-away.ts'
 import type { LoopAdapters } from './loop.ts'
-import type { Bmcs } from './power/bmcs.ts'
-import type { Storage } from './storage/storage.ts'
+import type { Bmcs } from '../power/bmcs.ts'
+import type { Storage } from '../storage/drbd/runtime/storage.ts'
 import type { Surroundings } from './surroundings.ts'
-import type { Verdicts } from './verdicts.ts'
+import type { Verdicts } from './journal/verdicts.ts'
 
 /** What effects reach. The loop comes first and they need its state, so they are asked for when an effect is there. */
 export interface Reached {

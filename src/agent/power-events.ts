@@ -7,7 +7,7 @@ import { startEventWriter } from '../failover/run/events.ts'
 import { isKubeError, isTransient } from '../kubernetes/errors.ts'
 import { paths } from '../kubernetes/resources.ts'
 import type { Epoch, NodeId } from '../protocol/ids.ts'
-import { isoTime, nowMs, sleep } from './clock.ts'
+import { isoTime, nowMs, sleep } from '../time/clock.ts'
 import type { Surroundings } from './surroundings.ts'
 
 /** Most of the agents have it on their disks already: an API server that is away holds up no order. */

@@ -6,7 +6,7 @@ import type { Configuration } from '../config/schema.ts'
 import { DurableError } from '../disk/durable-error.ts'
 import { type BootId, bootId, nodeId } from '../protocol/ids.ts'
 import { memberOf } from '../protocol/membership.ts'
-import { nowMs, PROCESS_ZERO_MS, sleep } from './clock.ts'
+import { nowMs, PROCESS_ZERO_MS, sleep } from '../time/clock.ts'
 import { type OpenState, openState } from './state/kept-state.ts'
 
 /** Longer than the host agent takes to end in order. */

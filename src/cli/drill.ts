@@ -1,6 +1,6 @@
 /** What `roomfence drill` prints for people. Pure. */
 import { firstNames } from '../protocol/first-names.ts'
-import type { Drill } from '../agent/drill.ts'
+import type { Drill } from '../agent/queries/drill.ts'
 
 const MOST_NAMES = 20
 

@@ -1,7 +1,7 @@
 /** What `roomfence events` and `explain` print for people. Pure. */
-import type { Explained } from '../agent/explain.ts'
+import type { Explained } from '../agent/journal/explain.ts'
 import type { Fence } from '../failover/fence/fence.ts'
-import type { LogLine } from '../agent/kept-log.ts'
+import type { LogLine } from '../agent/journal/kept-log.ts'
 import { inColumns } from './columns.ts'
 
 const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null && !Array.isArray(value)

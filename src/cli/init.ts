@@ -1,5 +1,5 @@
 /** `roomfence init` from the command line. */
-import { initialise } from '../agent/init.ts'
+import { initialise } from '../agent/genesis/init.ts'
 import { loadConfiguration } from '../config/load.ts'
 import { createKubeClient } from '../kubernetes/client.ts'
 import { kubeconfigCredentials, serviceAccountCredentials } from '../kubernetes/credentials.ts'

@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 /** The commands. Each is loaded when it is called, so that the agent carries no simulator and the demo no agent. */
 import { type Command, CommanderError } from 'commander'
-import type { Homecoming } from '../agent/rebalance.ts'
+import type { Homecoming } from '../agent/queries/rebalance.ts'
 import type { OperatorRequest } from '../agent/requests/request.ts'
 import { version } from '../config/version.ts'
 import type { InstallOptions } from './boot-guard.ts'
@@ -162,7 +162,7 @@ reading('check', "check, by what this node's agent knows, that a lost room would
   .option('--linstor <url>', "with --pre: LINSTOR's REST API, where it cannot be asked through the API server")
   .option('--linstor-secret <file>', 'with --linstor: the Secret with the client certificate that it wants, as JSON')
   .action(async (options: AnswerOptions & PreflightArguments & { pre?: boolean }) => {
-    const { checkText, exitCodeOf } = await import('../agent/check/report.ts')
+    const { checkText, exitCodeOf } = await import('../conditions/report.ts')
     const { readAndPrint, answerAndPrint } = await import('./read-agent.ts')
     if (options.pre !== true) process.exit(await readAndPrint(options, '/check', checkText, exitCodeOf))
     const { runPreflight } = await import('./preflight.ts')

@@ -2,9 +2,9 @@
 import { readFileSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
-import type { CheckResult } from '../agent/check/report.ts'
-import { linstorAt } from '../linstor/rest.ts'
-import { preflight } from '../agent/preflight.ts'
+import type { CheckResult } from '../conditions/report.ts'
+import { linstorAt } from '../storage/linstor/rest.ts'
+import { preflight } from '../preflight/preflight.ts'
 import { createKubeClient } from '../kubernetes/client.ts'
 import { kubeconfigCredentials } from '../kubernetes/credentials.ts'
 

@@ -3,10 +3,10 @@
  * declared dead, and no link is cut.
  */
 import { createInterface } from 'node:readline'
-import type { Drill } from '../agent/drill.ts'
-import type { Explained } from '../agent/explain.ts'
+import type { Drill } from '../agent/queries/drill.ts'
+import type { Explained } from '../agent/journal/explain.ts'
 import { requestAndWait } from '../agent/requests/client.ts'
-import type { AgentStatus } from '../agent/status.ts'
+import type { AgentStatus } from '../agent/queries/status.ts'
 import { fenceId } from '../failover/fence/names.ts'
 import { drillExitCode, drillText } from './drill.ts'
 import { askAgent } from './read-agent.ts'

@@ -1,5 +1,5 @@
 /** What `roomfence rebalance --plan` prints: a table for people, and the migrations themselves for `kubectl create`. Pure. */
-import type { AwayVm, Homecoming } from '../agent/rebalance.ts'
+import type { AwayVm, Homecoming } from '../agent/queries/rebalance.ts'
 import { inColumns } from './columns.ts'
 
 const canGo = ({ waitsFor }: AwayVm): boolean => waitsFor === ''

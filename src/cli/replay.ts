@@ -1,6 +1,6 @@
 /** `roomfence replay`: decides a recording again, on any machine, and says whether the same comes of it. */
 import { readFileSync } from 'node:fs'
-import { type Replayed, replay } from '../agent/recording.ts'
+import { type Replayed, replay } from '../agent/journal/recording.ts'
 
 const seconds = (ms: number): string => (ms / 1000).toFixed(1)
 const verdictText = (verdict: Replayed['verdict']): string =>

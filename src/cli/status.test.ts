@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { agent, fencing, first, heartbeat } from '../../test/support/protocol-states.ts'
 import { JSON_NULL } from '../protocol/json.ts'
-import { statusOf } from '../agent/status.ts'
+import { statusOf } from '../agent/queries/status.ts'
 import { statusText } from './status.ts'
 
 const AT_MS = 20_000

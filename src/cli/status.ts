@@ -1,7 +1,7 @@
 /** What `roomfence status` prints for people: the answer that matters first, the nodes, and all that waits with what ends it. Pure. */
 import { stringify } from 'yaml'
-import { freezeReasons, lossLines } from '../agent/check/room-loss.ts'
-import type { AgentStatus } from '../agent/status.ts'
+import { freezeReasons, lossLines } from '../conditions/room-loss.ts'
+import type { AgentStatus } from '../agent/queries/status.ts'
 import { inColumns } from './columns.ts'
 
 /** An agent says no longer time than an hour. */

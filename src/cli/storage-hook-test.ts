@@ -1,7 +1,7 @@
 /** `roomfence storage-hook-test`: the kit for whoever writes a storage hook. */
-import { askHookWithin, type HookLimits } from '../storage-hook/ask.ts'
-import type { StorageQuestion } from '../storage-hook/exchange.ts'
-import { tryHook } from '../storage-hook/trial.ts'
+import { askHookWithin, type HookLimits } from '../storage/hook/ask.ts'
+import type { StorageQuestion } from '../storage/hook/exchange.ts'
+import { tryHook } from '../storage/hook/trial.ts'
 
 /** @returns the exit code */
 export async function tryStorageHook(

@@ -5,8 +5,8 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { performance } from 'node:perf_hooks'
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
-import type { Drbd, DrbdSnapshot } from '../drbd/drbdsetup.ts'
-import { parseStatus } from '../drbd/status.ts'
+import type { Drbd, DrbdSnapshot } from '../storage/drbd/drbdsetup.ts'
+import { parseStatus } from '../storage/drbd/status.ts'
 import { type Containment, type ContainmentOptions, createContainment } from './containment.ts'
 import { removeCgroups, writableCgroup2 } from '../../test/support/cgroup2.ts'
 import { createOwnPod, OWN_POD_UID } from '../../test/support/own-pod.ts'
@@ -241,7 +241,7 @@ describe('containment by process group', () => {
 })
 
 describe('a kill with DRBD', () => {
-  const [primary] = parseStatus(readFileSync(join(import.meta.dirname, '../drbd/fixtures/frozen-primary.status-9.22.txt'), 'utf8'))
+  const [primary] = parseStatus(readFileSync(join(import.meta.dirname, '../storage/drbd/fixtures/frozen-primary.status-9.22.txt'), 'utf8'))
   const drbdThat = (isObeying: boolean): { drbd: Drbd; commands: string[] } => {
     const commands: string[] = []
     let role: 'Primary' | 'Secondary' = 'Primary'

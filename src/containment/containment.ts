@@ -1,5 +1,5 @@
 /** The driver of containment: pause, resume, kill, and keeping it so while new pods are born. Adapter; the protocol decides, this does it. */
-import type { Drbd } from '../drbd/drbdsetup.ts'
+import type { Drbd } from '../storage/drbd/drbdsetup.ts'
 import { cgroupGrip } from './cgroup.ts'
 import type { Grip } from './grip.ts'
 import type { PauseValue } from './pause.ts'

@@ -1,8 +1,8 @@
 /** Killing: the pods that can write shared storage are gone, and DRBD is Secondary (docs/protocol/containment.md, docs/protocol/freeze-mode.md, "On a loser"). Adapter. */
-import { commandLine } from '../drbd/commands.ts'
-import type { Drbd } from '../drbd/drbdsetup.ts'
-import { planLoser } from '../drbd/loser.ts'
-import type { Resource } from '../drbd/model.ts'
+import { commandLine } from '../storage/drbd/commands.ts'
+import type { Drbd } from '../storage/drbd/drbdsetup.ts'
+import { planLoser } from '../storage/drbd/loser.ts'
+import type { Resource } from '../storage/drbd/model.ts'
 import type { Grip } from './grip.ts'
 import { inTwoSteps } from './pause.ts'
 import type { Unverified } from './verification.ts'

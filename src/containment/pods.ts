@@ -1,5 +1,5 @@
 /** One look at the pods of this node, and what is done to all of them in it: paused, killed, resumed, or only seen. Adapter. */
-import type { Drbd } from '../drbd/drbdsetup.ts'
+import type { Drbd } from '../storage/drbd/drbdsetup.ts'
 import type { Grip } from './grip.ts'
 import { demoteAll, killAll } from './kill.ts'
 import { type PauseValue, pauseAll, resumeAll } from './pause.ts'

@@ -1,6 +1,6 @@
 /** A datastore of another kind, by a configured program: `PROGRAM read` prints a reading as JSON, `PROGRAM promote` and so on do it. Adapter. */
 import * as z from 'zod/mini'
-import { runProgram } from '../drbd/program.ts'
+import { runProgram } from '../exec/program.ts'
 import type { Action, Instance, InstanceReading } from './instance.ts'
 
 const OUTPUT_LIMIT_BYTES = 64 * 1024

@@ -31,13 +31,12 @@ const CHUNK = 50
 const simulated = [
   'src/protocol',
   'src/sim',
-  'src/drbd',
+  'src/storage/drbd',
   'src/datastore',
   'src/failover/fence',
   'src/failover/plan',
   'src/scenario',
-  'src/agent/replicas',
-  'src/agent/state',
+  'src/disk',
   'src/evidence',
 ]
 

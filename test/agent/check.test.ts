@@ -8,7 +8,7 @@ import { fileURLToPath } from 'node:url'
 import { afterEach, expect, test } from 'vitest'
 import { parse } from 'yaml'
 import { runAgent } from '../../src/agent/agent.ts'
-import type { CheckResult } from '../../src/agent/check/report.ts'
+import type { CheckResult } from '../../src/conditions/report.ts'
 import { loadConfiguration } from '../../src/config/load.ts'
 import { createNodeOnDisk, membershipOfOne } from './node-on-disk.ts'
 

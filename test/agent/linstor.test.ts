@@ -5,8 +5,8 @@ import type { AddressInfo } from 'node:net'
 import { afterEach, expect, it } from 'vitest'
 import type { KubeClient } from '../../src/kubernetes/client.ts'
 import { createAuthority } from '../../src/tls/certificates.ts'
-import { linstorAt } from '../../src/linstor/rest.ts'
-import { readLinstor } from '../../src/agent/read-linstor.ts'
+import { linstorAt } from '../../src/storage/linstor/rest.ts'
+import { readLinstor } from '../../src/preflight/read-linstor.ts'
 
 const authority = createAuthority()
 const base64 = (text: string): string => Buffer.from(text).toString('base64')

@@ -1,6 +1,6 @@
 /** A node dies, and what led to its fence is taken from an agent and decided again elsewhere. */
 import { afterEach, expect, test } from 'vitest'
-import { replay } from '../../src/agent/recording.ts'
+import { replay } from '../../src/agent/journal/recording.ts'
 import { readAgent } from '../../src/agent/requests/client.ts'
 import { loadConfiguration } from '../../src/config/load.ts'
 import { until } from '../support/timing.ts'

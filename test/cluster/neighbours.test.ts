@@ -6,8 +6,8 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parseAllDocuments } from 'yaml'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { createLonghornVolumes } from '../../src/agent/fences/longhorn-volumes.ts'
-import { readNeighbours } from '../../src/agent/read-neighbours.ts'
+import { createLonghornVolumes } from '../../src/storage/longhorn/longhorn-volumes.ts'
+import { readNeighbours } from '../../src/preflight/read-neighbours.ts'
 import { readFence } from '../../src/failover/fence/fence-object.ts'
 import {
   driverClientsIn,

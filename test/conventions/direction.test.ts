@@ -41,7 +41,7 @@ describe('the direction of imports', () => {
 describe('a module that leaves the direction is seen', () => {
   const broken: readonly (readonly [string, string, string, string])[] = [
     ['the protocol that imports an adapter', 'src/protocol/step.ts', `import { x } from '../kubernetes/client.ts'`, 'src/kubernetes'],
-    ['a type alone', 'src/protocol/step.ts', `import type { X } from '../drbd/model.ts'`, 'src/drbd'],
+    ['a type alone', 'src/protocol/step.ts', `import type { X } from '../storage/drbd/model.ts'`, 'src/storage/drbd'],
     ['the protocol that imports Node', 'src/protocol/step.ts', `import { readFileSync } from 'node:fs'`, 'node:fs'],
     ['an adapter that imports the agent', 'src/evidence/transport.ts', `import {\n  x,\n  y,\n} from '../agent/loop.ts'`, 'src/agent'],
     ['the product that imports the demo', 'src/agent/agent.ts', `export { x } from '../demo/link/tcp.ts'`, 'src/demo'],
@@ -59,7 +59,7 @@ describe('a module that leaves the direction is seen', () => {
 
   test('what the direction allows is left alone', () => {
     expect(wrongImports('src/agent/agent.ts', `import { step } from '../protocol/step.ts'\nimport { z } from 'zod'`)).toEqual([])
-    expect(wrongImports('src/drbd/survivor.takeover.test.ts', `import { x } from '../demo/storage/testbed.ts'`)).toEqual([])
+    expect(wrongImports('src/storage/drbd/survivor.takeover.test.ts', `import { x } from '../../demo/storage/testbed.ts'`)).toEqual([])
     expect(importsOf(`// from 'here'\nconst text = "import x from 'y'"\n`)).toEqual([])
   })
 })

@@ -7,7 +7,7 @@ const textsIn = (folder: string): readonly string[] =>
   modulesIn(folder)
     .filter((file) => !file.endsWith('.test.ts'))
     .map(textOf)
-const inputs = plannerInputs([...textsIn('src/drbd'), ...textsIn('src/failover/plan')])
+const inputs = plannerInputs([...textsIn('src/storage/drbd'), ...textsIn('src/failover/plan')])
 
 test('no input of a planner has one single constant caller in the agent', () => {
   expect(inputs.map(({ type }) => type)).toEqual(expect.arrayContaining(['SurvivorView', 'LoserView', 'FreezeJudgementInput', 'PlanInput']))

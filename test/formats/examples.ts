@@ -3,7 +3,7 @@
  * What is encoded of it by the shipped code is compared with what each format had (fields.test.ts).
  */
 import { keptStateAsJson } from '../../src/agent/state/durable.ts'
-import { type KeptReplicas, replicasAsJson } from '../../src/agent/state/kept-replicas.ts'
+import { type KeptReplicas, replicasAsJson } from '../../src/storage/drbd/replicas/kept-replicas.ts'
 import type { WireKind, WireMessage } from '../../src/evidence/message-codec.ts'
 import { bootId, clusterId, epoch, incarnation, nodeId, room } from '../../src/protocol/ids.ts'
 import type { JSON_NULL } from '../../src/protocol/json.ts'

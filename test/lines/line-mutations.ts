@@ -281,7 +281,7 @@ export const mutations: readonly LineMutation[] = [
       'allocatableOf(node)',
     ],
   }),
-  ...inFile('src/agent/fences/capacity.ts', {
+  ...inFile('src/failover/capacity/capacity.ts', {
     'capacity-count-changes-nothing': [
       '      const rooms = roomsAtRisk(membership)\n',
       "      const rooms = roomsAtRisk(membership)\n      await options.client.patchMerge(paths.node(seen.nodes[0]?.name ?? ''), { metadata: { annotations: { 'roomfence.io/counted': 'yes' } } })\n",

@@ -1,6 +1,6 @@
 /** Real agents and the emulator of sushy-tools: whoever is switched off there loses its process here, as a machine loses its power. */
 import { expect, onTestFinished, test } from 'vitest'
-import { createBmc, type System } from '../../src/power/redfish.ts'
+import { createBmc, type System } from '../../src/power/redfish/redfish.ts'
 import { createAuthority } from '../../src/tls/certificates.ts'
 import { BMC_ACCOUNT, hasPowerProof, nodesWithBmc } from '../agent/nodes-with-bmc.ts'
 import { until } from '../support/timing.ts'

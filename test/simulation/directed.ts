@@ -103,7 +103,7 @@ export const directed: readonly DirectedMutation[] = [
   },
   {
     name: 'nobody asks for how long a lost room had written alone',
-    edits: [edit('drbd/doubt.ts', 'const MOST_LOST_MS = 10_000', 'const MOST_LOST_MS = Infinity')],
+    edits: [edit('storage/drbd/doubt.ts', 'const MOST_LOST_MS = 10_000', 'const MOST_LOST_MS = Infinity')],
     caughtBy: 'P4 no stale start',
     schedule: aloneForLong,
   },

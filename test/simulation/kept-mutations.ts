@@ -28,19 +28,19 @@ export const keptMutations: readonly DirectedMutation[] = [
   },
   {
     name: 'a proof that was acted upon is asked for again when the agent restarts',
-    edits: [edit('drbd/survivor.ts', ' || view.settled.has(peer)', '')],
+    edits: [edit('storage/drbd/survivor.ts', ' || view.settled.has(peer)', '')],
     caughtBy: 'P7 no stall',
     ...replayed('hostile 852021723'),
   },
   {
     name: 'what was known of a replica outlives its disk',
-    edits: [edit('agent/replicas/kept.ts', 'if (lost.size === 0) return kept', 'if (lost.size >= 0) return kept')],
+    edits: [edit('storage/drbd/replicas/kept.ts', 'if (lost.size === 0) return kept', 'if (lost.size >= 0) return kept')],
     caughtBy: 'P4 no stale start',
     schedule: (seed) => anewAs('hostile 805006968 in freeze mode', seed),
   },
   {
     name: 'a node without a disk lets a returning replica in before the newest one has met it',
-    edits: [edit('agent/replicas/next-step.ts', 'const rejoining = isClient ?', 'const rejoining = isClient && good.size < 0 ?')],
+    edits: [edit('storage/drbd/replicas/next-step.ts', 'const rejoining = isClient ?', 'const rejoining = isClient && good.size < 0 ?')],
     caughtBy: 'P4 no stale start',
     schedule: (seed) => anewAs('hostile 849138396', seed),
     seeds: 40,
@@ -53,7 +53,7 @@ export const keptMutations: readonly DirectedMutation[] = [
   },
   {
     name: 'who had no disk is believed to have left a volume only once it votes',
-    edits: [edit('agent/replicas/reports.ts', '(isClient && standing !== undefined', '(isClient && standing === undefined')],
+    edits: [edit('storage/drbd/replicas/reports.ts', '(isClient && standing !== undefined', '(isClient && standing === undefined')],
     caughtBy: 'P7 no stall',
     schedule: (seed) => anewAs('hostile storage 807404923', seed),
     seeds: 40,
@@ -62,7 +62,7 @@ export const keptMutations: readonly DirectedMutation[] = [
     name: 'a node without a disk reads from a replica that lacks writes, as long as it has a good one, too',
     edits: [
       edit(
-        'drbd/doubt.ts',
+        'storage/drbd/doubt.ts',
         'doubtful === undefined) return undefined',
         'read.some(({ peer }) => goodReplicas.has(peer))) return undefined',
       ),
@@ -72,7 +72,7 @@ export const keptMutations: readonly DirectedMutation[] = [
   },
   {
     name: 'who is fenced and had no disk is never believed to have left a volume',
-    edits: [edit('agent/replicas/reports.ts', ' || epoch === membership.epoch))', '))')],
+    edits: [edit('storage/drbd/replicas/reports.ts', ' || epoch === membership.epoch))', '))')],
     caughtBy: 'P5 nothing forgotten',
     ...replayed('hostile 850600360'),
   },

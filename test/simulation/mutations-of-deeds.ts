@@ -3,7 +3,7 @@ import { edit } from '../support/mutation.ts'
 import type { Mutation } from './mutant.ts'
 
 /** What a replica lacks may be noticed by its time alone. */
-const nobodyAsksForTheTime = edit('drbd/doubt.ts', 'const MOST_LOST_MS = 10_000', 'const MOST_LOST_MS = Infinity')
+const nobodyAsksForTheTime = edit('storage/drbd/doubt.ts', 'const MOST_LOST_MS = 10_000', 'const MOST_LOST_MS = Infinity')
 
 export const mutationsOfDeeds: readonly Mutation[] = [
   {
@@ -70,7 +70,10 @@ export const mutationsOfDeeds: readonly Mutation[] = [
   },
   {
     name: 'what a fenced node remembers of its replicas is not distrusted',
-    edits: [edit('drbd/memory.ts', '[peer, { ...known, wasUpToDate: false, isVouched: false }]', '[peer, known]'), nobodyAsksForTheTime],
+    edits: [
+      edit('storage/drbd/memory.ts', '[peer, { ...known, wasUpToDate: false, isVouched: false }]', '[peer, known]'),
+      nobodyAsksForTheTime,
+    ],
     caughtBy: 'P4 no stale start',
     firstSeed: 203,
   },
@@ -78,7 +81,7 @@ export const mutationsOfDeeds: readonly Mutation[] = [
     // The planner in freeze mode, the data gate of a delete, and the storage proof.
     name: 'nobody asks what is remembered of a replica from before the cut',
     edits: [
-      edit('drbd/doubt.ts', 'if (!known.wasUpToDate) return', 'if (view.nowMs < 0) return'),
+      edit('storage/drbd/doubt.ts', 'if (!known.wasUpToDate) return', 'if (view.nowMs < 0) return'),
       nobodyAsksForTheTime,
       edit('sim/node/takeover.ts', 'isVouched: wasUpToDate', 'isVouched: true'),
       edit('sim/node/failover.ts', 'return side.wasUpToDate && ', 'return '),
@@ -91,7 +94,7 @@ export const mutationsOfDeeds: readonly Mutation[] = [
     name: 'a survivor does not cut its replicas off from those who are fenced',
     edits: [
       edit(
-        'drbd/survivor.ts',
+        'storage/drbd/survivor.ts',
         'for (const connection of connections.filter(({ peer }) => mustStayOut(view, peer))) {',
         'for (const connection of connections.slice(0, 0)) {',
       ),

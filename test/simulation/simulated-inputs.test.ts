@@ -11,14 +11,14 @@ import { buildMutant } from './mutant.ts'
 
 /** Planners with what they are given, as `note` hears it at their first line. */
 const planners = [
-  ['drbd/survivor.ts', 'export function planSurvivor(view: SurvivorView): NextStep {\n', 'SurvivorView'],
+  ['storage/drbd/survivor.ts', 'export function planSurvivor(view: SurvivorView): NextStep {\n', 'SurvivorView'],
   [
-    'drbd/leaving.ts',
+    'storage/drbd/leaving.ts',
     'export function planStayer({ resource, self, leaving, isTaken }: StayerView): NextStep | undefined {\n',
     'StayerView',
   ],
   [
-    'drbd/freeze-mode.ts',
+    'storage/drbd/freeze-mode.ts',
     'export function judgeFreezeMode({ resource, shown, ownRoom, peerRoom, usermodeHelper }: FreezeJudgementInput): FreezeJudgement {\n',
     'FreezeJudgementInput',
   ],

@@ -4,7 +4,7 @@ import type { ScenarioMutation } from './mutant.ts'
 
 /** A fenced node that has killed counts as connected, whatever DRBD says. */
 const awayButHeard = edit(
-  'drbd/survivor.ts',
+  'storage/drbd/survivor.ts',
   '  (view.fenced.has(peer) && !view.resource.connections.some(',
   '  (view.nowMs < 0 && !view.resource.connections.some(',
 )
@@ -14,12 +14,12 @@ export const storageMutations: readonly ScenarioMutation[] = [
     name: 'a peer that LINSTOR took out of a volume is forgotten',
     edits: [
       edit(
-        'drbd/survivor.ts',
+        'storage/drbd/survivor.ts',
         'const removed = [...view.memory.keys()].filter((peer) => isLost',
         'const removed = [...view.memory.keys()].filter((peer) => peer === "" && isLost',
       ),
       edit(
-        'agent/replicas/own-replicas.ts',
+        'storage/drbd/replicas/own-replicas.ts',
         'const removed = [...(kept.memory.get(name)?.keys() ?? [])]',
         'const removed = [...(kept.memory.get("")?.keys() ?? [])]',
       ),
@@ -30,7 +30,7 @@ export const storageMutations: readonly ScenarioMutation[] = [
     name: 'a peer that bears no node’s name is harmless',
     edits: [
       edit(
-        'drbd/survivor.ts',
+        'storage/drbd/survivor.ts',
         'if (outsider !== undefined) return outsider',
         'if (outsider === undefined && view.nowMs < 0) return outsider',
       ),
@@ -39,47 +39,47 @@ export const storageMutations: readonly ScenarioMutation[] = [
   },
   {
     name: 'a peer that an operator has given up is waited for',
-    edits: [edit('drbd/survivor.ts', ' || isGivenUp(view, peer)\n', '\n')],
+    edits: [edit('storage/drbd/survivor.ts', ' || isGivenUp(view, peer)\n', '\n')],
     scenario: 'peer-with-another-name-in-freeze-mode',
   },
   {
     name: 'freeze mode is stated with a disk that has failed',
-    edits: [edit('drbd/freeze-mode.ts', '  reasons.push(...reasonsOfDisks(resource))\n', '')],
+    edits: [edit('storage/drbd/freeze-mode.ts', '  reasons.push(...reasonsOfDisks(resource))\n', '')],
     scenario: 'disk-fails-then-rooms-cut',
     isFreezeMode: true,
   },
   {
     name: 'a replica is believed that calls itself UpToDate',
-    edits: [edit('drbd/doubt.ts', 'if (!known.isVouched)', 'if (view.nowMs < 0)')],
+    edits: [edit('storage/drbd/doubt.ts', 'if (!known.isVouched)', 'if (view.nowMs < 0)')],
     scenario: 'replica-skipped-by-drbd',
   },
   {
     name: 'it does not matter for how long a lost room wrote alone',
-    edits: [edit('drbd/doubt.ts', 'const MOST_LOST_MS = 10_000', 'const MOST_LOST_MS = Infinity')],
+    edits: [edit('storage/drbd/doubt.ts', 'const MOST_LOST_MS = 10_000', 'const MOST_LOST_MS = Infinity')],
     scenario: 'storage-path-cut-then-room-lost',
   },
   {
     name: 'a fenced node that has killed and follows again has nothing newer',
     // One that is away is lost like any other, and what it wrote is asked about for that.
-    edits: [edit('agent/replicas/next-step.ts', 'return doubtWithoutLosers(view) ?? ', 'return '), awayButHeard],
+    edits: [edit('storage/drbd/replicas/next-step.ts', 'return doubtWithoutLosers(view) ?? ', 'return '), awayButHeard],
     scenario: 'storage-path-cut-then-maintenance',
   },
   {
     name: 'a node without a disk never hears which replicas are good',
-    edits: [edit('agent/replicas/next-step.ts', 'isClient ? facts.goodReplicas(name) : new Set()', 'new Set()')],
+    edits: [edit('storage/drbd/replicas/next-step.ts', 'isClient ? facts.goodReplicas(name) : new Set()', 'new Set()')],
     scenario: 'diskless-vms-lose-a-room',
     isFreezeMode: true,
   },
   {
     name: 'a node that uses a volume only since the fence waits for what the lost peer stated to it',
-    edits: [edit('agent/replicas/next-step.ts', 'isClient && facts.isProvedByStorage(name)', 'isClient && nowMs < 0')],
+    edits: [edit('storage/drbd/replicas/next-step.ts', 'isClient && facts.isProvedByStorage(name)', 'isClient && nowMs < 0')],
     scenario: 'diskless-vms-without-watchdog',
   },
   {
     name: 'a survivor forgets with a restart that its replica is the newest',
     edits: [
       edit(
-        'drbd/doubt.ts',
+        'storage/drbd/doubt.ts',
         'view.settled.has(peer) && areOthersThere(view)',
         'view.settled.has(peer) && peer === "" && areOthersThere(view)',
       ),
@@ -89,27 +89,27 @@ export const storageMutations: readonly ScenarioMutation[] = [
   },
   {
     name: 'a fenced node takes its replicas for the newest',
-    edits: [edit('agent/replicas/settled.ts', '  if (presentFence(membership, self) !== undefined) return settled\n', '')],
+    edits: [edit('storage/drbd/replicas/settled.ts', '  if (presentFence(membership, self) !== undefined) return settled\n', '')],
     scenario: 'stale-survivor-restarts',
   },
   {
     name: "DRBD's own quorum is nobody's business",
-    edits: [edit('drbd/survivor.ts', 'return planWithoutQuorum(view) ?? (', 'return (')],
+    edits: [edit('storage/drbd/survivor.ts', 'return planWithoutQuorum(view) ?? (', 'return (')],
     scenario: 'tie-breaker-and-quorum-lost',
   },
   {
     name: 'a node is in sync by its own list of volumes',
-    edits: [edit('agent/replicas/in-sync.ts', 'return isWell && voters.every(', 'return isWell || voters.every(')],
+    edits: [edit('storage/drbd/replicas/in-sync.ts', 'return isWell && voters.every(', 'return isWell || voters.every(')],
     scenario: 'drbd-up-long-after-boot',
   },
   {
     name: 'a host that stops leaves no volume',
-    edits: [edit('drbd/leaving.ts', 'if (stayers.length === 0)', 'if (stayers.length >= 0)')],
+    edits: [edit('storage/drbd/leaving.ts', 'if (stayers.length === 0)', 'if (stayers.length >= 0)')],
     scenario: 'volumes-left-beside-a-helpless-agent',
   },
   {
     name: 'a host that stays after all does not follow the volumes that it has left',
-    edits: [edit('agent/replicas/next-step.ts', '  if (back !== undefined) return back\n', '')],
+    edits: [edit('storage/drbd/replicas/next-step.ts', '  if (back !== undefined) return back\n', '')],
     scenario: 'host-stays-after-all',
   },
   {
@@ -120,23 +120,23 @@ export const storageMutations: readonly ScenarioMutation[] = [
   },
   {
     name: 'the storage proof asks for a cut also from those that have killed',
-    edits: [edit('agent/replicas/storage-proof.ts', ' && !facts.isStopped(entry.peer as NodeId)', '')],
+    edits: [edit('storage/drbd/replicas/storage-proof.ts', ' && !facts.isStopped(entry.peer as NodeId)', '')],
     scenario: 'node-lost-beside-one-in-maintenance',
   },
   {
     name: 'the fence of one node keeps writers still for the loss of a tie-breaker',
-    edits: [edit('agent/replicas/next-step.ts', '  if (thaw !== undefined) return thaw\n', '')],
+    edits: [edit('storage/drbd/replicas/next-step.ts', '  if (thaw !== undefined) return thaw\n', '')],
     scenario: 'tie-breaker-path-cut-beside-a-fenced-node',
     isFreezeMode: true,
   },
   {
     name: 'a fenced node keeps what it wrote alone, and DRBD keeps it apart for that',
-    edits: [edit('agent/replicas/next-step.ts', 'isClosed ? survivors.filter(', 'isClosed && facts.nowMs < 0 ? survivors.filter(')],
+    edits: [edit('storage/drbd/replicas/next-step.ts', 'isClosed ? survivors.filter(', 'isClosed && facts.nowMs < 0 ? survivors.filter(')],
     scenario: 'written-in-both-rooms',
   },
   {
     name: 'a volume stays closed while a tie-breaker is away',
-    edits: [edit('agent/replicas/next-step.ts', 'return planUnlockWithoutTieBreaker(resource, shown, isIdle)', 'return undefined')],
+    edits: [edit('storage/drbd/replicas/next-step.ts', 'return planUnlockWithoutTieBreaker(resource, shown, isIdle)', 'return undefined')],
     scenario: 'tie-breaker-path-cut-then-room-lost',
     isFreezeMode: true,
   },

@@ -1,7 +1,7 @@
 /** What a survivor's planner is given in tests: everything is known and well, unless a test says otherwise. */
-import type { PeerMemory, Reading, ReplicaMemory } from '../../src/drbd/memory.ts'
-import type { Resource } from '../../src/drbd/model.ts'
-import type { SurvivorView } from '../../src/drbd/survivor-view.ts'
+import type { PeerMemory, Reading, ReplicaMemory } from '../../src/storage/drbd/memory.ts'
+import type { Resource } from '../../src/storage/drbd/model.ts'
+import type { SurvivorView } from '../../src/storage/drbd/survivor-view.ts'
 
 /** Of a peer that was lost while all was well. */
 export const wellRemembered: PeerMemory = {

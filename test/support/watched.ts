@@ -1,5 +1,5 @@
 /** What `roomfence ui` reads of a1, in two rooms of two, from the agent's own code. */
-import { statusOf } from '../../src/agent/status.ts'
+import { statusOf } from '../../src/agent/queries/status.ts'
 import type { Watched } from '../../src/cli/page/verdict.ts'
 import { emptyFenceStatus, type Fence, type FenceStatus } from '../../src/failover/fence/fence.ts'
 import type { Membership } from '../../src/protocol/membership.ts'

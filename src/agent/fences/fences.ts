@@ -14,7 +14,7 @@ import { fencedNodes, type Membership, memberOf } from '../../protocol/membershi
 import { nodeProof } from '../../protocol/proof.ts'
 import { hasPermit, isReliable } from '../../protocol/running.ts'
 import type { Input, State } from '../../protocol/state.ts'
-import type { StorageFacts } from '../replicas/storage-proof.ts'
+import type { StorageFacts } from '../../storage/drbd/replicas/storage-proof.ts'
 import { createRejoining } from '../unfence/rejoining.ts'
 import { createUnfencing } from '../unfence/unfencing.ts'
 import { createExecuting } from './executing.ts'

@@ -2,7 +2,7 @@
 import type { Configuration } from '../../config/schema.ts'
 import { type Containment, createContainment } from '../../containment/containment.ts'
 import type { ContainmentResult } from '../../containment/verification.ts'
-import type { Drbd } from '../../drbd/drbdsetup.ts'
+import type { Drbd } from '../../storage/drbd/drbdsetup.ts'
 import type { Log } from '../../observe/log.ts'
 import type { Metrics } from '../../observe/metrics.ts'
 import { hasPermit } from '../../protocol/running.ts'

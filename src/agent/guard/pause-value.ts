@@ -1,7 +1,7 @@
 /** What a pause of one workload is worth, by how it uses its volumes and what DRBD shows of them. Pure. */
 import type { PauseValue } from '../../containment/pause.ts'
 import type { Workload } from '../../containment/workloads.ts'
-import type { DrbdSnapshot } from '../../drbd/drbdsetup.ts'
+import type { DrbdSnapshot } from '../../storage/drbd/drbdsetup.ts'
 
 /** DRBD resources bear the names of their PersistentVolumes (LINSTOR's way); a volume of another kind is judged by how it is used. */
 export function pauseValueOf({ persistentVolumes, isMounted }: Workload, snapshot: DrbdSnapshot): PauseValue {

@@ -6,7 +6,7 @@ import { JSON_NULL } from '../../protocol/json.ts'
 import type { Membership } from '../../protocol/membership.ts'
 import type { Ballot, ConfirmedDeath, PowerOrder } from '../../protocol/messages.ts'
 import type { Durable, LostWatchdog } from '../../protocol/state.ts'
-import { type Fields, fieldsOf, textField, wholeField } from './fields.ts'
+import { type Fields, fieldsOf, textField, wholeField } from '../../disk/fields.ts'
 
 /** The files that this program reads are those of the formats that it speaks. Absent: the first, as in the membership. */
 function checkFormat(format: unknown): void {

@@ -6,7 +6,7 @@ import { type DurableStore, openDurableStore } from '../../disk/durable-store.ts
 import { type Incarnation, incarnation } from '../../protocol/ids.ts'
 import type { Durable } from '../../protocol/state.ts'
 import { type KeptState, keptStateAsJson, parseKeptState } from './durable.ts'
-import { type Boot, type KeptReplicas, NO_REPLICAS, parseKeptReplicas, replicasAsJson } from './kept-replicas.ts'
+import { type Boot, type KeptReplicas, NO_REPLICAS, parseKeptReplicas, replicasAsJson } from '../../storage/drbd/replicas/kept-replicas.ts'
 
 export interface OpenState {
   readonly store: DurableStore<KeptState>

@@ -1,5 +1,5 @@
 /** The parts of the page that an operator opens, each by the id of its place in it. Everything is said in words, so nothing needs colours. Pure. */
-import type { AgentStatus } from '../../agent/status.ts'
+import type { AgentStatus } from '../../agent/queries/status.ts'
 import { type Fence, isSettled, type OperatorNeed, type RecordedWorkload } from '../../failover/fence/fence.ts'
 import { JSON_NULL, type OrNull } from '../../protocol/json.ts'
 import { type Html, html } from './html.ts'

@@ -1,6 +1,6 @@
 /** Whether a tired operator may go back to bed, by what one agent knows and what the Fence objects say. Pure. */
-import type { FencesRead } from '../../agent/fences-read.ts'
-import type { AgentStatus } from '../../agent/status.ts'
+import type { FencesRead } from '../../agent/queries/fences-read.ts'
+import type { AgentStatus } from '../../agent/queries/status.ts'
 import type { Fence, OperatorNeed } from '../../failover/fence/fence.ts'
 
 export interface Watched extends FencesRead {

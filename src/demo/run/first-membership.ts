@@ -2,7 +2,7 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { initialise } from '../../agent/init.ts'
+import { initialise } from '../../agent/genesis/init.ts'
 import { createKubeClient } from '../../kubernetes/client.ts'
 import { kubeconfigCredentials } from '../../kubernetes/credentials.ts'
 import { incarnation, nodeId } from '../../protocol/ids.ts'

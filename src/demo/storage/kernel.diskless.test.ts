@@ -1,7 +1,7 @@
 /** A Primary without a disk, as real DRBD 9.2.18 has it: it stands still when either replica is lost, and goes on by the other one when it is told to. */
 import { afterEach, expect, test } from 'vitest'
-import { parseShow } from '../../drbd/show.ts'
-import { parseStatus } from '../../drbd/status.ts'
+import { parseShow } from '../../storage/drbd/show.ts'
+import { parseStatus } from '../../storage/drbd/status.ts'
 import { closeAll, frozen, open, pair, until, written } from '../../../test/support/storage-testbed.ts'
 import { runCommand } from './commands.ts'
 

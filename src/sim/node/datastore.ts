@@ -1,4 +1,4 @@
-/** The agents beside the datastore's instances: the shipped rules (src/datastore/takeover.ts), in the order of the shipped shell (src/agent/datastore). */
+/** The agents beside the datastore's instances: the shipped rules (src/datastore/takeover.ts), in the order of the shipped shell (src/datastore/runtime). */
 import type { Action } from '../../datastore/instance.ts'
 import { afterStatement, answeredAtMs, isWithdrawn, noteSent } from '../../datastore/other-statement.ts'
 import { isStarting, securedUntilMs } from '../../datastore/securing.ts'
@@ -84,7 +84,7 @@ export function instanceSecuredUntilMs(world: World, node: SimNode): number {
   return securedUntilMs(state, { securedAtMs: instance.agent.securedAtMs, lookEveryMs: lookEveryMs(world) })
 }
 
-/** As the shipped agent (src/agent/datastore/voting.ts). */
+/** As the shipped agent (src/datastore/runtime/voting.ts). */
 export function mayVote(world: World, node: SimNode): boolean {
   const { datastore, nodes } = world
   const membership = node.disk.synced?.membership

@@ -2,8 +2,8 @@
  * The failover: the shipped planner decides on what the virtual API server shows, and one call to that a tick does the first of what it names, so that
  * everything else may happen between two. Any agent may do it, two at once too.
  */
-import { gateOf, proofOfWorkload } from '../../agent/replicas/proofs.ts'
-import { frozenVolumes } from '../../agent/replicas/storage-proof.ts'
+import { gateOf, proofOfWorkload } from '../../storage/drbd/replicas/proofs.ts'
+import { frozenVolumes } from '../../storage/drbd/replicas/storage-proof.ts'
 import { FENCED_TAINT_KEY } from '../../failover/fence/names.ts'
 import type { ProofAnswer } from '../../failover/fence/proofs.ts'
 import type { PlanInput } from '../../failover/plan/plan-input.ts'

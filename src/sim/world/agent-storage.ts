@@ -1,13 +1,13 @@
-/** What an agent's process knows of its replicas, as the shipped one keeps it (src/agent/storage). Only `kept` outlives it. */
-import type { NextStep } from '../../drbd/commands.ts'
-import type { DrbdSnapshot } from '../../drbd/drbdsetup.ts'
+/** What an agent's process knows of its replicas, as the shipped one keeps it (src/storage/drbd/runtime). Only `kept` outlives it. */
+import type { NextStep } from '../../storage/drbd/commands.ts'
+import type { DrbdSnapshot } from '../../storage/drbd/drbdsetup.ts'
 import { type CompleteReport, NO_REPORTS, type StorageReports } from '../../evidence/storage-report.ts'
 import type { BootId, NodeId } from '../../protocol/ids.ts'
 import type { Membership } from '../../protocol/membership.ts'
 import { resourceName } from './volumes.ts'
-import { type Connects, createConnects } from '../../agent/replicas/connects.ts'
-import { replicasIn } from '../../agent/replicas/own-replicas.ts'
-import { type Boot, type KeptReplicas, NO_REPLICAS, parseKeptReplicas, replicasAsJson } from '../../agent/state/kept-replicas.ts'
+import { type Connects, createConnects } from '../../storage/drbd/replicas/connects.ts'
+import { replicasIn } from '../../storage/drbd/replicas/own-replicas.ts'
+import { type Boot, type KeptReplicas, NO_REPLICAS, parseKeptReplicas, replicasAsJson } from '../../storage/drbd/replicas/kept-replicas.ts'
 
 export interface AgentStorage {
   kept: KeptReplicas

@@ -1,5 +1,5 @@
 /** What changes a volume on several nodes from outside: drbdsetup's commands, reboots, dead disks, and LINSTOR, which makes and takes away its sides. */
-import type { DrbdCommand } from '../../drbd/commands.ts'
+import type { DrbdCommand } from '../../storage/drbd/commands.ts'
 import {
   closeMesh,
   endTo,

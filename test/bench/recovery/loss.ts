@@ -1,5 +1,5 @@
 /** One power loss, played by the simulator with the shipped defaults, and what its time was spent on. */
-import { storageProof } from '../../../src/agent/replicas/storage-proof.ts'
+import { storageProof } from '../../../src/storage/drbd/replicas/storage-proof.ts'
 import { lastLifeMs } from '../../../src/protocol/contact.ts'
 import type { Membership } from '../../../src/protocol/membership.ts'
 import { nodeProof } from '../../../src/protocol/proof.ts'

@@ -1,0 +1,213 @@
+/** `roomfence init`: makes epoch 0 once, create-only in the cluster and in the witness (docs/protocol/membership.md, "Genesis"). */
+import { randomUUID } from 'node:crypto'
+import { parseMembership } from '../../evidence/membership-schema.ts'
+import type { KubeClient } from '../../kubernetes/client.ts'
+import { isKubeError } from '../../kubernetes/errors.ts'
+import { nodeView, paths } from '../../kubernetes/resources.ts'
+import { clusterId, nodeId, room } from '../../protocol/ids.ts'
+import { genesis, type GenesisNode } from '../../protocol/genesis.ts'
+import { digestOf, type Membership } from '../../protocol/membership.ts'
+import { type AgreedTimes, differingTimes } from '../../protocol/timings.ts'
+import type { WitnessClient } from '../../witness/register.ts'
+import { JSON_NULL } from '../../protocol/json.ts'
+import { callRoll } from './call-roll.ts'
+import { AGENT_ANNOTATION, type AgentIdentity, GENESIS_NAME, genesisPath, parseIdentity, readGenesis } from '../state/membership-source.ts'
+import { preflight } from '../../preflight/preflight.ts'
+import { doAllHear, type Hearing, unheardTable } from '../state/roll-call.ts'
+
+export interface InitOptions {
+  readonly client: KubeClient
+  readonly witness: Pick<WitnessClient, 'create'> | undefined
+  readonly namespace: string
+  readonly roomLabel: string
+  readonly preferredRoom: string
+  /** Only these; undefined: every node that has the room label. */
+  readonly nodes?: readonly string[]
+  /** Claims of checks that fail and that an operator accepts, by name; it is recorded. */
+  readonly accepted?: { readonly lines: readonly string[]; readonly by: string }
+  readonly print: (line: string) => void
+  /** So long the agents have to hear one another. */
+  readonly hearWithinMs?: number
+}
+
+class InitError extends Error {
+  readonly code: 'nodes' | 'times' | 'rooms' | 'unheard' | 'exists' | 'witness' | 'checks'
+  constructor(code: InitError['code'], message: string) {
+    super(message)
+    this.name = 'InitError'
+    this.code = code
+  }
+}
+
+const WITNESS_INCARNATION = 'w0'
+/** An agent looks for the call once a second, and misses nobody before it listened for `detectMs`. */
+const HEAR_WITHIN_MS = 30_000
+
+/** @throws InitError with every node that is not ready, KubeError where the API refuses. */
+export async function initialise(options: InitOptions): Promise<Membership> {
+  const { client, namespace, print } = options
+  const before = await readGenesis(client, namespace)
+  if (before) {
+    print(`genesis of cluster ${before.clusterId} exists already with ${before.members.length} nodes: nothing is made again`)
+    await giveToWitness(options, before)
+    return before
+  }
+  const nodes = await readyNodes(options)
+  const rooms = [...new Set(nodes.map((node) => String(node.room)))].sort()
+  if (rooms.length < 2)
+    throw new InitError('rooms', `all nodes are in room ${rooms.join()}: label ${options.roomLabel} must tell at least two rooms apart`)
+  if (!rooms.includes(options.preferredRoom))
+    throw new InitError('rooms', `--preferred-room: saw "${options.preferredRoom}"; allowed: ${rooms.join(', ')}`)
+  const witness = options.witness ? WITNESS_INCARNATION : undefined
+  const wanted = readable(genesis(clusterId(randomUUID()), nodes, room(options.preferredRoom), witness, agreedBy(nodes)))
+  await requireChecks(options, await requireHearing(options, nodes))
+  // The witness first: without it the cluster's own object would name a voter that does not exist.
+  const made = await giveToWitness(options, wanted)
+  try {
+    await client.create(genesisPath(namespace).replace(`/${GENESIS_NAME}`, ''), {
+      apiVersion: 'v1',
+      kind: 'ConfigMap',
+      metadata: { name: GENESIS_NAME, namespace },
+      immutable: true,
+      data: { membership: JSON.stringify(made), ...(options.accepted && { accepted: JSON.stringify(options.accepted) }) },
+    })
+  } catch (error) {
+    if (isKubeError(error, 'already-exists') || isKubeError(error, 'conflict'))
+      throw new InitError(
+        'exists',
+        `ConfigMap ${namespace}/${GENESIS_NAME} was made by somebody else at the same moment: run init again to see it`,
+      )
+    throw error
+  }
+  for (const line of rooms)
+    print(
+      `room ${line}: ${nodes
+        .filter((node) => node.room === line)
+        .map(({ node }) => node)
+        .join(', ')}`,
+    )
+  print(
+    `epoch 0 of cluster ${made.clusterId} is made; preferred room ${options.preferredRoom}, ${options.witness ? 'with' : 'without'} a witness`,
+  )
+  print(`an array that mirrors volumes over both rooms must prefer ${options.preferredRoom}, too: docs/storage-hooks.md`)
+  return made
+}
+
+type ReadyNode = GenesisNode & Pick<AgentIdentity, 'setup'>
+
+/** The newest format that all speak, and the times that all say; undefined: the first format, in which each goes by its own. */
+function agreedBy(nodes: readonly ReadyNode[]): { readonly format: number; readonly times: AgreedTimes } | undefined {
+  const setups = nodes.flatMap(({ node, setup }) => (setup ? [{ node, ...setup }] : []))
+  const [first] = setups
+  if (!first || setups.length < nodes.length) return undefined
+  const others = setups.flatMap(({ node, times }) =>
+    differingTimes(times, first.times).map(
+      (name) => `  timings.${name} is ${times[name]} on ${node}, and ${first.times[name]} on ${first.node}`,
+    ),
+  )
+  if (others.length > 0)
+    throw new InitError(
+      'times',
+      `nothing is made, as the configurations of the agents differ:\n${others.join('\n')}\ngive all the same, restart the agents, and run init again`,
+    )
+  const format = Math.min(...setups.map(({ formats }) => formats.most))
+  return format > 1 ? { format, times: first.times } : undefined
+}
+
+/** By the rules of those who will read it. Genesis is never changed, and parts of it stood on Nodes, where others may have written. */
+function readable(made: Membership): Membership {
+  try {
+    return parseMembership(JSON.parse(JSON.stringify(made)))
+  } catch (cause) {
+    const reason = cause instanceof Error ? cause.message : String(cause)
+    throw new InitError('nodes', `agents could not read this genesis (${reason}): look at ${AGENT_ANNOTATION} on the Nodes`)
+  }
+}
+
+async function readyNodes({ client, roomLabel, nodes: only }: InitOptions): Promise<readonly ReadyNode[]> {
+  const { items } = await client.list(paths.nodes, { project: nodeView })
+  const wanted = items.filter(({ name, labels }) => (only ? only.includes(name) : labels[roomLabel] !== undefined))
+  const problems: string[] = []
+  for (const name of only ?? []) if (!wanted.some((node) => node.name === name)) problems.push(`${name}: there is no such node`)
+  if (wanted.length === 0) problems.push(`no node has the label ${roomLabel}`)
+  const ready: ReadyNode[] = []
+  for (const { name, labels, annotations } of wanted) {
+    const inRoom = labels[roomLabel]
+    const identity = parseIdentity(annotations[AGENT_ANNOTATION])
+    if (inRoom === undefined) problems.push(`${name}: it has no label ${roomLabel}`)
+    else if (typeof identity === 'string') problems.push(`${name}: ${identity}`)
+    else ready.push({ node: nodeId(name), room: room(inRoom), ...identity })
+  }
+  if (problems.length > 0)
+    throw new InitError(
+      'nodes',
+      `init needs an agent on every node:\n${problems.map((problem) => `  ${problem}`).join('\n')}\nwait for them, or name the nodes with --nodes`,
+    )
+  return ready
+}
+
+/** From genesis on who hears no majority is paused, and a room that is not heard is fenced. */
+async function requireHearing(
+  { client, namespace, print, hearWithinMs = HEAR_WITHIN_MS }: InitOptions,
+  nodes: readonly GenesisNode[],
+): Promise<readonly Hearing[]> {
+  print(`asking ${nodes.length} agents whom they hear`)
+  const hearings = await callRoll(client, namespace, nodes, hearWithinMs)
+  if (doAllHear(hearings)) {
+    print('every agent hears every other one')
+    return hearings
+  }
+  const ports = [...new Set(nodes.flatMap(({ addresses }) => addresses.map(({ port }) => port)))].sort((a, b) => a - b)
+  throw new InitError(
+    'unheard',
+    `nothing is made, as not every agent hears every other one:
+${unheardTable(hearings)}
+open UDP ${ports.join(', ')} between all nodes in both directions (firewalls, security groups), see that all agents have the same key, and run init again`,
+  )
+}
+
+const FIT = 'every node can do its part'
+
+/** What is wrong now would be found out by the first failure. */
+async function requireChecks({ client, roomLabel, accepted, print }: InitOptions, hearings: readonly Hearing[]): Promise<void> {
+  const ofCluster = (await preflight(client, roomLabel, false)).flatMap(({ claim, findings }) =>
+    findings.filter(({ level }) => level === 'fail').map(({ reason, next }) => ({ claim, text: `${reason}; next: ${next}` })),
+  )
+  const ofNodes = hearings.flatMap(({ node, failing = [] }) => failing.map((text) => ({ claim: FIT, text: `${node}: ${text}` })))
+  const found = [...ofCluster, ...ofNodes]
+  const isAccepted = ({ claim }: (typeof found)[number]): boolean => accepted?.lines.includes(claim) === true
+  for (const one of found.filter(isAccepted)) print(`accepted by ${accepted?.by ?? ''}: ${one.claim}: ${one.text}`)
+  const refused = found.filter((one) => !isAccepted(one))
+  if (refused.length === 0) return
+  const claims = [...new Set(refused.map(({ claim }) => claim))]
+  throw new InitError(
+    'checks',
+    `nothing is made, as checks fail:
+${refused.map(({ claim, text }) => `  × ${claim}\n      ${text}`).join('\n')}
+mend that, or go on all the same, which is recorded: roomfence init ... --by NAME ${claims.map((claim) => `--accept '${claim}'`).join(' ')}`,
+  )
+}
+
+/** @returns what the witness has now: also that of an init that ended before it could write the cluster's own object. */
+async function giveToWitness({ witness, print }: InitOptions, membership: Membership): Promise<Membership> {
+  if (!witness) return membership
+  const answer = await witness.create({
+    incarnation: membership.witness?.incarnation ?? WITNESS_INCARNATION,
+    membership,
+    accepted: JSON_NULL,
+  })
+  if (answer.kind === 'failed') throw new InitError('witness', `the witness did not take its register: ${answer.reason}`)
+  if (answer.kind === 'created') {
+    print('the witness has its register')
+    return membership
+  }
+  const theirs = answer.register.membership
+  const isSameButForItsName = digestOf({ ...membership, clusterId: theirs.clusterId }) === digestOf(theirs)
+  if (theirs.clusterId !== membership.clusterId && !isSameButForItsName)
+    throw new InitError(
+      'witness',
+      `the witness already serves cluster ${theirs.clusterId}: give this cluster a witness of its own, with an empty state directory`,
+    )
+  print('the witness has its register already')
+  return isSameButForItsName ? theirs : membership
+}

@@ -1,0 +1,28 @@
+/**
+ * A node that goes by its own will gets no new pods from the moment in which it kills. Else Kubernetes, which knows of nothing yet, starts there again what was
+ * killed, and KubeVirt makes the next start wait for each that failed. Adapter.
+ */
+import { fencedTaint } from '../../failover/fence/taints.ts'
+import { taintNode } from '../../failover/run/taint-node.ts'
+import type { KubeClient } from '../../kubernetes/client.ts'
+import type { Log } from '../../observe/log.ts'
+import { hasConsented, wantsFence } from '../../protocol/consent.ts'
+import type { State } from '../../protocol/state.ts'
+
+/** The taint is that of the fence to come. Where the node stays after all, the coordinator takes it away. */
+export async function keepPodsAway(
+  state: State,
+  {
+    client,
+    log,
+    signal,
+    timeoutMs,
+  }: { readonly client: KubeClient; readonly log: Log; readonly signal: AbortSignal; readonly timeoutMs: number },
+): Promise<void> {
+  const { membership } = state.durable
+  if (membership === undefined || !wantsFence(state) || hasConsented(state)) return
+  const { clusterId, epoch } = membership
+  await taintNode(client, state.self.node, fencedTaint(epoch + 1), { epoch: epoch + 1, clusterId }, { signal, timeoutMs }).catch(
+    (error: unknown) => log.info({ error }, 'this node is not tainted yet: pods may be started here until it is fenced'),
+  )
+}

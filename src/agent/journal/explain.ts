@@ -1,0 +1,43 @@
+/** What is known of one fence: its object, and what this agent logged around it. */
+import { readFence } from '../../failover/fence/fence-object.ts'
+import type { Fence } from '../../failover/fence/fence.ts'
+import { fenceId } from '../../failover/fence/names.ts'
+import type { KubeClient } from '../../kubernetes/client.ts'
+import { JSON_NULL, type OrNull } from '../../protocol/json.ts'
+import type { KeptLog, LogLine } from './kept-log.ts'
+
+export interface Explained {
+  readonly fence: OrNull<Fence>
+  /** Why there is no object to show; else empty. */
+  readonly problem: string
+  readonly events: readonly LogLine[]
+}
+
+const BEFORE_MS = 60_000
+const AFTER_MS = 10_000
+
+/** What led to it belongs to it as well: vetoes, attempts, and who fell silent. */
+export function linesAbout(name: string, lines: readonly LogLine[]): readonly LogLine[] {
+  const learned = lines.find(({ epoch, cause }) => cause !== undefined && fenceId(Number(epoch)) === name)
+  const learnedAtMs = Date.parse(learned?.time ?? '')
+  const isNear = ({ time }: LogLine): boolean => {
+    const sinceMs = Date.parse(time) - learnedAtMs
+    return sinceMs >= -BEFORE_MS && sinceMs <= AFTER_MS
+  }
+  return lines.filter((line) => line['fence'] === name || (line['fence'] === undefined && isNear(line)))
+}
+
+export async function explain(
+  name: string,
+  { client, keptLog, signal }: { readonly client: KubeClient; readonly keptLog: KeptLog; readonly signal: AbortSignal },
+): Promise<Explained> {
+  const found = readFence(client, name, { signal }).then(
+    (fence) => ({ fence: fence ?? JSON_NULL, problem: fence ? '' : `there is no Fence ${name}: kubectl get fences` }),
+    (error: unknown) => ({
+      fence: JSON_NULL,
+      problem: `no API server gives it: ${error instanceof Error ? error.message : String(error)}`,
+    }),
+  )
+  const events = linesAbout(name, await keptLog.read())
+  return { ...(await found), events }
+}

@@ -1,0 +1,107 @@
+/**
+ * A recording: all that one agent's protocol was given before a verdict, as lines of JSON. `roomfence replay` decides it again, without a cluster.
+ *
+ * The first line says what it is and how many lines follow; then comes the state at its beginning, and a line for each input with its time. Pure.
+ */
+import { fencedNodes, type Membership } from '../../protocol/membership.ts'
+import type { Input, NoteCode, State } from '../../protocol/state.ts'
+import { step } from '../../protocol/step.ts'
+
+export interface RecordedVerdict {
+  readonly epoch: number
+  readonly cause: Membership['cause']
+  readonly fenced: readonly string[]
+}
+
+export interface RecordingTitle {
+  readonly recording: 1
+  /** Of roomfence. */
+  readonly version: string
+  readonly node: string
+  readonly fence: string
+  readonly at: string
+  readonly inputs: number
+  readonly verdict: RecordedVerdict
+}
+
+export interface Replayed {
+  readonly title: RecordingTitle
+  /** How long the recording is. */
+  readonly lengthMs: number
+  /** What the protocol said on the way, with the time before the verdict. */
+  readonly notes: readonly { readonly beforeMs: number; readonly code: NoteCode; readonly text: string }[]
+  /** Undefined: it decides nothing. */
+  readonly verdict: RecordedVerdict | undefined
+  readonly isSame: boolean
+}
+
+/** Marks what JSON has no form for. */
+const TAG = '$'
+
+/** JSON, with maps, sets and infinite times. What is undefined is left out, which comes to the same. */
+export const written = (value: unknown): string =>
+  JSON.stringify(value, (_, inner: unknown) => {
+    if (inner instanceof Map) return { [TAG]: 'map', of: [...inner] }
+    if (inner instanceof Set) return { [TAG]: 'set', of: [...inner] }
+    return inner === Infinity || inner === -Infinity ? { [TAG]: 'infinite', of: inner > 0 } : inner
+  })
+
+const read = (text: string): unknown =>
+  JSON.parse(text, (_, inner: unknown) => {
+    if (typeof inner !== 'object' || inner === null || !(TAG in inner)) return inner
+    const { [TAG]: kind, of } = inner as { readonly [TAG]: unknown; readonly of: unknown }
+    if (kind === 'infinite') return of === true ? Infinity : -Infinity
+    return kind === 'map' ? new Map(of as readonly [unknown, unknown][]) : new Set(of as readonly unknown[])
+  })
+
+export const recordedVerdictOf = (membership: Membership): RecordedVerdict => ({
+  epoch: membership.epoch,
+  cause: membership.cause,
+  fenced: fencedNodes(membership),
+})
+
+/** Lines before the inputs. */
+const BEFORE = 2
+
+/** @throws an error that names the line from which on it cannot be read */
+export function replay(text: string): Replayed {
+  const lines = text.split('\n')
+  const title = titleOf(lines[0] ?? '')
+  const expected = title.inputs + BEFORE
+  // The last line ends, too.
+  if (lines.length <= expected)
+    throw new Error(`the recording is cut off in line ${lines.length} of ${expected}: it says nothing of how ${title.fence} came about`)
+  let state = lineAt(lines, BEFORE) as State
+  const inputs = lines.slice(BEFORE, expected).map((_, index) => lineAt(lines, BEFORE + index + 1) as readonly [number, Input])
+  const [firstMs, lastMs] = [inputs[0]?.[0] ?? 0, inputs.at(-1)?.[0] ?? 0]
+  const notes: Replayed['notes'][number][] = []
+  let verdict: RecordedVerdict | undefined
+  for (const [atMs, input] of inputs) {
+    const result = step(state, input, atMs)
+    state = result.state
+    for (const effect of result.effects) {
+      if (effect.kind === 'note') notes.push({ beforeMs: lastMs - atMs, code: effect.code, text: effect.text })
+      if (effect.kind === 'learned') verdict = recordedVerdictOf(effect.membership)
+    }
+  }
+  return { title, lengthMs: lastMs - firstMs, notes, verdict, isSame: written(verdict) === written(title.verdict) }
+}
+
+function titleOf(line: string): RecordingTitle {
+  try {
+    const title = JSON.parse(line) as Partial<RecordingTitle>
+    if (title.recording === 1 && Number.isInteger(title.inputs)) return title as RecordingTitle
+  } catch {
+    // Said below.
+  }
+  throw new Error('this is no recording: its first line must come from roomfence record')
+}
+
+/** @param number from 1 on */
+function lineAt(lines: readonly string[], number: number): unknown {
+  try {
+    return read(lines[number - 1] ?? '')
+  } catch {
+    throw new Error(`line ${number} of the recording cannot be read`)
+  }
+}

@@ -1,0 +1,20 @@
+/** What whoever helps from afar asks for: all that this agent says, in one answer. It holds no key and no token, since nothing of that is in its parts. */
+import type { KubeClient } from '../../kubernetes/client.ts'
+import { paths } from '../../kubernetes/resources.ts'
+import type { KeptLog } from './kept-log.ts'
+
+export interface SupportReportOptions {
+  readonly client: KubeClient
+  readonly keptLog: KeptLog
+  readonly signal: AbortSignal
+  readonly status: () => unknown
+  readonly check: () => Promise<unknown>
+}
+
+export async function supportReport({ client, keptLog, signal, status, check }: SupportReportOptions) {
+  const fences = client.list(paths.fences, { project: (object) => object, signal }).then(
+    ({ items }) => items,
+    (error: unknown) => `no API server gives them: ${error instanceof Error ? error.message : String(error)}`,
+  )
+  return { status: status(), check: await check(), fences: await fences, events: await keptLog.read() }
+}

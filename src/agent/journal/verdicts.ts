@@ -1,0 +1,71 @@
+/** What spoke for and against a fence, as this agent saw it: for its log, from which `roomfence explain` has it. */
+import type { FenceEvidence } from '../../failover/fence/fence.ts'
+import type { Log } from '../../observe/log.ts'
+import type { Epoch, NodeId } from '../../protocol/ids.ts'
+import { type Membership, newlyFenced } from '../../protocol/membership.ts'
+import type { Message } from '../../protocol/messages.ts'
+import type { NoteCode, State } from '../../protocol/state.ts'
+
+export interface Veto {
+  readonly at: string
+  /** With the epoch that it was about, where it is known. */
+  readonly text: string
+}
+
+export interface Verdicts {
+  /** Of another agent. */
+  readonly onMessage: (from: NodeId, message: Message) => void
+  readonly onNote: (code: NoteCode, text: string) => void
+  /** For the log of a learned epoch and for its Fence; undefined where it fences nobody. */
+  readonly about: (membership: Membership, before: Membership | undefined) => FenceEvidence | undefined
+  readonly lastVeto: () => Veto | undefined
+}
+
+export interface VerdictsOptions {
+  readonly state: () => State
+  /** When each peer was last heard on each path: `peer path`. */
+  readonly heardOnMs: ReadonlyMap<string, number>
+  readonly paths: readonly string[]
+  readonly nowMs: () => number
+  readonly isoTime: () => string
+  readonly log: Pick<Log, 'info'>
+}
+
+export function createVerdicts({ state, heardOnMs, paths, nowMs, isoTime, log }: VerdictsOptions): Verdicts {
+  let lastVeto: Veto | undefined
+  let votes: { readonly epoch: Epoch | undefined; readonly from: Set<string> } = { epoch: undefined, from: new Set() }
+  const ago = (atMs = -Infinity): string => (atMs === -Infinity ? 'never' : `${((nowMs() - atMs) / 1000).toFixed(1)} s ago`)
+  /** When it was last heard, path by path: `node 5.1 s ago, DRBD never`. */
+  const evidence = (node: NodeId): string =>
+    [
+      ...paths.map((path) => `${path} ${ago(heardOnMs.get(`${node} ${path}`))}`),
+      `DRBD ${ago(state().process.contacts.get(node)?.storageAtMs)}`,
+    ].join(', ')
+  return {
+    onMessage: (from, message) => {
+      if (message.kind === 'accepted') {
+        if (votes.epoch !== message.epoch) votes = { epoch: message.epoch, from: new Set() }
+        votes.from.add(from)
+      }
+      if (message.kind !== 'refusal' || message.reason.code !== 'veto') return
+      const text = `${from} vetoes epoch ${message.epoch}: ${message.reason.text}`
+      lastVeto = { at: isoTime(), text }
+      log.info({ note: 'vetoed', peer: from }, text)
+    },
+    onNote: (code, text) => {
+      if (code === 'veto') lastVeto = { at: isoTime(), text }
+    },
+    about: (membership, before) => {
+      // What was vetoed before is settled, one way or the other.
+      lastVeto = undefined
+      const fenced = before ? newlyFenced(before, membership) : []
+      if (fenced.length === 0) return undefined
+      const own = state()
+      const others = votes.epoch === membership.epoch ? [...votes.from] : []
+      // Who only learned of it did not count the votes.
+      const counted = others.length === 0 ? {} : { votes: [own.self.node, ...others, ...(own.epoch.hasWitnessVote ? ['the witness'] : [])] }
+      return { seenBy: own.self.node, ...counted, lastHeard: Object.fromEntries(fenced.map((node) => [node, evidence(node)])) }
+    },
+    lastVeto: () => lastVeto,
+  }
+}

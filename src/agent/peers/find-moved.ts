@@ -1,0 +1,46 @@
+/** Looks on the Nodes where those are whom this agent misses: they may have moved (docs/protocol/membership.md, "Addresses"). Adapter shell. */
+import type { KubeClient } from '../../kubernetes/client.ts'
+import { nodeView, paths } from '../../kubernetes/resources.ts'
+import type { Log } from '../../observe/log.ts'
+import { isHeard } from '../../protocol/contact.ts'
+import { nodeId } from '../../protocol/ids.ts'
+import { hasPermit } from '../../protocol/running.ts'
+import type { State } from '../../protocol/state.ts'
+import type { Network } from './network.ts'
+import { AGENT_ANNOTATION, parseIdentity } from '../state/membership-source.ts'
+
+export interface FindMovedOptions {
+  readonly client: KubeClient
+  readonly nowMs: () => number
+  readonly state: () => State
+  readonly isCoordinator: () => boolean
+  readonly introduce: Network['introduce']
+  readonly log: Log
+}
+
+const LOOK_EVERY_MS = 10_000
+
+/** @returns what is asked about twice a second */
+export function createFindMoved({ client, nowMs, state, isCoordinator, introduce, log }: FindMovedOptions): () => void {
+  let lookedAtMs = -Infinity
+  const isMissed = (node: string): boolean => !isHeard(state(), nodeId(node), nowMs())
+  const look = async (): Promise<void> => {
+    const { items } = await client.list(paths.nodes, { project: nodeView })
+    const missed = items.filter(({ name }) => isMissed(name))
+    introduce(
+      missed.flatMap(({ name, annotations }) => {
+        const identity = parseIdentity(annotations[AGENT_ANNOTATION])
+        return typeof identity === 'string' ? [] : [{ node: nodeId(name), addresses: identity.addresses }]
+      }),
+    )
+  }
+  return () => {
+    const { durable, process } = state()
+    if (!process.isApiReachable || nowMs() - lookedAtMs < LOOK_EVERY_MS) return
+    if (durable.membership?.members.some(({ node }) => isMissed(node)) !== true) return
+    // One of those with a permit is enough: the next epoch tells the others.
+    if (hasPermit(state(), nowMs()) && !isCoordinator()) return
+    lookedAtMs = nowMs()
+    look().catch((error: unknown) => log.debug({ error }, 'the Nodes could not be looked at'))
+  }
+}

@@ -1,0 +1,260 @@
+/** What an operator can read of this agent: the data of `roomfence status`, and the gauges. Pure reading. */
+import type { ApiReachability } from '../../evidence/api-probe.ts'
+import type { TransportStats } from '../../evidence/transport.ts'
+import type { RecordedReturn } from '../../failover/fence/fence.ts'
+import { droppedLines } from '../../observe/log.ts'
+import type { Metrics } from '../../observe/metrics.ts'
+import { otherTimes, whoLacks } from '../../protocol/agreement.ts'
+import { coordinator, isHeard } from '../../protocol/contact.ts'
+import { type Waiting, waitingFences } from '../../protocol/fence-proposal.ts'
+import { formatOf } from '../../protocol/formats.ts'
+import type { NodeId } from '../../protocol/ids.ts'
+import { JSON_NULL } from '../../protocol/json.ts'
+import { digestOf, fencedNodes, memberOf, type Membership, roomsWithoutVote, votesOf } from '../../protocol/membership.ts'
+import { permitWait } from '../../protocol/permit-wait.ts'
+import { nodeProof } from '../../protocol/proof.ts'
+import { hasPermit, mayRunUntilMs } from '../../protocol/running.ts'
+import { proofTimesOf, type State } from '../../protocol/state.ts'
+import { agreedOf, fenceWithinMs } from '../../protocol/timings.ts'
+import { isWitnessInReach } from '../../protocol/witness-view.ts'
+import type { Known } from '../../conditions/check-line.ts'
+import type { AgentNeed } from '../../conditions/operator-needs.ts'
+import { type LossFacts, roomLosses, volumesWithoutReplica, waitForVote } from '../../conditions/room-loss.ts'
+import type { DatastoreStatus } from '../../datastore/runtime/datastore-status.ts'
+import type { StorageStatus } from '../../storage/drbd/runtime/storage-status.ts'
+import type { WorkInForce } from '../journal/operator-work.ts'
+import type { Veto } from '../journal/verdicts.ts'
+
+const INFINITE_SECONDS = 3600
+
+const seconds = (ms: number): number => Math.round(Math.max(-INFINITE_SECONDS, Math.min(INFINITE_SECONDS, ms / 1000)) * 1000) / 1000
+
+const waitingStatus = ({ nodes, sinceMs, reason, next }: Waiting, nowMs: number) => ({
+  nodes,
+  silentSeconds: seconds(nowMs - sinceMs),
+  reason,
+  next,
+})
+
+/** As it comes out of the JSON on the control socket. */
+export type AgentStatus = ReturnType<typeof statusOf>
+
+/** What the parts around the protocol say of themselves. */
+interface ShellStatus {
+  readonly operatorNeeds: readonly AgentNeed[]
+  readonly underWay: readonly string[]
+  readonly returns: readonly RecordedReturn[]
+  readonly isArmed: boolean
+  readonly blindness: string | undefined
+  readonly api: Pick<ApiReachability, 'isReachable' | 'failure'>
+  readonly storage: StorageStatus
+  readonly datastore?: DatastoreStatus | undefined
+  readonly unplacedPods: LossFacts['unplacedPods']
+  readonly instanceNodes?: readonly string[]
+  readonly paths: readonly string[]
+  readonly heardOnMs: ReadonlyMap<string, number>
+  readonly lastVeto: Veto | undefined
+  readonly isOnHost?: boolean
+  readonly operatorWork: readonly WorkInForce[]
+}
+
+export function statusOf(state: State, nowMs: number, shell: ShellStatus) {
+  const { membership, accepted, killedEpoch } = state.durable
+  const { target, level, isVerified } = state.process.containment
+  return {
+    operatorNeeds: shell.operatorNeeds,
+    roomLosses: roomLosses(state, shell, nowMs),
+    node: state.self.node,
+    isDryRun: state.brakes.isDryRun,
+    /** This is the host agent. */
+    isOnHost: shell.isOnHost === true,
+    room: state.self.room,
+    incarnation: state.self.incarnation,
+    bootId: state.self.bootId,
+    epoch: membership?.epoch ?? JSON_NULL,
+    clusterId: membership?.clusterId ?? JSON_NULL,
+    digest: membership ? digestOf(membership) : JSON_NULL,
+    cause: membership?.cause ?? JSON_NULL,
+    isInstalled: state.epoch.isInstalled,
+    fencingPausedBy: membership?.fencingPausedBy ?? JSON_NULL,
+    operatorWork: shell.operatorWork,
+    formats: membership ? formatsStatus(state, membership, nowMs) : JSON_NULL,
+    times: membership ? timesStatus(state, membership, nowMs) : JSON_NULL,
+    members:
+      membership?.members.map(({ node, room, standing, lastFence, isInMaintenance }) => ({
+        node,
+        room,
+        standing,
+        lastFence,
+        isInMaintenance,
+      })) ?? [],
+    roomsWithoutVote: membership ? roomsWithoutVote(membership).map((room) => waitForVote(membership, room, shell.instanceNodes)) : [],
+    votes: membership ? Object.fromEntries(votesOf(membership)) : {},
+    permitRemainingSeconds: seconds(mayRunUntilMs(state) - nowMs),
+    permitWait: permitWait(state, nowMs) ?? JSON_NULL,
+    containment: { target, level, isVerified, blindness: shell.blindness ?? JSON_NULL },
+    killedEpoch,
+    hasConflict: state.epoch.hasConflict,
+    brokenInvariant: state.process.broken ?? JSON_NULL,
+    coordinator: coordinator(state, nowMs) ?? JSON_NULL,
+    peers: peersStatus(state, nowMs, shell),
+    fencedAfterSeconds: fencedAfter(state),
+    witness: {
+      seat: membership?.witness ?? JSON_NULL,
+      ackedSecondsAgo: seconds(nowMs - state.process.witness.ackedAtMs),
+      failure: state.process.witness.failure ?? JSON_NULL,
+    },
+    api: { isReachable: shell.api.isReachable ?? JSON_NULL, failure: shell.api.failure },
+    watchdog: { isArmed: shell.isArmed, timeoutMs: state.process.watchdogMs ?? JSON_NULL },
+    proposal: state.epoch.attempt ? { phase: state.epoch.attempt.phase, epoch: state.epoch.attempt.proposal.epoch } : JSON_NULL,
+    accepted: accepted ? { epoch: accepted.membership.epoch, cause: accepted.membership.cause } : JSON_NULL,
+    lastVeto: shell.lastVeto ?? JSON_NULL,
+    waiting: membership ? waitingFences(state, membership, nowMs).map((one) => waitingStatus(one, nowMs)) : [],
+    proofs: membership ? fencedNodes(membership).map((node) => proofStatus(state, node, nowMs)) : [],
+    failovers: shell.underWay,
+    returns: shell.returns,
+    storage: shell.storage,
+    datastore: shell.datastore ?? JSON_NULL,
+  }
+}
+
+/** From the first silence on, where nothing is in the way. */
+const fencedAfter = ({ timings }: State) => ({
+  room: seconds(fenceWithinMs(timings)),
+  node: seconds(timings.detectNodeMs + timings.attemptMs),
+})
+
+/** Which format is in use, and what a newer one waits for. */
+function formatsStatus(state: State, membership: Membership, nowMs: number) {
+  const { formats, process, timings } = state
+  const inUse = formatOf(membership)
+  const isSpoken = process.newerFormatSinceMs !== Infinity
+  return {
+    inUse,
+    newest: formats.most,
+    waitsFor: inUse < formats.most ? whoLacks(state, membership, formats.most, nowMs) : [],
+    raisedInSeconds: isSpoken ? seconds(process.newerFormatSinceMs + timings.formatRaiseMs - nowMs) : JSON_NULL,
+  }
+}
+
+/** What all go by, what the proofs count with, and whose configuration says otherwise. */
+const timesStatus = (state: State, membership: Membership, nowMs: number) => ({
+  inForce: agreedOf(state.timings),
+  proofs: agreedOf(proofTimesOf(state)),
+  others: otherTimes(state, membership, nowMs),
+})
+
+/** When one comes that comes by itself: in so many seconds; null: nobody knows, or it is there. */
+function proofStatus(state: State, node: NodeId, nowMs: number) {
+  const proof = nodeProof(state, node, nowMs)
+  const isDated = !proof.isProved && proof.readyAtMs !== undefined
+  return { node, ...proof, readyInSeconds: isDated ? seconds((proof.readyAtMs ?? nowMs) - nowMs) : JSON_NULL }
+}
+
+const peersStatus = (
+  state: State,
+  nowMs: number,
+  { paths, heardOnMs }: { readonly paths: readonly string[]; readonly heardOnMs: ReadonlyMap<string, number> },
+) =>
+  [...state.process.contacts]
+    .filter(([node]) => node !== state.self.node)
+    .map(([node, contact]) => ({
+      node,
+      heardSecondsAgo: seconds(nowMs - contact.heardAtMs),
+      pathSecondsAgo: Object.fromEntries(paths.map((path) => [path, seconds(nowMs - (heardOnMs.get(`${node} ${path}`) ?? -Infinity))])),
+      storageSecondsAgo: seconds(nowMs - contact.storageAtMs),
+      isApiReachable: contact.statement?.isApiReachable ?? JSON_NULL,
+      epoch: contact.epoch,
+      watchdogMs: contact.statement?.watchdogMs ?? JSON_NULL,
+      killedEpoch: contact.statement?.killedEpoch ?? JSON_NULL,
+      isInSync: contact.statement?.isInSync ?? JSON_NULL,
+    }))
+
+/**
+ * Ready is what has nothing to wait for: an update of the agents goes on while a room is fenced, and before genesis. A node that lost its permit is not, or a
+ * bad version would pause one node after the other.
+ */
+export function readinessOf(state: State, nowMs: number): { readonly isReady: boolean; readonly text: string } {
+  const { durable, process, self } = state
+  if (process.broken) return { isReady: false, text: `an error of roomfence itself, see the log: ${process.broken.text}` }
+  if (!durable.membership) return { isReady: true, text: 'this agent waits for genesis: run roomfence init once every agent runs' }
+  if (hasPermit(state, nowMs)) return { isReady: true, text: 'ok' }
+  if (memberOf(durable.membership, self.node)?.standing !== 'fenced')
+    return {
+      isReady: false,
+      text: `this node has no permit: its workloads are paused. ${permitWait(state, nowMs)?.reason ?? ''}`.trimEnd(),
+    }
+  const isKilled = process.containment.level === 'kill' && process.containment.isVerified
+  return isKilled
+    ? { isReady: true, text: 'this node is fenced, and its workloads are killed' }
+    : { isReady: false, text: 'this node is fenced, and the kill of its workloads is not verified yet' }
+}
+
+export function updateMetrics(metrics: Metrics, state: State, packets: TransportStats, storage: StorageStatus, nowMs: number): void {
+  const { membership } = state.durable
+  metrics.epoch.set(membership?.epoch ?? -1)
+  metrics.isInstalled.set(state.epoch.isInstalled ? 1 : 0)
+  metrics.permitRemaining.set(seconds(mayRunUntilMs(state) - nowMs))
+  metrics.containmentVerified.set(state.process.containment.target !== 'none' && state.process.containment.isVerified ? 1 : 0)
+  const maintained = new Set(membership?.members.filter(({ isInMaintenance }) => isInMaintenance).map(({ node }) => node))
+  metrics.fencedNodes.set(membership ? fencedNodes(membership).filter((node) => !maintained.has(node)).length : 0)
+  metrics.fencingSuspended.set(typeof membership?.fencingPausedBy === 'string' ? 1 : 0)
+  metrics.roomsWithoutVote.set(membership ? roomsWithoutVote(membership).length : 0)
+  // One that was taken out for good is in maintenance for ever.
+  metrics.nodesInMaintenance.set([...maintained].filter((node) => isHeard(state, node, nowMs)).length)
+  metrics.conflict.set(state.epoch.hasConflict ? 1 : 0)
+  metrics.invariantBroken.set(state.process.broken ? 1 : 0)
+  metrics.formatInUse.set(membership ? formatOf(membership) : 0)
+  metrics.formatNewest.set(state.formats.most)
+  metrics.notUnderstood.set(state.epoch.isUnderstood ? 0 : 1)
+  metrics.otherTimes.reset()
+  if (membership) for (const { node, name } of otherTimes(state, membership, nowMs)) metrics.otherTimes.set({ peer: node, time: name }, 1)
+  for (const [node, contact] of state.process.contacts) {
+    if (node === state.self.node) continue
+    if (maintained.has(node)) metrics.peerSilence.remove({ peer: node })
+    else metrics.peerSilence.set({ peer: node }, seconds(nowMs - contact.heardAtMs))
+    metrics.peerStorageConnected.set({ peer: node }, nowMs - contact.storageAtMs < state.timings.detectMs ? 1 : 0)
+  }
+  // The transport and the log count; the metrics follow them.
+  metrics.logLinesDropped.reset()
+  metrics.logLinesDropped.inc(droppedLines())
+  metrics.packetsSent.reset()
+  metrics.packetsSent.inc(packets.sent)
+  metrics.packetsReceived.reset()
+  metrics.packetsReceived.inc(packets.received)
+  metrics.packetsUnsent.reset()
+  for (const [reason, count] of Object.entries(packets.unsent)) metrics.packetsUnsent.inc({ reason }, count)
+  metrics.receiveBuffer.set(packets.receiveBufferBytes)
+  metrics.witnessReachable.set(isWitnessInReach(state, nowMs) ? 1 : 0)
+  metrics.witnessVoting.set(membership?.witness?.isVoting === true ? 1 : 0)
+  metrics.apiReachable.set(state.process.isApiReachable ? 1 : 0)
+  showStorage(metrics, storage)
+  metrics.volumesWithoutReplica.reset()
+  for (const [room, count] of volumesWithoutReplica(state, storage.volumes)) metrics.volumesWithoutReplica.set({ room }, count)
+}
+
+/** The BMC of a lost node is silent with its room: that is no news. */
+export function showBmcs({ bmcsUnusable }: Metrics, { durable: { membership } }: State, bmcs: Known['bmcs']): void {
+  const fenced = new Set<string>(membership ? fencedNodes(membership) : [])
+  bmcsUnusable.set(bmcs.filter(({ node, problem }) => problem !== undefined && !fenced.has(node)).length)
+}
+
+/** Who has no permit cannot tell, and shows nothing: else one node that is cut off would speak for all. */
+export function showRoomLosses(metrics: Metrics, state: State, facts: LossFacts, nowMs: number): void {
+  metrics.roomSurvivable.reset()
+  if (!hasPermit(state, nowMs)) return
+  for (const { room, isSurvivable } of roomLosses(state, facts, nowMs)) metrics.roomSurvivable.set({ room }, isSurvivable ? 1 : 0)
+}
+
+function showStorage(metrics: Metrics, { volumes, alarms }: StorageStatus): void {
+  metrics.storageResources.set(volumes.length)
+  metrics.storageUnprotected.set(volumes.filter(({ hasFreezeMode }) => !hasFreezeMode).length)
+  metrics.storageFrozen.set(volumes.filter(({ role, isFrozen }) => role === 'Primary' && isFrozen).length)
+  for (const [kind, gauge] of [
+    ['path-cut', metrics.storagePathCut],
+    ['replica-skipped', metrics.replicasSkipped],
+  ] as const) {
+    gauge.reset()
+    for (const alarm of alarms) if (alarm.kind === kind) gauge.inc({ peer: alarm.peer })
+  }
+}

@@ -1,0 +1,128 @@
+/** Lines of `roomfence check` about what this agent sees of the others. Pure. */
+import { otherTimes, whoLacks } from '../protocol/agreement.ts'
+import { contactOf, isHeard } from '../protocol/contact.ts'
+import type { Member } from '../protocol/membership.ts'
+import { type CheckFinding, type CheckLine, fail, type Known, peersOf, secondsAgo, warn, when } from './check-line.ts'
+import { namesOf } from './room-loss.ts'
+
+/** Two of three probes were lost. */
+const LARGE_PACKETS_LOST_MS = 75_000
+const RECENT_MS = 600_000
+
+export const peerLines: readonly CheckLine[] = [
+  {
+    group: 'other nodes',
+    claim: 'every node is heard on every path',
+    findings: pathFindings,
+  },
+  {
+    group: 'other nodes',
+    claim: 'packets of 1200 bytes go there and back on every path',
+    findings: largePacketFindings,
+  },
+  {
+    group: 'other nodes',
+    claim: 'all agents have the same key',
+    findings: ({ otherKeyAtMs, nowMs }) =>
+      when(nowMs - otherKeyAtMs < RECENT_MS, () =>
+        warn(
+          `packets with another key came, ${secondsAgo(otherKeyAtMs, nowMs)}`,
+          'docs/operations.md, "Keys"; if all have the same one, somebody else sends here',
+        ),
+      ),
+  },
+  {
+    group: 'other nodes',
+    claim: 'all clocks run at the same speed',
+    findings: clockFindings,
+  },
+  {
+    group: 'other nodes',
+    claim: 'all agents are in dry run, or none',
+    findings: (known) => {
+      const { isDryRun } = known.state.brakes
+      const others = peersOf(known).filter(({ node }) => (contactOf(known.state, node).statement?.isDryRun ?? isDryRun) !== isDryRun)
+      const text = `${known.state.self.node} is${isDryRun ? '' : ' not'} in dry run, unlike ${namesOf(others)}`
+      return when(others.length > 0, () => warn(text, 'the same isDryRun in every configuration, then restart the agents'))
+    },
+  },
+  {
+    group: 'other nodes',
+    claim: 'all configurations say the times that are in force',
+    findings: timesFindings,
+  },
+  {
+    group: 'other nodes',
+    claim: 'all agents and the witness have the version of this one, or a newer one',
+    findings: versionFindings,
+  },
+]
+
+function timesFindings({ state, nowMs }: Known): readonly CheckFinding[] {
+  const { membership } = state.durable
+  if (!membership) return []
+  const others = otherTimes(state, membership, nowMs)
+  const text = others.map(({ node, name, value }) => `${name} is ${value} on ${node}, and ${state.timings[name]} in force`).join('; ')
+  const next = 'the same timings in every configuration, then restart the agents: what all say is taken over'
+  // In the first format each goes by its own, and the others count with theirs.
+  return when(others.length > 0, () => (membership.times ? warn(text, next) : fail(`${text}: a proof may come too early`, next)))
+}
+
+/** Who is not heard has a line of its own. */
+function versionFindings({ state, nowMs }: Known): readonly CheckFinding[] {
+  const { membership } = state.durable
+  const lacking = membership ? whoLacks(state, membership, state.formats.most, nowMs) : []
+  const silent = new Set<string>(membership?.members.filter(({ node }) => !isHeard(state, node, nowMs)).map(({ node }) => node))
+  const older = lacking.filter((name) => !silent.has(name))
+  return when(older.length > 0, () => warn(`${older.join(', ')}: an older version, so nothing new is used yet`, 'update them, too'))
+}
+
+function pathFindings(known: Known): readonly CheckFinding[] {
+  const { state, nowMs, paths, heardOnMs } = known
+  const isSilentOn = ({ node }: Member, path: string): boolean =>
+    nowMs - (heardOnMs.get(`${node} ${path}`) ?? -Infinity) > state.timings.detectMs
+  const silent = peersOf(known).filter(({ node }) => !isHeard(state, node, nowMs))
+  const heard = peersOf(known).filter((member) => !silent.includes(member))
+  return [
+    ...when(silent.length > 0, () => fail(`not heard: ${namesOf(silent)}`, 'kubectl -n roomfence get pods -o wide; then the links')),
+    ...paths
+      .map((path) => ({ path, peers: heard.filter((member) => isSilentOn(member, path)) }))
+      .filter(({ peers }) => peers.length > 0)
+      .map(({ path, peers }) =>
+        warn(`not heard on path ${path}: ${namesOf(peers)}`, 'that network, its firewall, and paths in the configuration'),
+      ),
+  ]
+}
+
+/** Who is not heard on a path at all is named for that. */
+function largePacketFindings(known: Known): readonly CheckFinding[] {
+  const { state, nowMs, paths, heardOnMs, unansweredSinceMs } = known
+  return paths
+    .map((path) => ({
+      path,
+      peers: peersOf(known).filter(({ node }) => {
+        const key = `${node} ${path}`
+        const isHeardThere = nowMs - (heardOnMs.get(key) ?? -Infinity) <= state.timings.detectMs
+        return isHeardThere && nowMs - (unansweredSinceMs.get(key) ?? Infinity) > LARGE_PACKETS_LOST_MS
+      }),
+    }))
+    .filter(({ peers }) => peers.length > 0)
+    .map(({ path, peers }) =>
+      fail(
+        `small packets pass on path ${path}, and large ones do not: ${namesOf(peers)}`,
+        'the MTU of that network, tunnels and firewalls among it: ping -M do -s 1200 NODE',
+      ),
+    )
+}
+
+/** Each clock may be wrong by `clockRateError`; proofs count with no more. */
+function clockFindings({ state: { timings }, clockRates }: Known): readonly CheckFinding[] {
+  const most = (1 + timings.clockRateError) / (1 - timings.clockRateError) - 1
+  const wrong = [...clockRates].filter(([, { share, error }]) => Math.abs(share) - error > most)
+  return wrong.map(([node, { share }]) =>
+    fail(
+      `the clock of ${node} runs ${Math.abs(share * 100).toFixed(1)} % ${share > 0 ? 'faster' : 'slower'} than this one: a proof may come too early`,
+      'chronyc tracking, on both nodes; then the clock source of the machine',
+    ),
+  )
+}

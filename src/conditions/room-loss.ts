@@ -1,0 +1,280 @@
+/** May this room be lost now, and if not, why not? What this agent knows, played against the loss of each room (docs/verify.md, "May a room be lost now?"). Pure. */
+import { firstNames } from '../protocol/first-names.ts'
+import { contactOf, isHeard } from '../protocol/contact.ts'
+import type { NodeId, Room } from '../protocol/ids.ts'
+import { isMajority, type Member, type Membership, nodeVoter, roomsWithoutVote, votesOf, witnessVoter } from '../protocol/membership.ts'
+import { hasPermit } from '../protocol/running.ts'
+import type { State } from '../protocol/state.ts'
+import { isWitnessInReach } from '../protocol/witness-view.ts'
+import type { DatastoreStatus } from '../datastore/runtime/datastore-status.ts'
+import type { StorageStatus } from '../storage/drbd/runtime/storage-status.ts'
+
+export interface Obstacle {
+  readonly reason: string
+  /** What to do about it before the room is lost, with the command where there is one. */
+  readonly next: string
+}
+
+export interface RoomLoss {
+  readonly room: Room
+  /** The cluster gets on by itself if the room is lost now. */
+  readonly isSurvivable: boolean
+  /** Nothing runs there: it is lost already, or out of service. */
+  readonly isFenced: boolean
+  readonly obstacles: readonly Obstacle[]
+}
+
+/** What the agent's other parts know. */
+export interface LossFacts {
+  readonly storage: Pick<StorageStatus, 'volumes'>
+  /** Undefined where this node has no instance of it. */
+  readonly datastore?: DatastoreStatus | undefined
+  /** The nodes with its instances. */
+  readonly instanceNodes?: readonly string[]
+  /** Pods that would find no node, by the room that is lost. Only the agent that counts them knows it. */
+  readonly unplacedPods: ReadonlyMap<string, number>
+}
+
+interface Loss {
+  readonly state: State
+  readonly now: Membership
+  readonly nowMs: number
+  readonly room: Room
+  readonly lost: readonly Member[]
+  /** Who would be left to go on: not fenced, in another room. */
+  readonly remaining: readonly Member[]
+}
+
+export function roomLosses(state: State, facts: LossFacts, nowMs: number): readonly RoomLoss[] {
+  const now = state.durable.membership
+  if (!now) return []
+  const running = now.members.filter(({ standing }) => standing !== 'fenced')
+  return [...new Set(now.members.map(({ room }) => room))].sort().map((room) => {
+    const lost = running.filter((member) => member.room === room)
+    const loss = { state, now, nowMs, room, lost, remaining: running.filter((member) => member.room !== room) }
+    const obstacles = lost.length === 0 ? [] : obstaclesOf(loss, facts)
+    return { room, isSurvivable: obstacles.length === 0, isFenced: lost.length === 0, obstacles }
+  })
+}
+
+function obstaclesOf(loss: Loss, facts: LossFacts): readonly Obstacle[] {
+  const { state, nowMs, remaining } = loss
+  const { node } = state.self
+  if (!hasPermit(state, nowMs))
+    return [
+      {
+        reason: `${node} has no permit, so it cannot tell`,
+        next: 'ask on another node: roomfence status. If none has one: see "permitWait"',
+      },
+    ]
+  if (remaining.length === 0) return [nobodyRemaining(loss)]
+  const found = [
+    suspended(loss),
+    ...votesMissing(loss, facts),
+    apiOutOfReach(loss),
+    unproved(loss, facts),
+    unconfirmed(loss, facts),
+    onlyHere(loss, facts),
+    unplaced(loss, facts),
+    datastoreLost(loss, facts),
+  ]
+  return found.filter((one) => one !== undefined)
+}
+
+/** As the commands take them. */
+export const namesOf = (members: readonly Member[]): string => members.map(({ node }) => node).join(',')
+
+function nobodyRemaining({ now, room }: Loss): Obstacle {
+  const others = now.members.filter((member) => member.room !== room)
+  const inMaintenance = others.filter(({ isInMaintenance }) => isInMaintenance)
+  const reason = `nothing runs in another room than ${room}`
+  if (others.length === 0) return { reason: `${reason}: there is none`, next: 'give the nodes of the other room their room label' }
+  return inMaintenance.length > 0
+    ? {
+        reason: `${reason}: in maintenance are ${namesOf(inMaintenance)}`,
+        next: `roomfence end-maintenance --node ${namesOf(inMaintenance)} --by NAME`,
+      }
+    : {
+        reason: `${reason}: fenced are ${namesOf(others)}`,
+        next: `when they are well again: roomfence unfence --node ${namesOf(others)} --by NAME`,
+      }
+}
+
+/** Only a standby can lack something. */
+function datastoreLost({ state, lost }: Loss, { datastore }: LossFacts): Obstacle | undefined {
+  if (!datastore || datastore.isInSync || datastore.role === 'unknown') return undefined
+  const { other, role, weakness } = datastore
+  const primary = role === 'primary' ? state.self.node : other
+  return lost.some(({ node }) => node === primary)
+    ? {
+        reason: `the datastore's standby may lack writes${weakness === null ? '' : `: ${weakness}`}`,
+        next: 'mend its replication: docs/protocol/datastore.md',
+      }
+    : undefined
+}
+
+const suspended = ({ now }: Loss): Obstacle | undefined =>
+  now.fencingPausedBy === null
+    ? undefined
+    : { reason: `fencing is suspended by ${now.fencingPausedBy}`, next: 'roomfence resume --by NAME' }
+
+/** Those who are left must choose the fence. */
+function votesMissing(loss: Loss, { instanceNodes }: LossFacts): readonly Obstacle[] {
+  const { state, now, nowMs, room, remaining } = loss
+  const voters = remaining.filter(({ standing }) => standing === 'voting')
+  const absent = voters.map((member) => ({ member, why: whyAbsent(state, member.node, nowMs) })).filter(({ why }) => why !== undefined)
+  const present = new Set(
+    voters.filter((member) => !absent.some((one) => one.member === member)).map(({ node, incarnation }) => nodeVoter(node, incarnation)),
+  )
+  if (now.witness?.isVoting === true && isWitnessInReach(state, nowMs) && !state.process.witness.isStale)
+    present.add(witnessVoter(now.witness.incarnation))
+  if (isMajority(votesOf(now), (voter) => present.has(voter))) return []
+  const byReason = Map.groupBy(absent, ({ why }) => why ?? '')
+  const found: readonly Obstacle[] = [
+    ...[...byReason].map(([why, ones]) => ({
+      reason: `${namesOf(ones.map(({ member }) => member))} would not vote: ${why}`,
+      next: NEXT[why] ?? '',
+    })),
+    ...roomsWithoutVote(now)
+      .filter((other) => other !== room)
+      .map((other) => ({ reason: `room ${other} has no vote`, next: waitForVote(now, other, instanceNodes) })),
+    ...witnessMissing(loss),
+  ]
+  return found.length > 0 ? found : [{ reason: 'too few votes would be left', next: confirmLater(room) }]
+}
+
+const SILENT = 'not heard'
+const DRY_RUN = 'dry run'
+const LEAVING = 'its agent stops'
+const NEXT: Readonly<Record<string, string>> = {
+  [SILENT]: 'look at their agents and links: kubectl -n roomfence get pods -o wide',
+  [DRY_RUN]: 'set isDryRun: false in the configuration, and restart the agents',
+  [LEAVING]: 'wait until it runs again',
+}
+
+function whyAbsent(state: State, node: NodeId, nowMs: number): string | undefined {
+  if (node === state.self.node) return state.brakes.isDryRun ? DRY_RUN : state.process.isLeaving ? LEAVING : undefined
+  if (!isHeard(state, node, nowMs)) return SILENT
+  const { statement } = contactOf(state, node)
+  if (statement?.isDryRun === true) return DRY_RUN
+  return statement?.isLeaving === true ? LEAVING : undefined
+}
+
+function witnessMissing({ state, now, nowMs, room }: Loss): readonly Obstacle[] {
+  const { failure: why, isStale } = state.process.witness
+  const because = why === undefined ? '' : ` (${why})`
+  if (!now.witness)
+    return [
+      { reason: 'there is no witness, and the others have too few votes without one', next: `set up a witness, or ${confirmLater(room)}` },
+    ]
+  if (!isWitnessInReach(state, nowMs))
+    return [
+      {
+        reason: `the witness does not answer ${state.self.node}${because}`,
+        next: `start the witness or mend the way to it; else, ${confirmLater(room)}`,
+      },
+    ]
+  return now.witness.isVoting && !isStale
+    ? []
+    : [{ reason: 'the witness answers, and has no vote yet', next: 'wait: it gets its vote back by itself' }]
+}
+
+const confirmLater = (room: Room): string => `once ${room} is lost and off: roomfence confirm-dead --room ${room} --by NAME`
+
+/** Who is left must reach an API server, or nothing starts elsewhere. */
+function apiOutOfReach({ state, remaining, nowMs }: Loss): Obstacle | undefined {
+  const heard = remaining.filter(({ node }) => node === state.self.node || isHeard(state, node, nowMs))
+  const isReaching = ({ node }: Member): boolean =>
+    node === state.self.node ? state.process.isApiReachable : contactOf(state, node).statement?.isApiReachable === true
+  return heard.length === 0 || heard.some(isReaching)
+    ? undefined
+    : {
+        reason: `none of ${namesOf(heard)} reaches an API server, so nothing would start there`,
+        next: 'bring the API server back: kubectl get --raw /readyz',
+      }
+}
+
+/** Without a watchdog that others know of, and without freeze mode, nothing proves that a lost node has stopped. */
+function unproved({ state, lost }: Loss, { storage: { volumes } }: LossFacts): Obstacle | undefined {
+  if (volumes.length > 0 && volumes.every(({ hasFreezeMode }) => hasFreezeMode)) return undefined
+  const watchdogOf = (node: NodeId): number | undefined =>
+    node === state.self.node ? state.process.watchdogMs : contactOf(state, node).statement?.watchdogMs
+  const without = lost.filter(({ node }) => watchdogOf(node) === undefined)
+  return without.length === 0
+    ? undefined
+    : {
+        reason: `${namesOf(without)}: no working watchdog and no freeze mode, so its VMs would wait for an operator`,
+        next: 'on each of them: roomfence status -o wide, fields watchdog and storage.volumes',
+      }
+}
+
+/** A replica here takes over only when the end that writes has said that it has everything. */
+function unconfirmed({ state, room, lost }: Loss, { storage: { volumes } }: LossFacts): Obstacle | undefined {
+  if (state.self.room === room) return undefined
+  const names = new Set<string>(lost.map(({ node }) => node))
+  const unsure = volumes.filter(({ unconfirmedBy }) => unconfirmedBy.some((peer) => names.has(peer))).map(({ resource }) => resource)
+  return unsure.length === 0
+    ? undefined
+    : {
+        reason: `${unsure.join(', ')}: it is not certain that the replica on ${state.self.node} has all writes`,
+        next: 'wait some seconds after a connect, and for a resync: drbdsetup status',
+      }
+}
+
+/** Volumes that are written here, and of which none of these nodes has all. */
+function withoutReplicaOn(members: readonly Member[], volumes: LossFacts['storage']['volumes']): readonly string[] {
+  const nodes = new Set<string>(members.map(({ node }) => node))
+  return volumes
+    .filter(({ role, currentPeers }) => role === 'Primary' && currentPeers?.every((peer) => !nodes.has(peer)) === true)
+    .map(({ resource }) => resource)
+}
+
+/** By room, of those others in which something runs: one that is lost has none of anything. */
+export function volumesWithoutReplica({ self, durable }: State, volumes: LossFacts['storage']['volumes']): ReadonlyMap<Room, number> {
+  const running = (durable.membership?.members ?? []).filter(({ standing, room }) => standing !== 'fenced' && room !== self.room)
+  return new Map([...Map.groupBy(running, ({ room }) => room)].map(([room, members]) => [room, withoutReplicaOn(members, volumes).length]))
+}
+
+/** What is written in this room, and in no other one: nobody there can tell. */
+function onlyHere({ state, room, remaining }: Loss, { storage: { volumes } }: LossFacts): Obstacle | undefined {
+  if (state.self.room !== room) return undefined
+  const names = withoutReplicaOn(remaining, volumes)
+  return names.length === 0
+    ? undefined
+    : {
+        reason: `${firstNames(names)}: no other room has a replica that is UpToDate`,
+        next: 'drbdsetup status: connect the replica there, or wait for its resync; else make one there',
+      }
+}
+
+function unplaced({ room }: Loss, { unplacedPods }: LossFacts): Obstacle | undefined {
+  const pods = unplacedPods.get(room) ?? 0
+  return pods === 0
+    ? undefined
+    : { reason: `${pods} pods would find no node by their requests`, next: 'add nodes or lower requests; the log of this agent names them' }
+}
+
+/** Who is missing for a room to vote again. */
+export function waitForVote({ members }: Membership, room: Room, instanceNodes: readonly string[] = []): string {
+  const counted = members.filter((member) => member.room === room && !member.isInMaintenance)
+  const fenced = counted.filter(({ standing }) => standing === 'fenced').map(({ node }) => node)
+  const away = fenced.length > 0 ? `; fenced are ${fenced.join(', ')}: one that stays away for good, put in maintenance` : ''
+  const [holder] = counted.filter(({ node }) => instanceNodes.includes(node))
+  const among = holder ? `, ${holder.node} with the datastore among them` : ''
+  return `room ${room} votes again when ${Math.floor(counted.length / 2) + 1} of its ${counted.length} nodes are back and in sync${among}${away}`
+}
+
+/** The answer in words: a line a room, and under a "no" each reason with what to do. */
+export function lossLines(losses: readonly RoomLoss[]): readonly string[] {
+  if (losses.length === 0) return ['No room may be lost yet: roomfence has not begun. Next: roomfence init']
+  return losses.flatMap(({ room, isFenced, isSurvivable, obstacles }) => [
+    `May room ${room} be lost now? ${isFenced ? 'It is fenced already: nothing runs there.' : isSurvivable ? 'Yes.' : 'NO:'}`,
+    ...obstacles.flatMap(({ reason, next }) => [`  - ${reason}`, `    next: ${next}`]),
+  ])
+}
+
+/** Why a volume has no freeze mode, in one text, or none. A connection to a fenced node has none while it is fenced: roomfence took it off. */
+export function freezeReasons(reasons: readonly string[], fenced: readonly string[]): readonly string[] {
+  const left = reasons.filter((reason) => !fenced.some((node) => reason.startsWith(`fencing to ${node} is `)))
+  return left.length === 0 ? [] : [`no freeze mode: ${left.join('; ')}`]
+}

@@ -1,0 +1,45 @@
+/** The replies to an operator who decides on the datastore's instance here. Pure. */
+import { isOld, lossOf, type TakeoverFacts, type TakeoverStep } from '../takeover.ts'
+import type { NodeId } from '../../protocol/ids.ts'
+import { memberOf } from '../../protocol/membership.ts'
+import type { YesOrNo } from '../../protocol/yes-or-no.ts'
+
+/** In the form of every reply to an operator. */
+export type TakeoverReply = YesOrNo<
+  'isAccepted',
+  {
+    readonly nodes: readonly NodeId[]
+    readonly text: string
+    /** The instance here goes on for this one; undefined: it does not. */
+    readonly approvedFence: number | undefined
+  }
+>
+
+/** That the instance here goes on, whatever it lacks. */
+export function replyToApproval(step: TakeoverStep, facts: TakeoverFacts | undefined, by: string): TakeoverReply {
+  if (by.trim() === '') return { isAccepted: false, reason: 'say who asks: --by NAME' }
+  const lost = facts && memberOf(facts.membership, facts.other)
+  if (step.kind !== 'wait' || !facts || lost?.standing !== 'fenced')
+    return { isAccepted: false, reason: 'the datastore here does not wait for an operator' }
+  const { other, self, isOtherOff } = facts
+  // Without its last statement the other instance may go on acknowledging writes for as long as it runs.
+  if (!isOtherOff) return { isAccepted: false, reason: `nobody has confirmed that ${other} is off: ${step.next}` }
+  const text = `the datastore goes on with the instance of ${self}, by ${by}, and gives up ${lossOf(facts)}. Keep that of ${other} from starting until it is made anew as a standby`
+  return { isAccepted: true, nodes: [], text, approvedFence: lost.lastFence }
+}
+
+/** That the primary here takes writes without the other instance for a while, which may then be changed or stopped. */
+export function replyToRelease(facts: TakeoverFacts | undefined, isOn: boolean, by: string): TakeoverReply {
+  if (by.trim() === '') return { isAccepted: false, reason: 'say who asks: --by NAME' }
+  if (!facts) return { isAccepted: false, reason: 'nothing is known of the datastore’s instance here yet: roomfence status says why' }
+  const { self, other, reading, membership } = facts
+  const accepted = (text: string): TakeoverReply => ({ isAccepted: true, nodes: [], text, approvedFence: undefined })
+  if (!isOn) return accepted(`writes wait for the instance of ${other} again as soon as it has caught up, by ${by}`)
+  if (reading.role !== 'primary') return { isAccepted: false, reason: `the datastore’s primary is on ${other}: ask there` }
+  const [lost] = [self, other].filter((node) => memberOf(membership, node)?.standing === 'fenced')
+  if (lost !== undefined) return { isAccepted: false, reason: `${lost} is fenced: that decides which instance goes on` }
+  if (isOld(facts)) return { isAccepted: false, reason: `the instance here is old: that of ${other} went on without it` }
+  return accepted(
+    `writes go on without the instance of ${other} as soon as that node has heard of it, by ${by}. If ${self} is lost before you end it, the datastore may wait for an operator. To end it: roomfence end-release-datastore --by NAME`,
+  )
+}

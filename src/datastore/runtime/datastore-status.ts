@@ -1,0 +1,56 @@
+/** What the status page says of the datastore's instance on this node. Pure. */
+import type { InstanceReading } from '../instance.ts'
+import type { TakeoverStep } from '../takeover.ts'
+import { JSON_NULL, type OrNull } from '../../protocol/json.ts'
+
+export interface DatastoreStatus {
+  /** The node with the other instance. */
+  readonly other: string
+  readonly role: 'primary' | 'standby' | 'unknown'
+  /** Why nothing is known of the instance here; null: it answers. */
+  readonly problem: OrNull<string>
+  /** Both instances have every acknowledged write, as the primary's node says. */
+  readonly isInSync: boolean
+  /** Why not, where this node knows it; null: it is in sync, or the other node knows. */
+  readonly weakness: OrNull<string>
+  /** It was told to go on without the other instance. */
+  readonly isReleased: boolean
+  readonly isClosed: boolean
+  /** Other programs that promote here. */
+  readonly otherTools: readonly string[]
+  /** What it stands still for; null: nothing. */
+  readonly waits: OrNull<{ readonly reason: string; readonly next: string }>
+  /** Why this node does not vote yet; null: not for the datastore. */
+  readonly voteWait: OrNull<string>
+}
+
+const RELEASED = 'an operator lets writes go on without it, until: roomfence end-release-datastore --by NAME'
+const TO_RELEASE = 'an operator wants writes to go on without it: they wait until the other node has heard of that'
+
+interface Findings {
+  readonly isInSync: boolean
+  readonly isReleaseAsked: boolean
+  readonly step: TakeoverStep
+  readonly voteWait: string | undefined
+}
+
+export function datastoreStatus(
+  other: string,
+  { reading, problem }: { readonly reading: InstanceReading | undefined; readonly problem: string },
+  { isInSync, isReleaseAsked, step, voteWait }: Findings,
+): DatastoreStatus {
+  const { role = 'unknown', isReleased = false, isClosed = false, otherTools = [] } = reading ?? {}
+  const weakness = isReleaseAsked ? (reading?.isWaiting === true ? TO_RELEASE : RELEASED) : (reading?.weakness ?? '')
+  return {
+    other,
+    role,
+    problem: problem === '' ? JSON_NULL : problem,
+    isInSync,
+    weakness: isInSync || weakness === '' ? JSON_NULL : weakness,
+    isReleased,
+    isClosed,
+    otherTools,
+    waits: step.kind === 'wait' ? { reason: step.reason, next: step.next } : JSON_NULL,
+    voteWait: voteWait ?? JSON_NULL,
+  }
+}

@@ -1,0 +1,371 @@
+/** The datastore's instance on this node: looked at, spoken of, and told what a committed fence asks for (docs/protocol/datastore.md). Adapter shell. */
+import type { Configuration } from '../../config/schema.ts'
+import { createCommand } from '../command.ts'
+import { type Action, type Instance, type InstanceReading, NotRunning } from '../instance.ts'
+import { createPostgres } from '../postgres.ts'
+import { isStarting, securedUntilMs } from '../securing.ts'
+import {
+  countedOnUntilMs,
+  isSecured,
+  isNewest,
+  isReleaseAsked,
+  type KeptDatastore,
+  newMemory,
+  takeoverStep,
+  type TakeoverFacts,
+  type TakeoverStep,
+} from '../takeover.ts'
+import { type LockedSince, lockedSince, datastoreStatement } from '../own-statement.ts'
+import type { DatastoreStatement } from '../../evidence/datastore-statement.ts'
+import type { Received } from '../../evidence/transport.ts'
+import type { Log } from '../../observe/log.ts'
+import type { Metrics } from '../../observe/metrics.ts'
+import { type NodeId, nodeId } from '../../protocol/ids.ts'
+import { type Membership, memberOf } from '../../protocol/membership.ts'
+import { nodeProof, stopsAtMs } from '../../protocol/proof.ts'
+import { hasPermit, waitsForApiAlone } from '../../protocol/running.ts'
+import { proofTimesOf, type State } from '../../protocol/state.ts'
+import { type TakeoverReply, replyToApproval, replyToRelease } from './approval.ts'
+import { type DatastoreStatus, datastoreStatus } from './datastore-status.ts'
+import { createMakingAnew, runConfigured } from './configured-programs.ts'
+import { createMemories, type DatastoreMemory } from './kept-datastore.ts'
+import { createVoting, type Voting } from './voting.ts'
+import { afterStatement, answeredAtMs, isWithdrawn, noteSent, type OtherStatement, type Sent } from '../other-statement.ts'
+
+export interface DatastoreOptions {
+  readonly configuration: Pick<Configuration, 'node' | 'datastore' | 'stateDirectory' | 'isDryRun'>
+  readonly nowMs: () => number
+  readonly state: () => State
+  readonly send: (to: NodeId, message: DatastoreStatement) => void
+  readonly log: Log
+  readonly metrics: Metrics
+  /** By chance: what an earlier life of this agent stated must not be taken for what this one states. */
+  readonly firstSequence: number
+  /** The configured one where it is not given. */
+  readonly instance?: Instance
+}
+
+export interface Datastore {
+  readonly onStatement: (received: Omit<Received, 'message'>, statement: DatastoreStatement) => void
+  /** Asked often: looks at the instance when it is time to. */
+  readonly review: () => void
+  /** Another membership: looks at once. */
+  readonly onLearned: (membership: Membership) => void
+  readonly status: () => DatastoreStatus
+  /** Of a node that was fenced by its own will: nobody needs its instance any more, as far as it knows. */
+  readonly isHandedOver: () => boolean
+  /** Until when a node without a permit may pet its watchdog, as far as the instance goes: nobody writes to it, or the other node counts with that. */
+  readonly securedUntilMs: () => number
+  /** An operator says that the instance here goes on, whatever it lacks, while the present fence stands. */
+  readonly useDatastore: (by: string) => TakeoverReply
+  /** An operator lets writes go on without the other instance, or ends that. */
+  readonly releaseDatastore: (isOn: boolean, by: string) => TakeoverReply
+  readonly voting: Pick<Voting, 'wait'>
+  readonly stop: () => Promise<void>
+}
+
+const CALL_MS = 2_000
+/** What took so long to come says how the instance was, not how it is. */
+const FRESH_MS = 2_000
+/** A takeover takes five looks. More in a row would go on for nothing. */
+const MOST_LOOKS = 10
+const IN_SYNC_MS = 10_000
+
+interface Place {
+  readonly instance: Instance
+  /** What the instance was told last. */
+  lastAction: Action | undefined
+  readonly other: NodeId
+  readonly lookEveryMs: number
+  readonly mayGiveUpMs: number
+  readonly onPromotion: readonly string[]
+  readonly makeAnew: () => void
+  /** The last statements to the other node. */
+  readonly sent: Sent
+}
+
+/** Undefined where this node has no instance. */
+function placeOf({ configuration: { node, datastore }, instance, nowMs, log }: DatastoreOptions): Place | undefined {
+  if (datastore.kind === 'none' || !Object.hasOwn(datastore.instances, node)) return undefined
+  const [other = '', otherName = ''] = Object.entries(datastore.instances).find(([name]) => name !== node) ?? []
+  const { lookEveryMs, mayGiveUpMs, onPromotion } = datastore
+  const configured =
+    datastore.kind === 'postgres'
+      ? createPostgres({ connectionFile: datastore.connectionFile, otherName, timeoutMs: CALL_MS })
+      : createCommand({ program: datastore.program, timeoutMs: CALL_MS })
+  const place = { instance: instance ?? configured, lastAction: undefined, other: nodeId(other), sent: new Map() }
+  return { ...place, lookEveryMs, mayGiveUpMs, onPromotion, makeAnew: createMakingAnew(datastore.onOld, nowMs, log) }
+}
+
+interface Look {
+  readonly beganAtMs: number
+  readonly reading: InstanceReading | undefined
+  /** Nobody can be connected to it. */
+  readonly isDown: boolean
+  readonly problem: string
+  /** What was said of it. */
+  readonly statement: DatastoreStatement | undefined
+  /** What was remembered then. */
+  readonly kept: KeptDatastore
+}
+
+const NOT_LOOKED: Look = {
+  beganAtMs: -Infinity,
+  reading: undefined,
+  isDown: false,
+  problem: 'not looked at yet',
+  statement: undefined,
+  kept: newMemory(0),
+}
+
+/** Reads the instance, and says to the other node what was found. */
+function createLooking(
+  place: Place,
+  { configuration, nowMs, send, log, firstSequence }: DatastoreOptions,
+): (membership: Membership, kept: KeptDatastore, heard: OtherStatement | undefined) => Promise<Look> {
+  const { instance, other } = place
+  const self = nodeId(configuration.node)
+  let since: LockedSince
+  let sequence = firstSequence
+  let weakness = ''
+  const isSecuring = place.mayGiveUpMs > 0 && !configuration.isDryRun
+  return async (membership, kept, heard) => {
+    const beganAtMs = nowMs()
+    const [answer] = await Promise.allSettled([instance.read()])
+    const isFresh = nowMs() - beganAtMs <= FRESH_MS
+    const reading = answer.status === 'fulfilled' && isFresh ? answer.value : undefined
+    const problem = answer.status === 'rejected' ? messageOf(answer.reason) : isFresh ? '' : 'it took too long to answer'
+    const pair = { membership, self, other, kept, lastAction: place.lastAction }
+    since = reading && lockedSince(since, reading, pair)
+    if (reading?.role === 'primary' && reading.weakness !== weakness) {
+      weakness = reading.weakness
+      if (weakness === '') log.info('datastore: no write is acknowledged that the standby lacks')
+      else log.warn(`datastore: the standby may lack writes: ${weakness}`)
+    }
+    sequence += 1
+    const statement = datastoreStatement(reading, since, { ...pair, sequence, isSecuring, heard })
+    noteSent(place.sent, statement, nowMs())
+    send(other, statement)
+    return { beganAtMs, reading, isDown: answer.status === 'rejected' && answer.reason instanceof NotRunning, problem, statement, kept }
+  }
+}
+
+type Act = Extract<TakeoverStep, { readonly kind: 'act' }>
+
+/** Tells the instance what the step says, if this node still may. @returns whether to look again at once */
+function createPerforming(place: Place, { configuration, nowMs, state, log, metrics }: DatastoreOptions) {
+  const { instance, onPromotion } = place
+  const may = (isPermitNeeded: boolean, decidedOn: Membership): boolean => {
+    const now = state()
+    if (configuration.isDryRun || now.process.broken || now.durable.membership !== decidedOn) return false
+    return !isPermitNeeded || hasPermit(now, nowMs()) || waitsForApiAlone(now, nowMs())
+  }
+  const perform = async ({ action, why, isPermitNeeded }: Act, decidedOn: Membership): Promise<boolean> => {
+    if (!may(isPermitNeeded, decidedOn)) return false
+    log.warn({ action }, `datastore: ${action}: ${why}`)
+    try {
+      // Where it fails, it may have been done all the same.
+      place.lastAction = undefined
+      await instance.act(action, () => may(isPermitNeeded, decidedOn))
+      place.lastAction = action
+      metrics.datastoreActions.inc({ action, outcome: 'ok' })
+      // The instance goes on all the same where that fails: its clients come later.
+      if (action === 'promote') await runConfigured('onPromotion', onPromotion, CALL_MS, log)
+      return true
+    } catch (error) {
+      metrics.datastoreActions.inc({ action, outcome: 'failed' })
+      log.error({ error, action }, `datastore: ${action} failed, and is tried again: ${messageOf(error)}`)
+      return false
+    }
+  }
+  return async (step: TakeoverStep, decidedOn: Membership, memory: DatastoreMemory): Promise<boolean> => {
+    switch (step.kind) {
+      case 'act':
+        return perform(step, decidedOn)
+      case 'settled':
+        await memory.change({ settledFence: step.fence })
+        log.info(`datastore: ${step.why}`)
+        return true
+      case 'released':
+        await memory.change({ releasedFence: step.fence })
+        log.warn({ fence: step.fence }, 'datastore: the instance here goes on alone')
+        return false
+      case 'wait':
+        if (step.mayBeMadeAnew === true && may(false, decidedOn)) place.makeAnew()
+        break
+      case 'none':
+        break
+    }
+    return false
+  }
+}
+
+const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error))
+
+/** @returns undefined where this node has no instance. */
+export function createDatastore(options: DatastoreOptions): Datastore | undefined {
+  const place = placeOf(options)
+  if (!place) return undefined
+  const { other } = place
+  const { nowMs, state, log, metrics, configuration } = options
+  const look = createLooking(place, options)
+  const perform = createPerforming(place, options)
+  const memories = createMemories(configuration.stateDirectory, log)
+  /** As it is on disk: nothing is done for a fence that a crash could forget. */
+  let { membership } = state().durable
+  let heard: OtherStatement | undefined
+  let last = NOT_LOOKED
+  let facts: TakeoverFacts | undefined
+  let step: TakeoverStep = { kind: 'none' }
+  let followedAtMs = -Infinity
+  let securedAtMs = -Infinity
+
+  const isInSync = (): boolean => isVouchedFor(last, heard, state().self.node, nowMs())
+  const isAsked = (): boolean => facts !== undefined && isReleaseAsked(facts)
+  const voting = createVoting(
+    () => membership && { membership, self: state().self.node, other, reading: last.reading, heard, kept: last.kept, nowMs: nowMs() },
+  )
+
+  const lookOnce = async (): Promise<boolean> => {
+    if (!membership) return false
+    const memory = await memories.open(membership.epoch)
+    const decidedOn = membership
+    last = await look(decidedOn, memory.current(), heard)
+    const { reading, beganAtMs } = last
+    showReading(metrics, reading, isInSync())
+    if (last.isDown) securedAtMs = beganAtMs
+    if (!reading) return false
+    if (reading.isFollowing) followedAtMs = nowMs()
+    facts = { ...nodesNow(state(), place, { followedAtMs, heard }, nowMs()), membership: decidedOn, reading, kept: memory.current() }
+    if (isSecured(facts)) securedAtMs = beganAtMs
+    // Without a permit this node may just be un-fenced, and the other one does not know it yet.
+    if (hasPermit(state(), nowMs())) facts = await rememberNewest(facts, memory)
+    const before = step
+    step = takeoverStep(facts)
+    metrics.datastoreWaiting.set(step.kind === 'wait' ? 1 : 0)
+    if (step.kind === 'wait' && before.kind !== 'wait') log.error({ next: step.next }, step.reason)
+    return perform(step, decidedOn, memory)
+  }
+  const running = createRunning(lookOnce, log)
+
+  return {
+    onStatement: ({ from, incarnation, life, atMs }, statement) => {
+      const isOther = from === other && membership && memberOf(membership, other)?.incarnation === incarnation
+      if (isOther === true) heard = afterStatement(heard, statement, life, atMs)
+    },
+    review: () => {
+      if (nowMs() - last.beganAtMs >= place.lookEveryMs) running.run()
+    },
+    onLearned: (learned) => {
+      membership = learned
+      running.run()
+    },
+    status: () => datastoreStatus(other, last, { isInSync: isInSync(), isReleaseAsked: isAsked(), step, voteWait: voting.wait() }),
+    voting,
+    securedUntilMs: () => (place.mayGiveUpMs > 0 ? securedUntilMs(state(), { securedAtMs, lookEveryMs: place.lookEveryMs }) : Infinity),
+    isHandedOver: () => last.reading?.role !== 'primary' || heard?.statement.role === 'primary',
+    ...takeRequests(
+      () => ({ facts, step }),
+      voting,
+      (change) => void memories.change(change).then(running.run, () => {}),
+    ),
+    stop: async () => running.stop().then(memories.close),
+  }
+}
+
+/** What an operator decides is remembered, and acted on at the next look. */
+function takeRequests(
+  known: () => { readonly facts: TakeoverFacts | undefined; readonly step: TakeoverStep },
+  voting: Voting,
+  remember: (change: Partial<KeptDatastore>) => void,
+): Pick<Datastore, 'useDatastore' | 'releaseDatastore'> {
+  return {
+    useDatastore: (by) => {
+      const { facts, step } = known()
+      const reply = voting.excuse(by) ?? replyToApproval(step, facts, by)
+      if (reply.isAccepted && reply.approvedFence !== undefined) remember({ approvedFence: reply.approvedFence })
+      return reply
+    },
+    releaseDatastore: (isOn, by) => {
+      const { facts } = known()
+      const reply = replyToRelease(facts, isOn, by)
+      if (reply.isAccepted && facts) remember({ releaseAskedIn: isOn ? facts.membership.epoch : -1 })
+      return reply
+    },
+  }
+}
+
+/** Either instance has every acknowledged write, as the primary's node says. */
+const isVouchedFor = ({ statement }: Look, heard: OtherStatement | undefined, self: NodeId, nowMs: number): boolean =>
+  typeof statement?.vouchesFor === 'string' || (heard?.statement.vouchesFor === self && nowMs - heard.atMs < IN_SYNC_MS)
+
+async function rememberNewest(facts: TakeoverFacts, memory: DatastoreMemory): Promise<TakeoverFacts> {
+  const { epoch } = facts.membership
+  if (!isNewest(facts) || facts.kept.newestEpoch >= epoch) return facts
+  await memory.change({ newestEpoch: epoch })
+  return { ...facts, kept: memory.current() }
+}
+
+function showReading(metrics: Metrics, reading: InstanceReading | undefined, isInSync: boolean): void {
+  metrics.datastorePrimary.set(reading?.role === 'primary' ? 1 : 0)
+  metrics.datastoreInSync.set(isInSync ? 1 : 0)
+}
+
+/** What this agent knows beside what it reads and hears of the instances. */
+function nodesNow(
+  state: State,
+  { other, lastAction, mayGiveUpMs, sent }: Place,
+  { followedAtMs, heard }: { readonly followedAtMs: number; readonly heard: OtherStatement | undefined },
+  nowMs: number,
+): Omit<TakeoverFacts, 'membership' | 'reading' | 'kept'> {
+  const proof = nodeProof(state, other, nowMs)
+  const heardAtMs = state.process.contacts.get(other)?.heardAtMs ?? -Infinity
+  // A node that is known to have killed its workloads may still run its datastore.
+  return {
+    self: state.self.node,
+    other,
+    lastAction,
+    otherAliveAtMs: Math.max(heardAtMs, followedAtMs),
+    isOtherOff: proof.isProved && proof.kind === 'human',
+    isContained: state.process.containment.target !== 'none' && !waitsForApiAlone(state, nowMs),
+    isStarting: isStarting(state.process, nowMs),
+    heard,
+    mayGiveUpMs,
+    answeredAtMs: answeredAtMs(sent, heard),
+    isWithdrawn: isWithdrawn(sent, heard),
+    otherStopsAtMs: stopsAtMs(state, other, countedOnUntilMs(heard, proofTimesOf(state).clockRateError)),
+    nowMs,
+  }
+}
+
+interface Running {
+  readonly run: () => void
+  readonly stop: () => Promise<void>
+}
+
+/** One look at a time. What comes meanwhile is looked at right after it. */
+function createRunning(lookOnce: () => Promise<boolean>, log: Log): Running {
+  let isRunning = false
+  let isWanted = false
+  const stopping = new AbortController()
+  const runAll = async (): Promise<void> => {
+    for (let looks = 0; looks < MOST_LOOKS && !stopping.signal.aborted; looks++) {
+      isWanted = false
+      const isMore = await lookOnce()
+      if (!isMore && !isWanted) return
+    }
+  }
+  return {
+    run: () => {
+      isWanted = true
+      if (isRunning) return
+      isRunning = true
+      runAll()
+        .catch((error: unknown) => log.error({ error }, 'datastore: what was found out is not on disk, so nothing is done by it'))
+        .finally(() => {
+          isRunning = false
+        })
+    },
+    stop: async () => stopping.abort(),
+  }
+}

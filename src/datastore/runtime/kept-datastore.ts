@@ -1,0 +1,80 @@
+/** What this agent remembers of the datastore: on disk before it is acted on. Adapter shell. */
+import { join } from 'node:path'
+import { type KeptDatastore, newMemory } from '../takeover.ts'
+import { openDurableStore } from '../../disk/durable-store.ts'
+import type { Log } from '../../observe/log.ts'
+import { fieldsOf, wholeField } from '../../disk/fields.ts'
+
+export interface DatastoreMemory {
+  readonly current: () => KeptDatastore
+  /** Resolves when it is on disk; rejects when it cannot be written, and then nothing has changed. */
+  readonly change: (change: Partial<KeptDatastore>) => Promise<void>
+  readonly close: () => Promise<void>
+}
+
+/** @throws Error naming the field. */
+function parseKeptDatastore(value: unknown): KeptDatastore {
+  const fields = fieldsOf(value, 'datastore')
+  return {
+    sinceEpoch: wholeField(fields, 'sinceEpoch'),
+    newestEpoch: wholeField(fields, 'newestEpoch'),
+    settledFence: wholeField(fields, 'settledFence'),
+    releasedFence: wholeField(fields, 'releasedFence'),
+    approvedFence: wholeField(fields, 'approvedFence'),
+    // Agents before it did not know this one.
+    releaseAskedIn: fields['releaseAskedIn'] === undefined ? -1 : wholeField(fields, 'releaseAskedIn'),
+  }
+}
+
+/**
+ * What cannot be read is forgotten: then an operator decides what it would have.
+ *
+ * @param epoch the present one: fences until then are older than a new memory, which says that this instance went on for them
+ */
+async function openMemory(stateDirectory: string, epoch: number, log: Log): Promise<DatastoreMemory> {
+  const store = await openDurableStore<KeptDatastore>({
+    directory: join(stateDirectory, 'datastore'),
+    name: 'datastore',
+    parse: parseKeptDatastore,
+    isReplaceable: true,
+  })
+  if (store.loaded.kind === 'damaged') log.error({ error: store.loaded.error }, 'what was remembered of the datastore cannot be read')
+  let kept = store.loaded.kind === 'value' ? store.loaded.value : newMemory(epoch)
+  let last: Promise<void> = Promise.resolve()
+  const save = async (change: Partial<KeptDatastore>): Promise<void> => {
+    const next = { ...kept, ...change }
+    await store.save(next)
+    kept = next
+  }
+  return {
+    current: () => kept,
+    // One after the other: each has in it what the one before has changed.
+    change: (change) => (last = last.catch(() => {}).then(async () => save(change))),
+    close: async () => store.close(),
+  }
+}
+
+export interface DatastoreMemories {
+  /** One for the life of this agent. What failed is tried again by the next call. */
+  readonly open: (epoch: number) => Promise<DatastoreMemory>
+  /** Of the one that is open. */
+  readonly change: DatastoreMemory['change']
+  readonly close: () => Promise<void>
+}
+
+export function createMemories(stateDirectory: string, log: Log): DatastoreMemories {
+  let opening: Promise<DatastoreMemory> | undefined
+  return {
+    open: async (epoch) => {
+      opening ??= openMemory(stateDirectory, epoch, log)
+      try {
+        return await opening
+      } catch (error) {
+        opening = undefined
+        throw error
+      }
+    },
+    change: async (change) => (await opening)?.change(change),
+    close: async () => (await opening)?.close(),
+  }
+}

@@ -1,0 +1,42 @@
+/** Whether this node may vote as far as the datastore goes, and an operator who lets it do so all the same. Adapter shell. */
+import type { Configuration } from '../../config/schema.ts'
+import { type VoteFacts, voteWait, waitsForInstanceNode } from '../vote-wait.ts'
+import { memberOf } from '../../protocol/membership.ts'
+import type { State } from '../../protocol/state.ts'
+import type { TakeoverReply } from './approval.ts'
+
+export interface Voting {
+  /** Why this node does not vote yet; undefined: it may. */
+  readonly wait: () => string | undefined
+  /** Undefined: it waits for nothing. */
+  readonly excuse: (by: string) => TakeoverReply | undefined
+}
+
+export function createVoting(factsNow: () => Omit<VoteFacts, 'excusedFence'> | undefined): Voting {
+  let excusedFence: number | undefined
+  const wait = (): string | undefined => {
+    const facts = factsNow()
+    return facts && voteWait({ ...facts, excusedFence })
+  }
+  return {
+    wait,
+    excuse: (by) => {
+      const facts = factsNow()
+      const own = facts && memberOf(facts.membership, facts.self)
+      const reason = wait()
+      if (!own || reason === undefined) return undefined
+      if (by.trim() === '') return { isAccepted: false, reason: 'say who asks: --by NAME' }
+      excusedFence = own.lastFence
+      const text = `${facts.self} votes again as soon as its replicas are in sync, by ${by}, although ${reason}. If ${facts.other} is lost before that ends, the datastore waits for an operator`
+      return { isAccepted: true, nodes: [], text, approvedFence: undefined }
+    },
+  }
+}
+
+/** The nodes with its instances. */
+export const instanceNodesOf = ({ datastore }: Pick<Configuration, 'datastore'>): readonly string[] =>
+  datastore.kind === 'none' ? [] : Object.keys(datastore.instances)
+
+/** @param own of this node; undefined where it has no instance */
+export const mayVote = (own: Pick<Voting, 'wait'> | undefined, instanceNodes: readonly string[], state: State, nowMs: number): boolean =>
+  own?.wait() === undefined && !waitsForInstanceNode(state, instanceNodes, nowMs)

@@ -1,0 +1,23 @@
+/** The mounted Secret with which BMCs are asked. Read for each request, so that what is replaced is used at once. Adapter. */
+import { existsSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import type { Tls } from '../http/connections.ts'
+
+export interface BmcSecret {
+  /** @throws the system's error where nothing is there for the node. */
+  readonly credentials: (node: string) => { readonly username: string; readonly password: string }
+  readonly tls: () => Tls
+}
+
+export function bmcSecret(directory: string, isUnverified: boolean): BmcSecret {
+  const read = (name: string): string => readFileSync(join(directory, name), 'utf8').trim()
+  const own = (node: string, name: string): string =>
+    existsSync(join(directory, `${node}.${name}`)) ? read(`${node}.${name}`) : read(name)
+  return {
+    credentials: (node) => ({ username: own(node, 'username'), password: own(node, 'password') }),
+    tls: () => {
+      const authority = join(directory, 'ca.crt')
+      return { isUnverified, ...(existsSync(authority) && { ca: readFileSync(authority) }) }
+    },
+  }
+}

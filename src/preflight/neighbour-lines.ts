@@ -1,0 +1,160 @@
+/** Lines of `roomfence check --pre` about programs beside roomfence that delete pods or fence nodes without a proof. Pure. */
+import { type CheckFinding, type CheckLine, fail, warn, when } from '../conditions/check-line.ts'
+import type { LonghornSettings } from './longhorn-lines.ts'
+import type { Medik8sSettings } from './medik8s-lines.ts'
+
+/** What is read of every pod. */
+export interface NeighbourPod {
+  /** `namespace/name`. */
+  readonly name: string
+  readonly images: readonly string[]
+  /** The command line of a program of which it says whether it deletes pods. */
+  readonly options?: readonly string[]
+  readonly isVm: boolean
+  readonly isInHostNetwork: boolean
+  readonly hasLivenessProbe: boolean
+  /** After so long without its node Kubernetes deletes it; undefined: never. */
+  readonly unreachableSeconds: number | undefined
+  /** Where it is bound; empty: nowhere yet. */
+  readonly node: string
+  /** The scheduler may place it on a fenced node. */
+  readonly isToleratingFence: boolean
+  /** It must run in one room, or be spread evenly over both, whatever happens. */
+  readonly isBoundToRoom: boolean
+}
+
+export interface FencingRook {
+  readonly version: string
+  readonly namespace: string
+}
+
+/**
+ * Versions that close the storage of a node which is out of service to whoever uses its volumes at that moment (rook/rook#14832): by then that may be a
+ * survivor.
+ *
+ * @param image of the operator
+ * @returns its version, if it is one of them
+ */
+export function fencingVersion(image: string): string | undefined {
+  const [, version, minor, patch] = /(?:^|\/)rook\/ceph:v(1\.(\d+)\.(\d+))/.exec(image) ?? []
+  const mendedIn: Readonly<Record<string, number>> = { 12: Infinity, 13: Infinity, 14: 12, 15: 5 }
+  return Number(patch) < (mendedIn[minor ?? ''] ?? 0) ? version : undefined
+}
+
+export interface Neighbours {
+  /** Undefined: it is not installed, or nobody asked. */
+  readonly medik8s: Medik8sSettings | undefined
+  /** Undefined: nobody listed them. */
+  readonly pods: readonly NeighbourPod[] | undefined
+  /** Undefined: it is not installed, or nobody asked. */
+  readonly longhorn: LonghornSettings | undefined
+  /** Longhorn's `node-down-pod-deletion-policy`, undefined: there is no Longhorn. */
+  readonly longhornDeletes: string | undefined
+  /** One that closes storage by itself; undefined: none does. */
+  readonly rook: FencingRook | undefined
+  /** Harvester's `vm-force-reset-policy` as JSON, undefined: there is no Harvester. */
+  readonly harvesterResets: string | undefined
+}
+
+const PIRAEUS = /piraeus-ha-controller/
+const STORK = /(?:^|\/)stork(?:[:@]|$)/
+const HPE = /(?:^|\/)hpestorage\/csi-driver(?:[:@]|$)/
+export const isOptionalDeleter = (image: string): boolean => STORK.test(image) || HPE.test(image)
+const PODMON = /(?:^|\/)podmon(?:[:@]|$)/
+
+const runs = ({ pods = [] }: Neighbours, image: RegExp): boolean => pods.some(({ images }) => images.some((one) => image.test(one)))
+
+const runsWith = ({ pods = [] }: Neighbours, image: RegExp, isDeleting: (options: readonly string[]) => boolean): boolean =>
+  pods.some(({ images, options = [] }) => images.some((one) => image.test(one)) && isDeleting(options))
+
+/** An empty value is Harvester's default, which is on. */
+function isResetting(policy: string): boolean {
+  try {
+    return (JSON.parse(policy) as Readonly<Record<string, unknown>>)['enable'] !== false
+  } catch {
+    return true
+  }
+}
+
+function actors(known: Neighbours): readonly CheckFinding[] {
+  const { longhornDeletes, harvesterResets, rook } = known
+  return [
+    ...when(rook !== undefined, () =>
+      fail(
+        `Rook ${rook?.version} closes the storage of nodes that are out of service, and may take it from survivors that use their volumes by then`,
+        `kubectl -n ${rook?.namespace} patch configmap rook-ceph-operator-config --type merge -p '{"data":{"ROOK_WATCH_FOR_NODE_FAILURE":"false"}}'; or a newer Rook`,
+      ),
+    ),
+    ...when(runs(known, PIRAEUS), () =>
+      warn(
+        "Piraeus' HA controller runs: it deletes pods where DRBD has lost its quorum, without roomfence's proofs",
+        'LinstorCluster: spec.highAvailabilityController.enabled: false',
+      ),
+    ),
+    ...when(runs(known, PODMON), () =>
+      warn(
+        'podmon runs: it deletes pods with the label podmon.dellemc.com/driver by force when their node is silent',
+        'take that label off workloads that roomfence is to bring back, or switch podmon off',
+      ),
+    ),
+    ...when(
+      runsWith(known, STORK, (options) => !options.includes('--health-monitor=false')),
+      () =>
+        warn(
+          "Portworx' Stork runs: it deletes pods of nodes whose Portworx is silent, and their VolumeAttachments, without a proof",
+          'StorageCluster: spec.stork.args: { health-monitor: "false" }',
+        ),
+    ),
+    ...when(
+      runsWith(known, HPE, (options) => options.includes('--pod-monitor')),
+      () =>
+        warn(
+          "HPE's CSI driver deletes pods with the label monitored-by: hpe-csi when their node is silent, without a proof",
+          'take that label off workloads that roomfence is to bring back, or --pod-monitor out of hpe-csi-controller',
+        ),
+    ),
+    ...when(longhornDeletes !== undefined && longhornDeletes !== 'do-nothing', () =>
+      warn(
+        `Longhorn deletes pods of silent nodes by force (node-down-pod-deletion-policy: ${longhornDeletes})`,
+        'set it to do-nothing: roomfence deletes them when they have stopped',
+      ),
+    ),
+    ...when(harvesterResets !== undefined && isResetting(harvesterResets), () =>
+      fail(
+        'Harvester starts VMs of silent nodes elsewhere without a proof that they have stopped (vm-force-reset-policy), so a VM may run twice',
+        'set vm-force-reset-policy to {"enable":false}',
+      ),
+    ),
+  ]
+}
+
+export const neighbourLines: readonly CheckLine<Neighbours>[] = [
+  { group: 'surroundings', claim: 'nothing else fences nodes or deletes their pods by force', findings: actors },
+  {
+    group: 'surroundings',
+    claim: 'no VM has a liveness probe',
+    findings: ({ pods = [] }) => {
+      const probed = pods.filter(({ isVm, hasLivenessProbe }) => isVm && hasLivenessProbe)
+      return when(probed.length > 0, () =>
+        warn(
+          `${probed.length} VMs, ${probed[0]?.name ?? ''} first: a node without a permit pauses them, and the kubelet kills what does not answer`,
+          'give their livenessProbe more time (periodSeconds x failureThreshold), or take it away',
+        ),
+      )
+    },
+  },
+  {
+    group: 'surroundings',
+    claim: 'Kubernetes deletes no VM that runs on a node without an API server',
+    findings: ({ pods = [] }) => {
+      const evicted = pods.filter(({ isVm, unreachableSeconds }) => isVm && unreachableSeconds !== undefined)
+      const seconds = Math.min(...evicted.map(({ unreachableSeconds = 0 }) => unreachableSeconds))
+      return when(evicted.length > 0, () =>
+        warn(
+          `${evicted.length} VMs are deleted when their node has reached no API server for ${seconds} s, though they run`,
+          'tolerations for node.kubernetes.io/unreachable and not-ready without tolerationSeconds in their templates',
+        ),
+      )
+    },
+  },
+]

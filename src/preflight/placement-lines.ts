@@ -1,0 +1,87 @@
+/** Lines of `roomfence check --pre` about where pods are, and may be: what VMs need to start elsewhere, and what their nodes need to come back. Pure. */
+import { type CheckFinding, type CheckLine, warn, when } from '../conditions/check-line.ts'
+import type { NeighbourPod } from './neighbour-lines.ts'
+
+export interface Placement {
+  /** By node. */
+  readonly rooms: ReadonlyMap<string, string>
+  /** Undefined: nobody listed them. */
+  readonly pods: readonly NeighbourPod[] | undefined
+  readonly nodes: readonly {
+    readonly name: string
+    /** The cluster autoscaler leaves it alone. */
+    readonly isKept: boolean
+  }[]
+}
+
+/** Without one of these, no VM starts. */
+const CONTROL = /(?:^|-)(virt-api|virt-controller|linstor-controller|linstor-csi-controller|coredns)-/
+/** A node needs them on itself: for its volumes, and for its VMs. */
+const ON_NODE = /(?:^|-)(linstor-satellite|linstor-csi-node|virt-handler|csi-[\w-]*(?:node|plugin))[-.]/
+const DESCHEDULER = /(?:^|\/)descheduler(?:[:@]|$)/
+const AUTOSCALER = /cluster-autoscaler|karpenter/
+
+const shortName = ({ name }: NeighbourPod): string => name.slice(name.indexOf('/') + 1)
+const programOf = (pod: NeighbourPod, names: RegExp): string | undefined => names.exec(shortName(pod))?.[1]
+
+function together({ pods = [], rooms }: Placement): readonly CheckFinding[] {
+  const copies = Map.groupBy(pods, (pod) => programOf(pod, CONTROL))
+  return [...copies].flatMap(([program, ones]) => {
+    const inRooms = [...new Set(ones.flatMap(({ node }) => rooms.get(node) ?? []))]
+    // One outside both rooms goes on.
+    const areAllInside = ones.every(({ node }) => rooms.has(node))
+    return when(program !== undefined && areAllInside && inRooms.length === 1, () =>
+      warn(
+        `${ones.length === 1 ? 'the only copy' : `all ${ones.length} copies`} of ${program} in room ${inRooms[0]}: without it, VMs wait until another one runs`,
+        'more replicas, with topologySpreadConstraints on the room label',
+      ),
+    )
+  })
+}
+
+function intolerant({ pods = [] }: Placement): readonly CheckFinding[] {
+  const kept = pods.filter((pod) => !pod.isToleratingFence && programOf(pod, ON_NODE) !== undefined)
+  const programs = [...new Set(kept.map((pod) => programOf(pod, ON_NODE)))]
+  return when(programs.length > 0, () =>
+    warn(
+      `${programs.join(', ')}: a fenced node that has lost its pod gets no other one, and does not come back without it`,
+      'tolerations: [{ operator: Exists }] for these DaemonSets',
+    ),
+  )
+}
+
+function bound({ pods = [] }: Placement): readonly CheckFinding[] {
+  const ones = pods.filter(({ isBoundToRoom }) => isBoundToRoom)
+  return when(ones.length > 0, () =>
+    warn(
+      `${ones.length} pods, ${ones[0]?.name ?? ''} first, may run in their room alone, or want as many in each room: they stay down with it`,
+      'prefer a room instead of requiring it; whenUnsatisfiable: ScheduleAnyway, or nodeTaintsPolicy: Honor',
+    ),
+  )
+}
+
+function movers({ pods = [], nodes, rooms }: Placement): readonly CheckFinding[] {
+  const runs = (image: RegExp): boolean => pods.some(({ images }) => images.some((one) => image.test(one)))
+  const removable = nodes.filter(({ name, isKept }) => rooms.has(name) && !isKept).map(({ name }) => name)
+  return [
+    ...when(runs(DESCHEDULER), () =>
+      warn(
+        'the descheduler runs: it may evict what a fence holds back, and Kubernetes then starts that elsewhere',
+        'docs/operations.md, "Descheduler and autoscaler"',
+      ),
+    ),
+    ...when(runs(AUTOSCALER) && removable.length > 0, () =>
+      warn(
+        `an autoscaler runs, and may remove ${removable.length} nodes: idle ones, on which a lost room's VMs would start, and silent ones without a proof`,
+        `kubectl annotate node ${removable[0]} cluster-autoscaler.kubernetes.io/scale-down-disabled=true; for Karpenter karpenter.sh/do-not-disrupt=true`,
+      ),
+    ),
+  ]
+}
+
+export const placementLines: readonly CheckLine<Placement>[] = [
+  { group: 'surroundings', claim: 'nothing else moves VMs or removes their nodes', findings: movers },
+  { group: 'surroundings', claim: 'what starts VMs has a copy in each room', findings: together },
+  { group: 'surroundings', claim: 'what a fenced node needs to come back may run there', findings: intolerant },
+  { group: 'surroundings', claim: 'no pod is bound to its room', findings: bound },
+]

@@ -1,0 +1,94 @@
+/** The lines of `roomfence check --pre`: what the API server says of the cluster, before an agent runs there. Pure. */
+import { firstNames } from '../protocol/first-names.ts'
+import type { NodeView } from '../kubernetes/resources.ts'
+import { type CheckFinding, type CheckLine, fail, warn, when } from '../conditions/check-line.ts'
+import { linstorLines, type Stored } from './linstor-lines.ts'
+import { longhornLines } from './longhorn-lines.ts'
+import { medik8sLines } from './medik8s-lines.ts'
+import { neighbourLines, type Neighbours } from './neighbour-lines.ts'
+import { type Placement, placementLines } from './placement-lines.ts'
+
+export interface ClusterNode extends NodeView {
+  /** Both empty where the Node does not say. */
+  readonly kernel: string
+  readonly architecture: string
+  readonly isKept: boolean
+}
+
+export interface Cluster extends Neighbours, Stored, Placement {
+  readonly roomLabel: string
+  readonly nodes: readonly ClusterNode[]
+  readonly pods: Neighbours['pods']
+  /** `namespace/name` of pods that would find no node, by the room that is lost; undefined: not counted. */
+  readonly unplaced: ReadonlyMap<string, readonly string[]> | undefined
+}
+
+const OLDEST_KERNEL = [5, 14] as const
+
+const isOld = (kernel: string): boolean => {
+  const [major = 0, minor = 0] = kernel.split('.').map((part) => Number.parseInt(part, 10))
+  return major < OLDEST_KERNEL[0] || (major === OLDEST_KERNEL[0] && minor < OLDEST_KERNEL[1])
+}
+
+export const roomsOf = ({ nodes, roomLabel }: Pick<Cluster, 'nodes' | 'roomLabel'>): readonly string[] =>
+  [...new Set(nodes.map(({ labels }) => labels[roomLabel] ?? ''))].filter((room) => room !== '').sort()
+
+export const preflightLines: readonly CheckLine<Cluster>[] = [
+  {
+    group: 'rooms',
+    claim: 'every node that takes VMs has its room label',
+    findings: ({ nodes, roomLabel }) => {
+      const without = nodes.filter(
+        ({ labels, taints }) => !labels[roomLabel] && !taints.some(({ effect }) => effect !== 'PreferNoSchedule'),
+      )
+      const text = `${firstNames(without.map(({ name }) => name))}: no label ${roomLabel}, so never fenced, and its VMs never come back`
+      return when(without.length > 0, () => fail(text, `kubectl label node ${without[0]?.name ?? ''} ${roomLabel}=ROOM`))
+    },
+  },
+  {
+    group: 'rooms',
+    claim: 'the labels name two rooms',
+    findings: (cluster) => {
+      const rooms = roomsOf(cluster)
+      return when(rooms.length !== 2, () =>
+        fail(`rooms: ${rooms.join(', ') || 'none'}`, `kubectl get nodes -L ${cluster.roomLabel}; or name another label, cluster.roomLabel`),
+      )
+    },
+  },
+  {
+    group: 'rooms',
+    claim: 'each room has a place for what runs in the other one',
+    findings: ({ unplaced }) =>
+      unplaced
+        ? [...unplaced]
+            .filter(([, pods]) => pods.length > 0)
+            .map(([room, pods]) =>
+              warn(`without ${room}, ${pods.length} pods find no node: ${firstNames(pods)}`, 'add nodes or lower requests'),
+            )
+        : [warn('pods were not counted', 'roomfence check --pre, as somebody who may list pods')],
+  },
+  {
+    group: 'nodes',
+    claim: 'every node has a processor and a kernel that roomfence knows',
+    findings: ({ nodes }) => [...processorFindings(nodes), ...kernelFindings(nodes)],
+  },
+  ...neighbourLines,
+  ...placementLines,
+  ...medik8sLines,
+  ...longhornLines,
+  ...linstorLines,
+]
+
+function processorFindings(nodes: readonly ClusterNode[]): readonly CheckFinding[] {
+  const others = nodes.filter(({ architecture }) => architecture !== '' && architecture !== 'amd64').map(({ name }) => name)
+  return when(others.length > 0, () =>
+    fail(`${firstNames(others)}: not x86-64, and there is no image for it`, 'leave these nodes without VMs'),
+  )
+}
+
+function kernelFindings(nodes: readonly ClusterNode[]): readonly CheckFinding[] {
+  const old = nodes.filter(({ kernel }) => kernel !== '' && isOld(kernel)).map(({ name }) => name)
+  return when(old.length > 0, () =>
+    fail(`${firstNames(old)}: a kernel before ${OLDEST_KERNEL.join('.')}`, 'update the system of these nodes'),
+  )
+}

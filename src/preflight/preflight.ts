@@ -1,0 +1,57 @@
+/** What `roomfence check --pre` and `roomfence init` read of the cluster before an agent decides anything. Adapter shell. */
+import { capacityAfterLoss } from '../failover/brakes/capacity.ts'
+import type { KubeClient } from '../kubernetes/client.ts'
+import { mapAt, textAt } from '../kubernetes/reading.ts'
+import { nodeView, paths } from '../kubernetes/resources.ts'
+import { type CheckResult, judged } from '../conditions/report.ts'
+import { readCluster } from '../failover/capacity/capacity.ts'
+import { type Cluster, type ClusterNode, preflightLines, roomsOf } from './preflight-lines.ts'
+import type { AskLinstor } from '../storage/linstor/rest.ts'
+import { readLinstor } from './read-linstor.ts'
+import { readNeighbours } from './read-neighbours.ts'
+
+/** Of the cluster autoscaler, and of Karpenter. */
+const KEEPING = ['cluster-autoscaler.kubernetes.io/scale-down-disabled', 'karpenter.sh/do-not-disrupt']
+
+const clusterNode = (object: unknown): ClusterNode => ({
+  ...nodeView(object),
+  kernel: textAt(object, 'status', 'nodeInfo', 'kernelVersion'),
+  isKept: KEEPING.some((annotation) => mapAt(object, 'metadata', 'annotations')[annotation] === 'true'),
+  architecture: textAt(object, 'status', 'nodeInfo', 'architecture'),
+})
+
+/**
+ * @param isCounting pods and storage are looked at, too: who may not do that gets an error. Rejects with `KubeError`.
+ * @param linstor the way to LINSTOR where the API server has none
+ */
+export async function preflight(
+  client: KubeClient,
+  roomLabel: string,
+  isCounting: boolean,
+  linstor?: AskLinstor,
+): Promise<readonly CheckResult[]> {
+  const { items: nodes } = await client.list(paths.nodes, { project: clusterNode })
+  const rooms = new Map(nodes.flatMap(({ name, labels: { [roomLabel]: room = '' } }) => (room === '' ? [] : [[name, room] as const])))
+  const cluster = { roomLabel, nodes, rooms }
+  if (!isCounting) return judged(preflightLines, { ...cluster, ...unasked })
+  const [unplaced, neighbours] = await Promise.all([unplacedPods(client, cluster), readNeighbours(client, roomLabel)])
+  return judged(preflightLines, { ...cluster, ...neighbours, unplaced, linstor: await readLinstor(client, neighbours.pods ?? [], linstor) })
+}
+
+const unasked = {
+  unplaced: undefined,
+  pods: undefined,
+  medik8s: undefined,
+  longhorn: undefined,
+  longhornDeletes: undefined,
+  harvesterResets: undefined,
+  rook: undefined,
+  linstor: undefined,
+}
+
+async function unplacedPods(client: KubeClient, cluster: Pick<Cluster, 'nodes' | 'roomLabel'>): Promise<Cluster['unplaced']> {
+  const { nodes, pods } = await readCluster(client)
+  const inRoom = (room: string): ReadonlySet<string> =>
+    new Set(nodes.filter(({ labels }) => labels[cluster.roomLabel] === room).map(({ name }) => name))
+  return new Map(roomsOf(cluster).map((room) => [room, capacityAfterLoss(nodes, pods, inRoom(room)).unplaced]))
+}

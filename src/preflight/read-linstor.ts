@@ -1,0 +1,114 @@
+/** How LINSTOR is configured, by its REST API: behind the API server, or at an address of its own. With GET alone. Adapter shell. */
+import type { KubeClient } from '../kubernetes/client.ts'
+import { listAt, mapAt, textAt, texts } from '../kubernetes/reading.ts'
+import type { AskLinstor } from '../storage/linstor/rest.ts'
+import type { DrbdResource, Linstor, Replica } from './linstor-lines.ts'
+import type { NeighbourPod } from './neighbour-lines.ts'
+
+const SERVICE = 'linstor-controller'
+const PORT = 3370
+const PREFIX = 'DrbdOptions/'
+/** Such a resource holds no data, or not for long. */
+const WITHOUT_DATA = /^(?:DISKLESS|DRBD_DISKLESS|TIE_BREAKER|INACTIVE.*|EVICTED|DELETE|DRBD_DELETE|DISK_(?:ADD|REMOV).*)$/
+
+type Options = { readonly [name: string]: string }
+
+const optionsIn = (object: unknown): Options =>
+  Object.fromEntries(Object.entries(mapAt(object, 'props')).filter(([, value]) => typeof value === 'string'))
+const pairKey = (nodes: readonly string[]): string => nodes.toSorted().join(' ')
+
+const worstOf = (disks: readonly (string | undefined)[]): string | undefined =>
+  disks.length === 0 ? undefined : (disks.find((disk) => disk !== 'UpToDate') ?? (disks.includes(undefined) ? undefined : 'UpToDate'))
+
+const replicaOf = (resource: unknown): Replica => {
+  const flags = texts(listAt(resource, 'flags'))
+  return {
+    node: textAt(resource, 'node_name'),
+    hasData: !flags.some((flag) => WITHOUT_DATA.test(flag)),
+    isTieBreaker: flags.includes('TIE_BREAKER'),
+    // The worst of its volumes; left out while its satellite is away.
+    disk: worstOf(listAt(resource, 'volumes').map((volume) => textAt(volume, 'state', 'disk_state') || undefined)),
+  }
+}
+
+const nodeOf = (node: unknown): Linstor['nodes'][number] => ({
+  name: textAt(node, 'name'),
+  isGivenUp: texts(listAt(node, 'flags')).some((flag) => flag === 'EVICTED' || flag === 'EVACUATE'),
+  options: Object.fromEntries(Object.entries(optionsIn(node)).map(([name, value]) => [name.replace(PREFIX, ''), value])),
+})
+
+const isSatellite = ({ name, images }: NeighbourPod): boolean =>
+  /linstor-satellite/.test(name) || images.some((image) => image.includes('piraeus-server') && !name.includes('controller'))
+
+/** Undefined: the cluster has none. @param direct the way to it where it is not asked through the API server */
+export async function readLinstor(client: KubeClient, pods: readonly NeighbourPod[], direct?: AskLinstor): Promise<Linstor | undefined> {
+  const ask = direct ?? (await throughApiServer(client))
+  if (!ask) return undefined
+  const podNetwork = pods.filter((pod) => isSatellite(pod) && !pod.isInHostNetwork).map(({ name }) => name)
+  try {
+    const [view, definitions, groups, cluster, connections, nodes] = await Promise.all(
+      ['view/resources', 'resource-definitions', 'resource-groups', 'controller/properties', 'node-connections', 'nodes'].map(ask),
+    )
+    const answers = { view, definitions, groups, cluster, connections, nodes }
+    requireLists(answers)
+    return { problem: undefined, podNetwork, resources: resourcesOf(answers), nodes: listAt(answers, 'nodes').map(nodeOf) }
+  } catch (error) {
+    const reason = error instanceof Error ? error.message : String(error)
+    return { problem: `LINSTOR does not answer${direct ? '' : ' through the API server'}: ${reason}`, podNetwork, resources: [], nodes: [] }
+  }
+}
+
+async function throughApiServer(client: KubeClient): Promise<AskLinstor | undefined> {
+  const fieldSelector = `metadata.name=${SERVICE}`
+  const { items } = await client.list('/api/v1/services', { fieldSelector, project: (service) => textAt(service, 'metadata', 'namespace') })
+  const [namespace] = items
+  if (namespace === undefined) return undefined
+  return async (path) => client.get(`/api/v1/namespaces/${namespace}/services/${SERVICE}:${PORT}/proxy/v1/${path}`)
+}
+
+/** Else an answer that says something else would read as a LINSTOR without volumes, with which all is well. */
+function requireLists({ cluster, ...lists }: Answers): void {
+  const wrong = Object.entries(lists).find(([, answer]) => !Array.isArray(answer))?.[0]
+  if (wrong !== undefined || typeof cluster !== 'object' || cluster === null)
+    throw new Error(`what it says of its ${wrong ?? 'cluster'} is not what its API describes`)
+}
+
+interface Answers {
+  readonly view: unknown
+  readonly definitions: unknown
+  readonly groups: unknown
+  readonly cluster: unknown
+  readonly connections: unknown
+  readonly nodes: unknown
+}
+
+/** `Aux/topology/topology.kubernetes.io/zone`. The map says how many replicas each value may have. */
+const spreadOf = (group: unknown): readonly string[] => [
+  ...texts(listAt(group, 'select_filter', 'replicas_on_different')),
+  ...Object.keys(mapAt(group, 'select_filter', 'x_replicas_on_different_map')),
+]
+
+/** What is nearer to the connection counts: its nodes, the resource, its group, the cluster. */
+function resourcesOf({ view, definitions, groups, cluster, connections }: Answers): readonly DrbdResource[] {
+  const replicas = Map.groupBy(listAt({ view }, 'view'), (resource) => textAt(resource, 'name'))
+  const groupOf = new Map(
+    listAt({ groups }, 'groups').map((group) => [textAt(group, 'name'), { options: optionsIn(group), spreadBy: spreadOf(group) }]),
+  )
+  const between = new Map(
+    listAt({ connections }, 'connections').map((one) => [pairKey([textAt(one, 'node_a'), textAt(one, 'node_b')]), optionsIn(one)]),
+  )
+  return listAt({ definitions }, 'definitions').map((definition) => {
+    const [name, group] = [textAt(definition, 'name'), textAt(definition, 'resource_group_name')]
+    const levels: readonly Options[] = [optionsIn(definition), groupOf.get(group)?.options ?? {}, optionsIn({ props: cluster })]
+    const optionOf = (option: string): string | undefined =>
+      levels.map((level) => level[`${PREFIX}${option}`]).find((value) => value !== undefined)
+    return {
+      name,
+      group,
+      spreadBy: groupOf.get(group)?.spreadBy ?? [],
+      replicas: (replicas.get(name) ?? []).map(replicaOf),
+      optionOf,
+      connectionOptionOf: (option, nodes) => between.get(pairKey(nodes))?.[`${PREFIX}${option}`] ?? optionOf(option),
+    }
+  })
+}

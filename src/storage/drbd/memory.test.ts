@@ -1,0 +1,50 @@
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { describe, expect, test } from 'vitest'
+import { readingOf } from '../../../test/support/survivor-views.ts'
+import { distrust, isSameMemory, remember } from './memory.ts'
+import { type Connection, connectionStates, type Resource } from './model.ts'
+import { parseStatus } from './status.ts'
+
+const recorded = (name: string): Resource => {
+  const [resource] = parseStatus(readFileSync(join(import.meta.dirname, 'fixtures', name), 'utf8'))
+  if (resource === undefined) throw new Error(`no resource in ${name}`)
+  return resource
+}
+const withConnections = (resource: Resource, change: Partial<Connection>): Resource => ({
+  ...resource,
+  connections: resource.connections.map((connection) => ({ ...connection, ...change })),
+})
+
+describe('memory', () => {
+  test('keeps what was seen last of a peer that is away, and takes what is seen of one that came back', () => {
+    const healthy = recorded('healthy.status-9.22.txt')
+    const good = remember(new Map(), readingOf(healthy, 5))
+    expect(good.get('node-b1')).toMatchObject({ wasUpToDate: true, isVouched: true, connectedAtMs: 5, lostAtMs: undefined })
+    for (const connectionState of connectionStates.filter((state) => state !== 'Connected')) {
+      const after = remember(good, readingOf(withConnections(healthy, { connectionState }), 9)).get('node-b1')
+      expect(after, connectionState).toEqual({ ...good.get('node-b1'), lostAtMs: 9 })
+    }
+    const target = { ...healthy, volumes: healthy.volumes.map((one) => ({ ...one, diskState: 'Inconsistent' as const })) }
+    expect(remember(good, readingOf(target, 11)).get('node-b1')?.wasUpToDate).toBe(false)
+    expect(distrust(good).get('node-b1')?.wasUpToDate).toBe(false)
+    // Without a vote nothing is trusted anew, and what was trusted stays so only as long as it is seen good.
+    expect(remember(distrust(good), readingOf(healthy, 12, { mayTrust: false })).get('node-b1')?.wasUpToDate).toBe(false)
+    expect(remember(good, readingOf(healthy, 12, { mayTrust: false })).get('node-b1')?.wasUpToDate).toBe(true)
+    expect(remember(distrust(good), readingOf(healthy, 12)).get('node-b1')?.wasUpToDate).toBe(true)
+    expect([isSameMemory(good, remember(good, readingOf(healthy, 7))), isSameMemory(good, distrust(good))]).toEqual([true, false])
+  })
+
+  test('trusts nothing that was said of a connection that went down and came back between two readings', () => {
+    const healthy = recorded('healthy.status-9.22.txt')
+    const good = remember(new Map(), readingOf(healthy, 5))
+    const flapped = withConnections(healthy, { losses: 1 })
+    const silent = { statementOf: () => undefined }
+    expect(remember(good, readingOf(healthy, 9, silent)).get('node-b1')?.isVouched).toBe(true)
+    const doubted = remember(good, readingOf(flapped, 9, silent))
+    expect(doubted.get('node-b1')).toMatchObject({ isVouched: false, connectedAtMs: 9 })
+    const statedBefore = { statementOf: () => ({ isConnected: true, isUpToDate: true, receivedAtMs: 10 }) }
+    expect(remember(doubted, readingOf(flapped, 11, statedBefore)).get('node-b1')?.isVouched).toBe(false)
+    expect(remember(doubted, readingOf(flapped, 12)).get('node-b1')?.isVouched).toBe(true)
+  })
+})

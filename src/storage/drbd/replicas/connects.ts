@@ -1,0 +1,36 @@
+/** When this agent last told DRBD to connect a resource to whom. Of this life of the agent: nobody else depends on it. */
+import type { DrbdCommand } from '../commands.ts'
+
+const CONNECT_AGAIN_MS = 5_000
+
+export interface Connects {
+  readonly note: (command: DrbdCommand, nowMs: number) => void
+  /** The peers of a resource that it was told to connect so lately that another try would be in vain. */
+  readonly tried: (resource: string, nowMs: number) => ReadonlySet<string>
+  /** Peers of a resource that it was told to connect, and not to disconnect since. Where such an end is StandAlone, DRBD has met the peer and closed it. */
+  readonly ordered: (resource: string) => ReadonlySet<string>
+}
+
+const NOBODY: ReadonlySet<string> = new Set()
+
+export function createConnects(): Connects {
+  const triedAtMs = new Map<string, Map<string, number>>()
+  const ordered = new Map<string, ReadonlySet<string>>()
+  return {
+    note: (command, nowMs) => {
+      const { resource, kind } = command
+      if (kind !== 'connect' && kind !== 'disconnect' && kind !== 'disconnect-force') return
+      const { peer } = command
+      const others = [...(ordered.get(resource) ?? [])].filter((one) => one !== peer)
+      ordered.set(resource, new Set(kind === 'connect' ? [...others, peer] : others))
+      if (kind !== 'connect') return
+      triedAtMs.set(resource, new Map(triedAtMs.get(resource)).set(peer, nowMs))
+    },
+    ordered: (resource) => ordered.get(resource) ?? NOBODY,
+    tried: (resource, nowMs) => {
+      const peers = triedAtMs.get(resource)
+      if (peers === undefined) return NOBODY
+      return new Set([...peers].filter(([, atMs]) => nowMs - atMs < CONNECT_AGAIN_MS).map(([peer]) => peer))
+    },
+  }
+}

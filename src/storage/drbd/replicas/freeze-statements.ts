@@ -1,0 +1,69 @@
+/** Which fenced peers are known to have had freeze mode when they were lost, so that cutting them off is proof enough (docs/protocol/freeze-mode.md). Pure. */
+import type { PeerMemory } from '../memory.ts'
+import type { CompleteReport } from '../../../evidence/storage-report.ts'
+import type { NodeId } from '../../../protocol/ids.ts'
+import { epochBeforeFence, fencedNodes, type Member, memberOf, type Membership } from '../../../protocol/membership.ts'
+import type { EpochsOfPeers } from './kept-replicas.ts'
+
+/** A peer that said nothing for so long before the connection was lost may have been changed in that time. */
+const OLDEST_STATEMENT_MS = 10_000
+
+export interface StatementFacts {
+  readonly self: NodeId
+  /** The last report of a peer, whatever the epoch in which it was made. */
+  readonly lastReport: (peer: Member) => CompleteReport | undefined
+  readonly memoryOf: (resource: string, peer: string) => PeerMemory | undefined
+}
+
+/**
+ * Whether this node was fenced under `before` or since. Its peers may have gone on without it then, also while it followed them again, so that all they
+ * have said until now is void.
+ */
+export function wasFenced(self: NodeId, now: Membership, before: Membership | undefined): boolean {
+  const was = before && memberOf(before, self)
+  return was?.standing === 'fenced' || was?.lastFence !== memberOf(now, self)?.lastFence
+}
+
+/** A statement from an epoch that is over may be from one in which this node was fenced. What was heard under it in time is kept. */
+export const isCurrent = (report: Pick<CompleteReport, 'epoch'>, now: Membership | undefined): boolean =>
+  now === undefined || report.epoch >= now.epoch
+
+/**
+ * What is kept when `now` was learned, for each peer that it fences since `before`: the epoch before its fence, if its last statement holds until then.
+ * A peer is unlocked towards this node only where this node is fenced. So an epoch that changes something else, and that the peer did not live to speak
+ * in, takes nothing back.
+ */
+export function keepStatements(kept: EpochsOfPeers, now: Membership, before: Membership | undefined, facts: StatementFacts): EpochsOfPeers {
+  const fenced = new Set<string>(fencedNodes(now))
+  const next = new Map<string, Map<string, number>>()
+  for (const [resource, peers] of kept) next.set(resource, new Map([...peers].filter(([peer]) => fenced.has(peer))))
+  if (wasFenced(facts.self, now, before)) return next
+  const ownFence = memberOf(now, facts.self)?.lastFence ?? 0
+  for (const peer of before?.members ?? []) {
+    const report = facts.lastReport(peer)
+    if (!fenced.has(peer.node) || peer.standing === 'fenced' || !report) continue
+    // Epoch 0 fences nobody.
+    if (ownFence !== 0 && report.epoch <= ownFence) continue
+    for (const { resource, peer: end, hasFreezeMode } of report.entries)
+      if (hasFreezeMode && end === facts.self && isOfLastConnection(report, facts.memoryOf(resource, peer.node)))
+        next.set(resource, (next.get(resource) ?? new Map<string, number>()).set(peer.node, epochBeforeFence(now, peer.node)))
+  }
+  return next
+}
+
+/** Nothing was forgotten or made anew between the statement and the loss. */
+function isOfLastConnection({ receivedAtMs }: CompleteReport, memory: PeerMemory | undefined): boolean {
+  if (memory === undefined) return true
+  const isRecent = memory.lostAtMs === undefined || receivedAtMs >= memory.lostAtMs - OLDEST_STATEMENT_MS
+  return isRecent && receivedAtMs >= (memory.connectedAtMs ?? -Infinity)
+}
+
+/** The peers whose statement for this resource counts for their last fence. */
+export function statedPeers(statements: EpochsOfPeers, membership: Membership, resource: string): ReadonlySet<string> {
+  const peers = [...(statements.get(resource) ?? [])]
+  return new Set(
+    peers.flatMap(([peer, epoch]) =>
+      memberOf(membership, peer as NodeId)?.standing === 'fenced' && epoch >= epochBeforeFence(membership, peer as NodeId) ? [peer] : [],
+    ),
+  )
+}

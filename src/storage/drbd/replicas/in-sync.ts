@@ -1,0 +1,34 @@
+/** Whether this node has caught up: a node that was cut off votes again only then (docs/protocol/freeze-mode.md). Pure. */
+import type { DrbdSnapshot } from '../drbdsetup.ts'
+import type { StorageEntry } from '../../../evidence/storage-report.ts'
+import type { NodeId } from '../../../protocol/ids.ts'
+import type { Member, Membership } from '../../../protocol/membership.ts'
+
+export interface InSyncFacts {
+  /** Read a moment ago. */
+  readonly snapshot: DrbdSnapshot
+  readonly membership: Membership | undefined
+  readonly self: NodeId
+  /** What a node says of its ends in the present epoch; undefined: nothing yet. */
+  readonly reported: (node: NodeId) => readonly StorageEntry[] | undefined
+}
+
+/**
+ * The voters' ends say so: for each volume that one of them shares with this node, Connected, and UpToDate here. This node's own list says nothing of what
+ * it lost: after a boot its module, a resource or a device may not be there yet.
+ */
+export function isInSync({ snapshot, membership, self, reported }: InSyncFacts): boolean {
+  if (snapshot.kind === 'unknown' || membership === undefined) return false
+  const resources = snapshot.kind === 'known' ? snapshot.resources : []
+  const isWell = resources.every(({ volumes }) => volumes.every(({ diskState, isClient }) => diskState === 'UpToDate' || isClient))
+  const clients = new Set(resources.filter(({ volumes }) => isClientOfAll(volumes)).map(({ name }) => name))
+  const isGood = (end: StorageEntry): boolean => end.isConnected && (end.isPeerUpToDate || clients.has(end.resource))
+  const voters = membership.members.filter((member) => isAsked(member, self))
+  return isWell && voters.every(({ node }) => reported(node)?.every((end) => end.peer !== self || isGood(end)) === true)
+}
+
+const isClientOfAll = (volumes: readonly { readonly isClient: boolean }[]): boolean =>
+  volumes.length > 0 && volumes.every(({ isClient }) => isClient)
+
+const isAsked = ({ node, standing, isInMaintenance }: Member, self: NodeId): boolean =>
+  node !== self && standing === 'voting' && !isInMaintenance

@@ -1,0 +1,23 @@
+/** Whether this end of a resource has freeze mode, by what was read of it here. Pure. */
+import type { DrbdSnapshot } from '../drbdsetup.ts'
+import { type FreezeJudgement, judgeFreezeMode } from '../freeze-mode.ts'
+import type { Resource } from '../model.ts'
+import type { NodeId, Room } from '../../../protocol/ids.ts'
+import { type Membership, memberOf } from '../../../protocol/membership.ts'
+
+type KnownSnapshot = Extract<DrbdSnapshot, { readonly kind: 'known' }>
+
+/** With the reasons and the warnings. */
+export const judgementOf = (
+  snapshot: KnownSnapshot,
+  resource: Resource,
+  ownRoom: Room,
+  membership: Membership | undefined,
+): FreezeJudgement =>
+  judgeFreezeMode({
+    resource,
+    shown: snapshot.shown.find((shown) => shown.name === resource.name),
+    ownRoom,
+    peerRoom: (peer) => (membership ? memberOf(membership, peer as NodeId)?.room : undefined),
+    usermodeHelper: snapshot.usermodeHelper,
+  })

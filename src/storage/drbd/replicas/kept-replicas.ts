@@ -1,0 +1,183 @@
+/** What this agent keeps on disk of its replicas, checked when it is read. A field that an earlier version did not write is read as its absence says. */
+import type { PeerMemory, ReplicaMemory } from '../memory.ts'
+import type { BootId } from '../../../protocol/ids.ts'
+import { fieldsOf, textField, wholeField } from '../../../disk/fields.ts'
+
+/** By resource and peer: the number of an epoch. */
+export type EpochsOfPeers = ReadonlyMap<string, ReadonlyMap<string, number>>
+
+/** On which clock times are kept. */
+export interface Boot {
+  readonly id: BootId
+  /** When this process's clock read 0, on the monotonic clock of the boot. */
+  readonly zeroMs: number
+}
+
+/** `atMs` is this process's monotonic time. */
+export interface KeptAck {
+  readonly fence: number
+  readonly atMs: number
+}
+
+/** An operator's approval to use a replica as it is. It is good for these fences of these peers. */
+export interface Approval {
+  readonly by: string
+  readonly fences: ReadonlyMap<string, number>
+}
+
+/** What must be known of replicas after a restart of the agent. */
+export interface KeptReplicas {
+  readonly memory: ReadonlyMap<string, ReplicaMemory>
+  /** Peers that this agent has disconnected or unlocked, by resource. */
+  readonly touched: ReadonlyMap<string, ReadonlySet<string>>
+  /** Those of them whose freeze mode it took off. */
+  readonly unlocked: ReadonlyMap<string, ReadonlySet<string>>
+  /** The epoch until which the freeze mode of a fenced peer is known. */
+  readonly stated: EpochsOfPeers
+  /** The fence of a peer for which the replica here was found to be the newest. */
+  readonly settled: EpochsOfPeers
+  readonly approved: ReadonlyMap<string, Approval>
+  /** By fenced node: when it was acked last before that fence. A voter that restarts does not know it any more. */
+  readonly acked: ReadonlyMap<string, KeptAck>
+  /** DRBD's quorum option by resource, as it was before this agent set it off. */
+  readonly quorum: ReadonlyMap<string, string>
+  /** Resources that this agent made Primary for somebody who left. */
+  readonly taken: ReadonlySet<string>
+  /** Peers from which this node went in order since its boot, by resource. */
+  readonly left: ReadonlyMap<string, ReadonlySet<string>>
+}
+
+export const NO_REPLICAS: KeptReplicas = {
+  memory: new Map(),
+  touched: new Map(),
+  unlocked: new Map(),
+  stated: new Map(),
+  settled: new Map(),
+  approved: new Map(),
+  acked: new Map(),
+  quorum: new Map(),
+  taken: new Set(),
+  left: new Map(),
+}
+
+const setsOf = (value: unknown, what: string): ReadonlyMap<string, ReadonlySet<string>> =>
+  new Map(
+    Object.entries(fieldsOf(value, what)).map(([resource, peers]) => {
+      if (!Array.isArray(peers) || !peers.every((peer) => typeof peer === 'string'))
+        throw new Error(`${what}.${resource} is not a list of nodes`)
+      return [resource, new Set<string>(peers)]
+    }),
+  )
+
+function epochsOf(value: unknown, what: string): ReadonlyMap<string, number> {
+  const epochs = fieldsOf(value, what)
+  return new Map(Object.keys(epochs).map((peer) => [peer, wholeField(epochs, peer)]))
+}
+
+/** An earlier version kept the names alone: nobody knows when those were said. */
+const epochsOfPeers = (value: unknown, what: string): EpochsOfPeers =>
+  new Map(
+    Object.entries(fieldsOf(value ?? {}, what)).map(([resource, peers]) => [
+      resource,
+      Array.isArray(peers) ? new Map<string, number>() : epochsOf(peers, `${what}.${resource}`),
+    ]),
+  )
+
+const approvalsOf = (value: unknown): ReadonlyMap<string, Approval> =>
+  new Map(
+    Object.entries(fieldsOf(value ?? {}, 'approved')).map(([resource, approval]) => {
+      const fields = fieldsOf(approval, `approved.${resource}`)
+      return [resource, { by: textField(fields, 'by'), fences: epochsOf(fields['fences'], `approved.${resource}.fences`) }]
+    }),
+  )
+
+function acksOf(value: unknown, zeroMs: number): ReadonlyMap<string, KeptAck> {
+  return new Map(
+    Object.entries(fieldsOf(value ?? {}, 'acked')).map(([node, ack]) => {
+      const { fence, atMs } = fieldsOf(ack, `acked.${node}`)
+      if (typeof fence !== 'number' || typeof atMs !== 'number') throw new Error(`acked.${node} is no fence with a time`)
+      return [node, { fence, atMs: atMs - zeroMs }]
+    }),
+  )
+}
+
+function quorumOf(value: unknown): ReadonlyMap<string, string> {
+  const fields = fieldsOf(value ?? {}, 'quorum')
+  return new Map(Object.keys(fields).map((resource) => [resource, textField(fields, resource)]))
+}
+
+/**
+ * @param end what is kept of the connection beside `wasUpToDate`; an earlier version trusted the own end alone, and what it had found good stays so.
+ * @param zeroMs undefined: monotonic times of another boot say only that it was before this one.
+ */
+function peerMemoryOf(wasUpToDate: boolean, end: unknown, zeroMs: number | undefined): PeerMemory {
+  const fields = end === undefined ? undefined : fieldsOf(end, 'ends')
+  const lostAtMs = fields?.['lostAtMs']
+  return {
+    wasUpToDate,
+    isVouched: fields === undefined ? wasUpToDate : fields['isVouched'] === true,
+    lostAtMs: zeroMs === undefined || lostAtMs === null ? -Infinity : typeof lostAtMs === 'number' ? lostAtMs - zeroMs : undefined,
+    connectedAtMs: undefined,
+    hasPeerNoticed: false,
+    isClient: fields?.['isClient'] === true,
+  }
+}
+
+/** @throws Error naming the field. */
+export function parseKeptReplicas(value: unknown, boot: Boot): KeptReplicas {
+  const fields = fieldsOf(value, 'replicas')
+  // A file without one was written by an earlier version, and that is updated without a reboot.
+  const zeroMs = fields['bootId'] === undefined || fields['bootId'] === boot.id ? boot.zeroMs : undefined
+  const ends = fieldsOf(fields['ends'] ?? {}, 'ends')
+  const memory = new Map<string, ReplicaMemory>()
+  for (const [resource, peers] of Object.entries(fieldsOf(fields['memory'], 'memory'))) {
+    const ofResource = fieldsOf(ends[resource] ?? {}, `ends.${resource}`)
+    const known = Object.entries(fieldsOf(peers, resource))
+    memory.set(resource, new Map(known.map(([peer, isGood]) => [peer, peerMemoryOf(isGood === true, ofResource[peer], zeroMs)])))
+  }
+  return {
+    memory,
+    touched: setsOf(fields['touched'], 'touched'),
+    // An earlier version locked everyone whom it had touched.
+    unlocked: setsOf(fields['unlocked'] ?? fields['touched'], 'unlocked'),
+    stated: epochsOfPeers(fields['stated'], 'stated'),
+    settled: epochsOfPeers(fields['settled'], 'settled'),
+    approved: approvalsOf(fields['approved']),
+    acked: zeroMs === undefined ? new Map() : acksOf(fields['acked'], zeroMs),
+    quorum: quorumOf(fields['quorum']),
+    taken: new Set(Array.isArray(fields['taken']) ? fields['taken'].map(String) : []),
+    // A boot connects everything anew.
+    left: zeroMs === undefined ? new Map() : setsOf(fields['left'] ?? {}, 'left'),
+  }
+}
+
+const objectOf = <T, U>(map: ReadonlyMap<string, T>, convert: (value: T) => U): { readonly [key: string]: U } =>
+  Object.fromEntries([...map].map(([key, value]) => [key, convert(value)]))
+
+export function replicasAsJson(
+  { memory, touched, unlocked, stated, settled, approved, acked, quorum, taken, left }: KeptReplicas,
+  boot: Boot,
+): unknown {
+  const epochs = (ofResource: ReadonlyMap<string, number>) => Object.fromEntries(ofResource)
+  return {
+    bootId: boot.id,
+    memory: objectOf(memory, (peers) => objectOf(peers, ({ wasUpToDate }) => wasUpToDate)),
+    // JSON has no Infinity: it writes null.
+    ends: objectOf(memory, (peers) =>
+      objectOf(peers, ({ isVouched, lostAtMs, isClient }) => ({
+        isVouched,
+        lostAtMs: lostAtMs === undefined ? undefined : lostAtMs + boot.zeroMs,
+        ...(isClient ? { isClient } : {}),
+      })),
+    ),
+    touched: objectOf(touched, (peers) => [...peers]),
+    unlocked: objectOf(unlocked, (peers) => [...peers]),
+    stated: objectOf(stated, epochs),
+    settled: objectOf(settled, epochs),
+    acked: objectOf(acked, ({ fence, atMs }) => ({ fence, atMs: atMs + boot.zeroMs })),
+    quorum: Object.fromEntries(quorum),
+    taken: [...taken],
+    left: objectOf(left, (peers) => [...peers]),
+    approved: objectOf(approved, ({ by, fences }) => ({ by, fences: epochs(fences) })),
+  }
+}

@@ -1,0 +1,97 @@
+/** What is kept of replicas, and how a command or a reading changes it. Pure. */
+import type { DrbdCommand } from '../commands.ts'
+import type { KnownDrbd } from '../drbdsetup.ts'
+import { distrust, isSameMemory, type Reading, remember } from '../memory.ts'
+import type { Resource } from '../model.ts'
+import type { KeptReplicas } from './kept-replicas.ts'
+
+/**
+ * For a node that kills for its fence: others write on. What it had found out under fences that stand longer still holds, where all who may have written
+ * since are connected.
+ */
+export const distrustAll = (kept: KeptReplicas): KeptReplicas => ({
+  ...kept,
+  memory: new Map([...kept.memory].map(([name, peers]) => [name, distrust(peers)])),
+  approved: new Map(),
+})
+
+/** One that was attached: while DRBD brings a resource up, it has no disk and no connection for a moment. */
+const hasLostDisk = ({ volumes, connections }: Resource): boolean =>
+  volumes.some(({ diskState, isClient }) => !isClient && (diskState === 'Diskless' || diskState === 'Failed')) &&
+  connections.some(({ connectionState }) => connectionState !== 'StandAlone')
+
+/**
+ * A disk that fails takes with it all that was known of the replica on it: what is copied to the next disk may come from a peer that is behind. The very same
+ * object where nothing was known.
+ */
+export function withoutLostDisks(kept: KeptReplicas, resources: readonly Resource[]): KeptReplicas {
+  const isKnown = (name: string): boolean =>
+    kept.settled.has(name) || kept.approved.has(name) || [...(kept.memory.get(name)?.values() ?? [])].some(({ wasUpToDate }) => wasUpToDate)
+  const lost = new Set(resources.filter((resource) => hasLostDisk(resource) && isKnown(resource.name)).map(({ name }) => name))
+  if (lost.size === 0) return kept
+  const left = <T>(map: ReadonlyMap<string, T>): ReadonlyMap<string, T> => new Map([...map].filter(([name]) => !lost.has(name)))
+  const memory = new Map([...kept.memory].map(([name, peers]) => [name, lost.has(name) ? distrust(peers) : peers]))
+  return { ...kept, memory, settled: left(kept.settled), approved: left(kept.approved) }
+}
+
+/** Who is touched or left, what quorum was and what is taken, if a command is about to change that. */
+export function marksBefore(
+  { touched, unlocked, quorum, taken, left }: KeptReplicas,
+  command: DrbdCommand,
+): Partial<KeptReplicas> | undefined {
+  const { resource } = command
+  if (command.kind === 'quorum-off') return { quorum: new Map(quorum).set(resource, command.former) }
+  if (command.kind === 'take') return { taken: new Set(taken).add(resource) }
+  if (command.kind === 'disconnect') return { left: withPeer(left, resource, command.peer) }
+  if (command.kind !== 'disconnect-force' && command.kind !== 'unlock') return undefined
+  const { peer } = command
+  const isKnown = touched.get(resource)?.has(peer) === true && (command.kind !== 'unlock' || unlocked.get(resource)?.has(peer) === true)
+  if (isKnown) return undefined
+  return {
+    touched: withPeer(touched, resource, peer),
+    ...(command.kind === 'unlock' ? { unlocked: withPeer(unlocked, resource, peer) } : {}),
+  }
+}
+
+export function marksAfter(
+  { touched, unlocked, quorum, taken, left }: KeptReplicas,
+  command: DrbdCommand,
+): Partial<KeptReplicas> | undefined {
+  const { resource } = command
+  if (command.kind === 'quorum-back') return { quorum: new Map([...quorum].filter(([name]) => name !== resource)) }
+  if (command.kind === 'release') return { taken: new Set([...taken].filter((name) => name !== resource)) }
+  if (command.kind === 'connect') return left.has(resource) ? { left: withoutPeer(left, resource, command.peer) } : undefined
+  if (command.kind !== 'relock') return undefined
+  return { touched: withoutPeer(touched, resource, command.peer), unlocked: withoutPeer(unlocked, resource, command.peer) }
+}
+
+type Peers = ReadonlyMap<string, ReadonlySet<string>>
+
+const withPeer = (peers: Peers, resource: string, peer: string): Peers =>
+  new Map(peers).set(resource, new Set([...(peers.get(resource) ?? []), peer]))
+
+const withoutPeer = (peers: Peers, resource: string, peer: string): Peers =>
+  new Map(peers).set(resource, new Set([...(peers.get(resource) ?? [])].filter((one) => one !== peer)))
+
+/**
+ * The memory after one more reading, and whether anything changed in it that must be written.
+ *
+ * @param seen resources that this process has read before: one of them that is gone was taken away on purpose.
+ */
+export function afterReading(
+  memory: KeptReplicas['memory'],
+  snapshot: KnownDrbd,
+  seen: ReadonlySet<string>,
+  readingOf: (resource: Resource) => Omit<Reading, 'resource' | 'readAtMs'>,
+): { readonly memory: KeptReplicas['memory']; readonly isWriteRequired: boolean } {
+  const isGone = (name: string): boolean => seen.has(name) && !snapshot.resources.some((resource) => resource.name === name)
+  const next = new Map([...memory].filter(([name]) => !isGone(name)))
+  let isWriteRequired = next.size !== memory.size
+  for (const resource of snapshot.resources) {
+    const before = memory.get(resource.name) ?? new Map()
+    const after = remember(before, { resource, readAtMs: snapshot.readAtMs, ...readingOf(resource) })
+    next.set(resource.name, after)
+    isWriteRequired ||= !isSameMemory(before, after)
+  }
+  return { memory: next, isWriteRequired: isWriteRequired }
+}

@@ -1,0 +1,87 @@
+/** What the others said of their replicas a moment ago. Pure. */
+import type { Reading } from '../memory.ts'
+import { type CompleteReport, reportOf, type StorageEntry, type StorageReports } from '../../../evidence/storage-report.ts'
+import type { NodeId } from '../../../protocol/ids.ts'
+import { type Member, type Membership, memberOf } from '../../../protocol/membership.ts'
+import type { State } from '../../../protocol/state.ts'
+
+/** A report that is older says nothing. */
+export const REPORT_AGE_MS = 10_000
+
+/** What a node says of its resources, in its present incarnation and epoch; undefined where it says nothing, or said it too long ago. */
+export function reportedBy(
+  reports: StorageReports,
+  membership: Membership,
+  node: NodeId,
+  nowMs: number,
+): readonly StorageEntry[] | undefined {
+  const member = memberOf(membership, node)
+  return member && reportOf(reports, node, member.incarnation, membership.epoch, nowMs, REPORT_AGE_MS)?.entries
+}
+
+/** Whether a node's complete report became another one than it was. */
+export function isNewReport(before: StorageReports, after: StorageReports, node: NodeId): boolean {
+  const was = before.complete.get(node)
+  const is = after.complete.get(node)
+  return was?.epoch !== is?.epoch || JSON.stringify(was?.entries) !== JSON.stringify(is?.entries)
+}
+
+/** Unfenced nodes that were heard within two heartbeats. */
+export function livingNodes({ durable, process, timings }: State, nowMs: number): ReadonlySet<string> {
+  const unfenced = durable.membership?.members.filter(({ standing }) => standing !== 'fenced') ?? []
+  const isHeard = (node: NodeId): boolean => nowMs - (process.contacts.get(node)?.heardAtMs ?? -Infinity) < 2 * timings.heartbeatMs
+  return new Set<string>(unfenced.map(({ node }) => node).filter(isHeard))
+}
+
+/** Nodes that are heard, go on purpose, and have killed what they ran. Who is in maintenance may stay up for days: it says so when it goes. */
+export function leavingNodes({ durable, process, timings }: State, nowMs: number): ReadonlySet<string> {
+  const { membership } = durable
+  const isLeaving = ({ node, incarnation }: Member): boolean => {
+    const contact = process.contacts.get(node)
+    if (!contact?.statement || contact.incarnation !== incarnation || nowMs - contact.heardAtMs > timings.detectMs) return false
+    return contact.statement.isLeaving && contact.statement.killedEpoch >= (membership?.epoch ?? Infinity)
+  }
+  return new Set<string>(membership?.members.filter(isLeaving).map(({ node }) => node) ?? [])
+}
+
+type StatementsOfPeers = Pick<Reading, 'statementOf' | 'hasGivenUp'>
+
+export const NO_STATEMENTS = (): StatementsOfPeers => ({ statementOf: () => undefined, hasGivenUp: () => false })
+
+/** What the peers' own ends say of this node's replica of a resource, by the last report of each. */
+export function peerStatements(
+  lastReports: ReadonlyMap<NodeId, CompleteReport>,
+  membership: Membership,
+  self: NodeId,
+  nowMs: number,
+): (resource: string) => StatementsOfPeers {
+  const reportBy = (peer: string): CompleteReport | undefined => {
+    const report = lastReports.get(peer as NodeId)
+    const isPresent = report !== undefined && report.incarnation === memberOf(membership, peer as NodeId)?.incarnation
+    return isPresent && nowMs - report.receivedAtMs <= REPORT_AGE_MS ? report : undefined
+  }
+  /** Of each peer that is asked about, its ends towards this node by resource: there may be thousands of volumes. */
+  const ends = new Map<string, ReadonlyMap<string, StorageEntry>>()
+  const endsOf = (peer: string, { entries }: CompleteReport): ReadonlyMap<string, StorageEntry> => {
+    const known = ends.get(peer) ?? new Map(entries.filter((entry) => entry.peer === self).map((entry) => [entry.resource, entry]))
+    ends.set(peer, known)
+    return known
+  }
+  // Before a node votes, its DRBD may not be up yet, and a replica not shown. Who had no disk has nothing that could come up with writes of its own.
+  // One that is fenced may have used a volume after its last report, unless it knew of its fence by then.
+  const isBelieved = (peer: string, isClient: boolean, { epoch }: CompleteReport): boolean => {
+    const standing = memberOf(membership, peer as NodeId)?.standing
+    return standing === 'voting' || (isClient && standing !== undefined && (standing !== 'fenced' || epoch === membership.epoch))
+  }
+  return (resource) => ({
+    statementOf: (peer) => {
+      const report = reportBy(peer)
+      const end = report && endsOf(peer, report).get(resource)
+      return report && end && { isConnected: end.isConnected, isUpToDate: end.isPeerUpToDate, receivedAtMs: report.receivedAtMs }
+    },
+    hasGivenUp: (peer, isClient) => {
+      const report = reportBy(peer)
+      return report !== undefined && isBelieved(peer, isClient, report) && report.entries.every((entry) => entry.resource !== resource)
+    },
+  })
+}

@@ -1,0 +1,129 @@
+/** All that this node knows of replicas: what DRBD shows here, what is remembered, and what the others report. Adapter shell. */
+import { createDrbd, type Drbd, type DrbdConfiguration, type DrbdSnapshot, type KnownDrbd } from '../drbdsetup.ts'
+import type { DurableStore } from '../../../disk/durable-store.ts'
+import {
+  type CompleteReport,
+  NO_REPORTS,
+  type StorageEntry,
+  type StorageReport,
+  type StorageReports,
+  withPage,
+} from '../../../evidence/storage-report.ts'
+import type { NotesByNode, NotesOfNode, StorageNotes } from '../../../evidence/storage-notes.ts'
+import type { Received } from '../../../evidence/transport.ts'
+import type { FreezeJudgement } from '../freeze-mode.ts'
+import type { Log } from '../../../observe/log.ts'
+import type { NodeId } from '../../../protocol/ids.ts'
+import { type Member, type Membership, memberOf } from '../../../protocol/membership.ts'
+import type { State } from '../../../protocol/state.ts'
+import type { KeptReplicas } from '../replicas/kept-replicas.ts'
+import { isCurrent, keepStatements, wasFenced } from '../replicas/freeze-statements.ts'
+import { afterReading, withoutLostDisks } from '../replicas/kept.ts'
+import { createMemory, type Memory } from './memory.ts'
+import type { PlanFacts } from '../replicas/next-step.ts'
+import { awaitedResources, freshSnapshot, replicasIn } from '../replicas/own-replicas.ts'
+import { judgementOf } from '../replicas/judgement.ts'
+import { afterAcks } from '../replicas/settled.ts'
+import { isNewReport, NO_STATEMENTS, peerStatements, reportedBy } from '../replicas/reports.ts'
+
+export interface KnowledgeOptions {
+  readonly drbd: DrbdConfiguration & { readonly staleReads: 'wait' | 'allow' }
+  readonly nowMs: () => number
+  readonly state: () => State
+  readonly store: DurableStore<KeptReplicas>
+  readonly kept: KeptReplicas
+  readonly log: Log
+}
+
+export interface Knowledge {
+  readonly drbd: Drbd
+  readonly memory: Memory
+  /** Unknown where it was read too long ago. */
+  readonly snapshot: () => DrbdSnapshot
+  readonly reports: () => StorageReports
+  readonly notes: () => NotesByNode
+  readonly planFacts: () => Omit<PlanFacts, 'goodReplicas' | 'isProvedByStorage' | 'isOpenElsewhere' | 'tried' | 'ordered'>
+  /** @returns whether it says something new. */
+  readonly takeReport: (received: Received, report: StorageReport) => boolean
+  /** @returns whether they are others than before. */
+  readonly takeNotes: (received: Received, notes: StorageNotes) => boolean
+  /** Keeps what was stated before a membership that was learned now. */
+  readonly takeMembership: (membership: Membership, before: Membership | undefined) => void
+  readonly rememberReading: () => void
+  readonly reported: (node: NodeId) => readonly StorageEntry[] | undefined
+  /** Resources that may still come up after a boot. */
+  readonly awaited: () => readonly string[]
+  /** Of each resource here, by what was read last; empty while nothing is known. */
+  readonly judgements: () => readonly FreezeJudgement[]
+}
+
+export const knownOf = (snapshot: DrbdSnapshot): KnownDrbd | undefined => (snapshot.kind === 'known' ? snapshot : undefined)
+
+export function createKnowledge({ drbd: configuration, nowMs, state, store, kept, log }: KnowledgeOptions): Knowledge {
+  const { readEveryMs, staleReads } = configuration
+  const drbd = createDrbd(configuration, { nowMs })
+  const memory = createMemory(kept, store, log)
+  let reports: StorageReports = NO_REPORTS
+  const notes = new Map<NodeId, NotesOfNode>()
+  const remembered = replicasIn(kept.memory)
+  const seen = new Set<string>()
+  /** Whatever was learned since: an epoch takes back nothing that was said of a connection. */
+  const lastReports = new Map<NodeId, CompleteReport>()
+  let learnedAtMs = nowMs()
+  const membership = (): Membership | undefined => state().durable.membership
+  return {
+    drbd,
+    memory,
+    snapshot: () => freshSnapshot(drbd.snapshot(), readEveryMs, nowMs()),
+    reports: () => reports,
+    notes: () => notes,
+    planFacts: () => ({ state: state(), kept: memory.current(), reports, learnedAtMs, staleReads, nowMs: nowMs() }),
+    takeReport: ({ from, incarnation, life, atMs }, report) => {
+      const before = reports
+      reports = withPage(reports, { node: from, incarnation, life }, report, atMs)
+      const complete = reports.complete.get(from)
+      if (complete && isCurrent(complete, membership())) lastReports.set(from, complete)
+      return isNewReport(before, reports, from)
+    },
+    takeNotes: ({ from, incarnation }, { epoch, notes: ofNode }) => {
+      const isNew = JSON.stringify(notes.get(from)?.notes) !== JSON.stringify(ofNode)
+      notes.set(from, { incarnation, epoch, notes: ofNode })
+      return isNew
+    },
+    takeMembership: (now, before) => {
+      learnedAtMs = nowMs()
+      if (wasFenced(state().self.node, now, before)) lastReports.clear()
+      const lastReport = ({ node, incarnation }: Member): CompleteReport | undefined => {
+        const report = lastReports.get(node)
+        return report?.incarnation === incarnation ? report : undefined
+      }
+      const memoryOf = (resource: string, peer: string) => memory.current().memory.get(resource)?.get(peer)
+      const { stated } = memory.current()
+      void memory.change({ stated: keepStatements(stated, now, before, { self: state().self.node, lastReport, memoryOf }) })
+    },
+    rememberReading: () => {
+      const snapshot = knownOf(drbd.snapshot())
+      if (!snapshot) return
+      const now = membership()
+      const mayTrust = now !== undefined && memberOf(now, state().self.node)?.standing === 'voting'
+      const statementsOf = now ? peerStatements(lastReports, now, state().self.node, nowMs()) : NO_STATEMENTS
+      const after = afterReading(memory.current().memory, snapshot, seen, ({ name }) => ({ mayTrust, ...statementsOf(name) }))
+      memory.remember(after.memory, after.isWriteRequired)
+      for (const { name } of snapshot.resources) seen.add(name)
+      const left = withoutLostDisks(memory.current(), snapshot.resources)
+      if (left !== memory.current()) void memory.change(left)
+      const { acked } = memory.current()
+      const known = afterAcks(acked, state())
+      if (known !== acked) void memory.change({ acked: known })
+    },
+    reported: (node) => {
+      const now = membership()
+      return now ? reportedBy(reports, now, node, nowMs()) : undefined
+    },
+    awaited: () => awaitedResources(remembered, seen, state(), nowMs()),
+    judgements: () => {
+      const snapshot = knownOf(drbd.snapshot())
+      return snapshot?.resources.map((resource) => judgementOf(snapshot, resource, state().self.room, membership())) ?? []
+    },
+  }
+}

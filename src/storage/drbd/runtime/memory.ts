@@ -1,0 +1,50 @@
+/** What this agent remembers of its replicas: held here, and on disk before it is needed. Adapter shell. */
+import type { DurableStore } from '../../../disk/durable-store.ts'
+import type { DrbdCommand } from '../commands.ts'
+import type { Log } from '../../../observe/log.ts'
+import { distrustAll, marksAfter, marksBefore } from '../replicas/kept.ts'
+import type { KeptReplicas } from '../replicas/kept-replicas.ts'
+
+export interface Memory {
+  readonly current: () => KeptReplicas
+  /** Of what was read of replicas only some must outlive this process. */
+  readonly remember: (memory: KeptReplicas['memory'], isWriteRequired: boolean) => void
+  /** Resolves when it is written, or was tried: a failure is logged and no more. */
+  readonly change: (change: Partial<KeptReplicas>) => Promise<void>
+  /** What a command is about to change is on disk before it does. */
+  readonly beforeCommand: (command: DrbdCommand) => Promise<void>
+  /** It was done. */
+  readonly afterCommand: (command: DrbdCommand) => Promise<void>
+  /** Rejects when it cannot be written. */
+  readonly distrustAll: () => Promise<void>
+  readonly stop: () => Promise<void>
+}
+
+export function createMemory(first: KeptReplicas, store: DurableStore<KeptReplicas>, log: Log): Memory {
+  let kept = first
+  const change = async (fields: Partial<KeptReplicas>): Promise<void> => {
+    kept = { ...kept, ...fields }
+    await store.save(kept).catch((error: unknown) => log.error({ error }, 'what is remembered of replicas was not written'))
+  }
+  return {
+    current: () => kept,
+    remember: (memory, isWriteRequired) => {
+      if (isWriteRequired) void change({ memory })
+      else kept = { ...kept, memory }
+    },
+    change,
+    beforeCommand: async (command) => {
+      const fields = marksBefore(kept, command)
+      if (fields) await change(fields)
+    },
+    afterCommand: async (command) => {
+      const fields = marksAfter(kept, command)
+      if (fields) await change(fields)
+    },
+    distrustAll: async () => {
+      kept = distrustAll(kept)
+      await store.save(kept)
+    },
+    stop: async () => store.close(),
+  }
+}

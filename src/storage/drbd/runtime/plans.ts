@@ -1,0 +1,167 @@
+/** Goes on with the plan of each resource: one command at a time, for the state is read again after each. Adapter shell. */
+import { type DrbdCommand, isFree, type NextStep } from '../commands.ts'
+import type { Drbd, Executed, KnownDrbd } from '../drbdsetup.ts'
+import type { Resource } from '../model.ts'
+import type { StorageNote } from '../../../evidence/storage-notes.ts'
+import type { Log } from '../../../observe/log.ts'
+import { type Connects, createConnects } from '../replicas/connects.ts'
+import type { Memory } from './memory.ts'
+
+export interface PlansOptions {
+  readonly drbd: Pick<Drbd, 'execute'>
+  /** Read a moment ago; undefined while nobody knows. */
+  readonly known: () => KnownDrbd | undefined
+  readonly nextStep: (snapshot: KnownDrbd, resource: Resource) => NextStep
+  readonly memory: Pick<Memory, 'beforeCommand' | 'afterCommand'>
+  /** A plan came to another kind of step. */
+  readonly onChange: () => void
+  readonly onFailure: (command: DrbdCommand['kind']) => void
+  readonly isDryRun: boolean
+  readonly nowMs: () => number
+  readonly log: Log
+}
+
+export interface Plans {
+  /** Those that are under way go on by themselves. */
+  readonly runPlan: () => void
+  /** Whether nothing is left to do for a resource. */
+  readonly isDone: (resource: string) => boolean
+  /** Somebody opened a device that was taken for a moment: it is asked again later. */
+  readonly isOpenElsewhere: (resource: string) => boolean
+  /** Peers that DRBD was told to connect a moment ago. */
+  readonly tried: (resource: string) => ReadonlySet<string>
+  readonly ordered: Connects['ordered']
+  /** What each resource waits for, with a command that failed. */
+  readonly notes: () => readonly StorageNote[]
+  /** Another membership: what was planned under the one before says nothing any more. */
+  readonly forget: () => void
+  /** This node leaves: no command is run any more. */
+  readonly end: () => void
+}
+
+/** A plan that takes more commands goes on at the next review. */
+const MOST_COMMANDS = 12
+const RELEASE_AGAIN_MS = 10_000
+
+interface Failures {
+  readonly add: (command: DrbdCommand, why: string, executed: Executed) => void
+  readonly end: (resource: string) => void
+  /** Why the last command of a resource failed. */
+  readonly of: (resource: string) => string | undefined
+}
+
+function createFailures({ onFailure, log }: PlansOptions): Failures {
+  const failures = new Map<string, string>()
+  return {
+    add: ({ kind, resource }, why, { exitCode, message }) => {
+      const failure = `drbdsetup ${kind} failed (${exitCode ?? 'no exit code'}): ${message}`
+      // It is tried again until it works: the log has each reason once, and the metric each try.
+      if (failures.get(resource) !== failure)
+        log.error({ resource, command: kind, exitCode }, `${resource}: ${failure}; it was to be done because: ${why}`)
+      failures.set(resource, failure)
+      onFailure(kind)
+    },
+    end: (resource) => void failures.delete(resource),
+    of: (resource) => failures.get(resource),
+  }
+}
+
+interface Execution extends Pick<Plans, 'isOpenElsewhere' | 'tried' | 'ordered'> {
+  readonly runOne: (command: DrbdCommand, why: string) => Promise<{ readonly mayGoOn: boolean }>
+}
+
+function createExecution({ drbd, memory, nowMs, log }: PlansOptions, failures: Failures): Execution {
+  const releaseAtMs = new Map<string, number>()
+  const connects = createConnects()
+  const runOne = async (command: DrbdCommand, why: string): Promise<{ readonly mayGoOn: boolean }> => {
+    const name = command.resource
+    await memory.beforeCommand(command)
+    const executed = await drbd.execute(command)
+    const { exitCode, message, snapshot: after } = executed
+    if (exitCode !== 0 && command.kind === 'release') {
+      // Somebody opened it meanwhile, and goes on with it.
+      releaseAtMs.set(name, nowMs() + RELEASE_AGAIN_MS)
+      return { mayGoOn: false }
+    }
+    if (exitCode !== 0) {
+      failures.add(command, why, executed)
+      return { mayGoOn: false }
+    }
+    // A command that failed says nothing of what DRBD makes of the connection.
+    connects.note(command, nowMs())
+    failures.end(name)
+    log.info(
+      { resource: name, command: command.kind, exitCode },
+      `${name}: ${command.kind}, ${why}${message === '' ? '' : ` (${message})`}`,
+    )
+    await memory.afterCommand(command)
+    return { mayGoOn: after.kind === 'known' }
+  }
+  return {
+    runOne,
+    isOpenElsewhere: (resource) => nowMs() < (releaseAtMs.get(resource) ?? -Infinity),
+    tried: (resource) => connects.tried(resource, nowMs()),
+    ordered: connects.ordered,
+  }
+}
+
+export function createPlans(options: PlansOptions): Plans {
+  const { known, nextStep, onChange, isDryRun, log } = options
+  const busy = new Set<string>()
+  const steps = new Map<string, NextStep>()
+  const failures = createFailures(options)
+  const { runOne, isOpenElsewhere, tried, ordered } = createExecution(options, failures)
+  let isEnded = false
+
+  const planOne = (snapshot: KnownDrbd, resource: Resource): NextStep => {
+    const { name } = resource
+    const step = nextStep(snapshot, resource)
+    const before = steps.get(name)
+    steps.set(name, step)
+    if (step.kind !== 'run') failures.end(name)
+    if (before?.kind !== step.kind) onChange()
+    if (step.kind === 'blocked' && before?.kind !== 'blocked')
+      log.warn({ resource: name, nextStep: step.nextStep }, `${name} is blocked: ${step.reason}`)
+    return step
+  }
+
+  const runPlan = async (name: string): Promise<void> => {
+    for (let commands = 0; commands < MOST_COMMANDS; commands++) {
+      const snapshot = known()
+      const resource = snapshot?.resources.find((one) => one.name === name)
+      if (!snapshot || !resource) return
+      const step = planOne(snapshot, resource)
+      if (step.kind !== 'run' || isDryRun || isEnded) return
+      const { mayGoOn } = await runOne(step.command, step.why)
+      if (!mayGoOn) return
+    }
+  }
+
+  return {
+    runPlan: () => {
+      for (const { name } of known()?.resources ?? []) {
+        if (busy.has(name)) continue
+        busy.add(name)
+        runPlan(name)
+          .catch((error: unknown) => log.error({ error }, `${name}: the plan failed`))
+          .finally(() => busy.delete(name))
+      }
+    },
+    isDone: (resource) => isFree(steps.get(resource)),
+    isOpenElsewhere,
+    tried,
+    ordered,
+    notes: () => [...steps].flatMap(([resource, step]) => noteOf(resource, step, failures.of(resource), isDryRun)),
+    forget: () => steps.clear(),
+    end: () => {
+      isEnded = true
+    },
+  }
+}
+
+function noteOf(resource: string, step: NextStep, failure: string | undefined, isDryRun: boolean): readonly StorageNote[] {
+  if (failure !== undefined) return [{ resource, text: failure }]
+  if (step.kind === 'run') return isDryRun ? [{ resource, text: `dry run: ${step.command.kind} is due, and left out: ${step.why}` }] : []
+  if (step.kind === 'wait') return [{ resource, text: step.reason }]
+  return step.kind === 'blocked' ? [{ resource, text: `${step.reason}; next: ${step.nextStep}` }] : []
+}

@@ -1,0 +1,24 @@
+import { expect, test } from 'vitest'
+import type { FreezeJudgement } from '../freeze-mode.ts'
+import type { Log } from '../../../observe/log.ts'
+import { createProtectionLog } from './protection.ts'
+
+const judged = (resource: string, ...reasons: readonly string[]): FreezeJudgement => ({
+  resource,
+  isOn: reasons.length === 0,
+  isConfigured: reasons.length === 0,
+  reasons,
+  warnings: [],
+})
+
+test('why volumes have no freeze mode is logged when it changes, once for all that share the reason', () => {
+  const lines: string[] = []
+  const write = (_: unknown, text: string) => lines.push(text)
+  const log = createProtectionLog({ info: write, warn: write } as unknown as Log)
+  const helper = 'usermode_helper is /sbin/drbdadm'
+  log([judged('pvc-1', helper), judged('pvc-2', helper)])
+  log([judged('pvc-1', helper), judged('pvc-2', helper)])
+  expect(lines).toEqual([`freeze mode is off for 2 volumes: ${helper}`])
+  log([judged('pvc-1'), judged('pvc-2')])
+  expect(lines).toEqual([`freeze mode is off for 2 volumes: ${helper}`, 'freeze mode is on for 2 volumes'])
+})

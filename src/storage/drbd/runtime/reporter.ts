@@ -1,0 +1,42 @@
+/** Sends this node's report to the others: when it changed, and now and then. Adapter shell. */
+import { notesMessage, type StorageNote, type StorageNotes } from '../../../evidence/storage-notes.ts'
+import { pagesOf, type StorageEntry, type StorageReport } from '../../../evidence/storage-report.ts'
+import type { NodeId } from '../../../protocol/ids.ts'
+import type { Membership } from '../../../protocol/membership.ts'
+
+export interface ReporterOptions {
+  readonly self: NodeId
+  readonly nowMs: () => number
+  readonly send: (to: NodeId, message: StorageReport | StorageNotes) => void
+  /** The report became another one. */
+  readonly onChange: () => void
+}
+
+export interface Reporter {
+  readonly report: (membership: Membership, entries: readonly StorageEntry[], notes: readonly StorageNote[]) => void
+}
+
+/** A report goes out when it changed, and this often anyway: reports are lost like all datagrams. */
+const REPORT_EVERY_MS = 2_000
+
+export function createReporter({ self, nowMs, send, onChange }: ReporterOptions): Reporter {
+  let sequence = 0
+  let reported = ''
+  let reportedAtMs = -Infinity
+  /** Once something waited, the others hear as well that nothing does. */
+  let hasNoted = false
+  return {
+    report: ({ epoch, members }, entries, notes) => {
+      const text = `${epoch} ${JSON.stringify([entries, notes])}`
+      if (text === reported && nowMs() - reportedAtMs < REPORT_EVERY_MS) return
+      if (text !== reported) onChange()
+      reported = text
+      reportedAtMs = nowMs()
+      sequence += 1
+      const pages: readonly (StorageReport | StorageNotes)[] = pagesOf(epoch, sequence, entries)
+      hasNoted ||= notes.length > 0
+      const messages = hasNoted ? [...pages, notesMessage(epoch, notes)] : pages
+      for (const { node } of members) if (node !== self) for (const message of messages) send(node, message)
+    },
+  }
+}

@@ -1,0 +1,15 @@
+import { expect, test } from 'vitest'
+import type { DrbdSnapshot } from '../drbdsetup.ts'
+import type { FreezeJudgement } from '../freeze-mode.ts'
+import { storageStatus } from './storage-status.ts'
+
+const resource = { name: 'pvc-1', role: 'Primary', connections: [], suspended: { fencing: false, quorum: false, noData: false } }
+const snapshot = { kind: 'known', resources: [resource], problems: [] } as unknown as DrbdSnapshot
+const inFreezeMode: FreezeJudgement = { resource: 'pvc-1', isConfigured: true, isOn: true, reasons: [], warnings: [] }
+
+test('a dry run warns of each volume that will stand still for a lost peer', () => {
+  const warnings = (isOn: boolean, isDryRun: boolean) =>
+    storageStatus(snapshot, [{ ...inFreezeMode, isOn }], [], [], new Map(), isDryRun).volumes.flatMap((volume) => volume.warnings)
+  expect(warnings(true, true)).toEqual([expect.stringContaining('dry run: nobody unlocks it')])
+  expect([...warnings(true, false), ...warnings(false, true)]).toEqual([])
+})

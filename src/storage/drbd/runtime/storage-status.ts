@@ -1,0 +1,68 @@
+/** What the status page and the gauges say of this node's volumes. Pure. */
+import type { Alarm } from '../alarms.ts'
+import type { DrbdSnapshot } from '../drbdsetup.ts'
+import type { FreezeJudgement } from '../freeze-mode.ts'
+import type { ReplicaMemory } from '../memory.ts'
+import { isConnectedUpToDate } from '../model.ts'
+import type { StorageNote } from '../../../evidence/storage-notes.ts'
+import { JSON_NULL, type OrNull } from '../../../protocol/json.ts'
+import type { KeptReplicas } from '../replicas/kept-replicas.ts'
+
+export interface VolumeStatus {
+  readonly resource: string
+  readonly role: string
+  /** I/O stands still here. */
+  readonly isFrozen: boolean
+  readonly hasFreezeMode: boolean
+  /** Why it has no freeze mode. */
+  readonly reasons: readonly string[]
+  readonly warnings: readonly string[]
+  /** Connected peers without which this replica could not take over: their ends have not said yet that it has all their writes. */
+  readonly unconfirmedBy: readonly string[]
+  /** Connected peers that have each write of this one. */
+  readonly currentPeers?: readonly string[]
+  /** What roomfence waits for, if it does. */
+  readonly waitsFor: OrNull<string>
+}
+
+export interface StorageStatus {
+  /** Why nothing is known of DRBD here; null: all is known, or its module is not loaded. */
+  readonly problem: OrNull<string>
+  readonly volumes: readonly VolumeStatus[]
+  /** What needs an operator now. */
+  readonly alarms: readonly Alarm[]
+}
+
+const FOR_NOBODY_UNLOCKS = 'dry run: nobody unlocks it, so it stands still for as long as a peer of it is lost'
+
+export function storageStatus(
+  snapshot: DrbdSnapshot,
+  judgements: readonly FreezeJudgement[],
+  notes: readonly StorageNote[],
+  alarms: readonly Alarm[],
+  memory: KeptReplicas['memory'],
+  isDryRun: boolean,
+): StorageStatus {
+  if (snapshot.kind !== 'known') return { problem: snapshot.kind === 'unknown' ? snapshot.reason : JSON_NULL, volumes: [], alarms }
+  return {
+    alarms,
+    problem: snapshot.problems.length === 0 ? JSON_NULL : snapshot.problems.join('; '),
+    volumes: snapshot.resources.map(({ name, role, suspended, connections }) => {
+      const judgement = judgements.find(({ resource }) => resource === name)
+      return {
+        resource: name,
+        role,
+        isFrozen: suspended.fencing || suspended.quorum || suspended.noData,
+        hasFreezeMode: judgement?.isOn === true,
+        reasons: judgement?.reasons ?? [],
+        warnings: [...(judgement?.warnings ?? []), ...(judgement?.isOn === true && isDryRun ? [FOR_NOBODY_UNLOCKS] : [])],
+        unconfirmedBy: role === 'Primary' ? [] : unconfirmed(memory.get(name)),
+        currentPeers: connections.filter(isConnectedUpToDate).map(({ peer }) => peer),
+        waitsFor: notes.find(({ resource }) => resource === name)?.text ?? JSON_NULL,
+      }
+    }),
+  }
+}
+
+const unconfirmed = (peers: ReplicaMemory = new Map()): readonly string[] =>
+  [...peers].filter(([, known]) => known.lostAtMs === undefined && !(known.wasUpToDate && known.isVouched)).map(([peer]) => peer)

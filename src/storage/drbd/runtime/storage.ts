@@ -1,0 +1,203 @@
+/** This node's DRBD resources under the protocol: evidence, reports to the others, and the survivor's or loser's next command. Adapter shell. */
+import { type Alarm, alarmsOf } from '../alarms.ts'
+import type { DrbdCommand } from '../commands.ts'
+import type { Drbd, KnownDrbd } from '../drbdsetup.ts'
+import type { Resource } from '../model.ts'
+import type { StorageNotes } from '../../../evidence/storage-notes.ts'
+import type { StorageEntry, StorageReport } from '../../../evidence/storage-report.ts'
+import type { Received } from '../../../evidence/transport.ts'
+import type { NodeId } from '../../../protocol/ids.ts'
+import type { Membership } from '../../../protocol/membership.ts'
+import { nodeProof } from '../../../protocol/proof.ts'
+import { mayDiverge } from '../replicas/divergence.ts'
+import { isInSync } from '../replicas/in-sync.ts'
+import { createKnowledge, type Knowledge, knownOf, type KnowledgeOptions } from './knowledge.ts'
+import { nextStep } from '../replicas/next-step.ts'
+import { connectedNodes, ownEntries } from '../replicas/own-replicas.ts'
+import { createPlans, type Plans } from './plans.ts'
+import { createProtectionLog } from './protection.ts'
+import { createRaisedAlarms } from './raised-alarms.ts'
+import { createReporter } from './reporter.ts'
+import { leaveInOrder } from './leave.ts'
+import { leavingNodes, livingNodes, REPORT_AGE_MS } from '../replicas/reports.ts'
+import type { ApprovalReply } from './takeovers.ts'
+import { goodReplicas, type StorageFacts, storageProof } from '../replicas/storage-proof.ts'
+import { type StorageStatus, storageStatus } from './storage-status.ts'
+import { createTakeovers, type Takeovers } from './takeovers.ts'
+
+export interface StorageOptions extends KnowledgeOptions {
+  readonly send: (to: NodeId, message: StorageReport | StorageNotes) => void
+  readonly onEvidence: (connected: readonly NodeId[], isInSync: boolean, mayDiverge: boolean) => void
+  /** Reports of others or the own replicas changed: proofs may hold now. */
+  readonly onChange: () => void
+  /** A command of drbdsetup failed. */
+  readonly onFailure: (command: DrbdCommand['kind']) => void
+  readonly onAlarm: (alarm: Alarm) => void
+  readonly isDryRun: boolean
+  readonly sleep: (ms: number) => Promise<void>
+}
+
+export interface Storage {
+  readonly drbd: Drbd
+  readonly onReport: (received: Received, message: StorageReport | StorageNotes) => void
+  /** A membership was learned: what was stated before it is kept, and it is sent to the others at once. */
+  readonly onLearned: (membership: Membership, before: Membership | undefined) => void
+  /** Asked often: reads nothing, reports what changed, and carries on with the plans. */
+  readonly review: () => void
+  /** Resolves when it is on disk that no replica here counts as the newest. Rejects when it cannot be written: then no kill is reported. */
+  readonly distrustReplicas: () => Promise<void>
+  readonly facts: () => StorageFacts | undefined
+  /** What a node says of its resources, in its present incarnation and epoch; undefined where it says nothing, or said it too long ago. */
+  readonly reported: (node: NodeId) => readonly StorageEntry[] | undefined
+  readonly status: () => StorageStatus
+  /** An operator says that the replica here is to be used as it is, while the present fences stand. */
+  readonly useReplica: (resource: string, by: string) => ApprovalReply
+  /**
+   * The last act of a node that goes on purpose: call it when the kill of its workloads is verified, before the heartbeats end. Nobody freezes for it then.
+   *
+   * @returns why, for each resource that was not left in order within `withinMs`.
+   */
+  readonly leave: (withinMs: number) => Promise<readonly string[]>
+  readonly stop: () => Promise<void>
+}
+
+const PLAN_EVERY_MS = 300
+
+const NOBODY: ReadonlySet<string> = new Set()
+
+const difference = (of: ReadonlySet<string>, without: ReadonlySet<string>): ReadonlySet<string> =>
+  new Set([...of].filter((one) => !without.has(one)))
+
+interface Acting {
+  readonly plans: Plans
+  readonly takeovers: Takeovers
+  /** What this node says of its replicas; undefined while it does not know. */
+  readonly own: () => readonly StorageEntry[] | undefined
+  /** What all say together. */
+  readonly facts: () => StorageFacts | undefined
+  /** As read a moment ago; empty while nobody knows. */
+  readonly resources: () => readonly Resource[]
+}
+
+/** Plans, and what follows from where they stand. */
+function createActing(options: StorageOptions, knowledge: Knowledge, onDecision: () => void): Acting {
+  const { state, nowMs } = options
+  const { drbd, memory } = knowledge
+  const { node: self, incarnation } = state().self
+  const membership = (): Membership | undefined => state().durable.membership
+  const own = (): readonly StorageEntry[] | undefined =>
+    ownEntries({
+      snapshot: knowledge.snapshot(),
+      membership: membership(),
+      ownRoom: state().self.room,
+      kept: memory.current(),
+      awaited: knowledge.awaited(),
+      isDone: plans.isDone,
+    })
+  const facts = (): StorageFacts | undefined => {
+    const now = membership()
+    if (!now) return undefined
+    const notes = new Map(knowledge.notes()).set(self, { incarnation, epoch: now.epoch, notes: plans.notes() })
+    return {
+      membership: now,
+      self,
+      own: own(),
+      reports: knowledge.reports(),
+      notes,
+      isStopped: (node) => nodeProof(state(), node, nowMs()).isProved,
+      nowMs: nowMs(),
+      maxAgeMs: REPORT_AGE_MS,
+    }
+  }
+  const goodNow = (resource: string): ReadonlySet<string> => {
+    const now = facts()
+    return now ? goodReplicas(now, resource) : NOBODY
+  }
+  const isProvedByStorage = (resource: string): boolean => {
+    const now = facts()
+    return now !== undefined && storageProof(now, [resource]).isProved
+  }
+  const known = (): KnownDrbd | undefined => knownOf(knowledge.snapshot())
+  const plans = createPlans({
+    ...options,
+    drbd,
+    memory,
+    known,
+    nextStep: (snapshot, resource) =>
+      nextStep({ ...plans, ...knowledge.planFacts(), goodReplicas: goodNow, isProvedByStorage }, snapshot, resource),
+  })
+  const resources = (): readonly Resource[] => known()?.resources ?? []
+  const takeovers = createTakeovers({ self, membership, resources, memory, isDone: plans.isDone, onDecision })
+  return { plans, takeovers, own, facts, resources }
+}
+
+export function createStorage(options: StorageOptions): Storage {
+  const { nowMs, state, onChange, log } = options
+  const knowledge = createKnowledge(options)
+  const { drbd, memory } = knowledge
+  const membership = (): Membership | undefined => state().durable.membership
+  let plannedAtMs = -Infinity
+  const { plans, takeovers, own, facts, resources } = createActing(options, knowledge, () => reviewAtOnce())
+  const reporter = createReporter({ self: state().self.node, nowMs, send: options.send, onChange })
+  const logProtection = createProtectionLog(log)
+  const alarms = createRaisedAlarms(log, options.onAlarm)
+
+  const remembered = [...options.kept.memory.keys()]
+
+  const review = (): void => {
+    const snapshot = knowledge.snapshot()
+    const isCaughtUp = isInSync({ snapshot, membership: membership(), self: state().self.node, reported: knowledge.reported })
+    options.onEvidence(connectedNodes(snapshot), isCaughtUp, mayDiverge(knowledge, remembered, state()))
+    knowledge.rememberReading()
+    if (nowMs() - plannedAtMs >= PLAN_EVERY_MS) {
+      plannedAtMs = nowMs()
+      plans.runPlan()
+    }
+    const now = membership()
+    if (now) logProtection(knowledge.judgements())
+    const living = livingNodes(state(), nowMs())
+    alarms.review(
+      resources().flatMap((resource) => alarmsOf(resource, living)),
+      nowMs(),
+    )
+    if (now) takeovers.remember(now)
+    const entries = own()
+    if (now && entries) reporter.report(now, entries, plans.notes())
+  }
+  function reviewAtOnce(): void {
+    plannedAtMs = -Infinity
+    review()
+  }
+  drbd.onChange(reviewAtOnce)
+
+  return {
+    drbd,
+    onReport: (received, message) => {
+      const isNew = message.kind === 'storage-notes' ? knowledge.takeNotes(received, message) : knowledge.takeReport(received, message)
+      if (isNew) onChange()
+    },
+    onLearned: (now, before) => {
+      knowledge.takeMembership(now, before)
+      plans.forget()
+      reviewAtOnce()
+    },
+    review,
+    distrustReplicas: memory.distrustAll,
+    facts,
+    reported: knowledge.reported,
+    useReplica: takeovers.useReplica,
+    status: () =>
+      storageStatus(drbd.snapshot(), knowledge.judgements(), plans.notes(), alarms.raised(), memory.current().memory, options.isDryRun),
+    leave: async (withinMs) => {
+      plans.end()
+      const staying = (): ReadonlySet<string> => difference(livingNodes(state(), nowMs()), leavingNodes(state(), nowMs()))
+      return options.isDryRun
+        ? []
+        : leaveInOrder({ drbd, beforeCommand: memory.beforeCommand, staying, nowMs, sleep: options.sleep, log }, withinMs)
+    },
+    stop: async () => {
+      drbd.stop()
+      await memory.stop()
+    },
+  }
+}

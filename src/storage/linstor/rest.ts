@@ -1,0 +1,60 @@
+/** LINSTOR's REST API: GET alone, with a client certificate where it wants one, and through no redirect. Adapter. */
+import { createConnections, type Tls } from '../../http/connections.ts'
+import { request } from '../../http/request.ts'
+
+/** @param path after `/v1/` */
+export type AskLinstor = (path: string) => Promise<unknown>
+
+export interface LinstorApi {
+  readonly url: string
+  /** A Secret of Kubernetes as JSON, with `ca.crt`, `tls.crt` and `tls.key`: who has none is asked without. */
+  readonly secret?: string | undefined
+  readonly timeoutMs?: number
+}
+
+/** Some kilobytes for each replica. */
+const LONGEST_ANSWER = 100_000_000
+const TIMEOUT_MS = 20_000
+const LOOPBACK = /^(?:localhost|127\.[\d.]+|\[::1\])$/
+/** Piraeus' certificate is for the Service, also when it is reached through `kubectl port-forward`. */
+const SERVICE = 'linstor-controller'
+
+function dataOf(secret: string): Readonly<Record<string, string>> {
+  try {
+    const { data } = JSON.parse(secret) as { readonly data?: Readonly<Record<string, string>> }
+    if (data) return data
+  } catch {
+    // As YAML, most often.
+  }
+  throw new Error('the Secret for LINSTOR is none as JSON: kubectl get secret NAME -o json')
+}
+
+function tlsOf(secret: string | undefined, hostname: string): Tls {
+  const name = LOOPBACK.test(hostname) ? { serverName: SERVICE } : {}
+  if (secret === undefined) return name
+  const data = dataOf(secret)
+  const fileOf = (file: string): Buffer => {
+    const text = data[file]
+    if (text === undefined) throw new Error(`the Secret for LINSTOR has no ${file}`)
+    return Buffer.from(text, 'base64')
+  }
+  return { ...name, ca: fileOf('ca.crt'), cert: fileOf('tls.crt'), key: fileOf('tls.key') }
+}
+
+export function linstorAt({ url, secret, timeoutMs = TIMEOUT_MS }: LinstorApi): { readonly ask: AskLinstor; readonly close: () => void } {
+  if (!/^https?:\/\/[^/]/.test(url) || !URL.canParse(url))
+    throw new Error(`the address of LINSTOR: saw "${url}"; allowed: https://HOST:3371`)
+  const { origin, hostname } = new URL(url)
+  const tls = tlsOf(secret, hostname)
+  const connections = createConnections({ server: origin, tls: () => tls })
+  return {
+    ask: async (path) => {
+      const call = { url: `${origin}/v1/${path}`, method: 'GET', headers: { accept: 'application/json' } }
+      const answer = await request(connections, call, AbortSignal.timeout(timeoutMs))
+      const text = await answer.text(LONGEST_ANSWER)
+      if (answer.status !== 200) throw new Error(`it answers ${answer.status} to GET /v1/${path}`)
+      return JSON.parse(text)
+    },
+    close: connections.close,
+  }
+}

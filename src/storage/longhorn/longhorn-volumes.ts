@@ -1,0 +1,171 @@
+/**
+ * What Longhorn's objects say of its volumes, read in quiet times: after a loss the modes of replicas are old. Two agents of each room read them, and none where
+ * there is no Longhorn. Adapter shell.
+ */
+import type { CommittedFence } from '../../failover/fence/committed-fence.ts'
+import { readFence } from '../../failover/fence/fence-object.ts'
+import { refusalReason } from '../../failover/run/rbac.ts'
+import type { KubeClient } from '../../kubernetes/client.ts'
+import { isKubeError } from '../../kubernetes/errors.ts'
+import { at, mapAt, textAt } from '../../kubernetes/reading.ts'
+import { paths } from '../../kubernetes/resources.ts'
+import {
+  judgeVolume,
+  type LonghornEngine,
+  type LonghornReplica,
+  noteModes,
+  type ReplicaAtFence,
+  replicasAtFence,
+  type SeenModes,
+} from './judge.ts'
+import type { Log } from '../../observe/log.ts'
+import { isHeard } from '../../protocol/contact.ts'
+import { memberOf } from '../../protocol/membership.ts'
+import { type NodeId, nodeId } from '../../protocol/ids.ts'
+import type { State } from '../../protocol/state.ts'
+import { type HookAnswer, unknownData } from '../hook/exchange.ts'
+import { isReader } from '../readers.ts'
+
+export interface LonghornOptions {
+  readonly client: KubeClient
+  readonly state: () => State
+  readonly nowMs: () => number
+  readonly log: Log
+}
+
+export interface LonghornVolumes {
+  /** Asked often. */
+  readonly review: () => void
+  /** @param client writes only while this agent may */
+  readonly forFence: (committed: CommittedFence, client: KubeClient) => VolumesOfFence
+}
+
+interface VolumesOfFence {
+  /** As soon as there is a Fence: what is known goes into it before a pod is touched. */
+  readonly keep: () => void
+  /** For the data gate. */
+  readonly judge: (volume: string) => Promise<HookAnswer>
+}
+
+export const LONGHORN_DRIVER = 'driver.longhorn.io'
+const ENGINES = '/apis/longhorn.io/v1beta2/engines'
+const REPLICAS = '/apis/longhorn.io/v1beta2/replicas'
+const READ_EVERY_MS = 60_000
+/** Whether it was installed meanwhile. */
+const ABSENT_FOR_MS = 600_000
+const FRESH_MS = 5_000
+
+const engineOf = (object: unknown): LonghornEngine => ({
+  volume: textAt(object, 'spec', 'volumeName'),
+  node: textAt(object, 'spec', 'nodeID'),
+  isRunning: textAt(object, 'status', 'currentState') === 'running',
+  modes: mapAt(object, 'status', 'replicaModeMap'),
+})
+
+const replicaOf = (object: unknown): LonghornReplica => ({
+  name: textAt(object, 'metadata', 'name'),
+  volume: textAt(object, 'spec', 'volumeName'),
+  node: textAt(object, 'spec', 'nodeID'),
+  isActive: at(object, 'spec', 'active') !== false,
+  failedAt: textAt(object, 'spec', 'failedAt'),
+  healthyAt: textAt(object, 'spec', 'healthyAt'),
+})
+
+export function createLonghornVolumes({ client, state, nowMs, log }: LonghornOptions): LonghornVolumes {
+  const seen: SeenModes = new Map()
+  let dueAtMs = -Infinity
+  let isLogged = false
+  const isAlive = (node: string): boolean => {
+    const { membership } = state().durable
+    const id: NodeId = nodeId(node)
+    return membership !== undefined && memberOf(membership, id)?.standing !== 'fenced' && isHeard(state(), id, nowMs())
+  }
+  const read = async (): Promise<void> => {
+    try {
+      const { items } = await client.list(ENGINES, { project: engineOf })
+      noteModes(seen, items, (node) => node !== '' && isAlive(node))
+    } catch (error) {
+      if (isKubeError(error, 'not-found')) dueAtMs = nowMs() + ABSENT_FOR_MS
+      else if (isKubeError(error, 'forbidden') && !isLogged) {
+        isLogged = true
+        log.warn({ error }, `if there is Longhorn, a fence holds all that uses its volumes: ${refusalReason(error)}`)
+      } else log.debug({ error }, "Longhorn's engines could not be read")
+    }
+  }
+  let listed: Promise<readonly LonghornReplica[]> | undefined
+  let listedAtMs = -Infinity
+  /** One list for all volumes that are asked about at once. */
+  const replicas = async (): Promise<readonly LonghornReplica[]> => {
+    if (!listed || nowMs() - listedAtMs > FRESH_MS) {
+      listedAtMs = nowMs()
+      listed = client.list(REPLICAS, { project: replicaOf }).then(({ items }) => items)
+    }
+    return listed
+  }
+  const forFence = ({ id, nodes }: CommittedFence, guarded: KubeClient): VolumesOfFence => {
+    const isLost = (node: string): boolean => nodes.some((one) => one === node) || !isAlive(node)
+    const keep = createKeeping(id, guarded, async () => replicasAtFence(await replicas(), seen, isLost))
+    return {
+      keep: () => {
+        // Where nobody uses Longhorn nothing is asked.
+        if (seen.size > 0) keep().catch((error: unknown) => log.debug({ error }, "Longhorn's replicas are not in the Fence yet"))
+      },
+      judge: async (volume) => {
+        try {
+          const atFence = await keep()
+          return judgeVolume(volume, await replicas(), atFence, isLost)
+        } catch (error) {
+          return unknownData(`its replicas cannot be read: ${error instanceof Error ? error.message : String(error)}`)
+        }
+      },
+    }
+  }
+  return {
+    review: () => {
+      if (nowMs() < dueAtMs || !isReader(state(), nowMs())) return
+      dueAtMs = nowMs() + READ_EVERY_MS
+      void read()
+    },
+    forFence,
+  }
+}
+
+/**
+ * What the Fence has of a volume stands, whoever wrote it: an agent that was started since has seen nothing, and Longhorn's objects change with what a fence does.
+ *
+ * @returns what reads or writes it, once
+ */
+function createKeeping(
+  fence: string,
+  client: KubeClient,
+  look: () => Promise<readonly ReplicaAtFence[]>,
+): () => Promise<readonly ReplicaAtFence[]> {
+  const keep = async (): Promise<readonly ReplicaAtFence[]> => {
+    const found = await readFence(client, fence)
+    if (!found) throw new Error(`${fence} is not written yet`)
+    const { longhorn: written = [] } = found.status
+    const volumes = new Set(written.map(({ volume }) => volume))
+    // Whoever wrote it may have been started just before. Nothing was done to a volume of which it knew nothing.
+    const more = (await look()).filter(({ volume }) => !volumes.has(volume))
+    if (more.length === 0) return written
+    const longhorn = [...written, ...more]
+    try {
+      await client.patchMerge(`${paths.fence(fence)}/status`, {
+        metadata: { resourceVersion: found.resourceVersion },
+        status: { longhorn },
+      })
+      return longhorn
+    } catch (error) {
+      if (isKubeError(error, 'conflict')) return keep()
+      throw error
+    }
+  }
+  let kept: Promise<readonly ReplicaAtFence[]> | undefined
+  return async () => {
+    kept ??= keep().catch((error: unknown) => {
+      kept = undefined
+      throw error
+    })
+    return kept
+  }
+}

@@ -1,0 +1,242 @@
+/**
+ * Closes the storage of some CSI drivers to fenced nodes, by a NetworkFence of CSI-Addons for each, and says which are closed. The drivers name the addresses
+ * of nodes in quiet times: their objects go soon after the node. Adapter shell.
+ */
+import type { CommittedFence } from '../../failover/fence/committed-fence.ts'
+import { addressesOf, type KnownClients, noteClients } from '../../failover/fence/client-addresses.ts'
+import {
+  CSI_ADDONS_NODES,
+  driverClientsIn,
+  type FenceClasses,
+  judgeNetworkFence,
+  latestNamed,
+  NETWORK_FENCES,
+  networkFenceName,
+  networkFenceOf,
+  type NetworkFence,
+  newBeside,
+  newNetworkFence,
+  ofEarlierFences,
+  takenOver,
+  whyNotYet,
+} from '../../failover/fence/network-fence.ts'
+import type { FailoverClock } from '../../failover/run/clock.ts'
+import { refusalReason } from '../../failover/run/rbac.ts'
+import type { KubeClient } from '../../kubernetes/client.ts'
+import { isKubeError } from '../../kubernetes/errors.ts'
+import { guardedWrites } from '../../kubernetes/guarded.ts'
+import type { Log } from '../../observe/log.ts'
+import type { NodeId } from '../../protocol/ids.ts'
+import { memberOf } from '../../protocol/membership.ts'
+import { hasPermit } from '../../protocol/running.ts'
+import { proofTimesOf, type State } from '../../protocol/state.ts'
+import type { YesOrNo } from '../../protocol/yes-or-no.ts'
+import { createKeptClosed } from './kept-closed.ts'
+import { isReader } from '../readers.ts'
+import { volumesElsewhere } from './volumes-elsewhere.ts'
+
+export interface ClosedStorageOptions {
+  readonly classes: FenceClasses
+  readonly client: KubeClient
+  readonly clock: FailoverClock
+  readonly state: () => State
+  readonly log: Log
+  readonly signal: AbortSignal
+}
+
+/** Whether the storage of a driver refuses a node of the fence. Who asks has it closed. */
+export type IsClosed = (node: NodeId, driver: string) => YesOrNo<'isProved'>
+
+export interface ClosedStorage {
+  /** Asked often. @param isMine this agent executes fences */
+  readonly review: (isMine: boolean) => void
+  /** @param client writes only while this agent may */
+  readonly forFence: (committed: CommittedFence, client: KubeClient, onChange: () => void) => IsClosed
+  /** Whose volumes will wait for the node's own proof, and why: drivers, and nodes of the others. Undefined: this agent does not read it. */
+  readonly unnamed: () => readonly string[] | undefined
+}
+
+const READ_EVERY_MS = 60_000
+const READ_VOLUMES_EVERY_MS = 600_000
+const FIRST_AGAIN_MS = 500
+const LONGEST_AGAIN_MS = 10_000
+
+export function createClosedStorage(options: ClosedStorageOptions): ClosedStorage {
+  const { classes, client, clock, state, log } = options
+  const drivers = Object.keys(classes)
+  const known: KnownClients = new Map()
+  const keepClosed = createKeptClosed({ ...options, client: guardedWrites(client, () => hasPermit(state(), clock.nowMs())) })
+  let dueAtMs = -Infinity
+  let elsewhereDueAtMs = -Infinity
+  let elsewhere: ReadonlyMap<string, string> = new Map()
+  let hasRead = false
+  let problem: string | undefined
+  const noteProblem = (text: string | undefined): void => {
+    if (text !== undefined && text !== problem) log.warn(text)
+    problem = text
+  }
+  const readClients = async (): Promise<void> => {
+    try {
+      noteClients(known, (await client.list(CSI_ADDONS_NODES, { project: driverClientsIn(classes) })).items)
+      hasRead = true
+      noteProblem(undefined)
+    } catch (error) {
+      const isLasting = isKubeError(error, 'not-found', 'forbidden')
+      if (isLasting) noteProblem(`nobody knows by which addresses nodes use the storage of ${drivers.join(', ')}: ${refusalReason(error)}`)
+    }
+  }
+  /** Volumes change seldom, and there may be thousands. */
+  const readElsewhere = async (): Promise<void> => {
+    if (clock.nowMs() < elsewhereDueAtMs) return
+    elsewhereDueAtMs = clock.nowMs() + READ_VOLUMES_EVERY_MS
+    try {
+      elsewhere = await volumesElsewhere(client, classes)
+    } catch (error) {
+      log.debug({ error }, 'nobody could look whether all volumes are on the storage that would be closed')
+      elsewhereDueAtMs = -Infinity
+    }
+  }
+  return {
+    review: (isMine) => {
+      const { membership } = state().durable
+      if (drivers.length === 0) return
+      if (isMine && membership && !state().brakes.isDryRun) keepClosed(membership)
+      if (clock.nowMs() < dueAtMs || !isReader(state(), clock.nowMs())) return
+      dueAtMs = clock.nowMs() + READ_EVERY_MS
+      void readClients()
+      void readElsewhere()
+    },
+    forFence: (committed, guarded, onChange) => createClosing({ ...options, client: guarded, known, readClients, committed, onChange }),
+    unnamed: () => {
+      if (problem !== undefined) return [problem]
+      if (!hasRead) return drivers.length === 0 ? [] : undefined
+      const nodes = (state().durable.membership?.members ?? []).filter(({ standing }) => standing !== 'fenced')
+      return drivers.flatMap((driver) => {
+        const reason = elsewhere.get(driver)
+        if (reason !== undefined) return [reason]
+        return nodes.flatMap(({ node }) => {
+          const addresses = addressesOf(known, driver, node)
+          return addresses.isNamed ? [] : [addresses.reason]
+        })
+      })
+    },
+  }
+}
+
+interface Closing extends ClosedStorageOptions {
+  readonly known: KnownClients
+  readonly readClients: () => Promise<void>
+  readonly committed: CommittedFence
+  readonly onChange: () => void
+}
+
+type Answer = YesOrNo<'isProved'>
+
+interface Wanted {
+  readonly node: NodeId
+  readonly driver: string
+  answer: Answer
+}
+
+/** One look for all that is asked about: a list, and what is missing is made. */
+function createClosing(closing: Closing): IsClosed {
+  const { clock, committed, onChange, signal, state } = closing
+  const wanted = new Map<string, Wanted>()
+  let isAllClosed = false
+  const readElsewhere = async (): Promise<ReadonlyMap<string, string>> => {
+    if (isAllClosed) return new Map()
+    const elsewhere = await volumesElsewhere(closing.client, closing.classes)
+    isAllClosed = elsewhere.size === 0
+    return elsewhere
+  }
+  const closed = (): readonly Wanted[] => [...wanted.values()].filter(({ answer }) => answer.isProved)
+  let isUnderWay = false
+  let againMs = FIRST_AGAIN_MS
+  const look = async (): Promise<void> => {
+    isUnderWay = true
+    const before = closed().length
+    const asked = [...wanted.values()]
+    const answers = await answersTo(asked, closing, readElsewhere)
+    const isNew = asked.some(({ answer }, index) => !answer.isProved && answers[index]?.isProved === true)
+    // A write that was under way when the storage closed may still arrive.
+    if (isNew) await clock.sleep(proofTimesOf(state()).ioResidueMs, signal)
+    for (const [index, one] of asked.entries()) one.answer = answers[index] ?? one.answer
+    const isChanged = closed().length !== before
+    if (isChanged) onChange()
+    againMs = isChanged ? FIRST_AGAIN_MS : Math.min(LONGEST_AGAIN_MS, 2 * againMs)
+    // Nothing tells when a driver has answered.
+    await clock.sleep(closed().length === wanted.size ? LONGEST_AGAIN_MS : againMs, signal)
+    isUnderWay = false
+    if (closed().length < wanted.size) onChange()
+  }
+  return (node, driver) => {
+    const key = `${node} ${driver}`
+    const one = wanted.get(key) ?? { node, driver, answer: { isProved: false, reason: `${driver} is not asked yet to refuse ${node}` } }
+    wanted.set(key, one)
+    if (!isUnderWay && !committed.isDryRun && !signal.aborted) void look()
+    return one.answer
+  }
+}
+
+async function answersTo(
+  wanted: readonly Wanted[],
+  closing: Closing,
+  readElsewhere: () => Promise<ReadonlyMap<string, string>>,
+): Promise<readonly Answer[]> {
+  const { client, committed, readClients } = closing
+  // What was closed stays so while nobody can look.
+  const unanswered = ({ answer }: Wanted, error: unknown): Answer => (answer.isProved ? answer : { isProved: false, reason: textOf(error) })
+  try {
+    const elsewhere = await readElsewhere()
+    const { items } = await client.list(NETWORK_FENCES, { project: networkFenceOf })
+    const ownOf = ({ node, driver }: Wanted): NetworkFence | undefined => latestNamed(items, networkFenceName(committed, node, driver))
+    // What the drivers say now is newer than what was copied, as long as they say it.
+    if (!wanted.every(ownOf)) await readClients()
+    const answers: Answer[] = []
+    for (const one of wanted) {
+      const reason = elsewhere.get(one.driver) ?? whyNotFenced(one, closing)
+      answers.push(
+        reason === undefined
+          ? await answerTo(one, ownOf(one), items, closing).catch((error: unknown) => unanswered(one, error))
+          : { isProved: false, reason },
+      )
+    }
+    return answers
+  } catch (error) {
+    return wanted.map((one) => unanswered(one, error))
+  }
+}
+
+async function answerTo(one: Wanted, own: NetworkFence | undefined, all: readonly NetworkFence[], closing: Closing): Promise<Answer> {
+  const { client, committed, known } = closing
+  for (const earlier of ofEarlierFences(all, one.node, committed))
+    await client.patchMerge(`${NETWORK_FENCES}/${earlier.name}`, takenOver(earlier, committed))
+  if (own) return judgeNetworkFence(own, all)
+  const addresses = addressesOf(known, one.driver, one.node)
+  return addresses.isNamed ? close(one, addresses.cidrs, all, closing) : { isProved: false, reason: addresses.reason }
+}
+
+const textOf = (error: unknown): string => (isKubeError(error) ? refusalReason(error) : String(error))
+
+/** Whoever closed it now would take the storage from a node that is back. */
+function whyNotFenced({ node }: Wanted, { committed, state }: Closing): string | undefined {
+  const { membership } = state().durable
+  const member = membership && memberOf(membership, node)
+  return member?.standing === 'fenced' && member.lastFence === committed.epoch ? undefined : `${node} is not in this fence any more`
+}
+
+async function close(
+  { node, driver }: Wanted,
+  cidrs: readonly string[],
+  all: readonly NetworkFence[],
+  { client, committed, classes }: Closing,
+): Promise<Answer> {
+  const reason = whyNotYet(cidrs, all)
+  if (reason !== undefined) return { isProved: false, reason }
+  const beside = newBeside({ cidrs, beside: [] }, all)
+  await client.create(
+    NETWORK_FENCES,
+    newNetworkFence({ fencedIn: committed, node, driver, fenceClass: classes[driver] ?? '', cidrs, beside }),
+  )
+  return { isProved: false, reason: `${driver} was asked to refuse ${node}` }
+}
