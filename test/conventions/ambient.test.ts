@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest'
 import { ambientUses } from './ambient.ts'
 import { modulesIn, textOf } from './files.ts'
-import { adapters } from './table.ts'
+import { adapters } from './adapters.ts'
 
 const isAdapter = (file: string): boolean =>
   adapters.some((adapter) => file === adapter || (adapter.endsWith('/') && file.startsWith(adapter)))

@@ -1,6 +1,7 @@
 /** Which modules a file imports, and which of them the table of conventions does not allow. Pure. */
 import { posix } from 'node:path'
-import { mayImport, nodeModulesOf, testsMayImport } from './table.ts'
+import { nodeModulesOf } from './adapters.ts'
+import { mayImport, testsMayImport } from './table.ts'
 
 const IMPORTS = /^\s*(?:import|export)\b[^'"`;]*?\bfrom\s*['"]([^'"]+)['"]|^\s*import\s*['"]([^'"]+)['"]|\bimport\(\s*['"]([^'"]+)['"]/gm
 

@@ -1,4 +1,4 @@
-/** The conventions of imports: which folder may import which, and which files may touch the clock, chance and the network. Change it here, knowingly. */
+/** Which folder may import which. */
 
 /**
  * Every folder of src and the folders that its modules may import; the longest name that fits a file counts. Deciders stand at the top,
@@ -299,88 +299,6 @@ export const suitesMayImport: Readonly<Record<string, readonly string[]>> = {
   'test/power': ['test/agent', 'test/cluster'],
   'test/takeover': ['test/cluster'],
 }
-
-/** Node's own modules, by folder: a folder that is not listed uses none. */
-export const nodeModulesOf: Readonly<Record<string, readonly string[]>> = {
-  'src/config': ['fs'],
-  'src/exec': ['child_process'],
-  'src/disk': ['crypto', 'fs', 'fs/promises', 'net', 'path'],
-  'src/observe': ['net', 'worker_threads'],
-  'src/http': ['fs/promises', 'http', 'https', 'net', 'tls'],
-  'src/tls': ['crypto'],
-  'src/storage/hook': ['fs'],
-  'src/kubernetes': ['fs', 'path'],
-  'src/datastore': ['fs/promises', 'net'],
-  'src/storage/drbd': ['child_process', 'fs/promises'],
-  'src/evidence': ['crypto', 'dgram', 'dns/promises', 'fs', 'net', 'zlib'],
-  'src/witness': ['crypto', 'fs', 'fs/promises', 'http', 'https', 'net'],
-  'src/containment': ['child_process', 'fs', 'fs/promises', 'path', 'timers/promises', 'worker_threads'],
-  'src/agent/guard': ['fs/promises', 'path'],
-  'src/power': ['fs', 'path'],
-  'src/boot-guard': ['crypto', 'fs', 'fs/promises', 'path', 'timers/promises'],
-  'src/datastore/runtime': ['path'],
-  'src/agent/state': ['crypto', 'path'],
-  'src/agent/requests': ['fs', 'http', 'path'],
-  'src/agent': ['crypto', 'fs'],
-  // The simulator itself has none: its command, which operators call, what spreads a sweep over cores and counts branches.
-  'src/sim/command.ts': ['child_process', 'fs'],
-  'src/sim/sweep/coverage.ts': ['inspector/promises'],
-  'src/sim/sweep/pool.ts': ['worker_threads'],
-  'src/sim/sweep/sweep-worker.ts': ['worker_threads'],
-  'src/scenario': ['fs'],
-  'src/demo': ['*'],
-  'src/cli': ['*'],
-}
-
-/**
- * The adapters: files, or folders with a slash at the end, that may read a clock, set timers, roll dice or call the network. Whoever is not
- * here is given the time as an argument.
- */
-export const adapters: readonly string[] = [
-  'src/agent/agent.ts',
-  'src/time/clock.ts',
-  'src/agent/fences/fences.ts',
-  'src/agent/guard/inert.ts',
-  'src/agent/guard/petting.ts',
-  'src/agent/guard/reset.ts',
-  'src/agent/guard/serving-pods.ts',
-  'src/agent/guard/sight.ts',
-  'src/agent/guard/testing.ts',
-  'src/agent/journal/kept-log.ts',
-  'src/agent/requests/client.ts',
-  'src/boot-guard/boot-guard.ts',
-  'src/boot-guard/watch-folders.ts',
-  'src/containment/containment.ts',
-  'src/containment/pet-worker.ts',
-  'src/containment/petter.ts',
-  'src/containment/process-group.ts',
-  'src/containment/reboot.ts',
-  'src/containment/watchdog-trial.ts',
-  'src/containment/verification.ts',
-  'src/storage/drbd/drbdsetup.ts',
-  'src/storage/drbd/follower.ts',
-  'src/exec/program.ts',
-  'src/evidence/api-probe.ts',
-  'src/evidence/host-names.ts',
-  'src/evidence/keys.ts',
-  'src/http/',
-  'src/kubernetes/client.ts',
-  'src/kubernetes/watch.ts',
-  'src/storage/linstor/rest.ts',
-  'src/observe/http-worker.ts',
-  'src/observe/server.ts',
-  'src/power/redfish/redfish.ts',
-  'src/storage/hook/ask.ts',
-  'src/tls/',
-  'src/witness/http-client.ts',
-  'src/witness/server.ts',
-  // How long it took, and a first seed: never inside a schedule.
-  'src/sim/sweep/benchmark.ts',
-  'src/sim/command.ts',
-  'src/sim/sweep/progress.ts',
-  'src/cli/',
-  'src/demo/',
-]
 
 /** A file that is longer is two files. */
 export const MOST_LINES = 400
