@@ -109,7 +109,7 @@ export default defineConfig({
           name: 'cluster',
           include: ['test/cluster/**/*.test.ts'],
           // By command alone: its managers are built from what is not part of the repository, and it waits for them for minutes.
-          exclude: process.env['ROOMFENCE_MEDIK8S'] === '1' ? [] : ['test/cluster/medik8s/**'],
+          exclude: process.env['ROOMFENCE_MEDIK8S'] ? [] : ['test/cluster/medik8s/**'],
           testTimeout: 600_000,
           hookTimeout: 600_000,
           // Two control planes at a time: their tests wait far more than they compute.

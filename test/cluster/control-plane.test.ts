@@ -15,6 +15,7 @@ import {
   vmVerbPath,
   type VolumeAttachment,
 } from './api/objects.ts'
+import { KUBERNETES_VERSION } from './build/programs.ts'
 import { type ControlPlane, ensureNamespace, startControlPlane } from './control-plane/start.ts'
 import { type FakeNodes, startFakeNodes } from './nodes/fake-nodes.ts'
 import { createVm } from './objects/virtual-machines.ts'
@@ -55,8 +56,8 @@ describe.skipIf(isClusterSkipped())('a real control plane with real KubeVirt con
         status.phase === 'Running' && metadata.deletionTimestamp === undefined && spec.nodeName?.startsWith(nodePrefix),
     )
 
-  it('is Kubernetes 1.36.2 with the fake nodes Ready in their rooms', async () => {
-    expect(await controlPlane.client.get('/version')).toMatchObject({ gitVersion: 'v1.36.2' })
+  it('is the selected Kubernetes version with the fake nodes Ready in their rooms', async () => {
+    expect(await controlPlane.client.get('/version')).toMatchObject({ gitVersion: `v${KUBERNETES_VERSION}` })
     const apiNodes = await controlPlane.client.list<Node>(nodesPath())
     expect(apiNodes.map(({ metadata }) => [metadata.name, metadata.labels?.['topology.kubernetes.io/zone']])).toEqual([
       ['room-a-n1', 'room-a'],

@@ -1,7 +1,6 @@
 /** Every block of kubectl and roomfence in the pages, typed as it stands there, against the embedded two-room cluster with the real agents. */
 import { spawn, spawnSync } from 'node:child_process'
 import { copyFileSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
-import { homedir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, describe, expect, inject, test } from 'vitest'
@@ -11,6 +10,7 @@ import { allWrite, bringBack, safeToUnfence, untilFenced } from '../../src/demo/
 import { startProgress } from '../../src/demo/run/progress.ts'
 import { type Demo, KUBECONFIG, setUp } from '../../src/demo/run/setup.ts'
 import { offerCommands } from '../../src/demo/run/stay.ts'
+import { controlPlanePrograms } from '../cluster/build/programs.ts'
 import { type Block, commandBlocks, type Scene, SCENES } from '../support/page-blocks.ts'
 
 const root = fileURLToPath(new URL('../../', import.meta.url))
@@ -18,8 +18,7 @@ const inDocs = readdirSync(join(root, 'docs')).filter((file) => file.endsWith('.
 const pages = ['README.md', ...inDocs.map((file) => `docs/${file}`)]
 const blocks = pages.flatMap((page) => commandBlocks(page, readFileSync(join(root, page), 'utf8')))
 
-/** Built by test/cluster/build/main.ts. */
-const kubectl = process.env['KUBECTL'] ?? join(homedir(), '.cache/roomfence-lab/bin/kubectl')
+const kubectl = process.env['KUBECTL'] ?? (await controlPlanePrograms(false))('kubectl')
 const ROOM = 'room-b'
 const WITHIN_MS = 200_000
 /** 0; of a check or a drill: something is found; of a request: rejected, or still open. 2 would be a command that is not understood. */

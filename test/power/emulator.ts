@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { freeTcpPort } from '../../src/demo/link/ports.ts'
 import type { CertifiedKey } from '../../src/tls/certificates.ts'
-import { cacheDirectory } from '../cluster/build/programs.ts'
+import { cacheDirectory } from '../cluster/build/cache.ts'
 
 const VERSION = '2.2.0'
 const directory = join(cacheDirectory(), `sushy-tools-${VERSION}`)

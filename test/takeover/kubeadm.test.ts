@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { parse } from 'yaml'
-import { controlPlanePrograms, kubeadmProgram } from '../cluster/build/programs.ts'
+import { controlPlanePrograms, KUBERNETES_VERSION, kubeadmProgram } from '../cluster/build/programs.ts'
 import { freePort } from '../cluster/ports.ts'
 import { keepProcesses, type ProcessKeeper, type Program } from '../cluster/processes.ts'
 import { allBlocks } from '../support/page-blocks.ts'
@@ -65,7 +65,7 @@ test('kubeadm makes an API server of the documented configuration that writes to
   mkdirSync(directory)
   const cluster = documented({ 'ADDRESS:6443': `127.0.0.1:${port}`, 'http://127.0.0.1:2379': kine.url })
   // Without a version kubeadm asks the internet for the newest one.
-  const own = `kubernetesVersion: v1.36.2\ncertificatesDir: ${directory}/pki`
+  const own = `kubernetesVersion: v${KUBERNETES_VERSION}\ncertificatesDir: ${directory}/pki`
   const node = `apiVersion: kubeadm.k8s.io/v1beta4\nkind: InitConfiguration\nlocalAPIEndpoint: { advertiseAddress: 10.0.1.1, bindPort: ${port} }`
   writeFileSync(file, `${cluster}\n${own}\n---\n${node}\n`)
   const phase = async (...args: readonly string[]): Promise<unknown> =>

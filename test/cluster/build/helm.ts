@@ -1,4 +1,4 @@
-/** Builds Helm before the tests, and says where it is: `HELM=$(node test/cluster/build/helm.ts) npm run render`. */
+/** Installs Helm and prints its path: `HELM=$(node test/cluster/build/helm.ts) npm run render`. */
 import { helmProgram } from './programs.ts'
 
 try {

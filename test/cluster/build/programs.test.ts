@@ -37,10 +37,10 @@ describe('the programs of the control plane', () => {
     expect(find({ KUBEBUILDER_ASSETS: folder })).toMatchObject({ status: 0, stdout: `${folder}\n` })
   })
 
-  it('are an error that says how to get them, where there is neither Go nor a folder', () => {
+  it('are an error that says how to get them, where there is neither micromamba nor a folder', () => {
     const { status, stderr } = find({ ROOMFENCE_LAB_CACHE: join(directory, 'empty') })
     expect(status).toBe(1)
-    expect(stderr).toContain('need etcd, kube-apiserver, kube-controller-manager, kube-scheduler, kubectl: put Go 1.26 or newer on PATH')
+    expect(stderr).toContain('need kubernetes-server=1.34.3, kubernetes-client=1.34.3 from conda-forge: put micromamba on PATH')
     expect(stderr).toContain('KUBEBUILDER_ASSETS')
     expect(stderr).toContain('ROOMFENCE_SKIP_CLUSTER=1')
   })

@@ -1,21 +1,24 @@
 /**
- * The programs of a real control plane, built from Go modules once and kept.
- *
- * Where they are looked for: `KUBEBUILDER_ASSETS` (envtest's convention), then `$ROOMFENCE_LAB_CACHE/bin`, else
- * `$XDG_CACHE_HOME/roomfence-lab/bin`, else `~/.cache/roomfence-lab/bin`; what is in none is built there with Go.
- * One binary plays several programs by the name it is called by, so a build is one link step and some symbolic links.
+ * The programs of a real control plane. Kubernetes and Helm come from conda-forge. etcd, kine and KubeVirt are built from Go modules.
+ * All are kept in the cache. `KUBEBUILDER_ASSETS` (envtest's convention) names a folder to use instead.
  */
 import { spawn, spawnSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { once } from 'node:events'
 import { accessSync, constants, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, symlinkSync } from 'node:fs'
-import { homedir } from 'node:os'
-import { basename, join } from 'node:path'
+import { join } from 'node:path'
 import { createInterface } from 'node:readline'
+import { cacheDirectory } from './cache.ts'
+import { condaPrograms } from './conda.ts'
+
+/** CI tests the default. `ROOMFENCE_KUBERNETES` selects another version of conda-forge, or the compiled one. */
+export const KUBERNETES_VERSION = process.env['ROOMFENCE_KUBERNETES'] || '1.34.3'
+/** Newer than any on conda-forge. */
+const COMPILED_VERSION = '1.36.2'
 
 interface Build {
   /** The folder of the module. */
-  readonly source: 'kube' | 'kubeadm' | 'kubevirt' | 'helm' | 'kine' | 'containerd'
+  readonly source: 'kube' | 'kubeadm' | 'kubevirt' | 'kine' | 'containerd'
   /** A program of another module, where `source` has none of its own, or a folder below `source`. */
   readonly module?: string
   readonly tags?: string
@@ -27,8 +30,8 @@ interface Build {
 const VERSION = 'k8s.io/component-base/version'
 const kube: Build = {
   source: 'kube',
-  ldflags: `-X ${VERSION}.gitVersion=v1.36.2 -X ${VERSION}.gitMajor=1 -X ${VERSION}.gitMinor=36 -X ${VERSION}.gitTreeState=clean`,
-  programs: ['etcd', 'kube-apiserver', 'kube-controller-manager', 'kube-scheduler', 'kubectl'],
+  ldflags: `-X ${VERSION}.gitVersion=v${COMPILED_VERSION} -X ${VERSION}.gitMajor=1 -X ${VERSION}.gitMinor=36 -X ${VERSION}.gitTreeState=clean`,
+  programs: ['kube-apiserver', 'kube-controller-manager', 'kube-scheduler', 'kubectl'],
   duration: 'about 6 minutes on two cores',
 }
 const kubevirt: Build = {
@@ -38,12 +41,13 @@ const kubevirt: Build = {
   duration: 'about 3 minutes on two cores',
 }
 
-const helm: Build = {
-  source: 'helm',
-  module: 'helm.sh/helm/v4/cmd/helm',
-  ldflags: '-X helm.sh/helm/v4/internal/version.version=v4.3.2',
-  programs: ['helm'],
-  duration: 'about 3 minutes on two cores',
+/** conda-forge has only etcd 3.4, which fails the contract tests of watches. */
+const etcd: Build = {
+  source: 'kube',
+  module: 'go.etcd.io/etcd/server/v3',
+  ldflags: '',
+  programs: ['etcd'],
+  duration: 'about a minute on two cores',
 }
 
 /** The etcd API in front of PostgreSQL, for the tests of a control plane with one node in each room. */
@@ -100,25 +104,24 @@ const isExecutable = (path: string): boolean => {
   }
 }
 
-export const cacheDirectory = (env: NodeJS.ProcessEnv = process.env): string =>
-  env['ROOMFENCE_LAB_CACHE'] || join(env['XDG_CACHE_HOME'] || join(homedir(), '.cache'), 'roomfence-lab')
-
 /** Same sources and flags, same name: an older build is never taken for a newer one. */
-const binaryName = ({ source, module = '', ldflags, tags = '' }: Build): string => {
+const binaryName = ({ source, module = '', ldflags, tags = '', programs }: Build): string => {
   const directory = join(import.meta.dirname, source)
   const own = module.startsWith('.') ? join(directory, module) : directory
-  const programs = readdirSync(own).filter((file) => file.endsWith('.go'))
-  const files = [join(directory, 'go.mod'), ...programs.toSorted().map((file) => join(own, file))]
+  const sources = readdirSync(own).filter((file) => file.endsWith('.go'))
+  const files = [join(directory, 'go.mod'), ...sources.toSorted().map((file) => join(own, file))]
   const text = files.map((file) => readFileSync(file, 'utf8')).join('')
   const hash = createHash('sha256').update(`${text}${ldflags}${tags}\n`).digest('hex').slice(0, 12)
-  return `${module === '' ? source : basename(module)}-${hash}`
+  return `${module === '' ? source : programs[0]}-${hash}`
 }
+
+const ALTERNATIVE = 'set KUBEBUILDER_ASSETS to a folder that has them; ROOMFENCE_SKIP_CLUSTER=1 skips these tests outside CI'
 
 const compile = async (build: Build, target: string, print: (line: string) => void): Promise<void> => {
   if (spawnSync('go', ['version']).status !== 0)
     throw new Error(
       `the cluster tests need ${build.programs.join(', ')}: put Go 1.26 or newer on PATH and they are built once (${build.duration}), ` +
-        `or set ${build === helm ? 'HELM to the program' : 'KUBEBUILDER_ASSETS to a folder that has them'}; ROOMFENCE_SKIP_CLUSTER=1 skips these tests outside CI`,
+        `or ${ALTERNATIVE}`,
     )
   print(`building ${build.programs.join(', ')} (${build.duration}, once)`)
   const partial = `${target}.${process.pid}`
@@ -165,15 +168,19 @@ const builtDirectory = async (build: Build, print: (line: string) => void): Prom
 
 const printOnStderr = (line: string): void => void process.stderr.write(`control plane programs: ${line}\n`)
 
-/** Helm by `HELM`, else built and kept. */
-export const helmProgram = async (print: (line: string) => void = printOnStderr): Promise<string> =>
-  process.env['HELM'] || join(await builtDirectory(helm, print), 'helm')
+const directoryOf = async (build: Build, print: (line: string) => void): Promise<string> =>
+  build.ldflags === kube.ldflags && KUBERNETES_VERSION !== COMPILED_VERSION
+    ? condaPrograms(['kubernetes-server', 'kubernetes-client'], KUBERNETES_VERSION, ALTERNATIVE)
+    : builtDirectory(build, print)
+
+export const helmProgram = (): Promise<string> =>
+  Promise.resolve(process.env['HELM'] || join(condaPrograms(['kubernetes-helm'], '4.2.0', 'set HELM to the program'), 'helm'))
 
 export const kineProgram = async (print: (line: string) => void = printOnStderr): Promise<string> =>
   join(await builtDirectory(kine, print), 'kine')
 
 export const kubeadmProgram = async (print: (line: string) => void = printOnStderr): Promise<string> =>
-  join(await builtDirectory(kubeadm, print), 'kubeadm')
+  join(await directoryOf(kubeadm, print), 'kubeadm')
 
 /** Of a real node: kubelet, containerd with its shim and `ctr`, and the test's own `guest`. */
 export const nodePrograms = async (print: (line: string) => void = printOnStderr): Promise<Programs> => {
@@ -186,12 +193,12 @@ export const nodePrograms = async (print: (line: string) => void = printOnStderr
 export const controlPlanePrograms = async (isKubeVirtWanted: boolean, print: (line: string) => void = printOnStderr): Promise<Programs> => {
   const places = new Map<string, string>()
   const assets = process.env['KUBEBUILDER_ASSETS'] || undefined
-  for (const build of isKubeVirtWanted ? [kube, kubevirt] : [kube]) {
+  for (const build of isKubeVirtWanted ? [kube, etcd, kubevirt] : [kube, etcd]) {
     const missing = assets === undefined ? build.programs : build.programs.filter((program) => !isExecutable(join(assets, program)))
     // envtest's own folder stops at etcd, kube-apiserver and kubectl; these tests need controllers and a scheduler, too
     if (assets !== undefined && missing.length > 0 && build === kube)
       print(`KUBEBUILDER_ASSETS: ${assets} has no ${missing.join(', ')}; not used`)
-    const directory = assets !== undefined && missing.length === 0 ? assets : await builtDirectory(build, print)
+    const directory = assets !== undefined && missing.length === 0 ? assets : await directoryOf(build, print)
     for (const program of build.programs) places.set(program, join(directory, program))
   }
   return programsAt(places)

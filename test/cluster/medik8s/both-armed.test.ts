@@ -1,6 +1,6 @@
 /**
  * Medik8s and roomfence in one cluster, both armed: the real managers beside real agents. By command alone, since it takes minutes of waiting for Medik8s:
- * `ROOMFENCE_MEDIK8S=1 npx vitest run --project cluster test/cluster/medik8s`. The result stands in docs/medik8s.md.
+ * `ROOMFENCE_MEDIK8S=FOLDER npx vitest run --project cluster test/cluster/medik8s`. The result stands in docs/medik8s.md.
  */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -16,7 +16,7 @@ import { createVm } from '../objects/virtual-machines.ts'
 import { markedProcesses } from '../processes.ts'
 import { type Recorder, startRecorder } from '../recorder.ts'
 import { type Roomfence, startRoomfence } from '../roomfence.ts'
-import { buildManagers, remediationsPath, startMedik8s } from './managers.ts'
+import { remediationsPath, startMedik8s } from './managers.ts'
 
 interface Fence extends ApiObject {
   readonly spec: { readonly epoch: number; readonly nodes: readonly string[] }
@@ -109,7 +109,6 @@ describe('Medik8s and roomfence, both armed', () => {
   }
 
   // Before anything else runs, which it would keep waiting.
-  beforeAll(async () => void (await buildManagers()), 1_800_000)
 
   beforeAll(async () => {
     controlPlane = await startControlPlane({ kubevirt: true })

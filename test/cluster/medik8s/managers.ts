@@ -2,10 +2,8 @@
  * Medik8s beside a control plane: the real managers of node-healthcheck-operator (NHC) and self-node-remediation (SNR), with their CRDs, rights and webhooks.
  * SNR's agents are played: their pods are there and do nothing, so whoever waits for their reboot has to cut a node's power.
  */
-import { execFile } from 'node:child_process'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
-import { promisify } from 'node:util'
+import { join, resolve } from 'node:path'
 import { createAuthority } from '../../../src/tls/certificates.ts'
 import { findShared } from '../../support/recordings.ts'
 import { until } from '../../support/timing.ts'
@@ -21,15 +19,12 @@ const LOCAL = '127.0.0.1'
 const laboratory = (): string => {
   const found = findShared('lab/neighbours')
   if (found === undefined)
-    throw new Error(
-      'the managers of Medik8s are built from lab/neighbours, which is not there: set ROOMFENCE_SHARED to the folder that holds it',
-    )
+    throw new Error('the manifests of Medik8s are in lab/neighbours, which is not there: set ROOMFENCE_SHARED to the folder that holds it')
   return found
 }
 
-/** The folder of both programs. Minutes the first time, and then at once. */
-export const buildManagers = async (): Promise<string> =>
-  (await promisify(execFile)('bash', [join(laboratory(), 'build.sh')], { maxBuffer: 64 * 1024 * 1024 })).stdout.trim()
+/** The folder with both managers and SNR's `install/`. */
+const MANAGERS = process.env['ROOMFENCE_MEDIK8S'] ?? ''
 
 /** Where they leave a manager's certificate, when OLM gave it none. */
 const giveCertificate = (directory: string, { certificatePem, keyPem }: { certificatePem: string; keyPem: string }): void => {
@@ -65,7 +60,7 @@ export const startMedik8s = async (controlPlane: ControlPlane): Promise<void> =>
   const { client, keeper } = controlPlane
   const kubectl = async (...args: readonly string[]): Promise<string> => controlPlane.kubectl(...args)
   const lab = laboratory()
-  const programs = await buildManagers()
+  const programs = resolve(MANAGERS)
   await kubectl('apply', '-f', join(lab, 'crds'), '-f', join(lab, 'rbac.yaml'))
   await kubectl('wait', '--for=condition=Established', 'crd', '--all', '--timeout=60s')
   await makeWorkers(controlPlane)

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto'
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { cacheDirectory } from '../../cluster/build/programs.ts'
+import { cacheDirectory } from '../../cluster/build/cache.ts'
 import type { Print } from '../../pod/image/run.ts'
 
 /** Files below a folder, or the file itself, in an order of their own. */

@@ -7,7 +7,7 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, mkdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { cacheDirectory } from '../../cluster/build/programs.ts'
+import { cacheDirectory } from '../../cluster/build/cache.ts'
 import { imageHash } from './inputs.ts'
 
 /** As far as a container runtime reads it. */
