@@ -8,7 +8,7 @@ export interface FormatRange {
 }
 
 /** What this program speaks. What it writes is in the format of the membership that it knows. */
-export const SPOKEN: FormatRange = { least: 1, most: 2 }
+export const SPOKEN: FormatRange = { least: 1, most: 3 }
 
 /** Format 1 does not name itself. */
 export const formatOf = ({ format = 1 }: Membership): number => format

@@ -18,7 +18,7 @@ afterEach(async () => {
 /** Each edit must hit, or both programs would be the same. */
 const asEarlier = `import { registerHooks } from 'node:module'
 const edits = {
-  'protocol/formats.ts': ['most: ${SPOKEN.most} }', 'most: ${SPOKEN.most - 1} }'],
+  'protocol/formats.ts': ['most: ${SPOKEN.most} }', 'most: 1 }'],
   'protocol/agreement.ts': ['sequence % SETUP_EVERY_HEARTBEATS === 1', 'sequence < 0'],
 }
 registerHooks({
@@ -65,9 +65,9 @@ test('an update goes node by node and back again, until all use what the newer v
     })
 
   const updated = await replace(0, newer)
-  expect(await formatsOf(updated)).toMatchObject({ inUse: 1, newest: 2, waitsFor: ['a2', 'b1'] })
+  expect(await formatsOf(updated)).toMatchObject({ inUse: 1, newest: 3, waitsFor: ['a2', 'b1'] })
   expect(await raise()).toBe(1)
-  expect(printed.splice(0)).toEqual(['rejected: format 2 is not spoken by a2, b1: install the version of this node there first'])
+  expect(printed.splice(0)).toEqual(['rejected: format 3 is not spoken by a2, b1: install the version of this node there first'])
 
   await replace(1, newer)
   await replace(2, newer)
@@ -82,9 +82,9 @@ test('an update goes node by node and back again, until all use what the newer v
   await replace(1, newer)
 
   await until('the request is accepted', 30_000, async () => (await raise()) === 0)
-  expect(printed.at(-1)).toBe('epoch 1: format 2 is in use')
+  expect(printed.at(-1)).toBe('epoch 1: format 3 is in use')
   for (const agent of agents)
-    await until('it has learned that', 10_000, async () => ((await formatsOf(agent)) as { inUse: number }).inUse === 2)
+    await until('it has learned that', 10_000, async () => ((await formatsOf(agent)) as { inUse: number }).inUse === 3)
 
   // Too late: it cannot know what it promised, and keeps its node harmless.
   await agents[2]?.end('SIGTERM')

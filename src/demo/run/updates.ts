@@ -1,10 +1,11 @@
 /** Another version of roomfence node by node, and back again; and a node that comes back under another address. */
+import { SPOKEN } from '../../protocol/formats.ts'
 import { moveNode, setPermit } from './agent-configurations.ts'
 import type { Controls, Scenario } from './controls.ts'
 import { A, allWrite, B, COMES_BACK_MS, everyNode, nodesIn, sameCopies, untilBack, untilFenced, vmsOn } from './outcomes.ts'
 import { installVersion, type Version } from './program.ts'
 
-const SPEAKS: Readonly<Record<Version, number>> = { before: 1, present: 2 }
+const SPEAKS: Readonly<Record<Version, number>> = { before: 1, present: SPOKEN.most }
 /** Of a DaemonSet's pod: the next one is there so much later. */
 const AWAY_MS = 500
 const NEXT_POD_MS = 3_000
@@ -42,9 +43,9 @@ async function updateAndGoBack(controls: Controls): Promise<void> {
   controls.show(`${first} has gone back; now all nodes are updated`)
   for (const node of [first, ...others]) await update(controls, node, 'present')
   const areAllKnown = (): boolean => controls.progress.statuses().get(first)?.formats?.waitsFor.length === 0
-  await controls.until(`${first} to hear that all speak format 2`, areAllKnown, COMES_BACK_MS)
+  await controls.until(`${first} to hear that all speak format ${SPEAKS.present}`, areAllKnown, COMES_BACK_MS)
   await controls.command(first, ['raise-format'])
-  await controls.until('format 2 to be in use everywhere', () => isInUse(controls, 2), COMES_BACK_MS)
+  await controls.until('the newest format to be in use everywhere', () => isInUse(controls, SPEAKS.present), COMES_BACK_MS)
   await allWrite(controls, running, COMES_BACK_MS)
   sameCopies(controls, before, 'agents were updated')
   if (controls.fenced().size > 0) controls.wrong('a node was fenced although only its agent was updated')
@@ -56,7 +57,7 @@ async function goBackTooLate(controls: Controls): Promise<void> {
   const running = controls.writing()
   const [node = ''] = nodesIn(controls, B)
   const there = vmsOn(controls, new Set([node]))
-  if (!isInUse(controls, 2)) return controls.wrong('a new cluster does not use format 2')
+  if (!isInUse(controls, SPEAKS.present)) return controls.wrong('a new cluster does not use the newest format')
   await install(controls, node, 'before')
   const isLogged = (): boolean =>
     controls.progress
