@@ -315,3 +315,15 @@ groups:
         annotations:
           summary: '{{ $value }} DRBD resources on {{ $labels.agent_node }} are not in freeze mode'
           description: 'Their VMs wait for the timed proof, 15 to 20 seconds longer. storage.volumes in roomfence status and the log of the agent say why; docs/operations.md says where to set it.'
+      - alert: RoomfenceConditionCritical
+        expr: max by (id, subject, summary, next) (roomfence_condition_alert{severity="critical"}) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.subject }} {{ $labels.summary }}'
+          description: 'Next step: {{ $labels.next }}. `roomfence status` gives the reason.'
+      - alert: RoomfenceConditionWarning
+        expr: max by (id, subject, summary, next) (roomfence_condition_alert{severity="warning"}) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.subject }} {{ $labels.summary }}'
+          description: 'Next step: {{ $labels.next }}. `roomfence status` gives the reason.'

@@ -17,8 +17,8 @@ import { statementOf } from '../protocol/step.ts'
 import { apiServersFor } from './api-servers.ts'
 import { createAnswering } from './genesis/answer-roll-call.ts'
 import { isoTime, nowMs, sleep } from '../time/clock.ts'
-import type { Known } from '../conditions/check-line.ts'
-import { datastoreNeeds, operatorNeeds } from '../conditions/operator-needs.ts'
+import type { Known } from '../conditions/known.ts'
+import type { Condition } from '../conditions/condition.ts'
 import { checkAll, failingHere } from '../conditions/report.ts'
 import { createDeafness } from './peers/deafness.ts'
 import { drill } from './queries/drill.ts'
@@ -28,7 +28,7 @@ import { createFindMoved } from './peers/find-moved.ts'
 import { runInert, type RunningAgent, UNEXPECTED } from './guard/inert.ts'
 import { isHostStopping } from './guard/host-stopping.ts'
 import { createKeptLog } from './journal/kept-log.ts'
-import { createKnownNow } from './known-now.ts'
+import { createConditions, createKnownNow } from './known-now.ts'
 import { TICK_MS } from './loop.ts'
 import { createParts, type Parts } from './parts.ts'
 import { controlSocket, startControl } from './requests/control.ts'
@@ -49,6 +49,7 @@ const API_PROBE_EVERY_MS = 2_000
 /** An API server that takes seconds is slow, not away: handing a failover over to another agent only adds to what it has to do. */
 const API_PROBE_TIMEOUT_MS = 5_000
 const SLOW_REVIEW_MS = 300
+const CONDITIONS_EVERY_MS = 3_000
 const LEAVE_WITHIN_MS = 10_000
 const OUT_WITHIN_MS = 10_000
 /** What was sent last goes out before the sockets are closed. */
@@ -94,11 +95,12 @@ export async function runAgent(configuration: Configuration, giveWay?: () => voi
   const { guard } = parts
   if (loop.state().process.containment.target !== 'none') guard.contain(loop.state().process.containment.target)
   const { known, review } = createKnownNow(surroundings, parts, probe)
-  const pulse = startPulse(surroundings, parts, review)
+  const conditions = createConditions(surroundings, parts, known)
+  const pulse = startPulse(surroundings, parts, review, conditions)
   void introduce(surroundings, parts, known)
   if (guard.lastReset !== undefined)
     void reportReset(guard.lastReset, { ...surroundings, node: configuration.node, isoTime, sleep, signal: surroundings.stopping.signal })
-  const servers = await startServers(surroundings, parts, known)
+  const servers = await startServers(surroundings, parts, known, conditions)
   log.info({ port: servers.observePort, addresses: surroundings.self.addresses }, 'agent runs')
   const stop = async (): Promise<void> => stopInOrder(surroundings, parts, { probe, pulse, servers })
   return {
@@ -143,8 +145,9 @@ interface Pulse {
 /** What is asked at every tick, and what is asked less often. */
 function startPulse(
   { configuration, self, client, network, log }: Surroundings,
-  { loop, storage, guard, fences, capacity, operatorCall, datastore, bmcs }: Parts,
+  { loop, storage, guard, fences, capacity, datastore, bmcs }: Parts,
   reviewKnown: () => void,
+  reviewConditions: () => unknown,
 ): Pulse {
   const { isCoordinator } = fences
   const findMoved = createFindMoved({ client, nowMs, state: loop.state, isCoordinator, introduce: network.introduce, log })
@@ -163,18 +166,18 @@ function startPulse(
     bmcs.review()
     fences.review()
     capacity.review()
-    const needs = operatorNeeds(loop.state(), fences.operatorNeeds(), nowMs())
-    operatorCall.review([...needs, ...datastoreNeeds(configuration.node, datastore?.status())])
     findMoved()
     followLabel()
     network.probe()
     reviewKnown()
     deafness.review()
   }, SLOW_REVIEW_MS)
+  const conditions = setInterval(reviewConditions, CONDITIONS_EVERY_MS)
   return {
     stop: () => {
       clearInterval(tick)
       clearInterval(slow)
+      clearInterval(conditions)
     },
   }
 }
@@ -232,18 +235,20 @@ interface Running {
 }
 
 /** The page for operators and for Prometheus, and the socket on which operators ask. */
-async function startServers(surroundings: Surroundings, parts: Parts, known: () => Known): Promise<Servers> {
+async function startServers(
+  surroundings: Surroundings,
+  parts: Parts,
+  known: () => Known,
+  conditions: () => readonly Condition[],
+): Promise<Servers> {
   const { configuration, client, stopping, log, keptLog, recorder, operatorWork } = surroundings
-  const { loop, fences, storage, verdicts, operatorCall, datastore, guard } = parts
+  const { loop, fences, storage, verdicts, datastore, guard } = parts
   const { state, feed } = loop
   const status = (): unknown =>
     statusOf(state(), nowMs(), {
       ...known(),
-      operatorNeeds: operatorCall.needs(),
-      underWay: fences.underWay(),
-      returns: fences.returns(),
+      conditions: conditions(),
       lastVeto: verdicts.lastVeto(),
-      isOnHost: surroundings.isOnHost,
       operatorWork: operatorWork.inForce(state().durable.membership),
     })
   const observe = await startObserveServer({

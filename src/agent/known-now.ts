@@ -1,9 +1,13 @@
 /** What `roomfence check` and `status` judge by: what the agent's parts know, and what is noted for that alone. Adapter shell. */
+import type { Condition } from '../conditions/condition.ts'
+import { conditionTypes } from '../conditions/list.ts'
+import { createTracker } from '../conditions/tracker.ts'
+import { startEventWriter } from '../failover/run/events.ts'
 import type { ApiProbe } from '../evidence/api-probe.ts'
-import { arraySites } from '../conditions/array-lines.ts'
-import type { Known } from '../conditions/check-line.ts'
+import { arraySites } from '../conditions/types/storage.ts'
+import type { Known } from '../conditions/known.ts'
 import { createWitnessWay } from '../conditions/witness-way.ts'
-import { nowMs, wallMs } from '../time/clock.ts'
+import { isoTime, nowMs, wallMs } from '../time/clock.ts'
 import { createClockSteps } from '../conditions/clock-steps.ts'
 import { instanceNodesOf } from '../datastore/runtime/voting.ts'
 import { notPausable } from './guard/not-pausable.ts'
@@ -17,7 +21,7 @@ export interface KnownNow {
   readonly review: () => void
 }
 
-export function createKnownNow({ configuration, network }: Surroundings, parts: Parts, probe: ApiProbe): KnownNow {
+export function createKnownNow({ configuration, network, isOnHost }: Surroundings, parts: Parts, probe: ApiProbe): KnownNow {
   const { loop, guard, fences, storage, capacity, datastore, bmcs } = parts
   const paths = configuration.paths.map(({ name }) => name)
   const { byDriver, preferredRooms } = configuration.storageHooks
@@ -29,6 +33,10 @@ export function createKnownNow({ configuration, network }: Surroundings, parts: 
     known: () => ({
       state: loop.state(),
       nowMs: nowMs(),
+      isOnHost,
+      underWay: fences.underWay(),
+      blockedFailovers: fences.operatorNeeds(),
+      returns: fences.returns(),
       blindness: guard.blindness(),
       notPausable: notPausable(guard.noticed(), storage.status().volumes),
       isArmed: guard.isArmed(),
@@ -56,4 +64,13 @@ export function createKnownNow({ configuration, network }: Surroundings, parts: 
       witnessWay.review(loop.state(), nowMs())
     },
   }
+}
+
+/** @returns a function that evaluates the conditions, publishes them, and returns those that hold. */
+export function createConditions(surroundings: Surroundings, { fences }: Parts, known: () => Known): () => readonly Condition[] {
+  const { client, configuration, stopping, log, metrics } = surroundings
+  const isEnabled = configuration.failover.events && !configuration.isDryRun
+  const events = startEventWriter({ client, reporter: configuration.node, isoTime, signal: stopping.signal, isEnabled })
+  const track = createTracker({ types: conditionTypes, isoTime, isCoordinator: fences.isCoordinator, events, log, metrics })
+  return () => track(known())
 }

@@ -12,7 +12,6 @@ import { createGuard, type Guard } from './guard/guard.ts'
 import { guardOnHost } from './guard/on-host.ts'
 import { createLoop, type Loop } from './loop.ts'
 import { loopAdapters } from './loop-adapters.ts'
-import { createOperatorCall, type OperatorCall } from '../conditions/operator-call.ts'
 import { type Bmcs, createBmcs } from '../power/bmcs.ts'
 import { createPowerEvents } from './power-events.ts'
 import { createStorage, type Storage, type StorageOptions } from '../storage/drbd/runtime/storage.ts'
@@ -26,7 +25,6 @@ export interface Parts {
   readonly fences: Fences
   readonly capacity: CapacityCount
   readonly verdicts: Verdicts
-  readonly operatorCall: OperatorCall
   /** Undefined where this node has no instance of it. */
   readonly datastore: Datastore | undefined
   readonly bmcs: Bmcs
@@ -87,8 +85,7 @@ export function createParts(surroundings: Surroundings): Parts {
     log,
     metrics,
   })
-  const operatorCall = callOf(surroundings, state, fences)
-  const parts = { loop, storage, guard, fences, capacity, verdicts, operatorCall, datastore, bmcs }
+  const parts = { loop, storage, guard, fences, capacity, verdicts, datastore, bmcs }
   listen(surroundings, parts)
   return parts
 }
@@ -127,25 +124,6 @@ function evidenceOf(
 function datastoreOf({ configuration, network: { transport }, log, metrics }: Surroundings, state: () => State): Datastore | undefined {
   const send: DatastoreOptions['send'] = (to, message) => transport.send(to, message)
   return createDatastore({ configuration, nowMs, state, send, firstSequence: randomInt(2 ** 40), log, metrics })
-}
-
-function callOf(
-  { client, configuration, stopping, log, metrics }: Surroundings,
-  state: () => State,
-  { isCoordinator }: Pick<Fences, 'isCoordinator'>,
-): OperatorCall {
-  return createOperatorCall({
-    client,
-    node: configuration.node,
-    nowMs,
-    isoTime,
-    hasEvents: configuration.failover.events && !configuration.isDryRun,
-    isApiReachable: () => state().process.isApiReachable,
-    isCoordinator,
-    signal: stopping.signal,
-    log,
-    metrics,
-  })
 }
 
 function firstState({ configuration, self, opened }: Surroundings): State {

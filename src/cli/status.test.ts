@@ -1,12 +1,11 @@
 import { expect, test } from 'vitest'
 import { agent, fencing, first, heartbeat } from '../../test/support/protocol-states.ts'
 import { JSON_NULL } from '../protocol/json.ts'
-import { statusOf } from '../agent/queries/status.ts'
+import { statusIn } from '../../test/support/known.ts'
 import { statusText } from './status.ts'
 
 const AT_MS = 20_000
 const shell = {
-  operatorNeeds: [],
   paths: ['node'],
   heardOnMs: new Map([['a2 node', AT_MS - 500]]),
   underWay: ['fence-1'],
@@ -16,20 +15,13 @@ const shell = {
     since: '',
     command: `kubectl annotate node ${node} roomfence.io/unfence=true`,
   })),
-  isArmed: true,
-  blindness: undefined,
-  api: { isReachable: true, failure: '' },
-  storage: { problem: JSON_NULL, volumes: [], alarms: [] },
-  datastore: undefined,
-  unplacedPods: new Map(),
-  operatorWork: [],
-} as unknown as Parameters<typeof statusOf>[2]
+}
 
 function linesOf(membership: typeof first, isWide = false, more: object = {}): readonly string[] {
   const made = agent('a1', { durable: { membership } })
   made.hear('a2', heartbeat(membership), AT_MS - 500)
   made.state.epoch.carriedUntilMs = AT_MS + 3_000
-  return statusText(statusOf(made.state, AT_MS, { ...shell, ...more }), isWide).split('\n')
+  return statusText(statusIn(made.state, AT_MS, { ...shell, ...more }), isWide).split('\n')
 }
 
 test('begins with the answer that matters, then has a line for each node, and what waits with what ends it', () => {
@@ -46,9 +38,9 @@ test('begins with the answer that matters, then has a line for each node, and wh
 
 test('begins with what needs an operator, and says that once', () => {
   const next = 'go and look; if they are off: roomfence confirm-dead --room b --by NAME'
-  const lines = linesOf(first, false, { operatorNeeds: [{ wait: 'votes', nodes: ['a1'], waitingFor: 'room b is gone', next }] })
+  const lines = linesOf(first, false, { conditions: [{ id: 'NoPermit', isUrgent: true, reason: 'room b is gone', next }] })
   expect(lines.slice(0, 4)).toEqual([
-    'AN OPERATOR IS NEEDED: this does not go on by itself.',
+    'AN OPERATOR IS NEEDED: this does not resolve by itself.',
     '  - room b is gone',
     `    next: ${next}`,
     '',
@@ -71,8 +63,8 @@ test('has what the alerts send one here for', () => {
   expect(lines).toEqual(
     expect.arrayContaining([
       'Last veto here, noon: b2 vetoes epoch 7: b1 was heard',
-      '  - this agent can verify no pause and no kill: no pods',
-      '  - DRBD is not known here: no answer',
+      '  - this agent cannot verify a pause or a kill: no pods',
+      '  - cannot read the state of DRBD: no answer',
       '  - volume pvc-1, pvc-2: no freeze mode: fencing is dont-care',
     ]),
   )

@@ -1,5 +1,5 @@
 /** Notices that the wall clock was set: it moved against the monotonic one, which slewing does not do. Pure. */
-import type { Known } from './check-line.ts'
+import type { Known } from './known.ts'
 
 /** Two readings of two clocks are never taken in the same moment. */
 const STEP_MS = 500

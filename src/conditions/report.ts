@@ -1,9 +1,13 @@
 /** What `roomfence check` says: each line judged, as text, and as the command's exit code. Pure. */
-import type { CheckLine, CheckFinding, Known } from './check-line.ts'
-import { checkLines } from './check-lines.ts'
+import type { CheckLine, CheckFinding } from './check-line.ts'
+import { findingsOf } from './condition.ts'
+import type { Known } from './known.ts'
+import { conditionTypes } from './list.ts'
 
 export interface CheckResult {
-  readonly group: CheckLine['group']
+  /** The id of its condition. The checks of `check --pre` have none. */
+  readonly id?: string
+  readonly group: CheckLine<unknown>['group']
   readonly claim: string
   /** Only of what passes; else empty. */
   readonly detail: string
@@ -18,7 +22,12 @@ export const judged = <Subject>(lines: readonly CheckLine<Subject>[], known: Sub
     return { group, claim, detail: outcome === 'pass' ? (detail?.(known) ?? '') : '', outcome, findings: found }
   })
 
-export const checkAll = (known: Known): readonly CheckResult[] => judged(checkLines, known)
+export const checkAll = (known: Known): readonly CheckResult[] =>
+  conditionTypes.flatMap((type) => {
+    const findings = (): readonly CheckFinding[] =>
+      findingsOf(type, known).flatMap(({ level, reason, next }) => (level === 'info' ? [] : [{ level, reason, next }]))
+    return judged(type.check ? [{ ...type.check, findings }] : [], known).map((result) => ({ id: type.id, ...result }))
+  })
 
 /** What would keep this node from its part, whatever the others do: `roomfence init` asks before there is a membership. */
 export const failingHere = (known: Known): readonly string[] =>

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { type Agent, agent, fencing, first, heartbeat, unfencing } from '../../test/support/protocol-states.ts'
 import { type Membership, nextEpoch } from '../protocol/membership.ts'
 import type { Statement } from '../protocol/messages.ts'
-import { freezeReasons, type LossFacts, lossLines, roomLosses } from './room-loss.ts'
+import { type LossFacts, lossLines, roomLosses } from './room-loss.ts'
 
 const AT_MS = 10_000
 const nothing: LossFacts = { storage: { volumes: [] }, unplacedPods: new Map() }
@@ -156,11 +156,4 @@ test('in words: a line a room, and what to do under each reason', () => {
     '    next: when they are well again: roomfence unfence --node b1,b2 --by NAME',
     'May room b be lost now? It is fenced already: nothing runs there.',
   ])
-})
-
-test('a volume that roomfence opened for a fenced peer lacks nothing', () => {
-  const reasons = ['fencing to b1 is dont-care, but must be resource-and-stonith', 'protocol to b2 is A, but must be C']
-  expect(freezeReasons(reasons, [])).toEqual([`no freeze mode: ${reasons.join('; ')}`])
-  expect(freezeReasons(reasons, ['b1'])).toEqual([`no freeze mode: ${reasons[1]}`])
-  expect(freezeReasons(reasons.slice(0, 1), ['b1'])).toEqual([])
 })

@@ -1,4 +1,5 @@
 /** May this room be lost now, and if not, why not? What this agent knows, played against the loss of each room (docs/verify.md, "May a room be lost now?"). Pure. */
+import type { Advice } from '../protocol/advice.ts'
 import { firstNames } from '../protocol/first-names.ts'
 import { contactOf, isHeard } from '../protocol/contact.ts'
 import type { NodeId, Room } from '../protocol/ids.ts'
@@ -9,19 +10,13 @@ import { isWitnessInReach } from '../protocol/witness-view.ts'
 import type { DatastoreStatus } from '../datastore/runtime/datastore-status.ts'
 import type { StorageStatus } from '../storage/drbd/runtime/storage-status.ts'
 
-export interface Obstacle {
-  readonly reason: string
-  /** What to do about it before the room is lost, with the command where there is one. */
-  readonly next: string
-}
-
 export interface RoomLoss {
   readonly room: Room
   /** The cluster gets on by itself if the room is lost now. */
   readonly isSurvivable: boolean
   /** Nothing runs there: it is lost already, or out of service. */
   readonly isFenced: boolean
-  readonly obstacles: readonly Obstacle[]
+  readonly obstacles: readonly Advice[]
 }
 
 /** What the agent's other parts know. */
@@ -57,7 +52,7 @@ export function roomLosses(state: State, facts: LossFacts, nowMs: number): reado
   })
 }
 
-function obstaclesOf(loss: Loss, facts: LossFacts): readonly Obstacle[] {
+function obstaclesOf(loss: Loss, facts: LossFacts): readonly Advice[] {
   const { state, nowMs, remaining } = loss
   const { node } = state.self
   if (!hasPermit(state, nowMs))
@@ -69,7 +64,7 @@ function obstaclesOf(loss: Loss, facts: LossFacts): readonly Obstacle[] {
     ]
   if (remaining.length === 0) return [nobodyRemaining(loss)]
   const found = [
-    suspended(loss),
+    suspension(loss.now),
     ...votesMissing(loss, facts),
     apiOutOfReach(loss),
     unproved(loss, facts),
@@ -84,7 +79,7 @@ function obstaclesOf(loss: Loss, facts: LossFacts): readonly Obstacle[] {
 /** As the commands take them. */
 export const namesOf = (members: readonly Member[]): string => members.map(({ node }) => node).join(',')
 
-function nobodyRemaining({ now, room }: Loss): Obstacle {
+function nobodyRemaining({ now, room }: Loss): Advice {
   const others = now.members.filter((member) => member.room !== room)
   const inMaintenance = others.filter(({ isInMaintenance }) => isInMaintenance)
   const reason = `nothing runs in another room than ${room}`
@@ -101,7 +96,7 @@ function nobodyRemaining({ now, room }: Loss): Obstacle {
 }
 
 /** Only a standby can lack something. */
-function datastoreLost({ state, lost }: Loss, { datastore }: LossFacts): Obstacle | undefined {
+function datastoreLost({ state, lost }: Loss, { datastore }: LossFacts): Advice | undefined {
   if (!datastore || datastore.isInSync || datastore.role === 'unknown') return undefined
   const { other, role, weakness } = datastore
   const primary = role === 'primary' ? state.self.node : other
@@ -113,13 +108,13 @@ function datastoreLost({ state, lost }: Loss, { datastore }: LossFacts): Obstacl
     : undefined
 }
 
-const suspended = ({ now }: Loss): Obstacle | undefined =>
+export const suspension = (now: Membership): Advice | undefined =>
   now.fencingPausedBy === null
     ? undefined
     : { reason: `fencing is suspended by ${now.fencingPausedBy}`, next: 'roomfence resume --by NAME' }
 
 /** Those who are left must choose the fence. */
-function votesMissing(loss: Loss, { instanceNodes }: LossFacts): readonly Obstacle[] {
+function votesMissing(loss: Loss, { instanceNodes }: LossFacts): readonly Advice[] {
   const { state, now, nowMs, room, remaining } = loss
   const voters = remaining.filter(({ standing }) => standing === 'voting')
   const absent = voters.map((member) => ({ member, why: whyAbsent(state, member.node, nowMs) })).filter(({ why }) => why !== undefined)
@@ -130,7 +125,7 @@ function votesMissing(loss: Loss, { instanceNodes }: LossFacts): readonly Obstac
     present.add(witnessVoter(now.witness.incarnation))
   if (isMajority(votesOf(now), (voter) => present.has(voter))) return []
   const byReason = Map.groupBy(absent, ({ why }) => why ?? '')
-  const found: readonly Obstacle[] = [
+  const found: readonly Advice[] = [
     ...[...byReason].map(([why, ones]) => ({
       reason: `${namesOf(ones.map(({ member }) => member))} would not vote: ${why}`,
       next: NEXT[why] ?? '',
@@ -160,7 +155,7 @@ function whyAbsent(state: State, node: NodeId, nowMs: number): string | undefine
   return statement?.isLeaving === true ? LEAVING : undefined
 }
 
-function witnessMissing({ state, now, nowMs, room }: Loss): readonly Obstacle[] {
+function witnessMissing({ state, now, nowMs, room }: Loss): readonly Advice[] {
   const { failure: why, isStale } = state.process.witness
   const because = why === undefined ? '' : ` (${why})`
   if (!now.witness)
@@ -182,7 +177,7 @@ function witnessMissing({ state, now, nowMs, room }: Loss): readonly Obstacle[] 
 const confirmLater = (room: Room): string => `once ${room} is lost and off: roomfence confirm-dead --room ${room} --by NAME`
 
 /** Who is left must reach an API server, or nothing starts elsewhere. */
-function apiOutOfReach({ state, remaining, nowMs }: Loss): Obstacle | undefined {
+function apiOutOfReach({ state, remaining, nowMs }: Loss): Advice | undefined {
   const heard = remaining.filter(({ node }) => node === state.self.node || isHeard(state, node, nowMs))
   const isReaching = ({ node }: Member): boolean =>
     node === state.self.node ? state.process.isApiReachable : contactOf(state, node).statement?.isApiReachable === true
@@ -195,7 +190,7 @@ function apiOutOfReach({ state, remaining, nowMs }: Loss): Obstacle | undefined 
 }
 
 /** Without a watchdog that others know of, and without freeze mode, nothing proves that a lost node has stopped. */
-function unproved({ state, lost }: Loss, { storage: { volumes } }: LossFacts): Obstacle | undefined {
+function unproved({ state, lost }: Loss, { storage: { volumes } }: LossFacts): Advice | undefined {
   if (volumes.length > 0 && volumes.every(({ hasFreezeMode }) => hasFreezeMode)) return undefined
   const watchdogOf = (node: NodeId): number | undefined =>
     node === state.self.node ? state.process.watchdogMs : contactOf(state, node).statement?.watchdogMs
@@ -209,7 +204,7 @@ function unproved({ state, lost }: Loss, { storage: { volumes } }: LossFacts): O
 }
 
 /** A replica here takes over only when the end that writes has said that it has everything. */
-function unconfirmed({ state, room, lost }: Loss, { storage: { volumes } }: LossFacts): Obstacle | undefined {
+function unconfirmed({ state, room, lost }: Loss, { storage: { volumes } }: LossFacts): Advice | undefined {
   if (state.self.room === room) return undefined
   const names = new Set<string>(lost.map(({ node }) => node))
   const unsure = volumes.filter(({ unconfirmedBy }) => unconfirmedBy.some((peer) => names.has(peer))).map(({ resource }) => resource)
@@ -236,7 +231,7 @@ export function volumesWithoutReplica({ self, durable }: State, volumes: LossFac
 }
 
 /** What is written in this room, and in no other one: nobody there can tell. */
-function onlyHere({ state, room, remaining }: Loss, { storage: { volumes } }: LossFacts): Obstacle | undefined {
+function onlyHere({ state, room, remaining }: Loss, { storage: { volumes } }: LossFacts): Advice | undefined {
   if (state.self.room !== room) return undefined
   const names = withoutReplicaOn(remaining, volumes)
   return names.length === 0
@@ -247,7 +242,7 @@ function onlyHere({ state, room, remaining }: Loss, { storage: { volumes } }: Lo
       }
 }
 
-function unplaced({ room }: Loss, { unplacedPods }: LossFacts): Obstacle | undefined {
+function unplaced({ room }: Loss, { unplacedPods }: LossFacts): Advice | undefined {
   const pods = unplacedPods.get(room) ?? 0
   return pods === 0
     ? undefined
@@ -271,10 +266,4 @@ export function lossLines(losses: readonly RoomLoss[]): readonly string[] {
     `May room ${room} be lost now? ${isFenced ? 'It is fenced already: nothing runs there.' : isSurvivable ? 'Yes.' : 'NO:'}`,
     ...obstacles.flatMap(({ reason, next }) => [`  - ${reason}`, `    next: ${next}`]),
   ])
-}
-
-/** Why a volume has no freeze mode, in one text, or none. A connection to a fenced node has none while it is fenced: roomfence took it off. */
-export function freezeReasons(reasons: readonly string[], fenced: readonly string[]): readonly string[] {
-  const left = reasons.filter((reason) => !fenced.some((node) => reason.startsWith(`fencing to ${node} is `)))
-  return left.length === 0 ? [] : [`no freeze mode: ${left.join('; ')}`]
 }

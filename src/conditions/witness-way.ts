@@ -2,7 +2,7 @@
 import { isHeard } from '../protocol/contact.ts'
 import type { State } from '../protocol/state.ts'
 import { isWitnessInReach } from '../protocol/witness-view.ts'
-import type { Known } from './check-line.ts'
+import type { Known } from './known.ts'
 
 /** So long a room is silent before it is judged: the witness is asked less often than nodes are heard. */
 const SETTLED_MS = 10_000

@@ -12,6 +12,7 @@ export function createMetrics() {
   const make = makerOf(registry)
   return {
     registry,
+    ...conditionMetrics(make),
     ...standingMetrics(make),
     ...evidenceMetrics(make),
     ...protocolMetrics(make),
@@ -47,6 +48,21 @@ const makerOf = (registry: Registry) => ({
     new Counter<L>({ name: `roomfence_${name}`, help, labelNames: [...labelNames], registers: [registry] }),
   histogram: (name: string, help: string, buckets: readonly number[]) =>
     new Histogram({ name: `roomfence_${name}`, help, buckets: [...buckets], registers: [registry] }),
+})
+
+const conditionMetrics = ({ gauge }: Maker) => ({
+  condition: gauge('condition', '1 for each condition that holds. `roomfence status` prints its reason and next step.', [
+    'id',
+    'severity',
+    'subject',
+  ]),
+  conditionAlert: gauge('condition_alert', '1 for each condition that has lasted long enough to raise an alert.', [
+    'id',
+    'severity',
+    'subject',
+    'summary',
+    'next',
+  ]),
 })
 
 /** What the protocol knows. */

@@ -1,6 +1,6 @@
 /** What `roomfence drill` says of a room with a running VM, on the embedded API server. */
 import { afterEach, beforeEach, expect, test } from 'vitest'
-import type { Known } from '../../src/conditions/check-line.ts'
+import type { Known } from '../../src/conditions/known.ts'
 import { drill, type DrillOptions } from '../../src/agent/queries/drill.ts'
 import { drillExitCode, drillText } from '../../src/cli/drill.ts'
 import { createVm, DEMO_NAMESPACE } from '../../src/demo/cluster/fixtures.ts'

@@ -375,3 +375,19 @@ tests:
       - { eval_time: 60m, expr: &FreezeModeMissing 'count(ALERTS{alertstate="firing", alertname="RoomfenceFreezeModeMissing"})' }
       - { eval_time: 123m, expr: *FreezeModeMissing, exp_samples: [{ value: 1 }] }
       - { eval_time: 128m, expr: *FreezeModeMissing }
+  - name: RoomfenceConditionCritical
+    interval: 1m
+    input_series:
+      - { series: 'roomfence_condition_alert{instance="a1", id="Example", severity="critical", subject="b1"}', values: "_ _ _ 1x3 stale" }
+    promql_expr_test:
+      - { eval_time: 2m, expr: &ConditionCritical 'count(ALERTS{alertstate="firing", alertname="RoomfenceConditionCritical"})' }
+      - { eval_time: 3m, expr: *ConditionCritical, exp_samples: [{ value: 1 }] }
+      - { eval_time: 8m, expr: *ConditionCritical }
+  - name: RoomfenceConditionWarning
+    interval: 1m
+    input_series:
+      - { series: 'roomfence_condition_alert{instance="a1", id="Example", severity="warning", subject="b1"}', values: "_ _ _ 1x3 stale" }
+    promql_expr_test:
+      - { eval_time: 2m, expr: &ConditionWarning 'count(ALERTS{alertstate="firing", alertname="RoomfenceConditionWarning"})' }
+      - { eval_time: 3m, expr: *ConditionWarning, exp_samples: [{ value: 1 }] }
+      - { eval_time: 8m, expr: *ConditionWarning }

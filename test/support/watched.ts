@@ -1,8 +1,8 @@
 /** What `roomfence ui` reads of a1, in two rooms of two, from the agent's own code. */
-import { statusOf } from '../../src/agent/queries/status.ts'
 import type { Watched } from '../../src/cli/page/verdict.ts'
 import { emptyFenceStatus, type Fence, type FenceStatus } from '../../src/failover/fence/fence.ts'
 import type { Membership } from '../../src/protocol/membership.ts'
+import { statusIn } from './known.ts'
 import { ackedBy, agent, first, heartbeat } from './protocol-states.ts'
 
 const AT_MS = 60_000
@@ -25,22 +25,9 @@ export function watched(options: WatchedOptions = {}): Watched {
   made.state.process.witness.answeredAtMs = AT_MS
   made.state.process.watchdogMs = 5_000
   made.state.epoch.carriedUntilMs = hasPermit ? AT_MS + 3_000 : -Infinity
-  const known = {
-    operatorNeeds: [],
-    paths: ['node'],
-    heardOnMs: new Map([['a2 node', AT_MS - 200]]),
-    underWay: [],
-    returns: [],
-    isArmed: true,
-    blindness: undefined,
-    api: { isReachable: true, failure: '' },
-    storage: { problem: undefined, volumes: [], alarms: [] },
-    unplacedPods: new Map(),
-    lastVeto: undefined,
-    ...shell,
-  } as unknown as Parameters<typeof statusOf>[2]
+  const known = { paths: ['node'], heardOnMs: new Map([['a2 node', AT_MS - 200]]), ...shell }
   // As it comes out of the control socket.
-  const status = JSON.parse(JSON.stringify(statusOf(made.state, AT_MS, known))) as Watched['status']
+  const status = JSON.parse(JSON.stringify(statusIn(made.state, AT_MS, known))) as Watched['status']
   return { status, fences, problem }
 }
 

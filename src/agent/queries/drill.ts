@@ -1,4 +1,5 @@
 /** `roomfence drill ROOM`: the failover of a room that is not lost, by the planner that makes the real ones. Nothing is changed. Adapter shell. */
+import type { Advice } from '../../protocol/advice.ts'
 import type { Configuration } from '../../config/schema.ts'
 import { capacityAfterLoss } from '../../failover/brakes/capacity.ts'
 import { fenceId, fullName } from '../../failover/fence/names.ts'
@@ -12,8 +13,8 @@ import { JSON_NULL, type OrNull } from '../../protocol/json.ts'
 import { fencedNodes, type Member, type Membership, withStanding } from '../../protocol/membership.ts'
 import { proofTimesOf, type State } from '../../protocol/state.ts'
 import { fenceWithinMs, silentAfterMs } from '../../protocol/timings.ts'
-import type { Known } from '../../conditions/check-line.ts'
-import { type Obstacle, roomLosses } from '../../conditions/room-loss.ts'
+import type { Known } from '../../conditions/known.ts'
+import { roomLosses } from '../../conditions/room-loss.ts'
 import { readCluster } from '../../failover/capacity/capacity.ts'
 import { missingReplica, type StorageFacts } from '../../storage/drbd/replicas/storage-proof.ts'
 
@@ -21,7 +22,7 @@ export interface Drill {
   readonly room: string
   readonly nodes: readonly string[]
   /** What would keep the room from being fenced, or its VMs from coming back by themselves. */
-  readonly obstacles: readonly Obstacle[]
+  readonly obstacles: readonly Advice[]
   /** From the loss to the fence, and to the first start; null: an operator would have to confirm that the nodes are off. */
   readonly fenceSeconds: number
   readonly startSeconds: OrNull<number>

@@ -31,6 +31,7 @@ test('a room that runs without a vote is reported with the nodes that are missin
   const shell = {
     operatorNeeds: [],
     paths: [],
+    conditions: [],
     underWay: [],
     returns: [],
     isArmed: false,

@@ -1,7 +1,5 @@
 /** What an operator can read of this agent: the data of `roomfence status`, and the gauges. Pure reading. */
-import type { ApiReachability } from '../../evidence/api-probe.ts'
 import type { TransportStats } from '../../evidence/transport.ts'
-import type { RecordedReturn } from '../../failover/fence/fence.ts'
 import { droppedLines } from '../../observe/log.ts'
 import type { Metrics } from '../../observe/metrics.ts'
 import { otherTimes, whoLacks } from '../../protocol/agreement.ts'
@@ -17,10 +15,9 @@ import { hasPermit, mayRunUntilMs } from '../../protocol/running.ts'
 import { proofTimesOf, type State } from '../../protocol/state.ts'
 import { agreedOf, fenceWithinMs } from '../../protocol/timings.ts'
 import { isWitnessInReach } from '../../protocol/witness-view.ts'
-import type { Known } from '../../conditions/check-line.ts'
-import type { AgentNeed } from '../../conditions/operator-needs.ts'
+import type { Known } from '../../conditions/known.ts'
+import type { Condition } from '../../conditions/condition.ts'
 import { type LossFacts, roomLosses, volumesWithoutReplica, waitForVote } from '../../conditions/room-loss.ts'
-import type { DatastoreStatus } from '../../datastore/runtime/datastore-status.ts'
 import type { StorageStatus } from '../../storage/drbd/runtime/storage-status.ts'
 import type { WorkInForce } from '../journal/operator-work.ts'
 import type { Veto } from '../journal/verdicts.ts'
@@ -40,34 +37,27 @@ const waitingStatus = ({ nodes, sinceMs, reason, next }: Waiting, nowMs: number)
 export type AgentStatus = ReturnType<typeof statusOf>
 
 /** What the parts around the protocol say of themselves. */
-interface ShellStatus {
-  readonly operatorNeeds: readonly AgentNeed[]
-  readonly underWay: readonly string[]
-  readonly returns: readonly RecordedReturn[]
-  readonly isArmed: boolean
-  readonly blindness: string | undefined
-  readonly api: Pick<ApiReachability, 'isReachable' | 'failure'>
-  readonly storage: StorageStatus
-  readonly datastore?: DatastoreStatus | undefined
-  readonly unplacedPods: LossFacts['unplacedPods']
-  readonly instanceNodes?: readonly string[]
-  readonly paths: readonly string[]
-  readonly heardOnMs: ReadonlyMap<string, number>
+interface ShellStatus extends Known {
+  readonly conditions: readonly Condition[]
   readonly lastVeto: Veto | undefined
-  readonly isOnHost?: boolean
   readonly operatorWork: readonly WorkInForce[]
 }
+
+/** The released form of a condition that needs an operator. */
+const operatorNeedOf = ({ wait, subject, reason, next }: Condition) =>
+  wait === undefined ? [] : [{ wait, nodes: wait === 'fence' ? [] : subject, waitingFor: reason, next }]
 
 export function statusOf(state: State, nowMs: number, shell: ShellStatus) {
   const { membership, accepted, killedEpoch } = state.durable
   const { target, level, isVerified } = state.process.containment
   return {
-    operatorNeeds: shell.operatorNeeds,
+    conditions: shell.conditions,
+    operatorNeeds: shell.conditions.flatMap(operatorNeedOf),
     roomLosses: roomLosses(state, shell, nowMs),
     node: state.self.node,
     isDryRun: state.brakes.isDryRun,
     /** This is the host agent. */
-    isOnHost: shell.isOnHost === true,
+    isOnHost: shell.isOnHost,
     room: state.self.room,
     incarnation: state.self.incarnation,
     bootId: state.self.bootId,

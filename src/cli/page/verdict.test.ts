@@ -27,7 +27,7 @@ test('not yet, while VMs are on their way; yes, when they run, with what can wai
   expect(on('Finished', 9)).toMatchObject({
     answer: 'Yes',
     because: [expect.stringContaining('b was lost and is fenced (fence-1). 9 of 9 VMs from there run elsewhere')],
-    later: [{ waitingFor: expect.stringContaining('a may not be lost now') }],
+    later: expect.arrayContaining([expect.objectContaining({ waitingFor: expect.stringContaining('a may not be lost now') })]),
   })
 })
 
@@ -44,8 +44,8 @@ test('no, while something waits for an operator, with the command first', () => 
 })
 
 test('a node without votes calls nobody where the others have fenced it', () => {
-  const need = { wait: 'votes', nodes: ['a1'], waitingFor: 'room b is gone', next: 'go and look' }
-  const shell = { operatorNeeds: [need] }
+  const need = { id: 'NoPermit', isUrgent: true, wait: 'votes', reason: 'room b is gone', next: 'go and look' }
+  const shell = { conditions: [need] }
   const own = { ...fenceOfRoomB({ phase: 'Finished', counts }), spec: { ...fenceOfRoomB({}).spec, nodes: ['a1', 'a2'] } }
   expect(verdictOf(watched({ hasPermit: false, shell })).answer).toBe('No')
   expect(verdictOf(watched({ hasPermit: false, shell, fences: [own] })).answer).toBe('Not yet')

@@ -1,4 +1,5 @@
 /** Whether a tired operator may go back to bed, by what one agent knows and what the Fence objects say. Pure. */
+import type { Condition } from '../../conditions/condition.ts'
 import type { FencesRead } from '../../agent/queries/fences-read.ts'
 import type { AgentStatus } from '../../agent/queries/status.ts'
 import type { Fence, OperatorNeed } from '../../failover/fence/fence.ts'
@@ -58,12 +59,21 @@ export function silences(status: AgentStatus): readonly Silence[] {
   })
 }
 
-function needsNow({ status, fences }: Watched): readonly OperatorNeed[] {
-  const { node, operatorNeeds, brokenInvariant, hasConflict } = status
+/** Conditions with the same next step are shown together. */
+const byNextStep = (conditions: readonly Condition[]): readonly OperatorNeed[] =>
+  [...Map.groupBy(conditions, ({ next }) => next)].map(([next, group]) => ({
+    waitingFor: group.map(({ reason }) => reason).join('; '),
+    next,
+  }))
+
+function needsNow({ status, fences }: Watched, isMoving: boolean): readonly OperatorNeed[] {
+  const { node, conditions } = status
   // The other room goes on: what this node has no votes for is no matter.
   const isFencedElsewhere = present(fences).some(({ spec }) => spec.nodes.includes(node))
+  // Volumes stall briefly in every failover.
+  const isExpected = ({ id, wait }: Condition): boolean => (wait === 'votes' && isFencedElsewhere) || (id === 'StorageAlarm' && isMoving)
   const needs = [
-    ...operatorNeeds.filter(({ wait }) => wait !== 'votes' || !isFencedElsewhere),
+    ...byNextStep(conditions.filter((one) => one.isUrgent && !isExpected(one))),
     ...present(fences).flatMap(({ name, status: { phase, operator, counts } }) => [
       ...(phase === 'NeedsOperator' ? [operator] : []),
       ...(phase === 'Finished' && counts.unplaced > 0
@@ -75,12 +85,6 @@ function needsNow({ status, fences }: Watched): readonly OperatorNeed[] {
           ]
         : []),
     ]),
-    ...(brokenInvariant === null
-      ? []
-      : [{ waitingFor: `roomfence itself has an error on ${node}: ${brokenInvariant.text}`, next: 'save its log, then delete its pod' }]),
-    ...(hasConflict
-      ? [{ waitingFor: 'two memberships of one epoch exist', next: 'decide whose data stays: docs/operations.md, "Two memberships"' }]
-      : []),
   ]
   return [...new Map(needs.map(({ waitingFor, next }) => [next, { waitingFor, next }])).values()]
 }
@@ -115,33 +119,6 @@ function underWay(watched: Watched): readonly string[] {
   ]
 }
 
-/** Who waits for an operator to come back, and what keeps a room from being lost. */
-function forTheMorning({ roomLosses, returns }: AgentStatus): readonly OperatorNeed[] {
-  const alike = Map.groupBy(returns, ({ node, waitingFor, command }) => `${waitingFor} ${command.replace(node, '')}`)
-  const spare = Map.groupBy(
-    roomLosses.flatMap(({ room, obstacles }) => obstacles.map((one) => ({ room, ...one }))),
-    ({ next }) => next,
-  )
-  return [
-    ...[...alike.values()].flatMap((ones) => {
-      const [first] = ones
-      const nodes = ones.map(({ node }) => node)
-      return first
-        ? [
-            {
-              waitingFor: `${nodes.join(', ')} fenced, waiting for ${first.waitingFor}`,
-              next: first.command.replace(first.node, nodes.join(' ')),
-            },
-          ]
-        : []
-    }),
-    ...[...spare].map(([next, ones]) => ({
-      waitingFor: `${[...new Set(ones.map(({ room }) => room))].join(' and ')} may not be lost now: ${ones.map(({ reason }) => reason).join('; ')}`,
-      next,
-    })),
-  ]
-}
-
 /** Fences that were chosen, and of which no API server has said anything here yet. */
 const unseen = ({ status: { members, isDryRun }, fences }: Watched): readonly string[] =>
   isDryRun
@@ -164,19 +141,10 @@ function allIsWell({ status, fences }: Watched): readonly string[] {
 }
 
 export function verdictOf(watched: Watched): OperatorAnswer {
-  const now = needsNow(watched)
   const moving = underWay(watched)
-  const alarms = watched.status.storage.alarms ?? []
-  // In the moments of a failover there are some.
-  const stopped =
-    moving.length > 0
-      ? []
-      : [...Map.groupBy(alarms, ({ kind, peer }) => `${kind} ${peer}`).values()].flatMap(([first]) =>
-          first ? [{ waitingFor: first.text, next: 'docs/runbook.md, "Storage"' }] : [],
-        )
-  const all = [...now, ...stopped]
-  const later = forTheMorning(watched.status)
-  if (all.length > 0) return { answer: 'No', because: moving, now: all, later: [] }
+  const now = needsNow(watched, moving.length > 0)
+  const later = byNextStep(watched.status.conditions.filter(({ severity }) => severity !== 'info'))
+  if (now.length > 0) return { answer: 'No', because: moving, now, later: [] }
   return moving.length > 0
     ? { answer: 'Not yet', because: moving, now: [], later: [] }
     : { answer: 'Yes', because: allIsWell(watched), now: [], later }

@@ -1,28 +1,35 @@
-/** Lines of `roomfence check` about what this agent sees of the others. Pure. */
-import { otherTimes, whoLacks } from '../protocol/agreement.ts'
-import { contactOf, isHeard } from '../protocol/contact.ts'
-import type { Member } from '../protocol/membership.ts'
-import { type CheckFinding, type CheckLine, fail, type Known, peersOf, secondsAgo, warn, when } from './check-line.ts'
-import { namesOf } from './room-loss.ts'
+/** Conditions of the other nodes, as this agent sees them. Pure. */
+import { otherTimes, whoLacks } from '../../protocol/agreement.ts'
+import { contactOf, isHeard } from '../../protocol/contact.ts'
+import type { Member } from '../../protocol/membership.ts'
+import { type CheckFinding, fail, secondsAgo, warn, when } from '../check-line.ts'
+import type { ConditionType } from '../condition.ts'
+import { type Known, peersOf } from '../known.ts'
+import { namesOf } from '../room-loss.ts'
 
 /** Two of three probes were lost. */
 const LARGE_PACKETS_LOST_MS = 75_000
 const RECENT_MS = 600_000
 
-export const peerLines: readonly CheckLine[] = [
+export const peerConditions: readonly ConditionType[] = [
   {
-    group: 'other nodes',
-    claim: 'every node is heard on every path',
+    id: 'PeerSilent',
+    summary: 'does not hear every node on every path',
+    check: { group: 'other nodes', claim: 'every node is heard on every path' },
+    alert: 'RoomfencePeerSilent',
     findings: pathFindings,
   },
   {
-    group: 'other nodes',
-    claim: 'packets of 1200 bytes go there and back on every path',
+    id: 'LargePacketsLost',
+    summary: 'loses large packets on a path',
+    check: { group: 'other nodes', claim: 'packets of 1200 bytes go there and back on every path' },
     findings: largePacketFindings,
   },
   {
-    group: 'other nodes',
-    claim: 'all agents have the same key',
+    id: 'UnknownKey',
+    summary: 'receives packets signed with an unknown key',
+    check: { group: 'other nodes', claim: 'all agents have the same key' },
+    alert: 'RoomfencePacketsRefused',
     findings: ({ otherKeyAtMs, nowMs }) =>
       when(nowMs - otherKeyAtMs < RECENT_MS, () =>
         warn(
@@ -32,28 +39,33 @@ export const peerLines: readonly CheckLine[] = [
       ),
   },
   {
-    group: 'other nodes',
-    claim: 'all clocks run at the same speed',
+    id: 'ClockRateDiffers',
+    summary: 'has a peer whose clock runs at another speed',
+    check: { group: 'other nodes', claim: 'all clocks run at the same speed' },
     findings: clockFindings,
   },
   {
-    group: 'other nodes',
-    claim: 'all agents are in dry run, or none',
+    id: 'DryRunMixed',
+    summary: 'has peers with another dry-run setting',
+    check: { group: 'other nodes', claim: 'all agents are in dry run, or none' },
     findings: (known) => {
       const { isDryRun } = known.state.brakes
       const others = peersOf(known).filter(({ node }) => (contactOf(known.state, node).statement?.isDryRun ?? isDryRun) !== isDryRun)
       const text = `${known.state.self.node} is${isDryRun ? '' : ' not'} in dry run, unlike ${namesOf(others)}`
-      return when(others.length > 0, () => warn(text, 'the same isDryRun in every configuration, then restart the agents'))
+      return when(others.length > 0, () => warn(text, 'set the same isDryRun in every configuration, then restart the agents'))
     },
   },
   {
-    group: 'other nodes',
-    claim: 'all configurations say the times that are in force',
+    id: 'TimingsDiffer',
+    summary: 'knows a configuration that differs from the agreed timings',
+    check: { group: 'other nodes', claim: 'every configuration has the agreed timings' },
+    alert: 'RoomfenceOtherTimes',
     findings: timesFindings,
   },
   {
-    group: 'other nodes',
-    claim: 'all agents and the witness have the version of this one, or a newer one',
+    id: 'OlderVersion',
+    summary: 'has peers or a witness with an older version',
+    check: { group: 'other nodes', claim: 'all agents and the witness have the version of this one, or a newer one' },
     findings: versionFindings,
   },
 ]
@@ -63,12 +75,12 @@ function timesFindings({ state, nowMs }: Known): readonly CheckFinding[] {
   if (!membership) return []
   const others = otherTimes(state, membership, nowMs)
   const text = others.map(({ node, name, value }) => `${name} is ${value} on ${node}, and ${state.timings[name]} in force`).join('; ')
-  const next = 'the same timings in every configuration, then restart the agents: what all say is taken over'
+  const next = 'set the same timings in every configuration, then restart the agents'
   // In the first format each goes by its own, and the others count with theirs.
   return when(others.length > 0, () => (membership.times ? warn(text, next) : fail(`${text}: a proof may come too early`, next)))
 }
 
-/** Who is not heard has a line of its own. */
+/** Silent nodes are reported by `PeerSilent`. */
 function versionFindings({ state, nowMs }: Known): readonly CheckFinding[] {
   const { membership } = state.durable
   const lacking = membership ? whoLacks(state, membership, state.formats.most, nowMs) : []
@@ -89,12 +101,12 @@ function pathFindings(known: Known): readonly CheckFinding[] {
       .map((path) => ({ path, peers: heard.filter((member) => isSilentOn(member, path)) }))
       .filter(({ peers }) => peers.length > 0)
       .map(({ path, peers }) =>
-        warn(`not heard on path ${path}: ${namesOf(peers)}`, 'that network, its firewall, and paths in the configuration'),
+        warn(`not heard on path ${path}: ${namesOf(peers)}`, 'check that network, its firewall, and paths in the configuration'),
       ),
   ]
 }
 
-/** Who is not heard on a path at all is named for that. */
+/** Nodes that are completely silent on a path are reported by `PeerSilent`. */
 function largePacketFindings(known: Known): readonly CheckFinding[] {
   const { state, nowMs, paths, heardOnMs, unansweredSinceMs } = known
   return paths
@@ -110,7 +122,7 @@ function largePacketFindings(known: Known): readonly CheckFinding[] {
     .map(({ path, peers }) =>
       fail(
         `small packets pass on path ${path}, and large ones do not: ${namesOf(peers)}`,
-        'the MTU of that network, tunnels and firewalls among it: ping -M do -s 1200 NODE',
+        'check the MTU of that network, including tunnels and firewalls: ping -M do -s 1200 NODE',
       ),
     )
 }

@@ -1,0 +1,21 @@
+/** Every condition that an agent reports, in the order in which they are printed (docs/conditions.md). Pure. */
+import type { ConditionType } from './condition.ts'
+import { datastoreConditions } from './types/datastore.ts'
+import { fenceConditions } from './types/fences.ts'
+import { membershipConditions } from './types/membership.ts'
+import { nodeConditions } from './types/node.ts'
+import { peerConditions } from './types/peers.ts'
+import { roomConditions } from './types/rooms.ts'
+import { storageConditions } from './types/storage.ts'
+import { surroundingConditions } from './types/surroundings.ts'
+
+export const conditionTypes: readonly ConditionType[] = [
+  ...nodeConditions,
+  ...membershipConditions,
+  ...fenceConditions,
+  ...peerConditions,
+  ...surroundingConditions,
+  ...storageConditions,
+  ...datastoreConditions,
+  ...roomConditions,
+]

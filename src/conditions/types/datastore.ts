@@ -1,0 +1,52 @@
+/** Conditions of the API server's datastore. Pure. */
+import type { DatastoreStatus } from '../../datastore/runtime/datastore-status.ts'
+import { fail, warn, when } from '../check-line.ts'
+import type { ConditionFinding, ConditionType } from '../condition.ts'
+
+export const datastoreConditions: readonly ConditionType[] = [
+  {
+    id: 'DatastoreNotReady',
+    summary: 'has a datastore instance that is not ready for a takeover',
+    check: { group: 'storage', claim: 'the datastore is ready for the loss of a room' },
+    findings: ({ datastore }) => (datastore ? readinessFindings(datastore) : []),
+  },
+  {
+    id: 'DatastoreHoldsVote',
+    summary: 'does not vote until its datastore instance has caught up',
+    findings: ({ datastore, state }) =>
+      when(typeof datastore?.voteWait === 'string', () =>
+        warn(
+          `${state.self.node} does not vote yet: ${datastore?.voteWait ?? ''}`,
+          'docs/protocol/datastore.md, "The vote of a room that is back"; to let it vote as it is: roomfence use-datastore --by NAME',
+        ),
+      ),
+  },
+  {
+    id: 'HostAgentMissing',
+    summary: 'cannot run an agent after a blackout',
+    check: { group: 'storage', claim: 'the datastore can restart after a blackout' },
+    findings: ({ instanceNodes = [], hasHostAgent }) =>
+      when(instanceNodes.length > 0 && hasHostAgent === false, () =>
+        warn(
+          'there is no host agent of this version here: an API server whose datastore waits for agents may never start',
+          'install the boot guard on all nodes, and again after an update: docs/distributions.md, "The boot guard"',
+        ),
+      ),
+  },
+]
+
+function readinessFindings({ problem, waits, isInSync, weakness, otherTools }: DatastoreStatus): readonly ConditionFinding[] {
+  if (waits !== null) return [{ ...fail(waits.reason, waits.next), wait: 'datastore' }]
+  if (problem !== null)
+    return [
+      fail(`cannot read the datastore instance on this node: ${problem}`, 'check that it runs, and check datastore in the configuration'),
+    ]
+  if (otherTools.length > 0)
+    return [fail(`${otherTools.join(', ')} also promotes this datastore, so roomfence does not`, 'let only one tool manage it')]
+  return when(!isInSync, () =>
+    warn(
+      `the datastore's standby may lack writes: ${weakness ?? 'the primary has not confirmed it'}`,
+      'docs/protocol/datastore.md, "Setting it up"',
+    ),
+  )
+}

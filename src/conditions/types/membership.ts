@@ -1,0 +1,100 @@
+/** Conditions of this node's membership and permit. Pure. */
+import { isMovable, memberOf, roomsWithoutVote } from '../../protocol/membership.ts'
+import { permitWait } from '../../protocol/permit-wait.ts'
+import { hasPermit } from '../../protocol/running.ts'
+import { fail, warn, when } from '../check-line.ts'
+import { type ConditionFinding, type ConditionType, info } from '../condition.ts'
+import type { Known } from '../known.ts'
+import { suspension, waitForVote } from '../room-loss.ts'
+
+const NO_MEMBERSHIP = fail('there is no membership yet', 'roomfence init, once every agent runs')
+
+export const membershipConditions: readonly ConditionType[] = [
+  {
+    id: 'NotInService',
+    summary: 'is fenced, in maintenance, or not a member',
+    check: { group: 'membership', claim: 'this node is a member and not fenced' },
+    findings: standingFindings,
+  },
+  {
+    id: 'MembershipConflict',
+    summary: 'has seen two different memberships of one epoch',
+    check: { group: 'membership', claim: 'all nodes agree on the membership' },
+    alert: 'RoomfenceConflict',
+    isUrgent: true,
+    findings: ({ state }) =>
+      when(state.epoch.hasConflict, () =>
+        fail('two memberships of one epoch exist', 'decide whose data stays: docs/operations.md, "Two memberships"'),
+      ),
+  },
+  {
+    id: 'NoPermit',
+    summary: 'has no permit to run workloads',
+    check: { group: 'membership', claim: 'this node has a permit' },
+    alert: 'RoomfencePermitLost',
+    findings: permitFindings,
+  },
+  {
+    id: 'NotTwoRooms',
+    summary: 'is in a cluster that does not have two rooms',
+    check: { group: 'membership', claim: 'the nodes are in two rooms' },
+    findings: ({ state }) => {
+      const rooms = new Set(state.durable.membership?.members.map(({ room }) => room))
+      if (rooms.size === 0) return [NO_MEMBERSHIP]
+      return when(rooms.size !== 2, () =>
+        fail(`two rooms are needed; found: ${[...rooms].join(', ')}`, 'kubectl get nodes -L topology.kubernetes.io/zone'),
+      )
+    },
+  },
+  {
+    id: 'FencingSuspended',
+    summary: 'fences nothing, because an operator suspended fencing',
+    alert: 'RoomfenceFencingSuspended',
+    findings: ({ state: { durable } }) => {
+      const advice = durable.membership && suspension(durable.membership)
+      return advice ? [{ level: 'warn', ...advice }] : []
+    },
+  },
+  {
+    id: 'RoomWithoutVote',
+    summary: 'has no vote',
+    alert: 'RoomfenceRoomWithoutVote',
+    findings: ({ state, instanceNodes }) => {
+      const { membership } = state.durable
+      if (!membership) return []
+      return roomsWithoutVote(membership).map((room) => ({
+        ...info(`room ${room} has no vote`, waitForVote(membership, room, instanceNodes)),
+        subject: [room],
+      }))
+    },
+  },
+]
+
+function standingFindings({ state, returns }: Known): readonly ConditionFinding[] {
+  const { node, room } = state.self
+  const { membership } = state.durable
+  if (!membership) return [NO_MEMBERSHIP]
+  const member = memberOf(membership, node)
+  if (!member) return [fail(`${node} is not a member yet`, 'wait: the other nodes add it when they hear it')]
+  if (member.room !== room && !isMovable(member))
+    return [
+      fail(
+        `${node} is labelled as room ${room}, but is a member of room ${member.room}`,
+        `roomfence maintenance --node ${node} --by NAME; restart its agent; end the maintenance when status shows its room`,
+      ),
+    ]
+  if (member.isInMaintenance) return [warn(`${node} is in maintenance`, `roomfence end-maintenance --node ${node} --by NAME`)]
+  const next = returns.find((one) => one.node === node)?.command ?? `roomfence unfence --node ${node} --by NAME`
+  return when(member.standing === 'fenced', () => fail(`${node} is fenced`, next))
+}
+
+function permitFindings(known: Known): readonly ConditionFinding[] {
+  const { state, nowMs } = known
+  const { membership } = state.durable
+  if (hasPermit(state, nowMs)) return []
+  const wait = permitWait(state, nowMs)
+  if (!membership || !wait) return [NO_MEMBERSHIP]
+  const [fenced] = memberOf(membership, state.self.node)?.standing === 'fenced' && state.epoch.isUnderstood ? standingFindings(known) : []
+  const finding = fail(`this node has no permit: ${wait.reason}`, fenced?.next ?? wait.next)
+  return [wait.isForOperator ? { ...finding, wait: 'votes' } : finding]
+}

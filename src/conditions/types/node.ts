@@ -1,0 +1,108 @@
+/** Conditions of this node alone. `roomfence init --accept` names these checks by their claims, so keep the claims as they are. Pure. */
+import { firstNames } from '../../protocol/first-names.ts'
+import { fail, secondsAgo, warn, when } from '../check-line.ts'
+import { type ConditionType, info } from '../condition.ts'
+
+export const nodeConditions: readonly ConditionType[] = [
+  {
+    id: 'ContainmentBlind',
+    summary: 'has an agent that cannot see its pods',
+    check: { group: 'this node', claim: 'the agent sees the pods of its node' },
+    alert: 'RoomfenceContainmentBlind',
+    findings: ({ blindness = '', isOnHost }) =>
+      when(blindness !== '' && !isOnHost, () =>
+        fail(
+          `this agent cannot verify a pause or a kill: ${blindness}`,
+          'set containment.kubeletDirectory and containment.cgroupRoot as the kubelet has them',
+        ),
+      ),
+  },
+  {
+    id: 'NotPausable',
+    summary: 'is reset when it loses its permit',
+    check: { group: 'this node', claim: 'a pause stops all that is written here' },
+    findings: ({ notPausable }) =>
+      when(notPausable.length > 0, () =>
+        warn(
+          `what is mounted is written on from the page cache, so this node is reset when it loses its permit: ${firstNames(notPausable)}`,
+          'containment.localDrivers, for drivers of volumes that no other node can write; docs/protocol/containment.md, "When it fails"',
+        ),
+      ),
+  },
+  {
+    id: 'NoWatchdog',
+    summary: 'has no open watchdog',
+    check: {
+      group: 'this node',
+      claim: 'the watchdog is open',
+      detail: ({ state }) => `it resets the node after ${(state.process.watchdogMs ?? 0) / 1000} s`,
+    },
+    alert: 'RoomfenceNoWatchdog',
+    findings: ({ isArmed, watchdog: { problem } }) =>
+      when(!isArmed, () =>
+        warn(
+          `no watchdog is open, so a fence of this node waits for another proof${problem === undefined ? '' : `: ${problem}`}`,
+          'ls /sys/class/watchdog; then watchdog in the configuration; in a virtual machine also watchdog.inGuest',
+        ),
+      ),
+  },
+  {
+    id: 'WatchdogTooShort',
+    summary: 'has a watchdog timeout that is too short',
+    check: { group: 'this node', claim: 'the watchdog leaves a slow agent enough time' },
+    findings: ({ watchdog: { tooShort } }) => when(tooShort !== undefined, () => warn(tooShort ?? '', 'watchdog.timeoutSeconds: 5')),
+  },
+  {
+    id: 'WatchdogNoWayOut',
+    summary: 'has a watchdog that cannot be closed',
+    check: { group: 'this node', claim: 'the watchdog can be closed when the agent ends' },
+    findings: ({ watchdog: { mayDisarm } }) =>
+      when(!mayDisarm, () =>
+        warn(
+          'the watchdog has nowayout: a node whose agent stops is reset, in an update, too',
+          'load its driver with nowayout=0, or set updateStrategy: OnDelete (docs/upgrade.md)',
+        ),
+      ),
+  },
+  {
+    id: 'ClockStepped',
+    summary: 'has a clock that jumped',
+    check: { group: 'this node', claim: 'the clock is slewed, not stepped' },
+    findings: ({ clockStep, nowMs }) =>
+      clockStep
+        ? [
+            warn(
+              `the clock was set by ${(clockStep.byMs / 1000).toFixed(1)} s, ${secondsAgo(clockStep.atMs, nowMs)}: times in Leases and fences jump with it`,
+              'chrony: makestep for the first updates alone; then look at what sets the clock',
+            ),
+          ]
+        : [],
+  },
+  {
+    id: 'StateNotSaved',
+    summary: 'cannot save its state',
+    check: { group: 'this node', claim: 'the state is written to disk' },
+    alert: 'RoomfencePersistFailures',
+    findings: ({ state: { disk } }) =>
+      when(disk.failure !== undefined, () => fail(`cannot save the state: ${disk.failure ?? ''}`, 'df and mount, for the state directory')),
+  },
+  {
+    id: 'InternalError',
+    summary: 'has an agent that found an internal error',
+    check: { group: 'this node', claim: 'the agent has found no error of its own' },
+    alert: 'RoomfenceInvariantBroken',
+    isUrgent: true,
+    findings: ({ state: { process } }) =>
+      when(process.broken !== undefined, () =>
+        fail(`internal error: ${process.broken?.text ?? ''}`, 'save the log of this agent, then delete its pod'),
+      ),
+  },
+  {
+    id: 'HostAgentRunning',
+    summary: 'runs the host agent, because its pod has not started',
+    findings: ({ isOnHost }) =>
+      when(isOnHost, () =>
+        info("this is the host agent: no workload starts here until the pod's agent takes over", 'wait for an API server'),
+      ),
+  },
+]

@@ -1,0 +1,31 @@
+/** Conditions that would keep VMs down after the loss of a room. Pure. */
+import { fail, when } from '../check-line.ts'
+import type { ConditionType } from '../condition.ts'
+import { roomLosses } from '../room-loss.ts'
+
+export const roomConditions: readonly ConditionType[] = [
+  {
+    id: 'NodeUnguarded',
+    summary: 'runs VMs and is not a member',
+    check: { group: 'rooms', claim: 'every node that runs VMs is a member' },
+    alert: 'RoomfenceNodeUnguarded',
+    findings: ({ unguarded }) =>
+      when(unguarded.length > 0, () => ({
+        ...fail(
+          `${unguarded.join(', ')}: not a member, so it is never fenced and its VMs never restart elsewhere`,
+          'give it a room label; its agent then joins automatically',
+        ),
+        subject: unguarded,
+      })),
+  },
+  {
+    id: 'RoomNotSurvivable',
+    summary: 'must not be lost now',
+    check: { group: 'rooms', claim: 'each room may be lost now' },
+    alert: 'RoomfenceRoomNotSurvivable',
+    findings: (known) =>
+      roomLosses(known.state, known, known.nowMs).flatMap(({ room, obstacles }) =>
+        obstacles.map(({ reason, next }) => ({ ...fail(`${room} may not be lost now: ${reason}`, next), subject: [room] })),
+      ),
+  },
+]

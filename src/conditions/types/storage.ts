@@ -1,0 +1,105 @@
+/** Conditions of this node's DRBD volumes, and of other storage. Pure. */
+import { firstNames } from '../../protocol/first-names.ts'
+import { fencedNodes } from '../../protocol/membership.ts'
+import { fail, warn, when } from '../check-line.ts'
+import { type ConditionFinding, type ConditionType, info } from '../condition.ts'
+import type { Known } from '../known.ts'
+
+type ArraySite = Known['arrays'][number]
+type Volume = Known['storage']['volumes'][number]
+
+const ARRAY_PAGE = 'docs/storage-hooks.md, "Arrays with Metro volumes"'
+
+export const storageConditions: readonly ConditionType[] = [
+  {
+    id: 'NetworkFenceUnusable',
+    summary: 'cannot block some nodes at their storage',
+    check: { group: 'storage', claim: 'each storage with a network fence reports the address of every node' },
+    findings: ({ unnamedClients = [] }) =>
+      when(unnamedClients.length > 0, () =>
+        warn(
+          `${unnamedClients.length} storage clients cannot be blocked and need another proof; ${unnamedClients[0] ?? ''}`,
+          'docs/network-fence.md, "When no address is named"',
+        ),
+      ),
+  },
+  {
+    id: 'ArrayPrefersOtherRoom',
+    summary: 'uses an array that may choose the other room after a link cut',
+    check: { group: 'storage', claim: 'each array with Metro volumes prefers the same room as roomfence' },
+    findings: ({ arrays, state }) => {
+      const { membership } = state.durable
+      return membership ? arrays.flatMap((array) => siteFindings(array, membership.preferredRoom)) : []
+    },
+  },
+  {
+    id: 'DrbdUnreadable',
+    summary: 'cannot read the state of DRBD',
+    check: { group: 'storage', claim: 'DRBD answers' },
+    findings: ({ storage: { problem } }) =>
+      when(typeof problem === 'string', () => fail(`cannot read the state of DRBD: ${problem ?? ''}`, 'drbdsetup status, on this node')),
+  },
+  {
+    id: 'StorageAlarm',
+    summary: 'has a volume that needs an operator',
+    check: { group: 'storage', claim: 'no DRBD volume needs an operator' },
+    alert: 'RoomfenceStoragePathCut',
+    isUrgent: true,
+    findings: ({ storage: { alarms } }) =>
+      [...Map.groupBy(alarms, ({ kind, peer }) => `${kind} ${peer}`).values()].map(([first, ...others]) => {
+        const more = others.length === 0 ? '' : ` (also ${firstNames(others.map(({ resource }) => resource))})`
+        return fail(`${first?.text ?? ''}${more}`, 'docs/runbook.md, "Storage"')
+      }),
+  },
+  {
+    id: 'FreezeModeMissing',
+    summary: 'has volumes without freeze mode',
+    check: { group: 'storage', claim: 'every volume here has freeze mode' },
+    alert: 'RoomfenceFreezeModeMissing',
+    findings: ({ storage: { volumes }, state: { durable } }) => {
+      const fenced = durable.membership ? fencedNodes(durable.membership) : []
+      return byText(volumes, ({ reasons }) => freezeReasons(reasons, fenced)).map((text) => warn(text, 'enable it: docs/linstor.md'))
+    },
+  },
+  {
+    id: 'VolumeNotice',
+    summary: 'has volumes that are waiting or have unusual settings',
+    findings: ({ storage: { volumes } }) =>
+      byText(volumes, ({ warnings, waitsFor }) => (waitsFor === null ? warnings : [...warnings, `waits: ${waitsFor}`])).map((text) =>
+        info(text, 'for details: drbdsetup status, on this node'),
+      ),
+  },
+]
+
+/** Names volumes with the same text together. */
+function byText(volumes: readonly Volume[], textsOf: (volume: Volume) => readonly string[]): readonly string[] {
+  const entries = volumes.flatMap((volume) => textsOf(volume).map((text) => ({ name: volume.resource, text })))
+  return [...Map.groupBy(entries, ({ text }) => text)].map(([text, group]) => `volume ${group.map(({ name }) => name).join(', ')}: ${text}`)
+}
+
+/** Connections to fenced nodes are left out, because roomfence itself disabled freeze mode on them. */
+function freezeReasons(reasons: readonly string[], fenced: readonly string[]): readonly string[] {
+  const left = reasons.filter((reason) => !fenced.some((node) => reason.startsWith(`fencing to ${node} is `)))
+  return left.length === 0 ? [] : [`no freeze mode: ${left.join('; ')}`]
+}
+
+/** The preferred room of each driver that the configuration names. */
+export const arraySites = (byDriver: Readonly<Record<string, string>>, preferred: Readonly<Record<string, string>>): readonly ArraySite[] =>
+  [...new Set([...Object.keys(byDriver), ...Object.keys(preferred)])].map((driver) => ({ driver, prefers: preferred[driver] }))
+
+function siteFindings({ driver, prefers }: ArraySite, ours: string): readonly ConditionFinding[] {
+  if (prefers === ours || prefers === 'none') return []
+  if (prefers === undefined)
+    return [
+      warn(
+        `the configuration does not say which room the storage of ${driver} prefers after a link cut; roomfence prefers ${ours}`,
+        `set storageHooks.preferredRooms to the room, or to none; ${ARRAY_PAGE}`,
+      ),
+    ]
+  return [
+    fail(
+      `the array of ${driver} prefers ${prefers}, and roomfence ${ours}: after a cut VMs may start where their disks refuse writes`,
+      `make ${ours} the preferred site in the array; ${ARRAY_PAGE}`,
+    ),
+  ]
+}

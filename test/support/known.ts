@@ -1,0 +1,95 @@
+/** What an agent knows in a healthy cluster, for tests of conditions and of the surfaces that print them. */
+import { statusOf } from '../../src/agent/queries/status.ts'
+import type { Known } from '../../src/conditions/known.ts'
+import { conditionTypes } from '../../src/conditions/list.ts'
+import { createTracker } from '../../src/conditions/tracker.ts'
+import { createMetrics } from '../../src/observe/metrics.ts'
+import { SPOKEN } from '../../src/protocol/formats.ts'
+import { JSON_NULL } from '../../src/protocol/json.ts'
+import { agreedOf, defaultTimings } from '../../src/protocol/timings.ts'
+import { type Agent, agent, first, heartbeat } from './protocol-states.ts'
+
+export const AT_MS = 10_000
+export const volume = {
+  resource: 'pvc-1',
+  role: 'Primary',
+  isFrozen: false,
+  hasFreezeMode: true,
+  reasons: [],
+  warnings: [],
+  unconfirmedBy: [],
+  waitsFor: JSON_NULL,
+}
+
+export const setup = (more: object = {}) => ({ kind: 'setup', formats: SPOKEN, times: agreedOf(defaultTimings), ...more }) as const
+
+/** What a1 knows when all is well. */
+export function healthy(membership = first): { readonly made: Agent; readonly known: Known } {
+  const made = agent('a1', { durable: { membership } })
+  const peers = ['a2', 'b1', 'b2']
+  for (const node of peers) made.hear(node, heartbeat(membership), AT_MS)
+  for (const node of peers) made.hear(node, setup(), AT_MS)
+  made.state.process.witness.newestFormat = SPOKEN.most
+  made.state.process.watchdogMs = 5_000
+  made.state.process.witness.answeredAtMs = AT_MS
+  made.state.epoch.carriedUntilMs = AT_MS + 5_000
+  const known: Known = {
+    state: made.state,
+    nowMs: AT_MS,
+    isOnHost: false,
+    underWay: [],
+    blockedFailovers: [],
+    returns: [],
+    blindness: undefined,
+    notPausable: [],
+    isArmed: true,
+    watchdog: { problem: undefined, tooShort: undefined, mayDisarm: true },
+    clockStep: undefined,
+    lackingRights: [],
+    witnessLostWith: undefined,
+    unguarded: [],
+    unansweredSinceMs: new Map([['b1 node', AT_MS - 1_000]]),
+    clockRates: new Map([['b1', { share: 0.17, error: 0.001 }]]),
+    otherKeyAtMs: -Infinity,
+    api: { isReachable: true, failure: '' },
+    missingPolicies: [],
+    storage: { problem: JSON_NULL, volumes: [volume], alarms: [] },
+    datastore: undefined,
+    bmcs: [{ node: 'b1', problem: undefined }],
+    unnamedClients: [],
+    arrays: [
+      { driver: 'array.example.com', prefers: 'a' },
+      { driver: 'rbd.csi.example.com', prefers: 'none' },
+    ],
+    unplacedPods: new Map(),
+    paths: ['node', 'storage'],
+    heardOnMs: new Map(peers.flatMap((node) => [[`${node} node`, AT_MS] as const, [`${node} storage`, AT_MS] as const])),
+  }
+  return { made, known }
+}
+
+export function testTracker(types = conditionTypes, isCoordinator = false) {
+  const logged: string[] = []
+  const events: object[] = []
+  const metrics = createMetrics()
+  let nowMs = 0
+  const track = createTracker({
+    types,
+    isoTime: () => new Date(nowMs).toISOString(),
+    isCoordinator: () => isCoordinator,
+    events: { write: (event) => void events.push(event) },
+    log: { warn: (_fields: object, text: string) => void logged.push(text) } as never,
+    metrics,
+  })
+  const review = (known: Known) => {
+    nowMs = known.nowMs
+    return track(known)
+  }
+  return { review, logged, events, metrics }
+}
+
+/** The status of an agent in this state. All that `more` does not set is healthy. */
+export function statusIn(state: Known['state'], nowMs: number, more: object = {}) {
+  const known = { ...healthy().known, state, nowMs, ...more }
+  return statusOf(state, nowMs, { conditions: testTracker().review(known), lastVeto: undefined, operatorWork: [], ...known })
+}
