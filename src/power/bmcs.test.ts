@@ -159,6 +159,14 @@ describe('in quiet times', () => {
     expect(server.requests).not.toContain(RESET)
   })
 
+  it('a BMC that reports a live node as Off is a problem, and the protocol learns of its answer', async () => {
+    server.systems = { one: systemOf('one', { PowerState: 'Off' }) }
+    made.hear('b1', heartbeat(first), atMs + 399_900)
+    await look()
+    expect(bmcs.status()[0]?.problem).toMatch('reports Off although')
+    expect(fed).toContainEqual(expect.objectContaining({ kind: 'power-seen', isOff: true }))
+  })
+
   it('one list of Nodes is enough for all BMCs', async () => {
     await bmcs.stop()
     bmcs = start({ bmcs: { a1: server.url, a2: server.url, b1: server.url, b2: server.url } })

@@ -6,6 +6,7 @@ import { textAt } from '../kubernetes/reading.ts'
 import { paths } from '../kubernetes/resources.ts'
 import { isMachineOf, type NodeMachine, otherOwner, unknowable } from './redfish/machine-identity.ts'
 import { type Bmc, createBmc } from './redfish/redfish.ts'
+import { isHeard } from '../protocol/contact.ts'
 import { type NodeId, nodeId } from '../protocol/ids.ts'
 import { memberOf } from '../protocol/membership.ts'
 import { isAsker } from '../protocol/power.ts'
@@ -166,14 +167,15 @@ async function readPower(one: WatchedBmc, context: Context): Promise<void> {
   const { power } = await readBound(one, binding)
   const isOff = power === 'Off'
   if (isOff) one.offAskedAtMs = sentAtMs
-  feed({ kind: 'power-seen', node: one.node, isOff, sentAtMs })
+  feed({ kind: 'power-seen', node: one.node, isOff, isOn: power === 'On', sentAtMs })
 }
 
-async function bind(one: WatchedBmc, { machines, bindings }: Context): Promise<void> {
+async function bind(one: WatchedBmc, { machines, bindings, state, nowMs, feed }: Context): Promise<void> {
   const all = await machines()
   const own = all.find(({ node }) => node === one.node)
   const reason = own ? unknowable(own, all) : 'there is no Node of that name'
   if (!own || reason !== undefined) throw new WrongMachineError(`${reason ?? ''}: power.serials can say which machine it is`)
+  const sentAtMs = nowMs()
   const systems = await one.bmc.systems()
   const [system, ...more] = systems.filter((machine) => isMachineOf(own, machine))
   if (!system || more.length > 0)
@@ -187,4 +189,8 @@ async function bind(one: WatchedBmc, { machines, bindings }: Context): Promise<v
   const { path, uuid, serial } = system
   // By what the node was recognised: the other one may be replaced with a part.
   await kept?.keep({ node: one.node, url: one.url, path, uuid: own.serial === undefined ? uuid : '', serial })
+  const isOff = system.power === 'Off'
+  feed({ kind: 'power-seen', node: one.node, isOff, isOn: system.power === 'On', sentAtMs })
+  if (isOff && isHeard(state(), one.node, nowMs()))
+    throw new Error('it reports Off although the node sends heartbeats, so it proves nothing until it reports On; restart the BMC')
 }

@@ -36,7 +36,7 @@ function survivor(node = 'a1', durable: Partial<Durable> = {}, isDryRun = false,
   return made
 }
 const see = (made: ReturnType<typeof agent>, isOff: boolean, sentAtMs: number, atMs: number) =>
-  made.give({ kind: 'power-seen', node: b1, isOff, sentAtMs }, atMs)
+  made.give({ kind: 'power-seen', node: b1, isOff, isOn: !isOff, sentAtMs }, atMs)
 const proves = (made: ReturnType<typeof agent>, atMs: number): boolean => {
   const proof = nodeProof(made.state, b1, atMs)
   return proof.isProved && proof.kind === 'power'
@@ -88,6 +88,20 @@ describe('what a BMC says proves that a node stopped', () => {
     made.hear('a2', power([], true), installedAtMs + 10_500)
     expect(proves(made, LONG_MS)).toBe(false)
     made.hear('a2', power([], true), installedAtMs + 12_000)
+    expect(proves(made, LONG_MS)).toBe(false)
+  })
+
+  it('not after it reported a live node as Off, also across an agent restart, until it has reported On', () => {
+    const before = agent('a1')
+    see(before, true, 0, 100)
+    before.hear('b1', heartbeat(first), 1_000)
+    see(before, true, 2_000, 2_100)
+    const made = survivor('a1', { distrustedBmcs: before.state.durable.distrustedBmcs })
+    made.give({ kind: 'power-seen', node: b1, isOff: false, isOn: false, sentAtMs: 1_000 }, 1_000)
+    for (const atMs of [2_000, 5_000, 8_000]) see(made, true, atMs, atMs)
+    expect(proves(made, LONG_MS)).toBe(false)
+    see(made, false, 9_000, 9_000)
+    for (const atMs of [10_000, 13_000]) see(made, true, atMs, atMs)
     expect(proves(made, LONG_MS)).toBe(true)
   })
 

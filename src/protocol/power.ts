@@ -29,6 +29,7 @@ export function onPowerInput(state: State, out: Outbox, input: PowerInput, nowMs
       power.bmcs = new Set(input.nodes)
       return
     case 'power-seen':
+      reviewTrust(state, out, input, nowMs)
       return seePower(state, input, nowMs)
     case 'power-ordered':
       return endOrders(
@@ -42,14 +43,32 @@ export function onPowerInput(state: State, out: Outbox, input: PowerInput, nowMs
   }
 }
 
-/** Two sights of one Off, both of what was asked since the fence was installed: what was read before may be of another life. */
+/** After their own restart, some BMCs report a running host as Off. Such a BMC proves nothing until it has reported On. */
+function reviewTrust(state: State, out: Outbox, { node, isOff, isOn }: Extract<PowerInput, { kind: 'power-seen' }>, nowMs: number): void {
+  const { offSinceMs } = state.process.power
+  if (isOn) offSinceMs.delete(node)
+  else if (isOff && !offSinceMs.has(node)) offSinceMs.set(node, nowMs)
+  const isDistrusted = !isOn && isBmcDistrusted(state, node)
+  if (isDistrusted === state.durable.distrustedBmcs.includes(node)) return
+  const others = state.durable.distrustedBmcs.filter((one) => one !== node)
+  const distrustedBmcs = isDistrusted ? [...others, node] : others
+  changeDurable(state, out, { distrustedBmcs })
+}
+
+/** The last heartbeat of a node that is really off may arrive just after its BMC's answer. */
+function isBmcDistrusted(state: State, node: NodeId): boolean {
+  const offSinceMs = state.process.power.offSinceMs.get(node) ?? Infinity
+  return state.durable.distrustedBmcs.includes(node) || contactOf(state, node).heardAtMs > offSinceMs + state.timings.heartbeatMs
+}
+
+/** The proof needs two Off answers to requests sent after the fence was installed. An earlier request may describe an earlier boot. */
 function seePower(state: State, { node, isOff, sentAtMs }: Extract<PowerInput, { kind: 'power-seen' }>, nowMs: number): void {
   const { epoch, timings } = state
   const fence = epoch.fences.get(node)
   if (!fence) return
-  if (!isOff) fence.offSeenAtMs = undefined
+  if (!isOff || isBmcDistrusted(state, node)) fence.offSeenAtMs = undefined
   else if (!epoch.isInstalled || sentAtMs < epoch.installedAtMs) return
-  // Who is heard is not off: it is another machine's BMC, or one that has just begun and knows nothing yet.
+  // Any heartbeat restarts the count.
   else if (fence.offSeenAtMs === undefined || contactOf(state, node).heardAtMs >= fence.offSeenAtMs) fence.offSeenAtMs = nowMs
   else if (sentAtMs - fence.offSeenAtMs >= OFF_APART_MS) fence.offFromMs ??= nowMs + timings.ioResidueMs
 }
@@ -106,7 +125,7 @@ export function onPower(state: State, out: Outbox, voter: VoterKey, { orders, of
   for (const { node, fence } of off) {
     const view = state.epoch.fences.get(node)
     const isSilent = nowMs - contactOf(state, node).heardAtMs >= OFF_APART_MS
-    if (view && isSilent && memberOf(membership, node)?.lastFence === fence) view.offFromMs ??= nowMs
+    if (view && isSilent && !isBmcDistrusted(state, node) && memberOf(membership, node)?.lastFence === fence) view.offFromMs ??= nowMs
   }
 }
 

@@ -64,6 +64,8 @@ export interface PowerView {
   /** When the last order for each node was over. */
   readonly endedAtMs: Map<NodeId, number>
   readonly lookedAtMs: Map<NodeId, number>
+  /** When each BMC first answered Off, without an On since. */
+  readonly offSinceMs: Map<NodeId, number>
   spokeAtMs: number
   /** How many nodes were said to be off. */
   offCount: number
@@ -193,6 +195,7 @@ export function newProcess({ nowMs, bootedAtMs, isFreshBoot, seed }: ProcessStar
       knownSinceMs: new Map(),
       endedAtMs: new Map(),
       lookedAtMs: new Map(),
+      offSinceMs: new Map(),
       spokeAtMs: -Infinity,
       offCount: 0,
     },

@@ -61,6 +61,8 @@ export interface Durable {
   readonly confirmedDeaths: readonly ConfirmedDeath[]
   /** To switch off nodes that are fenced now, each with whether it is over. */
   readonly powerOrders: readonly PowerOrder[]
+  /** Nodes whose BMC reported Off while they sent heartbeats, and has not reported On since. */
+  readonly distrustedBmcs: readonly NodeId[]
 }
 
 /** Who made an operator request, and when it came here: it counts for a while, or is made again. */
@@ -156,7 +158,7 @@ export type Input =
   /** Nodes whose BMC is in the configuration. */
   | { readonly kind: 'bmcs'; readonly nodes: readonly NodeId[] }
   /** What a BMC answered, and when it was asked. */
-  | { readonly kind: 'power-seen'; readonly node: NodeId; readonly isOff: boolean; readonly sentAtMs: number }
+  | { readonly kind: 'power-seen'; readonly node: NodeId; readonly isOff: boolean; readonly isOn: boolean; readonly sentAtMs: number }
   /** The final answer to `switch-off`, whatever it was. */
   | { readonly kind: 'power-ordered'; readonly node: NodeId; readonly number: number }
   /** The answer to `look-power`: the BMC has nothing left to do. */
@@ -246,6 +248,7 @@ export const newDurable = (boot: BootId): Durable => ({
   bootId: boot,
   confirmedDeaths: [],
   powerOrders: [],
+  distrustedBmcs: [],
 })
 
 export function start({ self, formats = SPOKEN, timings, brakes, durable, nowMs, bootedAtMs = -Infinity, seed }: StartOptions): State {

@@ -20,6 +20,7 @@ const writers: Readonly<Record<string, Readonly<Record<string, readonly string[]
     bootId: ['running'],
     confirmedDeaths: ['learning', 'proof'],
     powerOrders: ['learning', 'power'],
+    distrustedBmcs: ['power'],
   },
   disk: {
     version: ['outbox'],

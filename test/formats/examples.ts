@@ -171,6 +171,7 @@ const durable: Full<Durable> = {
   bootId: bootId('boot-1'),
   confirmedDeaths: [{ node: a1, epoch: epoch(7), by: 'ada' }],
   powerOrders: [{ node: a1, fence: epoch(7), by: a1, number: 1, isOver: true }],
+  distrustedBmcs: [a1],
 }
 
 const ofPeer = <T>(value: T): ReadonlyMap<string, ReadonlyMap<string, T>> => new Map([['pvc-1', new Map([['b1', value]])]])

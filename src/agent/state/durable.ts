@@ -83,6 +83,7 @@ export function parseKeptState(value: unknown): KeptState {
       confirmedDeaths: listOf(fields, 'confirmedDeaths', deathOf),
       watchdogs: listOf(fields, 'watchdogs', watchdogOf),
       powerOrders: listOf(fields, 'powerOrders', orderOf),
+      distrustedBmcs: listOf(fields, 'distrustedBmcs', (one) => nodeId(textField(one, 'node'))),
     },
   }
 }
@@ -99,7 +100,7 @@ export const keptStateAsJson = ({ incarnation: own, durable }: KeptState): unkno
   durable: durable ? durableAsJson(durable) : JSON_NULL,
 })
 
-const durableAsJson = ({ confirmedDeaths, watchdogs, powerOrders, ...durable }: Durable): unknown => ({
+const durableAsJson = ({ confirmedDeaths, watchdogs, powerOrders, distrustedBmcs, ...durable }: Durable): unknown => ({
   ...durable,
   membership: durable.membership ?? JSON_NULL,
   promised: durable.promised ?? JSON_NULL,
@@ -108,4 +109,5 @@ const durableAsJson = ({ confirmedDeaths, watchdogs, powerOrders, ...durable }: 
   ...(confirmedDeaths.length > 0 && { confirmedDeaths }),
   ...(watchdogs.length > 0 && { watchdogs }),
   ...(powerOrders.length > 0 && { powerOrders }),
+  ...(distrustedBmcs.length > 0 && { distrustedBmcs: distrustedBmcs.map((node) => ({ node })) }),
 })

@@ -37,7 +37,7 @@ function askBmc<Answer>(world: World, { answerMs }: BmcWorld, node: SimNode, rea
 function readPower(world: World, bmcs: BmcWorld, node: SimNode, other: SimNode): void {
   const sentAtMs = localMs(world, node)
   const read = (): boolean => !other.isPowered
-  askBmc(world, bmcs, node, read, (isOff) => world.feed(node, { kind: 'power-seen', node: other.name, isOff, sentAtMs }))
+  askBmc(world, bmcs, node, read, (isOff) => world.feed(node, { kind: 'power-seen', node: other.name, isOff, isOn: !isOff, sentAtMs }))
 }
 
 export function switchOff(world: World, node: SimNode, { node: name, number }: Extract<Effect, { kind: 'switch-off' }>): void {
