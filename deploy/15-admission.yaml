@@ -44,23 +44,21 @@ spec:
     - name: roomAfter
       expression: 'object.metadata.?labels[?"topology.kubernetes.io/zone"].orValue("")'
   validations:
-    # A kubelet can write here, so no death is confirmed here. The reply is the command that does it.
-    - expression: "!('roomfence.io/confirm-dead' in variables.changed && 'roomfence.io/confirm-dead' in variables.after)"
+    # A kubelet can annotate its own Node. Agents accept a confirmation here only while this rule is in force.
+    - expression: >-
+        !('roomfence.io/confirm-dead' in variables.changed && 'roomfence.io/confirm-dead' in variables.after)
+        || variables.fences.check('confirm').allowed()
       reason: Forbidden
-      messageExpression: >-
-        variables.after['roomfence.io/confirm-dead'].startsWith('fence-')
-        ? "roomfence.io/confirm-dead: a death is confirmed on its Fence: kubectl patch fence "
-        + variables.after['roomfence.io/confirm-dead'].split(',')[0] + " --type merge -p '{\"confirmation\":{\"nodes\":[\"" + object.metadata.name
-        + "\"],\"by\":\"" + request.userInfo.username + "\",\"at\":\"'$(date -uIs)'\"}}'"
-        : 'roomfence.io/confirm-dead: a death without a Fence is confirmed by an OperatorRequest, or on a node: roomfence confirm-dead --node '
-        + object.metadata.name + ' --by ' + request.userInfo.username
-    - expression: "variables.changed.size() == 0 || variables.fences.check('unfence').allowed()"
+      message: 'roomfence.io/confirm-dead: writing it needs the verb confirm on fences.roomfence.io (ClusterRole roomfence-operator)'
+    - expression: >-
+        variables.changed.all(key, key == 'roomfence.io/confirm-dead' && key in variables.after)
+        || variables.fences.check('unfence').allowed()
       reason: Forbidden
       messageExpression: >-
         variables.changed.join(', ') + ': who writes or removes it needs the verb unfence on fences.roomfence.io (ClusterRole roomfence-operator)'
     - expression: >-
         !('roomfence.io/unfence' in variables.changed)
-        || variables.after[?'roomfence.io/unfence'].orValue('true').matches('^(true|fence-[0-9]+)(,force)?(,[^\\s,]+)?$')
+        || variables.after[?'roomfence.io/unfence'].orValue('true').matches('(^|[\\s,])(true|force|fence-[0-9]+)([\\s,]|$)')
       reason: Forbidden
       message: 'roomfence.io/unfence: write true,NAME or fence-7,NAME; past the checks with true,force,NAME'
     # Nobody would reply to it, and it would un-fence the node after its next fence.
@@ -202,9 +200,9 @@ spec:
       reason: Forbidden
       message: 'roomfence.io/agent: an agent writes that of its own node alone'
     - expression: >-
-        !('roomfence.io/confirm-dead' in variables.changed) || variables.after[?'roomfence.io/confirm-dead'].orValue('rejected: ').startsWith('rejected: ')
+        !('roomfence.io/confirm-dead' in variables.changed) || variables.after[?'roomfence.io/confirm-dead'].orValue('rejected: ').matches('^(accepted|rejected): ')
       reason: Forbidden
-      message: 'roomfence.io/confirm-dead: an agent rejects it or takes it away'
+      message: 'roomfence.io/confirm-dead: an agent can only answer or remove it'
 ---
 # What an agent changes of a pod: the tolerations of one that is to stay, and the status of one whose node has stopped.
 apiVersion: admissionregistration.k8s.io/v1

@@ -135,8 +135,8 @@ const byOthers: readonly Case[] = [
   ['ada', 'confirms it in the name of bob', 'confirmations', confirm('bob')],
   ['ada', 'confirms a death where no fence is', allowed, request('ada')],
   ['ada', 'requests it in the name of bob', 'confirmations', request('bob')],
-  ['ada', 'confirms a death on the Node', 'nodes', ours('b1', 'confirm-dead', 'epoch-12,ada')],
-  ['ada', 'requests an un-fence in another form', 'nodes', ours('b1', 'unfence', 'ada,true')],
+  ['ada', 'confirms a death on the Node', allowed, ours('b1', 'confirm-dead', 'epoch-12,ada')],
+  ['ada', 'requests an un-fence in another form', 'nodes', ours('b2', 'unfence', 'ada')],
   ['ada', 'requests an un-fence by force', allowed, ours('b2', 'unfence', 'true,force,ada')],
   ['ada', 'requests the un-fence of a node that is not fenced', 'nodes', ours('b1', 'unfence', 'true,ada')],
   ['ada', 'confirms a death on a Fence that is over', 'confirmations', confirm('ada', 'fence-5')],
@@ -151,6 +151,7 @@ const byOthers: readonly Case[] = [
   ['ada', 'writes what agents write', 'nodes', ours('b1', 'unfenced-epoch', '999')],
   ['ada', 'answers an un-fence', 'nodes', ours('b1', 'unfence-answer', 'rejected')],
   ['bob', 'confirms a death, which is all he may', allowed, confirm('bob')],
+  ['bob', 'confirms a death on the Node', allowed, ours('b1', 'confirm-dead', 'fence-7,bob')],
   ['bob', 'requests an un-fence', 'nodes', ours('b1', 'unfence', 'true,bob')],
   ['bob', 'requests an un-fence by an object', 'confirmations', request('bob', 'unfence')],
   ['bob', 'suspends fencing', 'confirmations', request('bob', 'suspend')],
@@ -356,11 +357,7 @@ describe.skipIf(isClusterSkipped())('admission', () => {
     expect(await answerTo('ada', confirm('bob'))).toContain('by is who asks for it, and that is you: ada')
     expect(await answerTo('ada', confirm('ada', 'fence-5'))).toContain('fence-5 is over: its nodes were un-fenced')
     expect(await answerTo('ada', ours('b1', 'unfence', 'true,ada'))).toContain('roomfence.io/unfence: b1 is not fenced')
-    const onNode = async (value: string) => answerTo('ada', ours('b1', 'confirm-dead', value))
-    expect(await onNode('fence-7,ada')).toContain(
-      `kubectl patch fence fence-7 --type merge -p '{"confirmation":{"nodes":["b1"],"by":"ada","at":"'$(date -uIs)'"}}'`,
-    )
-    expect(await onNode('epoch-7,ada')).toContain('roomfence confirm-dead --node b1 --by ada')
+    expect(await answerTo('ci', ours('b1', 'confirm-dead', 'fence-7,ci'))).toContain('needs the verb confirm')
   })
 
   test('every expression has the right types', async () => {

@@ -118,15 +118,6 @@ test('a node that cannot be replied to keeps nobody else from being heard', asyn
   expect(answerOn('b1')).toBeUndefined()
 })
 
-test('a confirmation in the old form is refused where it stands, with the command of the new one', async () => {
-  bed = await createFailoverBed()
-  startCoordinator()
-  annotate('b2', { 'roomfence.io/confirm-dead': 'fence-1,ada' })
-  const value = (): string => bed.store.get('nodes', undefined, 'b2')?.metadata.annotations?.['roomfence.io/confirm-dead'] ?? ''
-  await eventually('it is answered', () => value().startsWith('rejected: '))
-  expect(value()).toContain(`kubectl patch fence fence-1 --type merge -p '{"confirmation":{"nodes":["b2"]`)
-})
-
 test('takes away the taints of a fence that is over, whoever left them, and leaves those of one that it does not know', async () => {
   bed = await createFailoverBed()
   const state = startCoordinator()

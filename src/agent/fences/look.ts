@@ -9,7 +9,6 @@ import type { Log } from '../../observe/log.ts'
 import { type ClusterId, type NodeId, nodeId } from '../../protocol/ids.ts'
 import { fencedNodes, type Member, type Membership } from '../../protocol/membership.ts'
 import { together, unfenceOnNode } from '../requests/annotations.ts'
-import { rejectOldConfirmation } from '../requests/old-forms.ts'
 import type { RequestOf } from '../requests/request.ts'
 import type { Unfencing } from '../unfence/unfencing.ts'
 import type { Executing } from './executing.ts'
@@ -151,7 +150,6 @@ function createEvictionNotice({ executing, log }: LookOptions): Looking['noticeE
 /** One that is not understood gets its reply on the Node, as those do that are rejected later. */
 async function hearOperator({ node, lastFence }: Member, view: NodeView, options: LookOptions): Promise<RequestOf<'unfence'> | undefined> {
   const { client, log } = options
-  await rejectOldConfirmation(view, lastFence, options)
   const value = view.annotations[UNFENCE_ANNOTATION]
   if (value === undefined) return undefined
   const fence = fenceId(lastFence)

@@ -10,9 +10,11 @@ describe('an un-fence asked for by annotation', () => {
     ['fence-7,force,ada', { isForced: true, by: 'ada' }],
     ['fence-6,ada', undefined],
     ['fence-6,fence-7,ada', undefined],
-    ['fence-7, ada', undefined],
-    ['ada,true', undefined],
-    ['force', undefined],
+    ['fence-7, ada', { isForced: false, by: 'ada' }],
+    ['ada,true', { isForced: false, by: 'ada' }],
+    ['force', { isForced: true, by: 'annotation' }],
+    ['force,fence-6', undefined],
+    ['ada', undefined],
     ['', undefined],
   ])('%j is read as %j', (value, request) => {
     expect(unfenceRequest(value, 'fence-7')).toEqual(request)

@@ -2,16 +2,15 @@
 import type { NodeId } from '../../protocol/ids.ts'
 import type { RequestOf } from './request.ts'
 
-/** Which fence, whether by force, and who asks. Admission asks for the same form. */
-const UNFENCE = /^(true|fence-\d+)(,force)?(?:,([^\s,]+))?$/
-
 /**
- * @param value of the annotation: `true,ada`, `fence-7,ada`, `fence-7,force,ada`, or without the name
- * @returns undefined when it is meant for another fence, or in another form
+ * @param value `true` or the fence's name, optionally `force`, and the operator's name, in any order: `fence-7,force,ada`
+ * @returns undefined if the value is meant for another fence or requests nothing
  */
 export function unfenceRequest(value: string, fence: string): Pick<RequestOf<'unfence'>, 'isForced' | 'by'> | undefined {
-  const [, named, force, by = 'annotation'] = UNFENCE.exec(value) ?? []
-  return named === 'true' || named === fence ? { isForced: force !== undefined, by } : undefined
+  const words = value.split(/[\s,]+/).filter((word) => word !== '')
+  const names = words.filter((word) => !['true', 'force', fence].includes(word))
+  if (names.length === words.length || names.some((word) => /^fence-\d+$/.test(word))) return undefined
+  return { isForced: words.includes('force'), by: names.join(' ') || 'annotation' }
 }
 
 /** One part of an annotation's value. */

@@ -191,3 +191,55 @@ test('a request that cannot be replied to keeps no other from being heard', asyn
   await eventually('so has a Fence', () => replyOnFence() !== undefined)
   expect(replyOn('broken')).toBeUndefined()
 })
+
+const KEY = 'roomfence.io/confirm-dead'
+const annotate = (node: string, value: string) =>
+  bed.client.patchMerge(`/api/v1/nodes/${node}`, { metadata: { annotations: { [KEY]: value } } })
+
+async function answerOn(node: string): Promise<string> {
+  const value = (): string => bed.store.get('nodes', undefined, node)?.metadata.annotations?.[KEY] ?? ''
+  await eventually(`${node} has an answer`, () => /^(?:accepted|rejected): /.test(value()))
+  return value()
+}
+
+/** The rejection of an annotation that was already there shows that the watch has started. */
+async function watchingReader(membership?: Parameters<typeof reader>[0]) {
+  await annotate('b2', 'fence-1,mallory')
+  const started = reader(membership)
+  expect(await answerOn('b2')).toBe('rejected: its age and author cannot be verified. Use: kubectl roomfence confirm-dead --node b2')
+  return started
+}
+
+test('the confirm-dead annotation proves a fence, and counts only once', async () => {
+  storePolicies(bed.store)
+  const { confirmed } = await watchingReader()
+  await annotate('b1', 'fence-1,ada')
+  expect(await answerOn('b1')).toMatch(/^accepted: /)
+  await eventually('the protocol has it', () => confirmed.length > 0)
+  expect(confirmed).toEqual(['b1 ada'])
+  for (const timer of timers) clearInterval(timer)
+  expect((await watchingReader()).confirmed).toEqual([])
+})
+
+test('confirm-dead annotations for the current epoch are combined into one request', async () => {
+  storePolicies(bed.store)
+  const { confirmed } = await watchingReader(first)
+  await annotate('b1', 'epoch-0,ada')
+  await answerOn('b1')
+  await annotate('b2', 'ada, epoch-0')
+  await eventually('both nodes are confirmed', () => confirmed.includes('b1,b2 ada'))
+  expect(await answerOn('b2')).toMatch(/^accepted: /)
+})
+
+test.each([
+  { when: 'without admission policies', hasPolicies: false, isAlive: false, value: 'fence-1,ada', reason: 'not in force' },
+  { when: 'for another fence', hasPolicies: true, isAlive: false, value: 'fence-9,ada', reason: 'does not name "fence-1"' },
+  { when: 'for a node that is heard', hasPolicies: true, isAlive: true, value: 'fence-1,ada', reason: 'b1 was heard' },
+])('the confirm-dead annotation is rejected $when', async ({ hasPolicies, isAlive, value, reason }) => {
+  if (hasPolicies) storePolicies(bed.store)
+  const { confirmed, made, clock } = await watchingReader()
+  if (isAlive) timers.add(setInterval(() => made.hear('b1', heartbeat(first), clock.nowMs), 5))
+  await annotate('b1', value)
+  expect(await answerOn('b1')).toMatch(new RegExp(`^rejected: .*${reason}.*kubectl roomfence confirm-dead --node b1$`))
+  expect(confirmed).toEqual([])
+})

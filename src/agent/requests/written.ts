@@ -13,6 +13,7 @@ import { isReliable } from '../../protocol/running.ts'
 import type { State } from '../../protocol/state.ts'
 import { act, type ActOptions } from './handle.ts'
 import type { ReplicaReport } from './last-replicas.ts'
+import { createNodeConfirmations } from './node-confirmations.ts'
 import { missingPolicies } from './policies.ts'
 import { evidenceOfLife, isDone } from './replies.ts'
 import { type ClusterRequest, replyText, type RequestReply } from './request.ts'
@@ -70,6 +71,7 @@ const isReader = (state: State, nowMs: number): boolean =>
 export function createWritten(options: WrittenOptions): Written {
   const { client, nowMs, state, signal, log } = options
   const acting = createActing(options)
+  const onNodes = createNodeConfirmations({ ...options, begin: acting.begin })
   let requests: Collection<RequestObject> | undefined
   let isReplying = false
   let notBeforeMs = -Infinity
@@ -82,6 +84,7 @@ export function createWritten(options: WrittenOptions): Written {
     const beside = async (work: Promise<void>): Promise<void> => work.catch((error: unknown) => void failed.push(error))
     for (const request of requests?.items().values() ?? [])
       if (!request.hasReply) await beside(replyOn(request, acting.begin, options).then((replied) => requests?.put(replied)))
+    await beside(onNodes.review(membership))
     const unanswered = failed.length
     const epochs = fencesToRead(membership, nowMs() - lookedAtMs, options)
     for (const epoch of epochs) await beside(hearFence(epoch, membership, options))
@@ -95,6 +98,7 @@ export function createWritten(options: WrittenOptions): Written {
       if (signal.aborted || !membership || !isReader(state(), nowMs())) {
         requests?.stop()
         requests = undefined
+        onNodes.stop()
         return
       }
       // The watch stays meanwhile.
