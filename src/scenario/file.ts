@@ -9,7 +9,13 @@ const duration = z.number().check(z.positive())
 const moment = z.number().check(z.minimum(0))
 const share = z.number().check(z.minimum(0), z.maximum(1))
 const between = (lowest: number, highest: number) => z.int().check(z.minimum(lowest), z.maximum(highest))
-const onPath = z.optional(z.int())
+/** The first release also accepted null for all paths. */
+const onPath = z.optional(
+  z.pipe(
+    z.nullable(z.int()),
+    z.transform((path) => path ?? undefined),
+  ),
+)
 /** The newest that a program speaks. */
 const format = between(1, 2)
 const fault = z.discriminatedUnion('kind', [
@@ -45,6 +51,11 @@ const fault = z.discriminatedUnion('kind', [
   z.strictObject({ kind: z.literal('unfence'), target }),
   z.strictObject({ kind: z.literal('confirm-dead'), target }),
   z.strictObject({ kind: z.literal('suspension'), isSuspended: z.boolean() }),
+  // Its name in the first release.
+  z.pipe(
+    z.strictObject({ kind: z.literal('brake'), isPaused: z.boolean() }),
+    z.transform(({ isPaused }) => ({ kind: 'suspension' as const, isSuspended: isPaused })),
+  ),
   z.strictObject({ kind: z.literal('maintenance'), target, isOn: z.boolean() }),
   z.strictObject({ kind: z.literal('leave'), target, backMs: duration }),
   z.strictObject({ kind: z.literal('shutdown'), target, backMs: duration }),
@@ -126,7 +137,15 @@ const file = z
     /** Nodes that DRBD knows by another name, with `volumes`. */
     peerNames: z.optional(z.record(z.string(), z.string())),
     /** Absent: played in both storage modes. */
-    freezeMode: z.optional(onlyMode),
+    freezeMode: z.optional(
+      z.union([
+        onlyMode,
+        z.pipe(
+          z.boolean(),
+          z.transform((isOn) => ({ isOn, why: `the file sets freezeMode: ${isOn}` })),
+        ),
+      ]),
+    ),
     /** Of all programs at first; absent: that of this one. */
     newestFormat: z.optional(format),
     /** null: no node has a watchdog. */
