@@ -4,7 +4,7 @@
  */
 import { access } from 'node:fs/promises'
 import { join } from 'node:path'
-import { isPopulated, podCgroups, populatedOutside, whyUnusable } from './cgroup-tree.ts'
+import { directoriesIn, isPopulated, podCgroups, populatedOutside, whyUnusable } from './cgroup-tree.ts'
 import { leadsOwnGroup } from './process-group.ts'
 
 export interface ContainmentConfiguration {
@@ -25,6 +25,8 @@ export interface ContainmentConfiguration {
  */
 export async function whyBlind(configuration: ContainmentConfiguration): Promise<string | undefined> {
   const { form, kubeletDirectory, cgroupRoot, podUid } = configuration
+  // With process groups, the first release let the agent run outside any pod. The recorded groups then identify the directory.
+  if (podUid === '' && form === 'processGroup' && (await hasProcessGroups(join(kubeletDirectory, 'pods')))) return undefined
   if (podUid === '')
     return 'the agent does not know its own pod: set ROOMFENCE_CONTAINMENT_POD_UID from metadata.uid, as deploy/30-agent.yaml has it'
   const directoryOf = (uid: string): string => join(kubeletDirectory, 'pods', uid)
@@ -49,6 +51,11 @@ export async function whyBlind(configuration: ContainmentConfiguration): Promise
       return `pod ${uid} runs, and ${join(kubeletDirectory, 'pods')} does not show it: is there another kubelet? Else ${elsewhere}`
   }
   return undefined
+}
+
+async function hasProcessGroups(pods: string): Promise<boolean> {
+  for (const uid of await directoriesIn(pods)) if (await isThere(join(pods, uid, 'pgid'))) return true
+  return false
 }
 
 const isThere = async (path: string): Promise<boolean> => {

@@ -62,7 +62,8 @@ export interface Watchdog {
  */
 export function openWatchdog(configuration: WatchdogConfiguration, setTimeoutOf: SetTimeoutOf = byWdctl): Watchdog | undefined {
   if (configuration.kind === 'none') return undefined
-  const { device, timeoutFile, nowayoutFile, timeoutSeconds } = configuration
+  const { timeoutFile, nowayoutFile, timeoutSeconds } = configuration
+  const device = numberedDevice(configuration)
   const givenMs = readTimeoutMs(timeoutFile)
   const mayDisarm = !isNowayout(nowayoutFile)
   const folder = dirname(timeoutFile)
@@ -100,6 +101,14 @@ export function openWatchdog(configuration: WatchdogConfiguration, setTimeoutOf:
     },
     abandon: close,
   }
+}
+
+/** The first release shipped `/dev/watchdog`, which sysfs does not describe. Use the numbered device that the timeout belongs to. */
+function numberedDevice({ device, timeoutFile }: Device): string {
+  const name = basename(dirname(timeoutFile))
+  const numbered = join(dirname(device), name)
+  const isAlias = basename(device) === 'watchdog' && /^watchdog\d+$/.test(name)
+  return isAlias && statSync(numbered, { throwIfNoEntry: false })?.isDirectory() === false ? numbered : device
 }
 
 function open(device: string): number {
