@@ -4,11 +4,12 @@ export type AnswerStatus = '200 OK' | '404 Not Found' | '405 Method Not Allowed'
 
 export const HEAD_END = '\r\n\r\n'
 
-export function answer(status: AnswerStatus, body: string): string {
+const PROMETHEUS_TEXT = 'text/plain; version=0.0.4; charset=utf-8'
+
+export function answer(status: AnswerStatus, body: string, contentType = PROMETHEUS_TEXT): string {
   const headers = [
     `HTTP/1.1 ${status}`,
-    // That of Prometheus, which suits all.
-    'content-type: text/plain; version=0.0.4; charset=utf-8',
+    `content-type: ${contentType}`,
     `content-length: ${Buffer.byteLength(body)}`,
     'cache-control: no-store',
     'connection: close',

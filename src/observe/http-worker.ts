@@ -13,7 +13,7 @@ import { answer, HEAD_END } from './answer.ts'
  * Whole answers, by path. As text: bytes that are sent from thread to thread lie outside of the heap, and this thread does so little that nothing would
  * collect them for minutes.
  */
-export type Pages = Readonly<Record<'/metrics' | '/healthz' | '/readyz', string>>
+export type Pages = Readonly<Record<'/metrics' | '/status' | '/healthz' | '/readyz', string>>
 
 export interface HttpTask {
   readonly host: string
@@ -30,12 +30,14 @@ export type HttpReport =
   | { readonly kind: 'failed'; readonly code: string | undefined; readonly text: string }
   /** Somebody asks for numbers, and those that are here are old. */
   | { readonly kind: 'wants-numbers' }
+  | { readonly kind: 'wants-status' }
 
 /** Kubelet and Prometheus need three. A further one ends the oldest, so that idle connections keep no probe out. */
 const MOST_CONNECTIONS = 64
 /** As many wait to be accepted; all of them are at once. */
 const BACKLOG = 64
 const LONGEST_HEAD = 8_192
+const REQUEST_LINE = /^(\S+) ([^\s?]*)/
 const CONNECTION_MS = 5_000
 /** Where the agent's thread stands still, the numbers of before have to do. */
 const WAIT_FOR_NUMBERS_MS = 1_000
@@ -44,17 +46,22 @@ const { host, port, pages: first, stuckMs, numbersEveryMs } = workerData as Http
 let given = { pages: first, atMs: performance.now() }
 /** The same bytes for all who ask: however slowly they read, they cost no memory. */
 const bytesOf = new Map<string, Buffer>()
-let numbersWantedAtMs = performance.now()
-/** Those who wait for numbers. */
-const waiting = new Set<() => void>()
-const serveWaiting = (): void => {
-  for (const serve of waiting) serve()
-  waiting.clear()
+/** The pages that are computed on demand: when each was last requested from the agent's thread, and the clients that wait for it. */
+const onDemand = new Map([
+  ['/metrics', { wantedAtMs: performance.now(), waiting: new Set<() => void>() }],
+  ['/status', { wantedAtMs: -Infinity, waiting: new Set<() => void>() }],
+])
+const serveWaiting = (path: string): void => {
+  const waiting = onDemand.get(path)?.waiting
+  for (const serve of waiting ?? []) serve()
+  waiting?.clear()
 }
 parentPort?.on('message', (changed: Partial<Pages>) => {
   given = { pages: { ...given.pages, ...changed }, atMs: performance.now() }
-  for (const path of Object.keys(changed)) bytesOf.delete(path)
-  if (changed['/metrics'] !== undefined) serveWaiting()
+  for (const path of Object.keys(changed)) {
+    bytesOf.delete(path)
+    serveWaiting(path)
+  }
 })
 
 const connections = new Set<Socket>()
@@ -79,15 +86,16 @@ try {
   report({ kind: 'failed', code, text: message })
 }
 
-/** Calls `serve` at once, or when there are new numbers for who wants them. */
+/** Calls `serve` at once, or as soon as an outdated page has been refreshed. */
 function whenCurrent(head: string, serve: () => void): void {
-  const isForNumbers = /^\S+ \/metrics\b/.test(head)
-  if (isForNumbers && performance.now() - numbersWantedAtMs >= numbersEveryMs) {
-    numbersWantedAtMs = performance.now()
-    report({ kind: 'wants-numbers' })
-    waiting.add(serve)
-    setTimeout(serveWaiting, WAIT_FOR_NUMBERS_MS)
-  } else if (isForNumbers && waiting.size > 0) waiting.add(serve)
+  const [, , path = ''] = REQUEST_LINE.exec(head) ?? []
+  const page = onDemand.get(path)
+  if (page && performance.now() - page.wantedAtMs >= numbersEveryMs) {
+    page.wantedAtMs = performance.now()
+    report({ kind: path === '/status' ? 'wants-status' : 'wants-numbers' })
+    page.waiting.add(serve)
+    setTimeout(serveWaiting, WAIT_FOR_NUMBERS_MS, path)
+  } else if (page && page.waiting.size > 0) page.waiting.add(serve)
   else serve()
 }
 
@@ -105,7 +113,7 @@ function readHead(socket: Socket, take: (head: string) => void): void {
   socket.on('data', read)
 }
 
-const NOT_FOUND = Buffer.from(answer('404 Not Found', 'GET /metrics, /healthz or /readyz. On the node itself: roomfence status\n'))
+const NOT_FOUND = Buffer.from(answer('404 Not Found', 'GET /metrics, /status, /healthz or /readyz. On the node itself: roomfence status\n'))
 const NOT_ALLOWED = Buffer.from(answer('405 Method Not Allowed', 'only GET\n'))
 
 function pageOf(path: string): Buffer {
@@ -119,7 +127,7 @@ function pageOf(path: string): Buffer {
 }
 
 function answerTo(head: string): Buffer {
-  const [, method, path = ''] = /^(\S+) ([^\s?]*)/.exec(head) ?? []
+  const [, method, path = ''] = REQUEST_LINE.exec(head) ?? []
   if (method === 'GET') return pageOf(path)
   if (method !== 'HEAD') return NOT_ALLOWED
   const page = pageOf(path)

@@ -10,6 +10,7 @@ export function createMetrics() {
   const registry = new Registry()
   collectDefaultMetrics({ register: registry, eventLoopMonitoringPrecision: 100 })
   const make = makerOf(registry)
+  addFormerNames(registry)
   return {
     registry,
     ...conditionMetrics(make),
@@ -21,6 +22,20 @@ export function createMetrics() {
     ...failoverMetrics(make),
     ...capacityMetrics(make),
     ...recoveryMetrics(make),
+  }
+}
+
+/** Gauges that were renamed after a release. Alerts and dashboards still use the former names. */
+const RENAMED = { roomfence_fencing_paused: 'roomfence_fencing_suspended', roomfence_held_workloads: 'roomfence_blocked_workloads' }
+
+function addFormerNames(registry: Registry): void {
+  for (const [name, current] of Object.entries(RENAMED)) {
+    const gauge: Gauge = new Gauge({
+      name,
+      help: `Deprecated name of ${current}.`,
+      registers: [registry],
+      collect: async () => gauge.set((await registry.getSingleMetric(current)?.get())?.values[0]?.value ?? 0),
+    })
   }
 }
 

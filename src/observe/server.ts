@@ -7,6 +7,8 @@ export interface ObserveOptions {
   readonly host: string
   readonly port: number
   readonly metrics: () => Promise<string>
+  /** Absent for an inert agent. */
+  readonly status?: () => object
   /** Whether an update may go on to the next node, and why or why not. */
   readonly readiness: () => { readonly isReady: boolean; readonly text: string }
   /** The thread has ended by itself; another one begins. */
@@ -37,7 +39,7 @@ const program = new URL(import.meta.url.endsWith('.ts') ? './http-worker.ts' : '
 export async function startObserveServer(options: ObserveOptions): Promise<ObserveServer> {
   const { host, onEnd, stuckMs = STUCK_MS, numbersEveryMs = NUMBERS_EVERY_MS } = options
   let { port } = options
-  let pages = { ...statesOf(options), '/metrics': await numbersOf(options) }
+  let pages = { ...statesOf(options), '/status': NO_STATUS, '/metrics': await numbersOf(options) }
   let isStopped = false
   let worker: Worker | undefined
 
@@ -57,6 +59,7 @@ export async function startObserveServer(options: ObserveOptions): Promise<Obser
       let cause: unknown = 'no error'
       worker.on('message', (message: HttpReport) => {
         if (message.kind === 'wants-numbers') return void giveNumbers()
+        if (message.kind === 'wants-status') return give({ '/status': statusPage(options) })
         if (message.kind === 'listens') return resolve(message.port)
         cause = Object.assign(new Error(message.text), { code: message.code })
         reject(cause)
@@ -88,11 +91,22 @@ export async function startObserveServer(options: ObserveOptions): Promise<Obser
   }
 }
 
-function statesOf({ readiness }: ObserveOptions): Omit<Pages, '/metrics'> {
+function statesOf({ readiness }: ObserveOptions): Omit<Pages, '/metrics' | '/status'> {
   const { isReady, text } = readiness()
   return {
     '/healthz': answer('200 OK', 'ok\n'),
     '/readyz': answer(isReady ? '200 OK' : '503 Service Unavailable', `${text}\n`),
+  }
+}
+
+const NO_STATUS = answer('503 Service Unavailable', 'The agent has no status: see /readyz\n')
+
+/** A request from the network must never end the agent. */
+function statusPage({ status }: ObserveOptions): string {
+  try {
+    return status ? answer('200 OK', `${JSON.stringify(status(), undefined, 2)}\n`, 'application/json') : NO_STATUS
+  } catch {
+    return answer('500 Internal Server Error', 'Cannot compute the status: run roomfence status on the node\n')
   }
 }
 

@@ -53,8 +53,13 @@ test('every metric says what it is, and in the units that Prometheus asks for', 
 })
 
 describe('the dashboard', () => {
-  test('shows every metric', () => {
-    expect(unshown(shownQueries.join('\n'), all)).toEqual([])
+  test('shows every metric that is not deprecated', () => {
+    expect(
+      unshown(
+        shownQueries.join('\n'),
+        all.filter(({ help }) => !help.startsWith('Deprecated')),
+      ),
+    ).toEqual([])
   })
 
   test('asks for no metric and no label that does not exist', () => {
