@@ -34,6 +34,8 @@ import { createParts, type Parts } from './parts.ts'
 import { controlSocket, startControl } from './requests/control.ts'
 import { handleRequest } from './requests/handle.ts'
 import { awaitGenesis } from './state/await-genesis.ts'
+import { type ConfigurationSource, rejectionText, trackConfiguration } from './state/configuration-source.ts'
+import { httpStatus } from './queries/http-status.ts'
 import { createFollowLabel } from './state/own-room.ts'
 import type { OpenState } from './state/kept-state.ts'
 import { readinessOf, showBmcs, showRoomLosses, statusOf, updateMetrics } from './queries/status.ts'
@@ -60,7 +62,11 @@ const LAST_PACKETS_MS = 20
  * @throws ConfigurationError, DurableError, KeyError, CredentialsError or the system's error: each says what is wrong and what to do. The host agent: also
  * NotNeeded.
  */
-export async function runAgent(configuration: Configuration, giveWay?: () => void): Promise<RunningAgent> {
+export async function runAgent(
+  configuration: Configuration,
+  giveWay?: () => void,
+  source: ConfigurationSource = { warnings: [] },
+): Promise<RunningAgent> {
   const { stateDirectory, node } = configuration
   const keptLog = createKeptLog(stateDirectory)
   const recorder = createRecorder({ stateDirectory, version: version(), node, isoTime, sleep })
@@ -81,7 +87,7 @@ export async function runAgent(configuration: Configuration, giveWay?: () => voi
       { error: opened.forgotten },
       'what was remembered of DRBD replicas cannot be read: each is in doubt until its peer was connected again',
     )
-  const surroundings = await createSurroundings({ configuration, isOnHost, opened, client, boot, log, keptLog, recorder, metrics })
+  const surroundings = await createSurroundings({ configuration, source, isOnHost, opened, client, boot, log, keptLog, recorder, metrics })
   describeAgent(metrics, { ...description, room: surroundings.self.room })
   const parts = createParts(surroundings)
   const { loop } = parts
@@ -144,7 +150,7 @@ interface Pulse {
 
 /** What is asked at every tick, and what is asked less often. */
 function startPulse(
-  { configuration, self, client, network, log }: Surroundings,
+  { configuration, source, self, client, network, log }: Surroundings,
   { loop, storage, guard, fences, capacity, datastore, bmcs }: Parts,
   reviewKnown: () => void,
   reviewConditions: () => unknown,
@@ -156,6 +162,7 @@ function startPulse(
     { state: loop.state, feed: loop.feed, nowMs },
   )
   const deafness = createDeafness(() => network.transport.dropped(), loop.feed)
+  const saveConfiguration = trackConfiguration(source, loop.state, log)
   const tick = setInterval(() => {
     loop.feed({ kind: 'tick' })
     guard.review()
@@ -168,6 +175,7 @@ function startPulse(
     capacity.review()
     findMoved()
     followLabel()
+    saveConfiguration()
     network.probe()
     reviewKnown()
     deafness.review()
@@ -244,7 +252,8 @@ async function startServers(
   const { configuration, client, stopping, log, keptLog, recorder, operatorWork } = surroundings
   const { loop, fences, storage, verdicts, datastore, guard } = parts
   const { state, feed } = loop
-  const status = (): unknown =>
+  const { rejection } = surroundings.source
+  const status = () =>
     statusOf(state(), nowMs(), {
       ...known(),
       conditions: conditions(),
@@ -255,7 +264,8 @@ async function startServers(
     host: configuration.observe.host,
     port: configuration.observe.port,
     metrics: () => numbersNow(surroundings, parts),
-    readiness: () => readinessOf(state(), nowMs()),
+    status: () => httpStatus(status(), configuration.observe.isStatusDetailed),
+    readiness: () => (rejection ? { isReady: false, text: rejectionText(rejection) } : readinessOf(state(), nowMs())),
     onEnd: (error) => log.error({ error }, 'the thread that answers on the port for metrics has ended: another one begins'),
   })
   const moreRights = isAnyClosed(configuration.networkFence.classes) ? networkFenceRules : []

@@ -13,12 +13,14 @@ import type { WitnessClient } from '../witness/register.ts'
 import type { KeptLog } from './journal/kept-log.ts'
 import { advertised, createNetwork, type Network } from './peers/network.ts'
 import { createOperatorWork, type OperatorWork } from './journal/operator-work.ts'
+import type { ConfigurationSource } from './state/configuration-source.ts'
 import type { OpenState } from './state/kept-state.ts'
 import type { Recorder } from './journal/recorder.ts'
 import { learnOwnRoom } from './state/own-room.ts'
 
 export interface Surroundings {
   readonly configuration: Configuration
+  readonly source: ConfigurationSource
   /** This is the host agent, not that of the node's pod. */
   readonly isOnHost: boolean
   readonly self: Self
@@ -60,7 +62,7 @@ function openKeys({ keys: { file, previousFile } }: Configuration, log: Log): Ke
 
 /** Waits until this node's room is known. */
 export async function createSurroundings(
-  given: Pick<Surroundings, 'configuration' | 'isOnHost' | 'opened' | 'client' | 'log' | 'keptLog' | 'recorder' | 'metrics'> & {
+  given: Pick<Surroundings, 'configuration' | 'source' | 'isOnHost' | 'opened' | 'client' | 'log' | 'keptLog' | 'recorder' | 'metrics'> & {
     readonly boot: Self['bootId']
   },
 ): Promise<Surroundings> {

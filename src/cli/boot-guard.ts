@@ -5,7 +5,7 @@ import { readStatus } from '../agent/requests/client.ts'
 import { type AgentAnswer, releaseHeld, runBootGuard } from '../boot-guard/boot-guard.ts'
 import { installBootGuard, UNITS } from '../boot-guard/install.ts'
 import { readSettings } from '../boot-guard/settings.ts'
-import { loadConfiguration } from '../config/load.ts'
+import { configurationInForce } from '../config/last-valid.ts'
 import { notifySystemd } from './notify-systemd.ts'
 
 const ASK_WITHIN_MS = 1_000
@@ -43,7 +43,7 @@ export interface InstallOptions {
 
 /** Run where the agent runs: in its image, with its configuration. */
 export async function installFromAgent({ config, stateDirectory, cgroupRoot, units }: InstallOptions): Promise<void> {
-  const configuration = loadConfiguration(config, process.env)
+  const { configuration } = configurationInForce(config, process.env)
   const { form, kubeletDirectory, localDrivers } = configuration.containment
   const [, bundle = ''] = process.argv
   const folder = await installBootGuard({

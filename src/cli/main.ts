@@ -69,15 +69,8 @@ program
   .addOption(configOption())
   .option('--until-pod', 'on the host, after a boot without an API server: until the agent of its pod takes over')
   .action(async ({ config, untilPod = false }: { config: string; untilPod?: boolean }) => {
-    const { loadConfiguration } = await import('../config/load.ts')
-    const { runAgent } = await import('../agent/agent.ts')
-    const { keepHostCommand } = await import('./host-command.ts')
-    const { keepHostAgentReady, runHostAgent } = await import('./host-agent.ts')
-    const configuration = loadConfiguration(config, process.env)
-    if (untilPod) return untilSignal(runHostAgent(configuration))
-    void keepHostCommand(configuration, config)
-    void keepHostAgentReady(configuration)
-    await untilSignal(runAgent(configuration))
+    const { startAgent } = await import('./agent.ts')
+    await untilSignal(startAgent(config, untilPod))
   })
 
 program
@@ -326,7 +319,9 @@ requesting(
   true,
   'override all checks but the kill; it is recorded',
 )
-requesting('suspend', 'suspend all fencing, until resumed', ({ by }) => ({ kind: 'suspend-fencing', isSuspended: true, by }), false)
+requesting('suspend', 'suspend all fencing, until resumed', ({ by }) => ({ kind: 'suspend-fencing', isSuspended: true, by }), false).alias(
+  'pause',
+)
 requesting('resume', 'let fencing go on', ({ by }) => ({ kind: 'suspend-fencing', isSuspended: false, by }), false)
 requesting(
   'raise-format',

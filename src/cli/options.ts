@@ -26,7 +26,7 @@ export const aNumber =
   }
 
 /** Names with commas between. */
-export const names = (text: string): readonly string[] => text.split(',').filter((name) => name !== '')
+export const names = (text: string): readonly string[] => text.split(/[\s,]+/).filter((name) => name !== '')
 
 export type Output = 'text' | 'wide' | 'json' | 'yaml'
 

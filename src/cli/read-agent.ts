@@ -1,7 +1,7 @@
 /** `roomfence status`, `check` and all others that only read: one answer of this node's agent, in the form that was asked for. */
 import { stringify } from 'yaml'
 import { readAgent } from '../agent/requests/client.ts'
-import { loadConfiguration } from '../config/load.ts'
+import { agentDirectory } from '../config/last-valid.ts'
 import type { Output } from './options.ts'
 
 const NOT_ASKED = 2
@@ -42,8 +42,7 @@ export async function answerAndPrint<Answer>(
 }
 
 /** What the agent with this configuration answers under `path`. */
-export const askAgent = async (config: string, path: string): Promise<unknown> =>
-  readAgent(loadConfiguration(config, process.env).stateDirectory, path)
+export const askAgent = async (config: string, path: string): Promise<unknown> => readAgent(agentDirectory(config, process.env), path)
 
 /** The same, printed. */
 export async function readAndPrint<Answer>(

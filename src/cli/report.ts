@@ -1,10 +1,10 @@
 /** `roomfence report`: the agent's answer, with the version and with the configuration as it is written. */
 import { readFileSync } from 'node:fs'
 import { readAgent } from '../agent/requests/client.ts'
-import { loadConfiguration } from '../config/load.ts'
+import { agentDirectory } from '../config/last-valid.ts'
 
 export async function report(config: string, version: string): Promise<object> {
-  const answer = (await readAgent(loadConfiguration(config, process.env).stateDirectory, '/report')) as object
+  const answer = (await readAgent(agentDirectory(config, process.env), '/report')) as object
   // Not as it was read: what stands for ${NAME} is nobody's business.
   return { version, configuration: readFileSync(config, 'utf8'), ...answer }
 }

@@ -1,10 +1,10 @@
 /** docs/configuration.md, made from the schemas, so that the page and the program cannot disagree. Pure. */
 import type * as z from 'zod/mini'
 import { variableOf } from './environment.ts'
-import { meaningOf } from './fields.ts'
+import { isDeprecated, meaningOf } from './fields.ts'
 import { configurationSchema } from './schema.ts'
 import { witnessSchema } from './witness-schema.ts'
-import { childrenOf, elementOf, unwrap } from './shape.ts'
+import { childrenOf, elementOf, leavesOf, unwrap } from './shape.ts'
 
 interface Row {
   readonly path: string
@@ -23,6 +23,7 @@ function defaultTextOf(schema: z.core.$ZodType): string {
 
 function rowsOf(schema: z.core.$ZodType, path: string): readonly Row[] {
   return childrenOf(schema).flatMap(({ key, schema: child }) => {
+    if (isDeprecated(child)) return []
     const at = path === '' ? key : `${path}.${key}`
     const meaning = meaningOf(child)
     const element = elementOf(child)
@@ -46,6 +47,12 @@ function table(schema: z.core.$ZodType): string {
   return ['| field | meaning | allowed | default |', '|---|---|---|---|', ...lines].join('\n')
 }
 
+const deprecatedRows = (): string =>
+  leavesOf(configurationSchema)
+    .filter(({ schema }) => isDeprecated(schema))
+    .map(({ path, schema }) => `| \`${path.join('.')}\` | ${meaningOf(schema)?.text} |`)
+    .join('\n')
+
 const example = variableOf(['timings', 'permitMs'])
 
 export function configurationPage(): string {
@@ -59,14 +66,27 @@ file.
 - Every field with a single value can also be set by the environment, which wins. The variable is \`ROOMFENCE_\` and the
   path in capitals: \`timings.permitMs\` is \`${example}\`.
 - \`\${NAME}\` inside a text is replaced by that variable of the environment. If it is not set, that is an error.
-- Unknown fields are errors, and all errors are reported at once.
+  Kubernetes' form \`$(NAME)\` works too.
+- Unknown fields are errors. \`roomfence check --file FILE\` reports all errors before a rollout.
+- An agent with an invalid file runs on its [last valid configuration](upgrade.md#an-invalid-configuration).
 - No secret is in this file: a field names the file that has it.
 
 ## Agent
 
 ${table(configurationSchema)}
 
-Some fields limit each other. A permit must last four heartbeats, for example. The error says what is compared, and why.
+Some fields limit each other. For example, \`detectMs\` must be less than \`permitMs\`. The error names both.
+
+The heartbeat interval and the other internal timings are derived. They keep their defaults as long as those fit into
+\`detectMs\` and \`permitMs\`. Otherwise they shrink by the same factor.
+
+### Deprecated fields
+
+These fields stay valid. The agent logs a warning when it starts.
+
+| field | note |
+|---|---|
+${deprecatedRows()}
 
 ## Witness
 

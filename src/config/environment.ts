@@ -4,7 +4,7 @@
  */
 import type * as z from 'zod/mini'
 import { nearest } from './nearest.ts'
-import { type Leaf, leavesOf } from './shape.ts'
+import { leavesOf, scalarAs } from './shape.ts'
 
 export type Environment = { readonly [name: string]: string | undefined }
 
@@ -21,12 +21,6 @@ export interface FromEnvironment {
   readonly problems: readonly { readonly path: string; readonly seen: string; readonly allowed: string }[]
 }
 
-function valueOf(leaf: Leaf, text: string): unknown {
-  if (leaf.kind === 'number' && /^-?\d+(?:\.\d+)?$/.test(text)) return Number(text)
-  if (leaf.kind === 'boolean' && (text === 'true' || text === 'false')) return text === 'true'
-  return text
-}
-
 type Tree = { [key: string]: unknown }
 const isTree = (value: unknown): value is Tree => typeof value === 'object' && value !== null && !Array.isArray(value)
 
@@ -38,16 +32,20 @@ function withValue(tree: unknown, path: readonly string[], value: unknown): unkn
 }
 
 const REFERENCE = /\$\{([A-Za-z_][A-Za-z0-9_]*)\}/g
+/** Kubernetes' form. As there, it stays unchanged if the variable is not set: it may be part of a shell command. */
+const KUBERNETES_REFERENCE = /\$\(([A-Z_][A-Z0-9_]*)\)/g
 
 /** `tree` with `${NAME}` replaced in every text; what is not set is a problem, never an empty text. */
 function expanded(tree: unknown, environment: Environment, at: string, problems: FromEnvironment['problems'][number][]): unknown {
   if (typeof tree === 'string')
-    return tree.replaceAll(REFERENCE, (reference, variable: string) => {
-      const value = environment[variable]
-      if (value !== undefined && value !== '') return value
-      problems.push({ path: at, seen: reference, allowed: `a variable that is set in the environment (${variable} is not)` })
-      return reference
-    })
+    return tree
+      .replaceAll(KUBERNETES_REFERENCE, (reference, variable: string) => environment[variable] ?? reference)
+      .replaceAll(REFERENCE, (reference, variable: string) => {
+        const value = environment[variable]
+        if (value !== undefined && value !== '') return value
+        problems.push({ path: at, seen: reference, allowed: `a variable that is set in the environment (${variable} is not)` })
+        return reference
+      })
   if (Array.isArray(tree)) return tree.map((element, index) => expanded(element, environment, `${at}[${index}]`, problems))
   if (isTree(tree))
     return Object.fromEntries(
@@ -65,7 +63,7 @@ export function withEnvironment(schema: z.core.$ZodType, tree: unknown, environm
     if (text === undefined || !variable.startsWith(PREFIX)) continue
     const leaf = leaves.get(variable)
     if (leaf) {
-      merged = withValue(merged, leaf.path, valueOf(leaf, text))
+      merged = withValue(merged, leaf.path, scalarAs(leaf.kind, text))
       sources.set(leaf.path.join('.'), variable)
       continue
     }

@@ -8,6 +8,8 @@ export interface Problem {
   readonly allowed: string
 }
 
+export const problemText = ({ path, seen, allowed }: Problem): string => `${path}: saw ${seen}; allowed: ${allowed}`
+
 /** `file`: cannot be read; `yaml`: is no YAML; `fields`: has wrong values. */
 export type ConfigurationErrorCode = 'file' | 'yaml' | 'fields'
 
@@ -17,7 +19,7 @@ export class ConfigurationError extends Error {
   readonly problems: readonly Problem[]
 
   constructor(code: ConfigurationErrorCode, origin: string, problems: readonly Problem[], cause?: unknown) {
-    const lines = problems.map(({ path, seen, allowed }) => `  ${path}: saw ${seen}; allowed: ${allowed}`)
+    const lines = problems.map((problem) => `  ${problemText(problem)}`)
     super(`${origin}: ${problems.length === 1 ? 'one problem' : `${problems.length} problems`}\n${lines.join('\n')}`, { cause })
     this.code = code
     this.problems = problems

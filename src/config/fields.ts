@@ -18,6 +18,16 @@ export function field<S extends z.core.$ZodType>(schema: S, text: string, allowe
   return schema
 }
 
+const deprecatedFields = new WeakSet<z.core.$ZodType>()
+
+/** Marks a field that a release had. It stays valid for ever, and its text becomes a warning. */
+export function deprecated<S extends z.core.$ZodType>(schema: S): S {
+  deprecatedFields.add(schema)
+  return schema
+}
+
+export const isDeprecated = (schema: z.core.$ZodType): boolean => deprecatedFields.has(schema)
+
 /** A group of fields; without any of them in the file, all have their defaults. */
 export const group = <S extends z.core.$ZodShape>(shape: S, text: string) =>
   field(z.prefault(z.strictObject(shape), {} as never), text, 'a mapping of the fields listed for it')
@@ -50,6 +60,7 @@ export const oneOf = <const T extends readonly [string, ...string[]]>(values: T,
 const HOST = /^(?=.{1,253}$)(?:[A-Za-z0-9](?:[A-Za-z0-9._-]*[A-Za-z0-9])?|[0-9A-Fa-f:.]*:[0-9A-Fa-f:.]*(?:%[A-Za-z0-9]+)?)$/
 const HOST_WORDS = 'an IP address, or a host name: it is looked up in the background'
 
+export const isHost = (text: string): boolean => HOST.test(text)
 export const host = (text: string) => field(z.string().check(z.regex(HOST)), text, HOST_WORDS)
 export const hostOr = (defaultHost: string, text: string) =>
   field(z._default(z.string().check(z.regex(HOST)), defaultHost), text, HOST_WORDS)

@@ -88,12 +88,6 @@ log: { level: loud }
     expect(problems(LEAST, { ROOMFENCE_TIMINGS_PERMITMS: '1' })[0]).toContain('did you mean ROOMFENCE_TIMINGS_PERMIT_MS?')
   })
 
-  test('refuses a field of an earlier version, and says what to do', () => {
-    expect(problems(`${LEAST}\nfailover: { maxFencedShare: 0.9 }`)).toEqual([
-      'failover.maxFencedShare: a field of an earlier version; nothing; take it out: a whole room is limited by votes alone, and single nodes of a room that lives by failover.maxFencedShareOfRoom',
-    ])
-  })
-
   test('never prints what may be a secret', () => {
     const secret = 'c2VjcmV0LXNlY3JldC1zZWNyZXQ='
     const texts = [
@@ -115,8 +109,8 @@ log: { level: loud }
   })
 
   test.each([
-    ['timings: { permitMs: 1900 }', 'timings.permitMs: 1900; at least 4 * timings.heartbeatMs = 2000'],
-    ['timings: { detectMs: 1400 }', 'timings.detectMs: 1400; at least 3 * timings.heartbeatMs = 1500'],
+    ['timings: { permitMs: 1900, heartbeatMs: 500 }', 'timings.permitMs: 1900; at least 4 * timings.heartbeatMs = 2000'],
+    ['timings: { detectMs: 1400, heartbeatMs: 500 }', 'timings.detectMs: 1400; at least 3 * timings.heartbeatMs = 1500'],
     ['timings: { detectMs: 5000 }', 'timings.detectMs: 5000; less than timings.permitMs = 5000'],
     ['timings: { detectNodeMs: 2999 }', 'timings.detectNodeMs: 2999; at least timings.detectMs = 3000'],
     ['timings: { lateMs: 3000 }', 'timings.lateMs: 3000; less than timings.detectMs = 3000'],
@@ -140,7 +134,7 @@ log: { level: loud }
       'networkFence: { classes: { linstor.csi.linbit.com: some } }',
       'networkFence.classes: "linstor.csi.linbit.com"; a driver that is neither in failover.drbdDrivers nor in containment.localDrivers',
     ],
-    ['isDryRun: yes', 'isDryRun: "yes"; true or false'],
+    ['isDryRun: maybe', 'isDryRun: "maybe"; true or false'],
   ])('is refused with %s', (line, expected) => {
     expect(problems(`${LEAST}\n${line}`).some((problem) => problem.startsWith(expected))).toBe(true)
   })
@@ -152,7 +146,7 @@ log: { level: loud }
   })
 
   test('stretched by one factor keeps its rules', () => {
-    const timings = parseConfiguration(LEAST).timings
+    const { timings } = parseConfiguration(LEAST)
     fc.assert(
       fc.property(fc.double({ min: 0.25, max: 10, noNaN: true }), (factor) => {
         const stretched = Object.entries(timings).map(

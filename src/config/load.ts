@@ -1,16 +1,22 @@
 /** Reading a configuration: file and environment in, frozen typed configuration out, or one error that names everything wrong. */
 import { readFileSync } from 'node:fs'
-import { parseDocument } from 'yaml'
 import type * as z from 'zod/mini'
+import { deriveTimings } from './derived-timings.ts'
 import { type Environment, withEnvironment } from './environment.ts'
 import { ConfigurationError, type Problem, shown } from './errors.ts'
 import { meaningOf } from './fields.ts'
 import { nearest } from './nearest.ts'
-import { RETIRED_FIELDS } from './retired.ts'
 import { brokenRules } from './rules.ts'
 import { type Configuration, configurationSchema } from './schema.ts'
 import { type WitnessConfiguration, witnessSchema } from './witness-schema.ts'
 import { childrenOf, fieldAt, pathText, unwrap, valueAt } from './shape.ts'
+import { warningsAbout } from './warnings.ts'
+import { parseYamlFor } from './yaml-file.ts'
+
+export interface Checked {
+  readonly configuration: Configuration
+  readonly warnings: readonly string[]
+}
 
 function frozen<T>(value: T): T {
   if (typeof value === 'object' && value !== null && !Object.isFrozen(value)) {
@@ -24,7 +30,9 @@ function allowedAt(schema: z.core.$ZodType, path: readonly PropertyKey[]): strin
   const at = fieldAt(schema, path)
   if (!at) return 'nothing'
   const meaning = meaningOf(at) ?? meaningOf(unwrap(at).inner)
-  return meaning?.allowed ?? 'a mapping of the fields in docs/configuration.md'
+  if (meaning) return meaning.allowed
+  // The elements of a list or mapping are described by their parent.
+  return path.length > 0 ? allowedAt(schema, path.slice(0, -1)) : 'a mapping of the fields in docs/configuration.md'
 }
 
 function problemsOf(schema: z.core.$ZodType, issue: z.core.$ZodIssue, tree: unknown, origin: (path: string) => string): readonly Problem[] {
@@ -35,11 +43,9 @@ function problemsOf(schema: z.core.$ZodType, issue: z.core.$ZodIssue, tree: unkn
     return issue.keys.map((key) => {
       const meant = nearest(key, known)
       const field = pathText([...issue.path, key])
-      const instead = RETIRED_FIELDS[field]
-      if (instead !== undefined) return { path: origin(field), seen: 'a field of an earlier version', allowed: `nothing; ${instead}` }
       return {
         path: origin(field),
-        seen: 'an unknown field',
+        seen: key.includes('\u00a0') ? 'a no-break space instead of a space' : 'an unknown field',
         allowed: meant === undefined ? known.join(', ') : `did you mean ${meant}? Known here: ${known.join(', ')}`,
       }
     })
@@ -49,25 +55,8 @@ function problemsOf(schema: z.core.$ZodType, issue: z.core.$ZodIssue, tree: unkn
   return [{ path: origin(path), seen: shown(path, valueAt(tree, issue.path)), allowed: allowedAt(schema, issue.path) }]
 }
 
-/** YAML 1.2, one document, no repeated keys. Error texts carry a place, never the line itself: it may hold a secret. */
-function parsedYaml(text: string, origin: string): unknown {
-  const document = parseDocument(text, { uniqueKeys: true, prettyErrors: true, version: '1.2' })
-  const [error] = [...document.errors, ...document.warnings]
-  if (error) {
-    const place = error.linePos ? `line ${error.linePos[0].line}, column ${error.linePos[0].col}` : 'the file'
-    throw new ConfigurationError('yaml', origin, [{ path: place, seen: error.code, allowed: 'YAML 1.2, one document, each key once' }])
-  }
-  try {
-    return document.toJS({ maxAliasCount: 20 }) ?? {}
-  } catch {
-    throw new ConfigurationError('yaml', origin, [
-      { path: 'the file', seen: 'a bad alias', allowed: 'aliases (*name) of anchors (&name) before them, at most 20' },
-    ])
-  }
-}
-
 function checked<S extends z.ZodMiniType>(schema: S, text: string, environment: Environment, origin: string): z.output<S> {
-  const parsed = parsedYaml(text, origin)
+  const parsed = parseYamlFor(schema, text, origin)
   if (typeof parsed !== 'object' || parsed === null || Array.isArray(parsed))
     throw new ConfigurationError('fields', origin, [{ path: '(whole file)', seen: shown('', parsed), allowed: 'a mapping of fields' }])
   const { tree, sources, problems } = withEnvironment(schema, parsed, environment)
@@ -89,12 +78,17 @@ function checked<S extends z.ZodMiniType>(schema: S, text: string, environment: 
  *
  * @throws ConfigurationError with every problem found.
  */
-export function parseConfiguration(text: string, environment: Environment = {}, origin = 'configuration'): Configuration {
-  const configuration: Configuration = checked(configurationSchema, text, environment, origin)
+export function checkConfiguration(text: string, environment: Environment = {}, origin = 'configuration'): Checked {
+  const file = checked(configurationSchema, text, environment, origin)
+  const configuration: Configuration = frozen({ ...file, timings: deriveTimings(file) })
   const problems = brokenRules(configuration)
   if (problems.length > 0) throw new ConfigurationError('fields', origin, problems)
-  return configuration
+  return { configuration, warnings: warningsAbout(file) }
 }
+
+/** @throws ConfigurationError */
+export const parseConfiguration = (text: string, environment?: Environment, origin?: string): Configuration =>
+  checkConfiguration(text, environment, origin).configuration
 
 export function parseWitnessConfiguration(
   text: string,
@@ -104,9 +98,12 @@ export function parseWitnessConfiguration(
   return checked(witnessSchema, text, environment, origin)
 }
 
-function readText(file: string): string {
+/** @throws ConfigurationError */
+export function readConfigurationText(file: string): string {
   try {
-    return readFileSync(file, 'utf8')
+    const bytes = readFileSync(file)
+    // PowerShell redirects output as UTF-16.
+    return bytes.toString(bytes[0] === 0xff && bytes[1] === 0xfe ? 'utf16le' : 'utf8')
   } catch (cause) {
     const code = (cause as NodeJS.ErrnoException).code ?? String(cause)
     throw new ConfigurationError('file', file, [{ path: file, seen: code, allowed: 'a YAML file that this user may read' }], cause)
@@ -115,8 +112,8 @@ function readText(file: string): string {
 
 /** @throws ConfigurationError */
 export const loadConfiguration = (file: string, environment: Environment): Configuration =>
-  parseConfiguration(readText(file), environment, file)
+  parseConfiguration(readConfigurationText(file), environment, file)
 
 /** @throws ConfigurationError */
 export const loadWitnessConfiguration = (file: string, environment: Environment): WitnessConfiguration =>
-  parseWitnessConfiguration(readText(file), environment, file)
+  parseWitnessConfiguration(readConfigurationText(file), environment, file)

@@ -1,42 +1,45 @@
-/** What can still be used of a wrong configuration: enough to keep a node harmless until somebody has mended it. Pure. */
-import { parse, stringify } from 'yaml'
-import type { Environment } from './environment.ts'
+/** Extracts the usable parts of an invalid configuration: enough to find the node's state and to keep its workloads paused. Pure. */
+import { parseDocument, stringify } from 'yaml'
+import { type Environment, variableOf } from './environment.ts'
 import { parseConfiguration } from './load.ts'
 import type { Configuration } from './schema.ts'
+import { valueAt } from './shape.ts'
 
-/** By which a node is contained, and by which it says so. */
 const NEEDED = ['node', 'containment', 'observe', 'log', 'isDryRun', 'stateDirectory'] as const
 
-/** Nothing is sent, so its addresses and its key are never used. */
-const LEAST = {
-  node: 'unknown',
+export const UNKNOWN_NODE = 'unknown'
+
+/** An inert agent sends nothing, so it never uses this address or key. */
+const MINIMAL = {
+  node: UNKNOWN_NODE,
   paths: [{ name: 'node', listenHost: '127.0.0.1', listenPort: 1 }],
   keys: { file: '/nonexistent' },
 }
 
-/** Each part that is right by itself; in place of the others what is so by default. */
+/** Keeps each part that is valid on its own, and uses the defaults for the others. */
 export function remainsOf(text: string, environment: Environment): Configuration {
-  const names = Object.fromEntries(Object.entries(environment).filter(([name]) => !name.startsWith('ROOMFENCE_')))
   const tree = treeOf(text)
-  let kept = parseConfiguration(stringify(LEAST))
-  let used: object = LEAST
+  let remains = parseConfiguration(stringify(MINIMAL))
   for (const field of NEEDED) {
-    if (!(field in tree)) continue
-    const more = { ...used, [field]: (tree as Readonly<Record<string, unknown>>)[field] }
+    const variables = Object.entries(environment).filter(([name]) => !name.startsWith('ROOMFENCE_') || name.startsWith(variableOf([field])))
+    const value = valueAt(tree, [field])
     try {
-      kept = parseConfiguration(stringify(more), names)
-      used = more
+      const part = parseConfiguration(
+        stringify({ ...MINIMAL, ...(value !== undefined && { [field]: value }) }),
+        Object.fromEntries(variables),
+      )
+      remains = { ...remains, [field]: part[field] }
     } catch {
-      // This part is what is wrong, or one of those that are.
+      // This part is invalid. The caller reports the error of the whole file.
     }
   }
-  return kept
+  return remains
 }
 
-function treeOf(text: string): object {
+/** The parser recovers from most syntax errors, so the rest of the file is still usable. */
+function treeOf(text: string): unknown {
   try {
-    const tree: unknown = parse(text)
-    return typeof tree === 'object' && tree !== null ? tree : {}
+    return parseDocument(text, { merge: true, logLevel: 'silent' }).toJS()
   } catch {
     return {}
   }

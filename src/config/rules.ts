@@ -1,4 +1,5 @@
 /** Rules that hold between fields; each says what it compares and why. Pure. */
+import { addressProblems } from './addresses.ts'
 import { isNodeName } from './fields.ts'
 import type { Problem } from './errors.ts'
 import type { Configuration } from './schema.ts'
@@ -35,7 +36,7 @@ const TIMING_RULES: readonly TimingRule[] = [
   {
     field: 'arbitrationDelayMs',
     isKept: (t) => t.arbitrationDelayMs < t.permitMs,
-    allowed: (t) => `less than timings.permitMs = ${t.permitMs}: who waits longer has no permit left to ask with`,
+    allowed: (t) => `less than timings.permitMs = ${t.permitMs}: a room that waits longer loses its permit before it asks the witness`,
   },
   {
     field: 'lingerMs',
@@ -71,9 +72,7 @@ function repeated(values: readonly string[]): readonly number[] {
   return values.flatMap((value, index) => (values.indexOf(value) < index ? [index] : []))
 }
 
-/** Problems between fields that are each right by themselves. */
-export function brokenRules(configuration: Configuration): readonly Problem[] {
-  const { timings, witness, paths, peerAddresses, containment, keys, node } = configuration
+export function timingProblems(timings: Timings, witness: Configuration['witness']): readonly Problem[] {
   const problems: Problem[] = TIMING_RULES.filter((rule) => !rule.isKept(timings)).map((rule) => ({
     path: `timings.${rule.field}`,
     seen: String(timings[rule.field]),
@@ -85,6 +84,13 @@ export function brokenRules(configuration: Configuration): readonly Problem[] {
       seen: String(witness.timeoutMs),
       allowed: `less than timings.permitMs - timings.witnessReadMs = ${timings.permitMs - timings.witnessReadMs}: one slow read must not end a permit`,
     })
+  return problems
+}
+
+/** Conflicts between fields that are each valid on their own. */
+export function brokenRules(configuration: Configuration): readonly Problem[] {
+  const { timings, witness, paths, peerAddresses, containment, keys, node } = configuration
+  const problems = [...timingProblems(timings, witness), ...addressProblems(configuration).errors]
   for (const index of repeated(paths.map((path) => path.name)))
     problems.push({
       path: `paths[${index}].name`,

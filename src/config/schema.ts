@@ -1,7 +1,9 @@
 /** Everything that can be configured of an agent, with units and defaults; docs/configuration.md is made from it. Pure. */
 import * as z from 'zod/mini'
+import type { Timings } from '../protocol/timings.ts'
 import { datastore } from './datastore-schema.ts'
 import {
+  deprecated,
   field,
   file,
   fileOr,
@@ -25,6 +27,7 @@ import {
 import { networkFence } from './network-fence-schema.ts'
 import { power } from './power-schema.ts'
 import { storageHooks } from './storage-hooks-schema.ts'
+import { rollbackWindowMs, timings } from './timings-schema.ts'
 import { watchdog } from './watchdog-schema.ts'
 
 const heartbeatPath = field(
@@ -69,68 +72,6 @@ const keys = field(
   }),
   'Authentication of heartbeats.',
   'a mapping of the fields listed for it',
-)
-
-const timings = group(
-  {
-    heartbeatMs: milliseconds(500, 'A heartbeat goes to every voter on every path this often.', 20, 60_000),
-    permitMs: milliseconds(5000, 'How long an acknowledged heartbeat lets a node run, counted from its sending (T_permit).', 100),
-    detectMs: milliseconds(3000, 'A room in which nothing showed life for so long is suspected (T_detect).', 60),
-    detectNodeMs: milliseconds(
-      20_000,
-      'A single node that was silent for so long is suspected (T_detectNode): its agent may only be restarting.',
-      60,
-    ),
-    bootGraceMs: milliseconds(
-      600_000,
-      'Who was not heard since this node booted is not suspected for so long after that: longer than any of your nodes takes to boot.',
-      0,
-      86_400_000,
-    ),
-    arbitrationDelayMs: milliseconds(1500, 'How long the room that is not preferred waits before it asks the witness.', 0),
-    killMs: milliseconds(2000, 'A kill or pause that is not verified within this reboots the node (T_kill).', 50),
-    lingerMs: milliseconds(3000, 'An accepted value that nobody learned for so long is finished or replaced by others.', 60),
-    attemptMs: milliseconds(2000, 'A proposal that is not answered within this ends.', 50),
-    witnessReadMs: milliseconds(1000, 'The witness is read this often.', 50),
-    witnessShiftMs: milliseconds(
-      60_000,
-      'The witness loses its vote after being unreachable for so long while both rooms are in contact.',
-      100,
-    ),
-    witnessRecentMs: milliseconds(30_000, 'A voter that had an answer of the witness within this vetoes taking its vote away.', 100),
-    witnessReturnMs: milliseconds(10_000, 'The witness gets its vote back after being reachable and current for so long.', 100),
-    settleMs: milliseconds(5000, 'A node votes again after being heard and in sync for so long.', 50),
-    clockRateError: share(
-      0.09,
-      'How wrong a monotonic clock may run, as a share (r): 0.001 only where chrony has `maxslewrate 500` on every node.',
-      0,
-      0.5,
-    ),
-    ioResidueMs: milliseconds(1000, 'I/O that may still be under way after a node was reset (R).', 0),
-    apiCallMs: milliseconds(
-      15_000,
-      'How long one call to the API server may take: then this agent and the server give it up. Quarantine after an un-fence waits twice as long beside the permit.',
-      100,
-    ),
-    restartMs: milliseconds(60_000, 'A node whose agent said that it ends is not suspected for so long.', 0),
-    strandedMs: milliseconds(
-      30_000,
-      'A node that says for so long that no majority acks it, while one acks those who hear it, is suspected like a silent one.',
-      1000,
-    ),
-    restartGraceMs: milliseconds(
-      2000,
-      'After its restart in the same boot, and after genesis, an agent has so long to get a permit before it pauses what runs.',
-      0,
-    ),
-    formatRaiseMs: milliseconds(86_400_000, 'A newer format is used once all agents have spoken it for so long.', 0, 2_147_483_647),
-    lateMs: milliseconds(
-      1000,
-      'An agent whose own timers ran later than this accuses nobody until it has listened for detectMs again.',
-      10,
-    ),
-  },
-  'Times of the protocol (docs/protocol/README.md). The same on every node: `permitMs`, `killMs`, `ioResidueMs`, `clockRateError` and `apiCallMs` are in force only when all configurations say the same.',
 )
 
 const witness = field(
@@ -190,7 +131,7 @@ const containment = group(
     podUid: textOr(
       /^(?:[A-Za-z0-9][A-Za-z0-9-]{0,63})?$/,
       '',
-      'The agent’s own pod (`metadata.uid` by the downward API). An agent that does not find it on its node sees too little to verify anything.',
+      'The agent’s own pod (`metadata.uid` by the downward API). If empty, the agent looks for the pod that contains its process. An agent that cannot find its pod verifies no pause or kill.',
       'a uid, or empty',
     ),
     localDrivers: field(
@@ -316,6 +257,13 @@ const failover = group(
       'on',
       'Whether taints and pods of a node that is lost alone are roomfence’s. `off` where another program does that, as Medik8s: votes and storage go on without the node all the same.',
     ),
+    maxFencedShare: deprecated(
+      field(
+        z.exactOptional(z.number()),
+        'It has no effect. Votes limit the fence of a room, and `failover.maxFencedShareOfRoom` limits fences of single nodes.',
+        'a number',
+      ),
+    ),
     maxFencedShareOfRoom: share(
       0.5,
       'At most this share of a room’s nodes is fenced one by one while the room lives; for more an operator has to confirm that they are dead.',
@@ -355,6 +303,7 @@ export const configurationSchema = z.strictObject({
   ),
   keys,
   timings,
+  rollbackWindowMs,
   witness,
   stateDirectory: fileOr(
     '/var/lib/roomfence',
@@ -373,6 +322,10 @@ export const configurationSchema = z.strictObject({
     {
       host: hostOr('::', 'Address of /metrics, /healthz and /readyz.'),
       port: portOr(9810, 'Port of /metrics, /healthz and /readyz.'),
+      isStatusDetailed: yesOrNo(
+        false,
+        'Whether /status shows more than /metrics: members, votes, proofs and names of operators. The port has no authentication.',
+      ),
     },
     'What others can watch.',
   ),
@@ -383,4 +336,7 @@ export const configurationSchema = z.strictObject({
   isDryRun: yesOrNo(false, 'Decide and record, but propose nothing, contain nothing and touch nothing.'),
 })
 
-export type Configuration = Frozen<z.output<typeof configurationSchema>>
+export type ConfigurationFile = Frozen<z.output<typeof configurationSchema>>
+
+/** The file with the derived timings added. */
+export type Configuration = Omit<ConfigurationFile, 'timings'> & { readonly timings: Timings }

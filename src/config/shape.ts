@@ -62,9 +62,18 @@ type LeafKind = 'text' | 'number' | 'boolean'
 export interface Leaf {
   readonly path: readonly string[]
   readonly kind: LeafKind
+  readonly schema: z.core.$ZodType
 }
 
-function leafKind(schema: z.core.$ZodType): LeafKind | undefined {
+/** Converts text to a number or a boolean. Text that is neither stays as it is, and the schema rejects it. */
+export function scalarAs(kind: LeafKind, text: string): unknown {
+  if (kind === 'number' && /^-?\d+(?:\.\d+)?$/.test(text)) return Number(text)
+  if (kind === 'boolean' && /^(?:true|yes|on)$/i.test(text)) return true
+  if (kind === 'boolean' && /^(?:false|no|off)$/i.test(text)) return false
+  return text
+}
+
+export function leafKind(schema: z.core.$ZodType): LeafKind | undefined {
   const { type } = (unwrap(schema).inner as z.core.$ZodTypes)._zod.def
   if (type === 'string' || type === 'enum' || type === 'literal') return 'text'
   return type === 'number' || type === 'boolean' ? type : undefined
@@ -72,7 +81,7 @@ function leafKind(schema: z.core.$ZodType): LeafKind | undefined {
 
 export function leavesOf(schema: z.core.$ZodType, path: readonly string[] = []): readonly Leaf[] {
   const kind = leafKind(schema)
-  if (kind) return [{ path, kind }]
+  if (kind) return [{ path, kind, schema }]
   return childrenOf(schema).flatMap((child) => leavesOf(child.schema, [...path, child.key]))
 }
 

@@ -60,7 +60,8 @@ test('idle connections keep no probe out, and nobody reads the status over the n
   expect(await (await page('/readyz')).text()).toBe('ok\n')
   expect(withoutAgent(await (await page('/metrics?x=1')).text())).toContain('\nroomfence_epoch 0\n')
   expect((await page('/metrics', 'HEAD')).status).toBe(200)
-  expect([(await page('/status')).status, (await page('/readyz', 'POST')).status]).toEqual([404, 405])
+  expect(await (await page('/status')).json()).toMatchObject({ members: [], proofs: [] })
+  expect([(await page('/report')).status, (await page('/readyz', 'POST')).status]).toEqual([404, 405])
 })
 
 test('an agent whose log nobody reads goes on', async () => {

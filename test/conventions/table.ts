@@ -6,7 +6,7 @@
  */
 export const mayImport: Readonly<Record<string, readonly string[]>> = {
   // The product. `src/http` is the only way out for HTTP, and `src/boot-guard` is a separate program on the host.
-  'src/config': [],
+  'src/config': ['src/disk', 'src/protocol'],
   'src/disk': [],
   'src/exec': [],
   'src/http': [],
@@ -30,7 +30,15 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   'src/failover/brakes': ['src/failover/fence', 'src/kubernetes'],
   'src/storage/drbd/replicas': ['src/disk', 'src/evidence', 'src/failover/fence', 'src/protocol', 'src/storage/drbd'],
   'src/storage/hook': ['src/exec', 'src/failover/fence', 'src/http', 'src/kubernetes'],
-  'src/agent/state': ['src/disk', 'src/evidence', 'src/kubernetes', 'src/observe', 'src/protocol', 'src/storage/drbd/replicas'],
+  'src/agent/state': [
+    'src/config',
+    'src/disk',
+    'src/evidence',
+    'src/kubernetes',
+    'src/observe',
+    'src/protocol',
+    'src/storage/drbd/replicas',
+  ],
   'src/failover/plan': ['src/failover/brakes', 'src/failover/fence', 'src/kubernetes', 'src/protocol'],
   'src/storage/drbd/runtime': ['src/disk', 'src/evidence', 'src/observe', 'src/protocol', 'src/storage/drbd', 'src/storage/drbd/replicas'],
   'src/agent/peers': ['src/agent/state', 'src/config', 'src/evidence', 'src/kubernetes', 'src/observe', 'src/protocol', 'src/time'],

@@ -1,7 +1,7 @@
 /** The operator's end of the control socket: what this node's agent says, and what comes of a request, until an epoch has it. */
 import { request as startRequest } from 'node:http'
 import * as z from 'zod/mini'
-import { loadConfiguration } from '../../config/load.ts'
+import { agentDirectory } from '../../config/last-valid.ts'
 import { UNFENCE_ANNOTATION } from '../../failover/fence/names.ts'
 import { controlSocket, pathOf } from './control.ts'
 import { isOwn, type OperatorRequest } from './request.ts'
@@ -42,7 +42,7 @@ const STILL_OPEN = 3
 
 /** @returns the process's exit code: 0 an epoch has what was asked for, 1 it was rejected, 3 it did not come to that yet. */
 export async function requestAndWait({ config, request, waitMs, print }: RequestOptions): Promise<number> {
-  const socket = controlSocket(loadConfiguration(config, process.env).stateDirectory)
+  const socket = controlSocket(agentDirectory(config, process.env))
   const { kind, ...body } = request
   const untilMs = performance.now() + waitMs
   let shown = ''

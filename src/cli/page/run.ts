@@ -5,7 +5,7 @@ import { isIPv6 } from 'node:net'
 import type { FencesRead } from '../../agent/queries/fences-read.ts'
 import { readAgent } from '../../agent/requests/client.ts'
 import type { AgentStatus } from '../../agent/queries/status.ts'
-import { loadConfiguration } from '../../config/load.ts'
+import { agentDirectory } from '../../config/last-valid.ts'
 import { createAuthority } from '../../tls/certificates.ts'
 import { partsOf, unanswered } from './parts.ts'
 import { type PageServer, servePage } from './serve.ts'
@@ -56,7 +56,7 @@ function showEverySecond(server: PageServer, stateDirectory: string): () => void
 }
 
 export async function runPage({ config, listen, port }: PageOptions): Promise<{ readonly stop: () => Promise<void> }> {
-  const { stateDirectory } = loadConfiguration(config, process.env)
+  const stateDirectory = agentDirectory(config, process.env)
   // It says at once where there is no agent.
   await readAgent(stateDirectory, '/status', ANSWER_WITHIN_MS)
   const isHere = listen === 'localhost' || listen === '::1' || listen.startsWith('127.')

@@ -1,0 +1,64 @@
+/** Parses a YAML file, and reads each scalar as the type that its field has: `yes` is true for a switch, and `01` is text for a room. Pure. */
+import { parseDocument, type YAMLError } from 'yaml'
+import type * as z from 'zod/mini'
+import { ConfigurationError } from './errors.ts'
+import { fieldAt, leafKind, scalarAs, valueAt } from './shape.ts'
+
+const OPTIONS = { version: '1.2', merge: true, stringKeys: true } as const
+const MOST_ALIASES = 20
+
+/** Checked on the line of the error and the line after it, where the parser often notices the problem. */
+const CAUSES: readonly (readonly [RegExp, string])[] = [
+  [/^\s*```/m, 'a Markdown code fence (```)'],
+  [/[\u00a0\u2007\u202f]/, 'a no-break space instead of a space'],
+  [/^ *\t/m, 'a tab as indentation'],
+  [/[“”‘’]/, 'typographic quotes'],
+]
+
+const CAUSE_BY_CODE: Partial<Record<YAMLError['code'], string>> = {
+  DUPLICATE_KEY: 'a key that appears twice',
+  MULTIPLE_DOCS: 'a second document',
+  BAD_INDENT: 'wrong indentation or an unclosed bracket',
+  BLOCK_AS_IMPLICIT_KEY: 'wrong indentation, or a value with a colon that needs quotes',
+  MULTILINE_IMPLICIT_KEY: 'a key without a colon and a space after it',
+  MISSING_CHAR: 'a missing quote, colon or comma',
+  BAD_SCALAR_START: 'a value that starts with a reserved character and needs quotes',
+}
+
+/** The message gives the position but never the line, which may contain a secret. */
+function syntaxError({ linePos, code }: YAMLError, text: string, origin: string): ConfigurationError {
+  const { line, col } = linePos?.[0] ?? { line: 1, col: 1 }
+  const nearby = text
+    .split('\n', line + 1)
+    .slice(line - 1)
+    .join('\n')
+  const seen = CAUSES.find(([pattern]) => pattern.test(nearby))?.[1] ?? CAUSE_BY_CODE[code] ?? `invalid YAML (${code})`
+  return new ConfigurationError('yaml', origin, [
+    { path: `line ${line}, column ${col}`, seen, allowed: 'one YAML document with unique keys' },
+  ])
+}
+
+/** @param spelled the same tree with every scalar as text */
+function typed(schema: z.core.$ZodType | undefined, value: unknown, spelled: unknown): unknown {
+  if (schema === undefined || value === null) return value
+  const child = (key: string | number, inner: unknown): unknown => typed(fieldAt(schema, [key]), inner, valueAt(spelled, [key]))
+  if (Array.isArray(value)) return value.map((element, index) => child(index, element))
+  if (typeof value === 'object') return Object.fromEntries(Object.entries(value).map(([key, inner]) => [key, child(key, inner)]))
+  const kind = leafKind(schema)
+  if (kind === 'text') return spelled
+  return kind !== undefined && typeof value === 'string' ? scalarAs(kind, value) : value
+}
+
+/** @throws ConfigurationError */
+export function parseYamlFor(schema: z.core.$ZodType, text: string, origin: string): unknown {
+  const document = parseDocument(text, OPTIONS)
+  const [error] = [...document.errors, ...document.warnings]
+  if (error) throw syntaxError(error, text, origin)
+  try {
+    const limit = { maxAliasCount: MOST_ALIASES }
+    return typed(schema, document.toJS(limit) ?? {}, parseDocument(text, { ...OPTIONS, schema: 'failsafe' }).toJS(limit))
+  } catch {
+    const allowed = `at most ${MOST_ALIASES} aliases (*name) of earlier anchors (&name)`
+    throw new ConfigurationError('yaml', origin, [{ path: 'the file', seen: 'an invalid alias', allowed }])
+  }
+}
