@@ -22,10 +22,11 @@ export const mutationsOfDeeds: readonly Mutation[] = [
     name: 'freeze mode is thawed before the commit',
     edits: [
       edit(
-        'sim/node/takeover.ts',
-        '  const membership = state?.durable.membership\n  if (!state || !membership || !isReliable',
-        '  const membership = state?.epoch.attempt?.value ?? state?.durable.membership\n  if (!state || !membership || !isReliable',
+        'storage/drbd/replicas/next-step.ts',
+        '  const { membership } = state.durable\n',
+        '  const membership = state.epoch.attempt?.value ?? state.durable.membership\n',
       ),
+      edit('storage/drbd/survivor.ts', 'if (unproved !== undefined)', 'if (view.nowMs < 0)'),
     ],
     caughtBy: 'P1 single writer',
     firstSeed: 40,
@@ -51,7 +52,7 @@ export const mutationsOfDeeds: readonly Mutation[] = [
         "if (answer === 'none-needed' && pod.isTerminating) {",
       ),
       // A replica is free to be written only when the proof is there, too.
-      edit('sim/node/failover.ts', 'side.settledEpoch !== epoch', 'side.settledEpoch < -1'),
+      edit('storage/drbd/survivor.ts', 'if (unproved !== undefined)', 'if (view.nowMs < 0)'),
     ],
     caughtBy: 'P1 single writer',
     firstSeed: 7,
@@ -83,9 +84,7 @@ export const mutationsOfDeeds: readonly Mutation[] = [
     edits: [
       edit('storage/drbd/doubt.ts', 'if (!known.wasUpToDate) return', 'if (view.nowMs < 0) return'),
       nobodyAsksForTheTime,
-      edit('sim/node/takeover.ts', 'isVouched: wasUpToDate', 'isVouched: true'),
-      edit('sim/node/failover.ts', 'return side.wasUpToDate && ', 'return '),
-      edit('sim/node/takeover.ts', "    side.state === 'UpToDate' &&\n    side.wasUpToDate\n", "    side.state === 'UpToDate'\n"),
+      edit('storage/drbd/doubt.ts', 'if (!known.isVouched)', 'if (view.nowMs < 0)'),
     ],
     caughtBy: 'P4 no stale start',
     firstSeed: 1335,

@@ -1,18 +1,18 @@
-/** What befalls DRBD's volumes beside the loss of links and nodes. Worlds with pairs of replicas know none of it. */
+/** Faults of DRBD volumes other than lost links and nodes. */
 import { useReplicas } from '../node/replicas.ts'
 import { isFencedInTruth } from '../observer/writers.ts'
 import type { FaultOf } from '../schedule/schedule.ts'
 import { adjustMesh, copyAnew, evict, failDisk, loseRace } from '../world/mesh-changes.ts'
 import { linkedPeers, type Mesh, type MeshSide, meshSideOn } from '../world/mesh.ts'
 import { reachesApi } from '../world/links.ts'
-import { contains } from '../world/pair.ts'
+import { contains } from '../world/writes.ts'
 import type { SimNode, World } from '../world/world.ts'
 
 export function changeStorage(world: World, node: SimNode, { how, forMs = 0 }: FaultOf<'storage'>): void {
   const { index } = node
   if (how === 'hang') node.stuckReadsUntilMs = Math.max(node.stuckReadsUntilMs, world.timeline.nowMs + forMs)
   else if (how === 'use') useReplicas(world, node, 'operator')
-  else for (const mesh of world.meshes) changeMesh(world, mesh, index, how)
+  else for (const mesh of world.volumes) changeMesh(world, mesh, index, how)
 }
 
 function changeMesh(world: World, mesh: Mesh, index: number, how: Exclude<FaultOf<'storage'>['how'], 'hang' | 'use'>): void {
@@ -51,7 +51,7 @@ const isBehindUnseen = (mesh: Mesh, side: MeshSide): boolean =>
 /** Dead disks are replaced, and an operator invalidates what DRBD has skipped, as the runbook says. */
 export function repairStorage(world: World): void {
   for (const node of world.nodes) node.stuckReadsUntilMs = -Infinity
-  for (const mesh of world.meshes)
+  for (const mesh of world.volumes)
     for (const side of mesh.sides)
       if (side.part === 'replica' && (side.disk === 'Diskless' || isBehindUnseen(mesh, side)))
         copyAnew(mesh, side.node, world.timeline.nowMs)

@@ -3,12 +3,11 @@ import { hasPermit } from '../../protocol/running.ts'
 import type { ContainmentLevel } from '../../protocol/process.ts'
 import { noteKillDone } from '../observer/kills.ts'
 import { isLive } from '../world/copies.ts'
-import { sideOn } from '../world/pair.ts'
-import { close, isOpenOn } from '../world/volumes.ts'
+import { closeMesh } from '../world/mesh.ts'
+import { isOpenOn } from '../world/volumes.ts'
 import type { Copy, SimNode, World } from '../world/world.ts'
 import { localMs, whenAwake } from './process.ts'
 import { distrustReplicas } from './replicas.ts'
-import { distrustReplica } from './takeover.ts'
 import { kill, setCopy } from './workloads.ts'
 
 /** Pauses, kills or thaws one workload after the other, verified at the end; the agent may be stopped or die at any point between. */
@@ -71,11 +70,7 @@ function needs(copy: Copy, level: ContainmentLevel): boolean {
 function demoteAll(world: World, node: SimNode): void {
   // Part of the kill, before it is said: what this node remembers of its replicas says nothing any more.
   distrustReplicas(node)
-  for (const pair of world.pairs) {
-    const side = sideOn(pair, node.index)
-    if (side && side.connection !== 'Connected') distrustReplica(world, pair, side)
-  }
   for (const volume of world.volumes)
     if (isOpenOn(volume, node.index) && !world.copies.some((copy) => copy.vm === volume.vm && copy.node === node.index && isLive(copy)))
-      close(volume, node.index)
+      closeMesh(volume, node.index)
 }

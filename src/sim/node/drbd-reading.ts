@@ -11,7 +11,7 @@ const SHOW_EVERY_MS = 2_000
 
 /** @param before what was read last: its options are still good for a while. */
 export function readDrbd(world: World, node: SimNode, before: DrbdSnapshot, nowMs: number): DrbdSnapshot {
-  const up = world.meshes.flatMap((mesh) => {
+  const up = world.volumes.flatMap((mesh) => {
     const side = meshSideOn(mesh, node.index)
     return side?.isUp ? [{ mesh, side }] : []
   })

@@ -19,14 +19,11 @@ import { checkOrdered } from '../observer/kills.ts'
 import { checkDeclaredStopped } from '../observer/writers.ts'
 import { longestCallMs, type ApiWrite, nodeAsRead, noteNodeWritten, podAsRead, writeToApi } from '../world/api.ts'
 import { reachesApi } from '../world/links.ts'
-import { mayPromote, otherSide } from '../world/pair.ts'
-import { vmOfResource } from '../world/volumes.ts'
 import type { SimNode, World } from '../world/world.ts'
 import { committedFenceOf, podUid, snapshotFor } from './cluster-view.ts'
 import { failoverConfig, shippedFailover } from './failover-config.ts'
 import { localMs, whenAwake } from './process.ts'
 import { storageFacts } from './replicas.ts'
-import { hasStorageProof } from './takeover.ts'
 
 /** A plan that names nothing to do now is made anew after so long: the shipped agent is woken by its watches. */
 const LOOK_EVERY_MS = 250
@@ -86,24 +83,16 @@ function planNow(world: World, node: SimNode, state: State, committed: PlanInput
     const { reason, readyAtMs } = proof
     return { isProved: false, reason, ...(readyAtMs === undefined ? {} : { readyInMs: Math.max(0, readyAtMs - nowMs) }) }
   }
-  const facts = world.meshes.length > 0 ? storageFacts(world, node) : undefined
+  const facts = storageFacts(world, node)
   const waiting = node.waitingSinceMs.get(committed.epoch) ?? new Map<string, number>()
   const plan = planFailover({
     committed,
     snapshot: snapshotFor(world, committed),
     proofs: {
       node: ofNode,
-      workload: (name, resources) => {
-        if (facts) return proofOfWorkload(ofNode(name), facts, resources)
-        const isCut = resources.every((handle) => hasStorageProof(world, node, vmOfResource(handle), name))
-        return isCut ? { isProved: true, proof: { kind: 'storage' } } : ofNode(name)
-      },
+      workload: (name, resources) => proofOfWorkload(ofNode(name), facts, resources),
     },
-    dataGate: (volumes) => {
-      if (facts) return gateOf(facts, volumes, shippedFailover.drbdDrivers)
-      const missing = volumes.find(({ handle }) => !hasGoodReplica(world, vmOfResource(handle), committed.nodes, committed.epoch))
-      return missing ? { isOpen: false, reason: `no survivor has the newest data of ${missing.handle}` } : { isOpen: true }
-    },
+    dataGate: (volumes) => gateOf(facts, volumes, shippedFailover.drbdDrivers),
     frozenVolumes: (lost) => (facts ? frozenVolumes(facts, lost) : []),
     config: failoverConfig(world.options),
     nowMs,
@@ -112,21 +101,6 @@ function planNow(world: World, node: SimNode, state: State, committed: PlanInput
   })
   node.waitingSinceMs.set(committed.epoch, new Map([...plan.subjects].map((subject) => [subject, waiting.get(subject) ?? nowMs])))
   return plan
-}
-
-/** On a node that is not of the fence, UpToDate when its peer was lost, and free to be written: its own agent has come to that end. */
-function hasGoodReplica(world: World, vm: number, fenced: readonly NodeId[], epoch: number): boolean {
-  const volume = world.pairs[vm]
-  return (
-    volume?.sides.some((side) => {
-      const holder = world.nodes[side.node]
-      if (!holder?.isPowered || fenced.includes(holder.name) || world.api.taints.has(side.node)) return false
-      const peer = world.nodes[otherSide(volume, side).node]
-      if (peer && fenced.includes(peer.name) && !world.options.isFreezeMode && side.settledEpoch !== epoch) return false
-      const isInUse = otherSide(volume, side).isPrimary && side.connection === 'Connected'
-      return side.wasUpToDate && !isInUse && mayPromote(volume, side)
-    }) === true
-  )
 }
 
 function execute(world: World, node: SimNode, { epoch }: PlanInput['committed'], step: Step): void {

@@ -4,9 +4,7 @@ import { violate } from '../observer/violations.ts'
 import { checkWriters, isFencedInTruth } from '../observer/writers.ts'
 import { liveCopy } from '../world/copies.ts'
 import { isAwake, storagePasses } from '../world/links.ts'
-import { writeToMesh } from '../world/mesh.ts'
-import { bindAloneWrites, contains, otherSide, type Pair, type Side, sideOn, turnVolume, writeOnce } from '../world/pair.ts'
-import type { Volume } from '../world/volumes.ts'
+import { writeToMesh, type Mesh } from '../world/mesh.ts'
 import type { World } from '../world/world.ts'
 import { turnMeshes } from './linstor.ts'
 
@@ -24,18 +22,17 @@ export function startKernels(world: World): void {
     passes: (a: number, b: number) => storagePasses(world, a, b),
     resyncMs: () => world.random.between(300, 4_000),
     isAwake: (node: number) => isAwake(world, world.nodes[node]),
-    splitBrain: (pair: Pair) => loserOf(world, pair),
-    lost: (volume: Volume, side: { readonly node: number }) => {
+    lost: (volume: Mesh, side: { readonly node: number }) => {
       if (options.isFreezeMode)
         violate(world, 'lost-write', `vm${volume.vm}: a write that was acknowledged is on ${world.nodes[side.node]?.name} no more`)
     },
-    erased: (volume: Volume, side: { readonly node: number }) => {
+    erased: (volume: Mesh, side: { readonly node: number }) => {
       const copy = liveCopy(world, volume.vm, side.node)
       // Who is paused is not told; killed in that state, it never was.
       if (copy?.state === 'paused') copy.hasErased = true
       else if (copy) events.lost(volume, side)
     },
-    frozen: (volume: Volume, side: { readonly node: number }) => {
+    frozen: (volume: Mesh, side: { readonly node: number }) => {
       world.count('frozen primaries')
       if (world.log) world.note(`vm${volume.vm} on ${world.nodes[side.node]?.name} is frozen by DRBD`)
     },
@@ -47,19 +44,11 @@ export function startKernels(world: World): void {
   })
   const turn = (): void => {
     events.nowMs = timeline.nowMs
-    for (const pair of world.pairs) turnVolume(pair, options.isFreezeMode, events)
-    if (world.meshes.length > 0) turnMeshes(world, events)
+    turnMeshes(world, events)
     for (const copy of world.copies) {
       if (copy.state !== 'running' || !isAwake(world, world.nodes[copy.node])) continue
-      const mesh = world.meshes[copy.vm]
+      const mesh = world.volumes[copy.vm]
       if (mesh && writeToMesh(mesh, copy.node, wireOf(copy.node))) copy.wroteAtMs = timeline.nowMs
-      const volume = world.pairs[copy.vm]
-      const side = volume && sideOn(volume, copy.node)
-      if (!volume || !side) continue
-      const peer = otherSide(volume, side).node
-      if (!writeOnce(volume, side, storagePasses(world, side.node, peer), isSurvivorOf(world, side.node, peer))) continue
-      copy.wroteAtMs = timeline.nowMs
-      bindAloneWrites(volume, side, timeline.nowMs)
     }
     if (options.isFreezeMode) for (const volume of world.volumes) checkWriters(world, volume.vm)
     checkStalls(world)
@@ -70,23 +59,3 @@ export function startKernels(world: World): void {
 
 /** A fenced node's writes bind nobody, though a later epoch fences its peer as well. */
 const isSurvivorOf = (world: World, node: number, peer: number): boolean => isFencedInTruth(world, peer) && !isFencedInTruth(world, node)
-
-/**
- * Without freeze mode both sides may have written. An administrator knows which room went on: the side without what was written there is thrown away, once
- * it is closed; where both have that or neither, what the side has that is not used.
- */
-function loserOf(world: World, volume: Pair): Side | 'neither' {
-  const [a, b] = volume.sides
-  if (world.options.isFreezeMode) {
-    violate(world, 'lost-write', `vm${volume.vm}: split brain in freeze mode`)
-    return 'neither'
-  }
-  const hasAll = contains(a.head, volume.binding)
-  if (hasAll !== contains(b.head, volume.binding)) {
-    const behind = hasAll ? b : a
-    return behind.isPrimary ? 'neither' : behind
-  }
-  if (a.isPrimary && b.isPrimary) return 'neither'
-  if (a.isPrimary || b.isPrimary) return a.isPrimary ? b : a
-  return world.api.placement[volume.vm] === a.node ? b : a
-}

@@ -3,7 +3,9 @@ import { checkNoWriterLeft, checkStart, checkWriters } from '../observer/writers
 import { bindPod } from '../world/api.ts'
 import { liveCopy, newCopy } from '../world/copies.ts'
 import { isApiServing, isAwake, placementSeenBy, reachesApi } from '../world/links.ts'
-import { attach, detach, findPlace, homeOf, mayOpen, open, type Volume } from '../world/volumes.ts'
+import { attachUser, detachUser } from '../world/mesh-changes.ts'
+import { mayOpenMesh, openMesh, type Mesh } from '../world/mesh.ts'
+import { findPlace } from '../world/volumes.ts'
 import type { SimNode, World } from '../world/world.ts'
 import { podUid } from './cluster-view.ts'
 import { kill } from './workloads.ts'
@@ -11,7 +13,7 @@ import { kill } from './workloads.ts'
 const KUBELET_TURN_MS = 500
 
 export function startKubelets(world: World): void {
-  for (const volume of world.volumes) startCopy(world, volume, homeOf(volume))
+  for (const volume of world.volumes) startCopy(world, volume, volume.home)
   const turn = (): void => {
     schedulePods(world)
     evictPods(world)
@@ -86,20 +88,20 @@ function syncKubelet(world: World, node: SimNode, placement: readonly (number | 
       if (copy && (copy.state !== 'incoming' || volume.isMigrating)) continue
       if (copy) kill(world, copy, 'migration ended')
       startCopy(world, volume, node.index)
-    } else if (!copy) detach(volume, node.index)
+    } else if (!copy) detachUser(volume, node.index)
     else if (!(copy.state === 'incoming' && volume.isMigrating)) kill(world, copy, 'its pod is gone')
   }
 }
 
 /** A pod's start: contained like the rest of its node, and only where DRBD lets the volume be opened. */
-function startCopy(world: World, volume: Volume, index: number): void {
+function startCopy(world: World, volume: Mesh, index: number): void {
   const node = world.nodes[index]
   if (!node || node.guard === 'kill') return
-  attach(volume, index)
-  if (!mayOpen(volume, index)) return
+  attachUser(volume, index)
+  if (!mayOpenMesh(volume, index)) return
   world.strike('starting', node)
   if (!node.isPowered || !node.hasBooted) return
-  open(volume, index)
+  openMesh(volume, index)
   const copy = newCopy(volume.vm, index, node.guard === 'pause' ? 'paused' : 'running', world.timeline.nowMs)
   world.copies.push(copy)
   world.count('starts')

@@ -33,7 +33,7 @@ export function startAgent(world: World, node: SimNode): void {
   node.startedAtMs = timeline.nowMs
   node.returns = []
   const bootNow = bootId(`${node.name}-boot${node.boot}`)
-  if (world.meshes.length > 0) node.storage = startStorage(node.storage, bootNow, node.disk.synced?.membership, localMs(world, node))
+  node.storage = startStorage(node.storage, bootNow, node.disk.synced?.membership, localMs(world, node))
   if (node.disk.synced?.membership) noteRemembered(world, node.disk.synced.membership)
   node.state = start({
     self: {

@@ -4,7 +4,7 @@ import { isFencedInTruth } from '../observer/writers.ts'
 import { copyAnew, replaceEvicted } from '../world/mesh-changes.ts'
 import { type MeshEvents, turnMesh } from '../world/mesh-kernel.ts'
 import { endTo, feedOf, linkedPeers, type Mesh, type MeshSide } from '../world/mesh.ts'
-import { contains } from '../world/pair.ts'
+import { contains } from '../world/writes.ts'
 import { reachesApi } from '../world/links.ts'
 import type { World } from '../world/world.ts'
 
@@ -16,7 +16,7 @@ const DECIDED_AFTER_MS = 20_000
 export function turnMeshes(world: World, known: Omit<MeshEvents, 'isRaceLost' | 'split' | 'givenUp'>): void {
   const events: MeshEvents = {
     ...known,
-    isRaceLost: () => world.random.chance(RACE_SHARE),
+    isRaceLost: () => world.storageRandom.chance(RACE_SHARE),
     split: (mesh) => {
       world.count('split brains')
       if (mesh.isFreezeMode && !mesh.hasWrittenAlone) violate(world, 'lost-write', `vm${mesh.vm}: split brain in freeze mode`)
@@ -30,7 +30,7 @@ export function turnMeshes(world: World, known: Omit<MeshEvents, 'isRaceLost' | 
       violate(world, 'P4 no stale start', `vm${mesh.vm}: ${at} gives up writes that are not on ${by}, and were acknowledged for long`)
     },
   }
-  for (const mesh of world.meshes) {
+  for (const mesh of world.volumes) {
     for (const side of mesh.sides) if (!side.isUp) bringUp(world, side)
     turnMesh(mesh, events)
     decideSplits(world, mesh, events)
@@ -107,6 +107,6 @@ function bringUp(world: World, side: MeshSide): void {
   const node = world.nodes[side.node]
   if (!node?.isPowered || !node.hasBooted) return
   const [low, high] = world.options.storage?.upMs ?? [0, 0]
-  if (side.upAtMs === Infinity) side.upAtMs = world.timeline.nowMs + world.random.between(low, high)
+  if (side.upAtMs === Infinity) side.upAtMs = world.timeline.nowMs + world.storageRandom.between(low, high)
   side.isUp = world.timeline.nowMs >= side.upAtMs
 }

@@ -2,7 +2,8 @@
 import { bindPod } from '../world/api.ts'
 import { liveCopy, newCopy } from '../world/copies.ts'
 import { reachesApi, storagePasses } from '../world/links.ts'
-import { close, isReadyToMove, migrationTarget, open } from '../world/volumes.ts'
+import { closeMesh, openMesh } from '../world/mesh.ts'
+import { isReadyToMove, migrationTarget } from '../world/volumes.ts'
 import type { World } from '../world/world.ts'
 import { forget, kill, setCopy } from './workloads.ts'
 
@@ -19,7 +20,7 @@ export function migrate(world: World, vm: number): void {
     target !== undefined &&
     reachesApi(world, source) &&
     reachesApi(world, target) &&
-    isReadyToMove(volume, from, to) &&
+    isReadyToMove(volume, from) &&
     storagePasses(world, from, to) &&
     source.guard === 'none' &&
     target.guard === 'none' &&
@@ -28,7 +29,7 @@ export function migrate(world: World, vm: number): void {
     liveCopy(world, vm, from)?.state === 'running'
   if (!isPossible() || !target || liveCopy(world, vm, to)) return
   volume.isMigrating = true
-  open(volume, to)
+  openMesh(volume, to)
   const incoming = newCopy(vm, to, 'incoming', world.timeline.nowMs)
   world.copies.push(incoming)
   world.count('migrations begun')
@@ -43,7 +44,7 @@ export function migrate(world: World, vm: number): void {
     }
     setCopy(world, outgoing, 'dead', 'moved')
     forget(world, outgoing)
-    close(volume, from)
+    closeMesh(volume, from)
     bindPod(world, vm, to)
     world.count('migrations done')
     setCopy(world, incoming, 'running', 'moved')

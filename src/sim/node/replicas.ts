@@ -57,11 +57,11 @@ function lookOf(world: World, node: SimNode): Look | undefined {
 
 /** Called at each tick of an agent that is awake. */
 export function tendReplicas(world: World, node: SimNode): void {
-  const look = world.meshes.length === 0 ? undefined : lookOf(world, node)
+  const look = lookOf(world, node)
   if (!look) return
   const { storage, membership, nowMs } = look
   if (isReliable(look.state) && storage.membership !== membership) learn(look)
-  const changes = world.meshes.reduce((sum, mesh) => sum + mesh.changes, 0)
+  const changes = world.volumes.reduce((sum, mesh) => sum + mesh.changes, 0)
   if (nowMs - storage.plannedAtMs < REVIEW_EVERY_MS && changes === storage.seenChanges) return
   storage.seenChanges = changes
   read(look)
@@ -129,12 +129,11 @@ export function storageFacts(world: World, node: SimNode): StorageFacts | undefi
   return look && factsOf(look)
 }
 
-/** What the protocol is told; undefined in a world of pairs. */
+/** The storage input of the protocol. */
 export function storageEvidence(
   world: World,
   node: SimNode,
-): { readonly connected: readonly NodeId[]; readonly isInSync: boolean; readonly mayDiverge: boolean } | undefined {
-  if (world.meshes.length === 0) return undefined
+): { readonly connected: readonly NodeId[]; readonly isInSync: boolean; readonly mayDiverge: boolean } {
   const look = lookOf(world, node)
   if (!look) return { connected: [], isInSync: false, mayDiverge: true }
   const { storage, membership, state, nowMs } = look
@@ -182,7 +181,7 @@ function plan(look: Look): void {
 
 function run({ world, node, storage, nowMs }: Look, command: DrbdCommand, why: string): void {
   const vm = vmOfResource(command.resource)
-  const mesh = world.meshes[vm]
+  const mesh = world.volumes[vm]
   const side = mesh && meshSideOn(mesh, node.index)
   if (!mesh || !side) return
   storage.kept = { ...storage.kept, ...marksBefore(storage.kept, command) }
@@ -242,7 +241,7 @@ function deliverReport(world: World, from: SimNode, receiver: SimNode, page: Sto
   const { incarnation, name, life } = from
   const receiverLife = receiver.life
   if (world.twins.size > 0 && believedTwin(world, from, receiver.name)) return
-  world.network.travel(from.index, receiver.index, 'heartbeat', () => {
+  const arrive = (): void => {
     const isOvertaken = (receiver.heardOf.get(from.index)?.life ?? 0) > life
     if (!receiver.state || receiver.life !== receiverLife || isDeaf(world, receiver) || isOvertaken || !knowsAddress(receiver, from)) return
     if (world.believed.size + world.twins.size > 0 && !isTaken(world, receiver, from, String(life))) return
@@ -253,7 +252,8 @@ function deliverReport(world: World, from: SimNode, receiver: SimNode, page: Sto
       const complete = storage.reports.complete.get(name)
       if (complete && isCurrent(complete, receiver.state?.durable.membership)) storage.lastReports.set(name, complete)
     })
-  })
+  }
+  world.network.travel(from.index, receiver.index, 'heartbeat', arrive, world.storageRandom)
 }
 
 /** Part of a kill, before it is stated: others write on. */
@@ -270,7 +270,7 @@ export function useReplicas(world: World, node: SimNode, by: string): void {
     if (!answer.isApproved) continue
     look.storage.kept = { ...look.storage.kept, approved: new Map(look.storage.kept.approved).set(resource.name, answer.approval) }
     world.count('replicas that an operator has used')
-    const mesh = world.meshes[vmOfResource(resource.name)]
+    const mesh = world.volumes[vmOfResource(resource.name)]
     const head = mesh && meshSideOn(mesh, node.index)?.head
     if (!mesh) continue
     // What it lacks is given up.

@@ -12,7 +12,6 @@ import { pet, petEveryMs } from './petting.ts'
 import { localMs, whenAwake } from './process.ts'
 import { letReturn } from './returning.ts'
 import { storageEvidence, tendReplicas } from './replicas.ts'
-import { connectedPeers, isInSync, mayDiverge, takeOverVolumes } from './takeover.ts'
 
 const STORAGE_READ_MS = 500
 
@@ -72,11 +71,7 @@ function tickOf(world: World, node: SimNode): () => void {
       lookUpAddresses(world, node)
       followLabel(world, node)
       world.feed(node, { kind: 'api', isReachable: reachesApi(world, node) })
-      const evidence = storageEvidence(world, node) ?? {
-        connected: connectedPeers(world, node),
-        isInSync: isInSync(world, node),
-        mayDiverge: mayDiverge(world, node),
-      }
+      const evidence = storageEvidence(world, node)
       world.feed(node, { kind: 'storage', ...evidence, isInSync: evidence.isInSync && mayVote(world, node) })
     }
     if (node.hasDropped) {
@@ -87,7 +82,6 @@ function tickOf(world: World, node: SimNode): () => void {
     if (node.life !== life) return
     checkProofs(world, node)
     warnOfPermit(world, node)
-    takeOverVolumes(world, node)
     tendReplicas(world, node)
     if (world.datastore) tendDatastore(world, node)
     if (node.life === life) executeFences(world, node)

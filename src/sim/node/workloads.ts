@@ -3,10 +3,12 @@ import { checkKilled } from '../observer/kills.ts'
 import { violate } from '../observer/violations.ts'
 import { checkStart, checkWriters } from '../observer/writers.ts'
 import { isLive } from '../world/copies.ts'
-import { close, hasFreezeModeOn, reboot, type Volume } from '../world/volumes.ts'
+import { closeMesh, type Mesh } from '../world/mesh.ts'
+import { rebootMesh } from '../world/mesh-changes.ts'
+import { hasFreezeModeOn } from '../world/volumes.ts'
 import type { Copy, SimNode, World } from '../world/world.ts'
 
-const volumeOf = (world: World, vm: number): Volume | undefined => world.volumes[vm]
+const volumeOf = (world: World, vm: number): Mesh | undefined => world.volumes[vm]
 
 export function setCopy(world: World, copy: Copy, state: Copy['state'], why: string): void {
   if (copy.state === state || copy.state === 'dead' || (copy.state === 'draining' && state !== 'dead')) return
@@ -32,7 +34,7 @@ export function kill(world: World, copy: Copy, why: string): void {
   setCopy(world, copy, 'dead', why)
   const volume = volumeOf(world, copy.vm)
   if (volume && !world.copies.some((other) => other !== copy && other.vm === copy.vm && other.node === copy.node && isLive(other)))
-    close(volume, copy.node)
+    closeMesh(volume, copy.node)
   forget(world, copy)
   if (isEnded) checkKilled(world, copy, why)
 }
@@ -56,6 +58,6 @@ export function killCopiesAtReset(world: World, node: SimNode): void {
     }
   }
   for (const volume of world.volumes) {
-    if (reboot(volume, node.index, world.options.isFreezeMode)) volume.isMigrating = false
+    if (rebootMesh(volume, node.index)) volume.isMigrating = false
   }
 }

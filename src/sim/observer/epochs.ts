@@ -15,7 +15,7 @@ import {
 } from '../../protocol/membership.ts'
 import type { Accepted, Ballot, Register } from '../../protocol/messages.ts'
 import { otherInstance } from '../world/datastore.ts'
-import { giveUp, nodesOf } from '../world/volumes.ts'
+import { giveUp } from '../world/volumes.ts'
 import type { SimNode, World } from '../world/world.ts'
 import { giveUpWrites } from './datastore.ts'
 import { checkRegister, checkUnfenced } from './invariants.ts'
@@ -42,7 +42,7 @@ export function noteLearned(world: World, node: SimNode, membership: Membership)
   if (!isForced(membership)) return noteRemembered(world, membership)
   // It fences anew whoever was fenced.
   const lost = fencedNodes(membership).map((name) => world.nodeByName.get(name)?.index)
-  for (const volume of world.volumes) if (nodesOf(volume).some((index) => lost.includes(index))) giveUp(volume)
+  for (const volume of world.volumes) if (volume.sides.some(({ node: index }) => lost.includes(index))) giveUp(volume)
   const { datastore } = world
   if (datastore && lost.includes(datastore.current.node)) giveUpWrites(datastore, otherInstance(datastore, datastore.current))
 }

@@ -78,8 +78,8 @@ const excuses: readonly Excuse[] = [
   },
   {
     name: 'only an operator can say that its peer has stopped',
-    holds: (world, state, peer) => {
-      if (world.meshes.length === 0 || !isFenced(state, peer)) return false
+    holds: (_, state, peer) => {
+      if (!isFenced(state, peer)) return false
       const proof = nodeProof(state, peer.name, state.process.lastTickMs)
       return !proof.isProved && proof.readyAtMs === undefined
     },

@@ -2,8 +2,8 @@
 import { isMajority, memberOf, votesOf } from '../../protocol/membership.ts'
 import { silentAfterMs } from '../../protocol/timings.ts'
 import { isLive, isWriting } from '../world/copies.ts'
-import { sideOn } from '../world/pair.ts'
-import { hasNewestOn, missedOn, replicaNodesOf, type Volume } from '../world/volumes.ts'
+import type { Mesh } from '../world/mesh.ts'
+import { hasNewestOn, missedOn, replicaNodesOf } from '../world/volumes.ts'
 import type { State } from '../../protocol/state.ts'
 import { waitsForOperator } from '../world/agent-storage.ts'
 import type { Copy, World } from '../world/world.ts'
@@ -56,8 +56,7 @@ function mustWrite(world: World, copy: Copy): boolean {
   const known = state?.durable.membership
   if (!node || !volume || !known || !isLive(copy) || copy.state === 'incoming' || world.api.placement[copy.vm] !== copy.node) return false
   const { nowMs } = world.timeline
-  if ((volume.kind === 'pair' && sideOn(volume, copy.node)?.state !== 'UpToDate') || node.wellSinceMs > nowMs || node.stuckUntilMs > nowMs)
-    return false
+  if (node.wellSinceMs > nowMs || node.stuckUntilMs > nowMs) return false
   const latest = world.observer.latest ?? world.genesis
   const member = memberOf(latest, node.name)
   if (!member || member.standing === 'fenced' || member.isInMaintenance || member.incarnation !== node.incarnation) return false
@@ -67,7 +66,7 @@ function mustWrite(world: World, copy: Copy): boolean {
   // Who has not learned the last epoch needs the votes of the one that it knows.
   if (!group || ![known, latest].every((membership) => isMajority(votesOf(membership), (voter) => group.voters.has(voter)))) return false
   const survivors = group.nodes.filter(({ name }) => memberOf(latest, name)?.standing !== 'fenced')
-  if (volume.kind === 'mesh' && !hasNewestOn(volume, new Set(survivors.map(({ index }) => index)))) return false
+  if (!hasNewestOn(volume, new Set(survivors.map(({ index }) => index)))) return false
   if (isBlocked(world, latest, node, group.nodes, group.voters)) return false
   const excuse = excuseOf(world, state, volume, copy.node)
   if (excuse === undefined) return true
@@ -76,11 +75,10 @@ function mustWrite(world: World, copy: Copy): boolean {
   return false
 }
 
-function excuseOf(world: World, state: State, volume: Volume, index: number): string | undefined {
-  const blockedBy =
-    volume.kind === 'pair'
-      ? sideOn(volume, index)?.blockedBy
-      : volume.sides.map(({ node }) => waitsForOperator(world.nodes[node]?.storage, volume.vm)).find((reason) => reason !== undefined)
+function excuseOf(world: World, state: State, volume: Mesh, index: number): string | undefined {
+  const blockedBy = volume.sides
+    .map(({ node }) => waitsForOperator(world.nodes[node]?.storage, volume.vm))
+    .find((reason) => reason !== undefined)
   for (const other of missedOn(volume, index)) {
     const peer = world.nodes[other]
     // Nobody waits for who has no disk, unless it is fenced: then it must have stopped.

@@ -4,8 +4,9 @@ import { hasPermit } from '../../protocol/running.ts'
 import type { Effect } from '../../protocol/state.ts'
 import { readClock } from '../world/clock.ts'
 import { canWrite } from '../world/copies.ts'
-import { contains } from '../world/pair.ts'
-import { readOn, type Volume } from '../world/volumes.ts'
+import { contains } from '../world/writes.ts'
+import type { Mesh } from '../world/mesh.ts'
+import { readOn } from '../world/volumes.ts'
 import type { Copy, SimNode, World } from '../world/world.ts'
 import { violate } from './violations.ts'
 
@@ -25,7 +26,7 @@ export function checkWriters(world: World, vm: number): void {
 }
 
 /** @param isOrdered by a failover, and not by Kubernetes itself. */
-export function checkStart(world: World, volume: Volume, index: number, isOrdered: boolean): void {
+export function checkStart(world: World, volume: Mesh, index: number, isOrdered: boolean): void {
   const name = world.nodes[index]?.name
   const { head, state, fault } = readOn(volume, index, isOrdered, (node) => isFencedInTruth(world, node))
   // Not by what DRBD says of the replica, which it says wrongly of one that was left behind: by what is in it.
@@ -35,7 +36,7 @@ export function checkStart(world: World, volume: Volume, index: number, isOrdere
   if (state === 'none' || contains(head, missed)) return
   if (fault !== undefined) {
     world.count(`stale start: ${fault}`)
-    if (volume.kind === 'mesh') volume.hasWrittenAlone = true
+    volume.hasWrittenAlone = true
   } else
     violate(
       world,

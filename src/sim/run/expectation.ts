@@ -1,7 +1,6 @@
 /** Whether a scenario's expectation holds in the virtual world: who is fenced, which VMs run where, and whether they are the copies of the beginning. */
 import { type Expectation, nodesOf, type ScenarioFile } from '../../scenario/file.ts'
 import { isLive, isWriting } from '../world/copies.ts'
-import { homeOf } from '../world/volumes.ts'
 import type { World } from '../world/world.ts'
 
 /** Something to look at when its time has come: what is wrong then, undefined: nothing. */
@@ -30,7 +29,7 @@ function unmet(
   const downNodes = nodesOf(file, down)
   for (const volume of world.volumes) {
     const { vm } = volume
-    const home = world.nodes[homeOf(volume)]?.name
+    const home = world.nodes[volume.home]?.name
     const isDown = run.length === 0 || (home !== undefined && downNodes.includes(home))
     const running = world.copies
       .filter((copy) => copy.vm === vm && isWriting(copy, world.timeline.nowMs))

@@ -16,11 +16,10 @@ import { createDisk } from '../world/disk.ts'
 import { createNetwork } from '../world/network.ts'
 import { createObservations } from '../world/observations.ts'
 import { createMesh, type Mesh } from '../world/mesh.ts'
-import { createVolume, type Pair } from '../world/pair.ts'
 import { createTimeline } from '../world/timeline.ts'
 import { createWitness } from '../world/witness.ts'
-import { homeOf } from '../world/volumes.ts'
 import type { SimApi, SimNode, World } from '../world/world.ts'
+import { pairsOn } from '../schedule/storage-worlds.ts'
 
 export function createWorld(schedule: Schedule, isTracing: boolean): World {
   const { options } = schedule
@@ -37,8 +36,6 @@ export function createWorld(schedule: Schedule, isTracing: boolean): World {
     options.hasWitness ? 'w0' : undefined,
     options.newestFormat === 1 ? undefined : { format: options.newestFormat ?? SPOKEN.most, times: options.timings },
   )
-  const pairs = options.storage ? [] : createPairs(options, nodes)
-  const meshes = createMeshes(options, nodes)
   const planned = new Map<Moment, number>()
   for (const { moment } of schedule.strikes) planned.set(moment, 0)
   const world: World = {
@@ -46,6 +43,7 @@ export function createWorld(schedule: Schedule, isTracing: boolean): World {
     schedule,
     timeline,
     random,
+    storageRandom: randomFrom(Math.imul(options.seed, 86_028_121) + 31),
     nodes,
     nodeByName: new Map(nodes.map((node) => [node.name, node])),
     network: createNetwork(sites, nodes.length, options.paths, timeline, random),
@@ -54,9 +52,7 @@ export function createWorld(schedule: Schedule, isTracing: boolean): World {
     apiSite: nodes.length + 1,
     api: createApi(),
     datastore: datastoreOf(options, nodes),
-    volumes: [...pairs, ...meshes],
-    pairs,
-    meshes,
+    volumes: createMeshes(options, nodes),
     copies: [],
     ordered: new Set(),
     twins: new Map(),
@@ -83,7 +79,7 @@ export function createWorld(schedule: Schedule, isTracing: boolean): World {
     reset: (node, reason) => resetNode(world, node, reason),
   }
   if (!options.hasWitness) world.witness.isUp = false
-  for (const volume of world.volumes) world.api.placement[volume.vm] = homeOf(volume)
+  for (const volume of world.volumes) world.api.placement[volume.vm] = volume.home
   for (const node of nodes) startAgent(world, node)
   startKernels(world)
   startKubelets(world)
@@ -181,27 +177,21 @@ function createNodes(options: WorldOptions, random: Random): SimNode[] {
   return nodes
 }
 
-/** Each VM at home on one node, its second replica in another room. */
-function createPairs(options: WorldOptions, nodes: readonly SimNode[]): Pair[] {
-  const volumes: Pair[] = []
-  for (let vm = 0; vm < options.vms; vm++) {
-    const home = nodes[vm % nodes.length]
-    const elsewhere = nodes.filter((node) => node.room !== home?.room)
-    const second = elsewhere[(vm * 7 + 3) % elsewhere.length]
-    if (home && second) volumes.push(createVolume(vm, [home.index, second.index], options.isFreezeMode))
-  }
-  return volumes
-}
-
 function datastoreOf({ datastore }: WorldOptions, nodes: readonly SimNode[]): SimDatastore | undefined {
   const [primary = -1, standby = -1] = datastore?.nodes.map((name) => nodes.findIndex((node) => node.name === name)) ?? []
   return datastore && createDatastore([primary, standby], datastore)
 }
 
-function createMeshes({ storage, isFreezeMode }: WorldOptions, nodes: readonly SimNode[]): Mesh[] {
+function createMeshes({ storage, isFreezeMode, vms }: WorldOptions, nodes: readonly SimNode[]): Mesh[] {
   const indexOf = (name: string): number => nodes.findIndex((node) => node.name === name)
   const all = nodes.map(({ index }) => index)
-  return (storage?.volumes ?? []).map(({ home, replicas, tieBreaker }, vm) => {
+  return (
+    storage?.volumes ??
+    pairsOn(
+      nodes.map(({ name }) => name),
+      vms,
+    )
+  ).map(({ home, replicas, tieBreaker }, vm) => {
     const layout = {
       home: indexOf(home),
       replicas: replicas.map(indexOf),

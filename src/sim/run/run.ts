@@ -14,7 +14,8 @@ import type { Fault, Schedule } from '../schedule/schedule.ts'
 import type { Property, Violation } from '../world/observations.ts'
 import { waitsForOperator } from '../world/agent-storage.ts'
 import { isWriting } from '../world/copies.ts'
-import { outOfStep, mayOpen, replicaNodesOf, type Volume } from '../world/volumes.ts'
+import { mayOpenMesh, type Mesh } from '../world/mesh.ts'
+import { outOfStep, replicaNodesOf } from '../world/volumes.ts'
 import type { World } from '../world/world.ts'
 import type { Checkpoint } from './expectation.ts'
 import { createWorld } from './make-world.ts'
@@ -200,15 +201,14 @@ function unexecuted(world: World): string | undefined {
 }
 
 /** Some survivor can open it, and its agent does not doubt it. */
-const isFreeElsewhere = ({ api, nodes }: World, volume: Volume, index: number): boolean =>
+const isFreeElsewhere = ({ api, nodes }: World, volume: Mesh, index: number): boolean =>
   volume.sides.some(
     (side) =>
       side.node !== index &&
-      mayOpen(volume, side.node) &&
+      mayOpenMesh(volume, side.node) &&
       !api.taints.has(side.node) &&
-      ('wasUpToDate' in side
-        ? side.wasUpToDate
-        : side.part === 'replica' && waitsForOperator(nodes[side.node]?.storage, volume.vm) === undefined),
+      side.part === 'replica' &&
+      waitsForOperator(nodes[side.node]?.storage, volume.vm) === undefined,
   )
 
 function notBack(world: World): string | undefined {

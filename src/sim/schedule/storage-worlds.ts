@@ -23,6 +23,14 @@ export function storageWorldOf(seed: number, nodes: readonly string[], { vms }: 
 
 const isSameRoom = (a: string, b: string): boolean => a.startsWith(b.slice(0, 1))
 
+/** Two replicas in different rooms and no tie-breaker, as LINSTOR places them with `replicasOnDifferent` and two zones. */
+export const pairsOn = (nodes: readonly string[], vms: number): readonly VolumePlan[] =>
+  Array.from({ length: vms }, (_, vm) => {
+    const home = nodes[vm % nodes.length] ?? ''
+    const elsewhere = nodes.filter((node) => !isSameRoom(node, home))
+    return { home, replicas: [home, elsewhere[(vm * 7 + 3) % elsewhere.length] ?? ''] }
+  })
+
 function volumeOf(random: Random, nodes: readonly string[], vm: number): VolumePlan {
   const first = nodes[vm % nodes.length] ?? ''
   const second = random.pick(nodes.filter((node) => !isSameRoom(node, first)))

@@ -1,5 +1,5 @@
 /** What the copies of a virtual machine are, and what each may write. */
-import { canWriteOn } from './volumes.ts'
+import { isMeshWritable } from './mesh.ts'
 import type { Copy, SimNode, World } from './world.ts'
 
 export const isLive = (copy: Copy): boolean => copy.state === 'running' || copy.state === 'paused' || copy.state === 'incoming'
@@ -34,5 +34,5 @@ export function canWrite(world: World, copy: Copy): boolean {
   if (copy.state === 'draining') return true
   if (copy.state !== 'running') return false
   const volume = world.volumes[copy.vm]
-  return volume !== undefined && canWriteOn(volume, copy.node)
+  return volume !== undefined && isMeshWritable(volume, copy.node)
 }

@@ -14,7 +14,7 @@ import {
   openMesh,
 } from './mesh.ts'
 import { loseEnd } from './mesh-kernel.ts'
-import { contains, type Write } from './pair.ts'
+import { contains, type Write } from './writes.ts'
 
 const nobody = { frozen: () => undefined }
 

@@ -1,6 +1,6 @@
 /** DRBD's kernels of one volume on several nodes: peers that are lost and met again, resyncs, and what each makes of its own disk. */
 import { endTo, feedOf, isReadByWriter, linkedPeer, linkedPeers, type Mesh, type MeshEnd, type MeshSide, meshSideOn } from './mesh.ts'
-import { contains } from './pair.ts'
+import { contains } from './writes.ts'
 
 export interface MeshEvents {
   readonly nowMs: number

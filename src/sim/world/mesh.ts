@@ -2,7 +2,7 @@
  * A volume as DRBD keeps it on several nodes, protocol C: one to three replicas, a tie-breaker, and users without a disk. Each end of a connection has a
  * view of its own. What a kernel does there was seen on DRBD 9.2.18 (docs/protocol/freeze-mode.md).
  */
-import { keepAloneWrite, type Write } from './pair.ts'
+import { keepAloneWrite, type Write, type WriteHistory } from './writes.ts'
 
 export type MeshDisk = 'UpToDate' | 'Consistent' | 'Outdated' | 'Inconsistent' | 'Diskless'
 
@@ -53,8 +53,7 @@ export interface MeshSide {
   ends: MeshEnd[]
 }
 
-export interface Mesh {
-  readonly kind: 'mesh'
+export interface Mesh extends WriteHistory {
   readonly vm: number
   /** Where its VM is started first. */
   readonly home: number
@@ -71,12 +70,6 @@ export interface Mesh {
   hasWrittenAlone: boolean
   /** The next Outdated replica that meets a frozen Primary is skipped by it. */
   isRaceDue: boolean
-  /** As of a pair. */
-  acknowledged: Write | undefined
-  binding: Write | undefined
-  shared: Write | undefined
-  /** Acknowledged without some replica, each with its time: the newest of about every second, while they are too young to be binding. */
-  aloneWrites: readonly { readonly write: Write; readonly atMs: number }[]
 }
 
 export interface MeshLayout {
@@ -132,7 +125,6 @@ export function createMesh(
   for (const side of sides) side.ends = sides.filter((one) => one !== side).map(({ node }) => newEnd(options, node, 'Connected'))
   const history = { acknowledged: undefined, binding: undefined, shared: undefined, aloneWrites: [] }
   return {
-    kind: 'mesh',
     vm,
     home,
     nodes,
@@ -286,5 +278,5 @@ function acknowledge(mesh: Mesh, side: MeshSide, written: Write, isLostFor: (nod
     mesh.aloneWrites = []
     return
   }
-  keepAloneWrite(mesh, mesh, written, nowMs)
+  keepAloneWrite(mesh, written, nowMs)
 }

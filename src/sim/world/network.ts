@@ -20,8 +20,8 @@ export interface Network {
   link(from: number, to: number, path: number): Link
   change(from: number, to: number, path: number | undefined, change: Partial<Link>): void
   heal(): void
-  /** `arrive` runs once for each copy that gets through, over every path. */
-  travel(from: number, to: number, traffic: Traffic, arrive: () => void): void
+  /** `arrive` runs once for each copy that gets through, over every path. `stream` replaces the network's own random numbers. */
+  travel(from: number, to: number, traffic: Traffic, arrive: () => void, stream?: Random): void
   /** Since when messages have been passing both ways on at least one path, Infinity: they do not. */
   contactSinceMs(a: number, b: number): number
   /** Whether a stream (storage, API) passes now on the given path. */
@@ -43,7 +43,7 @@ export const freshLink = (): Omit<Link, 'goodSinceMs'> => ({
   filters: unfiltered,
 })
 
-export function createNetwork(sites: readonly string[], nodes: number, paths: number, timeline: Timeline, random: Random): Network {
+export function createNetwork(sites: readonly string[], nodes: number, paths: number, timeline: Timeline, own: Random): Network {
   const size = sites.length
   const fresh = (): Link => ({ ...freshLink(), goodSinceMs: 0 })
   const links = Array.from({ length: paths }, () => Array.from({ length: size * size }, fresh))
@@ -74,7 +74,7 @@ export function createNetwork(sites: readonly string[], nodes: number, paths: nu
           if (!wasGood) one.goodSinceMs = timeline.nowMs
         }
     },
-    travel: (from, to, traffic, arrive) => {
+    travel: (from, to, traffic, arrive, random = own) => {
       const count = pathsOf(from, to)
       for (let p = 0; p < count; p++) {
         const one = link(from, to, p)

@@ -16,9 +16,7 @@ import type { Observations } from './observations.ts'
 import type { AgentStorage } from './agent-storage.ts'
 import type { SimDatastore } from './datastore.ts'
 import type { Mesh } from './mesh.ts'
-import type { Pair } from './pair.ts'
 import type { Timeline } from './timeline.ts'
-import type { Volume } from './volumes.ts'
 import type { SimWitness } from './witness.ts'
 
 type Tolerations = Snapshot['pods'][number]['tolerations']
@@ -107,7 +105,7 @@ export interface SimNode {
   /** What its agent knows of those who may come back by themselves. */
   returns: readonly NodeReturn[]
   permitWarnedMs: number
-  /** Of volumes that several nodes have; undefined where there are only pairs. */
+  /** Undefined until the first agent starts on this disk. */
   storage: AgentStorage | undefined
   /** Until then drbdsetup answers nothing new. */
   stuckReadsUntilMs: number
@@ -185,6 +183,8 @@ export interface World {
   readonly schedule: Schedule
   readonly timeline: Timeline
   readonly random: Random
+  /** A separate stream, so that one more storage report does not change the timing of everything else. */
+  readonly storageRandom: Random
   readonly nodes: readonly SimNode[]
   readonly nodeByName: ReadonlyMap<string, SimNode>
   readonly network: Network
@@ -194,10 +194,8 @@ export interface World {
   readonly api: SimApi
   /** Undefined: nothing here takes the API server's objects away. */
   readonly datastore: SimDatastore | undefined
-  /** By VM: `pairs` or `meshes`. */
-  readonly volumes: readonly Volume[]
-  readonly pairs: readonly Pair[]
-  readonly meshes: readonly Mesh[]
+  /** By VM. */
+  readonly volumes: readonly Mesh[]
   readonly copies: Copy[]
   /** VMs that a failover has ordered elsewhere, and that have not started since. */
   readonly ordered: Set<number>
