@@ -4,8 +4,8 @@ import { runSchedule } from '../../src/sim/run/run.ts'
 import { directed } from './directed.ts'
 import { buildMutant, withoutInvariants } from './mutant.ts'
 
-/** A few orders of the same story. */
-const SEEDS = 4
+/** Orders of the same faults. The search ends at the first one that catches the mutation. */
+const SEEDS = 40
 
 describe('a directed schedule', () => {
   it('is there for each mutation once', () => {

@@ -1,7 +1,7 @@
 /** Mutations that a schedule misses which once failed and was kept (remembered.jsonl). */
 import type { Schedule } from '../../src/sim/schedule/schedule.ts'
 import { edit } from '../support/mutation.ts'
-import type { DirectedMutation } from './mutant.ts'
+import { type DirectedMutation, reordered } from './mutant.ts'
 import { rememberedAs } from './remembered.ts'
 
 /** What was remembered, in another order of what happens at one time. */
@@ -10,8 +10,10 @@ function anewAs(name: string, seed: number): Schedule {
   return { ...rest, options: { ...options, seed } }
 }
 
-/** Just as it was remembered. */
-const replayed = (name: string): Pick<DirectedMutation, 'schedule' | 'seeds'> => ({ schedule: () => rememberedAs(name), seeds: 1 })
+/** As it was remembered, and then in other orders. */
+const replayed = (name: string): Pick<DirectedMutation, 'schedule' | 'seeds'> => ({
+  schedule: (seed) => reordered(rememberedAs(name), seed),
+})
 
 export const keptMutations: readonly DirectedMutation[] = [
   {

@@ -33,7 +33,7 @@ export interface DirectedMutation {
   readonly edits: readonly Edit[]
   readonly caughtBy: Property
   readonly schedule: DirectedSchedule
-  /** How many seeds are tried; 4 where it is not said. */
+  /** How many seeds are tried; 40 by default. */
   readonly seeds?: number
 }
 
@@ -83,6 +83,19 @@ export function firstFailure(
     } catch (error) {
       return { seed, property: 'crash', text: String(error) }
     }
+  }
+  return undefined
+}
+
+/** The same faults with other message delays and clocks. Order 1 is the schedule itself. */
+export const reordered = (schedule: Schedule, order: number): Schedule =>
+  order === 1 ? schedule : { ...schedule, options: { ...schedule.options, seed: order } }
+
+/** Any change to the simulator shifts its random numbers. Faults that caught a mutation once usually still do so in another order. */
+export function catchReordered(simulator: Simulator, seed: number, property: Property, orders: number): Caught | undefined {
+  for (let order = 1; order <= orders; order++) {
+    const caught = firstFailure(simulator, 'hostile', [seed], (schedule) => reordered(schedule, order))
+    if (caught?.property === property) return caught
   }
   return undefined
 }

@@ -4,13 +4,14 @@ import { generate } from '../../src/sim/schedule/generate.ts'
 import type { Property } from '../../src/sim/world/observations.ts'
 import { runSchedule } from '../../src/sim/run/run.ts'
 import { directed } from './directed.ts'
-import { buildMutant, type Caught, firstFailure, withoutInvariants } from './mutant.ts'
+import { buildMutant, type Caught, catchReordered, firstFailure, withoutInvariants } from './mutant.ts'
 import { mutations } from './mutations.ts'
 
 /** `SEARCH_SEEDS=600`: which seed, from the first on, catches each mutation? Instead of from the one that is known. */
 const searchSeeds = Number(process.env['SEARCH_SEEDS'] ?? 0)
 /** A protocol that was changed on purpose may need another seed than the one that is known, but not many more. */
 const MORE = 300
+const ORDERS = 40
 const seedsFrom = (from: number, count: number): readonly number[] => Array.from({ length: count }, (_, i) => from + i)
 
 describe('ordinary hostile schedules', () => {
@@ -48,8 +49,8 @@ describe('ordinary hostile schedules', () => {
     'catch: $name',
     async ({ name, edits, caughtBy, firstSeed = 1 }) => {
       const mutant = await buildMutant(caughtBy === 'invariant' ? edits : [...edits, ...withoutInvariants])
-      const seeds = searchSeeds > 0 ? seedsFrom(1, searchSeeds) : [...seedsFrom(firstSeed, 1), ...seedsFrom(1, MORE)]
-      const caught = firstFailure(mutant, 'hostile', seeds)
+      const seeds = searchSeeds > 0 ? seedsFrom(1, searchSeeds) : seedsFrom(1, MORE)
+      const caught = catchReordered(mutant, firstSeed, caughtBy, searchSeeds > 0 ? 0 : ORDERS) ?? firstFailure(mutant, 'hostile', seeds)
       found.push({ name, caught })
       expect(caught, `the mutation survived ${seeds.length} seeds`).toBeDefined()
       expect(caught?.property).toBe(caughtBy)

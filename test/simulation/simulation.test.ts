@@ -54,7 +54,7 @@ describe('a simulated schedule', () => {
     const caught = firstFailure(
       mutant,
       'hostile',
-      Array.from({ length: 400 }, (_, i) => i + 8),
+      Array.from({ length: 400 }, (_, i) => i + 8).filter((one) => generate(one, 'hostile').planned.length > 8),
     )
     expect(caught).toBeDefined()
     if (!caught) return
