@@ -32,7 +32,7 @@ import { lostWithItsApi } from './datastore-schedules.ts'
 import { shutdownAborted, shutdownStuck } from './consent-schedules.ts'
 import { bornTwice, installedLongAgo, taughtWithoutMemory, watchdogOfBefore } from './memory-schedules.ts'
 import { quarantineWhileStopped, quarantineWithoutApi } from './quarantine-schedules.ts'
-import { aloneForLong } from './storage-schedules.ts'
+import { aloneForLong, unfencedWithoutResync } from './storage-schedules.ts'
 import { type Edit, edit } from '../support/mutation.ts'
 import { keptMutations } from './kept-mutations.ts'
 import { rememberedAs } from './remembered.ts'
@@ -101,6 +101,10 @@ export const directed: readonly DirectedMutation[] = [
     caughtBy: 'P1 single writer',
     schedule: shutdownStuck,
   },
+  ...[
+    'what a fenced node remembers of its replicas is not distrusted',
+    'nobody asks what is remembered of a replica from before the cut',
+  ].map((name) => ({ name, edits: editsOf(name), caughtBy: 'P4 no stale start' as const, schedule: unfencedWithoutResync })),
   {
     name: 'nobody asks for how long a lost room had written alone',
     edits: [edit('storage/drbd/doubt.ts', 'const MOST_LOST_MS = 10_000', 'const MOST_LOST_MS = Infinity')],
@@ -202,7 +206,11 @@ export const directed: readonly DirectedMutation[] = [
   },
   {
     name: 'a voter vouches for a watchdog by what was stated under other votes',
-    edits: oldStatementOfWatchdog,
+    // Room b also gets no vote while a voter sends no storage report.
+    edits: [
+      ...oldStatementOfWatchdog,
+      edit('storage/drbd/replicas/in-sync.ts', 'return isWell && voters.every(', 'return isWell || voters.every('),
+    ],
     caughtBy: 'P1 single writer',
     schedule: watchdogOfBefore,
   },

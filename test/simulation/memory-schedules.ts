@@ -7,6 +7,7 @@ import { cut, type DirectedSchedule, mend, scheduleOf } from './directed-schedul
  */
 export const watchdogOfBefore: DirectedSchedule = (seed) =>
   scheduleOf(seed, {
+    options: { vms: 1, storage: { volumes: [{ home: 'a1', replicas: ['a1', 'a2'] }], hasQuorum: false, upMs: [0, 0] } },
     // Believed until room b votes.
     timings: { restartMs: 12_000 },
     planned: [

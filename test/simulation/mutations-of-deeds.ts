@@ -76,7 +76,7 @@ export const mutationsOfDeeds: readonly Mutation[] = [
       nobodyAsksForTheTime,
     ],
     caughtBy: 'P4 no stale start',
-    firstSeed: 203,
+    firstSeed: undefined,
   },
   {
     // The planner in freeze mode, the data gate of a delete, and the storage proof.
@@ -87,19 +87,7 @@ export const mutationsOfDeeds: readonly Mutation[] = [
       edit('storage/drbd/doubt.ts', 'if (!known.isVouched)', 'if (view.nowMs < 0)'),
     ],
     caughtBy: 'P4 no stale start',
-    firstSeed: 1335,
-  },
-  {
-    name: 'a survivor does not cut its replicas off from those who are fenced',
-    edits: [
-      edit(
-        'storage/drbd/survivor.ts',
-        'for (const connection of connections.filter(({ peer }) => mustStayOut(view, peer))) {',
-        'for (const connection of connections.slice(0, 0)) {',
-      ),
-    ],
-    caughtBy: 'P4 no stale start',
-    firstSeed: 37,
+    firstSeed: undefined,
   },
   {
     name: 'a single node is never suspected',

@@ -127,7 +127,7 @@ export const mutations: readonly Mutation[] = [
   {
     name: 'a failed write is not tried again',
     edits: [edit('protocol/outbox.ts', 'if (state.disk.failure === undefined || state.disk.unsent.length === 0) return', 'return')],
-    caughtBy: 'P7 no stall',
+    caughtBy: 'P6 it ends',
     firstSeed: 161,
   },
   {

@@ -11,6 +11,17 @@ const awayButHeard = edit(
 
 export const storageMutations: readonly ScenarioMutation[] = [
   {
+    name: 'a survivor does not cut its replicas off from those who are fenced',
+    edits: [
+      edit(
+        'storage/drbd/survivor.ts',
+        'for (const connection of connections.filter(({ peer }) => mustStayOut(view, peer))) {',
+        'for (const connection of connections.slice(0, 0)) {',
+      ),
+    ],
+    scenario: 'diskless-vms-without-watchdog',
+  },
+  {
     name: 'a peer that LINSTOR took out of a volume is forgotten',
     edits: [
       edit(

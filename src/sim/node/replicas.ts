@@ -55,6 +55,21 @@ function lookOf(world: World, node: SimNode): Look | undefined {
   return state && storage && membership ? { world, node, storage, state, membership, nowMs: localMs(world, node) } : undefined
 }
 
+/** A run begins in a cluster that has long been healthy, so every replica is already confirmed by its peers. */
+export function confirmReplicas(world: World, node: SimNode): void {
+  const { storage } = node
+  const snapshot = storage && readDrbd(world, node, storage.snapshot, localMs(world, node))
+  if (!storage || snapshot?.kind !== 'known' || !world.isGenesisMade) return
+  const statement = { isConnected: true, isUpToDate: true, receivedAtMs: Infinity }
+  const statementOf = (peer: string) => (world.nodeByName.has(peer) ? statement : undefined)
+  const { memory } = afterReading(storage.kept.memory, { ...snapshot, readAtMs: -Infinity }, storage.seen, () => ({
+    mayTrust: true,
+    statementOf,
+    hasGivenUp: () => false,
+  }))
+  storage.kept = { ...storage.kept, memory }
+}
+
 /** Called at each tick of an agent that is awake. */
 export function tendReplicas(world: World, node: SimNode): void {
   const look = lookOf(world, node)

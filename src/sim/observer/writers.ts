@@ -28,7 +28,9 @@ export function checkWriters(world: World, vm: number): void {
 /** @param isOrdered by a failover, and not by Kubernetes itself. */
 export function checkStart(world: World, volume: Mesh, index: number, isOrdered: boolean): void {
   const name = world.nodes[index]?.name
-  const { head, state, fault } = readOn(volume, index, isOrdered, (node) => isFencedInTruth(world, node))
+  // A start from an outdated API server has no excuse either.
+  const isOurs = isOrdered || world.api.placement[volume.vm] !== index
+  const { head, state, fault } = readOn(volume, index, isOurs, (node) => isFencedInTruth(world, node))
   // Not by what DRBD says of the replica, which it says wrongly of one that was left behind: by what is in it.
   const { acknowledged, binding } = volume
   const missed = world.options.isFreezeMode && !contains(head, acknowledged) ? acknowledged : binding

@@ -20,6 +20,7 @@ import { createTimeline } from '../world/timeline.ts'
 import { createWitness } from '../world/witness.ts'
 import type { SimApi, SimNode, World } from '../world/world.ts'
 import { pairsOn } from '../schedule/storage-worlds.ts'
+import { confirmReplicas } from '../node/replicas.ts'
 
 export function createWorld(schedule: Schedule, isTracing: boolean): World {
   const { options } = schedule
@@ -81,6 +82,7 @@ export function createWorld(schedule: Schedule, isTracing: boolean): World {
   if (!options.hasWitness) world.witness.isUp = false
   for (const volume of world.volumes) world.api.placement[volume.vm] = volume.home
   for (const node of nodes) startAgent(world, node)
+  for (const node of nodes) confirmReplicas(world, node)
   startKernels(world)
   startKubelets(world)
   startBmcs(world)

@@ -10,6 +10,7 @@ steps:
   - { atMs: 120000, fault: { kind: power-on, target: a } }
   - { atMs: 200000, fault: { kind: power-on, target: b } }
 expect:
+  - { atMs: 39000, fenced: [], run: [a, b] }
   - { atMs: 380000, fenced: [a], run: [b] }
 untilMs: 380000
 repair: false
