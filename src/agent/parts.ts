@@ -60,7 +60,7 @@ export function createParts(surroundings: Surroundings): Parts {
   const { distrustReplicas, drbd } = storage
   const elseSecuredUntilMs = (): number => datastore?.securedUntilMs() ?? Infinity
   const guard = surroundings.isOnHost
-    ? guardOnHost(configuration.node)
+    ? guardOnHost(configuration.node, loop)
     : createGuard({ configuration, client, drbd, distrustReplicas, elseSecuredUntilMs, nowMs, state, feed, log, metrics })
   const fences = createFences({
     configuration,

@@ -80,6 +80,7 @@ export interface ByteReader {
   text(): string
   raw(size: number): Buffer
   rest(): Buffer
+  isAtEnd(): boolean
 }
 
 const strictUtf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
@@ -111,5 +112,6 @@ export function reader(bytes: Buffer): ByteReader {
     text: () => decodedUtf8(raw(raw(1).readUInt8())),
     raw,
     rest: () => raw(bytes.length - at),
+    isAtEnd: () => at === bytes.length,
   }
 }

@@ -93,6 +93,7 @@ const membershipShape = {
         confirmed: z.optional(confirmed),
         consented: z.optional(names),
         times: z.optional(timesSchema),
+        format: z.optional(count),
       }),
     )
     .check(z.maxLength(MOST_MEMBERS)),

@@ -56,6 +56,7 @@ const KIND_OF: ReadonlyMap<number, WireKind> = new Map(Object.entries(TYPE_OF).m
 export const kindOf = (type: number): WireKind | undefined => KIND_OF.get(type)
 
 const NO_WATCHDOG = -1
+const NO_GRACE = -1
 const MOST_DOORS = 2000
 const MOST_DEATHS = 2000
 const MOST_ORDERS = 4000
@@ -84,6 +85,13 @@ function writeStatement(out: ByteWriter, statement: Statement): void {
   out.count(statement.witnessVersion)
   const { isInSync, isLeaving, isApiReachable, isDryRun, isInformed, isAcked, isRestarting } = statement
   out.byte(flagsOf(isInSync, isLeaving, isApiReachable, isDryRun, isInformed, isAcked, isRestarting))
+  out.count(statement.graceMs ?? NO_GRACE)
+}
+
+/** Senders before format 3 end their message before this field. */
+function readGrace(from: ByteReader): Pick<Statement, 'graceMs'> {
+  const graceMs = from.isAtEnd() ? NO_GRACE : atLeast(from.count(), NO_GRACE)
+  return graceMs === NO_GRACE ? {} : { graceMs }
 }
 
 function readStatement(from: ByteReader): Statement {
@@ -104,6 +112,7 @@ function readStatement(from: ByteReader): Statement {
     isInformed: flag(4),
     isAcked: flag(5),
     isRestarting: flag(6),
+    ...readGrace(from),
   }
 }
 
@@ -132,10 +141,11 @@ function writeDoors(out: ByteWriter, doors: readonly DoorStatement[]): void {
     out.count(door.watchdogMs ?? NO_WATCHDOG)
     out.byte(flagsOf(door.isOfFormerVotes))
   }
+  for (const door of doors) out.count(door.graceMs ?? NO_GRACE)
 }
 
 function readDoors(from: ByteReader): readonly DoorStatement[] {
-  return Array.from({ length: from.short() }, () => {
+  const doors = Array.from({ length: from.short() }, () => {
     const node = nodeId(from.text())
     const ackedAgoMs = atLeast(from.real(), 0)
     const installedAgoMs = atLeast(from.real(), 0)
@@ -143,6 +153,7 @@ function readDoors(from: ByteReader): readonly DoorStatement[] {
     const isOfFormerVotes = flagsFrom(from.byte())(0)
     return { node, ackedAgoMs, installedAgoMs, watchdogMs: watchdogMs === NO_WATCHDOG ? undefined : watchdogMs, isOfFormerVotes }
   })
+  return doors.map((door) => ({ ...door, ...readGrace(from) }))
 }
 
 function writeEntry(out: ByteWriter, entry: StorageEntry): void {

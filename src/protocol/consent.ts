@@ -17,9 +17,20 @@ export const isLeaving = (state: State): boolean => state.process.isLeaving || w
 export const hasConsented = ({ durable: { membership, killedEpoch } }: State): boolean =>
   membership !== undefined && killedEpoch > membership.epoch
 
+/**
+ * The kill that this node states. While it is fenced or consents, the saved epoch counts only as long as this process finds it true: after a
+ * reboot the kubelet may have started pods again, and an earlier version did not wait for volumes.
+ */
+export function statedKill(state: State): number {
+  const { containment, workloads } = state.process
+  const isClaimed = state.epoch.own?.standing === 'fenced' || hasConsented(state)
+  const isTrue = (containment.level === 'kill' && containment.isVerified) || (workloads.areHeld && !workloads.isBlind)
+  return isClaimed && !isTrue ? -1 : state.durable.killedEpoch
+}
+
 /** What `node` states of itself, this one included, if it has consented to be fenced by the epoch after `now`. */
 function consentOf(state: State, now: Membership, node: NodeId): Pick<Statement, 'isLeaving'> | undefined {
-  if (node === state.self.node) return state.durable.killedEpoch > now.epoch ? { isLeaving: isLeaving(state) } : undefined
+  if (node === state.self.node) return statedKill(state) > now.epoch ? { isLeaving: isLeaving(state) } : undefined
   const contact = state.process.contacts.get(node)
   // Nearly always nobody has.
   if (!contact?.statement || contact.statement.killedEpoch <= now.epoch) return undefined

@@ -38,6 +38,8 @@ export interface Door {
   readonly watchdogMs: number | undefined
   /** The watchdog was stated while the votes before those that fenced the node counted. */
   readonly isOfFormerVotes: boolean
+  /** See `DoorStatement`. */
+  readonly graceMs?: number | undefined
 }
 
 /** Votes that counted for a while, until an epoch changed them. */

@@ -8,6 +8,7 @@ interface Known {
   /** Undefined: none that this voter may vouch for. */
   readonly watchdogMs: number | undefined
   readonly isOfFormerVotes: boolean
+  readonly graceMs: number | undefined
 }
 
 /**
@@ -19,19 +20,19 @@ export function knownWatchdog(state: State, membership: Membership, node: NodeId
   if (!statement || epoch === undefined) return keptWatchdog(state, memberOf(membership, node))
   const isStatedInTime = epoch >= (fence?.votesSinceEpoch ?? epochBeforeFence(membership, node))
   const isOfFormerVotes = !isStatedInTime && fence?.formerVotes !== undefined && epoch >= fence.formerVotes.sinceEpoch
-  return { watchdogMs: isStatedInTime || isOfFormerVotes ? statement.watchdogMs : undefined, isOfFormerVotes }
+  return { watchdogMs: isStatedInTime || isOfFormerVotes ? statement.watchdogMs : undefined, isOfFormerVotes, graceMs: statement.graceMs }
 }
 
 /** By the fence that it was written down with: no majority can have acked since that the watchdog is closed. */
 function keptWatchdog({ durable }: State, member: Member | undefined): Known {
   const kept = durable.watchdogs.find(({ node, fence }) => node === member?.node && fence === member.lastFence)
-  return { watchdogMs: kept?.watchdogMs, isOfFormerVotes: kept?.isOfFormerVotes === true }
+  return { watchdogMs: kept?.watchdogMs, isOfFormerVotes: kept?.isOfFormerVotes === true, graceMs: kept?.graceMs }
 }
 
 /** Of all that are fenced in `membership`, which this node is about to learn. */
 export const lostWatchdogs = (state: State, membership: Membership, fences: ReadonlyMap<NodeId, FenceView>): readonly LostWatchdog[] =>
   membership.members.flatMap(({ node, standing, lastFence }) => {
     if (standing !== 'fenced') return []
-    const { watchdogMs, isOfFormerVotes } = knownWatchdog(state, membership, node, fences.get(node))
-    return watchdogMs === undefined ? [] : [{ node, fence: lastFence, watchdogMs, isOfFormerVotes }]
+    const { watchdogMs, ...known } = knownWatchdog(state, membership, node, fences.get(node))
+    return watchdogMs === undefined ? [] : [{ node, fence: lastFence, watchdogMs, ...known }]
   })

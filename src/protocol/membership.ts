@@ -79,6 +79,8 @@ export interface FenceVotes {
   readonly confirmed?: Confirmation
   /** The longest that whom it fenced may have gone by. From format 2 on. */
   readonly times?: AgreedTimes
+  /** The format in force when the fence was chosen. From format 3 on. */
+  readonly format?: number
 }
 
 export interface Membership {
@@ -353,6 +355,7 @@ export function nextEpoch(now: Membership, change: Change): Membership {
     ...(confirmed && { confirmed }),
     ...(consented.length > 0 && { consented }),
     ...(now.proofTimes && { times: now.proofTimes }),
+    ...(now.format !== undefined && now.format >= 3 && { format: now.format }),
   }
   const fenceEpochs = new Set(members.filter((member) => member.standing === 'fenced').map((member) => member.lastFence))
   const fenceVotes = now.fenceVotes.filter((one) => fenceEpochs.has(one.epoch))

@@ -43,6 +43,11 @@ export interface Statement {
   readonly isDryRun: boolean
   /** This node would notice a room that goes on by itself: it heard all of them since it booted, or that is long ago. */
   readonly isInformed: boolean
+  /**
+   * How long this node may pet its watchdog without a permit while volumes are open; the timed proof adds it. Absent: an agent before format 3,
+   * whose kill and watchdog stop only processes and DRBD.
+   */
+  readonly graceMs?: number | undefined
 }
 
 export interface Heartbeat {
@@ -119,6 +124,8 @@ export interface DoorStatement {
   readonly watchdogMs: number | undefined
   /** The node stated that watchdog while the votes before those that fenced it counted: it stands only where a majority of those says so as well. */
   readonly isOfFormerVotes: boolean
+  /** As in `Statement`. Also absent when the voter is older than format 3. */
+  readonly graceMs?: number | undefined
 }
 
 export interface AcceptedAnswer {

@@ -87,6 +87,33 @@ export interface Candidate {
   readonly atMs: number
 }
 
+/** What the guard reports about this node's workloads. */
+export interface WorkloadFacts {
+  /** The kernel can write to a shared volume that is not DRBD, whatever its processes do. */
+  readonly hasOpenVolumes: boolean
+  /** The agent cannot see or cannot contain the pods. */
+  readonly isBlind: boolean
+  /** Something other than this agent keeps workloads from starting. */
+  readonly areHeld: boolean
+}
+
+/** What this node states about its own reset, from which heartbeat on, and which voters have acked it. */
+interface Terms {
+  readonly watchdogMs: number | undefined
+  readonly graceMs: number
+  readonly fromSequence: number
+  readonly ackedBy: Set<VoterKey>
+  isAcked: boolean
+}
+
+export const newTerms = (fromSequence: number, watchdogMs: number | undefined, graceMs: number): Terms => ({
+  watchdogMs,
+  graceMs,
+  fromSequence,
+  ackedBy: new Set(),
+  isAcked: false,
+})
+
 export interface ProcessState {
   readonly startedAtMs: number
   /** When this boot began, at the latest; -Infinity: long ago. */
@@ -120,6 +147,8 @@ export interface ProcessState {
   heartbeatAtMs: number
   /** Set while leaving: the heartbeat that first withdrew the watchdog, and who acked that or a later one. */
   withdrawal: { readonly fromSequence: number; readonly ackedBy: Set<VoterKey> } | undefined
+  terms: Terms
+  hasNeverStatedWatchdog: boolean
   isLeaving: boolean
   isHostStopping: boolean
   /** Since when a majority acks this node without a gap; Infinity: it does not. */
@@ -137,12 +166,15 @@ export interface ProcessState {
 
   // What may run here.
   hasHadPermit: boolean
+  /** When this node last saw that it had a permit. The grace period counts from here. */
+  permitSeenAtMs: number
   /** Since when a node that was un-fenced has the acks of a majority again, and after which fence. */
   quarantine: { readonly lastFence: number; readonly ackedAtMs: number; askedAtMs: number } | undefined
   containment: ContainmentState
 
   // What the shell reports.
   isApiReachable: boolean
+  workloads: WorkloadFacts
   watchdogMs: number | undefined
   isInSync: boolean
   /** A replica here could be written without its peers: it lacks freeze mode, or nobody knows yet. */
@@ -155,6 +187,8 @@ interface ContainmentState {
   readonly targetSinceMs: number
   readonly level: ContainmentLevel
   readonly isVerified: boolean
+  /** Only open volumes keep the containment from being verified. */
+  readonly isUnmounting: boolean
 }
 
 /** A new target: nothing is verified of it yet. */
@@ -163,17 +197,19 @@ export const newContainment = (target: ContainmentLevel, nowMs: number): Contain
   targetSinceMs: nowMs,
   level: 'none',
   isVerified: false,
+  isUnmounting: false,
 })
 
 export interface ProcessStart {
   readonly nowMs: number
   readonly bootedAtMs: number
+  readonly isDiskEmpty: boolean
   readonly isFreshBoot: boolean
   /** Spreads the agents' moments; any number. */
   readonly seed: number
 }
 
-export function newProcess({ nowMs, bootedAtMs, isFreshBoot, seed }: ProcessStart): ProcessState {
+export function newProcess({ nowMs, bootedAtMs, isFreshBoot, isDiskEmpty, seed }: ProcessStart): ProcessState {
   return {
     startedAtMs: nowMs,
     bootedAtMs,
@@ -203,6 +239,8 @@ export function newProcess({ nowMs, bootedAtMs, isFreshBoot, seed }: ProcessStar
     sequence: 0,
     heartbeatAtMs: -Infinity,
     withdrawal: undefined,
+    terms: newTerms(1, undefined, 0),
+    hasNeverStatedWatchdog: isDiskEmpty,
     isLeaving: false,
     isHostStopping: false,
     majoritySinceMs: Infinity,
@@ -213,9 +251,11 @@ export function newProcess({ nowMs, bootedAtMs, isFreshBoot, seed }: ProcessStar
     vetoedRound: 0,
     newerFormatSinceMs: Infinity,
     hasHadPermit: false,
+    permitSeenAtMs: -Infinity,
     quarantine: undefined,
     containment: newContainment(isFreshBoot ? 'pause' : 'none', nowMs),
     isApiReachable: true,
+    workloads: { hasOpenVolumes: false, isBlind: false, areHeld: false },
     watchdogMs: undefined,
     isInSync: false,
     mayDiverge: true,

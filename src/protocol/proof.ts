@@ -6,6 +6,7 @@ import {
   consentedNodes,
   fencedNodes,
   isMajority,
+  type Member,
   memberOf,
   type Membership,
   nodeVoter,
@@ -17,8 +18,9 @@ import type { ConfirmedDeath, DoorStatement } from './messages.ts'
 import { contactOf, lastLifeMs } from './contact.ts'
 import { changeDurable, type Outbox } from './outbox.ts'
 import { proofTimesOf, type State } from './state.ts'
-import { type AgreedTimes, certainlyByMs, silentAfterMs } from './timings.ts'
+import { type AgreedTimes, certainlyByMs, graceLastsMs, silentAfterMs } from './timings.ts'
 import type { YesOrNo } from './yes-or-no.ts'
+import { GRACE_FORMAT } from './self-reset.ts'
 
 export type NodeProof = YesOrNo<
   'isProved',
@@ -30,7 +32,7 @@ export type NodeProof = YesOrNo<
 export function addDoors(state: State, voter: VoterKey, doors: readonly DoorStatement[], nowMs: number): void {
   const times = proofTimesOf(state)
   const atMs = (agoMs: number): number => certainlyByMs(times, agoMs, nowMs)
-  for (const { node, ackedAgoMs, installedAgoMs, watchdogMs, isOfFormerVotes } of doors) {
+  for (const { node, ackedAgoMs, installedAgoMs, watchdogMs, isOfFormerVotes, graceMs } of doors) {
     const fence = state.epoch.fences.get(node)
     if (!fence) continue
     const ackedAtMs = atMs(ackedAgoMs)
@@ -46,8 +48,9 @@ export function addDoors(state: State, voter: VoterKey, doors: readonly DoorStat
             statedAckedAtMs: Math.min(before.statedAckedAtMs, statedAckedAtMs),
             watchdogMs: worse(before.watchdogMs, watchdogMs),
             isOfFormerVotes: before.isOfFormerVotes || isOfFormerVotes,
+            graceMs: worse(before.graceMs, graceMs),
           }
-        : { ackedAtMs, statedAckedAtMs, watchdogMs, isOfFormerVotes },
+        : { ackedAtMs, statedAckedAtMs, watchdogMs, isOfFormerVotes, graceMs },
     )
   }
 }
@@ -78,8 +81,21 @@ export function keepDeaths(state: State, out: Outbox, nodes: readonly NodeId[], 
   changeDurable(state, out, { confirmedDeaths: [...others, ...added] })
 }
 
+/**
+ * What must have stopped. `workloads`: processes and DRBD. `kernel`: also cached and queued writes to other shared storage. The two differ
+ * when the fenced node ran an agent older than format 3, which did not wait for those writes.
+ */
+export type ProofScope = 'workloads' | 'kernel'
+
+/** A consent covers the kernel if it was given in format 3, unless the node has taken its kill back since, as after a reboot. */
+function isKernelConsent(state: State, { fenceVotes }: Membership, { node, lastFence }: Member): boolean {
+  const { statement, epoch } = contactOf(state, node)
+  if (statement && epoch >= lastFence && statement.killedEpoch < lastFence) return false
+  return (fenceVotes.find((fence) => fence.epoch === lastFence)?.format ?? 1) >= GRACE_FORMAT
+}
+
 /** What proves that everything on `node` has stopped, or why that is not known yet. */
-export function nodeProof(state: State, node: NodeId, nowMs: number): NodeProof {
+export function nodeProof(state: State, node: NodeId, nowMs: number, scope: ProofScope = 'workloads'): NodeProof {
   const membership = state.durable.membership
   const member = membership && memberOf(membership, node)
   if (!member || member.standing !== 'fenced')
@@ -96,9 +112,9 @@ export function nodeProof(state: State, node: NodeId, nowMs: number): NodeProof 
       return { isProved: true, kind: 'human', sinceMs: nowMs, text: `${confirmed.by} confirmed ${node} dead${how}` }
     }
   }
-  if (consentedNodes(membership).has(node))
+  if (consentedNodes(membership).has(node) && (scope === 'workloads' || isKernelConsent(state, membership, member)))
     return { isProved: true, kind: 'killed', sinceMs: nowMs, text: `${node} had killed its workloads before it was fenced, and consented` }
-  const { statement } = contact
+  const statement = scope === 'kernel' && contact.statement?.graceMs === undefined ? undefined : contact.statement
   if (statement && contact.incarnation === member.incarnation && statement.killedEpoch >= member.lastFence)
     return {
       isProved: true,
@@ -111,7 +127,7 @@ export function nodeProof(state: State, node: NodeId, nowMs: number): NodeProof 
   if (offFromMs <= nowMs)
     return { isProved: true, kind: 'power', sinceMs: offFromMs, text: `the BMC of ${node} says that it was switched off after its fence` }
   // Another boot id is no proof: the boot that is known here may be older than one that had a permit before the fence.
-  return timedProof(state, node, member.lastFence, nowMs)
+  return timedProof(state, node, member.lastFence, nowMs, scope)
 }
 
 /** What an operator types who has seen that the node is off. The API server takes no other name than the operator's own. */
@@ -124,13 +140,16 @@ interface ClosedDoor extends Omit<Door, 'statedAckedAtMs'> {
 }
 
 /** The latest ack and the longest watchdog among the earliest doors that are a majority of each of these votes; undefined: they are none. */
-function earliestMajority(doors: readonly ClosedDoor[], votes: readonly Votes[]): Pick<ClosedDoor, 'ackedAtMs' | 'watchdogMs'> | undefined {
+function earliestMajority(doors: readonly ClosedDoor[], votes: readonly Votes[]): Omit<LastAck, 'times'> | undefined {
   const chosen = new Set<VoterKey>()
   let watchdogMs = 0
+  let graceMs = 0
   for (const door of doors.toSorted((one, other) => one.ackedAtMs - other.ackedAtMs)) {
     chosen.add(door.voter)
     watchdogMs = Math.max(watchdogMs, door.watchdogMs)
-    if (votes.every((weights) => isMajority(weights, (voter) => chosen.has(voter)))) return { ackedAtMs: door.ackedAtMs, watchdogMs }
+    graceMs = Math.max(graceMs, door.graceMs ?? 0)
+    if (votes.every((weights) => isMajority(weights, (voter) => chosen.has(voter))))
+      return { ackedAtMs: door.ackedAtMs, watchdogMs, graceMs }
   }
   return undefined
 }
@@ -143,7 +162,7 @@ function closedDoors({ doors, witnessDoorAtMs }: FenceView, weights: Votes): rea
     if (door?.watchdogMs !== undefined) closed.push({ ...door, voter, watchdogMs: door.watchdogMs })
     // The register keeps no statement of watchdogs: its door only helps to end the permit. A withdrawal needs a majority without it.
     else if (voter.startsWith('witness/') && witnessDoorAtMs !== undefined)
-      closed.push({ voter, ackedAtMs: witnessDoorAtMs, watchdogMs: 0, isOfFormerVotes: false })
+      closed.push({ voter, ackedAtMs: witnessDoorAtMs, watchdogMs: 0, graceMs: 0, isOfFormerVotes: false })
   }
   return closed
 }
@@ -160,20 +179,24 @@ function isMajorityLeft({ durable }: State, { doors, formerVotes }: FenceView, w
 interface LastAck {
   readonly ackedAtMs: number
   readonly watchdogMs: number
+  readonly graceMs: number
   readonly times: AgreedTimes
 }
 
 /** When a fenced node was acked last, at the latest, and which watchdog it had; or why that is not known. */
-function lastAckOf(state: State, node: NodeId, fenceEpoch: number): LastAck | string {
+function lastAckOf(state: State, node: NodeId, fenceEpoch: number, scope: ProofScope): LastAck | string {
   const { votes, times = proofTimesOf(state) } = state.durable.membership?.fenceVotes.find(({ epoch }) => epoch === fenceEpoch) ?? {}
   const fence = state.epoch.fences.get(node)
   if (!votes || !fence) return `the votes before epoch ${fenceEpoch} are not known here`
   const weights = weightsOf(votes)
-  const closed = closedDoors(fence, weights)
+  const all = closedDoors(fence, weights)
+  const closed = scope === 'kernel' ? all.filter(({ graceMs }) => graceMs !== undefined) : all
   const inTime = closed.filter(({ isOfFormerVotes }) => !isOfFormerVotes)
   const majority =
     earliestMajority(inTime, [weights]) ?? (fence.formerVotes && earliestMajority(closed, [weights, fence.formerVotes.votes]))
-  if (majority) return { ackedAtMs: Math.max(fence.floorMs, majority.ackedAtMs), watchdogMs: majority.watchdogMs, times }
+  if (majority) return { ...majority, ackedAtMs: Math.max(fence.floorMs, majority.ackedAtMs), times }
+  if (closed.length < all.length)
+    return `${node} or a voter runs an earlier version of roomfence, which does not prove that the kernel has stopped writing to storage other than DRBD: switch ${node} off, then run ${confirmationCommand(`fence-${fenceEpoch}`, node)}`
   const isUnprotected = [...weights.keys()].some((voter) => fence.doors.has(voter) && fence.doors.get(voter)?.watchdogMs === undefined)
   return isUnprotected || !isMajorityLeft(state, fence, weights)
     ? `${node} has no working watchdog that a majority knows of: its fence waits for another proof (freeze mode, its own statement that it killed, or an operator: ${confirmationCommand(`fence-${fenceEpoch}`, node)})`
@@ -186,16 +209,16 @@ function lastAckOf(state: State, node: NodeId, fenceEpoch: number): LastAck | st
 export function stopsAtMs(state: State, node: NodeId, untilMs: number): number {
   const member = state.durable.membership && memberOf(state.durable.membership, node)
   if (member?.standing !== 'fenced') return Infinity
-  const last = lastAckOf(state, node, member.lastFence)
+  const last = lastAckOf(state, node, member.lastFence, 'workloads')
   const byWatchdogMs = typeof last === 'string' ? Infinity : Math.max(last.ackedAtMs, untilMs) + silentAfterMs(last.times, last.watchdogMs)
   return Math.min(byWatchdogMs, state.epoch.fences.get(node)?.offFromMs ?? Infinity)
 }
 
-function timedProof(state: State, node: NodeId, fenceEpoch: number, nowMs: number): NodeProof {
-  const last = lastAckOf(state, node, fenceEpoch)
+function timedProof(state: State, node: NodeId, fenceEpoch: number, nowMs: number, scope: ProofScope): NodeProof {
+  const last = lastAckOf(state, node, fenceEpoch, scope)
   if (typeof last === 'string') return { isProved: false, reason: last, readyAtMs: undefined }
-  const { ackedAtMs, watchdogMs, times } = last
-  const readyAtMs = ackedAtMs + silentAfterMs(times, watchdogMs)
+  const { ackedAtMs, watchdogMs, graceMs, times } = last
+  const readyAtMs = ackedAtMs + silentAfterMs(times, watchdogMs) + graceLastsMs(times, graceMs)
   return nowMs >= readyAtMs
     ? {
         isProved: true,
@@ -205,7 +228,7 @@ function timedProof(state: State, node: NodeId, fenceEpoch: number, nowMs: numbe
       }
     : {
         isProved: false,
-        reason: `waiting until the permit of ${node} and its watchdog (${watchdogMs} ms) have certainly run out`,
+        reason: `waiting until the permit of ${node}${graceMs > 0 ? `, its grace period (${graceMs} ms)` : ''} and its watchdog (${watchdogMs} ms) have certainly run out`,
         readyAtMs,
       }
 }

@@ -8,6 +8,7 @@ import { addGrant, permitUntilMs } from './permit.ts'
 import { type BrokenInvariant, type ContainmentLevel, newContainment } from './process.ts'
 import { type Input, proofTimesOf, type State } from './state.ts'
 import { quarantineMs } from './timings.ts'
+import { graceUntilMs, resetDeferredUntilMs } from './self-reset.ts'
 
 /** Until when this node may run, monotonic ms; `-Infinity`: it may not. */
 export function mayRunUntilMs(state: State): number {
@@ -130,6 +131,7 @@ function targetLevel(state: State, nowMs: number): ContainmentLevel {
 /** Brings containment in line with the permit. Called at every tick and after whatever may have changed it. */
 export function reviewContainment(state: State, out: Outbox, nowMs: number): void {
   reviewQuarantine(state, out, nowMs)
+  if (hasPermit(state, nowMs)) state.process.permitSeenAtMs = nowMs
   const level = targetLevel(state, nowMs)
   if (level === 'none' && !state.process.hasHadPermit && hasPermit(state, nowMs)) {
     state.process.hasHadPermit = true
@@ -167,10 +169,13 @@ function reasonToKill(state: State): string {
   return `${why}: its workloads are killed, and then it consents to be fenced`
 }
 
-function rebootIfLate({ process, timings }: State, out: Outbox, nowMs: number): void {
+function rebootIfLate(state: State, out: Outbox, nowMs: number): void {
+  const { process, timings } = state
+  if (nowMs < resetDeferredUntilMs(state)) return
   if (nowMs - process.containment.targetSinceMs <= timings.killMs) return
   process.containment = { ...process.containment, targetSinceMs: nowMs }
-  out.push({ kind: 'reboot', reason: `${process.containment.target} was not verified within ${timings.killMs} ms` })
+  const why = process.containment.isUnmounting ? 'in time: a shared volume is still open' : `within ${timings.killMs} ms`
+  out.push({ kind: 'reboot', reason: `${process.containment.target} was not verified ${why}` })
 }
 
 /** An error of this program: what it knows is worth nothing any more, and a pause is what never does harm. */
@@ -235,7 +240,7 @@ export const isOut = ({ epoch: { own }, durable }: State): boolean => own?.stand
  * @param verifiedAtMs when the last look found what runs here contained
  */
 export function mayPetUntilMs(state: State, nowMs: number, verifiedAtMs: number): number {
-  if (!mayPet(state, nowMs)) return -Infinity
+  if (!mayPet(state, nowMs)) return Math.min(graceUntilMs(state), verifiedAtMs + state.timings.killMs)
   if (!isPettedByPermit(state, nowMs)) return verifiedAtMs + state.timings.killMs
   // A loop that stands still for longer than a permit is no agent any more, also where this node has all the votes.
   return Math.min(mayRunUntilMs(state), nowMs + state.timings.permitMs)

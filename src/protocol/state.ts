@@ -4,7 +4,7 @@ import { type FormatRange, isUnderstood, SPOKEN } from './formats.ts'
 import type { BootId, Epoch, Incarnation, NodeId, Room } from './ids.ts'
 import { type Address, fencedNodes, type Membership } from './membership.ts'
 import type { Accepted, Ballot, ConfirmedDeath, Message, PowerOrder, WitnessAnswer, WitnessRequest } from './messages.ts'
-import { type ContainmentLevel, newProcess, type ProcessState } from './process.ts'
+import { type ContainmentLevel, newProcess, type ProcessState, type WorkloadFacts } from './process.ts'
 import { type AgreedTimes, type Timings, timesInForce } from './timings.ts'
 
 /** Who this agent is. */
@@ -32,6 +32,7 @@ export interface LostWatchdog {
   readonly watchdogMs: number
   /** See `DoorStatement`. */
   readonly isOfFormerVotes: boolean
+  readonly graceMs?: number | undefined
 }
 
 /** On disk. Each change is a new object, so that an adapter may write it while the protocol goes on. */
@@ -63,6 +64,8 @@ export interface Durable {
   readonly powerOrders: readonly PowerOrder[]
   /** Nodes whose BMC reported Off while they sent heartbeats, and has not reported On since. */
   readonly distrustedBmcs: readonly NodeId[]
+  /** No timed proof of this node can exist: it never stated a watchdog, or a majority acked that it has none. Set only by a blind agent. */
+  readonly isWatchdogWithdrawn: boolean
 }
 
 /** Who made an operator request, and when it came here: it counts for a while, or is made again. */
@@ -146,7 +149,10 @@ export type Input =
   /** The kernel dropped packets for this agent since it was asked last, as its receive queue was full. */
   | { readonly kind: 'dropped' }
   | { readonly kind: 'watchdog'; readonly timeoutMs: number | undefined }
-  | { readonly kind: 'contained'; readonly level: ContainmentLevel; readonly isVerified: boolean }
+  | { readonly kind: 'contained'; readonly level: ContainmentLevel; readonly isVerified: boolean; readonly isUnmounting?: boolean }
+  | { readonly kind: 'workloads'; readonly facts: WorkloadFacts }
+  /** The host was suspended, and the monotonic clock did not count that time. */
+  | { readonly kind: 'woke' }
   /** The answer to `check-bound`: everything that is alive here belongs here. */
   | { readonly kind: 'bound'; readonly lastFence: number }
   | { readonly kind: 'unfence'; readonly nodes: readonly NodeId[]; readonly by: string }
@@ -249,6 +255,7 @@ export const newDurable = (boot: BootId): Durable => ({
   confirmedDeaths: [],
   powerOrders: [],
   distrustedBmcs: [],
+  isWatchdogWithdrawn: false,
 })
 
 export function start({ self, formats = SPOKEN, timings, brakes, durable, nowMs, bootedAtMs = -Infinity, seed }: StartOptions): State {
@@ -261,7 +268,7 @@ export function start({ self, formats = SPOKEN, timings, brakes, durable, nowMs,
     brakes,
     durable: durable ?? newDurable(self.bootId),
     disk: { version: 0, persistedVersion: 0, failure: undefined, unsent: [] },
-    process: newProcess({ nowMs, bootedAtMs: isFreshBoot ? nowMs : bootedAtMs, isFreshBoot, seed }),
+    process: newProcess({ nowMs, bootedAtMs: isFreshBoot ? nowMs : bootedAtMs, isFreshBoot, isDiskEmpty: durable === undefined, seed }),
     epoch: epochOnDisk(self, durable, formats, nowMs),
     requests: { unfence: new Map(), confirmedDead: new Map(), suspension: undefined, maintenance: new Map(), format: undefined },
   }

@@ -4,7 +4,7 @@ import { digestOf, isMovable, isSameAddresses, memberOf, type Membership, nodeVo
 import type { Ack, Heartbeat, Message, Statement } from './messages.ts'
 import { isSetupDue, reviewFormat, setupOf } from './agreement.ts'
 import { doorStatements, isDoorOpen, onAccept, onPrepare } from './acceptor.ts'
-import { hasConsented, isLeaving, wantsFence } from './consent.ts'
+import { hasConsented, isLeaving, statedKill, wantsFence } from './consent.ts'
 import { isInformed } from './cold-start.ts'
 import { contactOf, isCopied, isMember } from './contact.ts'
 import { proposeNext } from './proposal.ts'
@@ -19,6 +19,8 @@ import { lacksVotes } from './fence-proposal.ts'
 import { breakDown, grantSelf, isAcked, onBound, reviewContainment, reviewMajority, stepBroken } from './running.ts'
 import type { Input, State, StepResult } from './state.ts'
 import { hearWitnessVersion, onWitness, pollWitness, teachWitness } from './witness-view.ts'
+import { reviewTerms } from './self-reset.ts'
+import { dropGrants } from './wake.ts'
 
 /**
  * One step. The given state is used up: the same object is changed and returned, because the simulator takes millions of steps.
@@ -38,14 +40,11 @@ export function step(state: State, input: Input, nowMs: number): StepResult {
 function take(state: State, out: Outbox, input: Input, nowMs: number): void {
   switch (input.kind) {
     case 'tick':
-      onTick(state, out, nowMs)
-      break
+      return onTick(state, out, nowMs)
     case 'message':
-      onMessage(state, out, input.from, input.incarnation, input.message, nowMs)
-      break
+      return onMessage(state, out, input.from, input.incarnation, input.message, nowMs)
     case 'witness':
-      onWitness(state, out, input.answer, nowMs)
-      break
+      return onWitness(state, out, input.answer, nowMs)
     case 'persisted':
       persisted(state, out, input.version)
       noteInstalled(state, out, nowMs)
@@ -74,11 +73,15 @@ function take(state: State, out: Outbox, input: Input, nowMs: number): void {
       state.process.watchdogMs = input.timeoutMs
       break
     case 'contained':
-      onContained(state, out, input, nowMs)
+      return onContained(state, out, input, nowMs)
+    case 'workloads':
+      state.process.workloads = input.facts
       break
+    case 'woke':
+      dropGrants(state, nowMs)
+      return onTick(state, out, nowMs)
     case 'bound':
-      onBound(state, out, input.lastFence, nowMs)
-      break
+      return onBound(state, out, input.lastFence, nowMs)
     case 'unfence':
     case 'confirm-dead':
     case 'suspend-fencing':
@@ -152,6 +155,7 @@ function onTick(state: State, out: Outbox, nowMs: number): void {
   grantSelf(state)
   reviewMajority(state, nowMs)
   reviewFormat(state, nowMs)
+  reviewTerms(state, out)
   noteInstalled(state, out, nowMs)
   reviewContainment(state, out, nowMs)
   if (nowMs - state.process.heartbeatAtMs >= state.timings.heartbeatMs) sendHeartbeats(state, out, nowMs)
@@ -172,7 +176,7 @@ export function statementOf(state: State, nowMs: number): Statement {
   return {
     bootId: state.self.bootId,
     watchdogMs: state.process.withdrawal ? undefined : state.process.watchdogMs,
-    killedEpoch: state.durable.killedEpoch,
+    killedEpoch: statedKill(state),
     isInSync: state.process.isInSync,
     witnessVersion: isPresent ? witnessSeen.version : -1,
     isLeaving: isLeaving(state),
@@ -182,6 +186,7 @@ export function statementOf(state: State, nowMs: number): Statement {
     isApiReachable: state.process.isApiReachable,
     isDryRun: state.brakes.isDryRun,
     isInformed: isInformed(state, state.process.lastTickMs),
+    graceMs: state.process.terms.graceMs,
   }
 }
 
@@ -228,9 +233,10 @@ function onContained(state: State, out: Outbox, input: Extract<Input, { kind: 'c
   if (input.level !== state.process.containment.target) return
   const { containment } = state.process
   // A look that was late, or a pod that the kubelet started just now: the node has the time for it anew. Its watchdog is not petted meanwhile.
-  const isLost = containment.isVerified && containment.level === input.level && !input.isVerified
+  const { isUnmounting = false } = input
+  const isLost = (containment.isVerified || (containment.isUnmounting && !isUnmounting)) && !input.isVerified
   const targetSinceMs = isLost ? nowMs : containment.targetSinceMs
-  state.process.containment = { ...containment, level: input.level, isVerified: input.isVerified, targetSinceMs }
+  state.process.containment = { ...containment, level: input.level, isVerified: input.isVerified, isUnmounting, targetSinceMs }
   // Once for the kill that this reports, and once more for what it may allow.
   reviewContainment(state, out, nowMs)
   reviewContainment(state, out, nowMs)
@@ -346,6 +352,7 @@ function onAck(state: State, out: Outbox, from: NodeId, incarnation: Incarnation
   const voter = nodeVoter(from, incarnation)
   if (!votesOf(membership).has(voter)) return
   addGrant(state.epoch, voter, sentAtMs, state.timings.permitMs)
+  if (ack.sequence >= state.process.terms.fromSequence) state.process.terms.ackedBy.add(voter)
   if (state.process.withdrawal && ack.sequence >= state.process.withdrawal.fromSequence) state.process.withdrawal.ackedBy.add(voter)
   if (state.process.containment.target === 'pause' || !state.process.hasHadPermit) reviewContainment(state, out, nowMs)
 }

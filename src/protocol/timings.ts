@@ -15,6 +15,8 @@ export interface Timings {
   readonly arbitrationDelayMs: number
   /** A containment that is not verified within this reboots the node. */
   readonly killMs: number
+  /** A node without a permit whose kernel can still write to a shared volume resets itself after this. */
+  readonly unmountGraceMs: number
   /** An accepted value that is not learned for this long is finished or replaced by others. */
   readonly lingerMs: number
   /** A proposal that is not answered within this ends. */
@@ -54,6 +56,7 @@ export const defaultTimings: Timings = {
   bootGraceMs: 600_000,
   arbitrationDelayMs: 1_500,
   killMs: 2_000,
+  unmountGraceMs: 20_000,
   lingerMs: 3_000,
   attemptMs: 2_000,
   witnessReadMs: 1_000,
@@ -124,3 +127,6 @@ export const certainlyByMs = ({ clockRateError: r }: AgreedTimes, agoMs: number,
 export function silentAfterMs({ clockRateError: r, permitMs, killMs, ioResidueMs }: AgreedTimes, watchdogMs: number): number {
   return ((1 + r) / (1 - r)) * (permitMs + Math.max(killMs, watchdogMs) + 2 * watchdogMs) + ioResidueMs
 }
+
+/** The longest that another node's grace period can last on this node's clock. */
+export const graceLastsMs = ({ clockRateError: r }: AgreedTimes, graceMs: number): number => (graceMs * (1 + r)) / (1 - r)

@@ -66,7 +66,7 @@ export const membership: Full<Membership> = {
   preferredRoom: room('a'),
   fencingPausedBy: 'ada',
   votesBefore: votes,
-  fenceVotes: [{ epoch: epoch(7), votes, consented: [a1], confirmed: { by: 'ada', nodes: [a1], hasMajority: true }, times }],
+  fenceVotes: [{ epoch: epoch(7), votes, consented: [a1], confirmed: { by: 'ada', nodes: [a1], hasMajority: true }, times, format: 3 }],
   cause: causes.fence,
   format: 2,
   times,
@@ -87,6 +87,7 @@ const statement: Full<Statement> = {
   isApiReachable: true,
   isDryRun: false,
   isInformed: true,
+  graceMs: 20_000,
 }
 
 export const refusals: { readonly [Code in RefusalReason['code']]: Full<Extract<RefusalReason, { readonly code: Code }>> } = {
@@ -104,7 +105,7 @@ export const messages: { readonly [Kind in WireKind]: Full<Extract<WireMessage, 
   doors: {
     kind: 'doors',
     epoch: epoch(7),
-    doors: [{ node: a1, ackedAgoMs: 1_000, installedAgoMs: 2_000, watchdogMs: 5_000, isOfFormerVotes: true }],
+    doors: [{ node: a1, ackedAgoMs: 1_000, installedAgoMs: 2_000, watchdogMs: 5_000, isOfFormerVotes: true, graceMs: 20_000 }],
   },
   learn: { kind: 'learn', membership },
   prepare: { kind: 'prepare', ballot, proposal: membership, isFinishing: false },
@@ -167,11 +168,12 @@ const durable: Full<Durable> = {
   killedEpoch: 6,
   freedEpoch: 5,
   witnessSeen: { incarnation: 'w0', version: 4 },
-  watchdogs: [{ node: a1, fence: epoch(7), watchdogMs: 5_000, isOfFormerVotes: true }],
+  watchdogs: [{ node: a1, fence: epoch(7), watchdogMs: 5_000, isOfFormerVotes: true, graceMs: 20_000 }],
   bootId: bootId('boot-1'),
   confirmedDeaths: [{ node: a1, epoch: epoch(7), by: 'ada' }],
   powerOrders: [{ node: a1, fence: epoch(7), by: a1, number: 1, isOver: true }],
   distrustedBmcs: [a1],
+  isWatchdogWithdrawn: true,
 }
 
 const ofPeer = <T>(value: T): ReadonlyMap<string, ReadonlyMap<string, T>> => new Map([['pvc-1', new Map([['b1', value]])]])

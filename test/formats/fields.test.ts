@@ -58,7 +58,13 @@ function present(): readonly string[] {
 }
 
 test('no field is there without the format that brought it', () => {
-  const paths = present()
+  const written = present()
+  // A binary message may grow at its end: the bytes of a closed format must stay its beginning.
+  const isExtended = (path: string): boolean => path.includes(': ') && written.some((one) => one !== path && one.startsWith(path))
+  const paths = [
+    ...written,
+    ...Object.entries(known.since).flatMap(([path, since]) => (since <= known.closed && isExtended(path) ? [path] : [])),
+  ]
   const added = paths.filter((path) => known.since[path] === undefined)
   if (process.env['UPDATE_FORMATS'] === '1' && SPOKEN.most > known.closed) {
     const since = Object.fromEntries(paths.toSorted().map((path) => [path, known.since[path] ?? SPOKEN.most]))

@@ -2,16 +2,19 @@
  * The guard of the host agent. The host's boot guard holds what the kubelet starts until the agent of the node's pod takes over. So this one lets nobody go, and
  * never says that it has paused or killed anything, or that a watchdog is open: others could start elsewhere what it does not see.
  */
-import type { Guard } from './guard.ts'
+import type { Guard, GuardOptions } from './guard.ts'
 
 const WHY = 'this is the host agent, which sees no pods: the boot guard holds them until the agent of the node’s pod takes over'
 
 const nothing = (): void => undefined
 
-export const guardOnHost = (node: string): Guard => ({
+export const guardOnHost = (node: string, { state, feed }: Pick<GuardOptions, 'state' | 'feed'>): Guard => ({
   contain: nothing,
   limitPets: nothing,
-  review: nothing,
+  review: () => {
+    const { workloads } = state().process
+    if (!workloads.areHeld) feed({ kind: 'workloads', facts: { ...workloads, areHeld: true } })
+  },
   reboot: nothing,
   stop: nothing,
   lastReset: undefined,

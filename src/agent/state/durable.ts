@@ -56,6 +56,7 @@ const watchdogOf = (fields: Fields): LostWatchdog => ({
   fence: epoch(wholeField(fields, 'fence')),
   watchdogMs: wholeField(fields, 'watchdogMs'),
   isOfFormerVotes: fields['isOfFormerVotes'] === true,
+  ...(fields['graceMs'] !== undefined && { graceMs: wholeField(fields, 'graceMs') }),
 })
 
 /** @throws Error naming the field. */
@@ -83,6 +84,7 @@ export function parseKeptState(value: unknown): KeptState {
       confirmedDeaths: listOf(fields, 'confirmedDeaths', deathOf),
       watchdogs: listOf(fields, 'watchdogs', watchdogOf),
       powerOrders: listOf(fields, 'powerOrders', orderOf),
+      isWatchdogWithdrawn: fields['isWatchdogWithdrawn'] === true,
       distrustedBmcs: listOf(fields, 'distrustedBmcs', (one) => nodeId(textField(one, 'node'))),
     },
   }
@@ -100,7 +102,7 @@ export const keptStateAsJson = ({ incarnation: own, durable }: KeptState): unkno
   durable: durable ? durableAsJson(durable) : JSON_NULL,
 })
 
-const durableAsJson = ({ confirmedDeaths, watchdogs, powerOrders, distrustedBmcs, ...durable }: Durable): unknown => ({
+const durableAsJson = ({ confirmedDeaths, watchdogs, powerOrders, distrustedBmcs, isWatchdogWithdrawn, ...durable }: Durable): unknown => ({
   ...durable,
   membership: durable.membership ?? JSON_NULL,
   promised: durable.promised ?? JSON_NULL,
@@ -109,5 +111,6 @@ const durableAsJson = ({ confirmedDeaths, watchdogs, powerOrders, distrustedBmcs
   ...(confirmedDeaths.length > 0 && { confirmedDeaths }),
   ...(watchdogs.length > 0 && { watchdogs }),
   ...(powerOrders.length > 0 && { powerOrders }),
+  ...(isWatchdogWithdrawn && { isWatchdogWithdrawn }),
   ...(distrustedBmcs.length > 0 && { distrustedBmcs: distrustedBmcs.map((node) => ({ node })) }),
 })

@@ -256,6 +256,7 @@ export const hostileTimings: Timings = {
   restartGraceMs: 800,
   restartMs: 6_000,
   strandedMs: 5_000,
+  unmountGraceMs: 4_000,
   witnessReadMs: 350,
   witnessShiftMs: 1_500,
   witnessRecentMs: 750,

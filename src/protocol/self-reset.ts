@@ -1,0 +1,49 @@
+/**
+ * When a node that cannot be contained resets itself (docs/protocol/containment.md). Peers derive their timed proof from what the node
+ * has stated, so it delays or skips a reset only after a majority has acked a statement that allows for it. Pure.
+ */
+import { formatOf } from './formats.ts'
+import { isMajority, votesOf } from './membership.ts'
+import { changeDurable, type Outbox } from './outbox.ts'
+import { newTerms } from './process.ts'
+import type { State } from './state.ts'
+
+/** Agents of earlier formats neither wait for an unmount nor add a grace period to their timed proof. */
+export const GRACE_FORMAT = 3
+
+/** Runs before each tick's heartbeat, so that the state is saved before a new watchdog is stated. */
+export function reviewTerms(state: State, out: Outbox): void {
+  const { process, durable, timings, epoch } = state
+  const { membership } = durable
+  if (!membership) return
+  const graceMs = process.workloads.hasOpenVolumes && formatOf(membership) >= GRACE_FORMAT ? timings.unmountGraceMs : 0
+  if (graceMs !== process.terms.graceMs || process.watchdogMs !== process.terms.watchdogMs)
+    process.terms = newTerms(process.sequence + 1, process.watchdogMs, graceMs)
+  const { terms } = process
+  // The witness stores no statements, so its acks do not count. The node's own vote does: no proof uses its own door.
+  terms.isAcked ||= isMajority(votesOf(membership), (voter) => voter === epoch.ownVoter || terms.ackedBy.has(voter))
+  if (process.watchdogMs !== undefined) process.hasNeverStatedWatchdog = false
+  const isWatchdogWithdrawn =
+    process.watchdogMs === undefined && (durable.isWatchdogWithdrawn || (process.workloads.isBlind && (terms.isAcked || isNewcomer(state))))
+  if (isWatchdogWithdrawn !== durable.isWatchdogWithdrawn) changeDurable(state, out, { isWatchdogWithdrawn })
+}
+
+/** An empty state directory is not enough: peers may hold the statement of an earlier incarnation. */
+const isNewcomer = ({ process, self, epoch: { own } }: State): boolean =>
+  process.hasNeverStatedWatchdog && (own === undefined || (own.incarnation === self.incarnation && own.lastFence <= 0))
+
+/** Until when the watchdog may be petted although the kernel can still write to a volume. */
+export function graceUntilMs({ process: { containment, terms, permitSeenAtMs } }: State): number {
+  return containment.isUnmounting && terms.isAcked ? permitSeenAtMs + terms.graceMs : -Infinity
+}
+
+/** The node is not reset before this time, although its containment is overdue. */
+export function resetDeferredUntilMs(state: State): number {
+  const { process, durable, timings } = state
+  if (process.watchdogMs !== undefined) return graceUntilMs(state)
+  // From here on this process has stated no watchdog. One that an earlier process left armed is not petted, and fires on time.
+  if (process.workloads.isBlind)
+    return durable.isWatchdogWithdrawn || process.workloads.areHeld ? Infinity : process.startedAtMs + timings.permitMs
+  if (!process.containment.isUnmounting) return -Infinity
+  return (process.hasHadPermit ? process.permitSeenAtMs : process.startedAtMs) + timings.unmountGraceMs
+}
