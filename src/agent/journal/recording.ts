@@ -4,8 +4,9 @@
  * The first line says what it is and how many lines follow; then comes the state at its beginning, and a line for each input with its time. Pure.
  */
 import { fencedNodes, type Membership } from '../../protocol/membership.ts'
-import type { Input, NoteCode, State } from '../../protocol/state.ts'
+import { type Input, type NoteCode, start, type State } from '../../protocol/state.ts'
 import { step } from '../../protocol/step.ts'
+import { defaultTimings } from '../../protocol/timings.ts'
 
 export interface RecordedVerdict {
   readonly epoch: number
@@ -71,7 +72,7 @@ export function replay(text: string): Replayed {
   // The last line ends, too.
   if (lines.length <= expected)
     throw new Error(`the recording is cut off in line ${lines.length} of ${expected}: it says nothing of how ${title.fence} came about`)
-  let state = lineAt(lines, BEFORE) as State
+  let state = withNewFields(lineAt(lines, BEFORE) as State)
   const inputs = lines.slice(BEFORE, expected).map((_, index) => lineAt(lines, BEFORE + index + 1) as readonly [number, Input])
   const [firstMs, lastMs] = [inputs[0]?.[0] ?? 0, inputs.at(-1)?.[0] ?? 0]
   const notes: Replayed['notes'][number][] = []
@@ -85,6 +86,21 @@ export function replay(text: string): Replayed {
     }
   }
   return { title, lengthMs: lastMs - firstMs, notes, verdict, isSame: written(verdict) === written(title.verdict) }
+}
+
+/** A recording of an earlier version lacks the fields that were added since. They get their initial values. */
+function withNewFields(recorded: State): State {
+  const configured = { ...defaultTimings, ...recorded.configured }
+  const initial = start({ ...recorded, timings: configured, durable: undefined, nowMs: recorded.process.startedAtMs, seed: 0 })
+  return {
+    ...recorded,
+    configured,
+    timings: { ...configured, ...recorded.timings },
+    durable: { ...initial.durable, ...recorded.durable },
+    disk: { ...initial.disk, ...recorded.disk },
+    epoch: { ...initial.epoch, ...recorded.epoch },
+    process: { ...initial.process, ...recorded.process, power: { ...initial.process.power, ...recorded.process.power } },
+  }
 }
 
 function titleOf(line: string): RecordingTitle {
