@@ -10,7 +10,6 @@ import { createWitnessWay } from '../conditions/witness-way.ts'
 import { isoTime, nowMs, wallMs } from '../time/clock.ts'
 import { createClockSteps } from '../conditions/clock-steps.ts'
 import { instanceNodesOf } from '../datastore/runtime/voting.ts'
-import { notPausable } from './guard/not-pausable.ts'
 import type { Parts } from './parts.ts'
 import type { Surroundings } from './surroundings.ts'
 
@@ -38,7 +37,7 @@ export function createKnownNow({ configuration, network, isOnHost }: Surrounding
       blockedFailovers: fences.operatorNeeds(),
       returns: fences.returns(),
       blindness: guard.blindness(),
-      notPausable: notPausable(guard.noticed(), storage.status().volumes),
+      openVolumes: [...new Set(guard.openVolumes().map(({ name }) => name))],
       isArmed: guard.isArmed(),
       watchdog: guard.watchdogFacts(),
       clockStep: clockSteps.last(),

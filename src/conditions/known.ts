@@ -19,7 +19,7 @@ export interface Known extends LossFacts {
   /** Why the agent does not see the pods of its node; undefined: it does. */
   readonly blindness: string | undefined
   /** Volumes that a pause of this node does not stop. */
-  readonly notPausable: readonly string[]
+  readonly openVolumes: readonly string[]
   readonly isArmed: boolean
   readonly watchdog: WatchdogFacts
   /** When the wall clock was last set instead of slewed; undefined: not since the agent began. */

@@ -35,7 +35,7 @@ const withKnown = (change: Partial<Known>) => (): Known => ({ ...healthy().known
 /** For every line, what makes it find something, and how grave that is. */
 const spoiled: Readonly<Record<string, readonly [level: 'warn' | 'fail', known: () => Known, reason: string]>> = {
   ContainmentBlind: ['fail', withKnown({ blindness: 'its own pod is not there' }), 'its own pod'],
-  NotPausable: ['warn', withKnown({ notPausable: ['pvc-7'] }), 'reset when it loses its permit: pvc-7'],
+  NotPausable: ['warn', withKnown({ openVolumes: ['pvc-7'] }), 'reset when it loses its permit: pvc-7'],
   NoWatchdog: ['warn', withKnown({ isArmed: false }), 'no watchdog is open'],
   WatchdogTooShort: [
     'warn',

@@ -134,6 +134,11 @@ const containment = group(
       'The agent’s own pod (`metadata.uid` by the downward API). If empty, the agent looks for the pod that contains its process. An agent that cannot find its pod verifies no pause or kill.',
       'a uid, or empty',
     ),
+    unmountGraceMs: milliseconds(
+      20_000,
+      'A node without a permit resets itself after this time if a shared volume other than DRBD is still open. Its timed proof takes that much longer.',
+      5000,
+    ),
     localDrivers: field(
       z._default(z.array(z.string().check(z.minLength(1))), [...LOCAL_DRIVERS]),
       'CSI drivers whose volumes no other node can ever write: secrets, certificates, disks of the node. Volumes of all others count as shared, for containment and for the failover alike. A list replaces the default.',

@@ -26,7 +26,7 @@ test('names the containers in the way, how many processes they have, and how lon
   })
   const grip = cgroupGrip(root)
   await grip.survey()
-  const workload = { podUid: 'one', directory: '', persistentVolumes: [], isMounted: false }
+  const workload = { podUid: 'one', directory: '', persistentVolumes: [], volumePaths: [] }
   expect(await grip.whyNotPaused(workload)).toMatch(
     /does not say frozen 1; in the way: stuck \(2 processes, 97\.50 % of the last 10 s waiting for I\/O\)$/,
   )

@@ -4,8 +4,8 @@ import { directoriesIn, podCgroups, read, whyUnusable, write } from './cgroup-tr
 import type { Grip } from './grip.ts'
 import type { Workload } from './workloads.ts'
 
-/** Less than a container's start takes, before its own program has its turn. */
-const LEAST_START_USEC = 1_000
+/** Less than starting a sandbox and a container takes, and more than the time slice that a task brings along when it joins a frozen cgroup. */
+const LEAST_START_USEC = 10_000
 const FROZEN = /^frozen 1$/m
 const EMPTY = /^populated 0$/m
 

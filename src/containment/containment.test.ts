@@ -12,6 +12,7 @@ import { removeCgroups, writableCgroup2 } from '../../test/support/cgroup2.ts'
 import { createOwnPod, OWN_POD_UID } from '../../test/support/own-pod.ts'
 import type { ContainmentConfiguration } from './sight.ts'
 import type { ContainmentResult } from './verification.ts'
+import { mountNfs } from '../../test/support/mount-table.ts'
 
 const UID = '0e5f9c1a-7d3b-4f6e-9a2c-1b8d7e6f5a40'
 const nowMs = () => performance.now()
@@ -86,7 +87,7 @@ const containmentOf = (options: Partial<ContainmentOptions> = {}, configuration:
       localDrivers: [],
       ...configuration,
     },
-    { killWithinMs: 20_000, lookEveryMs: 600_000, nowMs, pauseValue: () => 'when-paused', onBreach: () => undefined, ...options },
+    { killWithinMs: 20_000, lookEveryMs: 600_000, nowMs, onBreach: () => undefined, ...options },
   )
   containments.push(containment)
   return containment
@@ -153,14 +154,6 @@ describe('containment by process group', () => {
     expect(containment.state()).toBe('paused')
   })
 
-  test('is not verified where a pause is worth nothing, and is where DRBD is frozen already', async () => {
-    const file = startPod(UID)
-    await writes(file)
-    const never = await containmentOf({ pauseValue: () => 'never', ...fewLooks() }).pause()
-    expect(never).toMatchObject({ isVerified: false, unverified: [{ podUid: UID, reason: expect.stringMatching(/page cache/) }] })
-    expect(await containmentOf({ pauseValue: () => 'already-still' }).pause()).toMatchObject({ isVerified: true })
-  })
-
   test('holds pods that are born later, and leaves exempt ones alone', async () => {
     const exempt = startPod('exempt')
     const containment = containmentOf({ lookEveryMs: 20, isExempt: (podUid) => podUid === 'exempt' })
@@ -203,10 +196,10 @@ describe('containment by process group', () => {
     }
   })
 
-  test('a kill cuts a pause short that cannot be verified', async () => {
+  test('a kill cuts a pause short', async () => {
     const file = startPod(UID)
     await writes(file)
-    const containment = containmentOf({ pauseValue: () => 'never' })
+    const containment = containmentOf()
     const paused = containment.pause()
     const killed = await containment.kill()
     expect(await paused).toMatchObject({ isVerified: false, isSuperseded: true })
@@ -249,7 +242,7 @@ describe('a kill with DRBD', () => {
       kind: 'known',
       readAtMs: 0,
       shownAtMs: 0,
-      resources: primary === undefined ? [] : [{ ...primary, role }],
+      resources: primary === undefined ? [] : [{ ...primary, role, forceIoFailures: role === 'Secondary' }],
       shown: [],
       usermodeHelper: 'disabled',
       problems: [],
@@ -272,6 +265,8 @@ describe('a kill with DRBD', () => {
   test('demotes what is Primary and believes only the role that it reads afterwards', async () => {
     const obedient = drbdThat(true)
     expect(await containmentOf({ drbd: obedient.drbd }).kill()).toMatchObject({ isVerified: true })
+    // A mount still holds the forced Secondary open.
+    expect(await containmentOf({ drbd: obedient.drbd, ...fewLooks() }).kill()).toMatchObject({ isVerified: true })
     expect(obedient.commands).toEqual(['secondary-force'])
     const stubborn = drbdThat(false)
     const result = await containmentOf({ drbd: stubborn.drbd, ...fewLooks() }).kill()
@@ -337,8 +332,10 @@ describe.skipIf(parentCgroup === undefined)('containment by cgroup v2', () => {
 
   test('of a pod on a mounted file system is verified where it was held from its first moment, not where it has run', async () => {
     const { container } = await startIn('systemd')
-    const containment = containmentOf({ pauseValue: () => 'never', ...fewLooks() }, { form: 'cgroup', cgroupRoot: root })
-    expect(await containment.pause()).toMatchObject({ isVerified: false, unverified: [{ podUid: UID }] })
+    const mounted = { kernelFiles: mountNfs(folder, podDirectory(UID)), isFreshBoot: true }
+    const containment = containmentOf(mounted, { form: 'cgroup', cgroupRoot: root })
+    await until(() => expect(readFileSync(join(container, 'cpu.stat'), 'utf8')).toMatch(/usage_usec \d{5}/))
+    expect((await containment.pause()).unverified).toContainEqual(expect.objectContaining({ podUid: UID, waitsFor: 'volume' }))
     const pod = dirname(container)
     writeFileSync(join(pod, 'cgroup.kill'), '1')
     await until(() => removeCgroups(pod))
@@ -347,8 +344,9 @@ describe.skipIf(parentCgroup === undefined)('containment by cgroup v2', () => {
     const held = spawn('sh', ['-c', `echo $$ > ${container}/cgroup.procs; sleep 600`], { detached: true, stdio: 'ignore' })
     children.push(held)
     await until(() => expect(readFileSync(join(pod, 'cgroup.events'), 'utf8')).toMatch(/populated 1/))
-    const again = containmentOf({ pauseValue: () => 'never' }, { form: 'cgroup', cgroupRoot: root })
+    const again = containmentOf(mounted, { form: 'cgroup', cgroupRoot: root })
     expect(await again.pause()).toMatchObject({ isVerified: true, unverified: [] })
+    expect(await again.kill()).toMatchObject({ isVerified: true })
   })
 
   test('is not verified where the kubelet has no cgroup, or the root is none', async () => {

@@ -1,27 +1,17 @@
 /** The driver of containment: pause, resume, kill, and keeping it so while new pods are born. Adapter; the protocol decides, this does it. */
-import type { Drbd } from '../storage/drbd/drbdsetup.ts'
 import { cgroupGrip } from './cgroup.ts'
 import type { Grip } from './grip.ts'
-import type { PauseValue } from './pause.ts'
-import { type Pods, podsInGrip } from './pods.ts'
+import { type Pods, type PodsOptions, podsInGrip } from './pods.ts'
 import { processGroupGrip } from './process-group.ts'
 import type { ContainmentConfiguration } from './sight.ts'
 import { type ContainmentResult, type Unverified, verified } from './verification.ts'
-import type { Workload } from './workloads.ts'
 
-export interface ContainmentOptions {
+export interface ContainmentOptions extends PodsOptions {
   /** T_kill: what is not verified after so long is not contained. */
   readonly killWithinMs: number
   /** While contained, pods are looked for so often: the kubelet starts some at boot, or again after a kill. */
   readonly lookEveryMs: number
   readonly nowMs: () => number
-  readonly pauseValue: (workload: Workload) => PauseValue
-  /** Pods that are left alone, by uid (opted out by an operator). */
-  readonly isExempt?: (podUid: string) => boolean
-  /** Pods that serve storage to others, by uid: nothing in the kubelet's directory shows them. */
-  readonly isServing?: (podUid: string) => boolean
-  /** For demoting after a kill; undefined: not this node's business. */
-  readonly drbd?: Drbd
   /** A later look, while contained, that could not be verified in time: as bad as a failed pause or kill. */
   readonly onBreach: (result: ContainmentResult) => void
   /** A later look that was verified: what a call or a look before it could not verify in time has become true. */
@@ -46,8 +36,7 @@ export interface Containment {
   readonly kill: () => Promise<ContainmentResult>
   /** Pods to contain that have processes, paused ones among them, by uid. Rejects where nobody can tell. */
   readonly alive: () => Promise<readonly string[]>
-  /** Pods to contain, as they were seen while nothing was contained. */
-  readonly noticed: () => readonly Workload[]
+  readonly openVolumes: Pods['openVolumes']
   readonly stop: () => void
 }
 
@@ -109,6 +98,7 @@ export function createContainment(configuration: ContainmentConfiguration, optio
       else onBreach(result)
     })
   }
+  void pods.notice()
   const timer = setInterval(lookAgain, lookEveryMs)
 
   return {
@@ -116,7 +106,7 @@ export function createContainment(configuration: ContainmentConfiguration, optio
     pause: () => contain('paused'),
     kill: () => contain('killed'),
     alive: pods.alive,
-    noticed: pods.noticed,
+    openVolumes: pods.openVolumes,
     resume: (mayResume) => {
       const asked = latest
       return turns.take(() => resume(asked, mayResume))
@@ -127,8 +117,7 @@ export function createContainment(configuration: ContainmentConfiguration, optio
 
 function podsOf(configuration: ContainmentConfiguration, options: ContainmentOptions): Pods {
   const grip: Grip = configuration.form === 'cgroup' ? cgroupGrip(configuration.cgroupRoot) : processGroupGrip()
-  const { pauseValue, isExempt, isServing, drbd } = options
-  return podsInGrip(grip, { configuration, pauseValue, isExempt, isServing, drbd })
+  return podsInGrip(grip, configuration, options)
 }
 
 interface Turns {

@@ -20,7 +20,8 @@ export async function demoteAll(drbd: Drbd): Promise<readonly Unverified[]> {
   const before = await drbd.refresh()
   if (before.kind === 'absent') return []
   if (before.kind === 'unknown') return [{ podUid: 'drbd', reason: `DRBD's state is unknown: ${before.reason}` }]
-  const isInUse = ({ role, forceIoFailures }: Resource) => role !== 'Secondary' || forceIoFailures
+  // A forced Secondary fails all I/O, so it is harmless even while a mount holds it open.
+  const isInUse = ({ role }: Resource) => role !== 'Secondary'
   const left = await Promise.all(
     before.resources.filter(isInUse).map(async (resource): Promise<Unverified[]> => {
       const step = planLoser({ resource, rejoining: new Set(), cutOff: new Set(), newest: new Set() })

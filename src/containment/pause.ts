@@ -1,30 +1,21 @@
 /** Pausing: every pod that can write shared storage stands still, and can be resumed where it stood (docs/protocol/containment.md). Adapter. */
+import type { Drbd, DrbdSnapshot } from '../storage/drbd/drbdsetup.ts'
 import type { Grip } from './grip.ts'
 import type { Unverified } from './verification.ts'
 import type { Workload } from './workloads.ts'
 
-/**
- * What a pause is worth for a pod; only the caller knows its volumes.
- * - `already-still`: every volume of it is DRBD, frozen by freeze mode (or Secondary) at this moment: it cannot write, paused or not. A task in
- *   uninterruptible sleep, which never freezes, does no harm.
- * - `when-paused`: it writes by direct block I/O and nothing is in flight: harmless once its tasks stand still.
- * - `never`: page cache, a file system of the host or network storage: these write on behind a paused process.
- */
-export type PauseValue = 'already-still' | 'when-paused' | 'never'
+/** Pauses each pod, and returns those that have not stopped. One pod's failure never keeps the others running. */
+export const pauseAll = (grip: Grip, workloads: readonly Workload[], drbd: Drbd | undefined): Promise<readonly Unverified[]> =>
+  inTwoSteps(workloads, grip.pause, async (workload) =>
+    isBlockedByDrbd(workload, drbd?.snapshot()) ? undefined : grip.whyNotPaused(workload),
+  )
 
-/** Pauses each, and returns what is not harmless. One pod's failure never keeps the others running. */
-export async function pauseAll(
-  grip: Grip,
-  workloads: readonly Workload[],
-  pauseValue: (workload: Workload) => PauseValue,
-): Promise<readonly Unverified[]> {
-  return inTwoSteps(workloads, grip.pause, async (workload) => {
-    const value = pauseValue(workload)
-    if (value === 'already-still') return undefined
-    const reason = await grip.whyNotPaused(workload)
-    if (reason !== undefined || value === 'when-paused' || !(await grip.mayHaveRun(workload))) return reason
-    return 'paused, but what it has already given to the page cache or the network is still written'
-  })
+/** A task that waits for suspended DRBD I/O never freezes, and cannot write either. LINSTOR names a resource after its PersistentVolume. */
+function isBlockedByDrbd({ persistentVolumes }: Workload, snapshot: DrbdSnapshot | undefined): boolean {
+  if (snapshot?.kind !== 'known' || persistentVolumes.length === 0) return false
+  return persistentVolumes.every((volume) =>
+    snapshot.resources.some(({ name, role, suspended }) => name === volume && (role !== 'Primary' || suspended.fencing)),
+  )
 }
 
 /**
@@ -49,7 +40,7 @@ export async function resumeAll(
   return { isResumed: mayResume(), failed }
 }
 
-/** First it is done to all, then looked at: what one look at the whole host shows came after every pod's signal. */
+/** Acts on all pods before it checks any, so that one reading of the host serves them all. */
 export async function inTwoSteps(
   workloads: readonly Workload[],
   act: (workload: Workload) => Promise<void>,
@@ -57,10 +48,10 @@ export async function inTwoSteps(
 ): Promise<readonly Unverified[]> {
   const failed = await collect(workloads, (workload) => act(workload).then(() => undefined))
   const acted = workloads.filter(({ podUid }) => !failed.some((one) => one.podUid === podUid))
-  return [...failed, ...(await collect(acted, why))]
+  return [...failed, ...(await collect(acted, why)).map((one) => ({ ...one, waitsFor: 'tasks' as const }))]
 }
 
-/** All at once, each failure of its own. */
+/** Runs concurrently, and reports each failure separately. */
 async function collect(
   workloads: readonly Workload[],
   why: (workload: Workload) => Promise<string | undefined>,

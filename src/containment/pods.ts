@@ -2,38 +2,55 @@
 import type { Drbd } from '../storage/drbd/drbdsetup.ts'
 import type { Grip } from './grip.ts'
 import { demoteAll, killAll } from './kill.ts'
-import { type PauseValue, pauseAll, resumeAll } from './pause.ts'
+import { trackKernelWrites } from './kernel-writes.ts'
+import { type KernelFiles, type OpenVolume, openVolumeFinder } from './open-volumes.ts'
+import { pauseAll, resumeAll } from './pause.ts'
 import { type ContainmentConfiguration, whyBlind } from './sight.ts'
 import type { Unverified } from './verification.ts'
 import { type Workload, workloadFinder } from './workloads.ts'
 
 export interface PodsOptions {
-  readonly configuration: ContainmentConfiguration
-  readonly pauseValue: (workload: Workload) => PauseValue
-  readonly isExempt: ((podUid: string) => boolean) | undefined
-  readonly isServing: ((podUid: string) => boolean) | undefined
-  readonly drbd: Drbd | undefined
+  /** Pods that are left alone, by uid. */
+  readonly isExempt?: (podUid: string) => boolean
+  /** Pods that serve storage to others, by uid: nothing in the kubelet's directory shows them. */
+  readonly isServing?: (podUid: string) => boolean
+  /** Demoted after a kill. */
+  readonly drbd?: Drbd
+  /** The node has had no permit in this boot. */
+  readonly isFreshBoot?: boolean
+  readonly kernelFiles?: KernelFiles | undefined
 }
 
 export interface Pods {
   /** @returns what is in the way; nothing where a newer call has come meanwhile. */
   readonly contain: (wanted: 'paused' | 'killed', isCurrent: () => boolean) => Promise<readonly Unverified[]>
   readonly thaw: (mayResume: () => boolean) => Promise<{ readonly isResumed: boolean; readonly failed: readonly Unverified[] }>
-  /** To be asked at every look that contains nothing. Now and then it sees who would be contained, so that nobody hides later. Never rejects. */
+  /** Call at every look while nothing is contained. It reads pods and volumes now and then, so that none can hide later. Never rejects. */
   readonly notice: () => Promise<void>
-  /** Who would be contained, as `notice` saw it last. */
-  readonly noticed: () => readonly Workload[]
+  /** As last seen. */
+  readonly openVolumes: () => readonly OpenVolume[]
   /** Rejects where nobody can tell. */
   readonly alive: () => Promise<readonly string[]>
 }
 
 const NOTICE_EACH = 10
 
-export function podsInGrip(grip: Grip, { configuration, pauseValue, isExempt, isServing, drbd }: PodsOptions): Pods {
+export function podsInGrip(grip: Grip, configuration: ContainmentConfiguration, options: PodsOptions): Pods {
+  const { isExempt, isServing, drbd, isFreshBoot = false } = options
   let asked = 0
-  let noticed: readonly Workload[] = []
+  let open: readonly OpenVolume[] = []
+  const findVolumes = openVolumeFinder(configuration, options.kernelFiles)
+  const writes = trackKernelWrites(grip, isFreshBoot)
   const find = workloadFinder({ ...configuration, isServing })
   const workloads = async () => (await find()).filter(({ podUid }) => podUid !== configuration.podUid && isExempt?.(podUid) !== true)
+  /** A pod that serves storage mounts it in its own namespace, which ends with its last process. */
+  const volumesOf = async (found: readonly Workload[], isAlive: (workload: Workload) => Promise<boolean>) => {
+    const served: OpenVolume[] = []
+    for (const workload of found.filter(({ podUid }) => isServing?.(podUid) === true))
+      if (await isAlive(workload)) served.push({ name: `the storage that pod ${workload.podUid} serves`, podUid: workload.podUid })
+    return [...(await findVolumes(found)), ...served]
+  }
+  const hasProcesses = async (workload: Workload) => (await grip.whyNotGone(workload)) !== undefined
   return {
     contain: async (wanted, isCurrent) => {
       const found = await workloads()
@@ -41,12 +58,18 @@ export function podsInGrip(grip: Grip, { configuration, pauseValue, isExempt, is
       if (reason !== undefined) return [{ podUid: 'node', reason }]
       // A look that hung must not pause what has been resumed since.
       if (!isCurrent()) return []
-      const contained = wanted === 'paused' ? await pauseAll(grip, found, pauseValue) : await killAndDemote(grip, found, drbd)
+      const paused = await pauseAll(grip, found, drbd)
+      await writes.noteUnstarted(found)
+      const running = wanted === 'paused' ? paused : await killAndDemote(grip, found, drbd)
+      open = await volumesOf(found, hasProcesses)
+      if (!isCurrent()) return []
+      const contained = [...running, ...writes.pending(open).map(stillOpen)]
       // After the rest: what is seen is contained in any case.
       const blind = await whyBlind(configuration)
       return blind === undefined ? contained : [...contained, { podUid: 'node', reason: blind }]
     },
     thaw: async (mayResume) => {
+      writes.onResume()
       try {
         const found = await workloads()
         if (found.length > 0) await grip.survey()
@@ -56,20 +79,27 @@ export function podsInGrip(grip: Grip, { configuration, pauseValue, isExempt, is
       }
     },
     notice: async () => {
-      if (asked++ % NOTICE_EACH === 0) noticed = await workloads().catch(() => noticed)
+      if (asked++ % NOTICE_EACH === 0)
+        open = await workloads()
+          .then((found) => volumesOf(found, async () => true))
+          .catch(() => open)
     },
-    noticed: () => noticed,
+    openVolumes: () => open,
     alive: async () => {
       const found = await workloads()
       const reason = (await grip.survey()) ?? (await whyBlind(configuration))
       if (reason !== undefined) throw new Error(reason)
-      const states = await Promise.all(
-        found.map(async (workload) => ({ workload, isAlive: (await grip.whyNotGone(workload)) !== undefined })),
-      )
+      const states = await Promise.all(found.map(async (workload) => ({ workload, isAlive: await hasProcesses(workload) })))
       return states.filter(({ isAlive }) => isAlive).map(({ workload }) => workload.podUid)
     },
   }
 }
+
+const stillOpen = ({ name, podUid = 'node' }: OpenVolume): Unverified => ({
+  podUid,
+  reason: `${name} is open: the kernel can still write to it`,
+  waitsFor: 'volume',
+})
 
 const killAndDemote = async (grip: Grip, found: readonly Workload[], drbd: Drbd | undefined): Promise<readonly Unverified[]> =>
   (await Promise.all([killAll(grip, found), drbd === undefined ? [] : demoteAll(drbd)])).flat()

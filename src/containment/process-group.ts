@@ -30,6 +30,7 @@ export function processGroupGrip(): Grip {
     const group = await processGroupOf(workload)
     if (group === undefined) return undefined
     try {
+      after = undefined
       process.kill(-group, signal)
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error

@@ -96,7 +96,6 @@ test('a kubelet’s directory elsewhere, and the usual one empty: neither pause 
       killWithinMs: 200_000,
       lookEveryMs: 600_000,
       nowMs: () => ++asked * 2000,
-      pauseValue: () => 'when-paused',
       onBreach: () => undefined,
     },
   )

@@ -5,7 +5,13 @@ export interface Unverified {
   /** The pod, or what else is not contained (`drbd`, `node`). */
   readonly podUid: string
   readonly reason: string
+  /** `tasks`: they were signalled, and have not stopped yet. `volume`: it is still open. Absent: something failed. */
+  readonly waitsFor?: 'tasks' | 'volume'
 }
+
+/** Volumes are open and nothing has failed. Tasks that wait for an unreachable volume neither freeze nor die, so they share its grace period. */
+export const isUnmounting = (unverified: readonly Unverified[]): boolean =>
+  unverified.some(({ waitsFor }) => waitsFor === 'volume') && unverified.every(({ waitsFor }) => waitsFor !== undefined)
 
 /** What containment came to. Not verified in time: the caller reboots the node, and stops petting its watchdog. */
 export interface ContainmentResult {
@@ -27,7 +33,7 @@ export interface Deadline {
 const BETWEEN_LOOKS_MS = 10
 
 /**
- * Looks again and again until nothing is in the way or the time is up. A look that fails is in the way itself; of one that the end of the time cuts short,
+ * Looks again and again until nothing but open volumes is in the way, or the time is up. A look that fails is in the way itself; of one that the end of the time cuts short,
  * the reasons are those of the look before.
  */
 export async function verified(look: () => Promise<readonly Unverified[]>, deadline: Deadline): Promise<ContainmentResult> {
@@ -38,7 +44,7 @@ export async function verified(look: () => Promise<readonly Unverified[]>, deadl
     lastSeen = seen ?? lastSeen
     const isSuperseded = deadline.isSuperseded()
     if (seen?.length === 0 && !isSuperseded) return { isVerified: true, unverified: [], atMs, isSuperseded }
-    if (seen === undefined || deadline.nowMs() >= deadline.untilMs || isSuperseded) {
+    if (seen === undefined || isUnmounting(seen) || deadline.nowMs() >= deadline.untilMs || isSuperseded) {
       return { isVerified: false, unverified: lastSeen, atMs, isSuperseded }
     }
     await sleep(BETWEEN_LOOKS_MS)

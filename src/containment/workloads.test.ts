@@ -51,7 +51,7 @@ describe('workloads', () => {
     make('on-its-own', ...local.map((plugin) => `volumes/kubernetes.io~${plugin}/data`), 'volumeDevices/kubernetes.io~local-volume/pv-2')
     make('unmounted', 'volumes/kubernetes.io~nfs')
     expect(await found()).toEqual([...shared.map((plugin) => `on-${plugin}`), 'on-block', 'on-flex'].toSorted())
-    const mounted = (await finder()()).filter(({ isMounted }) => isMounted)
+    const mounted = (await finder()()).filter(({ volumePaths }) => volumePaths.some((path) => path.includes('/volumes/')))
     expect(mounted.map(({ podUid }) => podUid)).not.toContain('on-block')
     expect(mounted).toHaveLength(shared.length + 1)
   })

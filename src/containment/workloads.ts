@@ -6,7 +6,6 @@
  */
 import { open, readdir } from 'node:fs/promises'
 import { basename, join } from 'node:path'
-import { type IsMounted, readMounts } from './mounts.ts'
 
 /** A pod to contain. Labels and namespace are not known here. */
 export interface Workload {
@@ -15,8 +14,8 @@ export interface Workload {
   readonly directory: string
   /** Names of the PersistentVolumes that other nodes may write, too (for one named in the pod itself: of the volume in the pod). */
   readonly persistentVolumes: readonly string[]
-  /** One of them is mounted, not given as a device: what was written goes on from the page cache behind a paused process. */
-  readonly isMounted: boolean
+  /** Where the kubelet mounts or links them. */
+  readonly volumePaths: readonly string[]
 }
 
 /**
@@ -53,17 +52,16 @@ export function workloadFinder({ kubeletDirectory, localDrivers, isServing }: No
   const knownByName = new Set<string>()
   const sharedVolumes = sharedVolumesOf(new Set(localDrivers))
 
-  const workloadIn = async (directory: string, podUid: string, isMountedAt: IsMounted | undefined): Promise<Workload | undefined> => {
+  const workloadIn = async (directory: string, podUid: string): Promise<Workload | undefined> => {
     const [mounted, devices] = await Promise.all([
       sharedVolumes(join(directory, 'volumes'), (volume) => join(volume, 'vol_data.json')),
       sharedVolumes(join(directory, 'volumeDevices'), (volume) => blockVolumeData(kubeletDirectory, basename(volume))),
     ])
     if (!knownByName.has(podUid) && (await isOfStatefulSet(directory, podUid))) knownByName.add(podUid)
-    const persistentVolumes = [...new Set([...mounted, ...devices].map((folder) => basename(folder)))].toSorted()
-    // What it serves it has mounted itself, as a rule.
-    if (isServing?.(podUid) === true) return { podUid, directory, persistentVolumes: [], isMounted: true }
-    return persistentVolumes.length > 0 || knownByName.has(podUid) || (await isLauncher(directory))
-      ? { podUid, directory, persistentVolumes, isMounted: mounted.some((folder) => isMountedAt?.(folder) ?? true) }
+    const volumePaths = [...mounted, ...devices]
+    const persistentVolumes = [...new Set(volumePaths.map((folder) => basename(folder)))].toSorted()
+    return volumePaths.length > 0 || isServing?.(podUid) === true || knownByName.has(podUid) || (await isLauncher(directory))
+      ? { podUid, directory, persistentVolumes, volumePaths }
       : undefined
   }
   return async () => {
@@ -71,14 +69,13 @@ export function workloadFinder({ kubeletDirectory, localDrivers, isServing }: No
     const pods = join(kubeletDirectory, 'pods')
     const uids = (await namesIn(pods)).filter(isUid)
     for (const podUid of knownByName) if (!uids.includes(podUid)) knownByName.delete(podUid)
-    const isMountedAt = await readMounts(kubeletDirectory)
-    const found = await Promise.all(uids.map((podUid) => workloadIn(join(pods, podUid), podUid, isMountedAt)))
+    const found = await Promise.all(uids.map((podUid) => workloadIn(join(pods, podUid), podUid)))
     return found.filter((workload) => workload !== undefined).toSorted((a, b) => (a.podUid < b.podUid ? -1 : 1))
   }
 }
 
 /** Where the kubelet keeps what it knows of a block volume; of a mounted one it lies beside the mount. */
-const blockVolumeData = (kubeletDirectory: string, volume: string): string =>
+export const blockVolumeData = (kubeletDirectory: string, volume: string): string =>
   join(kubeletDirectory, 'plugins', 'kubernetes.io', 'csi', 'volumeDevices', volume, 'data', 'vol_data.json')
 
 /** Finds their folders. */
@@ -99,7 +96,7 @@ const sharedVolumesOf =
   }
 
 /** The CSI driver that the kubelet has written down for a volume; empty where it is not known, which is no driver's name. */
-async function driverIn(file: string): Promise<string> {
+export async function driverIn(file: string): Promise<string> {
   const { text } = await beginningOf(file, LONGEST_VOLUME_DATA)
   try {
     const { driverName } = JSON.parse(text) as { readonly driverName?: unknown }
@@ -130,7 +127,7 @@ async function isOfStatefulSet(directory: string, podUid: string): Promise<boole
 /** A uid names cgroups and files below: nothing else than letters, digits and dashes may pass. Static pods have 32 hex digits, others a UUID. */
 const isUid = (name: string): boolean => /^[A-Za-z0-9][A-Za-z0-9-]{0,63}$/.test(name)
 
-const namesIn = (path: string): Promise<readonly string[]> => unlessGone(readdir(path), [])
+export const namesIn = (path: string): Promise<readonly string[]> => unlessGone(readdir(path), [])
 
 interface Beginning {
   readonly text: string
@@ -152,7 +149,7 @@ async function readBeginning(path: string, mostBytes: number): Promise<Beginning
 }
 
 /** Pods come and go while they are listed. */
-async function unlessGone<T>(reading: Promise<T>, gone: T): Promise<T> {
+export async function unlessGone<T>(reading: Promise<T>, gone: T): Promise<T> {
   try {
     return await reading
   } catch (error) {

@@ -330,6 +330,11 @@ describe.skipIf(isClusterSkipped())('admission', () => {
       const { metadata } = await admin.get(path)
       expect(await answerTo('agent a1', async (api) => api.remove(path, { preconditions: { uid: metadata.uid } }))).toContain(text)
     }
+    const { uid } = (await admin.get(podPath('web-a'))).metadata
+    const removeOwn = (gracePeriodSeconds: number) =>
+      answerTo('agent a1', async (api) => api.remove(podPath('web-a'), { preconditions: { uid }, gracePeriodSeconds, dryRun: ['All'] }))
+    expect(await removeOwn(0)).toContain('nothing of its own node')
+    expect(await removeOwn(1)).toBe(allowed)
     expect(await answerTo('agent a1', remove(podPath('web-b')))).toContain('by uid alone')
   })
 

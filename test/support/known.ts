@@ -41,7 +41,7 @@ export function healthy(membership = first): { readonly made: Agent; readonly kn
     blockedFailovers: [],
     returns: [],
     blindness: undefined,
-    notPausable: [],
+    openVolumes: [],
     isArmed: true,
     watchdog: { problem: undefined, tooShort: undefined, mayDisarm: true },
     clockStep: undefined,

@@ -264,7 +264,8 @@ spec:
       message: of the status of a pod, an agent writes that it failed because its node was fenced, and nothing else
 {{ include "roomfence.policyBinding" (list . "roomfence-agent-pods") }}
 ---
-# What an agent deletes: the pod and the instance that it has seen, by uid, and none of its own node.
+# What an agent deletes: the pod and the instance that it has seen, by uid. On its own node it only deletes pods gracefully, so that the
+# kubelet unmounts their volumes before a maintenance or shutdown.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -296,7 +297,9 @@ spec:
     - name: node
       expression: "request.kind.kind == 'Pod' ? oldObject.spec.?nodeName.orValue('') : oldObject.?status.?nodeName.orValue('')"
   validations:
-    - expression: variables.ownNode == '' || variables.ownNode != variables.node
+    - expression: >-
+        variables.ownNode == '' || variables.ownNode != variables.node
+        || (request.kind.kind == 'Pod' && request.options.?gracePeriodSeconds.orValue(0) == 1)
       reason: Forbidden
       messageExpression: "'an agent deletes nothing of its own node, which lives: ' + variables.ownNode"
     - expression: request.options.?preconditions.?uid.orValue('') != ''

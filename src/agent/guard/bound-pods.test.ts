@@ -33,3 +33,19 @@ test('while the API server is away nobody knows, also of a node on which nothing
   await expect(podsNotBound(bed.client, b1, [], signal)).rejects.toMatchObject({ name: 'KubeError' })
   await expect(podsNotBound(bed.client, b1, ['one'], signal)).rejects.toMatchObject({ name: 'KubeError' })
 })
+
+test('a delete that only a later write makes visible is seen', async () => {
+  bed = await createFailoverBed()
+  const uid = pod('ghost', 'b1')
+  let pending: Promise<void> | undefined
+  const client: typeof bed.client = {
+    ...bed.client,
+    patchMerge: async (...call) => {
+      pending ??= bed.client.delete('/api/v1/namespaces/default/pods/ghost', { uid, gracePeriodSeconds: 0 })
+      await pending
+      return bed.client.patchMerge(...call)
+    },
+  }
+  expect(await podsNotBound(client, b1, [uid], signal)).toEqual([uid])
+  expect(JSON.stringify(await client.get('/api/v1/nodes/b1'))).not.toContain('read-barrier')
+})

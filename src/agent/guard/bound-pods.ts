@@ -1,7 +1,11 @@
 /** Whether what is alive on this node still belongs on it, by the API server: asked once after an un-fence, before it runs again. Adapter. */
+import { randomUUID } from 'node:crypto'
 import type { KubeClient } from '../../kubernetes/client.ts'
 import { paths, podView } from '../../kubernetes/resources.ts'
 import type { NodeId } from '../../protocol/ids.ts'
+import { JSON_NULL } from '../../protocol/json.ts'
+
+const BARRIER_ANNOTATION = 'roomfence.io/read-barrier'
 
 /** A static pod is known to its node by this hash, and in the API server, as its mirror, by another uid. */
 const STATIC_POD_ANNOTATION = 'kubernetes.io/config.mirror'
@@ -17,11 +21,10 @@ export async function podsNotBound(
   alive: readonly string[],
   signal: AbortSignal,
 ): Promise<readonly string[]> {
-  if (alive.length === 0) {
-    // It must answer all the same: the kubelet may start again what was deleted here while it was away.
-    await client.probe({ signal })
-    return []
-  }
+  // With kine on PostgreSQL, an abandoned delete may wait for the standby for minutes, unseen by reads. A later write commits after it.
+  for (const value of [randomUUID(), JSON_NULL])
+    await client.patchMerge(paths.node(node), { metadata: { annotations: { [BARRIER_ANNOTATION]: value } } }, { signal })
+  if (alive.length === 0) return []
   const { items } = await client.list(paths.pods, {
     project: (object) => {
       const { uid, annotations } = podView(object)

@@ -1,14 +1,14 @@
 /** Contains this node's workloads as the protocol wants it, and feeds back what came of that. Adapter shell. */
 import type { Configuration } from '../../config/schema.ts'
 import { type Containment, createContainment } from '../../containment/containment.ts'
-import type { ContainmentResult } from '../../containment/verification.ts'
+import type { KernelFiles } from '../../containment/open-volumes.ts'
+import { type ContainmentResult, isUnmounting } from '../../containment/verification.ts'
 import type { Drbd } from '../../storage/drbd/drbdsetup.ts'
 import type { Log } from '../../observe/log.ts'
 import type { Metrics } from '../../observe/metrics.ts'
 import { hasPermit } from '../../protocol/running.ts'
 import type { ContainmentLevel } from '../../protocol/process.ts'
 import type { Input, State } from '../../protocol/state.ts'
-import { pauseValueOf } from './pause-value.ts'
 import type { ServingPods } from './serving-pods.ts'
 
 export interface ContainingOptions {
@@ -21,6 +21,7 @@ export interface ContainingOptions {
   readonly distrustReplicas: () => Promise<void>
   readonly log: Log
   readonly metrics: Metrics
+  readonly kernelFiles?: KernelFiles
 }
 
 type WithServing = ContainingOptions & Pick<ServingPods, 'isServing'>
@@ -31,8 +32,8 @@ export interface Containing {
   readonly review: () => void
   readonly pauseAll: Containment['pause']
   readonly alive: Containment['alive']
-  readonly noticed: Containment['noticed']
-  /** When a look last found all contained that is to be, monotonic ms. */
+  readonly openVolumes: Containment['openVolumes']
+  /** When a look last found nothing but open volumes in the way, monotonic ms. */
   readonly verifiedAtMs: () => number
   readonly stop: () => void
 }
@@ -48,18 +49,23 @@ export function createContaining(options: WithServing): Containing {
   const { configuration, drbd, nowMs, state, feed, log, metrics } = options
   const feedContained = (level: Contained['level'], isVerified: boolean): void => feed({ kind: 'contained', level, isVerified })
   let verifiedAtMs = -Infinity
+  const report = (level: ContainmentLevel, { isVerified, unverified }: ContainmentResult): void => {
+    if (isVerified || isUnmounting(unverified)) verifiedAtMs = nowMs()
+    feed({ kind: 'contained', level, isVerified, ...(isUnmounting(unverified) && { isUnmounting: true }) })
+  }
 
   const containment: Containment = createContainment(configuration.containment, {
     killWithinMs: configuration.timings.killMs,
     lookEveryMs: LOOK_EVERY_MS,
     nowMs,
-    pauseValue: (workload) => pauseValueOf(workload, drbd.snapshot()),
+    isFreshBoot: state().process.isFreshBoot,
+    kernelFiles: options.kernelFiles,
     isServing: options.isServing,
     drbd,
     onBreach: (result) => {
-      log.error({ unverified: result.unverified }, 'a workload escaped its containment')
-      const { target } = state().process.containment
-      if (target !== 'none') feedContained(target, false)
+      const { target, isUnmounting: isKnown } = state().process.containment
+      if (!isKnown || !isUnmounting(result.unverified)) log.error({ unverified: result.unverified }, 'a workload escaped its containment')
+      if (target !== 'none') report(target, result)
     },
     onVerified: (wanted) => {
       verifiedAtMs = nowMs()
@@ -84,9 +90,8 @@ export function createContaining(options: WithServing): Containing {
     void done.then(
       (result) => {
         if (result.isSuperseded) return
-        if (result.isVerified) verifiedAtMs = nowMs()
         logResult(level, result, log)
-        feedContained(level, result.isVerified)
+        report(level, result)
       },
       (error: unknown) => {
         log.error({ error }, unwritten(level))
@@ -102,14 +107,15 @@ export function createContaining(options: WithServing): Containing {
     },
     pauseAll: containment.pause,
     alive: containment.alive,
-    noticed: containment.noticed,
+    openVolumes: containment.openVolumes,
     verifiedAtMs: () => verifiedAtMs,
     stop: containment.stop,
   }
 }
 
 function logResult(level: ContainmentLevel, { unverified, isVerified }: ContainmentResult, log: Log): void {
-  for (const { podUid, reason } of unverified) log.error({ podUid }, `${level} of a workload is not verified: ${reason}`)
+  const severity = isUnmounting(unverified) ? 'warn' : 'error'
+  for (const { podUid, reason } of unverified) log[severity]({ podUid }, `${level} of a workload is not verified: ${reason}`)
   log.warn({ containment: level, isVerified }, `${level}: ${isVerified ? 'verified' : 'not verified'}`)
 }
 

@@ -19,6 +19,7 @@ import { withMaintenance } from '../../protocol/membership.ts'
 import type { Input } from '../../protocol/state.ts'
 import { statementOf } from '../../protocol/step.ts'
 import { defaultTimings } from '../../protocol/timings.ts'
+import { mountNfs } from '../../../test/support/mount-table.ts'
 
 const endings: (() => void)[] = []
 afterEach(() => {
@@ -310,24 +311,25 @@ describe('a release that came while the permit was away for a moment', () => {
   })
 })
 
-describe('a pause of a pod on a network file system', () => {
-  test('is not verified: what it wrote goes on from the page cache', async () => {
+describe('a pod on a network file system', () => {
+  test.each(['pause', 'kill'] as const)('keeps a %s unverified, and the protocol learns why', async (level) => {
     const directory = createDirectory()
-    mkdirSync(join(directory, 'kubelet/pods/11111111-2222-3333-4444-555555555555/volumes/kubernetes.io~nfs/data'), { recursive: true })
     const { state } = agent('b1')
-    const fed: boolean[] = []
+    const fed: Input[] = []
     const guard = createGuard({
       ...optionsOf(configurationOf(directory, { kind: 'none' })),
+      kernelFiles: mountNfs(directory, join(directory, 'kubelet/pods/one')),
       nowMs: () => performance.now(),
       elseSecuredUntilMs: () => Infinity,
       state: () => state,
-      feed: (input: Input) => void (input.kind === 'contained' && fed.push(input.isVerified)),
+      feed: (input: Input) => void fed.push(input),
     })
     endings.push(() => guard.stop())
-    // Before it matters, for `roomfence check`.
-    await vi.waitFor(() => expect(guard.noticed()).toMatchObject([{ isMounted: true, persistentVolumes: ['data'] }]), { timeout: 30_000 })
-    guard.contain('pause')
-    await vi.waitFor(() => expect(fed).toEqual([false]), { timeout: 30_000 })
+    await vi.waitFor(() => expect(guard.openVolumes()).toEqual([{ name: 'data', podUid: 'one' }]), { timeout: 30_000 })
+    guard.review()
+    expect(fed).toMatchObject([{ kind: 'workloads', facts: { hasOpenVolumes: true } }])
+    guard.contain(level)
+    await vi.waitFor(() => expect(fed[1]).toEqual({ kind: 'contained', level, isVerified: false, isUnmounting: true }), { timeout: 30_000 })
   })
 })
 

@@ -7,6 +7,8 @@ import { createPetting, type Petting } from './petting.ts'
 import { createResetting, type Resetting } from './reset.ts'
 import { watchServingPods } from './serving-pods.ts'
 import { type Sight, watchSight } from './sight.ts'
+import { watchWorkloads } from './workload-facts.ts'
+import { watchSleep } from '../../containment/sleep.ts'
 
 export interface Guard extends Pick<Sight, 'blindness'>, Pick<Resetting, 'reboot' | 'lastReset'> {
   readonly watchdog: Petting['testing']
@@ -19,7 +21,7 @@ export interface Guard extends Pick<Sight, 'blindness'>, Pick<Resetting, 'reboot
   readonly watchdogFacts: Petting['facts']
   /** What could write and is alive here, by pod uid. */
   readonly alive: () => Promise<readonly string[]>
-  readonly noticed: Containing['noticed']
+  readonly openVolumes: Containing['openVolumes']
   /** Whatever the protocol wants. */
   readonly pauseAll: Containing['pauseAll']
   /** Gives up the watchdog in good order, which takes a majority; true when it was disarmed, or there is none. */
@@ -45,6 +47,8 @@ export function createGuard(options: GuardOptions): Guard {
     isBlind: () => sight.blindness() !== undefined,
     isGuest,
   })
+  const reviewWorkloads = watchWorkloads({ ...options, openVolumes: containing.openVolumes, isBlind: sight.isBlind })
+  const timeSlept = watchSleep(options.nowMs)
   return {
     contain: (level) => {
       petting.limit()
@@ -54,6 +58,12 @@ export function createGuard(options: GuardOptions): Guard {
     reboot: resetting.reboot,
     lastReset: resetting.lastReset,
     review: () => {
+      const sleptMs = Math.round(timeSlept())
+      if (sleptMs > 0) {
+        options.feed({ kind: 'woke' })
+        options.log.error({ sleptMs }, 'this host was suspended, so its permit is void; prevent that with: systemctl mask sleep.target')
+      }
+      reviewWorkloads()
       petting.review()
       containing.review()
     },
@@ -62,7 +72,7 @@ export function createGuard(options: GuardOptions): Guard {
     watchdog: petting.testing,
     blindness: sight.blindness,
     alive: containing.alive,
-    noticed: containing.noticed,
+    openVolumes: containing.openVolumes,
     pauseAll: containing.pauseAll,
     leave: async (withinMs) => petting.leave(withinMs, containing.pauseAll),
     stop: () => {

@@ -8,6 +8,7 @@ import type { Log } from '../../observe/log.ts'
 import type { Metrics } from '../../observe/metrics.ts'
 import { startObserveServer } from '../../observe/server.ts'
 import { watchServingPods } from './serving-pods.ts'
+import { isUnmounting } from '../../containment/verification.ts'
 
 export interface RunningAgent {
   readonly observePort: number
@@ -36,10 +37,9 @@ export async function runInert(configuration: Configuration, error: InertReason,
     killWithinMs: configuration.timings.killMs,
     lookEveryMs: LOOK_EVERY_MS,
     nowMs,
-    pauseValue: () => 'when-paused',
     onBreach: ({ unverified }) => {
       isVerified = false
-      log.fatal({ unverified }, 'a workload of this inert node is not paused')
+      if (!isUnmounting(unverified)) log.fatal({ unverified }, 'a workload of this inert node is not paused')
     },
   })
   if (!configuration.isDryRun) {

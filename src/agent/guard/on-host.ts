@@ -23,7 +23,7 @@ export const guardOnHost = (node: string, { state, feed }: Pick<GuardOptions, 's
   watchdogFacts: () => ({ problem: WHY, tooShort: undefined, mayDisarm: true }),
   watchdog: { isRunning: () => false, tested: () => ({ node, refusal: WHY, isRunning: false }), test: () => WHY },
   alive: () => Promise.reject(new Error(WHY)),
-  noticed: () => [],
+  openVolumes: () => [],
   pauseAll: async () => ({ isVerified: false, unverified: [{ podUid: 'node', reason: WHY }], atMs: 0, isSuperseded: false }),
   leave: async () => true,
 })

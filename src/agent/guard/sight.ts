@@ -7,6 +7,8 @@ import type { Metrics } from '../../observe/metrics.ts'
 export interface Sight {
   /** Why the agent does not see what runs here, and what to set; undefined: it sees all. */
   readonly blindness: () => string | undefined
+  /** False until the first look has ended. */
+  readonly isBlind: () => boolean
   readonly stop: () => void
 }
 
@@ -33,6 +35,7 @@ export function watchSight({ containment }: Pick<Configuration, 'containment'>, 
   void look()
   return {
     blindness: () => blindness,
+    isBlind: () => isKnown && blindness !== undefined,
     stop: () => {
       isStopped = true
       clearTimeout(timer)

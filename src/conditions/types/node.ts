@@ -2,6 +2,12 @@
 import { firstNames } from '../../protocol/first-names.ts'
 import { fail, secondsAgo, warn, when } from '../check-line.ts'
 import { type ConditionType, info } from '../condition.ts'
+import type { State } from '../../protocol/state.ts'
+
+const resetDelay = ({ process: { terms, watchdogMs }, timings }: State): string =>
+  watchdogMs === undefined || (terms.graceMs > 0 && terms.isAcked)
+    ? `after a grace period of ${timings.unmountGraceMs / 1000} s`
+    : 'without a grace period (it needs format 3 and the acks of a majority)'
 
 export const nodeConditions: readonly ConditionType[] = [
   {
@@ -21,11 +27,11 @@ export const nodeConditions: readonly ConditionType[] = [
     id: 'NotPausable',
     summary: 'is reset when it loses its permit',
     check: { group: 'this node', claim: 'a pause stops all that is written here' },
-    findings: ({ notPausable }) =>
-      when(notPausable.length > 0, () =>
+    findings: ({ openVolumes, state }) =>
+      when(openVolumes.length > 0, () =>
         warn(
-          `what is mounted is written on from the page cache, so this node is reset when it loses its permit: ${firstNames(notPausable)}`,
-          'containment.localDrivers, for drivers of volumes that no other node can write; docs/protocol/containment.md, "When it fails"',
+          `a pause does not stop the kernel's writes to open volumes, so ${resetDelay(state)} this node is reset when it loses its permit: ${firstNames(openVolumes)}`,
+          'this is expected for shared storage other than DRBD; list the drivers of node-local volumes in containment.localDrivers',
         ),
       ),
   },

@@ -91,7 +91,7 @@ test('a cut room is taken over and comes back by the agent’s own plans, and no
   createOwnPod(b.paths.kubelet)
   const containment = createContainment(
     { form: 'processGroup', kubeletDirectory: b.paths.kubelet, cgroupRoot: '/sys/fs/cgroup', podUid: OWN_POD_UID, localDrivers: [] },
-    { killWithinMs: 10_000, lookEveryMs: 1000, nowMs, pauseValue: () => 'when-paused', drbd: drbdB, onBreach: () => undefined },
+    { killWithinMs: 10_000, lookEveryMs: 1000, nowMs, drbd: drbdB, onBreach: () => undefined },
   )
   closers.push(() => containment.stop())
   const vm = { name: 'vm-1', vmiUid: 'vmi' }

@@ -1,0 +1,43 @@
+/** What the guard asks of the API server about this node's own pods. Adapter shell. */
+import type { OpenVolume } from '../../containment/open-volumes.ts'
+import { FENCED_TAINT_KEY, OPT_OUT_ANNOTATION } from '../../failover/fence/names.ts'
+import type { KubeClient } from '../../kubernetes/client.ts'
+import { mayServeStorage, nodeView, paths, type PodView, podView } from '../../kubernetes/resources.ts'
+
+/** Not 0: the pod object must stay until the kubelet has unmounted its volumes. */
+const GRACE_SECONDS = 1
+
+/** Undefined until the node has the fenced taint: before that, the scheduler may add pods at any time. */
+async function podsOfTainted(client: KubeClient, node: string, signal: AbortSignal): Promise<readonly PodView[] | undefined> {
+  const { taints } = nodeView(await client.get(paths.node(node), { signal }))
+  if (!taints.some(({ key }) => key === FENCED_TAINT_KEY)) return undefined
+  return (await client.list(paths.pods, { project: podView, fieldSelector: `spec.nodeName=${node}`, signal })).items
+}
+
+/**
+ * Deletes the pods that keep volumes open on a node that leaves by its own will, so that the kubelet unmounts them. A launcher stays: it is
+ * never restarted, so its volumes are unmounted anyway, and the fence needs it to see that the VM was running.
+ */
+export async function deleteHolders(client: KubeClient, node: string, open: readonly OpenVolume[], signal: AbortSignal): Promise<void> {
+  const holders = ((await podsOfTainted(client, node, signal)) ?? []).filter(
+    ({ uid, owner, annotations, isTerminating }) =>
+      open.some(({ podUid }) => podUid === uid) &&
+      !isTerminating &&
+      owner?.kind !== 'VirtualMachineInstance' &&
+      (annotations[OPT_OUT_ANNOTATION] ?? 'false') === 'false',
+  )
+  await Promise.all(
+    holders.map(({ namespace, name, uid }) =>
+      client.delete(paths.pod(namespace, name), { uid, gracePeriodSeconds: GRACE_SECONDS, signal }),
+    ),
+  )
+}
+
+/** Whether the node is tainted and has no pod left that would have to be contained. */
+export async function isEmptied(client: KubeClient, node: string, signal: AbortSignal): Promise<boolean> {
+  const isWorkload = (pod: PodView): boolean =>
+    pod.volumes.some(({ isReadOnly }) => !isReadOnly) ||
+    mayServeStorage(pod) ||
+    ['VirtualMachineInstance', 'StatefulSet'].includes(pod.owner?.kind ?? '')
+  return (await podsOfTainted(client, node, signal))?.some(isWorkload) === false
+}

@@ -1,0 +1,26 @@
+import { expect, test } from 'vitest'
+import { trackKernelWrites } from './kernel-writes.ts'
+
+const ofPod = [{ name: 'pvc-1', podUid: 'one' }]
+const staged = [{ name: 'pvc-1', podUid: undefined }]
+const pods = [{ podUid: 'one', directory: '', persistentVolumes: [], volumePaths: [] }]
+
+test.each([
+  { isFreshBoot: true, hasRun: false, pending: 0 },
+  { isFreshBoot: true, hasRun: true, pending: 1 },
+  { isFreshBoot: false, hasRun: false, pending: 1 },
+])('a mount is harmless only if nothing has run on it since the boot: %o', async ({ isFreshBoot, hasRun, pending }) => {
+  const writes = trackKernelWrites({ mayHaveRun: async () => hasRun }, isFreshBoot)
+  await writes.noteUnstarted(pods)
+  expect(writes.pending(ofPod)).toHaveLength(pending)
+  expect(writes.pending(staged)).toHaveLength(pending)
+})
+
+test('a volume that is mounted for a held pod on an emptied node is harmless until the node resumes', async () => {
+  const writes = trackKernelWrites({ mayHaveRun: async () => false }, false)
+  writes.pending([])
+  await writes.noteUnstarted(pods)
+  expect(writes.pending(ofPod)).toEqual([])
+  writes.onResume()
+  expect(writes.pending(staged)).toEqual(staged)
+})

@@ -1,0 +1,36 @@
+/** Which open volumes may hold writes: all of them, unless no pod has run on any since they were opened. Adapter. */
+import type { Grip } from './grip.ts'
+import type { OpenVolume } from './open-volumes.ts'
+import type { Workload } from './workloads.ts'
+
+export interface KernelWrites {
+  /** Call after the pods were frozen and before they are killed: dying takes CPU time, which would count as having run. */
+  readonly noteUnstarted: (workloads: readonly Workload[]) => Promise<void>
+  /** Call while the node is contained. */
+  readonly pending: (open: readonly OpenVolume[]) => readonly OpenVolume[]
+  readonly onResume: () => void
+}
+
+/**
+ * The kubelet also mounts volumes for pods that are held, after a boot or in quarantine. A reset would only make it mount them again.
+ *
+ * @param isFreshBoot the node has had no permit in this boot
+ */
+export function trackKernelWrites({ mayHaveRun }: Pick<Grip, 'mayHaveRun'>, isFreshBoot: boolean): KernelWrites {
+  const unstarted = new Set<string>()
+  let isClean = isFreshBoot
+  return {
+    noteUnstarted: async (workloads) => {
+      if (!isClean) return
+      for (const workload of workloads) if (!unstarted.has(workload.podUid) && !(await mayHaveRun(workload))) unstarted.add(workload.podUid)
+    },
+    pending: (open) => {
+      isClean = open.length === 0 || (isClean && open.every(({ podUid }) => podUid === undefined || unstarted.has(podUid)))
+      return isClean ? [] : open
+    },
+    onResume: () => {
+      isClean = false
+      unstarted.clear()
+    },
+  }
+}
