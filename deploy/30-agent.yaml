@@ -54,6 +54,39 @@ spec:
       enableServiceLinks: false
       # The agent takes up to 10 s to have a majority acknowledge that it closes its watchdog, or to pause what runs.
       terminationGracePeriodSeconds: 30
+      initContainers:
+        # Installs the boot guard on the host. The agent starts even if this fails.
+        - name: boot-guard
+          image: roomfence:0.1.0
+          imagePullPolicy: IfNotPresent
+          command:
+            - sh
+            - -c
+            - >-
+              roomfence boot-guard-install --config /etc/roomfence/config/roomfence.yaml --units /host/units/systemd/system
+              --state-directory /var/lib/roomfence --cgroup-root /sys/fs/cgroup || true
+          env:
+            - name: NODE_NAME
+              valueFrom:
+                fieldRef:
+                  fieldPath: spec.nodeName
+            - name: NODE_IP
+              valueFrom:
+                fieldRef:
+                  fieldPath: status.hostIP
+          securityContext:
+            # The host's units belong to root.
+            runAsUser: 0
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+          volumeMounts:
+            - name: config
+              mountPath: /etc/roomfence/config
+              readOnly: true
+            - name: state
+              mountPath: /var/lib/roomfence
+            - name: units
+              mountPath: /host/units
       containers:
         - name: agent
           image: roomfence:0.1.0
@@ -149,6 +182,11 @@ spec:
             - name: lock
               mountPath: /run/lock
       volumes:
+        # The top-level directory, for the init container only: a host without systemd lacks the units directory, and its agent must start.
+        - name: units
+          hostPath:
+            path: /etc
+            type: Directory
         # Of the pod alone: no other program on the host may name a minor of DRBD while the agent is at it, and none that does asks this file.
         - name: lock
           emptyDir:

@@ -105,7 +105,7 @@ export const chartSchema = z.strictObject({
   ),
   bootGuard: group(
     {
-      enabled: flag('Install it on every host, from the next boot on. Hosts need systemd and a folder for units that can be written.'),
+      enabled: flag('Install it on every systemd host, in effect from the next boot. Also masks sleep.target.'),
       unitsDirectory: directory('Where units of systemd are on every host.'),
     },
     'A unit of the host that holds pods with shared storage after a boot, until the agent has taken over.',

@@ -21,7 +21,7 @@ host:
 
 # Holds pods with shared storage after a boot until the agent has taken over (docs/protocol/containment.md, "After a boot").
 bootGuard:
-  enabled: false
+  enabled: true
   unitsDirectory: /etc/systemd/system
 
 # The Secret with the key that authenticates heartbeats (deploy/examples/key-secret.yaml).

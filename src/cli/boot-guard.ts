@@ -1,4 +1,5 @@
 /** `roomfence boot-guard`: the guard with this host around it: its console, the agent's control socket, systemd. */
+import { existsSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import * as z from 'zod/mini'
 import { readStatus } from '../agent/requests/client.ts'
@@ -43,6 +44,8 @@ export interface InstallOptions {
 
 /** Run where the agent runs: in its image, with its configuration. */
 export async function installFromAgent({ config, stateDirectory, cgroupRoot, units }: InstallOptions): Promise<void> {
+  if (units !== undefined && !existsSync(units))
+    return void process.stdout.write('roomfence: this host has no directory for systemd units, so the boot guard is not installed\n')
   const { configuration } = configurationInForce(config, process.env)
   const { form, kubeletDirectory, localDrivers } = configuration.containment
   const [, bundle = ''] = process.argv

@@ -114,7 +114,7 @@ describe.skipIf(isClusterSkipped())('the chart', () => {
     )
     const { volumes, containers } = podOf(manifests)
     const hostPaths = Object.fromEntries(volumes.flatMap(({ name, hostPath }) => (hostPath ? [[name, hostPath.path]] : [])))
-    expect(hostPaths).toEqual({ state: '/s', dev: '/d', cgroup: '/c', kubelet: '/k/kubelet' })
+    expect(hostPaths).toEqual({ units: '/etc', state: '/s', dev: '/d', cgroup: '/c', kubelet: '/k/kubelet' })
     expect(containers[0]?.volumeMounts.find(({ name }) => name === 'kubelet')?.mountPath).toBe('/k/kubelet')
     expect(configurationOf(manifests).containment.kubeletDirectory).toBe('/k/kubelet')
   })
@@ -202,12 +202,12 @@ describe.skipIf(isClusterSkipped())('the chart', () => {
     expect(podOf(manifestsOf('config.containment.form=processGroup')).hostPID).toBe(true)
   })
 
-  test('installs the boot guard on demand alone, and never with a dry run, which releases no pod', () => {
+  test('installs the boot guard by default, and never with a dry run, which releases no pod', () => {
     const initContainersOf = (...changes: readonly string[]) =>
       (podOf(manifestsOf(...changes)) as { readonly initContainers?: readonly { readonly command: readonly string[] }[] }).initContainers
-    expect(initContainersOf()).toBeUndefined()
-    expect(initContainersOf('bootGuard.enabled=true', 'config.isDryRun=true')).toBeUndefined()
-    const [installing] = initContainersOf('bootGuard.enabled=true', 'host.stateDirectory=/s') ?? []
+    expect(initContainersOf('bootGuard.enabled=false')).toBeUndefined()
+    expect(initContainersOf('config.isDryRun=true')).toBeUndefined()
+    const [installing] = initContainersOf('host.stateDirectory=/s') ?? []
     expect(installing?.command.at(-1)).toMatch(/^roomfence boot-guard-install .* --state-directory \/s .* \|\| true$/)
   })
 

@@ -67,7 +67,7 @@ spec:
       terminationGracePeriodSeconds: 30
       {{- if and .Values.bootGuard.enabled (not $config.isDryRun) }}
       initContainers:
-        # Whatever comes of it, the agent starts.
+        # Installs the boot guard on the host. The agent starts even if this fails.
         - name: boot-guard
           image: {{ include "roomfence.image" . }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
@@ -75,7 +75,7 @@ spec:
             - sh
             - -c
             - >-
-              roomfence boot-guard-install --config /etc/roomfence/config/roomfence.yaml --units /host/units
+              roomfence boot-guard-install --config /etc/roomfence/config/roomfence.yaml --units /host/units{{ regexReplaceAll "^/[^/]+" .Values.bootGuard.unitsDirectory "" }}
               --state-directory {{ .Values.host.stateDirectory }} --cgroup-root {{ .Values.host.cgroupDirectory }} || true
           env:
             - name: NODE_NAME
@@ -220,9 +220,10 @@ spec:
               mountPath: /run/lock
       volumes:
         {{- if and .Values.bootGuard.enabled (not $config.isDryRun) }}
+        # The top-level directory, for the init container only: a host without systemd lacks the units directory, and its agent must start.
         - name: units
           hostPath:
-            path: {{ .Values.bootGuard.unitsDirectory }}
+            path: {{ regexFind "^/[^/]+" .Values.bootGuard.unitsDirectory }}
             type: Directory
         {{- end }}
         # Of the pod alone: no other program on the host may name a minor of DRBD while the agent is at it, and none that does asks this file.

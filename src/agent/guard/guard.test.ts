@@ -222,7 +222,7 @@ describe('a watchdog', () => {
     made.state.epoch.carriedUntilMs = Infinity
     await vi.waitFor(() => expect(node.guard.blindness()).toMatch(/set containment\.kubeletDirectory/), { timeout: 30_000 })
     node.guard.review()
-    expect([node.guard.isArmed(), node.fed]).toEqual([false, []])
+    expect([node.guard.isArmed(), node.fed]).toMatchObject([false, [{ kind: 'workloads', facts: { isBlind: true } }]])
     createOwnPod(join(directory, 'kubelet'))
     await vi.waitFor(() => expect(node.guard.blindness()).toBeUndefined(), { timeout: 30_000 })
     node.guard.review()
