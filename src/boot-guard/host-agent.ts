@@ -60,6 +60,8 @@ function configurationOnHost(configuration: Configuration, host: BootGuardSettin
   const secret = (name: string): string => join(folder, name)
   return {
     ...all,
+    // The file has it under `containment`.
+    timings: { ...configuration.timings, unmountGraceMs: undefined },
     containment: { ...containment, cgroupRoot: host.cgroupRoot, podUid: '' },
     keys: { file: secret('key'), ...(keys.previousFile === undefined ? {} : { previousFile: secret('previous') }) },
     ...(witness.kind === 'http' ? { witness: { ...witness, caFile: secret('ca.crt'), tokenFile: secret('token') } } : {}),

@@ -146,7 +146,7 @@ log: { level: loud }
   })
 
   test('stretched by one factor keeps its rules', () => {
-    const { timings } = parseConfiguration(LEAST)
+    const { unmountGraceMs: _, ...timings } = parseConfiguration(LEAST).timings
     fc.assert(
       fc.property(fc.double({ min: 0.25, max: 10, noNaN: true }), (factor) => {
         const stretched = Object.entries(timings).map(

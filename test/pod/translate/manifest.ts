@@ -72,11 +72,11 @@ export interface PodSpec {
   readonly volumes?: readonly Volume[]
 }
 
-/** Fields by place: those that are translated or played, and then those that mean nothing to a runtime (where and when a pod is placed). */
+/** Fields by place: those that are translated or played, and then those that mean nothing to a runtime (where and when a pod is placed). Init containers run only on the real test nodes. */
 const known: Readonly<Record<string, readonly string[]>> = Object.fromEntries(
   Object.entries({
     pod: `serviceAccountName automountServiceAccountToken hostNetwork hostPID terminationGracePeriodSeconds securityContext containers volumes
-      dnsPolicy priorityClassName affinity tolerations enableServiceLinks restartPolicy`,
+      dnsPolicy priorityClassName affinity tolerations enableServiceLinks restartPolicy initContainers`,
     container: `name args env ports startupProbe livenessProbe readinessProbe resources securityContext volumeMounts
       image imagePullPolicy`,
     securityContext: `runAsUser runAsGroup runAsNonRoot fsGroup privileged allowPrivilegeEscalation readOnlyRootFilesystem capabilities

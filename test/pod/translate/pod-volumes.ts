@@ -112,7 +112,11 @@ export function layOutVolumes(pod: PodSpec, sources: VolumeSources, place: Place
     options: ['rbind', mode, 'rprivate'],
   })
   return {
-    volumes: new Map((pod.volumes ?? []).map((volume) => layOut(volume, pod, sources, place))),
+    volumes: new Map(
+      (pod.volumes ?? [])
+        .filter(({ name }) => pod.containers.some(({ volumeMounts = [] }) => volumeMounts.some((mount) => mount.name === name)))
+        .map((volume) => layOut(volume, pod, sources, place)),
+    ),
     further: [
       bound('/etc/hosts', file('etc-hosts', `${hosts}127.0.0.1\tlocalhost\n::1\tlocalhost\n`), 'rw'),
       bound('/etc/resolv.conf', file('resolv.conf', ''), 'ro'),
