@@ -61,8 +61,7 @@ function take(state: State, out: Outbox, input: Input, nowMs: number): void {
       state.process.isApiReachable = input.isReachable
       break
     case 'copied':
-      onCopied(state, out, input.node, input.incarnation, nowMs)
-      break
+      return onCopied(state, out, input.node, input.incarnation, nowMs)
     case 'room':
       state.self = { ...state.self, room: input.room }
       break
@@ -87,8 +86,7 @@ function take(state: State, out: Outbox, input: Input, nowMs: number): void {
     case 'suspend-fencing':
     case 'maintenance':
     case 'raise-format':
-      takeRequest(state, out, input, nowMs)
-      break
+      return takeRequest(state, out, input, nowMs)
     case 'bmcs':
     case 'power-seen':
     case 'power-ordered':
