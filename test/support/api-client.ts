@@ -59,7 +59,14 @@ export interface ApiClient {
   replace<T = ApiObject>(path: string, object: unknown): Promise<T>
   patch<T = ApiObject>(path: string, change: unknown, kind?: PatchKind): Promise<T>
   /** `options` are DeleteOptions without kind and apiVersion. */
-  remove(path: string, options?: { readonly gracePeriodSeconds?: number; readonly preconditions?: { readonly uid: string } }): Promise<void>
+  remove(
+    path: string,
+    options?: {
+      readonly dryRun?: readonly string[]
+      readonly gracePeriodSeconds?: number
+      readonly preconditions?: { readonly uid: string }
+    },
+  ): Promise<void>
   watch<T extends ApiObject>(path: string, onEvent?: (type: WatchType, object: T) => void): WatchedObjects<T>
   /** The same server as somebody else (impersonation, which the admin may). */
   as(user: string, groups: readonly string[], extra: Readonly<Record<string, string>>): ApiClient
