@@ -69,3 +69,20 @@ test('after a silence another server is asked first: the best one may be dead, a
     [1, 1],
   ])
 })
+
+test('a request with a body and an aborted signal rejects, and raises no uncaught error', async () => {
+  const { url, made } = await serve()
+  const connections = createConnections({ server: url, tls: () => ({}) })
+  const sent = request(connections, { url, method: 'PUT', headers: {}, body: '{}' }, AbortSignal.abort())
+  await expect(sent).rejects.toMatchObject({ name: 'AbortError', message: 'the request was aborted' })
+  expect(made).toEqual([])
+})
+
+test('an abort between the headers and the body fails the read', async () => {
+  const { url } = await serve()
+  const connections = createConnections({ server: url, tls: () => ({}), isKept: false })
+  const aborting = new AbortController()
+  const answer = await request(connections, { url: `${url}/watch`, method: 'PUT', headers: {}, body: '{}' }, aborting.signal)
+  aborting.abort()
+  await expect(answer.text()).rejects.toThrow(/abort|close/i)
+})

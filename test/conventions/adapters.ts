@@ -6,7 +6,7 @@ export const nodeModulesOf: Readonly<Record<string, readonly string[]>> = {
   'src/exec': ['child_process'],
   'src/disk': ['crypto', 'fs', 'fs/promises', 'net', 'path'],
   'src/observe': ['net', 'worker_threads'],
-  'src/http': ['fs/promises', 'http', 'https', 'net', 'tls'],
+  'src/http': ['fs/promises', 'http', 'https', 'net', 'stream', 'tls'],
   'src/tls': ['crypto'],
   'src/storage/hook': ['fs'],
   'src/kubernetes': ['fs', 'path'],
