@@ -2,12 +2,13 @@
  * An order to switch a node off is written down before it is sent: in the Fence, and as an event of the Node. Who looks for a machine that is off finds out
  * why. Adapter shell.
  */
+import pRetry from 'p-retry'
 import { fenceId } from '../failover/fence/names.ts'
 import { startEventWriter } from '../failover/run/events.ts'
 import { isKubeError, isTransient } from '../kubernetes/errors.ts'
 import { paths } from '../kubernetes/resources.ts'
 import type { Epoch, NodeId } from '../protocol/ids.ts'
-import { isoTime, nowMs, sleep } from '../time/clock.ts'
+import { isoTime, sleep } from '../time/clock.ts'
 import type { Surroundings } from './surroundings.ts'
 
 /** Most of the agents have it on their disks already: an API server that is away holds up no order. */
@@ -26,17 +27,15 @@ export function createPowerEvents({
 }: Pick<Surroundings, 'client' | 'configuration' | 'self' | 'stopping'>): (node: NodeId, fence: Epoch, text: string) => Promise<void> {
   const writer = startEventWriter({ client, reporter: self.node, isoTime, signal, isEnabled: configuration.failover.events })
   const record = async (node: NodeId, fence: Epoch): Promise<void> => {
-    const untilMs = nowMs() + GIVE_UP_AFTER_MS
     const body = { status: { powerOrders: { [node]: { [self.node]: isoTime() } } } }
-    for (let againMs = FIRST_AGAIN_MS; !signal.aborted && nowMs() < untilMs; againMs = Math.min(LONGEST_AGAIN_MS, 2 * againMs)) {
-      try {
-        await client.patchMerge(`${paths.fence(fenceId(fence))}/status`, body, { signal, timeoutMs: WAIT_MS })
-        return
-      } catch (error) {
-        if (!isTransient(error) && !isKubeError(error, 'not-found')) return
-        await sleep(againMs)
-      }
-    }
+    await pRetry(async () => client.patchMerge(`${paths.fence(fenceId(fence))}/status`, body, { signal, timeoutMs: WAIT_MS }), {
+      retries: Infinity,
+      minTimeout: FIRST_AGAIN_MS,
+      maxTimeout: LONGEST_AGAIN_MS,
+      maxRetryTime: GIVE_UP_AFTER_MS,
+      shouldRetry: ({ error }) => isTransient(error) || isKubeError(error, 'not-found'),
+      signal,
+    }).catch(() => undefined)
   }
   return async (node, fence, text) => {
     const subject = { apiVersion: 'v1', kind: 'Node', name: node, uid: node }

@@ -1,4 +1,5 @@
 /** Looks on the Nodes where those are whom this agent misses: they may have moved (docs/protocol/membership.md, "Addresses"). Adapter shell. */
+import { createPoll } from '../../time/poll.ts'
 import type { KubeClient } from '../../kubernetes/client.ts'
 import { nodeView, paths } from '../../kubernetes/resources.ts'
 import type { Log } from '../../observe/log.ts'
@@ -22,7 +23,6 @@ const LOOK_EVERY_MS = 10_000
 
 /** @returns what is asked about twice a second */
 export function createFindMoved({ client, nowMs, state, isCoordinator, introduce, log }: FindMovedOptions): () => void {
-  let lookedAtMs = -Infinity
   const isMissed = (node: string): boolean => !isHeard(state(), nodeId(node), nowMs())
   const look = async (): Promise<void> => {
     const { items } = await client.list(paths.nodes, { project: nodeView })
@@ -34,13 +34,13 @@ export function createFindMoved({ client, nowMs, state, isCoordinator, introduce
       }),
     )
   }
+  const poll = createPoll(look, { nowMs, everyMs: LOOK_EVERY_MS, onError: (error) => log.debug({ error }, 'cannot list the Nodes') })
   return () => {
     const { durable, process } = state()
-    if (!process.isApiReachable || nowMs() - lookedAtMs < LOOK_EVERY_MS) return
+    if (!process.isApiReachable) return
     if (durable.membership?.members.some(({ node }) => isMissed(node)) !== true) return
     // One of those with a permit is enough: the next epoch tells the others.
     if (hasPermit(state(), nowMs()) && !isCoordinator()) return
-    lookedAtMs = nowMs()
-    look().catch((error: unknown) => log.debug({ error }, 'the Nodes could not be looked at'))
+    poll.runIfDue()
   }
 }

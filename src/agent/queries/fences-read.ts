@@ -1,4 +1,5 @@
 /** The Fence objects for whoever watches: the newest first. Adapter shell. */
+import { cachedFor } from '../../time/poll.ts'
 import { readFences } from '../../failover/fence/fence-object.ts'
 import type { Fence } from '../../failover/fence/fence.ts'
 import type { KubeClient } from '../../kubernetes/client.ts'
@@ -26,8 +27,6 @@ export function createFencesRead({
   readonly signal: AbortSignal
 }): () => Promise<FencesRead> {
   let known: readonly Fence[] = []
-  let atMs = -Infinity
-  let reading: Promise<FencesRead> | undefined
   const read = async (): Promise<FencesRead> => {
     try {
       const fences = (await readFences(client, { signal, timeoutMs: LIMIT_MS })).toSorted((a, b) => b.spec.epoch - a.spec.epoch)
@@ -37,10 +36,5 @@ export function createFencesRead({
       return { fences: known, problem: `no API server gives them: ${error instanceof Error ? error.message : String(error)}` }
     }
   }
-  return async () => {
-    if (reading && nowMs() - atMs < EVERY_MS) return reading
-    atMs = nowMs()
-    reading = read()
-    return reading
-  }
+  return cachedFor(EVERY_MS, nowMs, read)
 }

@@ -5,6 +5,7 @@ import type { Log } from '../../observe/log.ts'
 import type { NodeId, Room } from '../../protocol/ids.ts'
 import { isMovable, memberOf } from '../../protocol/membership.ts'
 import type { Durable, Input, State } from '../../protocol/state.ts'
+import { createPoll } from '../../time/poll.ts'
 import { readRoom } from './membership-source.ts'
 
 const FIRST_RETRY_MS = 250
@@ -45,18 +46,16 @@ export function createFollowLabel(
   { client, node, roomLabel, log }: Labelled,
   { state, feed, nowMs }: { readonly state: () => State; readonly feed: (input: Input) => void; readonly nowMs: () => number },
 ): () => void {
-  let lookedAtMs = -Infinity
   const look = async (): Promise<void> => {
     const room = await readRoom(client, node, roomLabel)
     if (room === state().self.room) return
     log.warn({ room }, `this node is in maintenance, and its label says another room than before: it is in ${room} now`)
     feed({ kind: 'room', room })
   }
+  const poll = createPoll(look, { nowMs, everyMs: LOOK_EVERY_MS, onError: (error) => log.debug({ error }, 'cannot read the room label') })
   return () => {
     const { durable, process } = state()
     const member = durable.membership && memberOf(durable.membership, node)
-    if (!member || !isMovable(member) || !process.isApiReachable || nowMs() - lookedAtMs < LOOK_EVERY_MS) return
-    lookedAtMs = nowMs()
-    look().catch((error: unknown) => log.debug({ error }, 'the label of this node could not be read'))
+    if (member && isMovable(member) && process.isApiReachable) poll.runIfDue()
   }
 }

@@ -1,4 +1,5 @@
 /** The coordinator's count of what a room's loss would move and whether the other rooms have a place for it, every few minutes. Adapter shell. */
+import { createPoll } from '../../time/poll.ts'
 import { type Capacity, capacityAfterLoss, type CountedPod } from '../brakes/capacity.ts'
 import { skipReason } from '../plan/classify.ts'
 import { OPT_OUT_ANNOTATION } from '../fence/names.ts'
@@ -40,36 +41,30 @@ export function createCapacityCount(options: CapacityCountOptions): CapacityCoun
   const { nowMs, everyMs, metrics, log } = options
   const stopping = new AbortController()
   let mineSinceMs: number | undefined
-  let countedAtMs = -Infinity
-  let isCounting = false
   const logged = new Map<string, string>()
   const unplacedPods = new Map<string, number>()
   let unguarded: readonly string[] = []
 
   const count = async (membership: Membership): Promise<void> => {
-    isCounting = true
-    try {
-      const seen = await readCluster(options.client, { signal: stopping.signal })
-      const rooms = roomsAtRisk(membership)
-      if (!options.isMine()) return
-      forget()
-      unguarded = showUnguarded(metrics, membership, seen.pods)
-      for (const { room, lost, fenced } of rooms) {
-        const capacity = capacityAfterLoss(seen.nodes, seen.pods, lost, fenced)
-        show(metrics, room, capacity)
-        unplacedPods.set(room, capacity.unplaced.length)
-        logUnplaced(room, capacity)
-      }
-      metrics.capacityCounts.inc({ outcome: 'ok' })
-    } catch (error) {
-      if (stopping.signal.aborted) return
-      metrics.capacityCounts.inc({ outcome: 'failed' })
-      log.warn({ error }, 'what a room’s loss would move could not be counted, and is counted again later')
-    } finally {
-      isCounting = false
-      countedAtMs = nowMs()
+    const seen = await readCluster(options.client, { signal: stopping.signal })
+    const rooms = roomsAtRisk(membership)
+    if (!options.isMine()) return
+    forget()
+    unguarded = showUnguarded(metrics, membership, seen.pods)
+    for (const { room, lost, fenced } of rooms) {
+      const capacity = capacityAfterLoss(seen.nodes, seen.pods, lost, fenced)
+      show(metrics, room, capacity)
+      unplacedPods.set(room, capacity.unplaced.length)
+      logUnplaced(room, capacity)
     }
+    metrics.capacityCounts.inc({ outcome: 'ok' })
   }
+  const onError = (error: unknown): void => {
+    if (stopping.signal.aborted) return
+    metrics.capacityCounts.inc({ outcome: 'failed' })
+    log.warn({ error }, 'cannot check the spare capacity; trying again later')
+  }
+  const poll = createPoll(count, { nowMs, everyMs, onError })
 
   const logUnplaced = (room: string, { unplaced }: Capacity): void => {
     const names = unplaced.slice(0, NAMED_IN_LOG).join(', ')
@@ -91,13 +86,12 @@ export function createCapacityCount(options: CapacityCountOptions): CapacityCoun
         // Another agent counts now, or there is more important work: old numbers are worse than none.
         if (mineSinceMs !== undefined) forget()
         mineSinceMs = undefined
+        poll.makeDue()
         return
       }
       mineSinceMs ??= nowMs()
       const membership = options.membership()
-      if (isCounting || membership === undefined || nowMs() - mineSinceMs < Math.min(FIRST_AFTER_MS, everyMs)) return
-      // Numbers of before this agent's turn were forgotten with it.
-      if (nowMs() - countedAtMs >= everyMs || countedAtMs < mineSinceMs) void count(membership)
+      if (membership && nowMs() - mineSinceMs >= Math.min(FIRST_AFTER_MS, everyMs)) poll.runIfDue(membership)
     },
     unplacedPods: () => unplacedPods,
     unguarded: () => unguarded,

@@ -1,4 +1,5 @@
 /** Attributes of the volumes of other drivers than DRBD's, for their storage hooks: one list for all that are asked about at once. Adapter shell. */
+import { cachedFor } from '../../time/poll.ts'
 import type { VolumeName } from '../../failover/fence/proofs.ts'
 import type { KubeClient } from '../../kubernetes/client.ts'
 import { mapAt, textAt } from '../../kubernetes/reading.ts'
@@ -14,8 +15,6 @@ export function createVolumeAttributes(
   drivers: readonly string[],
   nowMs: () => number,
 ): (volume: VolumeName) => Promise<Attributes> {
-  let listed: Promise<ReadonlyMap<string, Attributes>> | undefined
-  let listedAtMs = -Infinity
   const list = async (): Promise<ReadonlyMap<string, Attributes>> => {
     const { items } = await client.list(paths.persistentVolumes, {
       project: (object): readonly [string, Attributes] | undefined => {
@@ -26,11 +25,6 @@ export function createVolumeAttributes(
     })
     return new Map(items)
   }
-  return async (volume) => {
-    if (!listed || nowMs() - listedAtMs > FRESH_MS) {
-      listedAtMs = nowMs()
-      listed = list()
-    }
-    return (await listed).get(keyOf(volume)) ?? {}
-  }
+  const listed = cachedFor(FRESH_MS, nowMs, list)
+  return async (volume) => (await listed()).get(keyOf(volume)) ?? {}
 }

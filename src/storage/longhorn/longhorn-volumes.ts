@@ -2,6 +2,7 @@
  * What Longhorn's objects say of its volumes, read in quiet times: after a loss the modes of replicas are old. Two agents of each room read them, and none where
  * there is no Longhorn. Adapter shell.
  */
+import { cachedFor, createPoll } from '../../time/poll.ts'
 import type { CommittedFence } from '../../failover/fence/committed-fence.ts'
 import { readFence } from '../../failover/fence/fence-object.ts'
 import { refusalReason } from '../../failover/run/rbac.ts'
@@ -73,7 +74,6 @@ const replicaOf = (object: unknown): LonghornReplica => ({
 
 export function createLonghornVolumes({ client, state, nowMs, log }: LonghornOptions): LonghornVolumes {
   const seen: SeenModes = new Map()
-  let dueAtMs = -Infinity
   let isLogged = false
   const isAlive = (node: string): boolean => {
     const { membership } = state().durable
@@ -81,27 +81,19 @@ export function createLonghornVolumes({ client, state, nowMs, log }: LonghornOpt
     return membership !== undefined && memberOf(membership, id)?.standing !== 'fenced' && isHeard(state(), id, nowMs())
   }
   const read = async (): Promise<void> => {
-    try {
-      const { items } = await client.list(ENGINES, { project: engineOf })
-      noteModes(seen, items, (node) => node !== '' && isAlive(node))
-    } catch (error) {
-      if (isKubeError(error, 'not-found')) dueAtMs = nowMs() + ABSENT_FOR_MS
-      else if (isKubeError(error, 'forbidden') && !isLogged) {
-        isLogged = true
-        log.warn({ error }, `if there is Longhorn, a fence holds all that uses its volumes: ${refusalReason(error)}`)
-      } else log.debug({ error }, "Longhorn's engines could not be read")
-    }
+    const { items } = await client.list(ENGINES, { project: engineOf })
+    noteModes(seen, items, (node) => node !== '' && isAlive(node))
   }
-  let listed: Promise<readonly LonghornReplica[]> | undefined
-  let listedAtMs = -Infinity
-  /** One list for all volumes that are asked about at once. */
-  const replicas = async (): Promise<readonly LonghornReplica[]> => {
-    if (!listed || nowMs() - listedAtMs > FRESH_MS) {
-      listedAtMs = nowMs()
-      listed = client.list(REPLICAS, { project: replicaOf }).then(({ items }) => items)
-    }
-    return listed
+  const onError = (error: unknown): number => {
+    if (isKubeError(error, 'not-found')) return ABSENT_FOR_MS
+    if (isKubeError(error, 'forbidden') && !isLogged) {
+      isLogged = true
+      log.warn({ error }, `if Longhorn is installed, its workloads will not fail over: ${refusalReason(error)}`)
+    } else log.debug({ error }, "cannot read Longhorn's engines")
+    return READ_EVERY_MS
   }
+  const poll = createPoll(read, { nowMs, everyMs: READ_EVERY_MS, onError })
+  const replicas = cachedFor(FRESH_MS, nowMs, async () => (await client.list(REPLICAS, { project: replicaOf })).items)
   const forFence = ({ id, nodes }: CommittedFence, guarded: KubeClient): VolumesOfFence => {
     const isLost = (node: string): boolean => nodes.some((one) => one === node) || !isAlive(node)
     const keep = createKeeping(id, guarded, async () => replicasAtFence(await replicas(), seen, isLost))
@@ -122,9 +114,7 @@ export function createLonghornVolumes({ client, state, nowMs, log }: LonghornOpt
   }
   return {
     review: () => {
-      if (nowMs() < dueAtMs || !isReader(state(), nowMs())) return
-      dueAtMs = nowMs() + READ_EVERY_MS
-      void read()
+      if (isReader(state(), nowMs())) poll.runIfDue()
     },
     forFence,
   }

@@ -2,6 +2,7 @@
  * Closes the storage of some CSI drivers to fenced nodes, by a NetworkFence of CSI-Addons for each, and says which are closed. The drivers name the addresses
  * of nodes in quiet times: their objects go soon after the node. Adapter shell.
  */
+import { createPoll } from '../../time/poll.ts'
 import type { CommittedFence } from '../../failover/fence/committed-fence.ts'
 import { addressesOf, type KnownClients, noteClients } from '../../failover/fence/client-addresses.ts'
 import {
@@ -66,8 +67,6 @@ export function createClosedStorage(options: ClosedStorageOptions): ClosedStorag
   const drivers = Object.keys(classes)
   const known: KnownClients = new Map()
   const keepClosed = createKeptClosed({ ...options, client: guardedWrites(client, () => hasPermit(state(), clock.nowMs())) })
-  let dueAtMs = -Infinity
-  let elsewhereDueAtMs = -Infinity
   let elsewhere: ReadonlyMap<string, string> = new Map()
   let hasRead = false
   let problem: string | undefined
@@ -85,26 +84,22 @@ export function createClosedStorage(options: ClosedStorageOptions): ClosedStorag
       if (isLasting) noteProblem(`nobody knows by which addresses nodes use the storage of ${drivers.join(', ')}: ${refusalReason(error)}`)
     }
   }
-  /** Volumes change seldom, and there may be thousands. */
-  const readElsewhere = async (): Promise<void> => {
-    if (clock.nowMs() < elsewhereDueAtMs) return
-    elsewhereDueAtMs = clock.nowMs() + READ_VOLUMES_EVERY_MS
-    try {
-      elsewhere = await volumesElsewhere(client, classes)
-    } catch (error) {
-      log.debug({ error }, 'nobody could look whether all volumes are on the storage that would be closed')
-      elsewhereDueAtMs = -Infinity
-    }
+  const nowMs = (): number => clock.nowMs()
+  const onError = (error: unknown): number => {
+    log.debug({ error }, 'cannot check that the network fence covers all volumes')
+    return READ_EVERY_MS
   }
+  const polls = [
+    createPoll(readClients, { nowMs, everyMs: READ_EVERY_MS, onError }),
+    // Volumes seldom change, and there may be thousands.
+    createPoll(async () => (elsewhere = await volumesElsewhere(client, classes)), { nowMs, everyMs: READ_VOLUMES_EVERY_MS, onError }),
+  ]
   return {
     review: (isMine) => {
       const { membership } = state().durable
       if (drivers.length === 0) return
       if (isMine && membership && !state().brakes.isDryRun) keepClosed(membership)
-      if (clock.nowMs() < dueAtMs || !isReader(state(), clock.nowMs())) return
-      dueAtMs = clock.nowMs() + READ_EVERY_MS
-      void readClients()
-      void readElsewhere()
+      if (isReader(state(), nowMs())) for (const poll of polls) poll.runIfDue()
     },
     forFence: (committed, guarded, onChange) => createClosing({ ...options, client: guarded, known, readClients, committed, onChange }),
     unnamed: () => {

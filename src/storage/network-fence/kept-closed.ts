@@ -2,6 +2,7 @@
  * Storage that is closed to a fenced node stays so until the un-fence. Others open it by a NetworkFence of their own, as Rook did until 1.15: that is noticed, and the
  * storage is closed again, also when the fence is long over. Adapter shell.
  */
+import { createPoll } from '../../time/poll.ts'
 import {
   closingAgain,
   isUndone,
@@ -32,17 +33,13 @@ const EVERY_MS = 5_000
 /** @returns what is asked often, by the agent that executes fences */
 export function createKeptClosed(options: KeptClosedOptions): (membership: Membership) => void {
   const { clock, log } = options
-  let dueAtMs = -Infinity
-  let isLooking = false
+  const poll = createPoll(keepClosed, {
+    nowMs: () => clock.nowMs(),
+    everyMs: EVERY_MS,
+    onError: (error) => log.debug({ error }, 'cannot check that the storage is still closed'),
+  })
   return (membership) => {
-    if (isLooking || clock.nowMs() < dueAtMs || fencedNodes(membership).length === 0) return
-    isLooking = true
-    keepClosed(membership, options)
-      .catch((error: unknown) => log.debug({ error }, 'nobody could look whether storage is still closed'))
-      .finally(() => {
-        isLooking = false
-        dueAtMs = clock.nowMs() + EVERY_MS
-      })
+    if (fencedNodes(membership).length > 0) poll.runIfDue(membership, options)
   }
 }
 
