@@ -9,7 +9,7 @@ import { podsNotBound } from './guard/bound-pods.ts'
 import type { Guard } from './guard/guard.ts'
 import { keepPodsAway } from './guard/keep-pods-away.ts'
 import type { LoopAdapters } from './loop.ts'
-import type { Bmcs } from '../power/bmcs.ts'
+import type { PowerSwitches } from '../power/switches.ts'
 import type { Storage } from '../storage/drbd/runtime/storage.ts'
 import type { Surroundings } from './surroundings.ts'
 import type { Verdicts } from './journal/verdicts.ts'
@@ -22,7 +22,7 @@ export interface Reached {
   readonly fences: Fences
   readonly verdicts: Verdicts
   readonly datastore: Datastore | undefined
-  readonly bmcs: Pick<Bmcs, 'ask'>
+  readonly bmcs: Pick<PowerSwitches, 'ask'>
 }
 
 const PERSIST_AGAIN_MS = 1_000

@@ -12,7 +12,8 @@ import { createGuard, type Guard } from './guard/guard.ts'
 import { guardOnHost } from './guard/on-host.ts'
 import { createLoop, type Loop } from './loop.ts'
 import { loopAdapters } from './loop-adapters.ts'
-import { type Bmcs, createBmcs } from '../power/bmcs.ts'
+import { type PowerSwitches, createPowerSwitches } from '../power/switches.ts'
+import { plugins } from '../plugins/list.ts'
 import { createPowerEvents } from './power-events.ts'
 import { createStorage, type Storage, type StorageOptions } from '../storage/drbd/runtime/storage.ts'
 import type { Surroundings } from './surroundings.ts'
@@ -27,7 +28,7 @@ export interface Parts {
   readonly verdicts: Verdicts
   /** Undefined where this node has no instance of it. */
   readonly datastore: Datastore | undefined
-  readonly bmcs: Bmcs
+  readonly bmcs: PowerSwitches
 }
 
 export function createParts(surroundings: Surroundings): Parts {
@@ -38,7 +39,17 @@ export function createParts(surroundings: Surroundings): Parts {
     loopAdapters(surroundings, () => ({ state, guard, storage, fences, verdicts, datastore, bmcs })),
   )
   const { state, feed } = loop
-  const bmcs = createBmcs({ configuration, client, nowMs, sleep, state, feed, log, onOrder: createPowerEvents(surroundings) })
+  const bmcs = createPowerSwitches({
+    plugins,
+    configuration,
+    client,
+    nowMs,
+    sleep,
+    state,
+    feed,
+    log,
+    onOrder: createPowerEvents(surroundings),
+  })
   const paths = configuration.paths.map(({ name }) => name)
   const verdicts = createVerdicts({ state, heardOnMs: network.heardOnMs, paths, nowMs, isoTime, log })
   const datastore = datastoreOf(surroundings, state)

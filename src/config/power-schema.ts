@@ -1,8 +1,17 @@
-/** What can be configured of the nodes' BMCs; docs/configuration.md is made from it. Pure. */
+/** The configuration of power switches. docs/configuration.md is generated from it. Pure. */
 import * as z from 'zod/mini'
 import { field, fileOr, group, oneOf, yesOrNo } from './fields.ts'
 
 const BMC = /^https:\/\/[^/?#@\s]+$/
+
+const feed = z.strictObject({
+  agent: z.string().check(z.regex(/^(?:\/\S*\/)?fence_\w+$/)),
+  options: z.record(z.string().check(z.regex(/^\w+$/)), z.union([z.string(), z.number(), z.boolean()])),
+  secret: z.optional(z.string().check(z.minLength(1))),
+})
+export type FeedConfiguration = z.output<typeof feed>
+
+const feeds = z.strictObject({ feeds: z.array(feed).check(z.minLength(1), z.maxLength(4)), tested: z._default(z.string(), '') })
 
 export const power = group(
   {
@@ -10,6 +19,11 @@ export const power = group(
       z._default(z.record(z.string(), z.string().check(z.regex(BMC))), {}),
       'The BMC of each node, by node name. Survivors have those of fenced nodes switch them off, by Redfish. The same on every node.',
       'a mapping of node name to https://host',
+    ),
+    fenceAgents: field(
+      z._default(z.record(z.string(), feeds), {}),
+      'The power feeds of each node that has no Redfish BMC, and the record that `roomfence power-test` printed for them.',
+      'a mapping of node name to `tested` and 1 to 4 `feeds`, each with `agent` (fence_NAME), `options` and optionally `secret`',
     ),
     serials: field(
       z._default(z.record(z.string(), z.string().check(z.minLength(1), z.maxLength(100))), {}),
@@ -23,5 +37,5 @@ export const power = group(
     certificates: oneOf(['verify', 'any'], 'verify', 'Whether a BMC has to show a certificate of that authority, or may show any.'),
     powerOnToReturn: yesOrNo(false, 'Whether a node that is off is switched on when an operator asks for its un-fence.'),
   },
-  'Power off over BMCs, as a proof.',
+  'Power switches: a fenced node that is powered off is proved to have stopped.',
 )

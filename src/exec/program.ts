@@ -1,10 +1,16 @@
-/** Running drbdsetup once: with a time limit, an output limit and typed failures. Adapter; decides nothing. */
+/** Runs a program once, with a time limit, an output limit and typed failures. Adapter; decides nothing. */
 import { spawn } from 'node:child_process'
 
 export interface ProgramLimits {
   /** After it the program is killed and the call fails, even if the kernel keeps the process (a command that hangs in the kernel cannot be killed). */
   readonly timeoutMs: number
   readonly outputLimitBytes: number
+  /** Written to its stdin. */
+  readonly input?: string
+  /** Also kill the processes that it started. */
+  readonly isGroup?: boolean
+  /** The advice if the program does not exist. */
+  readonly whenMissing?: string
 }
 
 export interface ProgramResult {
@@ -30,12 +36,15 @@ class DrbdsetupError extends Error {
 export function runProgram(program: string, parameters: readonly string[], limits: ProgramLimits): Promise<ProgramResult> {
   const shown = [program, ...parameters].join(' ')
   return new Promise((resolve, reject) => {
-    const child = spawn(program, parameters, { stdio: ['ignore', 'pipe', 'pipe'], env: { ...process.env, LC_ALL: 'C' } })
+    const child = spawn(program, parameters, { detached: limits.isGroup === true, env: { ...process.env, LC_ALL: 'C' } })
+    // A program may exit without reading its input.
+    child.stdin.on('error', () => undefined).end(limits.input)
     const chunks: { stdout: Buffer[]; stderr: Buffer[] } = { stdout: [], stderr: [] }
     let size = 0
     const giveUp = (error: DrbdsetupError) => {
       clearTimeout(timer)
-      child.kill('SIGKILL')
+      if (limits.isGroup === true && child.pid !== undefined) killGroup(child.pid)
+      else child.kill('SIGKILL')
       // Nobody waits for a process that the kernel does not let go.
       child.stdout.destroy()
       child.stderr.destroy()
@@ -56,7 +65,7 @@ export function runProgram(program: string, parameters: readonly string[], limit
     }
     child.once('error', (cause: NodeJS.ErrnoException) => {
       const isMissing = cause.code === 'ENOENT'
-      const next = isMissing ? 'is it installed, and is drbd.program its path?' : 'may it be executed?'
+      const next = isMissing ? (limits.whenMissing ?? 'is it installed, and is drbd.program its path?') : 'may it be executed?'
       giveUp(
         new DrbdsetupError(
           isMissing ? 'not-found' : 'not-startable',
@@ -74,3 +83,11 @@ export function runProgram(program: string, parameters: readonly string[], limit
 }
 
 const text = (chunks: readonly Buffer[]): string => Buffer.concat(chunks).toString('utf8')
+
+function killGroup(pid: number): void {
+  try {
+    process.kill(-pid, 'SIGKILL')
+  } catch {
+    // All of its processes have already exited.
+  }
+}

@@ -1,49 +1,56 @@
-/** Switches a machine off, or on again. Whoever may not do it any more does it not. Adapter shell. */
-import type { Epoch } from '../protocol/ids.ts'
+/** Powers a machine off or on. The right to do so is checked again right before the command is sent. Adapter shell. */
+import type { PowerContext, PowerReading, PowerSwitch } from '../plugins/plugin.ts'
+import type { Epoch, NodeId } from '../protocol/ids.ts'
 import { memberOf } from '../protocol/membership.ts'
 import { hasPermit } from '../protocol/running.ts'
-import type { System } from './redfish/redfish.ts'
-import type { Binding } from './kept-bindings.ts'
-import { type Context, readBound, type WatchedBmc } from './watched-bmc.ts'
 
-/** As long as a busy BMC may take. */
+export interface OrderContext extends PowerContext {
+  readonly sleep: (ms: number) => Promise<void>
+  /** Called before a power-off. It resolves when the order is recorded, or cannot be recorded now. */
+  readonly onOrder: (node: NodeId, fence: Epoch, text: string) => Promise<void>
+}
+
+export interface WatchedSwitch extends PowerSwitch {
+  problem: string | undefined
+  /** While a power-off is pending, the switch is read even if another proof already exists. */
+  isOrdered: boolean
+  isAskedForTasks: boolean
+  /** When the last request that was answered with "off" was sent. */
+  offAskedAtMs: number
+}
+
+/** A busy BMC may take this long. */
 const UNTIL_OFF_MS = 60_000
 const LOOK_EVERY_MS = 500
-const TRIES = 2
 
-/** @returns the fence for which it may be ordered off now; undefined: it may not */
-function mayOrder({ state, nowMs }: Context, { node }: WatchedBmc): Epoch | undefined {
+/** @returns the fence that allows a power-off now, if any. */
+function mayOrder({ state, nowMs }: OrderContext, node: NodeId): Epoch | undefined {
   const { brakes, durable } = state()
   const member = durable.membership && memberOf(durable.membership, node)
   return !brakes.isDryRun && hasPermit(state(), nowMs()) && member?.standing === 'fenced' ? member.lastFence : undefined
 }
 
-async function readTwice(one: WatchedBmc, binding: Binding): Promise<System | undefined> {
-  for (let left = TRIES; left > 0; left--) {
-    const system = await readBound(one, binding).catch(() => undefined)
-    if (system) return system
-  }
-  return undefined
-}
+const readWithRetry = async ({ read }: PowerSwitch): Promise<PowerReading | undefined> =>
+  read()
+    .catch(read)
+    .catch(() => undefined)
 
-/** @returns whether it is over, also where nothing was sent; false: it may still come. */
-export async function orderOff(one: WatchedBmc, binding: Binding, context: Context): Promise<boolean> {
+/** @returns true if the order is finished or was never sent, and false if it may still take effect. */
+export async function orderOff(one: WatchedSwitch, context: OrderContext): Promise<boolean> {
   const { log, nowMs, sleep } = context
-  const { node } = one
-  const system = await readTwice(one, binding)
-  const fence = mayOrder(context, one)
-  if (!system || system.power === 'Off' || fence === undefined) return true
-  const text = `the BMC of ${node}, which is fenced, is asked to switch it off`
-  log.warn({ node, url: one.url }, text)
+  const { node, name } = one
+  const reading = await readWithRetry(one)
+  const fence = mayOrder(context, node)
+  if (!reading || reading.power === 'off' || fence === undefined) return true
+  const text = `asking ${name} to power off the fenced node`
+  log.warn({ node }, text)
   await context.onOrder(node, fence, text)
-  // In the moment in which it is sent.
-  if (mayOrder(context, one) !== fence) return true
-  const outcome = await one.bmc.reset(system, 'ForceOff')
+  if (mayOrder(context, node) !== fence) return true
+  const outcome = await reading.switchTo('off')
   if (outcome.kind === 'open') return false
-  // Often it is off already, and that is what it says.
   if (outcome.kind === 'refused') {
-    const isOff = (await readTwice(one, binding))?.power === 'Off'
-    if (!isOff) log.warn({ node, reason: outcome.reason }, `the BMC of ${node} does not switch it off`)
+    // Many BMCs refuse because the machine is already off.
+    if ((await readWithRetry(one))?.power !== 'off') log.warn({ node, reason: outcome.reason }, `${name} does not switch it off`)
     return true
   }
   const acceptedAtMs = nowMs()
@@ -53,11 +60,10 @@ export async function orderOff(one: WatchedBmc, binding: Binding, context: Conte
   return one.offAskedAtMs >= acceptedAtMs
 }
 
-export async function powerOn(one: WatchedBmc, binding: Binding | undefined, { log, state }: Context): Promise<void> {
+export async function powerOn(one: PowerSwitch, { log, state }: OrderContext): Promise<void> {
   if (state().brakes.isDryRun) return
-  const system = binding && (await readTwice(one, binding))
+  const reading = await readWithRetry(one)
   const isToBeSwitchedOff = state().durable.powerOrders.some(({ node, isOver }) => node === one.node && !isOver)
-  if (system?.power !== 'Off' || isToBeSwitchedOff) return
-  const outcome = await one.bmc.reset(system, 'On')
-  log.warn({ node: one.node, outcome }, `the BMC of ${one.node} is asked to switch it on: it is to be un-fenced`)
+  if (reading?.power !== 'off' || isToBeSwitchedOff) return
+  log.warn({ node: one.node, outcome: await reading.switchTo('on') }, `asked ${one.name} to power the node on for its un-fence`)
 }

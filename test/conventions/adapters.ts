@@ -16,7 +16,7 @@ export const nodeModulesOf: Readonly<Record<string, readonly string[]>> = {
   'src/witness': ['crypto', 'fs', 'fs/promises', 'http', 'https', 'net'],
   'src/containment': ['child_process', 'fs', 'fs/promises', 'path', 'timers/promises', 'worker_threads'],
   'src/agent/guard': ['fs', 'fs/promises', 'path'],
-  'src/power': ['fs', 'path'],
+  'src/power': ['crypto', 'fs', 'path'],
   'src/boot-guard': ['crypto', 'fs', 'fs/promises', 'path', 'timers/promises'],
   'src/datastore/runtime': ['path'],
   'src/agent/state': ['crypto', 'path'],

@@ -12,16 +12,14 @@ import type { KubeClient } from '../../kubernetes/client.ts'
 import { guardedWrites } from '../../kubernetes/guarded.ts'
 import type { Log } from '../../observe/log.ts'
 import type { Metrics } from '../../observe/metrics.ts'
+import { plugins } from '../../plugins/list.ts'
+import type { StorageAnswers, StorageSystem } from '../../plugins/plugin.ts'
+import { createDataGate } from '../../storage/data-gate.ts'
 import { hasPermit } from '../../protocol/running.ts'
 import type { State } from '../../protocol/state.ts'
-import { askHookWithin } from '../../storage/hook/ask.ts'
 import type { StorageFacts } from '../../storage/drbd/replicas/storage-proof.ts'
 import { frozenVolumes } from '../../storage/drbd/replicas/storage-proof.ts'
 import { gateOf, proofOfClosed, proofOfNode, proofOfWorkload } from '../../storage/drbd/replicas/proofs.ts'
-import { type ClosedStorage, createClosedStorage } from '../../storage/network-fence/closed-storage.ts'
-import { createHookedGate } from '../../storage/hook/hooked-gate.ts'
-import { createLonghornVolumes, LONGHORN_DRIVER, type LonghornVolumes } from '../../storage/longhorn/longhorn-volumes.ts'
-import { createVolumeAttributes } from '../../storage/hook/volume-attributes.ts'
 
 export interface ExecutingOptions {
   readonly configuration: Configuration
@@ -54,9 +52,7 @@ export interface Executing {
   readonly statuses: () => ReadonlyMap<number, FenceStatus>
   /** What they need an operator for. */
   readonly operatorNeeds: () => readonly OperatorNeed[]
-  /** Of storage that has to be looked at before anything is lost. */
-  readonly volumes: Pick<LonghornVolumes, 'review'>
-  readonly closedStorage: Pick<ClosedStorage, 'review' | 'unnamed'>
+  readonly storages: readonly StorageSystem[]
 }
 
 export function createExecuting(options: ExecutingOptions): Executing {
@@ -65,8 +61,7 @@ export function createExecuting(options: ExecutingOptions): Executing {
   /** Those of the finished ones that were executed to the end. */
   const completed = new Set<number>()
   const statuses = new Map<number, FenceStatus>()
-  const volumes = createLonghornVolumes({ ...options, nowMs: () => options.clock.nowMs() })
-  const closedStorage = createClosedStorage({ ...options, classes: options.configuration.networkFence.classes })
+  const storages = plugins.flatMap(({ storage }) => storage?.(options) ?? [])
 
   const start = (committed: CommittedFence): void => {
     const { log } = options
@@ -76,7 +71,7 @@ export function createExecuting(options: ExecutingOptions): Executing {
     )
     const before = statuses.get(committed.epoch)
     const about = { committed, finished: before?.phase === 'Finished' ? before : undefined }
-    const failover = failoverOf(about, options, { volumes, closedStorage }, (status) => statuses.set(committed.epoch, status))
+    const failover = failoverOf(about, options, storages, (status) => statuses.set(committed.epoch, status))
     running.set(committed.epoch, failover)
     failover.done.then(
       (result) => {
@@ -118,8 +113,7 @@ export function createExecuting(options: ExecutingOptions): Executing {
     },
     underWay: () => [...running.keys()],
     statuses: () => statuses,
-    volumes,
-    closedStorage,
+    storages,
     operatorNeeds: () => [...statuses.values()].flatMap(({ operator }) => (operator.next === '' ? [] : [operator])),
   }
 }
@@ -127,14 +121,15 @@ export function createExecuting(options: ExecutingOptions): Executing {
 function failoverOf(
   { committed, finished }: Pick<FailoverInput, 'committed' | 'finished'>,
   options: ExecutingOptions,
-  storages: { readonly volumes: LonghornVolumes; readonly closedStorage: ClosedStorage },
+  storages: readonly StorageSystem[],
   onStatus: (status: FenceStatus) => void,
 ): Failover {
   const { configuration, client, clock, state, storageFacts } = options
   // The permit alone: whoever else coordinates by now does no harm, and a state that is being written for a moment is no reason to hold a call up.
   const guarded = guardedWrites(client, () => hasPermit(state(), clock.nowMs()))
-  const longhorn = storages.volumes.forFence(committed, guarded)
-  const isClosed = storages.closedStorage.forFence(committed, guarded, () => failover.poke())
+  const answers = storages.map(({ drivers, forFence }) => ({ drivers, ...forFence(committed, guarded, () => failover.poke()) }))
+  const ask = <Question extends keyof StorageAnswers>(question: Question, driver: string): StorageAnswers[Question] | undefined =>
+    answers.find((one) => one.drivers.includes(driver) && one[question] !== undefined)?.[question]
   const proofs: Proofs = {
     node: (node) => proofOfNode(state(), node, clock.nowMs()),
     workload: (node, resources, drivers = []) => {
@@ -144,25 +139,19 @@ function failoverOf(
       return proofOfClosed(
         ofNode,
         resources.length === 0 ? undefined : ofDrbd,
-        drivers.map((driver) => isClosed(node, driver)),
+        drivers.map((driver) => ask('isBlocked', driver)?.(node, driver) ?? { isProved: false, reason: `${driver} cannot block a node` }),
       )
     },
   }
   const { drbdDrivers } = configuration.failover
-  const { byDriver, ...limits } = configuration.storageHooks
   const failover: Failover = startFailover({
     committed,
     finished,
     client: guarded,
     proofs,
-    dataGate: createHookedGate((volumes) => gateOf(storageFacts(), volumes, drbdDrivers), {
-      hooks: byDriver,
+    dataGate: createDataGate((volumes) => gateOf(storageFacts(), volumes, drbdDrivers), {
       drbdDrivers,
-      ask: askHookWithin(limits),
-      judges: { [LONGHORN_DRIVER]: longhorn.judge },
-      attributesOf: createVolumeAttributes(client, Object.keys(byDriver), () => clock.nowMs()),
-      fenced: committed.nodes,
-      rooms: committed.rooms,
+      judgeOf: (driver) => ask('isDataCurrent', driver),
       nowMs: () => clock.nowMs(),
       onAnswer: () => failover.poke(),
     }),
@@ -174,11 +163,11 @@ function failoverOf(
       ...configuration.failover,
       apiCallMs: configuration.timings.apiCallMs,
       localDrivers: configuration.containment.localDrivers,
-      closedDrivers: Object.keys(configuration.networkFence.classes),
+      closedDrivers: answers.flatMap(({ drivers, isBlocked }) => (isBlocked ? drivers : [])),
     },
     clock,
     onProgress: (event) => {
-      if (event.kind === 'fence-recorded') longhorn.keep()
+      if (event.kind === 'fence-recorded') for (const { onRecorded } of answers) onRecorded?.()
       logProgress(committed.epoch, event, options)
     },
     onStatus,

@@ -136,7 +136,7 @@ export function createFences(options: FencesOptions): Fences {
     const mine = isCoordinator()
     metrics.coordinator.set(mine ? 1 : 0)
     noticeApi(options.state().process.isApiReachable)
-    for (const part of [unfencing, rejoining, confirmations, executing.volumes, executing.closedStorage]) part.review(mine)
+    for (const part of [unfencing, rejoining, confirmations, ...executing.storages]) part.review?.(mine)
     if (!membership) return
     // What is under way goes on while the state is being written: it would list the whole room anew.
     const staysMine = coordinates(options.state(), nowMs())
@@ -159,7 +159,7 @@ export function createFences(options: FencesOptions): Fences {
     underWay: () => executing.underWay().map(fenceId),
     operatorNeeds: executing.operatorNeeds,
     returns: rejoining.waiting,
-    unnamedClients: executing.closedStorage.unnamed,
+    unnamedClients: () => executing.storages.flatMap(({ problems }) => problems?.() ?? []),
     isCoordinator,
     onLearned: (membership, before, evidence) => {
       const reason = fenceReason(membership)

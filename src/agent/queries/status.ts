@@ -155,6 +155,7 @@ const peersStatus = (
       storageSecondsAgo: seconds(nowMs - contact.storageAtMs),
       isApiReachable: contact.statement?.isApiReachable ?? JSON_NULL,
       epoch: contact.epoch,
+      bootId: contact.statement?.bootId ?? JSON_NULL,
       watchdogMs: contact.statement?.watchdogMs ?? JSON_NULL,
       killedEpoch: contact.statement?.killedEpoch ?? JSON_NULL,
       isInSync: contact.statement?.isInSync ?? JSON_NULL,

@@ -1,9 +1,10 @@
 /** Asks a storage hook: a program that gets the question as its argument, or an address that gets it by POST. Adapter. */
+import type { DataAnswer } from '../../plugins/plugin.ts'
 import { readFileSync } from 'node:fs'
 import { runProgram } from '../../exec/program.ts'
 import { createConnections } from '../../http/connections.ts'
 import { request } from '../../http/request.ts'
-import { type HookAnswer, parseAnswer, type StorageQuestion, unknownData } from './exchange.ts'
+import { parseAnswer, type StorageQuestion, unknownData } from './exchange.ts'
 
 export interface HookLimits {
   readonly timeoutMs: number
@@ -11,7 +12,7 @@ export interface HookLimits {
   readonly caFile?: string | undefined
 }
 
-export type AskHook = (hook: string, question: StorageQuestion) => Promise<HookAnswer>
+export type AskHook = (hook: string, question: StorageQuestion) => Promise<DataAnswer>
 
 const LONGEST_ANSWER = 64_000
 

@@ -1,4 +1,5 @@
 /** What a storage hook is asked about a volume, and what it may answer (docs/storage-hooks.md). Pure. */
+import type { DataAnswer } from '../../plugins/plugin.ts'
 import * as z from 'zod/mini'
 
 export const EXCHANGE = 'roomfence.io/storage-hook/v1'
@@ -22,15 +23,11 @@ export const answerSchema = z.looseObject({
   data: z.enum(['usable', 'stale', 'unknown']),
   reason: z.string().check(z.maxLength(500)),
 })
-export interface HookAnswer {
-  readonly data: 'usable' | 'stale' | 'unknown'
-  readonly reason: string
-}
 
-export const unknownData = (reason: string): HookAnswer => ({ data: 'unknown', reason })
+export const unknownData = (reason: string): DataAnswer => ({ data: 'unknown', reason })
 
 /** What is no whole answer says nothing. */
-export function parseAnswer(text: string): HookAnswer {
+export function parseAnswer(text: string): DataAnswer {
   let value: unknown
   try {
     value = JSON.parse(text)

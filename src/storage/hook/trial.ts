@@ -1,6 +1,7 @@
 /** What every storage hook must get right, tried on a real one: the kit for whoever writes it. */
+import type { DataAnswer } from '../../plugins/plugin.ts'
 import type { AskHook } from './ask.ts'
-import { EXCHANGE, type HookAnswer, type StorageQuestion } from './exchange.ts'
+import { EXCHANGE, type StorageQuestion } from './exchange.ts'
 
 export interface HookTrial {
   readonly claim: string
@@ -8,7 +9,7 @@ export interface HookTrial {
   readonly seen: string
 }
 
-const shown = ({ data, reason }: HookAnswer): string => `${data}: ${reason}`
+const shown = ({ data, reason }: DataAnswer): string => `${data}: ${reason}`
 
 /** With a volume that exists, and that is in use or was. */
 export async function tryHook(

@@ -2,7 +2,7 @@
  * Whether survivors have the newest data of a Longhorn volume. Most of what its objects say of a dead node is old: modes of replicas count as they were when
  * the engine's node lived, and all of it as it was before anything of a fence was done (docs/longhorn.md). Pure.
  */
-import type { HookAnswer } from '../hook/exchange.ts'
+import type { DataAnswer } from '../../plugins/plugin.ts'
 
 export interface LonghornReplica {
   readonly name: string
@@ -67,7 +67,7 @@ export function judgeVolume(
   replicas: readonly LonghornReplica[],
   atFence: readonly ReplicaAtFence[],
   isLost: (node: string) => boolean,
-): HookAnswer {
+): DataAnswer {
   const own = replicas.filter((replica) => replica.volume === volume && replica.isActive)
   const left = own.filter(({ node }) => !isLost(node))
   if (left.length === 0)

@@ -2,6 +2,7 @@
  * What Longhorn's objects say of its volumes, read in quiet times: after a loss the modes of replicas are old. Two agents of each room read them, and none where
  * there is no Longhorn. Adapter shell.
  */
+import type { DataAnswer, Plugin } from '../../plugins/plugin.ts'
 import { cachedFor, createPoll } from '../../time/poll.ts'
 import type { CommittedFence } from '../../failover/fence/committed-fence.ts'
 import { readFence } from '../../failover/fence/fence-object.ts'
@@ -24,7 +25,7 @@ import { isHeard } from '../../protocol/contact.ts'
 import { memberOf } from '../../protocol/membership.ts'
 import { type NodeId, nodeId } from '../../protocol/ids.ts'
 import type { State } from '../../protocol/state.ts'
-import { type HookAnswer, unknownData } from '../hook/exchange.ts'
+import { unknownData } from '../hook/exchange.ts'
 import { isReader } from '../readers.ts'
 
 export interface LonghornOptions {
@@ -45,10 +46,10 @@ interface VolumesOfFence {
   /** As soon as there is a Fence: what is known goes into it before a pod is touched. */
   readonly keep: () => void
   /** For the data gate. */
-  readonly judge: (volume: string) => Promise<HookAnswer>
+  readonly judge: (volume: string) => Promise<DataAnswer>
 }
 
-export const LONGHORN_DRIVER = 'driver.longhorn.io'
+const LONGHORN_DRIVER = 'driver.longhorn.io'
 const ENGINES = '/apis/longhorn.io/v1beta2/engines'
 const REPLICAS = '/apis/longhorn.io/v1beta2/replicas'
 const READ_EVERY_MS = 60_000
@@ -71,6 +72,20 @@ const replicaOf = (object: unknown): LonghornReplica => ({
   failedAt: textAt(object, 'spec', 'failedAt'),
   healthyAt: textAt(object, 'spec', 'healthyAt'),
 })
+
+export const longhornPlugin: Plugin = {
+  storage: (context) => {
+    const { review, forFence } = createLonghornVolumes({ ...context, nowMs: () => context.clock.nowMs() })
+    return {
+      drivers: [LONGHORN_DRIVER],
+      review,
+      forFence: (fence, client) => {
+        const { keep, judge } = forFence(fence, client)
+        return { onRecorded: keep, isDataCurrent: judge }
+      },
+    }
+  },
+}
 
 export function createLonghornVolumes({ client, state, nowMs, log }: LonghornOptions): LonghornVolumes {
   const seen: SeenModes = new Map()

@@ -2,6 +2,7 @@
  * Closes the storage of some CSI drivers to fenced nodes, by a NetworkFence of CSI-Addons for each, and says which are closed. The drivers name the addresses
  * of nodes in quiet times: their objects go soon after the node. Adapter shell.
  */
+import type { Plugin } from '../../plugins/plugin.ts'
 import { createPoll } from '../../time/poll.ts'
 import type { CommittedFence } from '../../failover/fence/committed-fence.ts'
 import { addressesOf, type KnownClients, noteClients } from '../../failover/fence/client-addresses.ts'
@@ -61,6 +62,19 @@ const READ_EVERY_MS = 60_000
 const READ_VOLUMES_EVERY_MS = 600_000
 const FIRST_AGAIN_MS = 500
 const LONGEST_AGAIN_MS = 10_000
+
+export const networkFencePlugin: Plugin = {
+  storage: (context) => {
+    const { classes } = context.configuration.networkFence
+    const { review, unnamed, forFence } = createClosedStorage({ ...context, classes })
+    return {
+      drivers: Object.keys(classes),
+      review,
+      problems: () => unnamed() ?? [],
+      forFence: (...about) => ({ isBlocked: forFence(...about) }),
+    }
+  },
+}
 
 export function createClosedStorage(options: ClosedStorageOptions): ClosedStorage {
   const { classes, client, clock, state, log } = options

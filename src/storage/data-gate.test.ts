@@ -1,25 +1,23 @@
 import { expect, it } from 'vitest'
-import type { HookAnswer, StorageQuestion } from './exchange.ts'
-import { createHookedGate } from './hooked-gate.ts'
+import type { DataAnswer } from '../plugins/plugin.ts'
+import { createDataGate } from './data-gate.ts'
 
 const drbd = { driver: 'linstor.csi.linbit.com', handle: 'pvc-1' }
 const array = { driver: 'csi.example.com', handle: 'vol-7' }
 const other = { driver: 'rook-ceph.rbd.csi.ceph.com', handle: 'img-1' }
 
-function gateWith(answers: HookAnswer[], isDrbdOpen = true) {
-  const questions: StorageQuestion[] = []
+function gateWith(answers: DataAnswer[], isDrbdOpen = true) {
+  const questions: object[] = []
   const made = { atMs: 0, looks: 0, questions }
-  const gate = createHookedGate(() => (isDrbdOpen ? { isOpen: true } : { isOpen: false, reason: 'no replica is UpToDate' }), {
-    hooks: { 'csi.example.com': '/hook' },
+  const gate = createDataGate(() => (isDrbdOpen ? { isOpen: true } : { isOpen: false, reason: 'no replica is UpToDate' }), {
     drbdDrivers: [drbd.driver],
-    ask: async (_, question) => {
-      questions.push(question)
-      return answers.shift() ?? { data: 'unknown', reason: 'silent' }
-    },
-    judges: { 'driver.longhorn.io': async (handle) => ({ data: 'stale', reason: `${handle} failed` }) },
-    attributesOf: async () => ({ pool: 'gold' }),
-    fenced: ['b1'],
-    rooms: ['b'],
+    judgeOf: (driver) =>
+      driver === other.driver
+        ? undefined
+        : async (handle) => {
+            questions.push({ driver, handle })
+            return answers.shift() ?? { data: 'unknown', reason: 'silent' }
+          },
     nowMs: () => made.atMs,
     onAnswer: () => void (made.looks += 1),
   })
@@ -42,7 +40,7 @@ it('a volume waits for its hook, and is asked about again until it is usable', a
   await answered()
   expect(gate([array])).toEqual({ isOpen: true, note: undefined })
   expect(made.questions).toHaveLength(2)
-  expect(made.questions[0]).toMatchObject({ ...array, attributes: { pool: 'gold' }, fenced: ['b1'], rooms: ['b'] })
+  expect(made.questions[0]).toMatchObject(array)
 })
 
 it('without a hook a volume is open, and it is said that nobody was asked', () => {
@@ -58,13 +56,12 @@ it("DRBD's own answer comes first", () => {
   expect(made.questions).toEqual([])
 })
 
-it("agents judge Longhorn's volumes themselves", async () => {
-  const { made, gate } = gateWith([])
-  const volume = { driver: 'driver.longhorn.io', handle: 'pvc-9' }
-  gate([volume])
+it('a plug-in that fails keeps the gate closed', async () => {
+  const judgeOf = () => async () => Promise.reject(new Error('no route'))
+  const gate = createDataGate(() => ({ isOpen: true }), { drbdDrivers: [], judgeOf, nowMs: () => 0, onAnswer: () => undefined })
+  gate([array])
   await answered()
-  expect(gate([volume])).toMatchObject({ isOpen: false, reason: expect.stringContaining('stale: pvc-9 failed') as string })
-  expect(made.questions).toEqual([])
+  expect(gate([array])).toMatchObject({ isOpen: false, reason: expect.stringContaining('no route') as string })
 })
 
 it('a room full of volumes starts no program for each of them at once, and all have their turn', async () => {
@@ -72,18 +69,13 @@ it('a room full of volumes starts no program for each of them at once, and all h
   const asked: string[] = []
   const endings: (() => void)[] = []
   let atOnce = 0
-  const gate = createHookedGate(() => ({ isOpen: true }), {
-    hooks: { [array.driver]: '/hook' },
+  const gate = createDataGate(() => ({ isOpen: true }), {
     drbdDrivers: [drbd.driver],
-    ask: async (_, { handle }) => {
+    judgeOf: () => async (handle) => {
       asked.push(handle)
       await new Promise<void>((resolve) => endings.push(resolve))
       return { data: 'usable', reason: '' }
     },
-    judges: {},
-    attributesOf: async () => ({}),
-    fenced: ['b1'],
-    rooms: ['b'],
     nowMs: () => 0,
     onAnswer: () => undefined,
   })

@@ -1,7 +1,7 @@
 /** The mounted Secret with which BMCs are asked. Read for each request, so that what is replaced is used at once. Adapter. */
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Tls } from '../http/connections.ts'
+import type { Tls } from '../../http/connections.ts'
 
 export interface BmcSecret {
   /** @throws the system's error where nothing is there for the node. */

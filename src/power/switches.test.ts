@@ -5,11 +5,12 @@ import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { type BmcServer, json, startBmcServer, systemOf } from '../../test/support/bmc-server.ts'
 import { ackedBy, type Agent, agent, fencing, first, heartbeat } from '../../test/support/protocol-states.ts'
+import { redfishPlugin } from './redfish/plugin.ts'
 import { createBmc } from './redfish/redfish.ts'
 import { nodeId } from '../protocol/ids.ts'
 import { JSON_NULL } from '../protocol/json.ts'
 import type { Input } from '../protocol/state.ts'
-import { type Bmcs, createBmcs } from './bmcs.ts'
+import { type PowerSwitches, createPowerSwitches } from './switches.ts'
 
 const b1 = nodeId('b1')
 const UUID = '4c4c4544-0042-3510-8058-b9c04f4b4e31'
@@ -20,7 +21,7 @@ const fence = fencing(first, 'b1')
 let directory: string
 let server: BmcServer
 let made: Agent
-let bmcs: Bmcs
+let bmcs: PowerSwitches
 let atMs: number
 const fed: Input[] = []
 const lines: string[] = []
@@ -32,14 +33,15 @@ const systemUuids: Record<string, string> = {}
 const log = new Proxy({}, { get: () => (_: object, text: string) => void lines.push(text) }) as never
 
 /** Long after the start, so that all is due. */
-function start(more: object = {}): Bmcs {
-  return createBmcs({
+function start(more: object = {}): PowerSwitches {
+  return createPowerSwitches({
     configuration: {
       node: 'a1',
       stateDirectory: directory,
       power: {
         bmcs: { a1: server.url, b1: server.url },
         serials: {},
+        fenceAgents: {},
         secretDirectory: directory,
         certificates: 'verify',
         powerOnToReturn: false,
@@ -68,7 +70,9 @@ function start(more: object = {}): Bmcs {
       lines.push(`event on ${node} for fence ${epoch}`)
       whileWritten()
     },
-    bmcAt: (url) => createBmc({ url, tls: () => ({}), credentials: () => ({ username: 'u', password: 'p' }), timeoutMs: 2_000 }),
+    plugins: [
+      redfishPlugin((url) => createBmc({ url, tls: () => ({}), credentials: () => ({ username: 'u', password: 'p' }), timeoutMs: 2_000 })),
+    ],
   })
 }
 

@@ -1,9 +1,9 @@
 /** Which machine of which BMC is which node: found in quiet times, and kept on this node's disk for the time in which nobody can be asked. Adapter shell. */
 import { join } from 'node:path'
-import { openDurableStore } from '../disk/durable-store.ts'
-import type { Log } from '../observe/log.ts'
-import type { Machine } from './redfish/machine-identity.ts'
-import { fieldsOf, textField } from '../disk/fields.ts'
+import { openDurableStore } from '../../disk/durable-store.ts'
+import type { Log } from '../../observe/log.ts'
+import type { Machine } from './machine-identity.ts'
+import { fieldsOf, textField } from '../../disk/fields.ts'
 
 export interface Binding extends Machine {
   readonly node: string

@@ -1,0 +1,37 @@
+import { expect, test } from 'vitest'
+import { mappingDigest, testMapping } from './mapping.ts'
+
+/** A feed that silences these nodes while it is off. */
+function rack(silenced: readonly string[], bootIdAfter = 'second', sleep = async () => undefined) {
+  const commands: ('on' | 'off')[] = []
+  const feed = { status: async () => commands.at(-1) ?? 'on', switchTo: async (power: 'on' | 'off') => void commands.push(power) }
+  const heard = async () => {
+    const nodes = ['b1', 'b2'].filter((node) => commands.at(-1) !== 'off' || !silenced.includes(node))
+    return new Map(nodes.map((node) => [node, commands.length === 0 ? 'first' : bootIdAfter]))
+  }
+  return { commands, result: testMapping({ node: 'b1', feeds: [feed], heard, bootWithinMs: 60_000, sleep, print: () => undefined }) }
+}
+
+test('passes if exactly this node stops and boots again', async () => {
+  const { commands, result } = rack(['b1'])
+  await result
+  expect(commands).toEqual(['off', 'on'])
+})
+
+test.each([
+  ['b1 still runs', () => rack([])],
+  ['b2 fell silent', () => rack(['b1', 'b2'])],
+  ['did not reboot', () => rack(['b1'], 'first')],
+  ['interrupted', () => rack(['b1'], 'second', async () => Promise.reject(new Error('interrupted')))],
+])('fails and restores the power: %s', async (reason, start) => {
+  const { commands, result } = start()
+  await expect(result).rejects.toThrow(reason)
+  expect(commands).toEqual(['off', 'on'])
+})
+
+test('a record holds for one node and its outlets, however they are written', () => {
+  const digest = (node: string, options: Record<string, string | number>) => mappingDigest(node, [{ agent: 'fence_apc', options }])
+  const tested = digest('b1', { ip: 'pdu', plug: 3 })
+  expect(digest('b1', { plug: '3', ip: 'pdu' })).toBe(tested)
+  expect([digest('b2', { ip: 'pdu', plug: 3 }), digest('b1', { ip: 'pdu', plug: 4 })]).not.toContain(tested)
+})
