@@ -10,6 +10,7 @@ import { aNumber, configOption, createProgram, names, outputOption, wholeNumber 
 import type { PageOptions } from './page/run.ts'
 import type { PreflightArguments } from './preflight.ts'
 import type { AnswerOptions } from './read-agent.ts'
+import { addPowerTest } from './power-command.ts'
 import { addTrials } from './trials.ts'
 
 interface Stoppable {
@@ -370,6 +371,7 @@ program
     process.exit(await testWatchdog(config, by).catch((error: unknown) => fail(error, NOT_ASKED)))
   })
 
+addPowerTest(program)
 addTrials(program)
 
 /** An agent that cannot start as it is configured stays and keeps its node harmless. All else that goes wrong ends the command. */

@@ -1,5 +1,6 @@
 /** The configuration of power switches. docs/configuration.md is generated from it. Pure. */
 import * as z from 'zod/mini'
+import type { Problem } from './errors.ts'
 import { field, fileOr, group, oneOf, yesOrNo } from './fields.ts'
 
 const BMC = /^https:\/\/[^/?#@\s]+$/
@@ -39,3 +40,25 @@ export const power = group(
   },
   'Power switches: a fenced node that is powered off is proved to have stopped.',
 )
+
+interface PowerDevices {
+  readonly bmcs: object
+  readonly fenceAgents: Readonly<Record<string, { readonly feeds: readonly FeedConfiguration[] }>>
+}
+
+const CREDENTIAL = /(?:passw(?:or)?d|community|token|secret|secret_key|_kg)$/
+
+export const powerProblems = ({ bmcs, fenceAgents }: PowerDevices): readonly Problem[] =>
+  Object.entries(fenceAgents).flatMap(([node, ofNode]) => {
+    const path = `power.fenceAgents.${node}`
+    if (Object.hasOwn(bmcs, node)) return [{ path, seen: 'a node that is also in power.bmcs', allowed: 'one of the two' }]
+    return ofNode.feeds.flatMap(({ options }, index) =>
+      Object.keys(options)
+        .filter((name) => CREDENTIAL.test(name))
+        .map((name) => ({
+          path: `${path}.feeds[${index}].options.${name}`,
+          seen: 'a credential',
+          allowed: `secret: NAME in the feed, and the key NAME.${name} in the Secret`,
+        })),
+    )
+  })

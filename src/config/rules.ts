@@ -2,6 +2,7 @@
 import { addressProblems } from './addresses.ts'
 import { isNodeName } from './fields.ts'
 import type { Problem } from './errors.ts'
+import { powerProblems } from './power-schema.ts'
 import type { Configuration } from './schema.ts'
 
 type Timings = Configuration['timings']
@@ -90,7 +91,7 @@ export function timingProblems(timings: Timings, witness: Configuration['witness
 /** Conflicts between fields that are each valid on their own. */
 export function brokenRules(configuration: Configuration): readonly Problem[] {
   const { timings, witness, paths, peerAddresses, containment, keys, node } = configuration
-  const problems = [...timingProblems(timings, witness), ...addressProblems(configuration).errors]
+  const problems = [...timingProblems(timings, witness), ...addressProblems(configuration).errors, ...powerProblems(configuration.power)]
   for (const index of repeated(paths.map((path) => path.name)))
     problems.push({
       path: `paths[${index}].name`,

@@ -2,7 +2,6 @@
 import type { FeedConfiguration } from '../../config/power-schema.ts'
 import type { Plugin, PowerContext, PowerState, PowerSwitch, SwitchOutcome } from '../../plugins/plugin.ts'
 import { nodeId } from '../../protocol/ids.ts'
-import { quarantineMs } from '../../protocol/timings.ts'
 import { createFeed, statusOfAll, switchAll } from './feed.ts'
 import { mappingDigest } from './mapping.ts'
 
@@ -23,8 +22,8 @@ function switchOf(node: string, configured: readonly FeedConfiguration[], tested
   }
   const switchTo = async (power: 'on' | 'off', readAtMs: number): Promise<SwitchOutcome> => {
     const { timings } = state()
-    // Other agents assume that an order has been sent, if ever, one quarantine after they learned of it.
-    const withinMs = readAtMs + quarantineMs(timings) / 2 - nowMs()
+    // Other agents assume that an order has been sent, if ever, one quarantine after they learned of it. That allows one such call.
+    const withinMs = readAtMs + timings.apiCallMs - nowMs()
     running += 1
     const errors = await switchAll(feeds, power, withinMs)
     running -= 1

@@ -1,0 +1,14 @@
+import { expect, test } from 'vitest'
+import { power, powerProblems } from './power-schema.ts'
+
+const feeds = (options: object) => ({ b1: { feeds: [{ agent: 'fence_ipmilan', options }] } })
+
+test.each([
+  [{ fenceAgents: feeds({ ip: 'bmc' }) }, []],
+  [{ fenceAgents: feeds({ password: 'hidden' }) }, ['power.fenceAgents.b1.feeds[0].options.password']],
+  [{ fenceAgents: feeds({}), bmcs: { b1: 'https://bmc' } }, ['power.fenceAgents.b1']],
+])('%j has problems at %j', (value, paths) => {
+  const problems = powerProblems(power.parse(value))
+  expect(problems.map(({ path }) => path)).toEqual(paths)
+  expect(JSON.stringify(problems)).not.toContain('hidden')
+})
