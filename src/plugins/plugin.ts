@@ -31,8 +31,8 @@ export interface StorageSystem {
   readonly drivers: readonly string[]
   /** Called several times a second, to read what a later fence will need. */
   readonly review?: (isCoordinator: boolean) => void
-  /** Why it could not block a node now. */
-  readonly problems?: () => readonly string[]
+  /** Why it could not block a node now. Undefined until this agent has read that. */
+  readonly problems?: () => readonly string[] | undefined
   /** `client` writes only while this agent has a permit. `onChange` makes the failover ask again. */
   readonly forFence: (fence: CommittedFence, client: KubeClient, onChange: () => void) => StorageAnswers
 }

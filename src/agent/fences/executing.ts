@@ -118,6 +118,12 @@ export function createExecuting(options: ExecutingOptions): Executing {
   }
 }
 
+/** Undefined if no plug-in has read its storage yet. */
+export function storageProblems(storages: readonly StorageSystem[]): readonly string[] | undefined {
+  const lists = storages.map(({ problems }) => problems?.()).filter((list) => list !== undefined)
+  return lists.length === 0 ? undefined : lists.flat()
+}
+
 function failoverOf(
   { committed, finished }: Pick<FailoverInput, 'committed' | 'finished'>,
   options: ExecutingOptions,

@@ -17,7 +17,7 @@ import type { Input, State } from '../../protocol/state.ts'
 import type { StorageFacts } from '../../storage/drbd/replicas/storage-proof.ts'
 import { createRejoining } from '../unfence/rejoining.ts'
 import { createUnfencing } from '../unfence/unfencing.ts'
-import { createExecuting } from './executing.ts'
+import { storageProblems, createExecuting } from './executing.ts'
 import { showFences } from './fence-gauges.ts'
 import { committedFence, fenceReason, fencingEpochs } from './committed-fence.ts'
 import { createLook } from './look.ts'
@@ -159,7 +159,7 @@ export function createFences(options: FencesOptions): Fences {
     underWay: () => executing.underWay().map(fenceId),
     operatorNeeds: executing.operatorNeeds,
     returns: rejoining.waiting,
-    unnamedClients: () => executing.storages.flatMap(({ problems }) => problems?.() ?? []),
+    unnamedClients: () => storageProblems(executing.storages),
     isCoordinator,
     onLearned: (membership, before, evidence) => {
       const reason = fenceReason(membership)

@@ -70,7 +70,7 @@ export const networkFencePlugin: Plugin = {
     return {
       drivers: Object.keys(classes),
       review,
-      problems: () => unnamed() ?? [],
+      problems: unnamed,
       forFence: (...about) => ({ isBlocked: forFence(...about) }),
     }
   },
