@@ -11,7 +11,7 @@ export interface PowerTestArguments {
   readonly node: string
   readonly by: string
   readonly wait: number
-  readonly yes?: boolean
+  readonly yes?: true
 }
 
 const ANSWER_WITHIN_MS = 10_000

@@ -6,13 +6,32 @@ import { field, fileOr, group, oneOf, yesOrNo } from './fields.ts'
 const BMC = /^https:\/\/[^/?#@\s]+$/
 
 const feed = z.strictObject({
-  agent: z.string().check(z.regex(/^(?:\/\S*\/)?fence_\w+$/)),
-  options: z.record(z.string().check(z.regex(/^\w+$/)), z.union([z.string(), z.number(), z.boolean()])),
-  secret: z.optional(z.string().check(z.minLength(1))),
+  agent: field(
+    z.string().check(z.regex(/^(?:\/\S*\/)?fence_\w+$/)),
+    'The program of the fence-agents package.',
+    'a name or path such as fence_ipmilan',
+  ),
+  options: field(
+    z.record(z.string().check(z.regex(/^\w+$/)), z.union([z.string(), z.number(), z.boolean()])),
+    'Its options, without credentials.',
+    'a mapping of option name to value',
+  ),
+  secret: field(
+    z.optional(z.string().check(z.minLength(1))),
+    'Each file `NAME.OPTION` in `secretDirectory` adds an option, such as a password.',
+    'a NAME',
+  ),
 })
 export type FeedConfiguration = z.output<typeof feed>
 
-const feeds = z.strictObject({ feeds: z.array(feed).check(z.minLength(1), z.maxLength(4)), tested: z._default(z.string(), '') })
+const feeds = z.strictObject({
+  feeds: field(z.array(feed).check(z.minLength(1), z.maxLength(4)), 'Every power feed of the node.', 'a list of 1 to 4 feeds'),
+  tested: field(
+    z._default(z.string(), ''),
+    'The record of the last power test. Without it, the feeds are not used.',
+    'what `roomfence power-test` printed',
+  ),
+})
 
 export const power = group(
   {
