@@ -49,7 +49,7 @@ export interface Stored {
 }
 
 const NAMED = 3
-const FREEZE_PAGE = 'docs/operations.md, "DRBD in freeze mode"'
+const FREEZE_PAGE = 'docs/linstor.md'
 
 interface Problem {
   readonly resource: string

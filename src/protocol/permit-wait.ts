@@ -33,7 +33,7 @@ function ownWait(state: State, membership: Membership): Wait | undefined {
   const member = memberOf(membership, self.node)
   if (process.broken) return { reason: 'an error of roomfence itself, see the log', next: 'restart this agent, and report the line' }
   if (epoch.hasConflict)
-    return { reason: 'two memberships of one epoch exist', next: 'decide whose data stays, see "Two memberships" in docs/operations.md' }
+    return { reason: 'two memberships of one epoch exist', next: 'decide whose data stays, see docs/runbook.md, "Two memberships"' }
   if (!epoch.isUnderstood) return whyNotUnderstood(membership, state.formats)
   if (member?.incarnation !== self.incarnation)
     return { reason: 'this node is no member with its present state directory', next: 'wait: the others take it in' }

@@ -29,16 +29,12 @@ test('each alert has its case: it does not fire, fires, and is over', () => {
   }
 })
 
-test('each alert has its entry in the runbook: what it means and costs, what to look at, and what to do', () => {
+test('each alert has its entry in the runbook: what it means, and what to do', () => {
   const entries = textOf('docs/runbook.md')
     .split(/^#{2,3} /m)
     .filter((entry) => entry.startsWith('Roomfence'))
   expect(entries.map((entry) => entry.slice(0, entry.indexOf('\n'))).toSorted()).toEqual(alerts.toSorted())
-  for (const entry of entries)
-    expect(
-      [...entry.matchAll(/^- \*\*(.+?)\*\*: \S/gm)].map(([, part]) => part),
-      entry,
-    ).toEqual(['Means', 'Costs', 'Look at', 'Do'])
+  for (const entry of entries) expect(entry).toMatch(/^\w+\n\n\S[\s\S]+\n\n\*\*Do\*\*: \S/)
 })
 
 test('promtool takes the rules, and finds each case as it says', (context) => {

@@ -24,7 +24,7 @@ export const membershipConditions: readonly ConditionType[] = [
     isUrgent: true,
     findings: ({ state }) =>
       when(state.epoch.hasConflict, () =>
-        fail('two memberships of one epoch exist', 'decide whose data stays: docs/operations.md, "Two memberships"'),
+        fail('two memberships of one epoch exist', 'decide whose data stays: docs/runbook.md, "Two memberships"'),
       ),
   },
   {
