@@ -1,4 +1,4 @@
-/** The file of a resumable sweep: its parts, each with the commit that it ran on, and the table that docs/simulation-runs.md has of them. */
+/** The file of a resumable sweep: its parts, each with the commit that it ran on, and the table that docs/simulation.md has of them. */
 import * as z from 'zod/mini'
 import { addCoverage, type Coverage, countBlocks, percent } from './coverage.ts'
 import type { Profile } from '../schedule/schedule.ts'
