@@ -67,7 +67,7 @@ export type SwitchOutcome = { readonly kind: 'accepted' | 'open' } | { readonly 
 export interface PowerReading {
   readonly power: PowerState
   /** Switches the machine that this reading has just identified. It never rejects. */
-  readonly switchTo: (power: 'on' | 'off') => Promise<SwitchOutcome>
+  readonly switchTo: (power: 'on' | 'off', mayRepeat?: () => boolean) => Promise<SwitchOutcome>
 }
 
 /** Whatever can cut the power of one node. A call rejects, with a reason for the operator, if the answer may be about another machine. */

@@ -46,7 +46,7 @@ export async function orderOff(one: WatchedSwitch, context: OrderContext): Promi
   log.warn({ node }, text)
   await context.onOrder(node, fence, text)
   if (mayOrder(context, node) !== fence) return true
-  const outcome = await reading.switchTo('off')
+  const outcome = await reading.switchTo('off', () => mayOrder(context, node) === fence)
   if (outcome.kind === 'open') return false
   if (outcome.kind === 'refused') {
     // Many BMCs refuse because the machine is already off.

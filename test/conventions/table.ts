@@ -83,6 +83,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'src/agent/journal',
     'src/conditions',
     'src/config',
+    'src/containment',
     'src/evidence',
     'src/failover/brakes',
     'src/failover/capacity',
@@ -256,6 +257,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   'src/demo/run': [
     'src/agent/genesis',
     'src/agent/requests',
+    'src/config',
     'src/demo/apiserver',
     'src/demo/cluster',
     'src/demo/link',
@@ -324,6 +326,7 @@ export const suitesMayImport: Readonly<Record<string, readonly string[]>> = {
   'test/nodes': ['test/cluster', 'test/pod'],
   'test/pod': ['test/cluster', 'test/deploy'],
   'test/power': ['test/agent', 'test/cluster'],
+  'test/released': ['test/agent', 'test/deploy'],
   'test/takeover': ['test/cluster'],
 }
 

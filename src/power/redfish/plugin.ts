@@ -68,7 +68,10 @@ const switchOf = (node: string, url: string, bmc: Bmc, { machines, bindings, clo
     const system = await bmc.system(binding.path)
     const isSame = binding.uuid === '' ? system.serial === binding.serial : isSameUuid(system.uuid, binding.uuid)
     if (!isSame) throw new Error('another machine answers in its place')
-    return { power: powerOf(system), switchTo: async (power) => bmc.reset(system, power === 'on' ? 'On' : 'ForceOff') }
+    return {
+      power: powerOf(system),
+      switchTo: async (power, mayRepeat) => bmc.reset(system, power === 'on' ? 'On' : 'ForceOff', mayRepeat),
+    }
   },
   isBusy: bmc.isBusy,
   close: async () => {

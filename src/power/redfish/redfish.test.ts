@@ -1,5 +1,6 @@
 /** A BMC that is slow, lies, or sends its callers elsewhere. */
-import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { gzipSync } from 'node:zlib'
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { type BmcServer, json, startBmcServer, systemOf } from '../../../test/support/bmc-server.ts'
 import { type Bmc, createBmc } from './redfish.ts'
 
@@ -52,7 +53,7 @@ describe('an answer is an error, soon, when', () => {
 it('the password goes to no other host, whatever an answer says', async () => {
   const other = await startBmcServer()
   server.answers.set(`GET ${ONE}`, (response) => json(response, {}, 302, { location: `${other.url}${ONE}` }))
-  await expect(bmc.system(ONE)).rejects.toThrow('it sends us to')
+  await expect(bmc.system(ONE)).rejects.toThrow('another host')
   const system = { ...(await createdSystem()), resetPath: `${other.url}${RESET}` }
   expect(await bmc.reset(system, 'ForceOff')).toEqual({ kind: 'open' })
   expect(other.requests).toEqual([])
@@ -142,4 +143,71 @@ it('what a BMC has left to do may stand on a later page, at either end', async (
   // A list without an end says nothing.
   server.answers.set(`GET ${tasks}?$skip=50`, (response) => json(response, page(50, `${tasks}?$skip=50`)))
   await expect(bmc.isBusy()).rejects.toThrow('pages')
+})
+
+describe('BMCs that differ', () => {
+  const order = async (mayRepeat?: () => boolean) => bmc.reset(await bmc.system(ONE), 'ForceOff', mayRepeat)
+  const count = (request: string): number => server.requests.filter((one) => one === request).length
+
+  it('a compressed response is read, up to the size limit', async () => {
+    const compress = (text: string) =>
+      server.answers.set(`GET ${ONE}`, (response) => void response.writeHead(200, { 'content-encoding': 'gzip' }).end(gzipSync(text)))
+    compress('\ufeff{"PowerState":"On"}')
+    expect((await bmc.system(ONE)).power).toBe('On')
+    compress(`${' '.repeat(2_000_000)}{}`)
+    await expect(bmc.system(ONE)).rejects.toThrow('1000000')
+  })
+
+  it.each([301, 307, 308])('an order follows a redirect with status %s', async (status) => {
+    server.answers.set(`POST ${RESET}`, (response) => json(response, {}, status, { location: `${RESET}/` }))
+    server.answers.set(`POST ${RESET}/`, (response, request) => json(response, {}, request.headers['content-length'] === '24' ? 200 : 400))
+    expect(await order()).toEqual({ kind: 'accepted' })
+  })
+
+  it('303 points to the task of an accepted order', async () => {
+    server.answers.set(`POST ${RESET}`, (response) => json(response, {}, 303, { location: '/task', 'retry-after': '0.01' }))
+    server.answers.set('GET /task', (response) => json(response, { TaskState: 'Completed' }))
+    expect([await order(), count(`POST ${RESET}`)]).toEqual([{ kind: 'accepted' }, 1])
+  })
+
+  it('a weak ETag in a header is also tried in its strong form', async () => {
+    server.answers.set(`GET ${ONE}`, (response) => json(response, systemOf('one'), 200, { etag: 'W/"7"' }))
+    server.answers.set(`POST ${RESET}`, (response, request) => json(response, {}, request.headers['if-match'] === '"7"' ? 200 : 412))
+    expect(await order()).toEqual({ kind: 'accepted' })
+  })
+
+  it('without Basic authentication, one session is shared, renewed and ended', async () => {
+    const LOGIN = 'POST /redfish/v1/SessionService/Sessions'
+    let token = 'first'
+    server.answers.set(LOGIN, (response) => json(response, {}, 201, { 'x-auth-token': token, location: `/sessions/${token}` }))
+    server.answers.set(`GET ${ONE}`, (response, request) =>
+      json(response, systemOf('one'), request.headers['x-auth-token'] === token ? 200 : 401),
+    )
+    await Promise.all([bmc.system(ONE), bmc.system(ONE)])
+    expect(count(LOGIN)).toBe(1)
+    token = 'second'
+    expect((await bmc.system(ONE)).power).toBe('On')
+    bmc.close()
+    await vi.waitFor(() => expect(count('DELETE /sessions/second')).toBe(1), 10_000)
+  })
+
+  it.each([
+    [true, 'accepted'],
+    [false, 'refused'],
+  ])('an order that came too early is repeated only while allowed (%s)', async (isAllowed, kind) => {
+    server.answers.set(`POST ${RESET}`, (response) => {
+      server.answers.clear()
+      json(response, { error: 'iLO.2.14.InvalidOperationForSystemState' }, 400, { 'retry-after': '0.01' })
+    })
+    expect((await order(() => isAllowed)).kind).toBe(kind)
+  })
+
+  it('a single error, an empty slot or a removed task does not make the BMC unusable', async () => {
+    server.systems = { empty: {}, one: systemOf('one') }
+    server.answers.set('GET /redfish/v1/Systems/empty', (response) => json(response, {}, 404))
+    server.answers.set(`GET ${ONE}`, (response) => json(response, systemOf('one'), count(`GET ${ONE}`) === 1 ? 503 : 200))
+    server.answers.set('GET /redfish/v1/TaskService/Tasks', (response) => json(response, { Members: [{ '@odata.id': '/removed' }] }))
+    expect(await bmc.systems()).toMatchObject([{ path: ONE }])
+    expect(await bmc.isBusy()).toBe(false)
+  })
 })

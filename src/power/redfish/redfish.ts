@@ -1,46 +1,34 @@
-/**
- * One BMC, by Redfish: reads, `ForceOff` and `On`. Each request has its own time and its own credentials, since sessions are few and leak. What an answer
- * names is followed on the same host only. Adapter.
- */
-import { type Connections, createConnections, type Tls } from '../../http/connections.ts'
-import { type HttpAnswer, request } from '../../http/request.ts'
+/** The Redfish operations on one BMC: reading its systems and tasks, `ForceOff` and `On`. Adapter. */
 import type { Machine } from './machine-identity.ts'
-
-export interface RedfishOptions {
-  /** `https://host` */
-  readonly url: string
-  readonly tls: () => Tls
-  /** Asked for each request, so that a password that is replaced is used at once. */
-  readonly credentials: () => { readonly username: string; readonly password: string }
-  readonly timeoutMs: number
-}
+import { type BmcResponse, createTransport, type RedfishOptions, type Send } from './transport.ts'
 
 export interface System extends Machine {
   readonly path: string
-  /** As the BMC says it; empty: it does not. */
+  /** The reported PowerState, or empty. */
   readonly power: string
-  /** Where a reset is ordered; undefined: nowhere. */
+  /** The target of the reset action, if there is one. */
   readonly resetPath: string | undefined
-  /** Of what was read; empty: it has none. Some take an order only with it. */
+  /** Some BMCs accept an order only with this ETag. Empty if there is none. */
   readonly etag: string
   /** Undefined: the BMC does not say which it knows. */
   readonly resetTypes: readonly string[] | undefined
 }
 
-/** `open`: whether it is still to come is unknown, or it is. */
+/** `open` means that the BMC may still carry out the order. */
 export type ResetOutcome = { readonly kind: 'accepted' | 'open' } | { readonly kind: 'refused'; readonly reason: string }
 
 export interface Bmc {
   readonly systems: () => Promise<readonly System[]>
   readonly system: (path: string) => Promise<System>
-  readonly reset: (system: System, type: 'ForceOff' | 'On') => Promise<ResetOutcome>
-  /** Whether it has something left to do. */
+  /** @param mayRepeat checked before an order is repeated because the BMC was not ready for it */
+  readonly reset: (system: System, type: 'ForceOff' | 'On', mayRepeat?: () => boolean) => Promise<ResetOutcome>
+  /** Whether a reset task is still running. */
   readonly isBusy: () => Promise<boolean>
   readonly close: () => void
 }
 
 class BmcError extends Error {
-  /** 0: no answer that means anything. */
+  /** 0 if the response was unusable. */
   readonly status: number
   constructor(message: string, status = 0) {
     super(message)
@@ -50,20 +38,18 @@ class BmcError extends Error {
 
 type Json = Readonly<Record<string, unknown>>
 
-const LONGEST_ANSWER = 1_000_000
+const ROOT = '/redfish/v1/'
 /** Blades of one chassis. */
 const MOST_SYSTEMS = 64
 /** From each end of their list. */
 const MOST_TASKS = 32
-/** Of a list. */
 const MOST_PAGES = 20
-const MOST_REDIRECTS = 3
+const MOST_REPEATS = 10
 const TASK_EVERY_MS = 1_000
 const LONGEST_TASK_WAIT_MS = 60_000
 const OVER: ReadonlySet<string> = new Set(['Completed', 'Killed', 'Exception', 'Cancelled'])
-/** It wants to be told which state of the machine is meant: nothing was done. */
+/** The BMC requires If-Match and has done nothing. */
 const WITH_ETAG: ReadonlySet<number> = new Set([412, 428])
-const REDIRECTS: ReadonlySet<number> = new Set([301, 302, 307, 308])
 
 const objectOf = (value: unknown): Json => (typeof value === 'object' && value !== null ? (value as Json) : {})
 const textOf = (value: unknown): string => (typeof value === 'string' ? value : '')
@@ -84,7 +70,7 @@ function parseSystem(path: string, body: Json): System {
   }
 }
 
-/** What a task is about is not always said. An update that waits for the next boot is no reset. */
+/** A task without a target counts as a reset. A firmware update that waits for the next boot does not. */
 function isOpenReset(task: Json): boolean {
   const target = textOf(objectOf(task['Payload'])['TargetUri'])
   return !OVER.has(textOf(task['TaskState'])) && (target === '' || target.includes('Reset'))
@@ -103,122 +89,121 @@ function isTaskUnderWay(text: string): boolean {
 const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms).unref())
 
 /** In seconds; a date is not understood. */
-const retryAfterMs = (answer: HttpAnswer): number => {
+const retryAfterMs = (answer: BmcResponse): number => {
   const seconds = Number(answer.header('retry-after'))
   return seconds > 0 ? Math.min(seconds * 1_000, LONGEST_TASK_WAIT_MS) : TASK_EVERY_MS
 }
 
+const ABSENT: ReadonlySet<number> = new Set([404, 410, 501])
+
+/** Lists can name what no longer exists: an empty slot of a chassis, or a task that was cleaned up. */
+const unlessAbsent = async <T>(reading: Promise<T>): Promise<T | undefined> =>
+  reading.catch((error: unknown) => {
+    if (error instanceof BmcError && ABSENT.has(error.status)) return undefined
+    throw error
+  })
+
+async function readOnce(send: Send, path: string): Promise<Json> {
+  const { status, text, header } = await send('GET', path)
+  if (status !== 200) throw new BmcError(`it answers ${status} to GET ${path}`, status)
+  try {
+    const body = objectOf(JSON.parse(text))
+    return { ...body, '@odata.etag': header('etag') ?? body['@odata.etag'] }
+  } catch {
+    throw new BmcError(`its response to GET ${path} is not JSON`)
+  }
+}
+
+/** A busy BMC fails single requests. A timeout is not repeated, because the caller polls anyway. */
+const read = async (send: Send, path: string): Promise<Json> =>
+  readOnce(send, path).catch((error: unknown) => {
+    const isTransient = error instanceof BmcError ? error.status === 0 || error.status >= 500 : objectOf(error)['code'] === 'ECONNRESET'
+    if (!isTransient) throw error
+    return readOnce(send, path)
+  })
+
+async function membersOf(send: Send, path: string): Promise<readonly string[]> {
+  const members: string[] = []
+  let next = path
+  for (let pages = 0; next !== ''; pages++) {
+    if (pages === MOST_PAGES) throw new BmcError(`${path} has more than ${MOST_PAGES} pages`)
+    const page = await read(send, next)
+    members.push(...linksOf(page['Members']))
+    next = textOf(page['Members@odata.nextLink'])
+  }
+  return members
+}
+
+async function hasOpenReset(send: Send): Promise<boolean> {
+  const service = linkOf((await read(send, ROOT))['Tasks'])
+  const tasks = service === '' ? '' : linkOf((await unlessAbsent(read(send, service)))?.['Tasks'])
+  const all = await membersOf(send, tasks)
+  // Some BMCs list the newest task first, others last.
+  for (const path of new Set([...all.slice(0, MOST_TASKS), ...all.slice(-MOST_TASKS)])) {
+    const task = await unlessAbsent(read(send, path))
+    if (task && isOpenReset(task)) return true
+  }
+  return false
+}
+
+async function awaitTask(send: Send, path: string, firstMs: number): Promise<ResetOutcome> {
+  const untilMs = performance.now() + LONGEST_TASK_WAIT_MS
+  for (let waitMs = firstMs; performance.now() + waitMs < untilMs; ) {
+    await sleep(waitMs)
+    const response = await send('GET', path)
+    if (response.status >= 300) return { kind: 'open' }
+    if (response.status !== 202 && !isTaskUnderWay(response.text)) return { kind: 'accepted' }
+    waitMs = retryAfterMs(response)
+  }
+  return { kind: 'open' }
+}
+
+/** A weak ETag never matches under RFC 9110, so its strong form is tried as well. */
+async function postReset(send: Send, path: string, type: string, etag: string): Promise<BmcResponse> {
+  let response = await send('POST', path, { ResetType: type })
+  for (const tag of etag === '' ? [] : new Set([etag, etag.replace(/^W\//, '')]))
+    if (WITH_ETAG.has(response.status)) response = await send('POST', path, { ResetType: type }, { 'if-match': tag })
+  return response
+}
+
+async function outcomeOf(send: Send, response: BmcResponse): Promise<ResetOutcome> {
+  const { status, text } = response
+  const task = response.header('location')
+  if (status === 202 || status === 303) return task === undefined ? { kind: 'open' } : awaitTask(send, task, retryAfterMs(response))
+  if (status < 300) return { kind: 'accepted' }
+  if (status === 302 || status >= 500) return { kind: 'open' }
+  return { kind: 'refused', reason: `it answers ${status} to the order: ${text.slice(0, 200)}` }
+}
+
+/** HPE iLO answers this for some seconds after a power change, and also if the machine is already in the requested state. */
+const isTooEarly = ({ status, text }: BmcResponse): boolean => status === 400 && text.includes('InvalidOperationForSystemState')
+
 export function createBmc(options: RedfishOptions): Bmc {
-  const { url, tls } = options
-  const origin = new URL(url).origin
-  const connections = createConnections({ server: origin, tls, isKept: false })
-  const calls = createCalls(options, origin, connections)
-  const { get } = calls
-  const system = async (path: string): Promise<System> => parseSystem(path, await get(path))
-  const membersOf = async (path: string): Promise<readonly string[]> => {
-    const members: string[] = []
-    let next = path
-    for (let pages = 0; next !== ''; pages++) {
-      if (pages === MOST_PAGES) throw new BmcError(`${path} has more than ${MOST_PAGES} pages`)
-      const page = await get(next)
-      members.push(...linksOf(page['Members']))
-      next = textOf(page['Members@odata.nextLink'])
+  const { send, close } = createTransport(options)
+  const system = async (path: string): Promise<System> => parseSystem(path, await read(send, path))
+  const reset: Bmc['reset'] = async ({ path, resetPath, etag }, type, mayRepeat = () => false) => {
+    if (resetPath === undefined) return { kind: 'refused', reason: 'the BMC offers no reset action for the machine' }
+    let response = await postReset(send, resetPath, type, etag)
+    for (let left = MOST_REPEATS; left > 0 && isTooEarly(response); left--) {
+      await sleep(retryAfterMs(response))
+      const current = await system(path).catch(() => undefined)
+      if (!current || current.power === (type === 'On' ? 'On' : 'Off') || !mayRepeat()) break
+      response = await postReset(send, resetPath, type, current.etag)
     }
-    return members
+    return outcomeOf(send, response)
   }
   return {
     system,
     systems: async () => {
-      const root = await get('/redfish/v1/')
-      const members = await membersOf(linkOf(root['Systems']) || '/redfish/v1/Systems')
-      const found: System[] = []
-      // One after the other: many calls at once hang some of them.
-      for (const path of members.slice(0, MOST_SYSTEMS)) found.push(await system(path))
-      return found
+      const members = await membersOf(send, linkOf((await read(send, ROOT))['Systems']) || `${ROOT}Systems`)
+      const found: (System | undefined)[] = []
+      // Concurrent requests hang some BMCs.
+      for (const path of members.slice(0, MOST_SYSTEMS)) found.push(await unlessAbsent(system(path)))
+      return found.filter((one) => one !== undefined)
     },
-    reset: async ({ resetPath, etag }, type) => {
-      if (resetPath === undefined) return { kind: 'refused', reason: 'the BMC names no way to reset the machine' }
-      return calls.order(resetPath, { ResetType: type }, etag)
-    },
-    isBusy: async () => {
-      const service = linkOf((await get('/redfish/v1/'))['Tasks'])
-      if (service === '') return false
-      const tasks = linkOf((await get(service))['Tasks'])
-      if (tasks === '') return false
-      const all = await membersOf(tasks)
-      // Some have the newest first, others last.
-      for (const path of new Set([...all.slice(0, MOST_TASKS), ...all.slice(-MOST_TASKS)])) if (isOpenReset(await get(path))) return true
-      return false
-    },
-    close: connections.close,
+    // After an error, the BMC may still have received the order.
+    reset: async (...given) => reset(...given).catch(() => ({ kind: 'open' })),
+    isBusy: async () => hasOpenReset(send),
+    close,
   }
-}
-
-function createCalls({ credentials, timeoutMs }: RedfishOptions, origin: string, connections: Connections) {
-  const urlOf = (path: string): string => {
-    const url = new URL(path, origin)
-    // The password is for this host alone.
-    if (url.origin !== origin) throw new BmcError(`it sends us to ${url.origin}`)
-    return url.href
-  }
-  const send = async (method: string, path: string, body?: Json, etag = ''): Promise<HttpAnswer> => {
-    const { username, password } = credentials()
-    const headers = {
-      accept: 'application/json',
-      authorization: `Basic ${Buffer.from(`${username}:${password}`).toString('base64')}`,
-      ...(body && { 'content-type': 'application/json' }),
-      ...(etag !== '' && { 'if-match': etag }),
-    }
-    const content = body && { body: JSON.stringify(body) }
-    return request(connections, { url: urlOf(path), method, headers, ...content }, AbortSignal.timeout(timeoutMs))
-  }
-  const read = async (answer: HttpAnswer): Promise<Json> => {
-    const text = await answer.text(LONGEST_ANSWER)
-    try {
-      return objectOf(JSON.parse(text))
-    } catch {
-      throw new BmcError('its answer is no JSON')
-    }
-  }
-  const get = async (path: string, redirects = 0): Promise<Json> => {
-    const answer = await send('GET', path)
-    const { status } = answer
-    if (status === 200) return read(answer)
-    await answer.text(LONGEST_ANSWER)
-    const to = answer.header('location')
-    if (REDIRECTS.has(status) && to !== undefined && redirects < MOST_REDIRECTS) return get(to, redirects + 1)
-    throw new BmcError(`it answers ${status} to GET ${path}`, status)
-  }
-  /** Until it is over, or for so long. */
-  const awaitTask = async (path: string, firstMs: number): Promise<ResetOutcome> => {
-    const untilMs = performance.now() + LONGEST_TASK_WAIT_MS
-    for (let waitMs = firstMs; performance.now() + waitMs < untilMs; ) {
-      await sleep(waitMs)
-      const answer = await send('GET', path)
-      const isUnderWay = isTaskUnderWay(await answer.text(LONGEST_ANSWER))
-      if (answer.status >= 300) return { kind: 'open' }
-      if (answer.status !== 202 && !isUnderWay) return { kind: 'accepted' }
-      waitMs = retryAfterMs(answer)
-    }
-    return { kind: 'open' }
-  }
-  /** Resolves with `open` for whatever may have been heard by the BMC. */
-  const order = async (path: string, body: Json, etag: string): Promise<ResetOutcome> => {
-    try {
-      let answer = await send('POST', path, body)
-      let text = await answer.text(LONGEST_ANSWER)
-      if (WITH_ETAG.has(answer.status) && etag !== '') {
-        answer = await send('POST', path, body, etag)
-        text = await answer.text(LONGEST_ANSWER)
-      }
-      const { status } = answer
-      const task = answer.header('location')
-      if (status === 202) return task === undefined ? { kind: 'open' } : await awaitTask(task, retryAfterMs(answer))
-      if (status < 300) return { kind: 'accepted' }
-      return status < 500 ? { kind: 'refused', reason: `it answers ${status} to the order: ${text.slice(0, 200)}` } : { kind: 'open' }
-    } catch {
-      return { kind: 'open' }
-    }
-  }
-  return { get, order }
 }
