@@ -170,6 +170,9 @@ spec:
                       set: { type: string, description: Uid of the set that replaces an instance without a VirtualMachine. }
                       replacedBy: { type: string, description: Name of the instance that the set runs in its place. }
                       at: { type: string }
+                overflow:
+                  type: string
+                  description: The rest of the long lists of a very large fence, as base64 of gzipped JSON. roomfence explain prints all workloads.
                 leases:
                   type: array
                   items:

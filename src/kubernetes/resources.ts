@@ -130,6 +130,8 @@ export interface VirtualMachineView extends Namespaced {
 }
 
 export interface VirtualMachineInstanceView extends Namespaced {
+  /** Why KubeVirt cannot start it, for example a quota or a webhook that refuses its pod. */
+  readonly syncFailure?: string
   /** RFC 3339, whole seconds. */
   readonly createdAt: string
   readonly annotations: { readonly [key: string]: string }
@@ -330,6 +332,9 @@ export function virtualMachineView(object: unknown): VirtualMachineView {
 }
 
 export function virtualMachineInstanceView(object: unknown): VirtualMachineInstanceView {
+  const failure = listAt(object, 'status', 'conditions').find(
+    (one) => textAt(one, 'type') === 'Synchronized' && textAt(one, 'status') === 'False',
+  )
   const claims = [
     ...listAt(object, 'spec', 'volumes').flatMap((volume) => [
       textAt(volume, 'persistentVolumeClaim', 'claimName'),
@@ -348,6 +353,7 @@ export function virtualMachineInstanceView(object: unknown): VirtualMachineInsta
     isTerminating: isTerminating(object),
     claims: claims.filter((claim) => claim !== ''),
     unschedulable: unschedulable(object),
+    ...(failure !== undefined && { syncFailure: textAt(failure, 'message').slice(0, 500) }),
   }
 }
 

@@ -1,5 +1,5 @@
 /** What else in the cluster deletes pods of silent nodes, and how it is set. Adapter shell. */
-import { toleratesFence } from '../failover/fence/taints.ts'
+import { toleratesFence, toleratesTaint } from '../failover/fence/taints.ts'
 import { deletingTemplate, REMEDIATION_GROUP, SELF_REMEDIATION_GROUP, TEMPLATES } from '../failover/run/read-medik8s.ts'
 import type { KubeClient } from '../kubernetes/client.ts'
 import { isKubeError } from '../kubernetes/errors.ts'
@@ -31,9 +31,8 @@ function isBoundToRoom(pod: unknown, roomLabel: string): boolean {
 
 function podOf(pod: unknown, roomLabel: string): NeighbourPod {
   const tolerations = listAt(pod, 'spec', 'tolerations') as readonly Toleration[]
-  const ofUnreachable = tolerations.filter(
-    ({ key, effect = 'NoExecute' }) => (key ?? UNREACHABLE) === UNREACHABLE && effect === 'NoExecute',
-  )
+  // Eviction uses the first toleration that matches.
+  const first = tolerations.find((one) => toleratesTaint([one], { key: UNREACHABLE, effect: 'NoExecute' }))
   return {
     name: `${textAt(pod, 'metadata', 'namespace')}/${textAt(pod, 'metadata', 'name')}`,
     images: listAt(pod, 'spec', 'containers').map((container) => textAt(container, 'image')),
@@ -46,10 +45,7 @@ function podOf(pod: unknown, roomLabel: string): NeighbourPod {
     node: textAt(pod, 'spec', 'nodeName'),
     isToleratingFence: toleratesFence(tolerations),
     isBoundToRoom: isBoundToRoom(pod, roomLabel),
-    // One toleration without a limit is enough to stay.
-    unreachableSeconds: ofUnreachable.some(({ tolerationSeconds }) => tolerationSeconds === undefined)
-      ? undefined
-      : Math.max(0, ...ofUnreachable.map(({ tolerationSeconds = 0 }) => tolerationSeconds)),
+    unreachableSeconds: first ? first.tolerationSeconds : 0,
   }
 }
 

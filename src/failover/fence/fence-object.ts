@@ -12,6 +12,8 @@ import {
   type WrittenConfirmation,
 } from './fence.ts'
 import type { CommittedFence } from './committed-fence.ts'
+import { forFirstCrd, packStatus, type StoredStatus, unpackStatus } from './stored-status.ts'
+import { JSON_NULL } from '../../protocol/json.ts'
 
 const fenceSpecOf = (committed: CommittedFence): FenceSpec => ({
   epoch: committed.epoch,
@@ -29,7 +31,7 @@ function fenceOf(object: unknown): Fence {
     readonly metadata: { readonly name: string; readonly uid: string; readonly resourceVersion: string; readonly creationTimestamp: string }
     readonly spec: FenceSpec
     readonly confirmation?: WrittenConfirmation
-    readonly status?: Partial<FenceStatus>
+    readonly status?: Partial<StoredStatus>
   }
   return {
     name: raw.metadata.name,
@@ -38,7 +40,7 @@ function fenceOf(object: unknown): Fence {
     createdAt: raw.metadata.creationTimestamp,
     spec: raw.spec,
     ...(raw.confirmation && { confirmation: raw.confirmation }),
-    status: { ...emptyFenceStatus, ...raw.status },
+    status: unpackStatus({ ...emptyFenceStatus, ...raw.status }),
   }
 }
 
@@ -90,9 +92,18 @@ export async function ensureFence(
 
 /** Writes the status if nobody wrote since it was read; else rejects with `conflict`. */
 export async function writeFenceStatus(client: KubeClient, fence: Fence, status: FenceStatus, call: CallOptions = {}): Promise<Fence> {
-  const body = { metadata: { resourceVersion: fence.resourceVersion }, status }
-  const written = await client.patchMerge(`${paths.fence(fence.name)}/status`, body, call)
-  return fenceOf(written)
+  const write = async (stored: StoredStatus): Promise<Fence> => {
+    // Without strict validation, an older CRD would silently drop the overflow.
+    const query = stored.overflow === undefined ? '' : '?fieldValidation=Strict'
+    const body = { metadata: { resourceVersion: fence.resourceVersion }, status: { overflow: JSON_NULL, ...stored } }
+    return fenceOf(await client.patchMerge(`${paths.fence(fence.name)}/status${query}`, body, call))
+  }
+  try {
+    return await write(packStatus(status))
+  } catch (error) {
+    if (!isKubeError(error) || !/Unsupported value|unknown field/.test(error.message)) throw error
+    return write(forFirstCrd(status))
+  }
 }
 
 /** Only if nobody wrote since it was read, so there is one reply; else rejects with `conflict`. */

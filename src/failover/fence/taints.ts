@@ -67,12 +67,18 @@ export function withTaint(taints: readonly Taint[], added: Taint): readonly Tain
 
 export const withoutOurs = (taints: readonly Taint[]): readonly Taint[] => taints.filter((taint) => !isOurs(taint))
 
+function matchesValue(operator: string, tolerated: string, actual: string): boolean {
+  if (operator !== 'Gt' && operator !== 'Lt') return operator === 'Exists' || tolerated === actual
+  if (![tolerated, actual].every((text) => /^-?\d+$/.test(text))) return false
+  return operator === 'Gt' ? BigInt(actual) > BigInt(tolerated) : BigInt(actual) < BigInt(tolerated)
+}
+
 /** Whether tolerations make the scheduler (NoSchedule) or eviction (NoExecute) look past a taint, for however long. */
 export const toleratesTaint = (tolerations: readonly Toleration[], taint: Taint): boolean =>
   tolerations.some(
     ({ key = '', operator = 'Equal', value = '', effect = '' }) =>
       (effect === '' || effect === taint.effect) &&
-      (key === '' ? operator === 'Exists' : key === taint.key && (operator === 'Exists' || value === (taint.value ?? ''))),
+      (key === '' ? operator === 'Exists' : key === taint.key && matchesValue(operator, value, taint.value ?? '')),
   )
 
 /** Whether a replacement of the pod could be placed on a fenced node again. */

@@ -4,6 +4,7 @@ import { compareText, fullName } from '../fence/names.ts'
 import type { AgeMs, PlanInput } from './plan-input.ts'
 import type { PodVerdict } from './pod-verdict.ts'
 import { mayRunTwice } from './run-twice.ts'
+import { CANNOT_START } from './vm.ts'
 
 /** Agents report, replicas thaw and controllers answer within this: what still waits then, without a time at which it ends, waits for an operator. */
 const OPERATOR_AFTER_MS = 10_000
@@ -76,6 +77,12 @@ function firstNeed(
     return {
       waitingFor: `${left.join(', ')}: ${overtaken.get(left[0] ?? '') ?? ''}`,
       next: `if nobody un-fenced them: kubectl annotate node ${left.join(' ')} roomfence.io/unfenced-epoch-`,
+    }
+  const refused = workloads.find(({ state, reason }) => state === 'ordered' && reason.startsWith(CANNOT_START))
+  if (refused && isOld('start'))
+    return {
+      waitingFor: `${fullName(refused)}: ${refused.reason}`,
+      next: `remove the cause; see kubectl -n ${refused.namespace} describe vmi ${refused.name}`,
     }
   const [reason] = stuck
   return reason !== undefined && isOld('stuck')

@@ -42,6 +42,9 @@ export interface VmSituation {
 /** Recorded instead of its phase: the instance was being deleted when the fence was recorded. */
 export const STOPPING_PHASE = 'Terminating'
 
+/** Precedes KubeVirt's own message in the reason of a workload. */
+export const CANNOT_START = 'KubeVirt cannot start it: '
+
 export const isFinal = (phase: string): boolean => phase === 'Failed' || phase === 'Succeeded'
 
 export function followVm(situation: VmSituation, config: FailoverConfig): VmFollowUp {
@@ -131,6 +134,7 @@ function followNewInstance(vmi: VirtualMachineInstanceView, vm: VirtualMachineVi
   if (vmi.phase === 'Succeeded') return settled('stopped', 'its new instance was shut down')
   if (vmi.phase === 'Failed' && (vm.runStrategy === 'Manual' || vm.runStrategy === 'Once'))
     return settled('failed', 'its new instance failed')
+  if (vmi.syncFailure !== undefined) return { ...wait(`${CANNOT_START}${vmi.syncFailure}`), isUnplaced: true }
   return wait(`its new instance is ${vmi.phase === '' ? 'Pending' : vmi.phase}`)
 }
 

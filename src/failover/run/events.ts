@@ -68,6 +68,9 @@ export function startEventWriter(options: {
   }
 }
 
+/** The API server limits the length in UTF-8 bytes. No character is cut in half. */
+const firstBytes = (text: string, bytes: number): string => text.slice(0, new TextEncoder().encodeInto(text, new Uint8Array(bytes)).read)
+
 /** events.k8s.io/v1: `eventTime` with microseconds; an event of a cluster-scoped object lives in `default`. */
 export function eventObject(note: EventNote, namespace: string, reporter: string, isoTime: string): object {
   return {
@@ -78,7 +81,7 @@ export function eventObject(note: EventNote, namespace: string, reporter: string
     type: note.type,
     reason: note.reason,
     action: note.action,
-    note: note.note.slice(0, 1_024),
+    note: firstBytes(note.note, 1_024),
     regarding: note.subject,
     reportingController: 'roomfence.io/agent',
     reportingInstance: reporter.slice(0, 128),

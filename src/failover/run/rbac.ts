@@ -53,7 +53,8 @@ const verbOf: { readonly [method: string]: string } = {
  * RBAC's text is that of k8s.io/apiserver, `User "x" cannot patch resource "nodes" in API group ""`.
  */
 export function refusalReason(error: Pick<KubeError, 'code' | 'method' | 'path' | 'message'>): string {
-  if (error.code !== 'forbidden' || !/ cannot \w+ (?:resource|path) /.test(error.message)) return error.message
+  const isRbac = /User "[^"]*" cannot \w+ (?:resource|path) /.test(error.message) && !/admission ?(?:webhook|policy)/i.test(error.message)
+  if (error.code !== 'forbidden' || !isRbac) return error.message
   return `the ServiceAccount lacks a rule: ${missingRule(error)}`
 }
 
