@@ -9,12 +9,18 @@ const root = fileURLToPath(new URL('../../', import.meta.url))
 const RULES_FILE = 'deploy/alerts/roomfence.rules.yaml'
 const textOf = (file: string): string => readFileSync(`${root}${file}`, 'utf8')
 
+interface Rule {
+  readonly alert: string
+  readonly expr: string
+  readonly annotations: { readonly runbook_url?: string }
+}
+
 interface Played {
   readonly name: string
   readonly promql_expr_test: readonly { readonly expr: string; readonly exp_samples?: readonly unknown[] }[]
 }
 
-const { groups } = parse(textOf(RULES_FILE)) as { groups: readonly { readonly rules: readonly { readonly alert: string }[] }[] }
+const { groups } = parse(textOf(RULES_FILE)) as { groups: readonly { readonly rules: readonly Rule[] }[] }
 const alerts = groups.flatMap(({ rules }) => rules.map(({ alert }) => alert))
 
 test('each alert has its case: it does not fire, fires, and is over', () => {
@@ -35,6 +41,13 @@ test('each alert has its entry in the runbook: what it means, and what to do', (
     .filter((entry) => entry.startsWith('Roomfence'))
   expect(entries.map((entry) => entry.slice(0, entry.indexOf('\n'))).toSorted()).toEqual(alerts.toSorted())
   for (const entry of entries) expect(entry).toMatch(/^\w+\n\n\S[\s\S]+\n\n\*\*Do\*\*: \S/)
+})
+
+test('each alert links to its runbook entry and keeps clusters apart', () => {
+  for (const { alert, expr, annotations } of groups.flatMap(({ rules }) => rules)) {
+    expect(annotations.runbook_url).toBe(`docs/runbook.md#${alert.toLowerCase()}`)
+    expect(expr, alert).not.toMatch(/\b(?:max|min|sum|count|scalar)\(|\b(?:by|on) \((?!cluster)/)
+  }
 })
 
 test('promtool takes the rules, and finds each case as it says', (context) => {

@@ -72,7 +72,7 @@ export function unshown(queries: string, metrics: readonly Metric[]): readonly s
 
 /** Labels that queries select or group by, beside those that Prometheus adds. */
 export function unknownLabels(queries: readonly string[], metrics: readonly Metric[]): readonly string[] {
-  const known = new Set([...metrics.flatMap(({ labels }) => labels), 'job', 'instance', 'le', 'agent_node', 'agent_room'])
+  const known = new Set([...metrics.flatMap(({ labels }) => labels), 'cluster', 'job', 'instance', 'le', 'agent_node', 'agent_room'])
   return queries.flatMap((query) => {
     const selected = [...query.matchAll(/([a-z_]+)\s*(?:=~|!~|!=|=)\s*"/g)].map(([, label = '']) => label)
     const grouped = [...query.matchAll(/\b(?:by|on)\s*\(([^)]*)\)/g)].flatMap(([, list = '']) =>
