@@ -11,6 +11,7 @@ import { isoTime, nowMs, wallMs } from '../time/clock.ts'
 import { createClockSteps } from '../conditions/clock-steps.ts'
 import { instanceNodesOf } from '../datastore/runtime/voting.ts'
 import type { Parts } from './parts.ts'
+import { configuredFacts } from './queries/configured.ts'
 import type { Surroundings } from './surroundings.ts'
 
 export interface KnownNow {
@@ -20,18 +21,20 @@ export interface KnownNow {
   readonly review: () => void
 }
 
-export function createKnownNow({ configuration, network, isOnHost }: Surroundings, parts: Parts, probe: ApiProbe): KnownNow {
+export function createKnownNow({ configuration, source, network, isOnHost }: Surroundings, parts: Parts, probe: ApiProbe): KnownNow {
   const { loop, guard, fences, storage, capacity, datastore, bmcs } = parts
   const paths = configuration.paths.map(({ name }) => name)
   const { byDriver, preferredRooms } = configuration.storageHooks
   const instanceNodes = instanceNodesOf(configuration)
   const arrays = arraySites(byDriver, preferredRooms)
+  const configured = configuredFacts({ configuration, ...source })
   const clockSteps = createClockSteps()
   const witnessWay = createWitnessWay()
   return {
     known: () => ({
       state: loop.state(),
       nowMs: nowMs(),
+      configured,
       isOnHost,
       underWay: fences.underWay(),
       blockedFailovers: fences.operatorNeeds(),

@@ -14,7 +14,7 @@ export function statusText(status: AgentStatus, isWide: boolean): string {
   const { roomLosses, conditions, ...rest } = status
   const { lastVeto } = status
   const urgent = conditions.filter(({ isUrgent }) => isUrgent)
-  const others = conditions.filter(({ id, isUrgent }) => !isUrgent && id !== 'RoomNotSurvivable')
+  const others = conditions.filter(({ id, isUrgent }) => !isUrgent && id !== 'RoomNotSurvivable' && id !== 'DecideBeforeArming')
   return [
     ...(urgent.length === 0 ? [] : ['AN OPERATOR IS NEEDED: this does not resolve by itself.', ...conditionLines(urgent), '']),
     ...lossLines(roomLosses),
@@ -26,9 +26,22 @@ export function statusText(status: AgentStatus, isWide: boolean): string {
     ...lastFenceLines(status),
     ...(lastVeto === null ? [] : [`Last veto here, ${lastVeto.at}: ${lastVeto.text}`]),
     ...(others.length === 0 ? ['Nothing else to report.'] : ['Conditions:', ...conditionLines(others)]),
+    ...armingLines(status),
     isWide ? `\n${stringify(rest, { lineWidth: 0 }).trimEnd()}` : 'All fields: roomfence status -o wide',
     '',
   ].join('\n')
+}
+
+function armingLines({ isDryRun, epoch, conditions }: AgentStatus): readonly string[] {
+  if (!isDryRun || epoch === null) return []
+  const decisions = conditions.filter(({ id }) => id === 'DecideBeforeArming')
+  return [
+    '',
+    `DRY RUN: nothing is fenced yet. ${decisions.length === 0 ? 'Nothing is left to decide.' : 'Decide before arming:'}`,
+    ...decisions.flatMap(({ reason, next }, index) => [`  ${index + 1}. ${reason}`, `     recommended: ${next}`]),
+    'To arm: helm upgrade roomfence CHART -n roomfence --reuse-values --set config.isDryRun=false',
+    '',
+  ]
 }
 
 /** Conditions with the same next step are printed together. */
@@ -42,7 +55,9 @@ function nodeLines({ node: self, members, peers }: AgentStatus): readonly string
   const rows = members.map(({ node, room, standing, lastFence, isInMaintenance }) => {
     const peer = peers.find((one) => one.node === node)
     const state = standing === 'fenced' ? `fenced (fence-${lastFence})` : standing === 'voting' ? 'votes' : 'no vote yet'
-    const evidence = node === self ? ['answers you'] : [ago(peer?.heardSecondsAgo), ago(peer?.storageSecondsAgo)]
+    // Nodes that share no volume never have a DRBD connection, which is no fault.
+    const drbd = ago(peer?.storageSecondsAgo).replace(/^no$/, '-')
+    const evidence = node === self ? ['answers you'] : [ago(peer?.heardSecondsAgo), drbd]
     return [node, room, isInMaintenance ? 'in maintenance' : state, ...evidence]
   })
   return rows.length === 0 ? [] : inColumns([['NODE', 'ROOM', 'STATE', 'HEARD', 'DRBD CONNECTED'], ...rows])

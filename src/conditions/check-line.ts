@@ -8,7 +8,7 @@ export interface CheckFinding extends Advice {
 
 /** About what this agent knows, or about the cluster before there are agents. */
 export interface CheckLine<Subject> {
-  readonly group: 'this node' | 'membership' | 'other nodes' | 'surroundings' | 'storage' | 'rooms' | 'nodes'
+  readonly group: 'this node' | 'membership' | 'other nodes' | 'surroundings' | 'storage' | 'rooms' | 'nodes' | 'configuration'
   /** What is true when nothing is found. */
   readonly claim: string
   /** A number that is worth knowing then. */

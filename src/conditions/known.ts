@@ -10,6 +10,15 @@ import type { LossFacts } from './room-loss.ts'
 export interface Known extends LossFacts {
   readonly state: State
   readonly nowMs: number
+  readonly configured: {
+    /** Why the configuration file was rejected, if the agent runs on its last valid one. */
+    readonly error: string | undefined
+    readonly warnings: readonly string[]
+    readonly apiServerRooms: readonly string[]
+    readonly hasWitness: boolean
+    /** The timeout that the watchdog would have if it were opened now. */
+    readonly watchdogMs: () => number | undefined
+  }
   /** Whether the host runs this agent, outside a pod. */
   readonly isOnHost: boolean
   /** The fences that this agent is executing, and what they need from an operator. */

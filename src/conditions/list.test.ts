@@ -137,6 +137,8 @@ const spoiled: Readonly<Record<string, readonly [level: 'warn' | 'fail', known: 
     }),
     'pvc-1: no freeze mode: no fencing policy',
   ],
+  ConfigurationInvalid: ['fail', withKnown({ configured: { ...healthy().known.configured, error: 'a typo' } }), 'a typo'],
+  UnknownRoom: ['fail', withKnown({ configured: { ...healthy().known.configured, apiServerRooms: ['1'] } }), 'room "1"'],
   NodeUnguarded: ['fail', withKnown({ unguarded: ['x1'] }), 'x1'],
   RoomNotSurvivable: ['fail', withKnown({ unplacedPods: new Map([['b', 2]]) }), '2 pods would find no node'],
 }

@@ -1,5 +1,7 @@
 /** Every condition that an agent reports, in the order in which they are printed (docs/conditions.md). Pure. */
 import type { ConditionType } from './condition.ts'
+import { armingConditions } from './types/arming.ts'
+import { configurationConditions } from './types/configuration.ts'
 import { datastoreConditions } from './types/datastore.ts'
 import { fenceConditions } from './types/fences.ts'
 import { membershipConditions } from './types/membership.ts'
@@ -11,6 +13,7 @@ import { surroundingConditions } from './types/surroundings.ts'
 
 export const conditionTypes: readonly ConditionType[] = [
   ...nodeConditions,
+  ...configurationConditions,
   ...membershipConditions,
   ...fenceConditions,
   ...peerConditions,
@@ -18,4 +21,5 @@ export const conditionTypes: readonly ConditionType[] = [
   ...storageConditions,
   ...datastoreConditions,
   ...roomConditions,
+  ...armingConditions,
 ]

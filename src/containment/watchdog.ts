@@ -111,6 +111,12 @@ function numberedDevice({ device, timeoutFile }: Device): string {
   return isAlias && statSync(numbered, { throwIfNoEntry: false })?.isDirectory() === false ? numbered : device
 }
 
+/** The timeout that the watchdog would have, without starting it. Undefined if there is no such device. */
+export function expectedTimeoutMs({ timeoutFile, timeoutSeconds }: Device): number | undefined {
+  const current = Number(textOrNone(timeoutFile))
+  return current > 0 ? (timeoutSeconds ?? current) * 1000 : undefined
+}
+
 function open(device: string): number {
   try {
     // O_NONBLOCK for a FIFO: without a reader it fails at once (ENXIO), and a full one never blocks the event loop.

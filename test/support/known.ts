@@ -36,6 +36,7 @@ export function healthy(membership = first): { readonly made: Agent; readonly kn
   const known: Known = {
     state: made.state,
     nowMs: AT_MS,
+    configured: { error: undefined, warnings: [], apiServerRooms: ['a'], hasWitness: true, watchdogMs: () => 5_000 },
     isOnHost: false,
     underWay: [],
     blockedFailovers: [],

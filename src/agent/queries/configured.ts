@@ -1,0 +1,16 @@
+/** The facts about the configuration that conditions are evaluated against. */
+import type { Known } from '../../conditions/known.ts'
+import type { InForce } from '../../config/last-valid.ts'
+import { isGuest } from '../../containment/guest.ts'
+import { expectedTimeoutMs } from '../../containment/watchdog.ts'
+
+export function configuredFacts({ configuration: { cluster, witness, watchdog }, warnings, rejection }: InForce): Known['configured'] {
+  const isUsable = watchdog.kind === 'device' && (watchdog.inGuest === 'allow' || !isGuest())
+  return {
+    error: rejection?.message.replaceAll(/\n\s*/g, ': '),
+    warnings,
+    apiServerRooms: Object.keys(cluster.apiServers),
+    hasWitness: witness.kind !== 'none',
+    watchdogMs: () => (isUsable ? expectedTimeoutMs(watchdog) : undefined),
+  }
+}

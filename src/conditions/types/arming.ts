@@ -1,0 +1,77 @@
+/** What to decide before a dry run ends, most important first. The reason gives the cost of doing nothing, and the next step the recommendation. Pure. */
+import { fenceWithinMs, silentAfterMs } from '../../protocol/timings.ts'
+import { type ConditionFinding, type ConditionType, info } from '../condition.ts'
+import type { Known } from '../known.ts'
+
+const BEST_WATCHDOG_MS = 5_000
+const BEST_RATE_ERROR = 0.001
+
+const seconds = (ms: number): string => `${Math.round(ms / 1000)} s`
+
+type Decision = (known: Known) => ConditionFinding | false
+
+const witness: Decision = ({ configured, state }) =>
+  !configured.hasWitness &&
+  info(
+    `No witness: if room ${state.durable.membership?.preferredRoom} is lost, all VMs pause until an operator acts. With one, the room is fenced within ${seconds(fenceWithinMs(state.timings))}.`,
+    'run roomfence witness --install on a host outside both rooms',
+  )
+
+const watchdog: Decision = ({ configured, state: { timings, self } }) => {
+  const timeoutMs = configured.watchdogMs()
+  const best = seconds(silentAfterMs(timings, BEST_WATCHDOG_MS))
+  if (timeoutMs === undefined)
+    return info(
+      `No usable watchdog on ${self.node}: VMs without freeze mode wait for a BMC or an operator. With one, they restart after ${best}.`,
+      'load a watchdog driver on every node; in virtual machines, also set config.watchdog.inGuest=allow',
+    )
+  return (
+    timeoutMs > BEST_WATCHDOG_MS &&
+    info(
+      `The watchdog timeout is ${seconds(timeoutMs)}: VMs without freeze mode restart after ${seconds(silentAfterMs(timings, timeoutMs))} instead of ${best}.`,
+      'set config.watchdog.timeoutSeconds=5',
+    )
+  )
+}
+
+const freezeMode: Decision = ({ storage: { volumes }, configured, state: { timings } }) => {
+  const count = volumes.filter(({ hasFreezeMode }) => !hasFreezeMode).length
+  const waitMs = silentAfterMs(timings, configured.watchdogMs() ?? BEST_WATCHDOG_MS)
+  return (
+    count > 0 &&
+    info(
+      `${count} of ${volumes.length} DRBD volumes here lack freeze mode: their VMs wait at least ${seconds(waitMs)}, and a link failure can lose the last ${seconds(timings.permitMs + timings.killMs)} of writes.`,
+      'turn freeze mode on after arming (docs/linstor.md)',
+    )
+  )
+}
+
+const secondPath: Decision = ({ paths, state }) =>
+  paths.length < 2 &&
+  info(
+    `One heartbeat path: an outage of that network can pause VMs after ${seconds(state.timings.permitMs)}.`,
+    'add the storage network to config.paths',
+  )
+
+const clocks: Decision = ({ configured, state: { timings } }) => {
+  const timeoutMs = configured.watchdogMs() ?? BEST_WATCHDOG_MS
+  const gainMs = silentAfterMs(timings, timeoutMs) - silentAfterMs({ ...timings, clockRateError: BEST_RATE_ERROR }, timeoutMs)
+  return (
+    gainMs >= 1_000 &&
+    info(
+      `The margin for clock errors delays VMs without freeze mode by ${seconds(gainMs)}.`,
+      'keep it, unless chrony has maxslewrate 500 on every node: then set config.timings.clockRateError=0.001',
+    )
+  )
+}
+
+export const armingConditions: readonly ConditionType[] = [
+  {
+    id: 'DecideBeforeArming',
+    summary: 'is in dry run, with open decisions',
+    findings: (known) =>
+      known.state.brakes.isDryRun && known.state.durable.membership
+        ? [witness, watchdog, freezeMode, secondPath, clocks].flatMap((decision) => decision(known) || [])
+        : [],
+  },
+]

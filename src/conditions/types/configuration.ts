@@ -1,0 +1,46 @@
+/** Conditions of the agent's configuration file. Pure. */
+import { fail, when } from '../check-line.ts'
+import { type ConditionType, info } from '../condition.ts'
+
+export const configurationConditions: readonly ConditionType[] = [
+  {
+    id: 'ConfigurationInvalid',
+    summary: 'runs on its last valid configuration',
+    check: { group: 'this node', claim: 'the configuration is valid' },
+    alert: { severity: 'warning', afterMs: 0 },
+    findings: ({ configured: { error } }) =>
+      when(error !== undefined, () =>
+        fail(
+          `this agent runs on its last valid configuration: ${error}`,
+          'fix the file, test it with roomfence check --file FILE, and restart the agent',
+        ),
+      ),
+  },
+  {
+    id: 'ConfigurationOutdated',
+    summary: 'has settings that should be changed',
+    findings: ({ configured: { warnings } }) =>
+      warnings
+        .slice(0, 1)
+        .map((first) =>
+          info(`${first}${warnings.length > 1 ? ` (and ${warnings.length - 1} more warnings)` : ''}`, 'roomfence check --file FILE'),
+        ),
+  },
+  {
+    id: 'UnknownRoom',
+    summary: 'has an API server configured for a room that does not exist',
+    check: { group: 'membership', claim: 'the configuration names existing rooms' },
+    alert: { severity: 'warning', afterMs: 600_000 },
+    findings: ({ configured, state }) => {
+      const rooms = new Set<string>(state.durable.membership?.members.map(({ room }) => room))
+      return configured.apiServerRooms
+        .filter((room) => rooms.size > 0 && !rooms.has(room))
+        .map((room) =>
+          fail(
+            `apiServers names room "${room}", but the rooms are ${[...rooms].join(', ')}`,
+            'correct the name; in Helm values, put quotes around names such as "01" and "no"',
+          ),
+        )
+    },
+  },
+]
