@@ -1,0 +1,10 @@
+# roomfence's own namespace. Its agents control the host, which Pod Security calls privileged; nothing else belongs in here.
+apiVersion: v1
+kind: Namespace
+metadata:
+  name: roomfence
+  labels:
+    app.kubernetes.io/name: roomfence
+    pod-security.kubernetes.io/enforce: privileged
+    pod-security.kubernetes.io/warn: privileged
+    pod-security.kubernetes.io/audit: privileged
