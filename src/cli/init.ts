@@ -1,14 +1,17 @@
-/** `roomfence init` from the command line. */
+/** `roomfence init` and `roomfence create-key` from the command line. */
+import { createKey } from '../agent/genesis/create-key.ts'
 import { initialise } from '../agent/genesis/init.ts'
 import { loadConfiguration } from '../config/load.ts'
-import { createKubeClient } from '../kubernetes/client.ts'
+import { createKubeClient, type KubeClient } from '../kubernetes/client.ts'
 import { kubeconfigCredentials, serviceAccountCredentials } from '../kubernetes/credentials.ts'
+import { nodeView, paths } from '../kubernetes/resources.ts'
+import { defaultPreferredRoom } from '../preflight/preferred-room.ts'
 import { incarnation, nodeId } from '../protocol/ids.ts'
 import { createHttpWitness } from '../witness/http-client.ts'
 
 export interface InitArguments {
   readonly config: string
-  readonly preferredRoom: string
+  readonly preferredRoom?: string
   readonly nodes?: readonly string[]
   readonly accept: readonly string[]
   readonly by?: string
@@ -29,13 +32,30 @@ export async function runInit({ config, preferredRoom, nodes, accept, by = '' }:
       witness,
       namespace,
       roomLabel,
-      preferredRoom,
+      preferredRoom: preferredRoom ?? (await detectPreferredRoom(client, roomLabel, nodes)),
       ...(nodes ? { nodes } : {}),
       ...(accept.length > 0 ? { accepted: { lines: accept, by } } : {}),
       print: (line) => process.stdout.write(`${line}\n`),
     })
   } finally {
     witness?.close()
+    client.close()
+  }
+}
+
+async function detectPreferredRoom(client: KubeClient, roomLabel: string, only: readonly string[] | undefined): Promise<string> {
+  const { items } = await client.list(paths.nodes, { project: nodeView })
+  return defaultPreferredRoom(
+    items.filter(({ name }) => only?.includes(name) ?? true),
+    roomLabel,
+  )
+}
+
+export async function runCreateKey(namespace: string, name: string): Promise<void> {
+  const client = createKubeClient({ credentials: serviceAccountCredentials() })
+  try {
+    process.stdout.write(`${await createKey(client, namespace, name)}\n`)
+  } finally {
     client.close()
   }
 }

@@ -5,12 +5,12 @@ import type { Homecoming } from '../agent/queries/rebalance.ts'
 import type { OperatorRequest } from '../agent/requests/request.ts'
 import { version } from '../config/version.ts'
 import type { InstallOptions } from './boot-guard.ts'
-import type { InitArguments } from './init.ts'
 import { aNumber, configOption, createProgram, names, outputOption, wholeNumber } from './options.ts'
 import type { PageOptions } from './page/run.ts'
 import type { PreflightArguments } from './preflight.ts'
 import type { AnswerOptions } from './read-agent.ts'
 import { addPowerTest } from './power-command.ts'
+import { addSetupCommands } from './setup-commands.ts'
 import { addTrials } from './trials.ts'
 
 interface Stoppable {
@@ -98,36 +98,7 @@ program
     await installFromAgent(options)
   })
 
-program
-  .command('witness')
-  .description('run the bundled witness, on a host outside both rooms')
-  .requiredOption('--config <file>', 'YAML file; docs/configuration.md lists its fields')
-  .action(async ({ config }: { config: string }) => {
-    const { loadWitnessConfiguration } = await import('../config/load.ts')
-    const { runWitness } = await import('../witness/server.ts')
-    const { createLog } = await import('../observe/log.ts')
-    const configuration = loadWitnessConfiguration(config, process.env)
-    const { notifySystemd } = await import('./notify-systemd.ts')
-    const starting = runWitness(configuration, createLog(configuration.log.level, 'witness'))
-    starting.then(
-      () => notifySystemd('the unit is stopped at its time limit'),
-      () => {},
-    )
-    await untilSignal(starting)
-  })
-
-program
-  .command('init')
-  .description('make epoch 0 once, when every agent runs: create-only in the cluster and in the witness')
-  .addOption(configOption())
-  .requiredOption('--preferred-room <room>', 'survives a cut when the witness cannot decide')
-  .option('--nodes <names>', 'only these nodes, separated by commas', names)
-  .option('--accept <line>', 'go on though this line of its checks fails; may be repeated', (line, lines: string[]) => [...lines, line], [])
-  .option('--by <name>', 'who accepts it; it is recorded')
-  .action(async (given: InitArguments) => {
-    const { runInit } = await import('./init.ts')
-    await runInit(given)
-  })
+addSetupCommands(program, untilSignal)
 
 const NOT_ASKED = 2
 const EXIT_CODES = `
@@ -150,14 +121,21 @@ reading('status', 'print whether each room may be lost now, the nodes, and all t
   })
 
 reading('check', "check, by what this node's agent knows, that a lost room would be fenced and its VMs come back")
+  .option('--file <file>', 'validate a configuration file or rendered manifests before a rollout; - reads standard input')
   .option('--pre', 'before the installation: check the cluster by its API server alone; needs no agent and no --config')
   .option('--kubeconfig <file>', 'with --pre (default: $KUBECONFIG, or ~/.kube/config)')
+  .option('--context <name>', 'with --pre: the kubeconfig context to use')
   .option('--room-label <label>', 'with --pre: the label of Nodes that names their room', 'topology.kubernetes.io/zone')
   .option('--linstor <url>', "with --pre: LINSTOR's REST API, where it cannot be asked through the API server")
   .option('--linstor-secret <file>', 'with --linstor: the Secret with the client certificate that it wants, as JSON')
-  .action(async (options: AnswerOptions & PreflightArguments & { pre?: boolean }) => {
+  .action(async (options: AnswerOptions & PreflightArguments & { pre?: boolean; file?: string }) => {
     const { checkText, exitCodeOf } = await import('../conditions/report.ts')
     const { readAndPrint, answerAndPrint } = await import('./read-agent.ts')
+    const { file } = options
+    if (file !== undefined) {
+      const { checkFile } = await import('./check-file.ts')
+      process.exit(await answerAndPrint(async () => checkFile(file), options.output, checkText, exitCodeOf))
+    }
     if (options.pre !== true) process.exit(await readAndPrint(options, '/check', checkText, exitCodeOf))
     const { runPreflight } = await import('./preflight.ts')
     process.exit(await answerAndPrint(async () => runPreflight(options), options.output, checkText, exitCodeOf))

@@ -10,19 +10,21 @@ import { kubeconfigCredentials } from '../kubernetes/credentials.ts'
 
 export interface PreflightArguments {
   readonly kubeconfig?: string
+  readonly context?: string
   readonly roomLabel: string
   readonly linstor?: string
   readonly linstorSecret?: string
 }
 
 export async function runPreflight({
-  kubeconfig = process.env['KUBECONFIG'] ?? join(homedir(), '.kube', 'config'),
+  kubeconfig = process.env['KUBECONFIG'] || join(homedir(), '.kube', 'config'),
+  context,
   roomLabel,
   linstor: url,
   linstorSecret: file,
 }: PreflightArguments): Promise<readonly CheckResult[]> {
   const linstor = url === undefined ? undefined : linstorAt({ url, secret: file === undefined ? undefined : readFileSync(file, 'utf8') })
-  const client = createKubeClient({ credentials: kubeconfigCredentials(kubeconfig) })
+  const client = createKubeClient({ credentials: kubeconfigCredentials(kubeconfig, context) })
   try {
     return await preflight(client, roomLabel, true, linstor?.ask)
   } finally {

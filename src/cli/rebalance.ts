@@ -17,13 +17,13 @@ export function rebalanceText({ vms }: Homecoming): string {
 }
 
 /** Those that can go now, as KubeVirt takes them. */
-export const migrationsOf = ({ vms }: Homecoming): object => ({
+export const migrationsOf = ({ vms, hostnames }: Homecoming): object => ({
   apiVersion: 'v1',
   kind: 'List',
   items: vms.filter(canGo).map(({ namespace, name, home }) => ({
     apiVersion: 'kubevirt.io/v1',
     kind: 'VirtualMachineInstanceMigration',
     metadata: { generateName: 'roomfence-home-', namespace },
-    spec: { vmiName: name, addedNodeSelector: { 'kubernetes.io/hostname': home } },
+    spec: { vmiName: name, addedNodeSelector: { 'kubernetes.io/hostname': hostnames?.[home] || home } },
   })),
 })

@@ -1,4 +1,5 @@
 /** `roomfence storage-hook-test`: the kit for whoever writes a storage hook. */
+import { resolve } from 'node:path'
 import { askHookWithin, type HookLimits } from '../storage/hook/ask.ts'
 import type { StorageQuestion } from '../storage/hook/exchange.ts'
 import { tryHook } from '../storage/hook/trial.ts'
@@ -9,7 +10,7 @@ export async function tryStorageHook(
   volume: Pick<StorageQuestion, 'driver' | 'handle'>,
   limits: HookLimits,
 ): Promise<number> {
-  const trials = await tryHook(hook, volume, askHookWithin(limits))
+  const trials = await tryHook(hook.includes('://') ? hook : resolve(hook), volume, askHookWithin(limits))
   for (const { claim, isRight, seen } of trials) process.stdout.write(`${isRight ? '√' : '×'} ${claim}\n    ${seen}\n`)
   return trials.every(({ isRight }) => isRight) ? 0 : 1
 }

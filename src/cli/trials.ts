@@ -17,7 +17,7 @@ function addHookTrial(program: Command): void {
   program
     .command('storage-hook-test')
     .description('ask a storage hook what a fence would ask it, and more: exit code 1 when an answer is wrong')
-    .argument('<hook>', 'an https:// address, or the absolute path of a program')
+    .argument('<hook>', 'an https:// address, or the path of a program')
     .argument('<driver>', 'the CSI driver that it is for')
     .argument('<volume>', 'the handle of a volume that exists')
     .option('--ca-file <file>', 'authority for its certificate')

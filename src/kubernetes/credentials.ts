@@ -4,11 +4,12 @@
  * Measured (Node 24, this machine): all of `@kubernetes/client-node` costs 830 ms and 93 MB resident, its `config.js` 440 ms and 87 MB, its
  * `config_types.js` 4 ms and 6 MB. So its types and parsers are used, and its `KubeConfig` only where a kubeconfig needs a credential plugin.
  */
-import { readFileSync, statSync } from 'node:fs'
-import { dirname, resolve } from 'node:path'
+import { existsSync, readFileSync, statSync } from 'node:fs'
+import { delimiter } from 'node:path'
 import { type Cluster, newClusters, newContexts, newUsers, type User } from '@kubernetes/client-node/dist/config_types.js'
 import { parse } from 'yaml'
 import type { Tls } from '../http/connections.ts'
+import { type KubeconfigDocument, mergeKubeconfigs } from './kubeconfig-files.ts'
 
 export class CredentialsError extends Error {
   readonly code: 'unreadable' | 'invalid' | 'missing'
@@ -87,7 +88,7 @@ const stampOf = (files: readonly string[]): string =>
     })
     .join()
 
-/** The current context of a kubeconfig file (or `context`, when given). */
+/** The current context of a kubeconfig file or of a list as in `KUBECONFIG`, unless `context` names another. */
 export function kubeconfigCredentials(file: string, context?: string): Credentials {
   const current = keptUpToDate(() => readKubeconfig(file, context))
   return {
@@ -101,11 +102,11 @@ interface Kubeconfig extends Omit<Credentials, 'tls'> {
   readonly tls: Tls
 }
 
-interface KubeconfigDocument {
-  readonly clusters?: unknown
-  readonly users?: unknown
-  readonly contexts?: unknown
-  readonly 'current-context'?: unknown
+/** In a list, kubectl skips files that are missing or empty. */
+function filesIn(list: string): readonly string[] {
+  if (existsSync(list)) return [list]
+  const files = list.split(delimiter).filter((file) => existsSync(file) && statSync(file).size > 0)
+  return files.length > 0 ? files : [list]
 }
 
 function readDocument(file: string): KubeconfigDocument {
@@ -120,8 +121,8 @@ function readDocument(file: string): KubeconfigDocument {
 }
 
 function readKubeconfig(file: string, context: string | undefined): FromFiles<Kubeconfig> {
-  const document = readDocument(file)
-  const folder = dirname(resolve(file))
+  const files = [...filesIn(file)]
+  const document = mergeKubeconfigs(files, readDocument)
   const wanted = context ?? document['current-context']
   if (typeof wanted !== 'string' || wanted === '') throw new CredentialsError('invalid', `kubeconfig ${file}: current-context is not set`)
   const named = <T>(kind: string, read: () => readonly T[], name: string, nameOf: (item: T) => string): T => {
@@ -161,12 +162,11 @@ function readKubeconfig(file: string, context: string | undefined): FromFiles<Ku
     (item) => item.name,
   )
   const userTokenFile = tokenFileOfUser(document.users, user.name)
-  const files = [file]
   const bytes = (base64: string | undefined, path: string | undefined, what: string): Buffer | undefined => {
     if (base64 !== undefined && base64 !== '') return Buffer.from(base64, 'base64')
     if (path === undefined || path === '') return undefined
-    files.push(resolve(folder, path))
-    return readBytes(resolve(folder, path), what)
+    files.push(path)
+    return readBytes(path, what)
   }
   const ca = bytes(cluster.caData, cluster.caFile, `cluster ${cluster.name} of kubeconfig ${file}`)
   const cert = bytes(user.certData, user.certFile, `user ${user.name} of kubeconfig ${file}`)
@@ -180,22 +180,22 @@ function readKubeconfig(file: string, context: string | undefined): FromFiles<Ku
       ...(cert === undefined ? {} : { cert }),
       ...(key === undefined ? {} : { key }),
     },
-    authorization: userTokenFile === undefined ? authorizationOf(user, folder, file, wanted) : tokenFile(resolve(folder, userTokenFile)),
+    authorization: userTokenFile === undefined ? authorizationOf(user, cluster) : tokenFile(userTokenFile),
   }
   return { value, files }
 }
 
-function authorizationOf(user: User, folder: string, file: string, context: string): Credentials['authorization'] {
+function authorizationOf(user: User, cluster: Cluster): Credentials['authorization'] {
   const provider: unknown = user.authProvider
   const providerFile = tokenFileOf(provider)
-  if (providerFile !== undefined) return tokenFile(resolve(folder, providerFile))
-  if (user.exec !== undefined && user.exec !== null) return pluginAuthorization(file, context)
+  if (providerFile !== undefined) return tokenFile(providerFile)
+  if (user.exec !== undefined && user.exec !== null) return pluginAuthorization(user, cluster)
   if (user.token !== undefined && user.token !== '') return async () => `Bearer ${user.token ?? ''}`
   if (user.username !== undefined && user.username !== '') {
     const basic = Buffer.from(`${user.username}:${user.password ?? ''}`).toString('base64')
     return async () => `Basic ${basic}`
   }
-  return provider === undefined || provider === null ? async () => undefined : pluginAuthorization(file, context)
+  return provider === undefined || provider === null ? async () => undefined : pluginAuthorization(user, cluster)
 }
 
 /** `users[].user.tokenFile`, as kubectl knows it: client-node does not, and a token in a file is replaced while we run. */
@@ -213,12 +213,18 @@ function tokenFileOf(provider: unknown): string | undefined {
 }
 
 /** Credential plugins (exec, oidc, clouds): the only case that is worth the whole of client-node's KubeConfig. */
-function pluginAuthorization(file: string, context: string): Credentials['authorization'] {
-  return async () => {
+function pluginAuthorization(user: User, cluster: Cluster): Credentials['authorization'] {
+  const load = async () => {
     const { KubeConfig } = await import('@kubernetes/client-node/dist/config.js')
     const kubeconfig = new KubeConfig()
-    kubeconfig.loadFromFile(file)
-    kubeconfig.setCurrentContext(context)
+    kubeconfig.loadFromClusterAndUser(cluster, user)
+    return kubeconfig
+  }
+  // It caches the token, so that a login plugin does not run for every call.
+  let loaded: ReturnType<typeof load> | undefined
+  return async (isRefused) => {
+    if (isRefused || !loaded) loaded = load()
+    const kubeconfig = await loaded
     const options: { headers?: { [name: string]: unknown } } = {}
     await kubeconfig.applyToHTTPSOptions(options as Parameters<typeof kubeconfig.applyToHTTPSOptions>[0])
     const header = options.headers?.['Authorization']

@@ -50,10 +50,15 @@ const distinguishedName = (commonName: string, organizations: readonly string[] 
 const extension = (id: string, content: Buffer, isCritical = false): Buffer =>
   sequence(objectId(id), ...(isCritical ? [always] : []), octets(content))
 
-const LOOPBACK_OF_IPV6 = Buffer.from([...Array.from({ length: 15 }, () => 0), 1])
+function ipv6Bytes(address: string): Buffer {
+  const [head = '', tail = ''] = address
+    .split('::')
+    .map((part) => part.replaceAll(/:?([0-9a-f]+)/gi, (_, group: string) => group.padStart(4, '0')))
+  return Buffer.from(head.padEnd(32 - tail.length, '0') + tail, 'hex')
+}
 
 function alternativeName(host: string): Buffer {
-  if (host === '::1') return der(0x87, LOOPBACK_OF_IPV6)
+  if (host.includes(':')) return der(0x87, ipv6Bytes(host))
   return /^\d+\.\d+\.\d+\.\d+$/.test(host) ? der(0x87, Buffer.from(host.split('.').map(Number))) : der(0x82, Buffer.from(host, 'ascii'))
 }
 

@@ -14,9 +14,11 @@ beforeEach(() => {
   writeFileSync(
     kubectl,
     `#!/bin/sh
-case $3 in
-  get) printf 'b1 False agent-1\\na1 True agent-2\\n' ;;
-  port-forward) echo "$*" > ${folder}/forwarded; exec sleep 60 ;;
+echo "$*" >> ${folder}/calls
+case $* in
+  *whoami*) echo ada@example.com ;;
+  *' get '*) printf 'b1 False agent-1\\na1 True agent-2\\n' ;;
+  *port-forward*) echo "$*" > ${folder}/forwarded; exec sleep 60 ;;
   *) [ "$8" != ui ] || until [ -s ${folder}/forwarded ]; do sleep 0.05; done; printf '%s\\n' "$*" ;;
 esac
 `,
@@ -46,4 +48,16 @@ test('completes for kubectl under the name that kubectl looks for', () => {
   const file = join(folder, 'kubectl_complete-roomfence')
   copyFileSync(plugin, file)
   expect(run(['st'], {}, file).stdout).toBe('-n roomfence exec agent-2 -- roomfence complete -- st\n')
+})
+
+test('passes the connection flags to every call of kubectl, and not to the agent', () => {
+  const { stdout } = run(['--context', 'west', 'status', '--kubeconfig=/my config', '-n', 'fencing', '-o', 'json'])
+  const flags = '-n fencing --context=west --kubeconfig=/my config'
+  expect(stdout).toBe(`${flags} exec agent-2 -- roomfence status -o json\n`)
+  expect(readFileSync(join(folder, 'calls'), 'utf8')).toContain(`${flags} get pods`)
+})
+
+test('records the Kubernetes user for a request, unless --by is given', () => {
+  expect(run(['unfence', '--room', 'b']).stdout).toContain('roomfence unfence --room b --by ada@example.com\n')
+  expect(run(['suspend', '--by', 'bob']).stdout).toContain('roomfence suspend --by bob\n')
 })

@@ -79,7 +79,8 @@ export async function createNetwork({ configuration, node, incarnation, keys, me
     },
   })
   const { receiveBufferBytes } = transport.stats()
-  if (receiveBufferBytes < WANTED_RECEIVE_BUFFER_BYTES)
+  // Linux reports twice the size that it granted (socket(7)).
+  if (receiveBufferBytes / 2 < WANTED_RECEIVE_BUFFER_BYTES)
     log.warn(
       { receiveBufferBytes },
       `the kernel gives heartbeats a small buffer, so a busy moment may cost some: sysctl -w net.core.rmem_max=${WANTED_RECEIVE_BUFFER_BYTES}`,

@@ -21,6 +21,8 @@ export interface AwayVm {
 
 export interface Homecoming {
   readonly vms: readonly AwayVm[]
+  /** The label kubernetes.io/hostname of each Node. It can differ from the Node's name. */
+  readonly hostnames?: Readonly<Record<string, string>>
 }
 
 export interface RunningInstance {
@@ -78,12 +80,16 @@ function instanceOf(object: unknown): RunningInstance | undefined {
   }
 }
 
+const hostnameOf = (node: unknown) =>
+  [textAt(node, 'metadata', 'name'), textAt(node, 'metadata', 'labels', 'kubernetes.io/hostname')] as const
+
 /** Rejects with `KubeError`. */
 export async function planReturn(client: KubeClient, state: State, signal: AbortSignal): Promise<Homecoming> {
   const { membership } = state.durable
-  const [fences, { items: instances }] = await Promise.all([
+  const [fences, { items: instances }, { items: hostnames }] = await Promise.all([
     readFences(client, { signal }),
     client.list(paths.virtualMachineInstances, { project: instanceOf, signal }),
+    client.list(paths.nodes, { project: hostnameOf, signal }),
   ])
   const isInSync = (name: string): boolean => {
     const node = nodeId(name)
@@ -91,5 +97,5 @@ export async function planReturn(client: KubeClient, state: State, signal: Abort
     const isVoting = membership !== undefined && memberOf(membership, node)?.standing === 'voting'
     return isVoting || contactOf(state, node).statement?.isInSync === true
   }
-  return homecoming({ fences, instances, members: membership?.members ?? [], isInSync })
+  return { ...homecoming({ fences, instances, members: membership?.members ?? [], isInSync }), hostnames: Object.fromEntries(hostnames) }
 }

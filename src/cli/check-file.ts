@@ -1,0 +1,36 @@
+/** `roomfence check --file`: validates a configuration before a rollout, without an agent or a cluster. */
+import { text as readAll } from 'node:stream/consumers'
+import { parseAllDocuments } from 'yaml'
+import { fail, warn } from '../conditions/check-line.ts'
+import { type CheckResult, judged } from '../conditions/report.ts'
+import { ConfigurationError } from '../config/errors.ts'
+import { checkConfiguration, parseWitnessConfiguration, readConfigurationText } from '../config/load.ts'
+
+/** The DaemonSet sets these. */
+const EXAMPLE_POD = { NODE_NAME: 'example-node', NODE_IP: '192.0.2.1' }
+
+/** The text can be an agent's file, a witness's file, or manifests that contain the agents' ConfigMap. */
+function warningsOf(text: string): readonly string[] {
+  const documents = parseAllDocuments(text)
+  if (documents[0]?.has('tlsCertFile') === true) {
+    parseWitnessConfiguration(text, process.env)
+    return []
+  }
+  const embedded = documents.map((document) => document.getIn(['data', 'roomfence.yaml'])).find((value) => typeof value === 'string')
+  if (embedded === undefined && documents.some((document) => ['apiVersion', 'image', 'config'].some((key) => document.has(key))))
+    throw new Error('This file has no agent configuration. For Helm values, run: helm template CHART -f FILE | roomfence check --file -')
+  return checkConfiguration(embedded ?? text, { ...EXAMPLE_POD, ...process.env }).warnings
+}
+
+export async function checkFile(file: string): Promise<readonly CheckResult[]> {
+  const text = file === '-' ? await readAll(process.stdin) : readConfigurationText(file)
+  const findings = () => {
+    try {
+      return warningsOf(text).map((warning) => warn(warning, 'agents accept this; see docs/configuration.md'))
+    } catch (error) {
+      if (!(error instanceof ConfigurationError)) throw error
+      return error.problems.map(({ path, seen, allowed }) => fail(`${path}: saw ${seen}`, `allowed: ${allowed}`))
+    }
+  }
+  return judged([{ group: 'configuration', claim: `${file === '-' ? 'the input' : file} is valid`, findings }], undefined)
+}
