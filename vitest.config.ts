@@ -41,7 +41,7 @@ export default defineConfig({
       ...(['main-job', 'plays'] as const).map((name) => ({
         test: {
           name,
-          include: [`test/demo/${name}.test.ts`],
+          include: [`test/demo/${name}.test.ts`, ...(name === 'plays' ? ['test/demo/npm-package.test.ts'] : [])],
           globalSetup: ['test/demo/bundle.ts'],
           testTimeout: 240_000,
           // Real sockets and two cores: once in some fifty starts an agent did not come up in time. The first failure is printed.

@@ -191,7 +191,8 @@ async function untilFound({ demo: played }: Controls): Promise<void> {
 /** The same program as this one: its bundle, or its source. */
 function agentProgram(main: string | undefined): readonly string[] {
   const isProgram = main !== undefined && /(?:roomfence\.mjs|cli\/main\.ts|\/roomfence)$/.test(main)
-  return [process.execPath, isProgram ? main : new URL('../cli/main.ts', import.meta.url).pathname]
+  const own = new URL(import.meta.url.endsWith('.ts') ? '../cli/main.ts' : 'roomfence.mjs', import.meta.url)
+  return [process.execPath, isProgram ? main : decodeURIComponent(own.pathname)]
 }
 
 async function warmUp(controls: Controls): Promise<void> {

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest'
 import { textOf } from './files.ts'
 
 interface Package {
-  readonly dependencies: Readonly<Record<string, string>>
+  readonly dependencies?: Readonly<Record<string, string>>
   readonly devDependencies: Readonly<Record<string, string>>
 }
 
@@ -11,9 +11,18 @@ const namesIn = (page: string): readonly string[] => [...page.matchAll(/^\| `([^
 const { dependencies, devDependencies } = JSON.parse(textOf('package.json')) as Package
 
 test('docs/dependencies.md has one line for each', () => {
-  const [, program = '', development = ''] = textOf('docs/dependencies.md').split(/^## /m)
-  expect(namesIn(program)).toEqual(Object.keys(dependencies).toSorted())
-  expect(namesIn(development)).toEqual(Object.keys(devDependencies).toSorted())
+  expect(namesIn(textOf('docs/dependencies.md')).toSorted()).toEqual(Object.keys(devDependencies).toSorted())
+})
+
+test('the package has no run-time dependencies, because it ships a bundle', () => {
+  expect(dependencies).toBeUndefined()
+})
+
+test('no required package is limited to one platform', () => {
+  const { packages } = JSON.parse(textOf('package-lock.json')) as {
+    packages: Record<string, { os?: unknown; cpu?: unknown; optional?: true }>
+  }
+  expect(Object.entries(packages).filter(([, { os, cpu, optional }]) => (os ?? cpu) !== undefined && optional !== true)).toEqual([])
 })
 
 test('a line without a reason is none', () => {
@@ -21,6 +30,7 @@ test('a line without a reason is none', () => {
 })
 
 test('versions are exact', () => {
-  const versions = { ...dependencies, ...devDependencies }
-  expect(Object.entries(versions).filter(([, version]) => !/^\d+\.\d+\.\d+(?:-[\w.]+)?$/.test(version))).toEqual([])
+  expect(
+    Object.entries(devDependencies).filter(([, version]) => !version.startsWith('file:') && !/^\d+\.\d+\.\d+(?:-[\w.]+)?$/.test(version)),
+  ).toEqual([])
 })

@@ -9,7 +9,7 @@ const linesOf = (text: string): number => text.split('\n').length - 1
 const machinePaths = ['work', 'root'].map((folder) => `/${folder}/`)
 const machinePath = new RegExp(`(?<![\\w.~}*/-])(?:${machinePaths.join('|')})`)
 
-const isRegistryLine = (line: string): boolean => /"resolved":|registry\s*=|\b_auth\b|_authToken/.test(line)
+const isRegistryLine = (line: string): boolean => /"resolved": "[\w+]+:|registry\s*=|\b_auth\b|_authToken/.test(line)
 
 const isHookAtTop = (line: string): boolean => /^(?:before|after)(?:Each|All)\(/.test(line)
 

@@ -40,6 +40,8 @@ function copyPrograms(target: string): void {
 
 /** Makes the copies in a child, which keeps Node's warning about its own type stripper away from the demo's output. */
 export async function preparePrograms(directory: string): Promise<Programs> {
+  // The npm package has them compiled beside its bundle.
+  if (!import.meta.url.endsWith('.ts')) return programsIn(dirname(fileURLToPath(import.meta.url)))
   await promisify(execFile)(process.execPath, ['--disable-warning=ExperimentalWarning', fileURLToPath(import.meta.url), directory])
   return programsIn(directory)
 }

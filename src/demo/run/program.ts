@@ -18,7 +18,7 @@ export function agentCommand({ program, directory }: Pick<SetupOptions, 'program
   return [
     interpreter,
     '--import',
-    new URL('version-before.ts', import.meta.url).href,
+    new URL(import.meta.url.endsWith('.ts') ? 'version-before.ts' : 'version-before.mjs', import.meta.url).href,
     ...main,
     'agent',
     '--config',

@@ -3,6 +3,7 @@ import { randomBytes } from 'node:crypto'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parseAllDocuments } from 'yaml'
+import { packageFile } from '../../config/package-file.ts'
 import { rbacRules } from '../../failover/run/rbac.ts'
 import { type ApiServer, startApiServer } from '../apiserver/server.ts'
 import { createStore, type Store } from '../apiserver/store.ts'
@@ -155,7 +156,7 @@ function volumeOf(resource: string, writer: string, nodes: readonly string[], di
 }
 
 const shipped = (file: string): readonly { readonly kind: string; readonly metadata: { readonly name: string } }[] =>
-  parseAllDocuments(readFileSync(new URL(`../../../deploy/${file}`, import.meta.url), 'utf8')).map((document) => document.toJS())
+  parseAllDocuments(readFileSync(packageFile(`deploy/${file}`), 'utf8')).map((document) => document.toJS())
 
 /** What an administrator applies before the agents: the definitions, the rights and the admission policies, the same as in deploy/. */
 function layOut(store: Store): void {

@@ -1,22 +1,27 @@
 /**
- * Loaded before an agent (`node --import`): makes the program one that speaks the first format alone, as the version before does, for as long as
- * `<node>.before` lies beside its configuration. The number is changed in the program's text: what ships has no switch for that.
+ * Loaded before an agent with `node --import`. While `<node>.before` exists beside the agent's configuration, it limits the agent to the first format,
+ * like an older version. It edits the program's text, because the product has no such switch.
  */
 import { existsSync } from 'node:fs'
-import { registerHooks } from 'node:module'
+import nodeModule, { type LoadFnOutput, type LoadHook } from 'node:module'
+import { isMainThread } from 'node:worker_threads'
 
 const SPOKEN = /\bleast:\s*1,\s*most:\s*\d+/g
 
+function older(loaded: LoadFnOutput): LoadFnOutput {
+  const { source } = loaded
+  if (source === undefined || source === null) return loaded
+  const text = typeof source === 'string' ? source : new TextDecoder().decode(source)
+  const edited = text.replaceAll(SPOKEN, 'least: 1, most: 1')
+  return edited === text ? loaded : { ...loaded, source: edited }
+}
+
+/** Node 20 has no synchronous hooks. It loads this file again in a thread and calls this export. */
+export const load: LoadHook = async (url, context, nextLoad) => older(await nextLoad(url, context))
+
 const configuration = process.argv[process.argv.indexOf('--config') + 1] ?? ''
 
-if (existsSync(configuration.replace(/\.yaml$/, '.before')))
-  registerHooks({
-    load: (url, context, nextLoad) => {
-      const loaded = nextLoad(url, context)
-      const { source } = loaded
-      if (!url.startsWith('file:') || source === undefined || source === null) return loaded
-      const text = typeof source === 'string' ? source : new TextDecoder().decode(source)
-      const older = text.replaceAll(SPOKEN, 'least: 1, most: 1')
-      return older === text ? loaded : { ...loaded, source: older }
-    },
-  })
+if (isMainThread && existsSync(configuration.replace(/\.yaml$/, '.before'))) {
+  if (nodeModule.registerHooks === undefined) nodeModule.register(import.meta.url)
+  else nodeModule.registerHooks({ load: (url, context, nextLoad) => older(nextLoad(url, context)) })
+}

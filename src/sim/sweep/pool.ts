@@ -70,7 +70,7 @@ export async function runPool(options: PoolOptions): Promise<void> {
   let next = 0
   const runOne = (): Promise<void> =>
     new Promise((resolve, reject) => {
-      const worker = new Worker(new URL('./sweep-worker.ts', import.meta.url), {
+      const worker = new Worker(new URL(import.meta.url.endsWith('.ts') ? './sweep-worker.ts' : './sweep-worker.mjs', import.meta.url), {
         workerData: setup,
         // Of what a step makes nothing lives long: the more room it has, the less of it is copied.
         resourceLimits: { maxYoungGenerationSizeMb: 192 },
