@@ -323,6 +323,7 @@ export const suitesMayImport: Readonly<Record<string, readonly string[]>> = {
   // Each mutation of the simulator still finds the text that it changes.
   'test/conventions': ['test/simulation'],
   'test/lines': ['test/cluster'],
+  'test/docs': ['test/cluster'],
   'test/nodes': ['test/cluster', 'test/pod'],
   'test/pod': ['test/cluster', 'test/deploy'],
   'test/power': ['test/agent', 'test/cluster'],

@@ -1,86 +1,82 @@
-/**
- * roomfence on real nodes: kubelet, containerd, systemd, cgroups and a watchdog that resets, in emulated machines. As root, on Debian with Go:
- *   npm run test:nodes                  all plays; each writes its result into docs/real-nodes.md
- *   npm run test:nodes -- --only NAME   installation, and this play
- */
-import { spawn } from 'node:child_process'
+/** Runs roomfence on real nodes with real VMs (docs/real-nodes.md). */
+import assert from 'node:assert/strict'
 import { once } from 'node:events'
+import { loadavg } from 'node:os'
+import { Option } from 'commander'
 import { createProgram } from '../../src/cli/options.ts'
-import { controlPlanePrograms, nodePrograms } from '../cluster/build/programs.ts'
-import { podImage } from '../pod/image/image.ts'
-import { containerDisk } from './build/containers.ts'
+import { controlPlanePrograms, helmProgram } from '../cluster/build/programs.ts'
 import { systemDisk } from './build/system.ts'
 import { keepEvidence } from './evidence.ts'
-import { startLab } from './lab/real-nodes.ts'
+import { SHELL_PORT } from './lab/machines.ts'
+import { type Lab, startLab } from './lab/real-nodes.ts'
 import { missing } from './machine-needs.ts'
-import { plays } from './plays.ts'
-import { writeResult } from './results.ts'
+import { ALL_SCENARIOS, BASELINES, MAIN_SCENARIOS } from './scenarios/node-scenarios.ts'
+import { installation } from './scenarios/harmless.ts'
+import { inSeconds, type NodeScenario } from './scenarios/state.ts'
 
-const OWN_NETWORK = 'ROOMFENCE_NODES_NETWORK'
+/** Set once the disk is built and this program runs in its own network namespace. */
+const DISK = 'ROOMFENCE_NODES_DISK'
 const print = (line: string): void => void process.stdout.write(`${new Date().toISOString().slice(11, 19)} ${line}\n`)
+const namesOf = (scenarios: readonly NodeScenario[]): string[] => scenarios.map(({ name }) => name)
 
-/** Every program that is started here is in it, and it goes with the last of them. */
-async function inOwnNetwork(): Promise<number> {
-  const again = [process.execPath, ...process.argv.slice(1)]
-  const child = spawn('unshare', ['--net', 'sh', '-c', 'ip link set lo up && exec "$@"', 'sh', ...again], {
-    stdio: 'inherit',
-    env: { ...process.env, [OWN_NETWORK]: 'yes' },
-  })
-  for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => child.kill(signal))
-  const [code] = (await once(child, 'exit')) as readonly unknown[]
-  return typeof code === 'number' ? code : 1
-}
-
-const program = createProgram('test:nodes')
-  .description('play what happens to real nodes')
-  .option('--only <plays...>', `one of: ${plays.map(({ name }) => name).join(', ')}`)
+const options = createProgram('test:nodes')
+  .description('install roomfence on real nodes, and run failure scenarios')
+  .addOption(
+    new Option('--only <scenarios...>', 'run these, in this order')
+      .choices(namesOf([installation, ...ALL_SCENARIOS]))
+      .default(namesOf(MAIN_SCENARIOS)),
+  )
+  .addOption(new Option('--all', 'run every scenario').conflicts('only'))
+  .addOption(new Option('--nodes-per-room <count>', 'each node needs about one core').choices(['1', '2']).default('1'))
+  .option('--stay', 'keep the nodes up afterwards, until Ctrl-C')
   .parse()
-const { only } = program.opts<{ only?: readonly string[] }>()
+  .opts<{ only: readonly string[]; all?: true; nodesPerRoom: string; stay?: true }>()
 
-async function build(): Promise<Parameters<typeof startLab>[0]> {
-  const programs = await nodePrograms(print)
-  const kubectl = (await controlPlanePrograms(false, print))('kubectl')
-  const image = await podImage()
-  return { system: await systemDisk(programs, print), containers: await containerDisk(programs, print), image, kubectl }
-}
-
-async function playAll(): Promise<number> {
-  const chosen = only === undefined ? plays : plays.filter(({ name }, index) => index === 0 || only.includes(name))
-  const lab = await startLab(await build(), print)
-  let rights = 0
-  // Programs that were started here do not keep this one.
-  const staying = setInterval(() => undefined, 1_000)
-  try {
-    for (const { name, rule, run } of chosen) {
-      print(`${name}: ${rule}`)
-      const startedMs = performance.now()
-      lab.observer.beginPlay()
-      const result = await run(lab).then(
-        (found) => ({ isRight: true, found }),
-        (error: unknown) => ({ isRight: false, found: error instanceof Error ? error.message : String(error) }),
-      )
-      print(`${result.isRight ? 'right' : 'WRONG'}: ${result.found}`)
-      writeResult(
-        { name, rule, ...result, seconds: (performance.now() - startedMs) / 1_000 },
-        plays.map((play) => play.name),
-      )
-      // The next play waits until the rooms are well, or says that they are not.
-      if (result.isRight) rights += 1
-      else print(`what is known of it: ${await keepEvidence(lab)}`)
-    }
-    return rights === chosen.length ? 0 : 1
-  } finally {
-    lab.observer.stop()
-    await lab.cluster.stop()
-    clearInterval(staying)
+/** Stops at the first failure, because each scenario needs a healthy cluster. */
+async function runScenarios(lab: Lab): Promise<void> {
+  const chosen = options.all ? ALL_SCENARIOS : options.only.flatMap((wanted) => ALL_SCENARIOS.filter(({ name }) => name === wanted))
+  const baselines = chosen.filter((scenario) => BASELINES.includes(scenario))
+  for (const { name, run } of [...baselines, installation, ...chosen.filter((scenario) => !baselines.includes(scenario))]) {
+    print(name)
+    const startedMs = performance.now()
+    const result = await run(lab)
+    assert.deepEqual(lab.takeDamage(), [])
+    print(`PASSED ${name} in ${inSeconds(performance.now() - startedMs)} at load ${loadavg()[0]?.toFixed(1)}: ${result}`)
   }
 }
 
-const reason = missing()
-if (reason !== undefined) {
-  process.stderr.write(`test:nodes cannot run here: ${reason}\n`)
-  process.exitCode = 1
-} else if (process.env[OWN_NETWORK] === undefined) {
-  await build()
-  process.exitCode = await inOwnNetwork()
-} else process.exitCode = await playAll()
+async function stay({ workstation, machines }: Lab): Promise<void> {
+  print(`The nodes stay up until Ctrl-C. For a shell with kubectl and Helm:
+    nsenter --net --target ${process.pid} env -i ${workstation.environment.join(' ')} bash
+  From there, for a root shell on a node:
+${machines.map(({ name, address }) => `    nc ${address} ${SHELL_PORT}    # ${name}`).join('\n')}`)
+  await Promise.race([once(process, 'SIGINT'), once(process, 'SIGTERM')])
+}
+
+async function runLab(disk: string): Promise<void> {
+  const lab = await startLab(disk, Number(options.nodesPerRoom), print)
+  try {
+    await runScenarios(lab)
+  } catch (error) {
+    process.exitCode = 1
+    print(`FAILED: ${error}`)
+    print(`logs and objects: ${await keepEvidence(lab)}`)
+  }
+  if (options.stay) await stay(lab)
+  await lab.stop()
+}
+
+/** Everything is downloaded first, because the namespace has no route to the outside. */
+async function buildAndIsolate(): Promise<void> {
+  const reason = missing()
+  if (reason !== undefined) {
+    process.stderr.write(`test:nodes cannot run here: ${reason}\n`)
+    process.exitCode = 1
+    return
+  }
+  await Promise.all([controlPlanePrograms(false, print), helmProgram()])
+  process.execve?.('/usr/bin/unshare', ['unshare', '--net', ...process.argv], { ...process.env, [DISK]: await systemDisk(print) })
+}
+
+const disk = process.env[DISK]
+await (disk === undefined ? buildAndIsolate() : runLab(disk))

@@ -14,8 +14,13 @@ micromamba create --yes --quiet --prefix "$prefix" --channel conda-forge "$@" &&
  * @param alternative what a user without micromamba can do instead
  * @returns the folder of the programs
  */
-export const condaPrograms = (packages: readonly [string, ...string[]], version: string, alternative: string): string => {
-  const prefix = join(cacheDirectory(), 'conda', `${packages[0]}-${version}`)
+export const condaPrograms = (
+  packages: readonly [string, ...string[]],
+  version: string,
+  alternative: string,
+  parent = cacheDirectory(),
+): string => {
+  const prefix = join(parent, 'conda', `${packages[0]}-${version}`)
   if (existsSync(join(prefix, 'complete'))) return join(prefix, 'bin')
   const wanted = packages.map((name) => `${name}=${version}`)
   if (spawnSync('micromamba', ['--version']).status !== 0)

@@ -11,17 +11,18 @@ import { createInterface } from 'node:readline'
 import { cacheDirectory } from './cache.ts'
 import { condaPrograms } from './conda.ts'
 
+const DEFAULT_VERSION = '1.34.3'
 /** CI tests the default. `ROOMFENCE_KUBERNETES` selects another version of conda-forge, or the compiled one. */
-export const KUBERNETES_VERSION = process.env['ROOMFENCE_KUBERNETES'] || '1.34.3'
+export const KUBERNETES_VERSION = process.env['ROOMFENCE_KUBERNETES'] || DEFAULT_VERSION
 /** Newer than any on conda-forge. */
 const COMPILED_VERSION = '1.36.2'
+const isCompiled = KUBERNETES_VERSION === COMPILED_VERSION
 
 interface Build {
   /** The folder of the module. */
-  readonly source: 'kube' | 'kubeadm' | 'kubevirt' | 'kine' | 'containerd'
-  /** A program of another module, where `source` has none of its own, or a folder below `source`. */
+  readonly source: 'kube' | 'kubeadm' | 'kubevirt' | 'kine'
+  /** A program of another module, where `source` has none of its own. */
   readonly module?: string
-  readonly tags?: string
   readonly ldflags: string
   readonly programs: readonly string[]
   readonly duration: string
@@ -68,24 +69,8 @@ const kubeadm: Build = {
   duration: 'half a minute after kube-apiserver',
 }
 
-const containerdProgram = (program: string): Build => ({
-  source: 'containerd',
-  module: `github.com/containerd/containerd/v2/cmd/${program}`,
-  tags: 'no_btrfs,no_devmapper,no_zfs',
-  ldflags: '-X github.com/containerd/containerd/v2/version.Version=2.2.9',
-  programs: [program],
-  duration: 'about 2 minutes on two cores',
-})
-
-/** What a real node runs besides Debian's own packages: Debian's containerd is too old for this kubelet. */
-const ofNodes: readonly Build[] = [
-  { ...kube, module: './kubelet', programs: ['kubelet'], duration: 'about 2 minutes on two cores' },
-  { ...kube, module: './guest', programs: ['guest'], duration: 'some seconds' },
-  ...['containerd', 'containerd-shim-runc-v2', 'ctr'].map(containerdProgram),
-]
-
 /** Gives the full path of a program by its name. */
-export type Programs = (name: string) => string
+type Programs = (name: string) => string
 
 const programsAt =
   (places: ReadonlyMap<string, string>): Programs =>
@@ -105,13 +90,12 @@ const isExecutable = (path: string): boolean => {
 }
 
 /** Same sources and flags, same name: an older build is never taken for a newer one. */
-const binaryName = ({ source, module = '', ldflags, tags = '', programs }: Build): string => {
+const binaryName = ({ source, module = '', ldflags, programs }: Build): string => {
   const directory = join(import.meta.dirname, source)
-  const own = module.startsWith('.') ? join(directory, module) : directory
-  const sources = readdirSync(own).filter((file) => file.endsWith('.go'))
-  const files = [join(directory, 'go.mod'), ...sources.toSorted().map((file) => join(own, file))]
+  const sources = readdirSync(directory).filter((file) => file.endsWith('.go'))
+  const files = [join(directory, 'go.mod'), ...sources.toSorted().map((file) => join(directory, file))]
   const text = files.map((file) => readFileSync(file, 'utf8')).join('')
-  const hash = createHash('sha256').update(`${text}${ldflags}${tags}\n`).digest('hex').slice(0, 12)
+  const hash = createHash('sha256').update(`${text}${ldflags}\n`).digest('hex').slice(0, 12)
   return `${module === '' ? source : programs[0]}-${hash}`
 }
 
@@ -125,8 +109,7 @@ const compile = async (build: Build, target: string, print: (line: string) => vo
     )
   print(`building ${build.programs.join(', ')} (${build.duration}, once)`)
   const partial = `${target}.${process.pid}`
-  const tags = build.tags === undefined ? [] : ['-tags', build.tags]
-  const args = ['build', '-v', '-trimpath', ...tags, '-ldflags', `-s -w ${build.ldflags}`, '-o', partial, build.module ?? '.']
+  const args = ['build', '-v', '-trimpath', '-ldflags', `-s -w ${build.ldflags}`, '-o', partial, build.module ?? '.']
   const go = spawn('go', args, {
     cwd: join(import.meta.dirname, build.source),
     env: { ...process.env, CGO_ENABLED: '0', GOFLAGS: '-mod=readonly' },
@@ -168,10 +151,10 @@ const builtDirectory = async (build: Build, print: (line: string) => void): Prom
 
 const printOnStderr = (line: string): void => void process.stderr.write(`control plane programs: ${line}\n`)
 
+const fromConda = (version: string): string => condaPrograms(['kubernetes-server', 'kubernetes-client'], version, ALTERNATIVE)
+
 const directoryOf = async (build: Build, print: (line: string) => void): Promise<string> =>
-  build.ldflags === kube.ldflags && KUBERNETES_VERSION !== COMPILED_VERSION
-    ? condaPrograms(['kubernetes-server', 'kubernetes-client'], KUBERNETES_VERSION, ALTERNATIVE)
-    : builtDirectory(build, print)
+  build.ldflags === kube.ldflags && !isCompiled ? fromConda(KUBERNETES_VERSION) : builtDirectory(build, print)
 
 export const helmProgram = (): Promise<string> =>
   Promise.resolve(process.env['HELM'] || join(condaPrograms(['kubernetes-helm'], '4.2.0', 'set HELM to the program'), 'helm'))
@@ -182,12 +165,8 @@ export const kineProgram = async (print: (line: string) => void = printOnStderr)
 export const kubeadmProgram = async (print: (line: string) => void = printOnStderr): Promise<string> =>
   join(await directoryOf(kubeadm, print), 'kubeadm')
 
-/** Of a real node: kubelet, containerd with its shim and `ctr`, and the test's own `guest`. */
-export const nodePrograms = async (print: (line: string) => void = printOnStderr): Promise<Programs> => {
-  const places = new Map<string, string>()
-  for (const build of ofNodes) for (const program of build.programs) places.set(program, join(await builtDirectory(build, print), program))
-  return programsAt(places)
-}
+/** Always from conda-forge: the compiled version does not support Debian's containerd. */
+export const kubeletProgram = (): string => join(fromConda(isCompiled ? DEFAULT_VERSION : KUBERNETES_VERSION), 'kubelet')
 
 /** Finds or builds the programs. Errors say what is missing and what to do. */
 export const controlPlanePrograms = async (isKubeVirtWanted: boolean, print: (line: string) => void = printOnStderr): Promise<Programs> => {

@@ -1,69 +1,66 @@
-/**
- * The network of the test, in a namespace that is the test's own and goes with it. Each node has two links: `eth0` in the network of the rooms
- * (10.77.0.0/24), `eth1` to the world (10.88.0.0/24), in which the API server and the witness are. Each room's way can be cut alone.
- */
+/** The network, inside the test's own namespace. Each room has a bridge. This host routes between them, and runs the API server and the witness. */
+import { writeFile } from 'node:fs/promises'
 import { run } from '../../pod/image/run.ts'
 
-export const NODES = [
-  { name: 'a1', room: 'room-a', number: 11, cgroupDriver: 'systemd' },
-  { name: 'b1', room: 'room-b', number: 21, cgroupDriver: 'cgroupfs' },
-] as const
-export type NodeName = (typeof NODES)[number]['name']
+/** The cluster address of the API server. The host has it, so nodes need no kube-proxy. */
+export const HOST = '10.96.0.1'
+export const API_PORT = 443
+const WITNESS_PORT = 9811
 
-/** The host's own address in the world: the witness, and what the nodes take for the cluster's address of the API server. */
-export const HOST = '10.88.0.1'
-export const API = '10.96.0.1'
+export interface NodePlace {
+  /** Two hexadecimal digits, because the name is part of a guest's UUID. */
+  readonly name: string
+  readonly room: string
+  readonly address: string
+  readonly gateway: string
+  readonly podNetwork: string
+}
 
-/** The interfaces of a node's machine, in the order of its links. */
-export const tapsOf = (name: NodeName): readonly [string, string] => [`${name}-rooms`, `${name}-world`]
+export const nodePlaces = (nodesPerRoom: number): readonly NodePlace[] =>
+  ['a', 'b'].flatMap((letter, room) =>
+    Array.from({ length: nodesPerRoom }, (_, index) => ({
+      name: `${letter}${index + 1}`,
+      room: `room-${letter}`,
+      address: `10.77.${room}.${index + 11}`,
+      gateway: `10.77.${room}.1`,
+      podNetwork: `10.244.${room * 10 + index}.0/24`,
+    })),
+  )
 
 const ip = (line: string): Promise<string> => run('ip', line.split(' '))
+/** User Mode Linux drops frames above its MTU, and watches then hang. */
+const disableOffloads = (device: string): Promise<string> => run('ethtool', `-K ${device} tx off sg off tso off gso off gro off`.split(' '))
 
-/** @param apiPort where the API server listens here; nodes know its usual port alone. */
-export async function layNetwork(apiPort: number): Promise<void> {
+export async function layNetwork(nodes: readonly NodePlace[]): Promise<void> {
   await ip('link set lo up')
-  for (const bridge of ['rooms', 'world']) {
-    await ip(`link add ${bridge} type bridge`)
-    await ip(`link set ${bridge} up`)
+  await ip(`addr add ${HOST}/32 dev lo`)
+  for (const [room, gateway] of new Map(nodes.map((node) => [node.room, node.gateway]))) {
+    await ip(`link add ${room} up type bridge`)
+    await ip(`addr add ${gateway}/24 dev ${room}`)
+    await disableOffloads(room)
   }
-  for (const { name } of NODES)
-    for (const [index, tap] of tapsOf(name).entries()) {
-      await ip(`tuntap add ${tap} mode tap`)
-      await ip(`link set ${tap} master ${index === 0 ? 'rooms' : 'world'}`)
-      await ip(`link set ${tap} up`)
-    }
-  await ip(`addr add ${HOST}/24 dev world`)
-  await ip(`addr add ${API}/32 dev world`)
-  for (const { number } of NODES) await ip(`route replace 10.77.0.${number}/32 via 10.88.0.${number}`)
-  await run('sysctl', ['-qw', 'net.ipv4.conf.all.rp_filter=0', 'net.ipv4.conf.world.rp_filter=0'])
-  await run('nft', ['add table ip api; add chain ip api in { type nat hook prerouting priority -100; }'])
-  await run('nft', [`add rule ip api in ip daddr ${API} tcp dport 443 redirect to :${apiPort}`])
+  for (const { name, room, address, podNetwork } of nodes) {
+    await ip(`link add node-${name} type veth peer name port-${name}`)
+    // This end belongs to the node: the host must not answer on it.
+    await ip(`link set node-${name} arp off up`)
+    await ip(`link set port-${name} master ${room} up`)
+    for (const end of ['node', 'port']) await disableOffloads(`${end}-${name}`)
+    await ip(`route add ${podNetwork} via ${address}`)
+  }
+  await writeFile('/proc/sys/net/ipv4/ip_forward', '1')
 }
 
-export interface Link {
-  cut(): Promise<void>
-  heal(): Promise<void>
+interface Link {
+  readonly cut: () => Promise<unknown>
+  readonly heal: () => Promise<unknown>
 }
 
-/** Between the rooms: a node is a room here. */
-export const betweenRooms: Link = {
-  cut: async () => void (await ip(`link set ${tapsOf('b1')[0]} nomaster`)),
-  heal: async () => void (await ip(`link set ${tapsOf('b1')[0]} master rooms`)),
-}
-
-const toHost = (table: string, rule: string): Link => ({
-  cut: async () => {
-    await run('nft', [`add table ip ${table}; add chain ip ${table} in { type filter hook input priority 0; }`])
-    await run('nft', [`add rule ip ${table} in ${rule}`])
-  },
-  heal: async () => void (await run('nft', [`delete table ip ${table}`])),
+const filtered = (table: string, hook: string, rule: string): Link => ({
+  cut: () => run('nft', [`table ip ${table} { chain cut { type filter hook ${hook} priority 0; ${rule}; }; }`]),
+  heal: () => run('nft', [`delete table ip ${table}`]),
 })
 
-/** From all nodes to the witness. */
-export const toWitness = (port: number): Link => toHost('witness', `tcp dport ${port} drop`)
-
-/** From one node to the API server. It is refused, and not silent: so the node's programs are back soon after the heal. */
-export const toApiServer = (name: NodeName, port: number): Link => {
-  const number = NODES.find((one) => one.name === name)?.number
-  return toHost('api_server', `ip saddr 10.88.0.${number} tcp dport ${port} reject with tcp reset`)
-}
+export const betweenRooms = filtered('rooms', 'forward', 'iifname room-a oifname room-b drop; iifname room-b oifname room-a drop')
+export const toWitness = filtered('witness', 'input', `tcp dport ${WITNESS_PORT} drop`)
+/** Connections are refused rather than dropped, so clients return soon after the link heals. */
+export const toApiServer = (room: string): Link => filtered('api', 'input', `iifname ${room} tcp dport ${API_PORT} reject with tcp reset`)

@@ -1,0 +1,28 @@
+/** The scenarios of docs/real-nodes.md. */
+import { agentRestart, kubeletStop, noMajority, otherKubeletRoot } from './harmless.ts'
+import { agentHung, agentKilled, hostShutdown, machinePaused, outOfMemory } from './node-faults.ts'
+import { powerLoss, taintBaseline } from './power-loss.ts'
+import { bootWithoutApi, confirmDeadOnHost, linkCut } from './room-faults.ts'
+
+/** These run before the installation. */
+export const BASELINES = [taintBaseline(false), taintBaseline(true)]
+
+/** Each leaves the VMs where the next one needs them. */
+export const MAIN_SCENARIOS = [linkCut, powerLoss(false), agentKilled]
+
+export const ALL_SCENARIOS = [
+  ...BASELINES,
+  agentRestart,
+  kubeletStop,
+  otherKubeletRoot,
+  noMajority,
+  ...MAIN_SCENARIOS,
+  powerLoss(true),
+  agentHung,
+  confirmDeadOnHost,
+  bootWithoutApi,
+  machinePaused,
+  outOfMemory,
+  hostShutdown(false),
+  hostShutdown(true),
+]

@@ -1,0 +1,53 @@
+/** Faults of a whole room, or of the link between the rooms. */
+import { betweenRooms, toApiServer, toWitness } from '../lab/network.ts'
+import { hasKilled, holdsForAll, machinesIn, mayRun, type NodeScenario } from './state.ts'
+import { failOver, prepareOn, unfenceAll } from './steps.ts'
+
+export const linkCut: NodeScenario = {
+  name: 'link-cut',
+  run: async (lab) => {
+    const result = await failOver(lab, await prepareOn(lab, 'b1'), betweenRooms.cut)
+    await betweenRooms.heal()
+    return `${result}; ${await unfenceAll(lab, machinesIn(lab, 'room-b'))}`
+  },
+}
+
+export const bootWithoutApi: NodeScenario = {
+  name: 'boot-without-api',
+  run: async (lab) => {
+    const b1 = await prepareOn(lab, 'b1')
+    const room = machinesIn(lab, b1.room)
+    const hasLogged = async (text: string) => (await b1.shell('journalctl --boot --output cat --unit roomfence-host-agent')).includes(text)
+    await lab.until('b1 has a host agent', async () => (await b1.shell('ls /var/lib/roomfence/boot-guard/agent')).includes('yaml'))
+    const result = await failOver(lab, b1, () => Promise.all(room.map((machine) => machine.powerOff())))
+    await toApiServer(b1.room).cut()
+    for (const machine of room) machine.powerOn()
+    await lab.until('the host agent runs', () => hasLogged('agent runs'))
+    await toApiServer(b1.room).heal()
+    await lab.until('the host agent has ended', () => hasLogged('the host agent ends'))
+    await lab.until('the pods have taken over', () => holdsForAll(room, hasKilled))
+    // A fenced node must not block a rolling update.
+    await lab.workstation.type(
+      'kubectl -n roomfence rollout restart ds/roomfence; kubectl -n roomfence rollout status ds/roomfence --timeout=5m',
+    )
+    return `${result}; ${await unfenceAll(lab, room)}`
+  },
+}
+
+export const confirmDeadOnHost: NodeScenario = {
+  name: 'confirm-dead',
+  run: async (lab) => {
+    const a1 = lab.machine('a1')
+    const room = machinesIn(lab, 'room-b')
+    const links = [toWitness, toApiServer(a1.room)]
+    const result = await failOver(lab, await prepareOn(lab, 'b1'), async () => {
+      for (const link of links) await link.cut()
+      await Promise.all(room.map((machine) => machine.powerOff()))
+      await lab.until('a1 has no permit', async () => !(await mayRun(a1)))
+      await a1.shell('/var/lib/roomfence/roomfence confirm-dead --room room-b --by test-admin')
+      await lab.until('a1 has a permit', () => mayRun(a1))
+      for (const link of links) await link.heal()
+    })
+    return `${result}; ${await unfenceAll(lab, room)}`
+  },
+}
