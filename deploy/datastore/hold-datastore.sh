@@ -1,17 +1,40 @@
 #!/bin/sh
-# Run right before PostgreSQL starts (docs/protocol/datastore.md): where the other instance is the primary by now, this one starts closed.
+# Runs before PostgreSQL starts (docs/datastore-setup.md). A primary starts read-only if the other instance may have taken over.
 # Usage: hold-datastore.sh DATA_DIRECTORY CONNECTION_STRING_OF_THE_OTHER_INSTANCE [paused]
-# With "paused" a primary starts paused: where datastore.mayGiveUpMs is set, its agent alone knows whether it may serve.
+# With "paused", a primary always waits for its agent. datastore.mayGiveUpMs requires that.
 [ -e "$1/standby.signal" ] && exit 0
+export PGCONNECT_TIMEOUT=3
 settings="$1/postgresql.auto.conf"
-say() { echo "default_transaction_read_only = '$1'" >> "$settings"; }
-# The last line counts: "on" was closed for good, "yes" was paused by an agent, which may need this instance to start at all.
+# PostgreSQL treats both values alike. "on" means closed, and stays. "yes" means paused, and ends at the next start.
 before=$(sed -n 's/^default_transaction_read_only = //p' "$settings" | tail -n 1)
-if [ "$(psql --no-psqlrc --tuples-only --no-align --command 'select pg_is_in_recovery()' "$2" 2>/dev/null)" = f ]; then
-  say on
-elif [ "$3" = paused ]; then
-  [ "$before" = "'on'" ] || say yes
-elif [ "$before" = "'yes'" ]; then
-  say off
+
+start_as() { # VALUE MESSAGE
+  if [ "$before" = "'on'" ]; then
+    echo 'starting closed: this instance was closed before'
+  else
+    echo "$2"
+    # If this cannot be written, PostgreSQL must not start.
+    [ "${before:-"'off'"}" = "'$1'" ] || echo "default_transaction_read_only = '$1'" >> "$settings" || exit 1
+  fi
+  exit 0
+}
+
+# After a blackout both instances start at once. Status 1 means that the other one is starting, and 2 that nothing answers.
+for _ in $(seq 20); do
+  pg_isready --quiet --dbname "$2"
+  status=$?
+  [ $status = 1 ] || break
+  sleep 1
+done
+
+if [ $status = 2 ]; then
+  other='does not answer'
+else
+  case $(psql --no-psqlrc --no-password --tuples-only --no-align --command 'select pg_is_in_recovery()' "$2") in
+    t) other='is a standby' ;;
+    f) start_as on 'starting closed: the other instance is a primary' ;;
+    *) start_as yes 'starting paused: the other instance refused the login, and may be the primary. The agent decides.' ;;
+  esac
 fi
-exit 0
+[ "$3" = paused ] && start_as yes 'starting paused, as configured'
+start_as off "starting open: the other instance $other"

@@ -1,6 +1,43 @@
 /** The datastore's instance on this node, as each adapter shows it. */
 
-/** What one look found. */
+/** A standby that is further behind than this is still catching up. */
+export const CAUGHT_UP_BYTES = 16 * 1024 * 1024
+
+/** PostgreSQL's settings that must not be lower on a standby than on its primary. The order is part of the wire format. */
+export const STANDBY_LIMITS = [
+  'max_connections',
+  'max_worker_processes',
+  'max_wal_senders',
+  'max_prepared_transactions',
+  'max_locks_per_transaction',
+] as const
+
+/** Facts about PostgreSQL for the readiness check. They may be some seconds old. */
+export interface Inspection {
+  readonly senderTimeoutMs: number
+  readonly receiverTimeoutMs: number
+  /** How long a query may hold up the replay; -1 means without limit. */
+  readonly replayDelayMs: number
+  readonly replayLagBytes: number
+  /** Process ids of dumps and long transactions on a standby. */
+  readonly longReaders: readonly number[]
+  readonly mayAlterSystem: boolean
+  readonly missingGrants: readonly string[]
+  readonly isKineRole: boolean
+  readonly freeConnections: number
+  readonly isConnectionReserved: boolean
+  /** A session of kine lacks the application name of the documented endpoint, which leads through HAProxy. */
+  readonly hasDirectKine: boolean
+  readonly hasArchive: boolean
+  readonly isWalKept: boolean
+  readonly badSlots: readonly string[]
+  /** The start of the oldest WAL segment here, in bytes. */
+  readonly oldestPosition: number
+  /** The lines of check-datastore.sh, or undefined without a recent report. */
+  readonly hostReport: readonly string[] | undefined
+}
+
+/** The result of one read. */
 export interface InstanceReading {
   readonly role: 'primary' | 'standby'
   /** How much of the write-ahead log is here, bytes from its beginning; of a standby: on its disk. */
@@ -25,6 +62,11 @@ export interface InstanceReading {
   readonly newestAgoMs: number | undefined
   /** Other programs that would promote here. */
   readonly otherTools: readonly string[]
+  /** The values of `STANDBY_LIMITS`. Only PostgreSQL has this field and the following ones. */
+  readonly limits?: readonly number[] | undefined
+  readonly isReplayPaused?: boolean | undefined
+  /** A string says why the inspection failed. */
+  readonly inspection?: Inspection | string | undefined
 }
 
 /**
@@ -36,7 +78,7 @@ export interface InstanceReading {
 export const ACTIONS = ['promote', 'release', 'lock', 'pause', 'close', 'open'] as const
 export type Action = (typeof ACTIONS)[number]
 
-/** Each is harmless when it is repeated. What came of it is read, never believed. */
+/** Every action is idempotent. Its result is read back, not assumed. */
 export interface Instance {
   /** Rejects where the instance does not answer in time: with a NotRunning where nobody can be connected to it. */
   readonly read: () => Promise<InstanceReading>

@@ -1,23 +1,36 @@
-/** PostgreSQL as the datastore: read and told by SQL, over a connection of its own each time. Adapter; decides nothing. */
+/** PostgreSQL as the datastore: read and controlled by SQL, over a new connection each time. Adapter; decides nothing. */
 import { readFile } from 'node:fs/promises'
 import { Socket } from 'node:net'
 import type { Client } from 'pg'
 import type { OrNull } from '../protocol/json.ts'
-import { type Action, type Instance, type InstanceReading, NotRunning } from './instance.ts'
+import { connectionUrls } from './connection-string.ts'
+import { INSPECTION_QUERY, readHostReport } from './inspection.ts'
+import { type Action, type Inspection, type Instance, type InstanceReading, NotRunning, STANDBY_LIMITS } from './instance.ts'
 import { isRequired } from './standby-names.ts'
 
 export interface PostgresOptions {
-  /** Holds the connection string to this node's instance: user and database are those of the API server, or its effective settings stay unknown. */
+  /** Holds the connection string to this node's instance: it must act as the role of kine, in the database of kine. */
   readonly connectionFile: string
   /** The other instance's `application_name` as a standby. */
   readonly otherName: string
   readonly timeoutMs: number
+  /** Where check-datastore.sh writes its report. */
+  readonly hostReportFile: string
 }
 
-/** How long the promotion may take: a standby replays first what it has. */
-const PROMOTION_SECONDS = 30
+/** How long one attempt waits. A standby first replays its WAL, and the promotion continues after this time. */
+const PROMOTION_SECONDS = 5
+const READS_PER_INSPECTION = 5
 /** Every session has taken over a changed setting after so long. */
 const SETTLED_SECONDS = 5
+
+/** A setting as new sessions of kine get it. Settings of a role apply at login, and the agent may have logged in under another name. */
+const ofKine = (name: string): string => `lower(coalesce(
+  (select split_part(entry, '=', 2) from pg_db_role_setting, unnest(setconfig) entry
+    where pg_get_userbyid(setrole) = current_user and starts_with(entry, '${name}=') and session_user <> current_user
+      and setdatabase in (0, (select oid from pg_database where datname = current_database()))
+    order by setdatabase desc limit 1),
+  current_setting('${name}')))`
 
 const LOOK = `
   select pg_is_in_recovery() as "isStandby",
@@ -26,14 +39,16 @@ const LOOK = `
     exists (select from pg_stat_wal_receiver where status = 'streaming'
       and last_msg_receipt_time > clock_timestamp() - interval '${SETTLED_SECONDS} s') as "isFollowing",
     current_setting('synchronous_standby_names') as "standbyNames",
-    current_setting('synchronous_commit') as "commit",
+    ${ofKine('synchronous_commit')} as "commit",
+    array[${STANDBY_LIMITS.map((name) => `current_setting('${name}')::int`).join(', ')}] as "limits",
+    case when pg_is_in_recovery() then pg_is_wal_replay_paused() else false end as "isReplayPaused",
     pg_conf_load_time() < clock_timestamp() - interval '${SETTLED_SECONDS} s' as "isSettled",
     extract(epoch from pg_conf_load_time())::float8 as "loadedAt",
     exists (select from pg_stat_activity where backend_type = 'checkpointer'
       and wait_event in ('CheckpointerMain', 'CheckpointWriteDelay')) as "isCheckpointerAwake",
     exists (select from pg_show_all_file_settings() where name = 'synchronous_standby_names' and setting = ''
       and sourcefile like '%postgresql.auto.conf') as "isReleased",
-    current_setting('default_transaction_read_only')::bool as "isClosed",
+    ${ofKine('default_transaction_read_only')}::bool as "isClosed",
     exists (select from pg_stat_activity where datname = current_database() and usename = current_user and backend_type = 'client backend'
       and pid <> pg_backend_pid() and backend_start < pg_conf_load_time()) as "hasOldSessions",
     extract(epoch from clock_timestamp() - pg_last_xact_replay_timestamp())::float8 * 1000 as "newestAgoMs",
@@ -42,9 +57,11 @@ const LOOK = `
     (select coalesce(json_agg(distinct tool), '[]') from (
       select substring(lower(application_name) from '^(patroni|repmgr|pg_?auto_?failover)') as tool from pg_stat_activity
       union select substring(current_setting('shared_preload_libraries') from '(repmgr|pgautofailover)')
+      union select 'CloudNativePG' where current_setting('cnpg.config_sha256', true) <> ''
     ) as tools where tool is not null) as "otherTools"`
 
-interface Row extends Pick<InstanceReading, 'position' | 'isFollowing' | 'isClosed' | 'hasOldSessions' | 'otherTools'> {
+interface Row
+  extends Pick<InstanceReading, 'position' | 'isFollowing' | 'isClosed' | 'hasOldSessions' | 'otherTools' | 'limits' | 'isReplayPaused'> {
   readonly isStandby: boolean
   readonly standbyNames: string
   readonly commit: string
@@ -60,18 +77,19 @@ interface Row extends Pick<InstanceReading, 'position' | 'isFollowing' | 'isClos
 }
 
 /**
- * Who looks for an instance that takes writes (target_session_attrs=read-write) goes on to the next one. Those of other users, as of an exporter, may not be
- * ended by this one: the first of them would end the command.
+ * Clients with target_session_attrs=read-write then move on to the other instance. Only the sessions of kine's role may be ended. Commits that wait for
+ * the standby are ended last, because their rows become visible then.
  */
 const closeWith = (value: 'on' | 'yes'): readonly string[] => [
   `alter system set default_transaction_read_only = '${value}'`,
   'select pg_reload_conf()',
   `select pg_terminate_backend(pid) from pg_stat_activity
-    where datname = current_database() and usename = current_user and backend_type = 'client backend' and pid <> pg_backend_pid()`,
+    where datname = current_database() and usename = current_user and backend_type = 'client backend' and pid <> pg_backend_pid()
+    order by wait_event is not distinct from 'SyncRep'`,
 ]
 
 const COMMANDS: Readonly<Record<Action, readonly string[]>> = {
-  promote: [`select pg_promote(true, ${PROMOTION_SECONDS})`],
+  promote: [`select pg_promote(true, ${PROMOTION_SECONDS}) as "isPromoted"`],
   release: ["alter system set synchronous_standby_names = ''", 'select pg_reload_conf()'],
   lock: ['alter system reset synchronous_standby_names', 'select pg_reload_conf()'],
   // PostgreSQL takes both for the same; deploy/datastore/hold-datastore.sh takes this one back.
@@ -83,17 +101,39 @@ const COMMANDS: Readonly<Record<Action, readonly string[]>> = {
 export function createPostgres(options: PostgresOptions): Instance {
   const { otherName, timeoutMs } = options
   const isTaken = watchCheckpointer()
+  const inspection = createInspecting(options)
   return {
     read: async () =>
       connected(options, timeoutMs, async (client) => {
         const [row] = (await client.query<Row>(LOOK)).rows
-        return readingOf(row && { ...row, isSettled: isTaken(row) }, otherName)
+        return { ...readingOf(row && { ...row, isSettled: isTaken(row) }, otherName), inspection: inspection() }
       }),
     act: async (action, mayGoOn) =>
       connected(options, timeoutMs + (action === 'promote' ? PROMOTION_SECONDS * 1_000 : 0), async (client) => {
         if (!mayGoOn()) throw new Error(`${action}: given up, as this node may not do it any more`)
-        for (const command of COMMANDS[action]) await client.query(command)
+        for (const command of COMMANDS[action]) {
+          const [row] = (await client.query<{ readonly isPromoted?: boolean }>(command)).rows
+          if (row?.isPromoted === false)
+            throw new Error(
+              `the standby was not promoted within ${PROMOTION_SECONDS} s: it is still replaying WAL, or a query holds up the replay`,
+            )
+        }
       }),
+  }
+}
+
+/** Returns the latest inspection. It runs beside the reads, so that it can never delay a takeover. */
+function createInspecting(options: PostgresOptions): () => InstanceReading['inspection'] {
+  let latest: InstanceReading['inspection']
+  let reads = 0
+  const inspect = async (client: Client): Promise<void> => {
+    const [row] = (await client.query<Inspection>(INSPECTION_QUERY)).rows
+    latest = row && { ...row, hostReport: await readHostReport(options.hostReportFile) }
+  }
+  return () => {
+    if (reads++ % READS_PER_INSPECTION === 0)
+      connected(options, options.timeoutMs, inspect).catch((error: unknown) => (latest = String(error)))
+    return latest
   }
 }
 
@@ -109,9 +149,17 @@ export function watchCheckpointer(): (row: Pick<Row, 'isSettled' | 'loadedAt' | 
   }
 }
 
-/** Loaded only where there is such a datastore. A connection that lasted would go by the settings of its beginning. */
+/** A lasting connection would keep the settings that its role had at login. */
 async function connected<T>({ connectionFile }: PostgresOptions, timeoutMs: number, work: (client: Client) => Promise<T>): Promise<T> {
-  const connectionString = (await readFile(connectionFile, 'utf8')).trim()
+  const { url, withoutTls } = connectionUrls((await readFile(connectionFile, 'utf8')).trim())
+  return connectedTo(url, timeoutMs, work).catch((error: unknown) => {
+    if (withoutTls === undefined || !String(error).includes('does not support SSL')) throw error
+    return connectedTo(withoutTls, timeoutMs, work)
+  })
+}
+
+async function connectedTo<T>(connectionString: string, timeoutMs: number, work: (client: Client) => Promise<T>): Promise<T> {
+  // Only nodes with an instance load the package.
   const { Client: PostgresClient } = await import('pg')
   const socket = new Socket()
   const client = new PostgresClient({
@@ -129,7 +177,7 @@ async function connected<T>({ connectionFile }: PostgresOptions, timeoutMs: numb
   } catch (error) {
     throw isRefusal(error) ? new NotRunning(error.message, { cause: error }) : error
   } finally {
-    // An instance that stands still says no farewell either.
+    // An orderly close would hang if the instance does.
     socket.destroy()
   }
 }
@@ -141,7 +189,7 @@ const isRefusal = (error: unknown): error is Error =>
 /** Pure. */
 export function readingOf(row: Row | undefined, otherName: string): InstanceReading {
   if (!row) throw new Error('no answer')
-  const { isStandby, position, isFollowing, standbyNames, newestAgoMs, isReleased, isClosed, otherTools } = row
+  const { isStandby, position, isFollowing, standbyNames, newestAgoMs, isReleased, isClosed, otherTools, limits, isReplayPaused } = row
   const ofOther = row.standbys.filter(({ name }) => name.toLowerCase() === otherName.toLowerCase())
   const [other] = ofOther
   const weakness = isStandby ? '' : weaknessOf(row, otherName)
@@ -158,10 +206,12 @@ export function readingOf(row: Row | undefined, otherName: string): InstanceRead
     hasOldSessions: isClosed && row.hasOldSessions,
     newestAgoMs: newestAgoMs ?? undefined,
     otherTools,
+    limits,
+    isReplayPaused,
   }
 }
 
-const DURABLE: ReadonlySet<string> = new Set(['on', 'remote_apply'])
+const DURABLE: ReadonlySet<string> = new Set(['on', 'true', 'yes', '1', 'remote_apply'])
 
 /** Why a write may be acknowledged that the other instance does not have. */
 function weaknessOf({ standbyNames, commit, isSettled, isReleased, standbys }: Row, otherName: string): string {

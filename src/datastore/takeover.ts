@@ -4,14 +4,13 @@ import type { NodeId } from '../protocol/ids.ts'
 import { JSON_NULL } from '../protocol/json.ts'
 import { type Member, type Membership, memberOf } from '../protocol/membership.ts'
 import type { YesOrNo } from '../protocol/yes-or-no.ts'
-import type { Action, InstanceReading } from './instance.ts'
+import { type Action, CAUGHT_UP_BYTES, type InstanceReading } from './instance.ts'
+import { unmetPreconditions } from './preconditions.ts'
 
 /** A primary that said nothing for so long before it was lost may have been changed in that time. */
 export const OLDEST_STATEMENT_MS = 10_000
-/** Who said nothing for so long may have gone on meanwhile. */
+/** A node that was silent for this long may have taken over. */
 const IN_TOUCH_MS = 5_000
-/** A standby that lacks more than this is still catching up: writes would wait for it. */
-const CAUGHT_UP_BYTES = 16 * 1024 * 1024
 
 export const isCaughtUp = (position: number, followedTo: number): boolean => position - followedTo <= CAUGHT_UP_BYTES
 
@@ -145,7 +144,7 @@ export function isOld({
 export function isNewest({ membership, self, reading, heard, kept }: TakeoverFacts): boolean {
   if (memberOf(membership, self)?.standing === 'fenced' || reading.role !== 'primary') return false
   if (reading.followedTo !== undefined) return true
-  // Who knows that this node is not fenced any more goes on for no fence of it.
+  // A node in the current epoch does not take over for an earlier fence.
   if (heard?.statement.epoch !== membership.epoch) return false
   const latest = lastNewest(kept)
   // It does not know of fences before its memory. This one has had every write since its own last one.
@@ -163,7 +162,7 @@ export type InstancePair = Pick<TakeoverFacts, 'membership' | 'self' | 'other' |
 export const isHandingOver = ({ membership, self, other }: InstancePair): boolean =>
   memberOf(membership, self)?.standing === 'fenced' && memberOf(membership, other)?.standing !== 'fenced'
 
-const isHeardNow = ({ heard, nowMs }: TakeoverFacts): boolean => heard !== undefined && nowMs - heard.atMs <= IN_TOUCH_MS
+export const isHeardNow = ({ heard, nowMs }: TakeoverFacts): boolean => heard !== undefined && nowMs - heard.atMs <= IN_TOUCH_MS
 
 /** Whoever is connected there finds the other instance, which takes writes. */
 function closing(facts: TakeoverFacts, isOtherLost: boolean): TakeoverStep {
@@ -174,7 +173,7 @@ function closing(facts: TakeoverFacts, isOtherLost: boolean): TakeoverStep {
     : `the datastore’s instance here is old: that of ${other} went on without it`
   if (!isShut(reading, lastAction)) return actAnyway('close', reason)
   if (isOtherLost) return waiting(facts, reason)
-  const next = 'make it anew as a standby: docs/protocol/datastore.md, "The way back"'
+  const next = 'rebuild it as a standby: docs/datastore.md, "Rebuild an instance"'
   const mayBeMadeAnew = isHeardNow(facts) && heard?.statement.isOpen === true
   return {
     kind: 'wait',
@@ -185,7 +184,7 @@ function closing(facts: TakeoverFacts, isOtherLost: boolean): TakeoverStep {
 }
 
 /**
- * Who goes on is not heard here. So the primary serves only while it is seen that the other instance has not: then it is all that there is, for both rooms, and
+ * A node without a permit may miss a takeover. So its primary serves only while the other instance has visibly not taken over: then it is all that there is, for both rooms, and
  * without an API server no node could come back.
  */
 function withoutPermit(facts: TakeoverFacts, { standing, lastFence }: Member): TakeoverStep {
@@ -202,7 +201,7 @@ function withoutPermit(facts: TakeoverFacts, { standing, lastFence }: Member): T
   if (facts.mayGiveUpMs > 0) return securing(facts, isAgreed)
   // Nobody vouches for the other one since this one went on alone.
   const isAlone = standing === 'fenced' && kept.releasedFence === lastFence
-  // Who is fenced knows that the others go on without it.
+  // A fenced node knows that the others continue without it.
   const isStarting = facts.isStarting && !isHandingOver(facts) && !isLeftBehind(facts)
   const mayServe = isFollowed || isHeardNow(facts) || isAlone || isStarting
   const pause = actAnyway('pause', `this node has no permit and hears nothing of the instance of ${other}, which may go on`)
@@ -259,12 +258,8 @@ function takingOver(facts: TakeoverFacts, lost: Member, own: Member): TakeoverSt
   if (kept.releasedFence === fence)
     // Where the old instance still runs, the start of this one has closed it (deploy/datastore/hold-datastore.sh).
     return reading.role === 'primary' && reading.isClosed ? act('open', `nobody has gone on since ${other} was fenced`) : { kind: 'none' }
-  if (reading.otherTools.length > 0)
-    return {
-      kind: 'wait',
-      reason: `${reading.otherTools.join(', ')} promotes here, so roomfence does not: two that decide make two primaries`,
-      next: 'leave it to one of them',
-    }
+  const forbidding = unmetPreconditions(reading, facts.heard?.statement).find(({ effect }) => effect === 'forbids')
+  if (forbidding) return { kind: 'wait', reason: forbidding.reason, next: forbidding.next }
   const isAskedFor = isApproved(facts, lost)
   if (kept.settledFence !== fence && !isAskedFor) {
     const answer = hasAllWrites(facts, own, lost)

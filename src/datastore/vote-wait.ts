@@ -3,6 +3,7 @@ import { isHeard } from '../protocol/contact.ts'
 import { type Member, memberOf } from '../protocol/membership.ts'
 import type { State } from '../protocol/state.ts'
 import type { InstanceReading } from './instance.ts'
+import { lacksWal } from './preconditions.ts'
 import { isCaughtUp, isOld, isSinceFence, OLDEST_STATEMENT_MS, type TakeoverFacts } from './takeover.ts'
 
 export interface VoteFacts extends Pick<TakeoverFacts, 'membership' | 'self' | 'other' | 'heard' | 'kept' | 'nowMs'> {
@@ -12,7 +13,7 @@ export interface VoteFacts extends Pick<TakeoverFacts, 'membership' | 'self' | '
   readonly excusedFence: number | undefined
 }
 
-/** Why this node does not vote yet; undefined: it may, as far as the datastore goes. Who has a vote keeps it. */
+/** Why this node does not vote yet; undefined: it may, as far as the datastore goes. A node that has a vote keeps it. */
 export function voteWait(facts: VoteFacts): string | undefined {
   const { membership, self, other, reading, heard, excusedFence } = facts
   const own = memberOf(membership, self)
@@ -32,6 +33,7 @@ const isOut = (member: Member | undefined): boolean => !member || member.standin
 function standbyWait({ self, other, heard, nowMs }: VoteFacts, reading: InstanceReading, own: Member): string | undefined {
   if (!heard || nowMs - heard.atMs > OLDEST_STATEMENT_MS || heard.statement.role !== 'primary')
     return `no datastore’s primary is heard of on ${other}`
+  if (lacksWal(reading, heard.statement)) return `the standby here cannot follow, because ${other} has removed WAL that it needs`
   const { vouchesFor, epoch, position, confirmed } = heard.statement
   const isSynchronous = reading.isWaiting || reading.isReleased
   const isInStep = isSynchronous ? vouchesFor === self && isSinceFence(own, epoch) : confirmed > 0 && isCaughtUp(position, confirmed)

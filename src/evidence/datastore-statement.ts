@@ -26,4 +26,10 @@ export interface DatastoreStatement {
   readonly isSecured: boolean
   /** The sequence of the last statement of the receiver that the sender goes by; 0: none. */
   readonly answers: number
+  /** Since format 3, for the readiness check of PostgreSQL: the values of `STANDBY_LIMITS`. */
+  readonly limits?: readonly number[] | undefined
+  /** The start of the oldest WAL segment, in bytes; 0 if unknown. */
+  readonly oldestPosition?: number | undefined
+  /** The ids of the unmet preconditions. */
+  readonly unmet?: readonly string[] | undefined
 }

@@ -259,6 +259,9 @@ const jsonSchemas = {
     isOpen: z.boolean(),
     isSecured: z.boolean(),
     answers: count,
+    limits: z.optional(z.array(count)),
+    oldestPosition: z.optional(logPosition),
+    unmet: z.optional(z.array(z.string())),
   }),
   'storage-notes': z.looseObject({
     kind: z.literal('storage-notes'),

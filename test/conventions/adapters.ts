@@ -59,6 +59,7 @@ export const adapters: readonly string[] = [
   'src/containment/verification.ts',
   'src/storage/drbd/drbdsetup.ts',
   'src/storage/drbd/follower.ts',
+  'src/datastore/inspection.ts',
   'src/exec/program.ts',
   'src/evidence/api-probe.ts',
   'src/evidence/host-names.ts',

@@ -1,4 +1,4 @@
-/** What roomfence reads of a real PostgreSQL, and tells it, as kine's user and without being its superuser. */
+/** The adapter reads and controls a real PostgreSQL, without being its superuser. */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Client } from 'pg'
@@ -15,10 +15,10 @@ let [rooma, roomb]: Postgres[] = []
 const instances: Instance[] = []
 const yes = (): boolean => true
 
-const adapterOf = ({ name, otherName, connection }: Postgres): Instance => {
+const adapterOf = ({ name, otherName, agentConnection }: Postgres): Instance => {
   const connectionFile = join(keeper.directory, `${name}.connection`)
-  writeFileSync(connectionFile, `${connection}\n`, { mode: 0o600 })
-  return createAdapter({ connectionFile, otherName, timeoutMs: 5_000 })
+  writeFileSync(connectionFile, `${agentConnection}\n`, { mode: 0o600 })
+  return createAdapter({ connectionFile, otherName, timeoutMs: 5_000, hostReportFile: '' })
 }
 const reads = async (instance: Instance | undefined, wanted: Partial<InstanceReading>): Promise<InstanceReading> =>
   until(`it reads ${JSON.stringify(wanted)}`, 30_000, async () => {

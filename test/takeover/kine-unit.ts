@@ -1,10 +1,10 @@
-/** A room's kine, as docs/protocol/datastore.md sets it up: a unit that systemd starts again whenever it ends, behind an HAProxy that lets clients wait for it. */
+/** A room's kine, as docs/datastore-setup.md sets it up: a unit that systemd starts again whenever it ends, behind an HAProxy that lets clients wait for it. */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { kineProgram } from '../cluster/build/programs.ts'
 import { freePort } from '../cluster/ports.ts'
 import { flags, type ProcessKeeper, type Program } from '../cluster/processes.ts'
-import type { Postgres } from './postgres.ts'
+import { type Postgres, shippedText } from './postgres.ts'
 
 export interface Kine {
   /** Where an API server finds it. */
@@ -16,22 +16,31 @@ export interface Kine {
 /** Where the number of its process is: it is another one after each start. */
 export const kinePidFile = (directory: string, room: string): string => join(directory, `kine-${room}.pid`)
 
-/** The shipped configuration, with ports of this test. */
-function haproxyConfiguration(port: number, kinePort: number): string {
-  const shipped = readFileSync(new URL('../../deploy/datastore/kine-haproxy.cfg', import.meta.url), 'utf8')
-  return shipped.replace(':2379', `:${port}`).replace(':2378', `:${kinePort}`)
+/** The endpoint of the page, for the password of this test. */
+function documentedEndpoint(password: string): string {
+  const page = readFileSync(new URL('../../docs/datastore-setup.md', import.meta.url), 'utf8')
+  return [...page.matchAll(/^ +ENDPOINT\+?="(.*)"$/gm)].map(([, part = '']) => part.replace('$PASSWORD', password)).join('')
 }
 
-/** It looks at its room's own instance first, and uses the one that takes writes. */
 export async function createKine({ connection, port, toOther }: Postgres, keeper: ProcessKeeper, room: string): Promise<Kine> {
   const command = await kineProgram()
   const [listenPort, kinePort] = [await freePort(), await freePort()]
-  const { username, password } = new URL(connection)
-  const instances = `host=127.0.0.1,${toOther.host}&port=${port},${toOther.port}`
-  const endpoint = `postgres://${username}:${password}@127.0.0.1/kine?${instances}&target_session_attrs=read-write&sslmode=disable&connect_timeout=2`
-  const args = flags({ endpoint, 'listen-address': `127.0.0.1:${kinePort}`, 'metrics-bind-address': 0 })
+  const ports: Readonly<Record<string, number>> = {
+    2379: listenPort,
+    2378: kinePort,
+    5432: port,
+    6432: await freePort(),
+    6433: await freePort(),
+  }
+  const withOwnPorts = (text: string): string =>
+    text
+      .replace('OTHER_ADDRESS:5432', `${toOther.host}:${toOther.port}`)
+      .replaceAll(/\b\d{4}\b/g, (shipped) => String(ports[shipped] ?? shipped))
+  const endpoint = withOwnPorts(documentedEndpoint(new URL(connection).password))
+  const [, ofUnit = ''] = /^ExecStart=\S+ (.*)$/m.exec(shippedText('systemd/kine.service')) ?? []
+  const args = [...withOwnPorts(ofUnit).split(' '), ...flags({ endpoint, 'metrics-bind-address': 0 })]
   const haproxyFile = join(keeper.directory, `haproxy-${room}.cfg`)
-  writeFileSync(haproxyFile, haproxyConfiguration(listenPort, kinePort))
+  writeFileSync(haproxyFile, withOwnPorts(shippedText('kine-haproxy.cfg') + shippedText('postgres-haproxy.cfg')))
   let haproxy: Program | undefined
   let running: Program | undefined
   const start = (): Program => {

@@ -1,4 +1,4 @@
-/** PostgreSQL in two rooms, from Debian's packages: a primary, and a standby that follows it, as docs/protocol/datastore.md sets them up. */
+/** A PostgreSQL instance with the shipped settings, roles and scripts. */
 import { execFile, execFileSync } from 'node:child_process'
 import { appendFileSync, chmodSync, chownSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -16,6 +16,8 @@ export interface PostgresPlace {
   readonly name: string
   readonly otherName: string
   readonly port: number
+  /** The folder of PostgreSQL's programs. The default is `ROOMFENCE_POSTGRES`, or else Debian's package. */
+  readonly programs?: string | undefined
   /** Where this instance reaches the other one: through a link that a test may cut. */
   readonly toOther: { readonly host: string; readonly port: number }
 }
@@ -23,6 +25,15 @@ export interface PostgresPlace {
 export interface Postgres extends PostgresPlace {
   /** As kine connects, on this node alone. */
   readonly connection: string
+  readonly agentConnection: string
+  readonly data: string
+  readonly passfile: string
+  /** Adds lines to postgresql.conf, without a reload. */
+  readonly configure: (lines: string) => void
+  /** Runs check-datastore.sh. @returns its report */
+  readonly checkHost: () => Promise<string>
+  readonly program: (name: string) => string
+  readonly asSuperuser: (text: string) => Promise<readonly QueryResultRow[]>
   /** Makes the first instance, with kine's user and database. */
   readonly initialise: () => Promise<void>
   /** Makes it anew as a standby of the other one, and starts it. */
@@ -33,32 +44,23 @@ export interface Postgres extends PostgresPlace {
   readonly query: <Row extends QueryResultRow>(text: string) => Promise<readonly Row[]>
 }
 
-/** The newest that is installed. */
-function programs(): string {
+function newestOfDebian(): string {
   const versions = readdirSync(POSTGRES_PROGRAMS).filter((name) => /^\d+$/.test(name))
   return join(POSTGRES_PROGRAMS, String(Math.max(...versions.map(Number))), 'bin')
 }
 
-/** What the API server's user needs beside its database, so that it needs no superuser (PostgreSQL 15 and newer). */
-const GRANTS = [
-  'grant pg_monitor to kine',
-  'grant execute on function pg_promote, pg_reload_conf, pg_show_all_file_settings to kine',
-  'grant alter system on parameter synchronous_standby_names, default_transaction_read_only to kine',
-]
+export const shippedText = (file: string): string => readFileSync(new URL(`../../deploy/datastore/${file}`, import.meta.url), 'utf8')
 
-const settings = (otherName: string): string => `
+/** Beyond the shipped file: loopback only, and no waiting for the disk of a busy test machine. */
+const OWN_SETTINGS = `
 listen_addresses = '127.0.0.1'
 unix_socket_directories = ''
 fsync = off
-wal_log_hints = on
-wal_receiver_timeout = 5s
-wal_sender_timeout = 5s
-wal_receiver_status_interval = 1s
-synchronous_standby_names = '${otherName}'
+synchronous_standby_names = ''
 `
 
-async function ask<Row extends QueryResultRow>(connectionString: string, text: string): Promise<readonly Row[]> {
-  const client = new Client({ connectionString, connectionTimeoutMillis: 2_000, query_timeout: 5_000 })
+async function ask<Row extends QueryResultRow>(connectionString: string, text: string, timeoutMs = 5_000): Promise<readonly Row[]> {
+  const client = new Client({ connectionString, connectionTimeoutMillis: 20_000, query_timeout: timeoutMs })
   client.on('error', () => {})
   await client.connect()
   try {
@@ -70,6 +72,7 @@ async function ask<Row extends QueryResultRow>(connectionString: string, text: s
 
 export function createPostgres(keeper: ProcessKeeper, place: PostgresPlace): Postgres {
   const { name, otherName, port, toOther } = place
+  const programs = place.programs ?? process.env['ROOMFENCE_POSTGRES'] ?? newestOfDebian()
   const home = join(keeper.directory, `postgres-${name}`)
   const data = join(home, 'data')
   const configuration = join(data, 'postgresql.conf')
@@ -78,12 +81,11 @@ export function createPostgres(keeper: ProcessKeeper, place: PostgresPlace): Pos
   const isRoot = process.getuid?.() === 0
   const asPostgres = (command: string, args: readonly string[]): readonly [string, ...string[]] =>
     isRoot ? ['setpriv', '--reuid=postgres', '--regid=postgres', '--clear-groups', command, ...args] : [command, ...args]
-  const commandOf = (program: string, args: readonly string[]): readonly [string, ...string[]] =>
-    asPostgres(join(programs(), program), args)
+  const commandOf = (program: string, args: readonly string[]): readonly [string, ...string[]] => asPostgres(join(programs, program), args)
   /** Not synchronously: the links between the rooms are in this process. */
   const run = async (program: string, ...args: readonly string[]): Promise<unknown> => {
     const [command, ...all] = commandOf(program, args)
-    return promisify(execFile)(command, all, { cwd: home, env: { ...process.env, PGPASSWORD: PASSWORD } })
+    return promisify(execFile)(command, all, { cwd: home, env: { ...process.env, PASSWORD } })
   }
   const waitFor = (standby: string): void =>
     writeFileSync(
@@ -100,53 +102,53 @@ export function createPostgres(keeper: ProcessKeeper, place: PostgresPlace): Pos
     chownSync(home, user, group)
     chmodSync(keeper.directory, 0o711)
   }
-  /** Its unit is this test: systemctl does nothing. */
-  const runShipped = async (script: string, args: readonly string[]): Promise<unknown> => {
-    const text = readFileSync(new URL(`../../deploy/datastore/${script}`, import.meta.url), 'utf8')
-    const [command, ...all] = asPostgres('sh', ['-c', `systemctl() { :; }\n${text}`, script, ...args])
-    return promisify(execFile)(command, all, { cwd: home, env: { ...process.env, PATH: `${programs()}:${process.env['PATH']}` } })
+  /** The test starts and stops the instance itself, so systemctl only reports that the hold is installed. */
+  const runShipped = async (script: string, args: readonly string[]): Promise<string> => {
+    const [command, ...all] = asPostgres('sh', ['-c', `systemctl() { echo hold-datastore; }\n${shippedText(script)}`, script, ...args])
+    return (await promisify(execFile)(command, all, { cwd: home, env: { ...process.env, PATH: `${programs}:${process.env['PATH']}` } }))
+      .stdout
   }
-  /** As the unit of the host does it. */
-  const hold = async (): Promise<unknown> => {
-    const passfile = join(home, 'kine.pgpass')
-    writeFileSync(passfile, `${toOther.host}:${toOther.port}:kine:kine:${PASSWORD}\n`, { mode: 0o600 })
-    chownSync(passfile, user, group)
-    const other = `host=${toOther.host} port=${toOther.port} user=kine dbname=kine passfile=${passfile} connect_timeout=3`
-    return runShipped('hold-datastore.sh', [data, other])
-  }
-  const start = async (): Promise<void> => {
-    await hold()
+  const passfile = join(home, 'pgpass')
+  writeFileSync(passfile, `*:*:*:roomfence:${PASSWORD}\n`, { mode: 0o600 })
+  chownSync(passfile, user, group)
+  const other = `host=${toOther.host} port=${toOther.port} user=roomfence dbname=kine passfile=${passfile} application_name=${name}`
+  const superuser = connection.replace('//kine:', '//postgres:')
+  const beforeKine = superuser.replace(/kine$/, 'postgres')
+  const launch = async (): Promise<void> => {
     const [command, ...args] = commandOf('postgres', ['-D', data, '-p', String(port)])
     running = keeper.start({ name: `postgres-${name}`, command, args, directory: home })
-    await until(`PostgreSQL of ${name} answers`, 30_000, async () => ask(connection.replace(/kine$/, 'postgres'), 'select 1'), 50)
+    await until(`PostgreSQL of ${name} answers`, 30_000, async () => ask(beforeKine, 'select 1'), 50)
+  }
+  const start = async (): Promise<void> => {
+    await runShipped('hold-datastore.sh', [data, other])
+    await launch()
   }
   return {
     ...place,
     connection,
+    agentConnection: connection.replace('//kine:', '//roomfence:'),
+    data,
+    passfile,
     start,
     kill: async () => running?.kill(),
     query: async (text) => ask(connection, text),
+    asSuperuser: async (text) => ask(superuser, text, 60_000),
+    configure: (lines) => appendFileSync(configuration, `${lines}\n`),
+    checkHost: async () => runShipped('check-datastore.sh', ['unit', data, other, join(home, 'datastore.host')]),
+    program: (program) => join(programs, program),
     initialise: async () => {
-      const passwordFile = join(home, 'password')
-      writeFileSync(passwordFile, PASSWORD, { mode: 0o644 })
-      await run('initdb', '-D', data, '--auth=scram-sha-256', '--username=postgres', `--pwfile=${passwordFile}`, '--no-sync')
-      appendFileSync(configuration, settings(''))
-      running = undefined
-      const [command, ...args] = commandOf('postgres', ['-D', data, '-p', String(port)])
-      running = keeper.start({ name: `postgres-${name}`, command, args, directory: home })
-      const asSuperuser = connection.replace('//kine:', '//postgres:').replace(/kine$/, 'postgres')
-      await until(`PostgreSQL of ${name} answers`, 30_000, async () => ask(asSuperuser, 'select 1'), 50)
-      await ask(asSuperuser, `create role kine login replication password '${PASSWORD}'`)
-      await ask(asSuperuser, 'create database kine owner kine')
-      // Functions are granted in the database in which they are called.
-      for (const text of GRANTS) await ask(asSuperuser.replace(/postgres$/, 'kine'), text)
-      // Set when there is a standby, or nothing could be written before.
+      writeFileSync(join(home, 'password'), PASSWORD, { mode: 0o644 })
+      writeFileSync(join(home, 'roles.sql'), shippedText('roles.sql'), { mode: 0o644 })
+      await run('initdb', '-D', data, '--auth=scram-sha-256', '--username=postgres', '--pwfile=password', '--no-sync')
+      appendFileSync(configuration, shippedText('postgresql.conf') + OWN_SETTINGS)
+      await launch()
+      await run('psql', '--file=roles.sql', beforeKine)
+      // It takes effect at the next reload, so that tests can write before there is a standby.
       waitFor(otherName)
     },
     follow: async () => {
       await running?.kill()
-      const source = `host=${toOther.host} port=${toOther.port} user=kine password=${PASSWORD} application_name=${name}`
-      await runShipped('make-anew.sh', ['no unit', data, source, otherName])
+      await runShipped('make-anew.sh', ['unit', data, other, otherName])
       await start()
     },
   }

@@ -69,7 +69,7 @@ describe.skipIf(isClusterSkipped())('a control plane with one node in each room'
     })
     rooms.cut()
     const cutAtMs = performance.now()
-    // What its client gives up is in the old instance all the same, and was acknowledged to nobody.
+    // A write that is cancelled past HAProxy makes the old instance diverge. The rebuild must discard it.
     void loser.postgres.query('insert into given_up values (1)').catch(() => undefined)
     await until('a client gives up a write that waits', 20_000, async () => {
       await loser.postgres.query("select pg_cancel_backend(pid) from pg_stat_activity where query like 'insert into given_up%'")

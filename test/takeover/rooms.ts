@@ -109,7 +109,7 @@ const configurationsOf =
     const instances = Object.fromEntries(ROOMS.map((room) => [controlNode(room), postgres[room].name]))
     return ({ name, room }) => {
       const connectionFile = join(directory, `${room}.connection`)
-      writeFileSync(connectionFile, postgres[room as RoomName].connection, { mode: 0o600 })
+      writeFileSync(connectionFile, postgres[room as RoomName].agentConnection, { mode: 0o600 })
       return {
         server: servers[room as RoomName],
         configuration: {

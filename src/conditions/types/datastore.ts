@@ -8,6 +8,7 @@ export const datastoreConditions: readonly ConditionType[] = [
     id: 'DatastoreNotReady',
     summary: 'has a datastore instance that is not ready for a takeover',
     check: { group: 'storage', claim: 'the datastore is ready for the loss of a room' },
+    alert: { severity: 'warning', afterMs: 300_000 },
     findings: ({ datastore }) => (datastore ? readinessFindings(datastore) : []),
   },
   {
@@ -35,18 +36,21 @@ export const datastoreConditions: readonly ConditionType[] = [
   },
 ]
 
-function readinessFindings({ problem, waits, isInSync, weakness, otherTools }: DatastoreStatus): readonly ConditionFinding[] {
+function readinessFindings({ problem, waits, isInSync, weakness, unmet = [] }: DatastoreStatus): readonly ConditionFinding[] {
   if (waits !== null) return [{ ...fail(waits.reason, waits.next), wait: 'datastore' }]
   if (problem !== null)
     return [
       fail(`cannot read the datastore instance on this node: ${problem}`, 'check that it runs, and check datastore in the configuration'),
     ]
-  if (otherTools.length > 0)
-    return [fail(`${otherTools.join(', ')} also promotes this datastore, so roomfence does not`, 'let only one tool manage it')]
-  return when(!isInSync, () =>
-    warn(
-      `the datastore's standby may lack writes: ${weakness ?? 'the primary has not confirmed it'}`,
-      'docs/protocol/datastore.md, "Setting it up"',
+  return [
+    ...unmet.map(({ node, effect, reason, next }) =>
+      Object.assign((effect === 'risks' ? warn : fail)(`on ${node}, ${reason}`, next), { subject: [node] }),
     ),
-  )
+    ...when(!isInSync, () =>
+      warn(
+        `the datastore's standby may lack writes: ${weakness ?? 'the primary has not confirmed it'}`,
+        'check its replication: docs/datastore.md',
+      ),
+    ),
+  ]
 }

@@ -23,7 +23,7 @@ export function createMakingAnew(onOld: readonly string[], nowMs: () => number, 
   return () => {
     if (onOld.length === 0 || nowMs() < notBeforeMs) return
     notBeforeMs = Infinity
-    log.warn('datastore: the instance here is old, and is made anew as a standby by onOld')
+    log.warn('datastore: onOld rebuilds the instance here as a standby')
     void runConfigured('onOld', onOld, LONGEST_COPY_MS, log).finally(() => {
       notBeforeMs = nowMs() + AGAIN_AFTER_MS
     })

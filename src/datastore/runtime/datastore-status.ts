@@ -1,6 +1,7 @@
 /** What the status page says of the datastore's instance on this node. Pure. */
 import type { InstanceReading } from '../instance.ts'
-import type { TakeoverStep } from '../takeover.ts'
+import { type ReadinessProblem, readinessProblems } from '../readiness.ts'
+import { isReleaseAsked, type TakeoverFacts, type TakeoverStep } from '../takeover.ts'
 import { JSON_NULL, type OrNull } from '../../protocol/json.ts'
 
 export interface DatastoreStatus {
@@ -22,6 +23,8 @@ export interface DatastoreStatus {
   readonly waits: OrNull<{ readonly reason: string; readonly next: string }>
   /** Why this node does not vote yet; null: not for the datastore. */
   readonly voteWait: OrNull<string>
+  /** The preconditions of a takeover that either instance does not meet. Absent while the instance here cannot be read. */
+  readonly unmet?: readonly ReadinessProblem[]
 }
 
 const RELEASED = 'an operator lets writes go on without it, until: roomfence end-release-datastore --by NAME'
@@ -29,7 +32,7 @@ const TO_RELEASE = 'an operator wants writes to go on without it: they wait unti
 
 interface Findings {
   readonly isInSync: boolean
-  readonly isReleaseAsked: boolean
+  readonly facts: TakeoverFacts | undefined
   readonly step: TakeoverStep
   readonly voteWait: string | undefined
 }
@@ -37,10 +40,10 @@ interface Findings {
 export function datastoreStatus(
   other: string,
   { reading, problem }: { readonly reading: InstanceReading | undefined; readonly problem: string },
-  { isInSync, isReleaseAsked, step, voteWait }: Findings,
+  { isInSync, facts, step, voteWait }: Findings,
 ): DatastoreStatus {
   const { role = 'unknown', isReleased = false, isClosed = false, otherTools = [] } = reading ?? {}
-  const weakness = isReleaseAsked ? (reading?.isWaiting === true ? TO_RELEASE : RELEASED) : (reading?.weakness ?? '')
+  const weakness = facts && isReleaseAsked(facts) ? (reading?.isWaiting === true ? TO_RELEASE : RELEASED) : (reading?.weakness ?? '')
   return {
     other,
     role,
@@ -52,5 +55,6 @@ export function datastoreStatus(
     otherTools,
     waits: step.kind === 'wait' ? { reason: step.reason, next: step.next } : JSON_NULL,
     voteWait: voteWait ?? JSON_NULL,
+    ...(reading && facts && { unmet: readinessProblems(facts) }),
   }
 }

@@ -246,7 +246,7 @@ test('an instance that was left behind is made anew by what is configured, once,
   const wentOn = { ...vouched, epoch: membership.epoch, wentOnFor: 1 }
   hear(datastore, { ...wentOn, isOpen: false })
   datastore.review()
-  await soon(() => expect(datastore.status().waits?.next).toContain('make it anew'))
+  await soon(() => expect(datastore.status().waits?.next).toContain('rebuild it'))
   expect([done, isMadeAnew()]).toEqual([['promote', 'close'], false])
   hear(datastore, { ...wentOn, sequence: 2 })
   datastore.onLearned(membership)

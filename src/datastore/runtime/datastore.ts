@@ -1,14 +1,15 @@
-/** The datastore's instance on this node: looked at, spoken of, and told what a committed fence asks for (docs/protocol/datastore.md). Adapter shell. */
+/** The datastore's instance on this node: reads it, reports it to the other node, and acts on committed fences (docs/protocol/datastore.md). Adapter shell. */
+import { join } from 'node:path'
 import type { Configuration } from '../../config/schema.ts'
 import { createCommand } from '../command.ts'
 import { type Action, type Instance, type InstanceReading, NotRunning } from '../instance.ts'
 import { createPostgres } from '../postgres.ts'
+import { readinessStatement, watchForLostWal } from '../readiness.ts'
 import { isStarting, securedUntilMs } from '../securing.ts'
 import {
   countedOnUntilMs,
   isSecured,
   isNewest,
-  isReleaseAsked,
   type KeptDatastore,
   newMemory,
   takeoverStep,
@@ -85,13 +86,14 @@ interface Place {
 }
 
 /** Undefined where this node has no instance. */
-function placeOf({ configuration: { node, datastore }, instance, nowMs, log }: DatastoreOptions): Place | undefined {
+function placeOf({ configuration: { node, datastore, stateDirectory }, instance, nowMs, log }: DatastoreOptions): Place | undefined {
   if (datastore.kind === 'none' || !Object.hasOwn(datastore.instances, node)) return undefined
   const [other = '', otherName = ''] = Object.entries(datastore.instances).find(([name]) => name !== node) ?? []
   const { lookEveryMs, mayGiveUpMs, onPromotion } = datastore
+  const hostReportFile = join(stateDirectory, 'datastore.host')
   const configured =
     datastore.kind === 'postgres'
-      ? createPostgres({ connectionFile: datastore.connectionFile, otherName, timeoutMs: CALL_MS })
+      ? createPostgres({ connectionFile: datastore.connectionFile, otherName, timeoutMs: CALL_MS, hostReportFile })
       : createCommand({ program: datastore.program, timeoutMs: CALL_MS })
   const place = { instance: instance ?? configured, lastAction: undefined, other: nodeId(other), sent: new Map() }
   return { ...place, lookEveryMs, mayGiveUpMs, onPromotion, makeAnew: createMakingAnew(datastore.onOld, nowMs, log) }
@@ -145,7 +147,7 @@ function createLooking(
     sequence += 1
     const statement = datastoreStatement(reading, since, { ...pair, sequence, isSecuring, heard })
     noteSent(place.sent, statement, nowMs())
-    send(other, statement)
+    send(other, { ...statement, ...readinessStatement(reading, heard?.statement) })
     return { beganAtMs, reading, isDown: answer.status === 'rejected' && answer.reason instanceof NotRunning, problem, statement, kept }
   }
 }
@@ -155,6 +157,8 @@ type Act = Extract<TakeoverStep, { readonly kind: 'act' }>
 /** Tells the instance what the step says, if this node still may. @returns whether to look again at once */
 function createPerforming(place: Place, { configuration, nowMs, state, log, metrics }: DatastoreOptions) {
   const { instance, onPromotion } = place
+  const mustRebuild = watchForLostWal()
+  let isPromoting = false
   const may = (isPermitNeeded: boolean, decidedOn: Membership): boolean => {
     const now = state()
     if (configuration.isDryRun || now.process.broken || now.durable.membership !== decidedOn) return false
@@ -166,11 +170,10 @@ function createPerforming(place: Place, { configuration, nowMs, state, log, metr
     try {
       // Where it fails, it may have been done all the same.
       place.lastAction = undefined
+      isPromoting ||= action === 'promote'
       await instance.act(action, () => may(isPermitNeeded, decidedOn))
       place.lastAction = action
       metrics.datastoreActions.inc({ action, outcome: 'ok' })
-      // The instance goes on all the same where that fails: its clients come later.
-      if (action === 'promote') await runConfigured('onPromotion', onPromotion, CALL_MS, log)
       return true
     } catch (error) {
       metrics.datastoreActions.inc({ action, outcome: 'failed' })
@@ -178,7 +181,14 @@ function createPerforming(place: Place, { configuration, nowMs, state, log, metr
       return false
     }
   }
-  return async (step: TakeoverStep, decidedOn: Membership, memory: DatastoreMemory): Promise<boolean> => {
+  return async (step: TakeoverStep, facts: TakeoverFacts, memory: DatastoreMemory): Promise<boolean> => {
+    const decidedOn = facts.membership
+    // A promotion may complete after the call for it has failed.
+    if (isPromoting && facts.reading.role === 'primary') {
+      isPromoting = false
+      await runConfigured('onPromotion', onPromotion, CALL_MS, log)
+    }
+    if (mustRebuild(facts) && may(false, decidedOn)) place.makeAnew()
     switch (step.kind) {
       case 'act':
         return perform(step, decidedOn)
@@ -221,7 +231,6 @@ export function createDatastore(options: DatastoreOptions): Datastore | undefine
   let securedAtMs = -Infinity
 
   const isInSync = (): boolean => isVouchedFor(last, heard, state().self.node, nowMs())
-  const isAsked = (): boolean => facts !== undefined && isReleaseAsked(facts)
   const voting = createVoting(
     () => membership && { membership, self: state().self.node, other, reading: last.reading, heard, kept: last.kept, nowMs: nowMs() },
   )
@@ -244,7 +253,7 @@ export function createDatastore(options: DatastoreOptions): Datastore | undefine
     step = takeoverStep(facts)
     metrics.datastoreWaiting.set(step.kind === 'wait' ? 1 : 0)
     if (step.kind === 'wait' && before.kind !== 'wait') log.error({ next: step.next }, step.reason)
-    return perform(step, decidedOn, memory)
+    return perform(step, facts, memory)
   }
   const running = createRunning(lookOnce, log)
 
@@ -260,7 +269,7 @@ export function createDatastore(options: DatastoreOptions): Datastore | undefine
       membership = learned
       running.run()
     },
-    status: () => datastoreStatus(other, last, { isInSync: isInSync(), isReleaseAsked: isAsked(), step, voteWait: voting.wait() }),
+    status: () => datastoreStatus(other, last, { isInSync: isInSync(), facts, step, voteWait: voting.wait() }),
     voting,
     securedUntilMs: () => (place.mayGiveUpMs > 0 ? securedUntilMs(state(), { securedAtMs, lookEveryMs: place.lookEveryMs }) : Infinity),
     isHandedOver: () => last.reading?.role !== 'primary' || heard?.statement.role === 'primary',
