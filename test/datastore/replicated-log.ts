@@ -354,7 +354,7 @@ export class World {
     const decidedOn = agent.membership
     const { releaseAskedIn } = agent.kept
     const step = this.rules.takeoverStep(this.factsOf(place, reading))
-    agent.isOld = step.kind === 'wait' && step.next.startsWith('make it anew')
+    agent.isOld = step.kind === 'wait' && step.next.startsWith('rebuild it')
     if (step.kind === 'settled') agent.kept = { ...agent.kept, settledFence: step.fence }
     if (step.kind === 'released') agent.kept = { ...agent.kept, releasedFence: step.fence }
     if (step.kind === 'act' && !agent.isActing) {
