@@ -12,7 +12,8 @@ export async function testWatchdog(config: string, by: string): Promise<number> 
   const { stateDirectory } = loadConfiguration(config, process.env)
   const tested = async (): Promise<WatchdogTested> => (await readAgent(stateDirectory, '/watchdog-test')) as WatchdogTested
   const now = await tested()
-  if (now.measured)
+  if (now.measured?.isSurvived) print(`${now.measured.at}: no reset came within ${now.measured.afterMs} ms`)
+  else if (now.measured)
     print(`${now.measured.at}: reset ${now.measured.afterMs} ms after the last pet; the watchdog said ${now.measured.timeoutMs} ms`)
   if (now.refusal !== undefined) {
     print(`rejected: ${now.refusal}`)

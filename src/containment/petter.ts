@@ -5,7 +5,7 @@ import type { PetTask, PetReport } from './pet-worker.ts'
 export interface Petter {
   /** False until the thread has begun: whoever opens a device pets it so long. */
   readonly isReady: () => boolean
-  readonly start: (task: PetTask) => void
+  readonly start: (task: PetTask, onCountdown?: (isStuck: boolean) => void) => void
   /** Replaces what was said before; monotonic ms of `nowMs`. */
   readonly allowUntil: (untilMs: number) => void
   /** Resolves when no pet is under way and none will come: only then may the device be closed. */
@@ -32,12 +32,14 @@ export function createPetter({ nowMs, onFailure, onEnd }: PetterOptions): Petter
   let isStopped = false
   let task: PetTask | undefined
   let worker: Worker
+  let reportCountdown: ((isStuck: boolean) => void) | undefined
 
   const begin = (): void => {
     worker = new Worker(program, { workerData: untilNs, execArgv: [] })
     worker.unref()
     worker.on('message', (message: PetReport) => {
       if (message.kind === 'failed') onFailure(message.code)
+      else if (message.kind === 'countdown') reportCountdown?.(message.isStuck)
       else isReady = true
     })
     let cause: unknown = 'no error'
@@ -54,7 +56,8 @@ export function createPetter({ nowMs, onFailure, onEnd }: PetterOptions): Petter
 
   return {
     isReady: () => isReady || isStopped,
-    start: (next) => {
+    start: (next, onCountdown) => {
+      reportCountdown = onCountdown
       task = next
       worker.postMessage(next, [])
     },

@@ -44,4 +44,5 @@ test('a node that is still there says so, and is petted again', async () => {
   clock.nowMs = 25_001
   await vi.waitFor(() => expect(survived).toEqual([25_001]))
   expect(trial.isRunning()).toBe(false)
+  for (const boot of ['boot-1', 'boot-2']) expect(trialOf(boot).trial.measured).toMatchObject({ isSurvived: true })
 })

@@ -11,6 +11,8 @@ export interface MeasuredReset {
   readonly afterMs: number
   /** RFC 3339, by this node's clock. */
   readonly at: string
+  /** The node outlived the test: no reset came. */
+  readonly isSurvived?: true
 }
 
 /** What `roomfence watchdog-test` asks before it asks its operator. */
@@ -61,14 +63,15 @@ export function createWatchdogTrial({ file, bootId, nowMs, isoTime, onSurvived }
       const descriptor = openSync(file, constants.O_WRONLY | constants.O_CREAT | constants.O_DSYNC, 0o600)
       const note = (): void => {
         const afterMs = Math.round(nowMs() - sinceMs)
-        if (afterMs > 2 * timeoutMs + GIVEN_UP_AFTER_MS) {
+        const isSurvived = afterMs > 2 * timeoutMs + GIVEN_UP_AFTER_MS
+        const text = Buffer.alloc(FILE_BYTES, ' ')
+        text.write(JSON.stringify({ timeoutMs, afterMs, at, bootId, ...(isSurvived && { isSurvived }) }))
+        write(descriptor, text, 0, FILE_BYTES, 0, () => {
+          if (!isSurvived) return void setTimeout(note, NOTE_EVERY_MS).unref()
           closeSync(descriptor)
           isRunning = false
-          return onSurvived(afterMs)
-        }
-        const text = Buffer.alloc(FILE_BYTES, ' ')
-        text.write(JSON.stringify({ timeoutMs, afterMs, at, bootId }))
-        write(descriptor, text, 0, FILE_BYTES, 0, () => setTimeout(note, NOTE_EVERY_MS).unref())
+          onSurvived(afterMs)
+        })
       }
       note()
     },
@@ -77,7 +80,14 @@ export function createWatchdogTrial({ file, bootId, nowMs, isoTime, onSurvived }
 
 function readMeasured(file: string, bootId: string): MeasuredReset | undefined {
   try {
-    const { bootId: before, timeoutMs, afterMs, at } = JSON.parse(readFileSync(file, 'utf8')) as MeasuredReset & { readonly bootId: string }
+    const {
+      bootId: before,
+      timeoutMs,
+      afterMs,
+      at,
+      isSurvived,
+    } = JSON.parse(readFileSync(file, 'utf8')) as MeasuredReset & { readonly bootId: string }
+    if (isSurvived) return { timeoutMs, afterMs, at, isSurvived }
     // The same boot: it was never reset.
     return before === bootId || ![timeoutMs, afterMs].every(Number.isSafeInteger) ? undefined : { timeoutMs, afterMs, at }
   } catch {

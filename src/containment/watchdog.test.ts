@@ -153,3 +153,22 @@ describe('a watchdog beside another one', () => {
     expect(openNull({ dev: '1:3', state: 'inactive' })).toThrow(/is inactive after it was opened/)
   })
 })
+
+test.each([
+  ['options', '0x8580', 'only raises an alarm'],
+  ['identity', 'iamt_wdt', 'only raises an alarm'],
+  ['options', '0x8080', 'has no magic close'],
+])('a watchdog with %s %s is refused', (file, value, reason) => {
+  writeFileSync(join(folder, file), `${value}\n`)
+  expect(() => opened()).toThrow(reason)
+})
+
+test.each([
+  ['0x8180', '0'],
+  ['0x8080', '1'],
+])('a watchdog with options %s and nowayout %s outlives the agent, and is used', (options, nowayout) => {
+  writeFileSync(join(folder, 'options'), options)
+  const watchdog = opened(nowayout)
+  watchdog.abandon()
+  expect(watchdog.options).toBe(options)
+})

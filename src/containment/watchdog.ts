@@ -2,6 +2,7 @@
 import { spawnSync } from 'node:child_process'
 import { closeSync, constants, openSync, readFileSync, statSync, writeSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
+import { deviceNumber } from './open-volumes.ts'
 
 export type WatchdogConfiguration =
   | { readonly kind: 'none' }
@@ -17,7 +18,15 @@ export type WatchdogConfiguration =
       readonly timeoutSeconds?: number | undefined
     }
 
-export type WatchdogErrorCode = 'missing' | 'busy' | 'forbidden' | 'timeout-unknown' | 'another' | 'not-openable' | 'timeout-refused'
+export type WatchdogErrorCode =
+  | 'missing'
+  | 'busy'
+  | 'forbidden'
+  | 'timeout-unknown'
+  | 'another'
+  | 'not-openable'
+  | 'timeout-refused'
+  | 'no-reset'
 
 class WatchdogError extends Error {
   readonly code: WatchdogErrorCode
@@ -33,6 +42,10 @@ export interface Watchdog {
   readonly timeoutMs: number
   /** What its driver calls it; undefined where the kernel does not say. */
   readonly identity: string | undefined
+  /** The driver's `WDIOF_*` flags, in hexadecimal; undefined where the kernel does not show them. */
+  readonly options: string | undefined
+  /** Where the kernel shows the seconds left; not every driver has it. */
+  readonly timeLeftFile: string
   /** Of the open device, for the thread that pets. */
   readonly descriptor: number
   /** False with `nowayout`: then only a reboot ends it. */
@@ -69,6 +82,8 @@ export function openWatchdog(configuration: WatchdogConfiguration, setTimeoutOf:
   const folder = dirname(timeoutFile)
   const identity = textOrNone(join(folder, 'identity'))
   refuseAnother(device, folder, identity)
+  const options = textOrNone(join(folder, 'options'))
+  refuseUnreliable(device, folder, identity, options)
   if (timeoutSeconds !== undefined && givenMs !== timeoutSeconds * 1000) setTimeoutOf(device, timeoutSeconds)
   const descriptor = open(device)
   const timeoutMs = timeoutOfOpened(descriptor, configuration, identity)
@@ -90,6 +105,8 @@ export function openWatchdog(configuration: WatchdogConfiguration, setTimeoutOf:
   return {
     timeoutMs,
     identity,
+    options,
+    timeLeftFile: join(folder, 'timeleft'),
     descriptor,
     mayDisarm,
     pet: () => write('\0'),
@@ -148,9 +165,7 @@ function open(device: string): number {
 function refuseAnother(device: string, folder: string, identity: string | undefined): void {
   const stat = statSync(device, { bigint: true, throwIfNoEntry: false })
   if (!stat?.isCharacterDevice()) return
-  const major = ((stat.rdev >> 8n) & 0xfffn) | ((stat.rdev >> 32n) & ~0xfffn)
-  const minor = (stat.rdev & 0xffn) | ((stat.rdev >> 12n) & ~0xffn)
-  const seen = `${major}:${minor}`
+  const seen = deviceNumber(stat.rdev)
   const known = textOrNone(join(folder, 'dev'))
   if (known === seen) return
   throw new WatchdogError(
@@ -158,6 +173,22 @@ function refuseAnother(device: string, folder: string, identity: string | undefi
     `${device} is device ${seen}, but ${folder} is of ${known ?? 'no device'} (${identity ?? 'no identity'}), so its timeout is unknown: ` +
       `set watchdog.device to the host's /dev/${basename(folder)}. A driver without a folder there (ipmi_watchdog) cannot be used`,
   )
+}
+
+const WDIOF_MAGICCLOSE = 0x100
+const WDIOF_ALARMONLY = 0x400
+
+function refuseUnreliable(device: string, folder: string, identity: string | undefined, options: string | undefined): void {
+  const refuse = (why: string): never => {
+    throw new WatchdogError(
+      'no-reset',
+      `${device} (${identity ?? 'no identity'}, options ${options ?? 'unknown'}) ${why}: choose another one from /sys/class/watchdog, or load softdog`,
+    )
+  }
+  // Older kernels do not show the options. Intel AMT's is the alarm-only device that is known to come first on a host.
+  if (identity === 'iamt_wdt' || (Number(options) & WDIOF_ALARMONLY) !== 0) refuse('only raises an alarm, and does not reset the node')
+  if (options !== undefined && (Number(options) & WDIOF_MAGICCLOSE) === 0 && textOrNone(join(folder, 'nowayout')) !== '1')
+    refuse('has no magic close, so it stops when the agent dies')
 }
 
 type SetTimeoutOf = (device: string, seconds: number) => void

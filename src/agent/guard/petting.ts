@@ -1,13 +1,15 @@
 /** The watchdog of this node: opened, petted and closed as the protocol allows. Adapter shell. */
+import { existsSync } from 'node:fs'
 import { watchdogProblem } from '../../config/rules.ts'
 import type { Configuration } from '../../config/schema.ts'
-import { createPetter } from '../../containment/petter.ts'
+import { createPetter, type Petter } from '../../containment/petter.ts'
 import { openWatchdog, type Watchdog } from '../../containment/watchdog.ts'
 import type { Log } from '../../observe/log.ts'
 import type { Metrics } from '../../observe/metrics.ts'
 import { mayCloseWatchdog, mayPetUntilMs } from '../../protocol/running.ts'
 import type { Input, State } from '../../protocol/state.ts'
 import { createTesting, type Testing } from './testing.ts'
+import { resetsAfterMs } from '../../protocol/reset-time.ts'
 
 export interface PettingOptions {
   readonly configuration: Configuration
@@ -24,6 +26,16 @@ export interface PettingOptions {
   readonly verifiedAtMs: () => number
 }
 
+/** For `roomfence check`. */
+interface WatchdogFacts {
+  /** Why none is stated. */
+  readonly problem: string | undefined
+  readonly tooShort: string | undefined
+  readonly mayDisarm: boolean
+  readonly identity?: string | undefined
+  readonly options?: string | undefined
+}
+
 export interface Petting {
   readonly testing: Testing
   /** Sends the thread that pets until when it may, by what is known now. */
@@ -31,8 +43,7 @@ export interface Petting {
   /** Asked at every tick: opens the watchdog as soon as it may be petted. */
   readonly review: () => void
   readonly isArmed: () => boolean
-  /** For `roomfence check`: why none is open, why the open one is too fast, and whether it may be closed. */
-  readonly facts: () => { readonly problem: string | undefined; readonly tooShort: string | undefined; readonly mayDisarm: boolean }
+  readonly facts: () => WatchdogFacts
   /**
    * Gives the watchdog up in good order, which takes a majority; true when it was disarmed, or there is none.
    *
@@ -47,7 +58,7 @@ const PET_EVERY_MS = 500
 const ASK_TO_CLOSE_EVERY_MS = 50
 
 export function createPetting(options: PettingOptions): Petting {
-  const { configuration, nowMs, state, feed, log, metrics, verifiedAtMs, isBlind } = options
+  const { configuration, nowMs, state, log, metrics, verifiedAtMs, isBlind } = options
   let problem = whyUnwanted(options)
   const isWanted = problem === undefined
   const { onFailure, onEnd } = reporterOf(log, metrics)
@@ -73,9 +84,7 @@ export function createPetting(options: PettingOptions): Petting {
       watchdog = opened
       problem = undefined
       limit()
-      petter?.start({ descriptor: opened.descriptor, everyMs: Math.min(PET_EVERY_MS, opened.timeoutMs / 5) })
-      logOpened(opened, configuration, log)
-      feed({ kind: 'watchdog', timeoutMs: opened.timeoutMs })
+      if (petter) startAndState(opened, petter, testing, { ...options, onProblem: (found) => (problem = found) })
     } catch (error) {
       problem = error instanceof Error ? error.message : String(error)
       log.error({ error }, `no watchdog, so no timed proof for this node: ${problem}`)
@@ -95,10 +104,10 @@ export function createPetting(options: PettingOptions): Petting {
       if (mayOpen()) open()
       limit()
       petMeanwhile()
-      metrics.watchdogArmed.set(watchdog ? 1 : 0)
+      metrics.watchdogArmed.set(watchdog && state().process.watchdogMs !== undefined ? 1 : 0)
     },
     isArmed: () => watchdog !== undefined,
-    facts: () => ({ problem, tooShort: tooShort(watchdog, configuration), mayDisarm: watchdog?.mayDisarm !== false }),
+    facts: () => ({ problem, ...factsOf(watchdog, configuration) }),
     leave: async (withinMs, pauseAll) => {
       if (!watchdog) return true
       await untilAllowed(() => mayCloseWatchdog(state()), withinMs, nowMs)
@@ -115,6 +124,41 @@ export function createPetting(options: PettingOptions): Petting {
     stop: () => void petter?.stop(),
   }
 }
+
+/** The time left has a resolution of one second, and half of the timeout must remain as a margin. */
+const SHORTEST_COUNTDOWN_MS = 4_000
+
+/** A watchdog that fails a check is petted but not stated: it might fire after all, and `watchdog-test` needs it open. */
+function startAndState(
+  watchdog: Watchdog,
+  petter: Petter,
+  testing: Testing,
+  options: PettingOptions & { readonly onProblem: (problem: string) => void },
+): void {
+  const { configuration, feed, log, onProblem } = options
+  const { descriptor, timeoutMs, timeLeftFile } = watchdog
+  const { measured } = testing.tested()
+  const stateIt = (isStuck: boolean): void => {
+    if (!isStuck && !measured?.isSurvived) return feed({ kind: 'watchdog', timeoutMs: resetsAfterMs(watchdog, measured) })
+    const problem = isStuck
+      ? 'its time left does not fall: enable the watchdog in the firmware'
+      : 'it did not reset this node in the last test: fix it, then repeat roomfence watchdog-test'
+    log.error(`the watchdog gives no timed proof: ${problem}`)
+    onProblem(problem)
+  }
+  const isChecked = timeoutMs >= SHORTEST_COUNTDOWN_MS && existsSync(timeLeftFile)
+  const countdown = isChecked ? { file: timeLeftFile, withinMs: timeoutMs / 2 } : undefined
+  petter.start({ descriptor, everyMs: Math.min(PET_EVERY_MS, timeoutMs / 5), countdown }, stateIt)
+  logOpened(watchdog, configuration, log)
+  if (!countdown) stateIt(false)
+}
+
+const factsOf = (watchdog: Watchdog | undefined, configuration: Configuration): Omit<WatchdogFacts, 'problem'> => ({
+  tooShort: tooShort(watchdog, configuration),
+  mayDisarm: watchdog?.mayDisarm !== false,
+  identity: watchdog?.identity,
+  options: watchdog?.options,
+})
 
 const tooShort = (watchdog: Watchdog | undefined, { timings }: Configuration): string | undefined =>
   watchdog && watchdogProblem(timings, watchdog.timeoutMs)

@@ -2,7 +2,7 @@
 import { join } from 'node:path'
 import type { Configuration } from '../../config/schema.ts'
 import type { Watchdog } from '../../containment/watchdog.ts'
-import { createWatchdogTrial, type MeasuredReset, type WatchdogTested } from '../../containment/watchdog-trial.ts'
+import { createWatchdogTrial, type WatchdogTested } from '../../containment/watchdog-trial.ts'
 import type { Log } from '../../observe/log.ts'
 import { memberOf } from '../../protocol/membership.ts'
 import { isOut } from '../../protocol/running.ts'
@@ -40,7 +40,7 @@ export function createTesting({ configuration, nowMs, state, feed, log, watchdog
       feed({ kind: 'watchdog', timeoutMs: undefined })
     },
   })
-  if (trial.measured) logMeasured(trial.measured, log)
+  if (trial.measured) log.info(trial.measured, 'the result of the last watchdog test')
   return {
     isRunning: trial.isRunning,
     tested: () => {
@@ -65,15 +65,6 @@ export function createTesting({ configuration, nowMs, state, feed, log, watchdog
       return undefined
     },
   }
-}
-
-/** Drivers round up, and boards take a moment. */
-const TOLERANCE_MS = 1_000
-
-function logMeasured({ timeoutMs, afterMs, at }: MeasuredReset, log: Log): void {
-  const text = `the watchdog reset this node ${afterMs} ms after the last pet, and says ${timeoutMs} ms`
-  if (afterMs <= timeoutMs + TOLERANCE_MS) log.info({ at }, text)
-  else log.error({ at }, `${text}: others count on what it says, so their proofs come too early. Do not use it (watchdog.kind: none)`)
 }
 
 /** A reset costs nothing where all has left: in maintenance, and with what ran there killed. */
