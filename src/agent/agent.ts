@@ -26,7 +26,6 @@ import { explain } from './journal/explain.ts'
 import { createFencesRead } from './queries/fences-read.ts'
 import { createFindMoved } from './peers/find-moved.ts'
 import { runInert, type RunningAgent, UNEXPECTED } from './guard/inert.ts'
-import { isHostStopping } from './guard/host-stopping.ts'
 import { createKeptLog } from './journal/kept-log.ts'
 import { createConditions, createKnownNow } from './known-now.ts'
 import { TICK_MS } from './loop.ts'
@@ -313,28 +312,30 @@ async function startServers(
 }
 
 /** This node's own vote may be missed for its fence: it stays until that is chosen, if anybody is there to choose it. */
-async function leaveWithHost({ loop: { state }, storage, datastore }: Parts, log: Surroundings['log']): Promise<void> {
-  const untilMs = nowMs() + OUT_WITHIN_MS
+async function leaveWithHost({ loop: { state }, storage, datastore, guard }: Parts, log: Surroundings['log']): Promise<void> {
+  // The kubelet needs time to unmount.
+  const withinMs = OUT_WITHIN_MS * (guard.openVolumes().length > 0 ? 2 : 1)
+  const untilMs = nowMs() + withinMs
   const untilDone = async (isDone: () => boolean): Promise<void> => {
     while (!isDone() && nowMs() < untilMs) await sleep(TICK_MS)
   }
   await untilDone(() => isOut(state()) || hasConsented(state()))
+  const restarted = isOut(state()) || hasConsented(state()) ? guard.restartGuests() : undefined
   // Where nobody is left to choose the fence, nobody freezes for this node all the same.
-  const [left] = await Promise.all([storage.leave(Math.max(0, untilMs - nowMs())), untilDone(() => isOut(state()))])
+  const [left] = await Promise.all([storage.leave(Math.max(0, untilMs - nowMs())), untilDone(() => isOut(state())), restarted])
   if (isOut(state())) await untilDone(() => datastore?.isHandedOver() !== false)
   for (const reason of left) log.warn(`a volume is not left in order: ${reason}`)
   if (isOut(state())) log.info('fenced, with nothing left that runs: the host may go')
-  else log.warn(`not fenced within ${OUT_WITHIN_MS} ms: the others do it later, by what this node has said`)
+  else log.warn(`not fenced within ${withinMs} ms: the others do it later, by what this node has said`)
 }
 
 async function stopInOrder(
-  { configuration, isOnHost, self, network: { transport }, opened, keyRing, witness, client, stopping, log, keptLog }: Surroundings,
+  { configuration, self, network: { transport }, opened, keyRing, witness, client, stopping, log, keptLog }: Surroundings,
   parts: Parts,
   { probe, pulse, servers }: Running & { readonly servers: Servers },
 ): Promise<void> {
   const { loop, storage, guard, fences, capacity, datastore, bmcs } = parts
-  // The host agent cannot consent: it sees no pods, and so cannot say that they are killed.
-  const isWithHost = !isOnHost && !configuration.isDryRun && isHostStopping(configuration.stateDirectory, self.bootId)
+  const isWithHost = !configuration.isDryRun && (await guard.isHostStopping())
   log.info(isWithHost ? 'stopping with the host: what runs here is killed, and the others fence this node' : 'stopping: the node runs on')
   loop.feed({ kind: 'leaving', isHostStopping: isWithHost })
   if (isWithHost) await leaveWithHost(parts, log)

@@ -1,5 +1,8 @@
 /** The guard before an agent: real processes in process groups and, where this machine lets us, in a cgroup v2. */
 import { type ChildProcess, spawn } from 'node:child_process'
+import { createSocket } from 'node:dgram'
+import { once } from 'node:events'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -97,6 +100,27 @@ describe('the boot guard', () => {
     await until(() => expect(stateOf(held)).toBe('T'))
     expect(await releaseHeld(settings, asking)).toBe(true)
     expect(await end).toBe('released')
+  })
+
+  test('releases the pods of an unfenced node once no member runs an agent', async () => {
+    const peer = createSocket('udp4').bind(0, '127.0.0.1')
+    await once(peer, 'listening')
+    const addresses = [{ host: '127.0.0.1', port: peer.address().port }]
+    const keepAs = (standing: string) =>
+      keep({ incarnation: 'one', durable: { membership: { members: [{ incarnation: 'one', standing, addresses }] } } })
+    keepAs('voting')
+    const { promise: ready, resolve: onReady } = Promise.withResolvers<void>()
+    const end = runBootGuard({ ...asking, settings, onReady, signal: stopping.signal, probeEveryMs: 20 })
+    await ready
+    const held = startPod('held')
+    await until(() => expect(stateOf(held)).toBe('T'))
+    expect(await Promise.race([end, sleep(1_600, 'holding')])).toBe('holding')
+    keepAs('fenced')
+    peer.close()
+    expect(await Promise.race([end, sleep(1_600, 'holding')])).toBe('holding')
+    keepAs('voting')
+    expect(await end).toBe('abandoned')
+    expect(stateOf(held)).not.toBe('T')
   })
 
   test('lets all go where the agent only watches', async () => {

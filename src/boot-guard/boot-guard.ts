@@ -1,10 +1,10 @@
 /**
  * `roomfence boot-guard`, a unit of the host that is there before the kubelet. After a boot the kubelet starts what is still bound to its node, the agent
  * among it and in no order: what starts before the agent would write without a permit. The guard holds such pods from their first moment, until the agent
- * says that it has taken over. It decides nothing, and needs no key, no network and no API server. Adapter shell.
+ * says that it has taken over. It needs no key and no API server. Adapter shell.
  */
 import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
-import { readdir } from 'node:fs/promises'
+import { readdir, readFile, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { cgroupGrip } from '../containment/cgroup.ts'
@@ -13,9 +13,11 @@ import type { Grip } from '../containment/grip.ts'
 import { processGroupGrip } from '../containment/process-group.ts'
 import { readServing } from '../containment/serving-file.ts'
 import { type Workload, workloadFinder } from '../containment/workloads.ts'
-import { membershipOf } from './membership.ts'
+import { memberAddresses, membershipOf } from './membership.ts'
 import type { BootGuardSettings } from './settings.ts'
 import { watchFolders } from './watch-folders.ts'
+import { BOOT_ID_FILE, guardedBootFile } from './host-facts.ts'
+import { isNoAgentRunning } from './peer-agents.ts'
 
 export interface AgentAnswer {
   readonly isDryRun: boolean
@@ -32,20 +34,33 @@ export interface BootGuardOptions {
   /** The kubelet may start now. */
   readonly onReady: () => void
   readonly signal: AbortSignal
+  /** How often the members are asked whether any agent runs. */
+  readonly probeEveryMs?: number
 }
 
-export type GuardEnd = 'nothing-to-guard' | 'taken-over' | 'released' | 'stopped'
+export type GuardEnd = 'nothing-to-guard' | 'taken-over' | 'released' | 'abandoned' | 'stopped'
 
 const LOOK_EVERY_MS = 250
 const ASK_EVERY_MS = 250
 const PRINT_EVERY_MS = 60_000
+const PROBE_EVERY_MS = 60_000
+const PROBES_UNTIL_ABANDONED = 10
 
 const releaseFile = (stateDirectory: string): string => join(stateDirectory, 'boot-guard', 'released')
 
-export async function runBootGuard({ settings, askAgent, print, onReady, signal }: BootGuardOptions): Promise<GuardEnd> {
+export async function runBootGuard({
+  settings,
+  askAgent,
+  print,
+  onReady,
+  signal,
+  probeEveryMs = PROBE_EVERY_MS,
+}: BootGuardOptions): Promise<GuardEnd> {
   const { stateDirectory } = settings
   const program = join(stateDirectory, 'boot-guard')
   const howToRelease = `To let them run without it, at your own risk: ${program}/node ${program}/roomfence.mjs boot-guard --release`
+  // Only `check` reads it, so a full disk must not stop the guard.
+  await writeFile(guardedBootFile(stateDirectory), await readFile(BOOT_ID_FILE)).catch(() => undefined)
   const membership = membershipOf(stateDirectory)
   if (membership === 'none') {
     print(`nothing to guard: ${stateDirectory} holds no membership`)
@@ -57,6 +72,10 @@ export async function runBootGuard({ settings, askAgent, print, onReady, signal 
   const pods = await heldPods(settings)
   const watch = watchFolders()
   const asking = askOn(askAgent)
+  let vainProbes = 0
+  const probing = setInterval(() => {
+    void isNoAgentRunning(memberAddresses(stateDirectory)).then((isNone) => (vainProbes = isNone ? vainProbes + 1 : 0))
+  }, probeEveryMs)
   print(`pods with shared storage are held until this node's agent has taken over. ${howToRelease}`)
   onReady()
   try {
@@ -74,6 +93,11 @@ export async function runBootGuard({ settings, askAgent, print, onReady, signal 
         print('released by an operator: pods run without a permit until the agent comes')
         return 'released'
       }
+      if (vainProbes >= PROBES_UNTIL_ABANDONED) {
+        await pods.release()
+        print('every member is reachable and none runs an agent: the pods are released, and nothing protects them')
+        return 'abandoned'
+      }
       const begun = await pods.hold()
       for (const { podUid } of begun) print(`pod ${podUid} is held: the agent has not taken over yet`)
       if (performance.now() >= printAtMs && pods.count() > 0) {
@@ -85,6 +109,7 @@ export async function runBootGuard({ settings, askAgent, print, onReady, signal 
     // The host shuts down, or the unit is started anew: what is held stays so, and the agent lets it go.
     return 'stopped'
   } finally {
+    clearInterval(probing)
     asking.stop()
     watch.stop()
   }

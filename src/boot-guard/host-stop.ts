@@ -12,14 +12,32 @@ const WAIT_SECONDS = 30
 const quoted = (text: string): string => `'${text.replaceAll("'", `'\\''`)}'`
 
 /**
- * The file is the agent’s sign that its host goes, too. A container of something else, a test for example, has mounted another state
- * directory.
+ * With `watch`, it runs from the boot on and keeps the marker equal to logind's announcement, which precedes the kubelet's graceful shutdown.
+ * Without an argument, it writes the marker and ends the agent that uses this state directory.
  */
 export const hostStopScript = (stateDirectory: string): string => `#!/bin/sh
 # Written by roomfence. Run by ${HOST_STOP_UNIT} when this host shuts down.
 state=${quoted(stateDirectory)}
-[ "$(systemctl is-system-running)" = stopping ] || exit 0
-cat /proc/sys/kernel/random/boot_id > "$state/host-stopping.new" && mv "$state/host-stopping.new" "$state/host-stopping"
+mark() {
+  cat /proc/sys/kernel/random/boot_id > "$state/host-stopping.new" && mv "$state/host-stopping.new" "$state/host-stopping"
+}
+if [ "$1" = watch ]; then
+  # A soft reboot keeps the boot id.
+  rm -f "$state/host-stopping"
+  logind=org.freedesktop.login1
+  busctl monitor --match "type='signal',interface='$logind.Manager',member='PrepareForShutdown'" | while read -r line; do
+    case $line in *PrepareForShutdown*) ;; *) continue ;; esac
+    # Any client can send the signal, so ask logind itself.
+    case $(busctl get-property $logind /org/freedesktop/login1 $logind.Manager PreparingForShutdown) in
+      'b true') mark ;;
+      'b false') rm -f "$state/host-stopping" ;;
+    esac
+  done
+  exit 0
+fi
+# Older systemd reports "starting" during a shutdown if the boot never finished.
+[ "$(systemctl is-system-running)" = stopping ] || systemctl list-jobs | grep -q ' shutdown.target  *start' || exit 0
+mark
 for process in /proc/[0-9]*; do
   files=$process/root
   [ "$files/var/lib/roomfence" -ef "$state" ] && [ -e "$files/app/roomfence.mjs" ] || continue
@@ -39,12 +57,12 @@ export const hostStopUnit = (stateDirectory: string, kubelets: readonly string[]
 Description=roomfence: the agent hears first that this host shuts down
 ConditionPathExists=${join(stateDirectory, 'boot-guard', 'host-stop')}
 RequiresMountsFor=${stateDirectory}
-After=network-online.target containerd.service crio.service ${kubelets.join(' ')}
+After=network-online.target dbus.service containerd.service crio.service ${kubelets.join(' ')}
 
 [Service]
-Type=oneshot
+Type=simple
 RemainAfterExit=yes
-ExecStart=/bin/true
+ExecStart=-/bin/sh ${join(stateDirectory, 'boot-guard', 'host-stop')} watch
 ExecStop=/bin/sh ${join(stateDirectory, 'boot-guard', 'host-stop')}
 TimeoutStopSec=${WAIT_SECONDS + 10}
 StandardOutput=journal+console

@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import { installBootGuard, UNITS } from './install.ts'
 import { type BootGuardSettings, readSettings } from './settings.ts'
+import { readHostFacts } from './host-facts.ts'
 
 let folder = ''
 let settings: BootGuardSettings
@@ -90,4 +91,34 @@ describe('when the host stops', () => {
       readFileSync('/proc/sys/kernel/random/boot_id', 'utf8'),
     )
   })
+})
+
+test.each([
+  ['a soft reboot left it over', true, '', 'false', false],
+  ['logind announces a shutdown', false, 'Member=PrepareForShutdown', 'true', true],
+  ['logind does not confirm the signal', false, 'Member=PrepareForShutdown', 'false', false],
+])('the shutdown marker when %s', async (_, isLeftOver, signal, property, isMarked) => {
+  await install()
+  const marker = join(settings.stateDirectory, 'host-stopping')
+  if (isLeftOver) writeFileSync(marker, 'this boot')
+  writeFileSync(join(folder, 'busctl'), `#!/bin/sh\nif [ "$1" = monitor ]; then echo ${signal}; else echo b ${property}; fi\n`, {
+    mode: 0o755,
+  })
+  spawnSync('/bin/sh', [installed('host-stop'), 'watch'], { env: { PATH: `${folder}:/usr/bin:/bin` } })
+  expect(existsSync(marker)).toBe(isMarked)
+})
+
+test('sleep is masked unless the host has its own sleep.target, and check learns which', async () => {
+  mkdirSync(join(folder, 'sys/power'), { recursive: true })
+  writeFileSync(join(folder, 'sys/power/state'), 'freeze mem disk\n')
+  const facts = () => readHostFacts(settings.stateDirectory, folder)
+  const target = join(folder, 'units/sleep.target')
+  expect(facts()).toMatchObject({ canSleep: true, bootGuard: 'absent' })
+  await install(join(folder, 'units'))
+  expect(readlinkSync(target)).toBe('/dev/null')
+  expect(facts()).toMatchObject({ canSleep: false, bootGuard: 'installed' })
+  rmSync(target)
+  writeFileSync(target, '[Unit]\n')
+  await install(join(folder, 'units'))
+  expect(facts().canSleep).toBe(true)
 })

@@ -1,5 +1,5 @@
 /** Puts the boot guard on the host: program, settings and units of systemd, in force from the next boot on. Adapter. */
-import { mkdirSync, readdirSync, rmSync, symlinkSync } from 'node:fs'
+import { lstatSync, mkdirSync, readdirSync, readlinkSync, rmSync, symlinkSync } from 'node:fs'
 import { copyFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { replaceContent, replaceFile } from '../disk/replace-file.ts'
@@ -7,6 +7,7 @@ import { HOST_AGENT_UNIT, hostAgentUnit } from './host-agent.ts'
 import { HOST_STOP_UNIT, hostStopScript, hostStopUnit } from './host-stop.ts'
 import { isProgramOnHost, programVersion, versionFileIn } from './program.ts'
 import type { BootGuardSettings } from './settings.ts'
+import { sleepMaskedFile } from './host-facts.ts'
 
 export interface Installation {
   /** As the host has them. */
@@ -79,6 +80,8 @@ export async function installBootGuard({ settings, stateDirectory, unitsDirector
   await replaceContent(join(units, HOST_STOP_UNIT), hostStopUnit(settings.stateDirectory, KUBELETS))
   await replaceContent(join(units, HOST_AGENT_UNIT), hostAgentUnit(settings.stateDirectory, GUARD_UNIT))
   if (unitsDirectory !== undefined) for (const unit of UNITS) enable(unitsDirectory, unit)
+  if (unitsDirectory !== undefined && maskSleep(unitsDirectory)) await replaceContent(sleepMaskedFile(stateDirectory), '')
+  else if (unitsDirectory !== undefined) rmSync(sleepMaskedFile(stateDirectory), { force: true })
   return units
 }
 
@@ -91,4 +94,11 @@ function enable(unitsDirectory: string, unit: string): void {
   mkdirSync(wants, { recursive: true })
   rmSync(join(wants, unit), { force: true })
   symlinkSync(join('..', unit), join(wants, unit))
+}
+
+/** Every kind of sleep requires this target. An administrator's own unit of that name stays. @returns whether it is masked */
+function maskSleep(unitsDirectory: string): boolean {
+  const target = join(unitsDirectory, 'sleep.target')
+  if (!lstatSync(target, { throwIfNoEntry: false })) symlinkSync('/dev/null', target)
+  return lstatSync(target).isSymbolicLink() && readlinkSync(target) === '/dev/null'
 }

@@ -25,3 +25,26 @@ export function membershipOf(stateDirectory: string): KnownMembership {
   if (!read.success) return 'damaged'
   return read.data.durable?.membership ? 'known' : 'none'
 }
+
+const address = z.object({ host: z.string(), port: z.int() })
+export type PeerAddress = z.output<typeof address>
+
+const membersSchema = z.object({
+  incarnation: z.string(),
+  durable: z.object({
+    membership: z.object({ members: z.array(z.object({ incarnation: z.string(), standing: z.string(), addresses: z.array(address) })) }),
+  }),
+})
+
+/** The heartbeat addresses of all members. Empty if they cannot be read, or if this node is fenced: its pods may run elsewhere then. */
+export function memberAddresses(stateDirectory: string): readonly PeerAddress[] {
+  try {
+    const decoded = decodeStateFile(readFileSync(join(stateDirectory, 'protocol', 'protocol.state')))
+    const { incarnation, durable } = membersSchema.parse(decoded.isSound ? decoded.value : undefined)
+    const { members } = durable.membership
+    const isUnfenced = members.some((member) => member.incarnation === incarnation && member.standing !== 'fenced')
+    return isUnfenced ? members.flatMap(({ addresses }) => addresses) : []
+  } catch {
+    return []
+  }
+}

@@ -9,6 +9,8 @@ import { watchServingPods } from './serving-pods.ts'
 import { type Sight, watchSight } from './sight.ts'
 import { watchWorkloads } from './workload-facts.ts'
 import { watchSleep } from '../../containment/sleep.ts'
+import { clearShutdownMarker, isHostStopping } from './host-stopping.ts'
+import { watchStoppedGuests } from './stopped-guests.ts'
 
 export interface Guard extends Pick<Sight, 'blindness'>, Pick<Resetting, 'reboot' | 'lastReset'> {
   readonly watchdog: Petting['testing']
@@ -26,6 +28,9 @@ export interface Guard extends Pick<Sight, 'blindness'>, Pick<Resetting, 'reboot
   readonly pauseAll: Containing['pauseAll']
   /** Gives up the watchdog in good order, which takes a majority; true when it was disarmed, or there is none. */
   readonly leave: (withinMs: number) => Promise<boolean>
+  readonly isHostStopping: () => Promise<boolean>
+  /** Starts the VMs again that the host's shutdown has ended. */
+  readonly restartGuests: () => Promise<void>
   readonly stop: () => void
 }
 
@@ -49,6 +54,13 @@ export function createGuard(options: GuardOptions): Guard {
   })
   const reviewWorkloads = watchWorkloads({ ...options, openVolumes: containing.openVolumes, isBlind: sight.isBlind })
   const timeSlept = watchSleep(options.nowMs)
+  const {
+    client,
+    configuration: { stateDirectory },
+  } = options
+  clearShutdownMarker(stateDirectory)
+  const host = client && { ...options.state().self, client, stateDirectory }
+  const guests = host && watchStoppedGuests(host, options.log)
   return {
     contain: (level) => {
       petting.limit()
@@ -64,6 +76,7 @@ export function createGuard(options: GuardOptions): Guard {
         options.log.error({ sleptMs }, 'this host was suspended, so its permit is void; prevent that with: systemctl mask sleep.target')
       }
       reviewWorkloads()
+      guests?.review()
       petting.review()
       containing.review()
     },
@@ -75,6 +88,8 @@ export function createGuard(options: GuardOptions): Guard {
     openVolumes: containing.openVolumes,
     pauseAll: containing.pauseAll,
     leave: async (withinMs) => petting.leave(withinMs, containing.pauseAll),
+    isHostStopping: async () => host !== undefined && isHostStopping(host),
+    restartGuests: async () => guests?.restart(),
     stop: () => {
       resetting.stop()
       serving.stop()

@@ -1,14 +1,41 @@
-/** Whether this host is being shut down, by a file that the host's own shutdown writes (docs/protocol/operator.md, "Consent"). Adapter. */
-import { readFileSync } from 'node:fs'
+/**
+ * Whether this host is shutting down (docs/protocol/containment.md, "When the host shuts down"). Only positive signs count: a failed liveness
+ * probe also sends SIGTERM, and must cost no VM. Adapter.
+ */
+import { existsSync, readFileSync, rmSync } from 'node:fs'
+import type { KubeClient } from '../../kubernetes/client.ts'
+import { listAt, textAt } from '../../kubernetes/reading.ts'
+import { paths } from '../../kubernetes/resources.ts'
 
-/** In the state directory. It has the id of the boot that ends, so that one which was left over says nothing after it. */
+export interface Host {
+  readonly stateDirectory: string
+  readonly node: string
+  readonly bootId: string
+  readonly client: KubeClient
+}
+
+const ASK_WITHIN_MS = 1_000
+
+/** The host's unit writes the boot id here when logind announces a shutdown, or when systemd stops it. */
 export const hostStoppingFile = (stateDirectory: string): string => `${stateDirectory}/host-stopping`
 
-export function isHostStopping(stateDirectory: string, boot: string): boolean {
+/** A soft reboot keeps the boot id, so an agent must not believe a marker that is older than itself. */
+export const clearShutdownMarker = (stateDirectory: string): void => rmSync(hostStoppingFile(stateDirectory), { force: true })
+
+export function hasShutdownMarker({ stateDirectory, bootId }: Host): boolean {
   try {
-    return readFileSync(hostStoppingFile(stateDirectory), 'utf8').trim() === boot
+    const file = hostStoppingFile(stateDirectory)
+    return existsSync(file) && readFileSync(file, 'utf8').trim() === bootId
   } catch {
-    // Nobody said so: the agent alone ends.
     return false
   }
+}
+
+export async function isHostStopping(host: Host): Promise<boolean> {
+  if (hasShutdownMarker(host)) return true
+  const node = await host.client.get(paths.node(host.node), { signal: AbortSignal.timeout(ASK_WITHIN_MS) }).catch(() => undefined)
+  const isAnnounced = listAt(node, 'status', 'conditions').some(
+    (condition) => textAt(condition, 'type') === 'Ready' && textAt(condition, 'message').includes('node is shutting down'),
+  )
+  return (isAnnounced && textAt(node, 'status', 'nodeInfo', 'bootID') === host.bootId) || hasShutdownMarker(host)
 }

@@ -25,5 +25,8 @@ export const guardOnHost = (node: string, { state, feed }: Pick<GuardOptions, 's
   alive: () => Promise.reject(new Error(WHY)),
   openVolumes: () => [],
   pauseAll: async () => ({ isVerified: false, unverified: [{ podUid: 'node', reason: WHY }], atMs: 0, isSuperseded: false }),
+  // It cannot consent, because it cannot verify a kill.
+  isHostStopping: async () => false,
+  restartGuests: async () => undefined,
   leave: async () => true,
 })

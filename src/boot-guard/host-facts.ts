@@ -1,0 +1,37 @@
+/** What `roomfence check` measures of the host's own safeguards. Adapter. */
+import { existsSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+
+export interface HostFacts {
+  /** The kernel supports sleep, and sleep.target is not known to be masked. */
+  readonly canSleep: boolean
+  /** `installed`: it did not run in this boot. */
+  readonly bootGuard: 'absent' | 'installed' | 'ran'
+  /** Undefined where the kernel has no detector for hard lockups. */
+  readonly panicsOnLockup: boolean | undefined
+}
+
+/** The agent does not see the host's units, so the installer leaves this note each time the pod starts. */
+export const sleepMaskedFile = (stateDirectory: string): string => join(stateDirectory, 'boot-guard', 'sleep-masked')
+
+/** Holds the id of the last boot in which the boot guard ran. */
+export const guardedBootFile = (stateDirectory: string): string => join(stateDirectory, 'boot-guard', 'guarded-boot')
+export const BOOT_ID_FILE = '/proc/sys/kernel/random/boot_id'
+
+function textOf(file: string): string | undefined {
+  try {
+    return readFileSync(file, 'utf8').trim()
+  } catch {
+    return undefined
+  }
+}
+
+export function readHostFacts(stateDirectory: string, root = '/'): HostFacts {
+  const lockup = textOf(join(root, 'proc/sys/kernel/hardlockup_panic'))
+  const idle = existsSync(join(stateDirectory, 'boot-guard', 'node')) ? 'installed' : 'absent'
+  return {
+    canSleep: (textOf(join(root, 'sys/power/state')) ?? '') !== '' && !existsSync(sleepMaskedFile(stateDirectory)),
+    bootGuard: textOf(guardedBootFile(stateDirectory)) === textOf(BOOT_ID_FILE) ? 'ran' : idle,
+    panicsOnLockup: lockup === undefined ? undefined : lockup === '1',
+  }
+}
