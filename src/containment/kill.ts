@@ -13,10 +13,27 @@ export const killAll = (grip: Grip, workloads: readonly Workload[]): Promise<rea
   inTwoSteps(workloads, grip.kill, grip.whyNotGone)
 
 /**
+ * Demotes until a fresh reading shows no Primary. After that it asks again only when a Primary appears, so a slow `drbdsetup` does not reset a
+ * node that is already harmless.
+ */
+export function createDemotion(drbd: Drbd | undefined): () => Promise<readonly Unverified[]> {
+  let isDone = false
+  return async () => {
+    const snapshot = drbd?.snapshot()
+    const hasPrimary = snapshot?.kind === 'known' && snapshot.resources.some(({ role }) => role !== 'Secondary')
+    if (!drbd || (isDone && !hasPrimary)) return []
+    isDone = false
+    const left = await demoteAll(drbd)
+    isDone = left.length === 0
+    return left
+  }
+}
+
+/**
  * One round of demoting what is Primary here, by the role that is read afterwards. It goes on while the killed ones are dying, for a process that waits
  * for a frozen write cannot die before that write has failed.
  */
-export async function demoteAll(drbd: Drbd): Promise<readonly Unverified[]> {
+async function demoteAll(drbd: Drbd): Promise<readonly Unverified[]> {
   const before = await drbd.refresh()
   if (before.kind === 'absent') return []
   if (before.kind === 'unknown') return [{ podUid: 'drbd', reason: `DRBD's state is unknown: ${before.reason}` }]

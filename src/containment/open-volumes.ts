@@ -5,7 +5,7 @@
 import { lstat, readFile, readlink, realpath, stat } from 'node:fs/promises'
 import { basename, dirname, join, relative } from 'node:path'
 import { type Mount, parseMounts, showsMountsIn } from './mounts.ts'
-import { blockVolumeData, driverIn, namesIn, type NodePods, unlessGone, type Workload } from './workloads.ts'
+import { blockVolumeData, driverIn, namesIn, type NodePods, ifPresent, type Workload } from './workloads.ts'
 
 export interface OpenVolume {
   /** The PersistentVolume, or the path of a staged volume. */
@@ -56,7 +56,7 @@ async function currentUses(pods: NodePods, workloads: readonly Workload[], all: 
       const volume = { name: basename(path), podUid }
       const isBlock = basename(dirname(dirname(path))) === 'volumeDevices'
       // Without the mount table, whatever the kubelet has prepared counts as open.
-      if (!isShown && (!isBlock || (await unlessGone(lstat(path), undefined))?.isSymbolicLink() === true))
+      if (!isShown && (!isBlock || (await ifPresent(lstat(path), undefined))?.isSymbolicLink() === true))
         return [{ ...volume, path, device: undefined }]
       if (isBlock) return deviceUse(volume, path)
       return (byPod.get(podUid) ?? [])
@@ -86,7 +86,7 @@ const mountUse = (volume: OpenVolume, { path, device, isWhole, type, isReadOnly 
   isReadOnly || IN_MEMORY.has(type) || DRBD_DEVICE.test(device) ? [] : [{ ...volume, path, device: isWhole ? device : undefined }]
 
 async function deviceUse(volume: OpenVolume, path: string): Promise<readonly Use[]> {
-  const node = await unlessGone(stat(path, { bigint: true }), undefined)
+  const node = await ifPresent(stat(path, { bigint: true }), undefined)
   if (node?.isBlockDevice() !== true) return []
   const device = deviceNumber(node.rdev)
   return DRBD_DEVICE.test(device) ? [] : [{ ...volume, path, device }]
@@ -102,9 +102,9 @@ async function isClosed({ path, device }: Use, current: readonly Use[], sysfs: s
   if ((await namesIn(dirname(path))).includes(basename(path))) return false
   if (device === undefined || current.some((use) => use.device === device)) return true
   const link = join(sysfs, 'dev', 'block', device)
-  const name = basename(await unlessGone(readlink(link), ''))
+  const name = basename(await ifPresent(readlink(link), ''))
   // A file system outlives a lazy unmount, and may be mounted in another namespace.
   for (const type of ['ext4', 'xfs']) if ((await namesIn(join(sysfs, 'fs', type))).includes(name)) return false
-  const [, writes = '0'] = (await unlessGone(readFile(join(link, 'inflight'), 'utf8'), '')).trim().split(/\s+/)
+  const [, writes = '0'] = (await ifPresent(readFile(join(link, 'inflight'), 'utf8'), '')).trim().split(/\s+/)
   return writes === '0'
 }

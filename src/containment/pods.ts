@@ -1,7 +1,7 @@
 /** One look at the pods of this node, and what is done to all of them in it: paused, killed, resumed, or only seen. Adapter. */
 import type { Drbd } from '../storage/drbd/drbdsetup.ts'
 import type { Grip } from './grip.ts'
-import { demoteAll, killAll } from './kill.ts'
+import { createDemotion, killAll } from './kill.ts'
 import { trackKernelWrites } from './kernel-writes.ts'
 import { type KernelFiles, type OpenVolume, openVolumeFinder } from './open-volumes.ts'
 import { pauseAll, resumeAll } from './pause.ts'
@@ -38,6 +38,7 @@ const NOTICE_EACH = 10
 export function podsInGrip(grip: Grip, configuration: ContainmentConfiguration, options: PodsOptions): Pods {
   const { isExempt, isServing, drbd, isFreshBoot = false } = options
   let asked = 0
+  let demote = createDemotion(drbd)
   let open: readonly OpenVolume[] = []
   const findVolumes = openVolumeFinder(configuration, options.kernelFiles)
   const writes = trackKernelWrites(grip, isFreshBoot)
@@ -60,7 +61,7 @@ export function podsInGrip(grip: Grip, configuration: ContainmentConfiguration, 
       if (!isCurrent()) return []
       const paused = await pauseAll(grip, found, drbd)
       await writes.noteUnstarted(found)
-      const running = wanted === 'paused' ? paused : await killAndDemote(grip, found, drbd)
+      const running = wanted === 'paused' ? paused : (await Promise.all([killAll(grip, found), demote()])).flat()
       open = await volumesOf(found, hasProcesses)
       if (!isCurrent()) return []
       const contained = [...running, ...writes.pending(open).map(stillOpen)]
@@ -70,6 +71,7 @@ export function podsInGrip(grip: Grip, configuration: ContainmentConfiguration, 
     },
     thaw: async (mayResume) => {
       writes.onResume()
+      demote = createDemotion(drbd)
       try {
         const found = await workloads()
         if (found.length > 0) await grip.survey()
@@ -100,6 +102,3 @@ const stillOpen = ({ name, podUid = 'node' }: OpenVolume): Unverified => ({
   reason: `${name} is open: the kernel can still write to it`,
   waitsFor: 'volume',
 })
-
-const killAndDemote = async (grip: Grip, found: readonly Workload[], drbd: Drbd | undefined): Promise<readonly Unverified[]> =>
-  (await Promise.all([killAll(grip, found), drbd === undefined ? [] : demoteAll(drbd)])).flat()

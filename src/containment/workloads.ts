@@ -127,7 +127,7 @@ async function isOfStatefulSet(directory: string, podUid: string): Promise<boole
 /** A uid names cgroups and files below: nothing else than letters, digits and dashes may pass. Static pods have 32 hex digits, others a UUID. */
 const isUid = (name: string): boolean => /^[A-Za-z0-9][A-Za-z0-9-]{0,63}$/.test(name)
 
-export const namesIn = (path: string): Promise<readonly string[]> => unlessGone(readdir(path), [])
+export const namesIn = (path: string): Promise<readonly string[]> => ifPresent(readdir(path), [])
 
 interface Beginning {
   readonly text: string
@@ -136,7 +136,7 @@ interface Beginning {
 
 /** Never more of a file than that, whoever wrote it. Empty where it is gone. */
 const beginningOf = (path: string, mostBytes: number): Promise<Beginning> =>
-  unlessGone(readBeginning(path, mostBytes), { text: '', isWhole: true })
+  ifPresent(readBeginning(path, mostBytes), { text: '', isWhole: true })
 
 async function readBeginning(path: string, mostBytes: number): Promise<Beginning> {
   const file = await open(path)
@@ -149,7 +149,7 @@ async function readBeginning(path: string, mostBytes: number): Promise<Beginning
 }
 
 /** Pods come and go while they are listed. */
-export async function unlessGone<T>(reading: Promise<T>, gone: T): Promise<T> {
+export async function ifPresent<T>(reading: Promise<T>, gone: T): Promise<T> {
   try {
     return await reading
   } catch (error) {
