@@ -43,8 +43,8 @@ export const mutations: readonly LineMutation[] = [
     ],
     'order-stateful-after-vms-then-the-rest': ["clearSteps(cleared, ['control'])", "clearSteps(cleared, ['control', 'stateful'])"],
     'jobs-fail-before-they-go': ['return hasEnded ? [clear] : [fail, { ...clear, needs: key }]', 'return [clear]'],
-    'transaction-idempotent': ['!lease.released && proofs', 'proofs'],
-    'kubevirt-leases-need-the-proof': ["&& proofs.node(lease.node as CommittedFence['nodes'][number]).isProved", ''],
+    'transaction-idempotent': ['!lease.released && isOff', 'isOff'],
+    'kubevirt-leases-need-the-proof': ["&& isOff(proofs.node(lease.node as CommittedFence['nodes'][number]))", ''],
     'resumed-at-every-write': ['return hasEnded ? [clear]', 'return hasEnded ? []'],
     'blocked-immune-first': [
       'steps: immunitySteps(verdicts.filter(',

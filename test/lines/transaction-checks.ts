@@ -50,7 +50,7 @@ export const transactionLines: readonly Line<Room>[] = [
       )
       for (const node of status?.nodes ?? [])
         expect(node).toMatchObject({
-          proof: 'killed',
+          proof: 'power',
           bootId: expect.stringMatching(/./) as string,
           uid: expect.stringMatching(/./) as string,
         })

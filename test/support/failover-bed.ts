@@ -30,7 +30,7 @@ export const testClock: FailoverClock = {
 }
 
 export const allProved: Proofs = {
-  node: () => ({ isProved: true, proof: { kind: 'killed' } }),
+  node: () => ({ isProved: true, proof: { kind: 'power' } }),
   workload: () => ({ isProved: true, proof: { kind: 'storage' } }),
 }
 

@@ -137,10 +137,10 @@ function failoverOf(
   const ask = <Question extends keyof StorageAnswers>(question: Question, driver: string): StorageAnswers[Question] | undefined =>
     answers.find((one) => one.drivers.includes(driver) && one[question] !== undefined)?.[question]
   const proofs: Proofs = {
-    node: (node) => proofOfNode(state(), node, clock.nowMs()),
+    node: (node, scope) => proofOfNode(state(), node, clock.nowMs(), scope),
     workload: (node, resources, drivers = []) => {
-      const ofNode = proofs.node(node)
-      const ofDrbd = proofOfWorkload(ofNode, storageFacts(), resources)
+      const ofNode = proofs.node(node, drivers.length > 0 ? 'kernel' : 'workloads')
+      const ofDrbd = proofOfWorkload(proofs.node(node), storageFacts(), resources)
       if (ofNode.isProved || drivers.length === 0) return ofDrbd
       return proofOfClosed(
         ofNode,

@@ -1,5 +1,6 @@
 /** What the failover asks about a fenced node: whether it has stopped, and whether the data of what it ran is elsewhere (docs/protocol/proofs.md and P4). */
 import type { NodeId } from '../../protocol/ids.ts'
+import type { ProofScope } from '../../protocol/proof.ts'
 import type { YesOrNo } from '../../protocol/yes-or-no.ts'
 
 /** Why it is known that a node, or what it ran, writes no more. */
@@ -17,7 +18,7 @@ export type ProofAnswer = YesOrNo<'isProved', { readonly proof: Proof }, { reado
 
 export interface Proofs {
   /** The whole node has stopped: timed, killed, power or human. */
-  node(node: NodeId): ProofAnswer
+  node(node: NodeId, scope?: ProofScope): ProofAnswer
   /**
    * The node's proof, else `storage` for exactly these DRBD resources (a PV's `csi.volumeHandle`), and `network` for all volumes of these CSI drivers.
    */

@@ -20,7 +20,7 @@ export type ProofNeeded =
   /** Nothing of it can be harmed by a second copy. */
   | { readonly kind: 'none' }
   /** At most one may run, or it can write storage that DRBD does not freeze. */
-  | { readonly kind: 'node'; readonly why: string }
+  | { readonly kind: 'node'; readonly why: string; readonly scope?: 'kernel' }
   /** Its shared storage is DRBD, or of drivers that refuse fenced nodes: storage that it cannot write is proof enough. */
   | { readonly kind: 'storage'; readonly resources: readonly string[]; readonly drivers: readonly string[] }
 
@@ -203,11 +203,13 @@ const isReadOnly = (volume: PersistentVolumeView): boolean =>
  * Storage that cannot be looked up is taken for the worst.
  */
 function proofNeeded(pod: PodView, podClass: PodClass, storage: SharedStorage, config: FailoverConfig): ProofNeeded {
-  if (storage.unknown.length > 0) return { kind: 'node', why: `no volume is known for claim ${storage.unknown.join(', ')}` }
+  if (storage.unknown.length > 0)
+    return { kind: 'node', scope: 'kernel', why: `no volume is known for claim ${storage.unknown.join(', ')}` }
   const { drbdDrivers, closedDrivers = [] } = config
   const other = storage.volumes.find(({ driver, handle }) => handle === '' || ![...drbdDrivers, ...closedDrivers].includes(driver))
-  if (other !== undefined) return { kind: 'node', why: `its storage (${other.driver}) is not DRBD` }
-  if (mayServeStorage(pod)) return { kind: 'node', why: 'it is privileged and has the devices of its node: it may serve storage to others' }
+  if (other !== undefined) return { kind: 'node', scope: 'kernel', why: `its storage (${other.driver}) is not DRBD` }
+  if (mayServeStorage(pod))
+    return { kind: 'node', scope: 'kernel', why: 'it is privileged and has the devices of its node: it may serve storage to others' }
   if (storage.volumes.length > 0) {
     const [ofDrbd, others] = [true, false].map((isDrbd) => storage.volumes.filter(({ driver }) => drbdDrivers.includes(driver) === isDrbd))
     const drivers = new Set(others?.map(({ driver }) => driver))

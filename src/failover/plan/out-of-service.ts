@@ -32,6 +32,8 @@ export interface OutOfService {
   readonly eligible: readonly string[]
   /** What keeps each other node in service. */
   readonly waitingFor: ReadonlyMap<string, string>
+  /** Nodes that stay in service while their kubelet releases volumes. The fence stays open, because the kubelet may still die. */
+  readonly releasing: ReadonlySet<string>
   /** So long at most what stays on a node is still given to become immune, since all else is ready there; undefined when nothing is waited for. */
   readonly dueInMs: number | undefined
 }
@@ -55,6 +57,7 @@ export function outOfServiceNodes(
     if (!waitingFor.has(node)) waitingFor.set(node, reason)
   }
   const vulnerable = new Map<string, string>()
+  const releasing = new Set<string>()
   const deletesPodsBy = snapshot.medik8s?.deletesPodsBy
   for (const verdict of verdicts) {
     const { pod, classified } = verdict
@@ -79,9 +82,12 @@ export function outOfServiceNodes(
     const volume = snapshot.volumes.get(attachment.persistentVolume)
     const node = attachment.nodeName as CommittedFence['nodes'][number]
     const isDrbd = volume !== undefined && volume.handle !== '' && config.drbdDrivers.includes(volume.driver)
-    const answer = isDrbd ? proofs.workload(node, [volume.handle]) : proofs.node(node)
+    const answer = isDrbd ? proofs.workload(node, [volume.handle]) : proofs.node(node, 'kernel')
     if (!answer.isProved) blocks(node, `volume ${attachment.persistentVolume} is attached: ${answer.reason}`)
+    // The taint makes Kubernetes detach a volume that is still mounted. A kubelet that is alive unmounts it first, which is always safe.
+    else if (!isDrbd && answer.proof.kind === 'killed' && snapshot.nodes.get(node)?.isReady === true) releasing.add(node)
   }
+  for (const node of releasing) blocks(node, 'its kubelet is alive, and releases its volumes itself')
   let dueInMs: number | undefined
   for (const [node, reason] of vulnerable) {
     const leftMs = LONGEST_IMMUNITY_MS - ageMs(`immunity ${node}`)
@@ -89,7 +95,7 @@ export function outOfServiceNodes(
     if (isDue) dueInMs = Math.min(dueInMs ?? Infinity, leftMs)
     blocks(node, reason)
   }
-  return { eligible: committed.nodes.filter((node) => snapshot.nodes.has(node) && !waitingFor.has(node)), waitingFor, dueInMs }
+  return { eligible: committed.nodes.filter((node) => snapshot.nodes.has(node) && !waitingFor.has(node)), waitingFor, releasing, dueInMs }
 }
 
 /** Kubernetes would evict it, if not now then in five minutes. DaemonSet and static pods are not its to evict. */

@@ -3,6 +3,7 @@ import { describe, expect, test } from 'vitest'
 import { exampleInput, exampleLauncher, examplePod } from '../../../test/support/failover-examples.ts'
 import type { PlanInput } from './plan-input.ts'
 import { type Plan, planFailover } from './plan.ts'
+import { allProved } from '../../../test/support/failover-bed.ts'
 
 const steps = (plan: Plan): readonly string[] => plan.stages.flatMap((stage) => stage.steps.map(({ key }) => key))
 const recordOf = (plan: Plan, node: string) => plan.status.nodes.find(({ name }) => name === node)
@@ -31,7 +32,7 @@ describe('a node that says that it was un-fenced after the fence', () => {
   }))
 
   test('has nothing done to it, and the other nodes do not wait for it', () => {
-    const plan = planFailover(inputOf('57', { pods: onBoth, leases }, ['one']))
+    const plan = planFailover({ ...inputOf('57', { pods: onBoth, leases }, ['one']), proofs: allProved })
     expect(steps(plan)).toEqual([
       'taint b2 fenced',
       'taint b2 node.kubernetes.io/out-of-service',

@@ -160,13 +160,14 @@ describe('a plan', () => {
     expect(outOfService(plan)).toEqual(['b1'])
   })
 
-  test("releases a leader Lease only with the proof of its holder's node", () => {
+  test("releases a leader Lease only when its holder's node is proved off", () => {
     const leases = [{ uid: 'l', name: 'kcm', namespace: 'kube-system', resourceVersion: '1', holder: 'b1_5f', renewTime: '' }]
     const released = (proof: ProofAnswer) =>
       steps(planFailover(exampleInput({ snapshot: { leases }, proofs: { node: () => proof, workload: () => never } }))).filter(
         (step) => step.kind === 'release-lease',
       ).length
-    expect([released(never), released({ isProved: true, proof: { kind: 'killed' } })]).toEqual([0, 1])
+    const proofs = [{ kind: 'killed' }, { kind: 'timed', sinceMs: 0 }, { kind: 'power' }, { kind: 'human', by: 'ada' }] as const
+    expect([released(never), ...proofs.map((proof) => released({ isProved: true, proof }))]).toEqual([0, 0, 0, 1, 1])
   })
 
   test('sets a Job pod Failed before it deletes it, and the delete needs that', () => {

@@ -65,7 +65,7 @@ export function planFailover(given: PlanInput): Plan {
     leases,
     volumeAttachments: attachments.left,
     unplaced: unplaced.all,
-    isOpen: attachments.isYoung || unplaced.isYoung,
+    isOpen: attachments.isYoung || unplaced.isYoung || attachments.left.some(({ node }) => outOfService.releasing.has(node)),
     overtaken,
     ageMs,
   })

@@ -78,7 +78,7 @@ function proofOf({ pod, proofNeeded }: ClassifiedPod, proofs: Proofs): ProofAnsw
     case 'none':
       return 'none-needed'
     case 'node':
-      return proofs.node(pod.nodeName as NodeId)
+      return proofs.node(pod.nodeName as NodeId, proofNeeded.scope)
     case 'storage':
       return proofs.workload(pod.nodeName as NodeId, proofNeeded.resources, proofNeeded.drivers)
     default:

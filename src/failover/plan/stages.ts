@@ -10,6 +10,7 @@ import type { PlanInput } from './plan-input.ts'
 import { byPriority, type PodVerdict } from './pod-verdict.ts'
 import type { Snapshot } from './snapshot.ts'
 import type { Stage, Step } from './steps.ts'
+import type { ProofAnswer } from '../fence/proofs.ts'
 
 /** What was found out before, from which the stages follow. */
 export interface Findings {
@@ -81,10 +82,13 @@ const outOfServiceSteps = ({ snapshot }: PlanInput, { eligible }: Findings): rea
       why: 'every storage workload on it has its proof',
     }))
 
+/** Containment leaves static pods and Deployments running, so a leader outlives every other proof. Its Lease expires by itself. */
+const isOff = (answer: ProofAnswer): boolean => answer.isProved && (answer.proof.kind === 'power' || answer.proof.kind === 'human')
+
 const leaseSteps = ({ proofs }: PlanInput, { leases, overtaken }: Findings): readonly Step[] =>
   leases
     .filter((lease) => !overtaken.has(lease.node))
-    .filter((lease) => !lease.released && proofs.node(lease.node as CommittedFence['nodes'][number]).isProved)
+    .filter((lease) => !lease.released && isOff(proofs.node(lease.node as CommittedFence['nodes'][number])))
     .map((lease) => ({
       kind: 'release-lease',
       key: `lease ${fullName(lease)} ${lease.holder}`,

@@ -1,13 +1,13 @@
 /** What the failover asks before it moves anything: whether a node, or what it ran, has stopped, and whether the data is here. Pure. */
 import type { DataGate, ProofAnswer } from '../../../failover/fence/proofs.ts'
 import type { NodeId } from '../../../protocol/ids.ts'
-import { nodeProof } from '../../../protocol/proof.ts'
+import { nodeProof, type ProofScope } from '../../../protocol/proof.ts'
 import type { State } from '../../../protocol/state.ts'
 import type { YesOrNo } from '../../../protocol/yes-or-no.ts'
 import { dataGate, type StorageFacts, storageProof } from './storage-proof.ts'
 
-export function proofOfNode(state: State, node: NodeId, nowMs: number): ProofAnswer {
-  const proof = nodeProof(state, node, nowMs)
+export function proofOfNode(state: State, node: NodeId, nowMs: number, scope?: ProofScope): ProofAnswer {
+  const proof = nodeProof(state, node, nowMs, scope)
   if (!proof.isProved)
     return {
       isProved: false,

@@ -1,0 +1,147 @@
+import { describe, expect, it } from 'vitest'
+import { ackedBy, type Agent, type AgentOptions, agent, fencing, first, sent } from '../../test/support/protocol-states.ts'
+import { incarnation } from './ids.ts'
+import type { WorkloadFacts } from './process.ts'
+import { hasPermit, mayCloseWatchdog, mayPetUntilMs } from './running.ts'
+import { statementOf } from './step.ts'
+
+const peers = ['a1', 'a2', 'b2']
+const current = { ...first, format: 3 }
+
+function nodeWith(facts: Partial<WorkloadFacts>, options: AgentOptions): Agent {
+  const made = agent('b1', options)
+  made.give({ kind: 'workloads', facts: { ...made.state.process.workloads, ...facts } }, 0)
+  return made
+}
+
+function withVolumes(membership = current): Agent {
+  const made = nodeWith({ hasOpenVolumes: true }, { durable: { membership } })
+  made.give({ kind: 'watchdog', timeoutMs: 5_000 }, 0)
+  ackedBy(made, peers, 0)
+  return made
+}
+
+/** Runs for a minute without acks and without a verified containment. */
+function runAlone(made: Agent, isUnmounting = true, fromMs = 100) {
+  let lastPetMs: number | undefined
+  let resetMs: number | undefined
+  for (let atMs = fromMs; atMs < 60_000; atMs += 100) {
+    made.give({ kind: 'tick' }, atMs)
+    made.give({ kind: 'contained', level: made.state.process.containment.target, isVerified: false, isUnmounting }, atMs)
+    if (mayPetUntilMs(made.state, atMs, atMs) > atMs) lastPetMs = atMs
+    if (made.effects.splice(0).some(({ kind }) => kind === 'reboot')) resetMs ??= atMs
+  }
+  return { lastPetMs, resetMs }
+}
+
+const withoutGrace = { lastPetMs: 4_900, resetMs: 7_100 }
+
+describe('a node with open volumes', () => {
+  it('pets its watchdog for the grace period after its permit, then resets itself', () => {
+    expect(runAlone(withVolumes())).toEqual({ lastPetMs: 24_800, resetMs: 24_900 })
+  })
+
+  it('has the same time after its fence, and states no kill', () => {
+    const made = withVolumes()
+    made.hear('a1', { kind: 'learn', membership: fencing(current, 'b1') }, 50)
+    expect(runAlone(made).resetMs).toBe(20_000)
+    expect(statementOf(made.state, 60_000).killedEpoch).toBe(-1)
+  })
+
+  it('has no grace period before format 3', () => {
+    expect(runAlone(withVolumes({ ...first, format: 2 }))).toEqual(withoutGrace)
+  })
+
+  it('has no grace period when something else fails', () => {
+    expect(runAlone(withVolumes(), false)).toEqual(withoutGrace)
+  })
+
+  it('has no grace period when only earlier heartbeats were acked', () => {
+    const made = agent('b1', { durable: { membership: current } })
+    made.give({ kind: 'watchdog', timeoutMs: 5_000 }, 0)
+    ackedBy(made, peers, 0)
+    made.give({ kind: 'workloads', facts: { ...made.state.process.workloads, hasOpenVolumes: true } }, 10)
+    ackedBy(made, peers, 20)
+    expect(runAlone(made)).toEqual(withoutGrace)
+  })
+
+  it('gets time for its first permit after a boot, but pets nothing', () => {
+    expect(runAlone(nodeWith({ hasOpenVolumes: true }, { boot: 'boot2' }))).toEqual({ lastPetMs: undefined, resetMs: 20_000 })
+  })
+
+  it('gives no consent and keeps its watchdog when its host shuts down before the unmount', () => {
+    const made = withVolumes()
+    made.give({ kind: 'leaving', isHostStopping: true }, 100)
+    made.give({ kind: 'contained', level: 'kill', isVerified: false, isUnmounting: true }, 200)
+    ackedBy(made, peers, 1_000)
+    expect(statementOf(made.state, 1_000)).toMatchObject({ killedEpoch: -1, watchdogMs: 5_000 })
+    expect(mayCloseWatchdog(made.state)).toBe(false)
+  })
+
+  it('has neither permit nor grace period after a suspend, whatever acks were queued', () => {
+    const made = withVolumes()
+    made.give({ kind: 'woke' }, 100)
+    ackedBy(made, peers, 100)
+    expect(hasPermit(made.state, 100)).toBe(false)
+    expect(runAlone(made)).toEqual({ lastPetMs: undefined, resetMs: 2_200 })
+  })
+})
+
+it.each([
+  ['kill', fencing(first, 'b1')],
+  ['consent', first],
+])('a %s of an earlier boot is stated only after it was verified again', (_, membership) => {
+  const made = agent('b1', { boot: 'boot2', durable: { membership, killedEpoch: 1 } })
+  expect(sent(made.give({ kind: 'tick' }, 100), 'heartbeat')[0]).toMatchObject({ statement: { killedEpoch: -1 } })
+  made.give({ kind: 'contained', level: 'kill', isVerified: true }, 200)
+  expect(statementOf(made.state, 200).killedEpoch).toBe(1)
+})
+
+describe('a blind node', () => {
+  const rebooted = ({ state: { durable } }: Agent): Agent => nodeWith({ isBlind: true }, { boot: 'boot3', durable })
+
+  it('resets itself after a reboot behind a link cut, because peers may hold its earlier watchdog statement', () => {
+    const made = rebooted(withVolumes())
+    ackedBy(made, ['b2'], 0)
+    expect(runAlone(made, false).resetMs).toBe(5_000)
+  })
+
+  it('stays up once a majority has acked that it has no watchdog, also in later boots', () => {
+    const made = nodeWith({ isBlind: true }, { boot: 'boot2' })
+    ackedBy(made, peers, 0)
+    expect(runAlone(made, false).resetMs).toBeUndefined()
+    expect(runAlone(rebooted(made), false).resetMs).toBeUndefined()
+    expect(statementOf(made.state, 60_000)).toMatchObject({ watchdogMs: undefined, killedEpoch: -1 })
+  })
+
+  it.each([
+    ['stays up if it never stated a watchdog', first, undefined],
+    [
+      'resets itself if an earlier incarnation may have stated one',
+      { ...first, members: first.members.map((one) => ({ ...one, incarnation: incarnation('old') })) },
+      5_000,
+    ],
+  ])('%s', (_, membership, resetMs) => {
+    const made = nodeWith({ isBlind: true }, { isDiskEmpty: true })
+    made.give({ kind: 'genesis', membership }, 0)
+    made.give({ kind: 'tick' }, 0)
+    expect(runAlone(rebooted(made), false).resetMs).toBe(resetMs)
+  })
+
+  it('stays up while its workloads are held, and states no kill', () => {
+    const made = nodeWith(
+      { isBlind: true, areHeld: true },
+      { boot: 'boot2', durable: { membership: fencing(first, 'b1'), killedEpoch: 1 } },
+    )
+    expect(runAlone(made, false).resetMs).toBeUndefined()
+    expect(statementOf(made.state, 60_000).killedEpoch).toBe(-1)
+  })
+
+  it('saves the end of its withdrawal before it states a watchdog again', () => {
+    const made = agent('b1', { durable: { isWatchdogWithdrawn: true } })
+    made.isDiskStuck = true
+    made.give({ kind: 'watchdog', timeoutMs: 5_000 }, 0)
+    expect(sent(made.give({ kind: 'tick' }, 0), 'heartbeat')).toEqual([])
+    expect(made.state.durable.isWatchdogWithdrawn).toBe(false)
+  })
+})
