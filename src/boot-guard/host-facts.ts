@@ -4,7 +4,7 @@ import { join } from 'node:path'
 
 export interface HostFacts {
   /** The kernel supports sleep, and sleep.target is not known to be masked. */
-  readonly canSleep: boolean
+  readonly maySleep: boolean
   /** `installed`: it did not run in this boot. */
   readonly bootGuard: 'absent' | 'installed' | 'ran'
   /** Undefined where the kernel has no detector for hard lockups. */
@@ -30,7 +30,7 @@ export function readHostFacts(stateDirectory: string, root = '/'): HostFacts {
   const lockup = textOf(join(root, 'proc/sys/kernel/hardlockup_panic'))
   const idle = existsSync(join(stateDirectory, 'boot-guard', 'node')) ? 'installed' : 'absent'
   return {
-    canSleep: (textOf(join(root, 'sys/power/state')) ?? '') !== '' && !existsSync(sleepMaskedFile(stateDirectory)),
+    maySleep: (textOf(join(root, 'sys/power/state')) ?? '') !== '' && !existsSync(sleepMaskedFile(stateDirectory)),
     bootGuard: textOf(guardedBootFile(stateDirectory)) === textOf(BOOT_ID_FILE) ? 'ran' : idle,
     panicsOnLockup: lockup === undefined ? undefined : lockup === '1',
   }
