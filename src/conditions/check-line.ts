@@ -1,17 +1,17 @@
-/** A line of `roomfence check`: what it is asked about, and what it finds. Pure. */
+/** One line of `roomfence check` and its findings. Pure. */
 import type { Advice } from '../protocol/advice.ts'
 
 export interface CheckFinding extends Advice {
-  /** A warning costs time or an operator later; a failure keeps roomfence from its work. */
+  /** A warning may delay a later failover. A failure prevents roomfence from working. */
   readonly level: 'warn' | 'fail'
 }
 
-/** About what this agent knows, or about the cluster before there are agents. */
+/** The subject is the agent's knowledge or, for `check --pre`, the cluster. */
 export interface CheckLine<Subject> {
   readonly group: 'this node' | 'membership' | 'other nodes' | 'surroundings' | 'storage' | 'rooms' | 'nodes' | 'configuration'
   /** What is true when nothing is found. */
   readonly claim: string
-  /** A number that is worth knowing then. */
+  /** A measurement that is printed when the check passes. */
   readonly detail?: (known: Subject) => string
   readonly findings: (known: Subject) => readonly CheckFinding[]
 }

@@ -25,43 +25,42 @@ export interface Known extends LossFacts {
   readonly underWay: readonly string[]
   readonly blockedFailovers: readonly OperatorNeed[]
   readonly returns: readonly RecordedReturn[]
-  /** Why the agent does not see the pods of its node; undefined: it does. */
+  /** Why the agent cannot see the pods of its node, if it cannot. */
   readonly blindness: string | undefined
   /** Volumes that a pause of this node does not stop. */
   readonly openVolumes: readonly string[]
   readonly isArmed: boolean
   readonly watchdog: WatchdogFacts
-  /** When the wall clock was last set instead of slewed; undefined: not since the agent began. */
+  /** The last step of the wall clock since the agent started. */
   readonly clockStep: ClockStep | undefined
   readonly api: Pick<ApiReachability, 'isReachable' | 'failure'>
-  /** Admission policies that are not in force; undefined: nobody could say yet. */
+  /** Undefined until the policies have been read. */
   readonly missingPolicies: readonly string[] | undefined
-  /** Of those that the agents use; undefined: nobody was asked. */
+  /** Only `roomfence check` reads this. */
   readonly lackingRights?: readonly string[] | undefined
-  /** Whether this host can run the agent itself; absent: nobody looked. */
+  /** Whether the host can run the agent without a pod. Only `roomfence check` reads this. */
   readonly hasHostAgent?: boolean
   /** A room that fell silent together with the witness, and when. */
   readonly witnessLostWith: { readonly room: string; readonly atMs: number } | undefined
-  /** Nodes that run VMs or pods of StatefulSets and are no members. Only the agent that counts pods knows them. */
+  /** Non-members that run VMs or StatefulSet pods. Only the coordinator knows them. */
   readonly unguarded: readonly string[]
   readonly storage: StorageStatus
-  /** Of the other nodes, and why this agent could not have one switch off its node. */
+  /** The power switches of the other nodes. */
   readonly bmcs: readonly { readonly node: string; readonly problem: string | undefined }[]
-  /** Why the storage of a driver in `networkFence` could not be closed to a node; undefined: this agent does not read it. */
+  /** Why a network fence would fail. Undefined if this agent does not read the addresses. */
   readonly unnamedClients: readonly string[] | undefined
-  /** Storages that may choose a room by themselves, and which they prefer: `none`, or undefined where nobody has said it. */
+  /** The preferred room of each array: a room, `none`, or undefined if it is not configured. */
   readonly arrays: readonly { readonly driver: string; readonly prefers: string | undefined }[]
   /** Heartbeat paths of this node, and when each peer was last heard on each: `peer path`. */
   readonly paths: readonly string[]
   readonly heardOnMs: ReadonlyMap<string, number>
-  /** Since when no packet as large as one gets has come back, by `peer path`. */
+  /** Since when full-size probes have gone unanswered, keyed by `peer path`. */
   readonly unansweredSinceMs: ReadonlyMap<string, number>
   readonly clockRates: ReadonlyMap<string, ClockRate>
-  /** When a packet with a key that this agent does not have last came; -Infinity: never. */
+  /** When a packet with an unknown key last arrived, or -Infinity. */
   readonly otherKeyAtMs: number
 }
 
-/** What is known of this node's watchdog beside whether it is open. */
 interface WatchdogFacts {
   /** Why none is open. */
   readonly problem: string | undefined
@@ -76,6 +75,6 @@ interface ClockStep {
   readonly byMs: number
 }
 
-/** Others that are not fenced. */
+/** The other unfenced members. */
 export const peersOf = ({ state }: Known): readonly Member[] =>
   (state.durable.membership?.members ?? []).filter(({ node, standing }) => node !== state.self.node && standing !== 'fenced')

@@ -1,4 +1,4 @@
-/** What `roomfence check` says: each line judged, as text, and as the command's exit code. Pure. */
+/** The results, text and exit code of `roomfence check`. Pure. */
 import type { CheckLine, CheckFinding } from './check-line.ts'
 import { findingsOf } from './condition.ts'
 import type { Known } from './known.ts'
@@ -9,7 +9,7 @@ export interface CheckResult {
   readonly id?: string
   readonly group: CheckLine<unknown>['group']
   readonly claim: string
-  /** Only of what passes; else empty. */
+  /** Empty unless the check passes. */
   readonly detail: string
   readonly outcome: 'pass' | CheckFinding['level']
   readonly findings: readonly CheckFinding[]
@@ -29,7 +29,7 @@ export const checkAll = (known: Known): readonly CheckResult[] =>
     return judged(type.check ? [{ ...type.check, findings }] : [], known).map((result) => ({ id: type.id, ...result }))
   })
 
-/** What would keep this node from its part, whatever the others do: `roomfence init` asks before there is a membership. */
+/** The failed checks of this node alone. `roomfence init` asks for them before a membership exists. */
 export const failingHere = (known: Known): readonly string[] =>
   checkAll(known)
     .filter(({ group, outcome }) => group === 'this node' && outcome === 'fail')
@@ -51,5 +51,5 @@ export function checkText(results: readonly CheckResult[]): string {
   return `${groups.flat().join('\n')}\n${count('pass')} pass, ${count('warn')} warn, ${count('fail')} fail\n`
 }
 
-/** 0: all pass or warn; 1: one fails. That the check could not run is 2. */
+/** Exit code 2 is reserved for a check that could not run. */
 export const exitCodeOf = (results: readonly CheckResult[]): number => (results.some(({ outcome }) => outcome === 'fail') ? 1 : 0)

@@ -1,14 +1,13 @@
-/** Whether the way to the witness leads through another room, by what fell silent together. Nothing is decided by it. Pure. */
+/** Notices when the witness and another room fall silent together. This only causes a warning. Pure. */
 import { isHeard } from '../protocol/contact.ts'
 import type { State } from '../protocol/state.ts'
 import { isWitnessInReach } from '../protocol/witness-view.ts'
 import type { Known } from './known.ts'
 
-/** So long a room is silent before it is judged: the witness is asked less often than nodes are heard. */
+/** The witness is polled less often than heartbeats arrive, so wait before comparing them. */
 const SETTLED_MS = 10_000
 
 export interface WitnessWay {
-  /** Asked often. */
   readonly review: (state: State, nowMs: number) => void
   readonly lostWith: () => Known['witnessLostWith']
 }
@@ -24,7 +23,7 @@ export function createWitnessWay(): WitnessWay {
       const byRoom = Map.groupBy(others, ({ room }) => room)
       const isSilent = (room: string): boolean =>
         [...byRoom].some(([name, members]) => name === room && members.every(({ node }) => !isHeard(state, node, nowMs)))
-      // Who hears nobody at all is cut off itself.
+      // A node that hears nobody is itself isolated.
       if (isSilent(state.self.room) || !byRoom.has(state.self.room)) return silentSinceMs.clear()
       for (const room of byRoom.keys()) {
         if (!isSilent(room)) {
@@ -36,7 +35,7 @@ export function createWitnessWay(): WitnessWay {
         if (nowMs - sinceMs < SETTLED_MS) continue
         const isAnswering = isWitnessInReach(state, nowMs)
         if (isAnswering && lostWith?.room === room) lostWith = undefined
-        // One that was away before says nothing of the way.
+        // A witness that was already unreachable says nothing about the route.
         if (!isAnswering && state.process.witness.answeredAtMs > sinceMs - SETTLED_MS) lostWith = { room, atMs: sinceMs }
       }
     },

@@ -1,6 +1,6 @@
 /**
- * One program to a directory. The lock is a socket in it on which the holder listens: whoever may not write there cannot take it, it counts in every network
- * and process namespace that has the directory, and nobody answers on it any more when its process has ended. A `lock` file names the holder for operators.
+ * An exclusive lock on a directory. The holder listens on a Unix socket in it. This needs write permission, works across namespaces, and
+ * ends with the process. A `lock` file names the holder for operators.
  */
 import { randomBytes } from 'node:crypto'
 import { closeSync, linkSync, openSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
@@ -34,15 +34,12 @@ const isAnswered = (address: string): Promise<boolean> =>
       socket.destroy()
       resolve(true)
     })
-    // Any other error is that of a holder who stands still, and has too many who wait for an answer.
+    // Any other error means that the holder is stalled and its backlog is full.
     socket.on('error', (error) => resolve(!NOBODY.has(errnoOf(error) ?? '')))
   })
 const NOBODY: ReadonlySet<string> = new Set(['ECONNREFUSED', 'ENOENT'])
 
-/**
- * Several may find at once that the last holder has ended, and each then puts its socket in the place of the one before. Whoever may still do so has listened
- * since before that, so it is seen here.
- */
+/** Several processes may find a dead holder at once and replace its socket. Each of them listens before it does so, which makes it visible here. */
 async function mayOthersTakeIt(directory: string, addressOf: (name: string) => string): Promise<boolean> {
   const others = readdirSync(directory).filter((name) => /^lock-.*\.sock$/.test(name))
   return (await Promise.all(others.map((name) => isAnswered(addressOf(name))))).includes(true)
@@ -74,7 +71,7 @@ export async function lockDirectory(directory: string, onWanted: () => void = ()
     own = inodeOf(join(directory, mine))
     const isFree = isLinked(join(directory, mine), socketFile)
     if (!isFree && (await isAnswered(addressOf(LOCK)))) throw inUse()
-    // Left over by a process that has ended.
+    // The socket belongs to a process that has ended.
     if (!isFree) renameSync(join(directory, mine), socketFile)
     else rmSync(join(directory, mine))
     if ((await mayOthersTakeIt(directory, addressOf)) || inodeOf(socketFile) !== own) throw inUse()
@@ -90,7 +87,7 @@ export async function lockDirectory(directory: string, onWanted: () => void = ()
   return {
     release: () =>
       new Promise((resolve) => {
-        // Not another's, who took the directory when it was moved here.
+        // Do not remove the socket of a process that has taken the lock since.
         if (inodeOf(socketFile) === own) for (const file of [holderFile, socketFile]) removeIfAllowed(file)
         held.close(() => resolve())
       }),
@@ -99,7 +96,7 @@ export async function lockDirectory(directory: string, onWanted: () => void = ()
 
 const inodeOf = (file: string): number | undefined => statSync(file, { throwIfNoEntry: false })?.ino
 
-/** False: there is one already. */
+/** Returns false if the target exists. */
 function isLinked(from: string, to: string): boolean {
   try {
     linkSync(from, to)

@@ -1,4 +1,4 @@
-/** What can be wrong with state on disk; each error names the file and the next step. */
+/** Errors of the state on disk. Each names the file and a next step. */
 
 /**
  * `locked`: another live program holds the directory. `lost`: there was a file and it is gone. `corrupt`: its bytes are not what was written.

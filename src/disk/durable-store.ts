@@ -13,7 +13,7 @@ import { DurableError, type DurableErrorCode, errnoOf, refusedBySystem } from '.
 import { type Disk, realDisk, syncPath } from './replace-file.ts'
 import { decodeStateFile, encodeStateFile } from './state-file.ts'
 
-/** `empty`: this directory never had a value. `damaged`: it had one that cannot be read, and `isReplaceable` says that the next may take its place. */
+/** `empty`: no value was ever saved. `damaged`: the value is unreadable, and `isReplaceable` allows overwriting it. */
 export type Loaded<T> =
   | { readonly kind: 'empty' }
   | { readonly kind: 'damaged'; readonly error: DurableError }
@@ -23,13 +23,11 @@ export interface DurableStore<T> {
   /** What was on disk when the store was opened. */
   readonly loaded: Loaded<T>
   /**
-   * Resolves once `value`, or one that was saved after it, is on disk for good. While one is written the newest of the others waits, and stands for
-   * them: a slow disk never falls further behind than that. After a rejection one of the values before or this one is on disk, whole; saving again is safe.
-   *
-   * @throws DurableError `no-space`, `denied` or `io`.
+   * Resolves when this value or a later one is durable. During a write only the newest value waits, so a slow disk builds no backlog. After
+   * a DurableError, a complete value is still on disk and a retry is safe.
    */
   save(value: T): Promise<void>
-  /** Waits for saves under way and gives the directory free. */
+  /** Waits for pending saves and releases the lock. */
   close(): Promise<void>
 }
 
@@ -91,16 +89,16 @@ interface Files {
 }
 
 export interface DurableOptions<T> {
-  /** Made when it is missing, for its owner alone. */
+  /** Created with owner-only access if it is missing. */
   readonly directory: string
   readonly name: string
-  /** The value from its JSON; throws when that is not one. */
+  /** Throws if the JSON is invalid. */
   readonly parse: (value: unknown) => T
-  /** The value as JSON, where it is none itself. */
+  /** Needed for values that are not plain JSON. */
   readonly asJson?: (value: T) => unknown
-  /** Who has nothing but this loses no promise: what cannot be read is `damaged`, and no error. */
+  /** The value contains no promise, so an unreadable file is reported as `damaged` instead of an error. */
   readonly isReplaceable?: boolean
-  /** Somebody else tries to open it. */
+  /** Called when another process tries to open the store. */
   readonly onWanted?: () => void
   readonly disk?: Disk
 }

@@ -1,8 +1,8 @@
-/** Puts a file in the place of another one, for whoever reads it after a power loss. Adapter. */
+/** Replaces a file atomically and durably. Adapter. */
 import { type FileHandle, open, rename, writeFile } from 'node:fs/promises'
 import { dirname } from 'node:path'
 
-/** The seams through which a test makes the disk fail. */
+/** Tests replace these calls to inject disk failures. */
 export interface Disk {
   open(file: string, flags: string, mode: number): Promise<Pick<FileHandle, 'writeFile' | 'sync' | 'close'>>
   rename(from: string, to: string): Promise<void>
@@ -20,11 +20,7 @@ export async function syncPath(path: string, disk: Disk): Promise<void> {
   }
 }
 
-/**
- * Whatever happens, there is the old one or the new one, whole. Renamed without being synced, it is empty after a power loss within half a minute.
- *
- * @param write makes the new one where it is told to
- */
+/** A power loss leaves either the old or the new file. Without the sync before the rename, it could leave an empty one. */
 export async function replaceFile(file: string, write: (aside: string) => Promise<void>, disk = realDisk): Promise<void> {
   const aside = `${file}.new`
   await write(aside)
@@ -33,6 +29,5 @@ export async function replaceFile(file: string, write: (aside: string) => Promis
   await syncPath(dirname(file), disk)
 }
 
-/** @param mode of the new file */
 export const replaceContent = (file: string, content: string | Uint8Array, mode = 0o666): Promise<void> =>
   replaceFile(file, async (aside) => writeFile(aside, content, { mode }))

@@ -22,7 +22,7 @@ export type DecodedStateFile =
   | { readonly isSound: true; readonly generation: number; readonly value: unknown }
   | { readonly isSound: false; readonly reason: string }
 
-/** Total: any bytes at all are a value or what is wrong with them. */
+/** Never throws: any input gives a value or a reason. */
 export function decodeStateFile(bytes: Buffer): DecodedStateFile {
   const torn = (reason: string): DecodedStateFile => ({ isSound: false, reason })
   if (bytes.length === 0) return torn('the file is empty')
@@ -35,7 +35,7 @@ export function decodeStateFile(bytes: Buffer): DecodedStateFile {
   const body = bytes.subarray(end + 1)
   const generation = Number(match[2])
   if (body.length !== Number(match[3])) return torn(`it should have ${match[3]} bytes after its header and has ${body.length}`)
-  // Written the one way numbers are written: `007` would pass a looser check of flipped bits.
+  // Require the canonical spelling, so that a damaged header such as `007` does not pass.
   if (header !== `${MAGIC} ${FORMAT} ${generation} ${body.length} ${checksum(generation, body)}`) return torn('its checksum does not match')
   try {
     return { isSound: true, generation, value: JSON.parse(body.toString('utf8')) }

@@ -1,7 +1,4 @@
-/**
- * Connections to one HTTP server, of which there may be several behind its address, and some of them dead. Where a connection takes long, a further one is
- * tried beside it, and the first that is made counts. Adapter.
- */
+/** A connection pool for an address with several servers, some of which may be dead. Slow connection attempts race against new ones. Adapter. */
 import { Agent as PlainAgent } from 'node:http'
 import { Agent as SecureAgent } from 'node:https'
 import { connect as connectPlain, isIP, type Socket } from 'node:net'
@@ -12,18 +9,18 @@ export interface Tls {
   readonly cert?: Buffer
   readonly key?: Buffer
   readonly serverName?: string
-  /** Any certificate will do. */
+  /** Accept any certificate. */
   readonly isUnverified?: boolean
 }
 
 export interface ConnectionsOptions {
   /** `https://host:port` or `http://host:port`. */
   readonly server: string
-  /** Others that do the same, the best first; where there are any, `server` itself is not used. Asked for each new connection. */
+  /** Equivalent servers in order of preference, read for each new connection. If there are any, `server` is not used. */
   readonly servers?: (() => readonly string[]) | undefined
-  /** Asked for each new connection, so that an authority or a certificate that is replaced is used at once. */
+  /** Read for each new connection, so that new certificates apply at once. */
   readonly tls: () => Tls
-  /** What was idle for so long is closed; undefined: kept for as long as the server keeps it. */
+  /** Idle connections are closed after this time. By default, the server decides. */
   readonly idleMs?: number
   /** False: one connection for each request. */
   readonly isKept?: boolean
@@ -31,22 +28,22 @@ export interface ConnectionsOptions {
 
 export interface Connections {
   readonly agent: PlainAgent
-  /** Closes what nobody uses now, where other servers are wanted than before. */
+  /** Closes idle connections if the list of servers has changed. */
   readonly review: () => void
-  /** Closes what nobody uses now: one of them was silent. */
+  /** Closes idle connections after one of them did not answer. */
   readonly forgetIdle: () => void
   readonly close: () => void
 }
 
 const MOST_CONNECTIONS = 48
 const MOST_IDLE = 8
-/** None is given up before that: a server that is overloaded takes seconds, and would never be reached by who begins anew each time. */
+/** An overloaded server needs seconds to accept, so earlier attempts are kept this long. */
 const CONNECT_MS = 10_000
-/** After the first try, and after the second one. The first is many times what a connection takes between two rooms, TLS included. */
+/** The delays before the second and third attempt. The first is many times a normal TLS handshake between rooms. */
 const TRY_ANOTHER_MS = [500, 1_500] as const
-/** All at once would have to be made anew, which is the last thing that an overloaded server needs. */
+/** Reconnecting everything often would harm an overloaded server. */
 const FORGET_EVERY_MS = 10_000
-/** Who listens to a server that has lost its power hears nothing of that. The system asks after so long, and ten times more, a second apart. */
+/** A power loss does not close a connection. TCP keep-alive probes after this time, and then ten times at one-second intervals. */
 const ASK_SILENT_AFTER_MS = 10_000
 
 type Connected = (error: Error | undefined, socket?: Socket) => void
@@ -55,7 +52,7 @@ export function createConnections({ server, servers = () => [], tls, idleMs, isK
   const isSecure = server.startsWith('https:')
   let forgottenAtMs = -Infinity
   const wasSilent = (): boolean => performance.now() - forgottenAtMs < FORGET_EVERY_MS
-  /** Each further try goes to the next one. The best one is not the first that is tried right after a silence: it was most likely that one's. */
+  /** Each attempt uses the next server. Right after a timeout, start with the second one, because the first probably failed. */
   const begin = (tries: number): Socket => {
     const all = servers()
     const url = new URL(all[(tries + (wasSilent() ? 1 : 0)) % all.length] ?? server)
@@ -66,7 +63,7 @@ export function createConnections({ server, servers = () => [], tls, idleMs, isK
   const agent = new (isSecure ? SecureAgent : PlainAgent)({
     keepAlive: isKept,
     maxSockets: isKept ? MOST_CONNECTIONS : Infinity,
-    // Those that are closed soon are all kept until then: calls in a burst end together, and each of the next ones would shake hands anew.
+    // Keep all short-lived connections, or each burst of calls would repeat its handshakes.
     maxFreeSockets: idleMs === undefined ? MOST_IDLE : MOST_CONNECTIONS,
     scheduling: 'lifo',
     ...(idleMs === undefined ? {} : { timeout: idleMs }),
@@ -116,7 +113,7 @@ const optionsOf = ({ ca, cert, key, serverName, isUnverified }: Tls, host: strin
   ALPNProtocols: ['http/1.1'],
 })
 
-/** The first that is made; the others are closed. Rejects with the last error when all have failed. */
+/** Resolves with the first connection and closes the others. Rejects with the last error if all fail. */
 function connect(begin: (tries: number) => Socket, readyEvent: 'connect' | 'secureConnect'): Promise<Socket> {
   return new Promise((resolve, reject) => {
     const trying = new Set<Socket>()

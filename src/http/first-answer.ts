@@ -1,18 +1,18 @@
-/** A read that is asked again where nobody answers: one of several servers behind an address may have died with its room. Adapter. */
+/** Repeats an unanswered read, because one of the servers behind an address may have died with its room. Adapter. */
 
-/** As long as an API server takes for most reads. Who is slower is asked twice at most, and its first answer still counts. */
+/** Most reads finish within this time. A slower server gets the request twice, and its first answer is still used. */
 const ASK_AGAIN_MS = 1_000
 const MOST_ASKED = 2
 
 interface Question<T> {
-  /** Calls `begun` when the answer begins: from then on nobody else is asked. */
+  /** Must call `begun` when the answer starts, which prevents the repetition. */
   readonly ask: (signal: AbortSignal, begun: () => void) => Promise<T>
-  /** Before it is asked again: what was silent is not to be used again. */
+  /** Called before the repetition, to drop the silent connections. */
   readonly onSilence: () => void
   readonly signal: AbortSignal
 }
 
-/** Resolves with the first answer and gives the other question up. Rejects as soon as none can come any more. */
+/** Resolves with the first answer and aborts the other request. Rejects when no request is left. */
 export async function firstAnswer<T>({ ask, onSilence, signal }: Question<T>): Promise<T> {
   const asked: AbortController[] = []
   let timer: NodeJS.Timeout | undefined

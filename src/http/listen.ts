@@ -1,4 +1,4 @@
-/** Where a server listens: for IPv4 and IPv6 alike, or for IPv4 alone on a host that has nothing else. Adapter. */
+/** Listens on IPv4 and IPv6, or on IPv4 alone if the host has no IPv6. Adapter. */
 import type { AddressInfo, Server } from 'node:net'
 
 export interface ListenOptions {

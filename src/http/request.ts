@@ -13,7 +13,7 @@ export interface HttpRequest {
 export interface HttpAnswer {
   readonly status: number
   readonly header: (name: string) => string | undefined
-  /** Rejects beyond so many bytes (`LongAnswerError`), or when nothing of it comes for a while. */
+  /** Rejects with `LongAnswerError` above `mostBytes`, or if the body stalls. */
   readonly text: (mostBytes?: number) => Promise<string>
   readonly chunks: AsyncIterable<Uint8Array>
 }
@@ -21,7 +21,7 @@ export interface HttpAnswer {
 /** The rest of the answer was not read. */
 export class LongAnswerError extends Error {}
 
-/** Between two parts of an answer that has begun. */
+/** The longest gap between two chunks of a body. */
 const IDLE_MS = 5_000
 
 /** Resolves when the headers have arrived. `signal` aborts the request and the reading of its body. Redirects are not followed. */

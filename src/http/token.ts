@@ -2,9 +2,9 @@
 import { readFile } from 'node:fs/promises'
 
 export interface Token {
-  /** What was read last, at once; only before the first reading has ended does it wait for the disk, and no longer than `limitMs`. */
+  /** Returns the cached token. Only the first call waits for the disk, for at most `limitMs`. */
   readonly current: (limitMs: number) => Promise<string>
-  /** Reads it now: what was shown was refused. */
+  /** Reads the file again after the token was refused. */
   readonly again: (limitMs: number) => Promise<string>
 }
 
@@ -35,7 +35,7 @@ export function tokenIn(file: string): Token {
     current: async (limitMs) => {
       const isOld = performance.now() - readAtMs > READ_EVERY_MS
       if (known === undefined) return within(read(), limitMs)
-      // What cannot be read now is shown as it was: the witness says whether it is still good.
+      // If the file is unreadable, keep the old token and let the server judge it.
       if (isOld) read().catch(() => undefined)
       return known
     },

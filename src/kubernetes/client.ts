@@ -8,7 +8,7 @@ import { createTurns } from './turns.ts'
 
 export interface KubeClientOptions {
   readonly credentials: Credentials
-  /** API servers of the same cluster, the best first, in place of the one that the credentials name; none: that one. */
+  /** API servers in order of preference. If there are none, the server from the credentials is used. */
   readonly servers?: (() => readonly string[]) | undefined
   /** Longest wait for one answer, body included. */
   readonly timeoutMs?: number
@@ -20,7 +20,7 @@ export interface KubeClientOptions {
 export interface CallOptions {
   readonly timeoutMs?: number
   readonly signal?: AbortSignal
-  /** Asked in the moment in which the call is sent, each time that it is: false, and it is not (`unavailable`). */
+  /** Checked right before each attempt. If it is false, the call fails with `unavailable`. */
   readonly may?: () => boolean
 }
 
@@ -29,22 +29,22 @@ export interface PatchOptions extends CallOptions {
 }
 
 export interface ListOptions<T> extends CallOptions {
-  /** What is kept of each item: the rest is garbage before the next page is read. `undefined` leaves an item out. */
+  /** Reduces each item before the next page is read. Undefined drops the item. */
   readonly project: (object: unknown) => T | undefined
   readonly labelSelector?: string
   readonly fieldSelector?: string
-  /** Items a page. */
+  /** Items per page. */
   readonly limit?: number
 }
 
 export interface Listed<T> {
   readonly items: readonly T[]
-  /** Where a watch goes on. */
+  /** The version from which a watch continues. */
   readonly resourceVersion: string
 }
 
 export interface DeleteOptions extends CallOptions {
-  /** The object that is meant: another one of the same name answers 409. */
+  /** A precondition: another object with the same name causes a 409. */
   readonly uid: string
   readonly gracePeriodSeconds?: number
 }
@@ -72,7 +72,7 @@ export interface KubeClient {
   putSubresource(path: string, body: unknown, options?: CallOptions): Promise<void>
   /** GET /readyz: resolves when the API server can serve, storage included. */
   probe(options?: CallOptions): Promise<void>
-  /** The lines of a watch. `openTimeoutMs` is for the first byte of the answer only; whoever reads watches for silence. */
+  /** The lines of a watch. `openTimeoutMs` covers only the first byte; the reader must detect later silence. */
   lines(pathWithQuery: string, signal: AbortSignal, openTimeoutMs?: number): AsyncGenerator<string, void, undefined>
   close(): void
 }
@@ -86,23 +86,20 @@ interface Call {
 }
 
 /**
- * Whoever may make pods can fill each with a megabyte, and a page of those would take the memory of the agent that reads it. One object always fits: etcd takes
- * 1.5 MB, of which JSON makes six times as much at worst.
+ * A page of megabyte-sized pods could exhaust the agent's memory. One object always fits: etcd allows 1.5 MB, which is at most six times as
+ * much in JSON.
  */
 const LONGEST_ANSWER = 10 * 1024 * 1024
 const TOO_LONG = 'TooLong'
-/** The API server answers a delete with the whole object, which nobody here reads. One that has no such form answers with all of it. */
+/** Avoids receiving the whole deleted object. A server without this format falls back to it. */
 const METADATA_ONLY = 'application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1,application/json'
-/** The pods of each node of a lost room are listed at the same moment, and a page of a hundred takes some megabytes until it is projected. */
+/** The pods of all lost nodes are listed at once, and each page takes some megabytes before it is reduced. */
 const MOST_PAGES_AT_ONCE = 4
 const DEFAULT_TIMEOUT_MS = 10_000
 const PROBE_TIMEOUT_MS = 2_000
 const WRITES_IDLE_MS = 1_000
 
-/**
- * What is given up here is given up by the server as well, counted from when it came there (`timeout` of every request, kube-apiserver's
- * WithRequestDeadline): a write must not be done when nobody counts on it any more (docs/protocol/permit.md).
- */
+/** Passes the time limit to the server, so that it abandons a write that the agent has given up (docs/protocol/permit.md). */
 function withDeadline(call: Call, limitMs: number): Call {
   if (call.method === 'GET') return call
   return { ...call, path: `${call.path}${call.path.includes('?') ? '&' : '?'}timeout=${Math.ceil(limitMs)}ms` }
@@ -112,10 +109,10 @@ export function createKubeClient(options: KubeClientOptions): KubeClient {
   const credentials = { ...options.credentials, servers: options.servers }
   const ways: Ways = {
     reads: createConnections(credentials),
-    // A write is sent once and waits out its deadline: never on a connection whose other end may have died since it was last used.
+    // A write is sent only once, so it must not use an old connection whose server may have died.
     writes: createConnections({ ...credentials, idleMs: WRITES_IDLE_MS }),
   }
-  // Watches keep their connections to themselves, or they would use up those of the calls.
+  // Watches have their own pool, so that they cannot exhaust the connections for calls.
   const watches = createConnections({ ...credentials, isKept: false })
 
   const inTurn = createTurns(MOST_PAGES_AT_ONCE)
@@ -161,7 +158,7 @@ export function createKubeClient(options: KubeClientOptions): KubeClient {
   }
 }
 
-/** One call, sent again where that is certain to be no second one: on a closed kept-alive connection, and with the credentials read again. */
+/** Retries only if the first attempt had no effect: after a closed keep-alive connection, or with new credentials. */
 async function send({ credentials, userAgent }: KubeClientOptions, { through, call, signal, may }: Sending): Promise<HttpAnswer> {
   through.review()
   const attempt = async (isRefused: boolean): Promise<HttpAnswer> => {
@@ -234,12 +231,12 @@ async function textOf(options: KubeClientOptions, ways: Ways, call: Call, callOp
 
 interface Limited {
   readonly signal: AbortSignal
-  /** The time was up. */
+  /** Whether the time limit has passed. */
   readonly isOver: () => boolean
   readonly end: () => void
 }
 
-/** Nothing is left of it after `end`. Of `AbortSignal.timeout` a timer is, for the whole time, and thousands of calls have one each. */
+/** Unlike `AbortSignal.timeout`, this frees its timer at `end`, which matters with thousands of calls. */
 function limited(limitMs: number, asked: AbortSignal | undefined): Limited {
   const controller = new AbortController()
   let isOver = false
@@ -306,7 +303,7 @@ async function listPages<T>(getPage: (path: string) => Promise<unknown>, path: s
   }
 }
 
-/** Undefined: fewer items are to be asked for. */
+/** Undefined means that the page size must be reduced. */
 async function unlessTooLong(reading: Promise<unknown>, limit: number): Promise<ListPage | undefined> {
   try {
     return (await reading) as ListPage

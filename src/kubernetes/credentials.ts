@@ -1,8 +1,6 @@
 /**
- * Where the API server is and who we are there: from a kubeconfig file or the pod's service account.
- *
- * Measured (Node 24, this machine): all of `@kubernetes/client-node` costs 830 ms and 93 MB resident, its `config.js` 440 ms and 87 MB, its
- * `config_types.js` 4 ms and 6 MB. So its types and parsers are used, and its `KubeConfig` only where a kubeconfig needs a credential plugin.
+ * The API server's address and credentials, from a kubeconfig or the service account. Loading all of `@kubernetes/client-node` costs about
+ * 90 MB, so only its parsers are used, and its `KubeConfig` only for credential plugins.
  */
 import { existsSync, readFileSync, statSync } from 'node:fs'
 import { delimiter } from 'node:path'
@@ -23,7 +21,7 @@ export class CredentialsError extends Error {
 export interface Credentials {
   /** For example `https://10.0.0.1:6443`, without a slash at the end. */
   readonly server: string
-  /** As the files say now: clusters replace their authority, and nodes their certificates, while we run. */
+  /** Follows the files, because authorities and certificates are rotated at run time. */
   tls(): Tls
   /** The value of the Authorization header now; `isRefused` after a 401, because a projected token is replaced while we run. */
   authorization(isRefused: boolean): Promise<string | undefined>
@@ -51,7 +49,7 @@ export function serviceAccountCredentials(
   }
 }
 
-/** Of who has no account: every call fails, and none is sent. */
+/** Every call with these credentials fails before it is sent. */
 export const noCredentials = (why: string): Credentials => ({
   server: 'https://localhost',
   tls: () => ({}),
@@ -63,7 +61,7 @@ interface FromFiles<T> {
   readonly files: readonly string[]
 }
 
-/** What `read` makes of some files, made again when they change. What cannot be read then, as it is just being written, leaves it as it was. */
+/** Calls `read` again when its files change. If that fails, the last value is kept. */
 function keptUpToDate<T>(read: () => FromFiles<T>): () => T {
   let kept = read()
   let stamp = stampOf(kept.files)
@@ -74,7 +72,7 @@ function keptUpToDate<T>(read: () => FromFiles<T>): () => T {
       kept = read()
       stamp = now
     } catch {
-      // Asked again with the next connection.
+      // The next connection tries again.
     }
     return kept.value
   }
@@ -237,7 +235,7 @@ function tokenFile(path: string): Credentials['authorization'] {
   let token: string | undefined
   let usesLeft = 0
   return async (isRefused) => {
-    // 100 uses of one reading: cheap, and a token that was replaced is picked up long before the old one ends.
+    // Rereading every 100 uses is cheap, and finds a new token long before the old one expires.
     if (token === undefined || isRefused || usesLeft-- <= 0) {
       token = readBytes(path, 'the service account token').toString('utf8').trim()
       usesLeft = 100

@@ -1,7 +1,7 @@
-/** A client for work that only some may do, at times: whether they may is asked in the moment in which each write is sent. */
+/** A client that checks the right to write immediately before each write. */
 import type { KubeClient, PatchOptions } from './client.ts'
 
-/** Reads stay as they are; a write is refused as `unavailable` while `may` answers no, so that it is tried again or given up like any other. */
+/** While `may` is false, writes fail with `unavailable`. Reads are not affected. */
 export function guardedWrites(client: KubeClient, may: () => boolean): KubeClient {
   const guarded = (options: PatchOptions | undefined): PatchOptions => ({ ...options, may })
   return {

@@ -1,4 +1,4 @@
-/** Reading of JSON as the API server gives it: every field may be missing, and then there is an empty text or list in its place. Pure. */
+/** Reads API objects leniently: a missing field gives an empty string or list. Pure. */
 
 /** Loose view of JSON: every step may be missing. */
 interface Loose {

@@ -1,4 +1,4 @@
-/** What a pod asks of its node, and Kubernetes' quantities as numbers. Pure. */
+/** The resource requests of a pod. Pure. */
 import { listAt, textAt } from './reading.ts'
 
 /**
@@ -36,7 +36,7 @@ const suffixes: { readonly [suffix: string]: number } = {
   Pi: 2 ** 50,
 }
 
-/** A Kubernetes quantity (`250m`, `2Gi`) as a number; 0 for what is none. */
+/** Parses a quantity such as `250m` or `2Gi`. Invalid input gives 0. */
 export function quantity(text: string): number {
   const match = /^([0-9.]+(?:e[0-9]+)?)([a-zA-Z]*)$/.exec(text)
   const factor = suffixes[match?.[2] ?? '']

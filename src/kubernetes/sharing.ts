@@ -1,9 +1,9 @@
-/** Equal parts of many objects, kept once. Pure. */
+/** Deduplicates equal parts of many objects. Pure. */
 
-/** The part itself, or one that is equal to it and came before. */
+/** Returns an equal earlier part, or the part itself. */
 export type Share = <T>(part: T) => T
 
-/** Thousands of pods have the labels and tolerations of their few owners. For as long as the objects are kept, and no longer: it forgets nothing. */
+/** Thousands of pods share the labels and tolerations of a few owners. The cache never evicts, so discard it with the objects. */
 export function createSharing(): Share {
   const known = new Map<string, unknown>()
   return <T>(part: T): T => {

@@ -1,4 +1,4 @@
-/** So many at once, and the others in the order in which they came. */
+/** Limits the number of concurrent tasks. The others wait in order. */
 export function createTurns(most: number): <T>(work: () => Promise<T>) => Promise<T> {
   const waiting: (() => void)[] = []
   let underWay = 0

@@ -1,7 +1,4 @@
-/**
- * A collection of projected objects kept current by list and watch. Every way a watch can end has a name and is reported; it always goes on,
- * except when it is stopped.
- */
+/** A collection that is kept current by list and watch. It reports every ending, and retries until it is stopped. */
 import { type KubeClient, selectorQuery } from './client.ts'
 import { isKubeError, KubeError } from './errors.ts'
 
@@ -37,9 +34,9 @@ export interface Collection<T> {
   /** False while the kind is not served here (404). */
   isServed(): boolean
   whenFresh: Promise<void>
-  /** Takes what a call of our own answered, ahead of the watch. */
+  /** Stores the result of our own write before the watch delivers it. */
   put(item: T): void
-  /** Lists anew, and at once: for who knows that the API server lost what it had announced, or that it answers again. */
+  /** Lists again at once, after a rollback or an outage of the API server. */
   relist(): void
   stop(): void
 }
@@ -78,7 +75,6 @@ export function startCollection<T>(options: CollectionOptions<T>): Collection<T>
   }
 }
 
-/** What was listed and has changed since. */
 interface Items<T> {
   readonly all: () => ReadonlyMap<string, T>
   readonly isFresh: () => boolean
@@ -129,7 +125,7 @@ function createItems<T>({ project, keyOf, onChange }: CollectionOptions<T>): Ite
   }
 }
 
-/** Asked for from outside, once for each list. */
+/** An external request to list again. */
 interface Relisting {
   readonly signal: () => AbortSignal
   readonly renew: () => void
@@ -145,7 +141,7 @@ async function keepCurrent<T>(options: CollectionOptions<T>, items: Items<T>, st
         relisting.renew()
         resourceVersion = undefined
       }
-      // Every watch that ended may have ended with the API server, and it may have come back older.
+      // The watch may have ended because the API server restarted from a backup.
       if (resourceVersion !== undefined && (await isSetBack(options, resourceVersion, stopping))) resourceVersion = undefined
       resourceVersion ??= await listAll(options, items, stopping)
       const startedMs = performance.now()
@@ -185,10 +181,7 @@ async function listAll<T>(options: CollectionOptions<T>, items: Items<T>, stoppi
   return list.resourceVersion
 }
 
-/**
- * Whether the API server is at an earlier version than the one we know, because its etcd was restored from a backup. A watch from a version that it
- * has yet to reach is accepted, and stays deaf to everything until then. One object is asked for: the answer carries the version of now.
- */
+/** Detects a restored datastore by listing one object. A watch from a future version is accepted, but delivers nothing. */
 async function isSetBack<T>(options: CollectionOptions<T>, known: string, stopping: AbortSignal): Promise<boolean> {
   const query = selectorQuery(options)
   query.set('limit', '1')
@@ -244,7 +237,7 @@ async function watchOnce<T>(
   return resourceVersion
 }
 
-/** Versions are whole numbers of any length (Kubernetes API conventions since 1.35); of anything else nothing is known, and it is listed anew. */
+/** Resource versions are integers of any length (since Kubernetes 1.35). Any other value causes a new list. */
 function isEarlier(version: string, than: string): boolean {
   if (!/^\d+$/.test(version) || !/^\d+$/.test(than)) return version !== than
   return BigInt(version) < BigInt(than)

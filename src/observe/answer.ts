@@ -1,4 +1,4 @@
-/** An answer by HTTP to whoever watches, as it goes over the wire. Pure. */
+/** Formats a raw HTTP response. Pure. */
 
 export type AnswerStatus = '200 OK' | '404 Not Found' | '405 Method Not Allowed' | '500 Internal Server Error' | '503 Service Unavailable'
 

@@ -1,23 +1,22 @@
 /**
- * Logs: one JSON line an event on stdout. A line is written at once where the reader keeps up, because this program may be about to reset its host. It is
- * never waited for: a reader that stands still costs lines, which are counted.
+ * JSON logs on stdout. Lines are written immediately, because the agent may be about to reset its host. A stalled reader never blocks the
+ * agent: lines are dropped and counted.
  */
 import { type Logger, pino, stdSerializers } from 'pino'
 
 export type Log = Logger
 
-/** Of stdout: what waits for its reader beyond this is dropped. */
+/** Lines beyond this backlog are dropped. */
 const MOST_WAITING_BYTES = 1_048_576
 
 let dropped = 0
 
-/** Lines of this process that nobody read in time. */
 export const droppedLines = (): number => dropped
 
 const destinationWith = (keep: (line: string) => void) => ({
   write(line: string): void {
     keep(line)
-    // Node writes to a pipe or a socket without waiting, and keeps what does not go.
+    // Node buffers writes to a pipe or socket without a limit.
     if (process.stdout.writableLength + line.length > MOST_WAITING_BYTES) dropped += 1
     else process.stdout.write(line)
   },
@@ -29,11 +28,11 @@ export function createLog(level: string, node: string, keep: (line: string) => v
   if (!process.stdout.listeners('error').includes(ignore)) process.stdout.on('error', ignore)
   const options = {
     level,
-    // As on the metrics: `node` of a line is what it is about.
+    // As in the metrics, `node` is reserved for the subject of a line.
     base: { agent_node: node },
     timestamp: pino.stdTimeFunctions.isoTime,
     formatters: { level: (label: string) => ({ level: label }) },
-    // Of an Error JSON has neither message nor stack.
+    // JSON.stringify omits an Error's message and stack.
     serializers: { error: stdSerializers.err },
   }
   return pino(options, destinationWith(keep))

@@ -47,7 +47,7 @@ export interface AgentDescription {
   readonly isDryRun: boolean
 }
 
-/** Puts on every series whose it is. Its own labels `room` and `node` are always what it is about. */
+/** Labels every series with the reporting agent. The labels `room` and `node` are reserved for the subject. */
 export function describeAgent({ registry, buildInfo, dryRun }: Metrics, { node, room, version, isDryRun }: AgentDescription): void {
   registry.setDefaultLabels({ agent_node: node, ...(room === undefined ? {} : { agent_room: room }) })
   buildInfo.set({ version }, 1)
@@ -80,7 +80,6 @@ const conditionMetrics = ({ gauge }: Maker) => ({
   ]),
 })
 
-/** What the protocol knows. */
 const standingMetrics = ({ gauge }: Maker) => ({
   buildInfo: gauge('build_info', '1, with the version of this agent.', ['version']),
   dryRun: gauge('dry_run', '1 while this agent only decides and records.'),
@@ -136,7 +135,6 @@ const standingMetrics = ({ gauge }: Maker) => ({
   ),
 })
 
-/** What the protocol rests on: peers, witness, API server, watchdog. */
 const evidenceMetrics = ({ gauge, counter }: Maker) => ({
   peerSilence: gauge('peer_silence_seconds', 'Time since a peer that is not in maintenance was last heard on any heartbeat path.', [
     'peer',
@@ -170,7 +168,6 @@ const evidenceMetrics = ({ gauge, counter }: Maker) => ({
   watchdogFailures: counter('watchdog_failures_total', 'Pets that the device did not take.'),
 })
 
-/** What the protocol does. */
 const protocolMetrics = ({ counter, histogram }: Maker) => ({
   fences: counter('fences_total', 'Fences learned by this agent.'),
   vetoes: counter('vetoes_total', 'Vetoes of this voter and refusals of its own proposals.'),
@@ -185,7 +182,6 @@ const protocolMetrics = ({ counter, histogram }: Maker) => ({
   persistFailures: counter('persist_failures_total', 'Writes of the durable state that failed: until one holds, this node says nothing.'),
 })
 
-/** What DRBD has here. */
 const storageMetrics = ({ gauge, counter }: Maker) => ({
   storageResources: gauge('storage_resources', 'DRBD resources on this node.'),
   storageUnprotected: gauge(
@@ -228,7 +224,6 @@ const datastoreMetrics = ({ gauge, counter }: Maker) => ({
   ]),
 })
 
-/** What is done for the workloads of fenced nodes. */
 const failoverMetrics = ({ gauge, counter }: Maker) => ({
   failoverEvents: counter('failover_events_total', 'Steps of the failover, by kind.', ['kind']),
   blockedWorkloads: gauge('blocked_workloads', 'Workloads that the present failover holds back, with their reasons in the Fence object.'),
@@ -248,7 +243,6 @@ const failoverMetrics = ({ gauge, counter }: Maker) => ({
   ),
 })
 
-/** Whether the nodes that are left could carry what a lost room ran. */
 const capacityMetrics = ({ gauge, counter }: Maker) => ({
   capacityMovingCpu: gauge('capacity_moving_cpu_cores', 'Processors requested by the pods that would move if the room were lost.', [
     'room',
@@ -266,7 +260,6 @@ const capacityMetrics = ({ gauge, counter }: Maker) => ({
   capacityCounts: counter('capacity_counts_total', 'Counts of the above by this agent, by outcome: ok or failed.', ['outcome']),
 })
 
-/** How long it took, and what it asked of the API server. */
 const recoveryMetrics = ({ gauge, counter, histogram }: Maker) => ({
   fencePhase: gauge('fence_phase', '1 for the phase of each present fence, by the agent that executes it.', ['fence', 'phase']),
   fenceSeconds: histogram(

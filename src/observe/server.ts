@@ -1,4 +1,4 @@
-/** /metrics, /healthz and /readyz over HTTP, to whoever reaches the port, by a thread of their own, which is given what it answers. Adapter. */
+/** Serves metrics and probes from a separate thread, and supplies that thread with its pages. Adapter. */
 import { Worker } from 'node:worker_threads'
 import { answer } from './answer.ts'
 import type { HttpReport, HttpTask, Pages } from './http-worker.ts'
@@ -9,13 +9,13 @@ export interface ObserveOptions {
   readonly metrics: () => Promise<string>
   /** Absent for an inert agent. */
   readonly status?: () => object
-  /** Whether an update may go on to the next node, and why or why not. */
+  /** Whether a rollout may continue with the next node. */
   readonly readiness: () => { readonly isReady: boolean; readonly text: string }
-  /** The thread has ended by itself; another one begins. */
+  /** Called when the thread has crashed and is restarted. */
   readonly onEnd: (error: unknown) => void
-  /** This thread has stood still for so long: the agent is unhealthy. */
+  /** The agent is unhealthy after its main thread has stalled this long. */
   readonly stuckMs?: number
-  /** So often at most are numbers looked up. */
+  /** The minimum time between two collections of metrics. */
   readonly numbersEveryMs?: number
 }
 
@@ -26,16 +26,16 @@ export interface ObserveServer {
 
 const GIVE_EVERY_MS = 1_000
 const STUCK_MS = 10_000
-/** They take two or three milliseconds. */
+/** A collection takes two or three milliseconds. */
 const NUMBERS_EVERY_MS = 1_000
 const BEGIN_AGAIN_MS = 1_000
-/** It has one page of numbers to keep. Whoever makes it need more ends it alone. */
+/** The thread holds only a few pages. If it exceeds the limit, the agent is not affected. */
 const LIMITS = { maxYoungGenerationSizeMb: 1, maxOldGenerationSizeMb: 16 }
 
 /** The bundle has the thread's program beside it (deploy/build.ts). */
 const program = new URL(import.meta.url.endsWith('.ts') ? './http-worker.ts' : './http-worker.mjs', import.meta.url)
 
-/** Rejects with the system's error where the port cannot be had. */
+/** Rejects if the port is unavailable. */
 export async function startObserveServer(options: ObserveOptions): Promise<ObserveServer> {
   const { host, onEnd, stuckMs = STUCK_MS, numbersEveryMs = NUMBERS_EVERY_MS } = options
   let { port } = options

@@ -1,7 +1,6 @@
 /**
- * Certificates made in memory, for the demo, for tests, and for the page that an operator opens: one authority, and server and client certificates it signs.
- * The few DER structures of RFC 5280 are written out here, because no small library does it without a dozen others; OpenSSL's
- * reading of them (Node's TLS) is the test.
+ * In-memory certificates: an authority, and the server and client certificates that it signs. The few DER structures of RFC 5280 are
+ * written here, because the libraries for it have many dependencies.
  */
 import { createHash, generateKeyPairSync, type KeyObject, randomBytes, sign } from 'node:crypto'
 

@@ -76,7 +76,7 @@ function timesFindings({ state, nowMs }: Known): readonly CheckFinding[] {
   const others = otherTimes(state, membership, nowMs)
   const text = others.map(({ node, name, value }) => `${name} is ${value} on ${node}, and ${state.timings[name]} in force`).join('; ')
   const next = 'set the same timings in every configuration, then restart the agents'
-  // In the first format each goes by its own, and the others count with theirs.
+  // Format 1 has no agreed timings: each node assumes that the others use its own.
   return when(others.length > 0, () => (membership.times ? warn(text, next) : fail(`${text}: a proof may come too early`, next)))
 }
 
@@ -127,7 +127,7 @@ function largePacketFindings(known: Known): readonly CheckFinding[] {
     )
 }
 
-/** Each clock may be wrong by `clockRateError`; proofs count with no more. */
+/** The proofs assume that no clock is off by more than `clockRateError`. */
 function clockFindings({ state: { timings }, clockRates }: Known): readonly CheckFinding[] {
   const most = (1 + timings.clockRateError) / (1 - timings.clockRateError) - 1
   const wrong = [...clockRates].filter(([, { share, error }]) => Math.abs(share) - error > most)

@@ -1,4 +1,4 @@
-/** Whether the survivors can take what a room's loss would move: requests against what is free, before anything happens. Pure. */
+/** Checks whether the survivors have capacity for the pods of a lost room. Pure. */
 import { quantity } from '../../kubernetes/requests.ts'
 import type { NodeView, PodView, Taint } from '../../kubernetes/resources.ts'
 import { toleratesTaint } from '../fence/taints.ts'
@@ -9,29 +9,23 @@ export interface Amount {
   readonly pods: number
 }
 
-/** What is known of a pod for this. */
 export type CountedPod = Pick<PodView, 'namespace' | 'name' | 'nodeName' | 'priority' | 'requests' | 'tolerations'> & {
-  /** It is not moved: a DaemonSet's, a mirror, opted out. */
+  /** True for DaemonSet pods, mirror pods and opted-out pods. */
   readonly isStayingBehind: boolean
 }
 
 export interface Capacity {
   /** Requests of the pods that would be cleared from the lost nodes. */
   readonly moving: Amount
-  /** Allocatable of the ready survivors less the requests of what runs there; below zero when they are overcommitted. */
+  /** Allocatable minus requests on the ready survivors. Negative if they are overcommitted. */
   readonly free: Amount
   /** `namespace/name` of moving pods that no survivor has room for. */
   readonly unplaced: readonly string[]
 }
 
 /**
- * Pods are placed one after the other, the most important first and then the largest, each on the node with the most memory left: about what the
- * scheduler does. Selectors, affinities and replicas are not looked at, so more may stay unplaced than is said here, hardly less.
- *
- * @param nodes all nodes of the cluster
- * @param pods all pods bound to them, ended ones left out
- * @param lost names of the nodes that would be fenced
- * @param fenced names of nodes that take nothing, as they are fenced already
+ * Approximates the scheduler: pods are placed by priority and size, each on the node with the most free memory. Selectors, affinities and
+ * replicas are ignored, so the result is optimistic. `pods` excludes finished pods; `fenced` nodes accept nothing.
  */
 export function capacityAfterLoss(
   nodes: readonly NodeView[],
@@ -68,7 +62,7 @@ const allocatableOf = ({ allocatable: { cpu, memory, pods } }: NodeView): Amount
   pods: pods === '' ? Infinity : quantity(pods),
 })
 
-/** The scheduler asks of a resource only when the pod requests it: an overcommitted node still takes a pod that requests nothing of it. */
+/** The scheduler checks a resource only if the pod requests it. */
 const fits = (needed: Amount, free: Amount): boolean =>
   (needed.cpuMilli === 0 || needed.cpuMilli <= free.cpuMilli) &&
   (needed.memoryBytes === 0 || needed.memoryBytes <= free.memoryBytes) &&

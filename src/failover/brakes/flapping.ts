@@ -1,25 +1,18 @@
 /**
- * A node or room that is fenced again soon after it was un-fenced: how long its next un-fence has to wait (docs/protocol/operator.md). Pure.
- *
- * Each round of fence and un-fence moves every VM and resynchronises every replica, so whoever lets a flapping room back at once makes an outage of each of
- * its flaps. Times are the API server's, from the Fence objects.
+ * The back-off for nodes that are fenced again soon after an un-fence (docs/protocol/operator.md). Each cycle moves every VM and resyncs
+ * every replica, so an immediate return would turn each flap into an outage. Times come from the Fence objects. Pure.
  */
 import type { PastFence, RecordedFlapping } from '../fence/fence.ts'
 
 export interface UnfenceBackoff {
-  /** A node that was fenced and un-fenced within this time before its present fence flaps. */
+  /** A node is flapping if it was fenced and un-fenced within this time before its current fence. */
   readonly flapWindowMs: number
-  /** The first wait before the un-fence of a node that flaps is accepted; twice as long with every further round. */
+  /** The first back-off. It doubles with each cycle. */
   readonly unfenceBackoffMs: number
   readonly unfenceBackoffMaxMs: number
 }
 
-/**
- * Counted are fences that lost the node and were followed by its un-fence, within the window before the present one. The wait begins with the present fence and
- * doubles with each that is counted.
- *
- * @returns undefined for a node that does not flap
- */
+/** The wait starts at the current fence, and doubles for each earlier loss and un-fence in the window. Undefined if the node is not flapping. */
 export function flappingOf(
   node: string,
   present: PastFence,
@@ -36,7 +29,7 @@ export function flappingOf(
   return { fencesBefore: before.length, unfenceNotBefore: new Date(sinceMs + waitMs).toISOString() }
 }
 
-/** Of all its nodes the one that waits for the longest. */
+/** The longest back-off among the nodes. */
 export const worstFlapping = (
   nodes: readonly string[],
   present: PastFence,
@@ -48,7 +41,7 @@ export const worstFlapping = (
     .toSorted((a, b) => b.fencesBefore - a.fencesBefore)
     .at(0)
 
-/** How long the back-off still lasts; never longer than it was meant to, whatever this node's clock says. */
+/** The remaining back-off. It is capped, because this node's clock may be wrong. */
 export const waitsForMs = ({ unfenceNotBefore }: RecordedFlapping, isoTime: string, { unfenceBackoffMaxMs }: UnfenceBackoff): number =>
   Math.min(unfenceBackoffMaxMs, Math.max(0, Date.parse(unfenceNotBefore) - Date.parse(isoTime)))
 

@@ -1,4 +1,4 @@
-/** The coordinator's count of what a room's loss would move and whether the other rooms have a place for it, every few minutes. Adapter shell. */
+/** The coordinator's periodic check that each room's pods would fit into the other rooms. Adapter shell. */
 import { createPoll } from '../../time/poll.ts'
 import { type Capacity, capacityAfterLoss, type CountedPod } from '../brakes/capacity.ts'
 import { skipReason } from '../plan/classify.ts'
@@ -15,25 +15,25 @@ export interface CapacityCountOptions {
   readonly nowMs: () => number
   readonly everyMs: number
   readonly membership: () => Membership | undefined
-  /** Whether it is this agent's turn: it executes fences, reaches the API server, and has none under way. */
+  /** Whether this agent is the coordinator, reaches the API server, and runs no failover. */
   readonly isMine: () => boolean
   readonly log: Log
   readonly metrics: Metrics
 }
 
 export interface CapacityCount {
-  /** Asked about twice a second; asks the API server only when a count is due. */
+  /** Called several times a second. It reads the cluster only when a count is due. */
   readonly review: () => void
-  /** Pods that would find no node, by the room that is lost; empty where another agent counts. */
+  /** Pods that would find no node, by lost room. Empty on other agents. */
   readonly unplacedPods: () => ReadonlyMap<string, number>
-  /** Nodes that run VMs or pods of StatefulSets and are no members; empty where another agent counts. */
+  /** Non-members that run VMs or StatefulSet pods. Empty on other agents. */
   readonly unguarded: () => readonly string[]
   readonly stop: () => void
 }
 
-/** Pods a page: a page is a megabyte or two. */
+/** A page of this many pods takes one or two megabytes. */
 const PAGE = 250
-/** An agent that has just become the one to count waits: it may have more pressing things to do. */
+/** A new coordinator may have more urgent work first. */
 const FIRST_AFTER_MS = 10_000
 const NAMED_IN_LOG = 20
 
@@ -83,7 +83,7 @@ export function createCapacityCount(options: CapacityCountOptions): CapacityCoun
   return {
     review: () => {
       if (!options.isMine()) {
-        // Another agent counts now, or there is more important work: old numbers are worse than none.
+        // Stale metrics are worse than none.
         if (mineSinceMs !== undefined) forget()
         mineSinceMs = undefined
         poll.makeDue()
@@ -111,7 +111,7 @@ const gaugesOf = (metrics: Metrics) => [
   metrics.unguarded,
 ]
 
-/** @returns nodes that nobody fences, and that run what must not run twice */
+/** @returns the non-members that run workloads which must not run twice. */
 function showUnguarded(metrics: Metrics, { members }: Membership, pods: readonly SeenPod[]): readonly string[] {
   const known = new Set<string>(members.map(({ node }) => node))
   const found = new Set(pods.filter(({ isAlone, nodeName }) => isAlone && !known.has(nodeName)).map(({ nodeName }) => nodeName))
@@ -148,7 +148,7 @@ interface SeenPod extends CountedPod {
   readonly isAlone: boolean
 }
 
-/** Two lists, in pages, of which a few fields are kept. */
+/** Lists nodes and pods page by page, and keeps only a few fields. */
 export async function readCluster(
   client: KubeClient,
   call: CallOptions = {},

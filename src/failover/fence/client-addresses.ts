@@ -1,4 +1,4 @@
-/** Addresses by which a storage knows its clients, as its CSI driver names them: what a NetworkFence closes the storage to. Pure. */
+/** The client addresses that a CSI driver reports for each node. A NetworkFence blocks them. Pure. */
 import type { YesOrNo } from '../../protocol/yes-or-no.ts'
 
 /** What one CSIAddonsNode says. */
@@ -9,10 +9,10 @@ export interface DriverClients {
   readonly cidrs: readonly string[]
 }
 
-/** Of one driver, by node. */
+/** By driver, then by node. */
 export type KnownClients = Map<string, Map<string, readonly string[]>>
 
-/** What is there no more stays as it was: such an object goes soon after its node. */
+/** Keeps entries whose object is gone, because it is deleted soon after its node fails. */
 export function noteClients(known: KnownClients, clients: readonly DriverClients[]): void {
   for (const [driver, ofDriver] of Map.groupBy(clients, (one) => one.driver)) {
     const byNode = known.get(driver) ?? new Map<string, readonly string[]>()
@@ -31,7 +31,7 @@ interface AddressRange {
 }
 
 function ipv6Value(address: string): bigint | undefined {
-  // As the URL standard writes it: IPv4 at its end as hexadecimal, too.
+  // The URL parser normalizes the address, including an embedded IPv4 part.
   const url = URL.parse(`http://[${address}]/`)
   if (!url) return undefined
   const [head = '', tail] = url.hostname.slice(1, -1).split('::')
@@ -56,7 +56,7 @@ function rangeOf(cidr: string): AddressRange | undefined {
   return value === undefined || prefix > bits || more.length > 0 ? undefined : { bits, value, prefix }
 }
 
-/** Whether both have an address in common; also where one of them cannot be read. */
+/** An unparsable range counts as overlapping. */
 export function areOverlapping(one: string, other: string): boolean {
   const [a, b] = [rangeOf(one), rangeOf(other)]
   if (!a || !b) return true
@@ -67,7 +67,7 @@ export function areOverlapping(one: string, other: string): boolean {
 export const haveCommon = (ones: readonly string[], others: readonly string[]): boolean =>
   ones.some((one) => others.some((other) => areOverlapping(one, other)))
 
-/** An address that two nodes share would take the storage from a survivor, or give it back to a fenced node with the other one's un-fence. */
+/** Shared addresses are refused: blocking one would also block a survivor, and unblocking it would also unblock a fenced node. */
 export function addressesOf(known: KnownClients, driver: string, node: string): YesOrNo<'isNamed', { readonly cidrs: readonly string[] }> {
   const byNode = known.get(driver)
   const cidrs = byNode?.get(node)

@@ -9,10 +9,10 @@ export interface CommittedFence {
   readonly clusterId: ClusterId
   readonly nodes: readonly NodeId[]
   readonly rooms: readonly Room[]
-  /** Who of the nodes asked for the fence. Absent: none. */
+  /** The nodes that consented to the fence. */
   readonly consented?: readonly NodeId[]
   readonly reason: string
-  /** Absent where the agent has been started since. */
+  /** Absent if the agent has restarted since. */
   readonly evidence?: FenceEvidence
   readonly carriedOutBy: NodeId
   /** Decide and record, touch nothing. */

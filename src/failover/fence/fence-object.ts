@@ -56,13 +56,13 @@ export async function readFence(client: KubeClient, name: string, call: CallOpti
 export const readFences = async (client: KubeClient, call: CallOptions): Promise<readonly Fence[]> =>
   (await client.list(paths.fences, { project: fenceOf, ...call })).items
 
-/** What the Fence objects say of who was fenced and un-fenced when. */
+/** The history of fences and un-fences. */
 export async function readPastFences(client: KubeClient, signal: AbortSignal): Promise<readonly PastFence[]> {
   const { items } = await client.list(paths.fences, { project: (object) => pastFence(fenceOf(object)), signal })
   return items
 }
 
-/** Reads the fence or makes it. `resumed` when another agent, or an earlier life of this one, had written it. */
+/** Reads or creates the Fence. `resumed` means that it already existed. */
 export async function ensureFence(
   client: KubeClient,
   committed: CommittedFence,
@@ -90,7 +90,7 @@ export async function ensureFence(
   }
 }
 
-/** Writes the status if nobody wrote since it was read; else rejects with `conflict`. */
+/** Rejects with `conflict` if the Fence changed since it was read. */
 export async function writeFenceStatus(client: KubeClient, fence: Fence, status: FenceStatus, call: CallOptions = {}): Promise<Fence> {
   const write = async (stored: StoredStatus): Promise<Fence> => {
     // Without strict validation, an older CRD would silently drop the overflow.
@@ -106,7 +106,7 @@ export async function writeFenceStatus(client: KubeClient, fence: Fence, status:
   }
 }
 
-/** Only if nobody wrote since it was read, so there is one reply; else rejects with `conflict`. */
+/** Rejects with `conflict` if the Fence changed since it was read, so a confirmation gets only one reply. */
 export async function writeConfirmationReply(
   client: KubeClient,
   fence: Fence,

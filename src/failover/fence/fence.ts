@@ -1,10 +1,10 @@
-/** What a Fence is: the committed fence, and the written record from which any agent can go on. deploy/crds holds its schema. */
+/** The Fence object: the committed fence, and a record from which any agent can continue. Its schema is in deploy/crds. */
 import type { Proof } from './proofs.ts'
 
-/** What one agent knew in the moment in which it learned of the fence. */
+/** What one agent knew when it learned of the fence. */
 export interface FenceEvidence {
   readonly seenBy: string
-  /** Who voted for it; absent: that agent only learned of the outcome. */
+  /** Absent if that agent only learned the outcome. */
   readonly votes?: readonly string[]
   /** By node: how long ago it was heard, path by path. */
   readonly lastHeard: { readonly [node: string]: string }
@@ -15,7 +15,7 @@ export interface FenceSpec {
   readonly clusterId: string
   readonly nodes: readonly string[]
   readonly rooms: readonly string[]
-  /** Who of the nodes had killed what ran there and asked for the fence: nobody lost it. Absent: none. */
+  /** The nodes that stopped their workloads and asked for the fence. */
   readonly consented?: readonly string[]
   readonly reason: string
   readonly dryRun: boolean
@@ -25,7 +25,7 @@ export interface FenceSpec {
 export interface RecordedNode {
   readonly name: string
   readonly uid: string
-  /** The boot that was fenced: another one later is proof that it ended. Empty when the node's object was gone. */
+  /** The boot id at the time of the fence. Empty if the Node was gone. */
   readonly bootId: string
   readonly fenced: boolean
   readonly outOfService: boolean
@@ -33,13 +33,13 @@ export interface RecordedNode {
   readonly waitingFor: string
 }
 
-/** `moved`: it was to stay, or to wait for a proof, and others have moved it all the same. */
+/** `moved`: another controller moved a workload that had to stay or wait for a proof. */
 export type WorkloadState = 'waiting' | 'held' | 'skipped' | 'ordered' | 'running' | 'stopped' | 'failed' | 'cleared' | 'moved'
 
 export const isSettled = (state: WorkloadState): boolean =>
   state === 'running' || state === 'stopped' || state === 'failed' || state === 'cleared' || state === 'moved'
 
-/** A VM or another workload that is more than a replaceable pod. What is here must be known before its pod is cleared: the cluster forgets it then. */
+/** A VM or other workload that the Fence tracks. It is recorded before its pod is deleted, because the cluster then loses these facts. */
 export interface RecordedWorkload {
   readonly kind: 'VirtualMachine' | 'VirtualMachineInstance' | 'Pod'
   readonly namespace: string
@@ -48,16 +48,16 @@ export interface RecordedWorkload {
   readonly uid: string
   readonly node: string
   readonly priority: number
-  /** VMs: as it was at the time of the fence. `Terminating` instead of the phase when someone had deleted the instance already. */
+  /** For VMs, at the time of the fence. The phase is `Terminating` if the instance was already being deleted. */
   readonly runStrategy: string
   readonly phaseBefore: string
   readonly state: WorkloadState
   readonly proof: Proof['kind'] | ''
   readonly reason: string
   readonly newNode: string
-  /** A start was asked for: never twice. */
+  /** Prevents a second start request. */
   readonly startAsked: boolean
-  /** Of an instance that no VirtualMachine made: uid of the set (VirtualMachineInstanceReplicaSet) that replaces it. */
+  /** The uid of the VirtualMachineInstanceReplicaSet that owns the instance, if any. */
   readonly set?: string
   /** Name of the instance that the set runs in its place. */
   readonly replacedBy?: string
@@ -93,7 +93,7 @@ export interface RecordedFlapping {
   readonly unfenceNotBefore: string
 }
 
-/** A pod that was made since the fence and that no node takes. */
+/** A pod that was created after the fence and cannot be scheduled. */
 export interface RecordedUnplaced {
   readonly kind: 'VirtualMachine' | 'VirtualMachineInstance' | 'Pod'
   readonly namespace: string
@@ -101,7 +101,7 @@ export interface RecordedUnplaced {
   readonly pod: string
   readonly uid: string
   readonly owner: string
-  /** The scheduler's own words. */
+  /** The scheduler's message. */
   readonly reason: string
 }
 
@@ -113,12 +113,12 @@ export interface RecordedUnfence {
   readonly overridden: readonly string[]
 }
 
-/** Of a Longhorn volume on a survivor, as it was when the fence began. */
+/** A Longhorn replica on a survivor, at the start of the fence. */
 export interface RecordedReplica {
   readonly volume: string
   readonly name: string
   readonly node: string
-  /** Why it is no place to start from; empty: it was current. */
+  /** Why it is not usable. Empty if it was current. */
   readonly lack: string
 }
 
@@ -132,7 +132,7 @@ export interface RecordedReturn {
   readonly command: string
 }
 
-/** What will not go on by itself, and what an operator does about it; both empty: nothing of that kind. */
+/** What the failover needs from an operator. Both fields are empty if it needs nothing. */
 export interface OperatorNeed {
   readonly waitingFor: string
   /** With the command, where there is one. */
@@ -147,7 +147,7 @@ export interface WrittenConfirmation {
   readonly at: string
 }
 
-/** What objects say: the one reply that a request gets. */
+/** The single reply to a request that was written as an object. */
 export interface WrittenReply {
   readonly reply: 'Accepted' | 'Rejected'
   readonly text: string
@@ -157,7 +157,7 @@ export interface WrittenReply {
 
 export interface FenceStatus {
   readonly confirmation?: WrittenReply & Pick<WrittenConfirmation, 'by' | 'at'>
-  /** `Recorded`: nothing done yet. `Waiting`: for what comes by itself. `NeedsOperator`: it does not. `Finished`: every workload has settled. */
+  /** See docs/failover.md, "The phases of a Fence". */
   readonly phase: 'Recorded' | 'Acting' | 'Waiting' | 'NeedsOperator' | 'Finished' | 'Unfenced'
   /** In phase `NeedsOperator`: what is to be done first. */
   readonly operator: OperatorNeed
@@ -192,7 +192,7 @@ export interface Fence {
   readonly name: string
   readonly uid: string
   readonly resourceVersion: string
-  /** By the API server's clock, as are those of pods: the two can be compared. */
+  /** By the API server's clock, so it can be compared with the creation time of pods. */
   readonly createdAt: string
   readonly spec: FenceSpec
   readonly confirmation?: WrittenConfirmation
@@ -217,12 +217,12 @@ export const emptyFenceStatus: FenceStatus = {
   finishedAt: '',
 }
 
-/** Who was lost and un-fenced when: what flapping is judged by. */
+/** The history from which flapping is detected. */
 export interface PastFence {
   readonly epoch: number
   readonly createdAt: string
   readonly dryRun: boolean
-  /** Without those that consented: maintenance, a drill and an orderly reboot are no flaps. */
+  /** Excludes nodes that consented: maintenance, drills and orderly reboots are not flaps. */
   readonly lost: readonly string[]
   readonly unfenced: readonly string[]
 }

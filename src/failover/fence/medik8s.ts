@@ -1,26 +1,25 @@
-/** What Medik8s leaves on a Node while it remediates it, and what it heeds there (docs/medik8s.md). Pure. */
+/** The Node taints and labels that Medik8s writes and reads (docs/medik8s.md). Pure. */
 import type { NodeView, Taint } from '../../kubernetes/resources.ts'
 import { EXCLUDED_ANNOTATION } from './names.ts'
 
 /** A node with this label is skipped by NodeHealthCheck. */
 export const EXCLUDE_LABEL = 'remediation.medik8s.io/exclude-from-remediation'
 
-/** Each remediator has one of its own, from its beginning until the node is back and it has done all that it ever does. */
+/** Each remediator keeps its own taint until the node is back and the remediation is complete. */
 export const remediationTaints = (taints: readonly Taint[]): readonly Taint[] =>
   taints.filter(({ key }) => key.startsWith('remediation.medik8s.io/'))
 
-/** Set once a remediation has begun, the label stops it half way and for good. One that is there, with whatever value, is an operator's. */
+/** The label would stop a running remediation permanently. An existing label belongs to an operator. */
 export const mayExclude = ({ labels, taints }: Pick<NodeView, 'labels' | 'taints'>): boolean =>
   labels[EXCLUDE_LABEL] === undefined && remediationTaints(taints).length === 0
 
-/** The epoch of the fence that excluded the node; undefined: none of ours did. */
+/** The epoch of the fence that set the label, if roomfence set it. */
 export function excludedIn({ annotations }: Pick<NodeView, 'annotations'>): number | undefined {
   const epoch = Number(annotations[EXCLUDED_ANNOTATION] ?? Number.NaN)
   return Number.isInteger(epoch) ? epoch : undefined
 }
 
-/** As far as a fence has to know it. */
 export interface Medik8s {
-  /** The template by which all pods of a node are deleted, whatever they tolerate; undefined: there is none. */
+  /** A template that deletes all pods of a node regardless of their tolerations, if one exists. */
   readonly deletesPodsBy: string | undefined
 }

@@ -1,11 +1,8 @@
-/** Two records of one fence, made one. Pure. */
+/** Merges two agents' records of one fence. Pure. */
 import { type FenceStatus, isSettled, type RecordedLease, type RecordedWorkload } from './fence.ts'
 import { fullName } from './names.ts'
 
-/**
- * Two agents' records of one fence, made one: what was written first of a workload stands, a start that either asked for was asked for, and what has
- * settled stays settled.
- */
+/** The first record of a workload wins. Start requests and final states are kept from both sides. */
 export function mergeStatus(remote: FenceStatus, local: FenceStatus): FenceStatus {
   const localWorkloads = new Map(local.workloads.map((workload) => [workload.uid, workload]))
   const merged = remote.workloads.map((workload) => {

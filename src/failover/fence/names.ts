@@ -1,6 +1,6 @@
 /** Names that are written into the cluster: of the Fence object, of taints and of annotations. */
 
-/** The name of a fence: its Fence object's, and the one that operators write. */
+/** The name of the Fence object, which operators also type. */
 export const fenceId = (epoch: number): string => `fence-${epoch}`
 
 export const fullName = (object: { readonly namespace: string; readonly name: string }): string => `${object.namespace}/${object.name}`
@@ -17,16 +17,16 @@ export const PRIORITY_ANNOTATION = 'roomfence.io/priority'
 export const UNFENCE_ANNOTATION = 'roomfence.io/unfence'
 /** An operator confirmation that a fenced node is dead; the value names the fence and who says so: `fence-7,ada`. */
 export const CONFIRM_DEAD_ANNOTATION = 'roomfence.io/confirm-dead'
-/** The epoch that un-fenced a node last, written with the removal of our taints: a fence that is not later taints it no more. */
+/** The epoch of the node's last un-fence, written together with the removal of our taints. Only a later fence may taint the node. */
 export const UNFENCED_EPOCH_ANNOTATION = 'roomfence.io/unfenced-epoch'
-/** Beside it: of which cluster that epoch is. A new installation counts from 0 again. */
+/** The cluster id of that epoch, because a new installation counts from 0 again. */
 export const UNFENCED_CLUSTER_ANNOTATION = 'roomfence.io/unfenced-cluster'
-/** That Medik8s is to leave the node alone was said by us, in the fence of this epoch: it is taken back with our taints. */
+/** The epoch of the fence that set Medik8s' exclude label. The label is removed with our taints. */
 export const EXCLUDED_ANNOTATION = 'roomfence.io/excluded-from-remediation'
 /** On a NetworkFence: for which node, epoch and cluster it was made. */
 export const FENCED_NODE_ANNOTATION = 'roomfence.io/fenced-node'
 export const FENCED_EPOCH_ANNOTATION = 'roomfence.io/fenced-epoch'
 export const CLUSTER_ANNOTATION = 'roomfence.io/cluster'
-/** Beside these: the uids of others that closed or opened the storage to the same addresses meanwhile. */
+/** On a NetworkFence: the uids of foreign NetworkFences for the same addresses. */
 export const BESIDE_ANNOTATION = 'roomfence.io/beside'
 export const TOUCH_ANNOTATION = 'roomfence.io/touched'

@@ -1,6 +1,6 @@
 /**
- * A NetworkFence of CSI-Addons: the storage of one driver refuses the clients of a node. That proves something of this driver's volumes, and nothing of the
- * node (docs/protocol/proofs.md, "The network proof"). Its status says neither when nor for which state something succeeded. Pure.
+ * A NetworkFence of CSI-Addons blocks a node at one driver's storage. It proves nothing about the node's other volumes
+ * (docs/protocol/proofs.md, "The network proof"). Its status does not say when, or for which state, it succeeded. Pure.
  */
 import { at, listAt, mapAt, textAt, texts } from '../../kubernetes/reading.ts'
 import type { NodeId } from '../../protocol/ids.ts'
@@ -26,14 +26,14 @@ export interface NetworkFence {
   readonly resourceVersion: string
   readonly isTerminating: boolean
   readonly cidrs: readonly string[]
-  /** What is wanted; its default is `Fenced`. */
+  /** `spec.fenceState`, which defaults to `Fenced`. */
   readonly wanted: string
   readonly result: string
   readonly message: string
   readonly fenceClass: string
-  /** For whom roomfence made it; undefined: somebody else did. */
+  /** Undefined if roomfence did not create it. */
   readonly ofNode: (FencedIn & { readonly node: string }) | undefined
-  /** Uids of others for the same addresses, of which roomfence made none. */
+  /** The uids of foreign NetworkFences for the same addresses. */
   readonly beside: readonly string[]
 }
 
@@ -55,13 +55,13 @@ export function networkFenceOf(object: unknown): NetworkFence {
   }
 }
 
-/** The one text contains the other. After a change of what is wanted the result of before stays for a while, so the text has to say the same. */
+/** The old result stays for a while after a change of state, so the message must match too. One message is a substring of the other. */
 const hasDone = ({ wanted, result, message }: NetworkFence, state: 'Fenced' | 'Unfenced'): boolean =>
   wanted === state && result === 'Succeeded' && message === `${state === 'Fenced' ? 'fencing' : 'unfencing'} operation successful`
 
 export const isOpenAgain = (fence: NetworkFence): boolean => hasDone(fence, 'Unfenced')
 
-/** What keeps a storage open, or may open it again behind our back; undefined: it is closed for good. */
+/** Why the node is not blocked, or may be unblocked by someone else. Undefined if the block is reliable. */
 function weakness(fence: NetworkFence, all: readonly NetworkFence[]): string | undefined {
   const { name, result, message, isTerminating, cidrs, wanted } = fence
   if (isTerminating || wanted !== 'Fenced') return `somebody takes NetworkFence ${name} back`
@@ -70,20 +70,20 @@ function weakness(fence: NetworkFence, all: readonly NetworkFence[]): string | u
   return `NetworkFence ${name}: ${result === '' ? 'its driver has not answered yet' : `${result}: ${message}`}`
 }
 
-/** Another one that opens the storage to the same address undoes what is closed now, sooner or later. */
+/** An `Unfenced` object for the same address would eventually undo a new block. */
 export function whyNotYet(cidrs: readonly string[], all: readonly NetworkFence[]): string | undefined {
   const opening = all.find(({ wanted, cidrs: theirs }) => wanted !== 'Fenced' && haveCommon(theirs, cidrs))
   return opening && `NetworkFence ${opening.name} opens the storage to the same address: delete it when it is done`
 }
 
 /**
- * Others that now close or open the storage to an address of it, which it does not name yet. Rook before 1.16 takes its own back as soon as a node is in service, and
- * deletes it in the same second: between two looks, and with no trace but that it is gone.
+ * Foreign NetworkFences for the same addresses that are not recorded yet. Rook before 1.16 unblocks and deletes its own within a second, so
+ * its disappearance is the only trace.
  */
 export const newBeside = ({ cidrs, beside }: Pick<NetworkFence, 'cidrs' | 'beside'>, all: readonly NetworkFence[]): readonly string[] =>
   all.filter(({ ofNode, uid, cidrs: theirs }) => !ofNode && !beside.includes(uid) && haveCommon(theirs, cidrs)).map(({ uid }) => uid)
 
-/** One that was beside it is taken back. A storage refuses an address or does not, however many have asked for it. */
+/** Whether a foreign NetworkFence was lifted. The storage does not count blocks, so that lifts ours too. */
 export const isUndone = ({ beside }: Pick<NetworkFence, 'beside'>, all: readonly NetworkFence[]): boolean =>
   beside.some((uid) => !all.some((other) => other.uid === uid && other.wanted === 'Fenced'))
 
@@ -92,18 +92,18 @@ export function judgeNetworkFence(fence: NetworkFence, all: readonly NetworkFenc
   return reason === undefined ? { isProved: true } : { isProved: false, reason }
 }
 
-/** By those of its earlier fences an un-fence that is late would open the storage to a node that is fenced again. */
+/** A late un-fence could use these objects to unblock a node that is fenced again. */
 export const ofEarlierFences = (all: readonly NetworkFence[], node: string, { epoch, clusterId }: FencedIn): readonly NetworkFence[] =>
   all.filter(
     ({ ofNode, wanted }) => wanted === 'Fenced' && ofNode?.node === node && (ofNode.clusterId !== clusterId || !(ofNode.epoch >= epoch)),
   )
 
-/** Only the un-fence from this fence, or a later one, opens the storage by it from now on. Refused if somebody else has changed it since. */
+/** Reassigns the object, so that only the un-fence of this or a later fence lifts it. The patch fails on a concurrent change. */
 export const takenOver = ({ resourceVersion }: NetworkFence, { epoch, clusterId }: FencedIn): object => ({
   metadata: { resourceVersion, annotations: { [FENCED_EPOCH_ANNOTATION]: String(epoch), [CLUSTER_ANNOTATION]: clusterId } },
 })
 
-/** One driver may serve several storages, and a class is of one: what both a volume and the class name has to be the same. */
+/** A driver may serve several storage clusters, but a class covers one. Parameters that both the volume and the class have must match. */
 export function otherStorage(
   parameters: Readonly<Record<string, string>>,
   attributes: Readonly<Record<string, string>>,
@@ -112,7 +112,7 @@ export function otherStorage(
   return key && `${key} ${attributes[key]}, and not ${parameters[key]}`
 }
 
-/** The first for each fence of a node: none is ever used again. */
+/** The first name for each fence of a node. Names are never reused. */
 export const networkFenceName = ({ epoch, clusterId }: FencedIn, node: NodeId, driver: string): string =>
   `${fenceId(epoch)}-${clusterId.slice(0, 8).toLowerCase()}.${node}.${driver}`
 
@@ -120,21 +120,21 @@ const AGAIN = /\.again-(\d+)$/
 const roundOf = ({ name }: NetworkFence): number => Number(AGAIN.exec(name)?.[1] ?? 1)
 const firstName = ({ name }: NetworkFence): string => name.replace(AGAIN, '')
 
-/** The one that counts, of those whose first has this name: each later one closes again what was opened behind our back. */
+/** The newest object with this base name. Each later one restores a block that someone else lifted. */
 export const latestNamed = (all: readonly NetworkFence[], name: string): NetworkFence | undefined =>
   all.filter((fence) => firstName(fence) === name).toSorted((a, b) => roundOf(b) - roundOf(a))[0]
 
-/** Those that count of all that roomfence made. */
+/** The newest object for each base name that roomfence created. */
 export const latestOfOurs = (all: readonly NetworkFence[]): readonly NetworkFence[] =>
   [...new Set(all.filter(({ ofNode }) => ofNode).map(firstName))].flatMap((name) => latestNamed(all, name) ?? [])
 
-/** Closes the same to the same. */
+/** A new object for the same class and addresses. */
 export const closingAgain = (fence: NetworkFence): object => {
   const { fenceClass, cidrs, ofNode } = fence
   return networkFence({ name: `${firstName(fence)}.again-${roundOf(fence) + 1}`, fenceClass, cidrs, ofNode, beside: [] })
 }
 
-/** Refused if somebody else has changed it since. */
+/** The patch fails on a concurrent change. */
 export const withBeside = ({ resourceVersion, beside }: NetworkFence, uids: readonly string[]): object => ({
   metadata: { resourceVersion, annotations: { [BESIDE_ANNOTATION]: [...beside, ...uids].join() } },
 })
@@ -173,10 +173,10 @@ export const newNetworkFence = ({ fencedIn, node, driver, fenceClass, cidrs, bes
   return networkFence({ name: networkFenceName(fencedIn, node, driver), fenceClass, cidrs, beside, ofNode: { node, epoch, clusterId } })
 }
 
-/** A driver's controller says who itself is, too, and that is not by what address the node writes. */
+/** A driver's controller also reports an address, but the node does not write from it. */
 const CONTROLLERS: ReadonlySet<string> = new Set(['Deployment', 'ReplicaSet', 'StatefulSet'])
 
-/** @returns what reads a CSIAddonsNode; undefined of one that is of no use here */
+/** @returns a parser of CSIAddonsNode objects, which gives undefined for irrelevant ones. */
 export const driverClientsIn =
   (classes: FenceClasses) =>
   (object: unknown): DriverClients | undefined => {
@@ -186,7 +186,7 @@ export const driverClientsIn =
     const ofClass = listAt(object, 'status', 'networkFenceClientStatus').filter(
       (status) => textAt(status, 'networkFenceClassName') === classes[driver],
     )
-    // The CRD has a capital letter there, its page a small one.
+    // The CRD capitalizes this field, and its documentation does not.
     const clients = ofClass.flatMap((status) => [...listAt(status, 'ClientDetails'), ...listAt(status, 'clientDetails')])
     return { driver, node: textAt(object, 'spec', 'driver', 'nodeID'), cidrs: clients.flatMap((client) => texts(listAt(client, 'cidrs'))) }
   }

@@ -3,17 +3,17 @@ import type { NodeId } from '../../protocol/ids.ts'
 import type { ProofScope } from '../../protocol/proof.ts'
 import type { YesOrNo } from '../../protocol/yes-or-no.ts'
 
-/** Why it is known that a node, or what it ran, writes no more. */
+/** The evidence that a node or workload no longer writes. */
 export type Proof =
   | { readonly kind: 'storage' }
-  /** Of volumes whose storage refuses the node. */
+  /** The storage blocks the node. */
   | { readonly kind: 'network' }
   | { readonly kind: 'timed'; readonly sinceMs: number }
   | { readonly kind: 'killed' }
   | { readonly kind: 'power' }
   | { readonly kind: 'human'; readonly by: string }
 
-/** `readyInMs`: when it will hold by itself; absent when nothing says that it ever will. */
+/** `readyInMs` is set if the proof will hold after that time without further input. */
 export type ProofAnswer = YesOrNo<'isProved', { readonly proof: Proof }, { readonly readyInMs?: number }>
 
 export interface Proofs {
@@ -30,8 +30,8 @@ export interface VolumeName {
   readonly handle: string
 }
 
-/** Sentences of what keeps survivors' writers still for the loss of these nodes, and of survivors of which that is not known; empty: nothing does. */
+/** Describes the survivors' volumes that are, or may be, frozen because these nodes were lost. */
 export type FrozenVolumes = (lost: readonly NodeId[]) => readonly string[]
 
-/** Whether the survivors hold an UpToDate replica of every volume (P4). `note`: what stays unknown of one that is open. */
+/** Whether the survivors have an UpToDate replica of every volume (P4). `note` says what could not be checked. */
 export type DataGate = (volumes: readonly VolumeName[]) => YesOrNo<'isOpen', { readonly note?: string | undefined }>

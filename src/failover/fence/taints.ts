@@ -1,4 +1,4 @@
-/** Taints of ours on a node's list, which is one atomic list that others write too. Pure. */
+/** Our taints in a Node's taint list, which is atomic and shared with other writers. Pure. */
 import type { Taint, Toleration } from '../../kubernetes/resources.ts'
 import type { Membership } from '../../protocol/membership.ts'
 import {
@@ -22,10 +22,10 @@ export const isOurs = (taint: Taint): boolean =>
 export const hasTaint = (taints: readonly Taint[], wanted: Taint): boolean =>
   taints.some((taint) => taint.key === wanted.key && taint.value === wanted.value && taint.effect === wanted.effect)
 
-/** Out-of-service by anyone's hand: it works by its key alone. */
+/** Kubernetes checks only the key, so it does not matter who set the taint. */
 export const isOutOfService = (taints: readonly Taint[]): boolean => taints.some((taint) => taint.key === OUT_OF_SERVICE_TAINT_KEY)
 
-/** The epoch of our taint; undefined without one or with one that is no number. */
+/** The epoch in our taint. Undefined if the taint is missing or not numeric. */
 export function fencedEpoch(taints: readonly Taint[]): number | undefined {
   const value = Number(taints.find((taint) => taint.key === FENCED_TAINT_KEY)?.value ?? Number.NaN)
   return Number.isInteger(value) ? value : undefined
@@ -39,15 +39,12 @@ export function isUnfencedSince(annotations: { readonly [name: string]: string }
   return Number.isInteger(unfencedIn) && unfencedIn > epoch
 }
 
-/** Why nothing is done to a node that says so. */
 export const unfencedSinceReason = (node: string, annotations: { readonly [name: string]: string }): string =>
   `it was un-fenced in epoch ${annotations[UNFENCED_EPOCH_ANNOTATION] ?? ''}, later than this fence, and is left alone; if that is left over from an earlier installation: kubectl annotate node ${node} ${UNFENCED_EPOCH_ANNOTATION}-`
 
 /**
- * Whether the fence of `epoch`, once executed, is missing on a node that was not un-fenced since: the API server was set back in time, or somebody
- * took our taints away. A later fence's taint is as good.
- *
- * @param wasOutOfService the fence had come so far that the node was put out of service
+ * Whether an executed fence lost its taints without an un-fence, because the API server was rolled back or someone removed them. The taint
+ * of a later fence also counts.
  */
 export function isFenceLost(
   node: { readonly taints: readonly Taint[]; readonly annotations: { readonly [name: string]: string } },
@@ -58,7 +55,7 @@ export function isFenceLost(
   return isMissing && !isUnfencedSince(node.annotations, fence)
 }
 
-/** The list with the taint, every foreign one kept. A foreign out-of-service taint of the same effect stays as it is: two of a kind are refused. */
+/** Adds the taint and keeps foreign ones. A foreign out-of-service taint with the same effect stays, because the API rejects duplicates. */
 export function withTaint(taints: readonly Taint[], added: Taint): readonly Taint[] {
   const same = taints.find((taint) => taint.key === added.key && taint.effect === added.effect)
   if (same !== undefined && (!isOurs(same) || same.value === added.value)) return taints
@@ -73,7 +70,7 @@ function matchesValue(operator: string, tolerated: string, actual: string): bool
   return operator === 'Gt' ? BigInt(actual) > BigInt(tolerated) : BigInt(actual) < BigInt(tolerated)
 }
 
-/** Whether tolerations make the scheduler (NoSchedule) or eviction (NoExecute) look past a taint, for however long. */
+/** Whether a toleration matches the taint, regardless of its duration. */
 export const toleratesTaint = (tolerations: readonly Toleration[], taint: Taint): boolean =>
   tolerations.some(
     ({ key = '', operator = 'Equal', value = '', effect = '' }) =>
@@ -85,16 +82,16 @@ export const toleratesTaint = (tolerations: readonly Toleration[], taint: Taint)
 export const toleratesFence = (tolerations: readonly Toleration[]): boolean =>
   [{ key: FENCED_TAINT_KEY, effect: 'NoSchedule' }, outOfServiceTaint].every((taint) => toleratesTaint(tolerations, taint))
 
-/** Whether nothing ever moves the pod: it tolerates what is placed and what evicts, whatever its name, and without a limit. */
+/** Whether the pod tolerates every taint without a time limit. */
 export const toleratesEverything = (tolerations: readonly Toleration[]): boolean =>
   ['NoSchedule', 'NoExecute'].every((effect) => toleratesTaint(tolerations, { key: 'any.example/taint', effect })) &&
   immuneTolerations(tolerations) === undefined
 
 const silenceKeys = ['node.kubernetes.io/unreachable', 'node.kubernetes.io/not-ready'] as const
-/** Others put a dead node out of service with NoExecute, and that evicts what a fence holds. */
+/** Other tools set out-of-service with NoExecute, which would evict blocked pods. */
 const evictionKeys = [...silenceKeys, OUT_OF_SERVICE_TAINT_KEY] as const
 
-/** Taints of others that evict, and not for the node's silence. */
+/** Foreign NoExecute taints, except those for an unreachable node. */
 export const evictingTaints = (taints: readonly Taint[]): readonly Taint[] =>
   taints.filter(({ key, effect }) => effect === 'NoExecute' && !silenceKeys.some((silence) => silence === key))
 
@@ -102,10 +99,8 @@ export const evictingTaints = (taints: readonly Taint[]): readonly Taint[] =>
 export const taintText = ({ key, value = '', effect }: Taint): string => `${key}${value === '' ? '' : `=${value}`}:${effect}`
 
 /**
- * Tolerations under which eviction leaves the pod alone for good. Taint eviction takes the *shortest* time of all tolerations that match,
- * so the default 300 s must lose their limit: adding another would change nothing. A pod's tolerations can be added and their seconds changed, nothing else.
- *
- * @returns undefined when the pod is immune already.
+ * Tolerations that prevent eviction permanently, or undefined if the pod has them. Adding one is not enough: the default ones must lose
+ * their 300 s limit. The API allows only adding tolerations and changing their seconds.
  */
 export function immuneTolerations(tolerations: readonly Toleration[]): readonly Toleration[] | undefined {
   const coversKey = (toleration: Toleration, key: string): boolean =>

@@ -1,4 +1,4 @@
-/** VolumeAttachments of fenced nodes: who waits for them to go, since when they should have, and what an operator reads of it. Pure. */
+/** Tracks the VolumeAttachments of fenced nodes. Pure. */
 import type { RecordedAttachment } from '../fence/fence.ts'
 import { fullName } from '../fence/names.ts'
 import { isOutOfService } from '../fence/taints.ts'
@@ -7,16 +7,13 @@ import type { PodVerdict } from './pod-verdict.ts'
 import { volumesByClaim } from './snapshot.ts'
 
 export interface Attachments {
-  /** All that are left, but those of pods that are to stay: watched until they are gone, also past the deadline. */
+  /** The remaining attachments, except those of pods that stay. They are tracked past their deadline. */
   readonly left: readonly RecordedAttachment[]
-  /** One still has time until its deadline. */
+  /** At least one has not reached its deadline. */
   readonly isYoung: boolean
 }
 
-/**
- * An attachment should go once its node is out of service: nobody detaches before that. A volume that only one node may have at a time keeps its new pod
- * from starting; one that many may have keeps nobody.
- */
+/** Detaching starts when the node is out of service. Only a single-node volume blocks its new pod meanwhile. */
 export function followAttachments({ snapshot, config }: PlanInput, verdicts: readonly PodVerdict[], ageMs: AgeMs): Attachments {
   const byClaim = volumesByClaim(snapshot)
   const kept = new Set(
@@ -55,7 +52,6 @@ export function followAttachments({ snapshot, config }: PlanInput, verdicts: rea
   return { left, isYoung }
 }
 
-/** For operators: what is wrong, and whom it keeps. */
 export const attachmentNote = ({ name, node, reason, blocks, accessModes }: RecordedAttachment): string =>
   `VolumeAttachment ${name} on ${node}: ${reason}; ${accessModes.join(', ') || 'access modes unknown'}: ${
     blocks ? 'no other node can attach the volume until it is gone' : 'other nodes can attach the volume meanwhile'

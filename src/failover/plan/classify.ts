@@ -1,4 +1,4 @@
-/** What each pod of a fenced node is, and so whether, when and on which proof it may be cleared (docs/failover.md, "Executing the fence"). Pure. */
+/** Classifies the pods of fenced nodes, which decides their order and the proof that they need (docs/failover.md, "Executing the fence"). Pure. */
 import {
   mayServeStorage,
   type PersistentVolumeView,
@@ -12,16 +12,16 @@ import { toleratesEverything, toleratesFence } from '../fence/taints.ts'
 import type { FailoverConfig, PodSelector } from './config.ts'
 import { type Snapshot, volumesByClaim } from './snapshot.ts'
 
-/** Cleared in this order. `hotplug` pods are swept up last: their owner's garbage collection takes them. */
+/** Pods are deleted in this order. `hotplug` pods come last, because garbage collection usually removes them. */
 export type PodClass = 'control' | 'launcher' | 'migration-target' | 'stateful' | 'job' | 'other' | 'hotplug'
 
 /** The least that must be proved before the pod may be cleared. */
 export type ProofNeeded =
-  /** Nothing of it can be harmed by a second copy. */
+  /** A second copy does no harm. */
   | { readonly kind: 'none' }
   /** At most one may run, or it can write storage that DRBD does not freeze. */
   | { readonly kind: 'node'; readonly why: string; readonly scope?: 'kernel' }
-  /** Its shared storage is DRBD, or of drivers that refuse fenced nodes: storage that it cannot write is proof enough. */
+  /** All of its shared storage can block the node, which is proof enough. */
   | { readonly kind: 'storage'; readonly resources: readonly string[]; readonly drivers: readonly string[] }
 
 export interface ClassifiedPod {
@@ -29,12 +29,12 @@ export interface ClassifiedPod {
   readonly podClass: PodClass
   /** Why it is left alone, if it is. */
   readonly skipped: string | undefined
-  /** It was opted out by an operator, or is left alone for its tolerations and must not run twice: it is also made immune to Kubernetes' own eviction. */
+  /** It is opted out, or is skipped for its tolerations and must not run twice. It is also protected from eviction. */
   readonly isToStay: boolean
   readonly proofNeeded: ProofNeeded
   /** Shared volumes it can write: what the data gate is asked about. */
   readonly volumes: readonly VolumeName[]
-  /** Claims that it can write and for which no volume is known: nobody can be asked about their data. */
+  /** Writable claims without a known volume, whose data cannot be checked. */
   readonly unknownClaims: readonly string[]
   /** The instance it belongs to, for launchers, targets and hot-plug pods. */
   readonly vmi: VirtualMachineInstanceView | undefined
@@ -44,10 +44,7 @@ export interface ClassifiedPod {
   readonly controlRank: number
 }
 
-/**
- * What a pod without volumes is, that is no part of a VM, depends on the pod and the configuration alone. A large room has thousands of them, and each plan
- * looks at all: they are classified once.
- */
+/** A large room has thousands of pods without volumes. Their class depends only on the pod and the configuration, so it is cached. */
 const plain = new WeakMap<PodView, { readonly config: FailoverConfig; readonly classified: ClassifiedPod }>()
 const mayBePlain = ({ volumes, owner }: PodView): boolean =>
   volumes.length === 0 && owner?.kind !== 'VirtualMachineInstance' && owner?.kind !== 'Pod'
@@ -59,7 +56,7 @@ export function classifyPods(
   const vmiByUid = new Map([...snapshot.vmis.values()].map((vmi) => [vmi.uid, vmi]))
   const byClaim = volumesByClaim(snapshot)
   const podByUid = new Map(snapshot.pods.map((pod) => [pod.uid, pod]))
-  // Whoever clears a launcher has its hot-plug pods cleared by their garbage collection: also those whose volume the instance just gave up.
+  // Deleting a launcher also deletes its hot-plug pods, including those of volumes that were just unplugged.
   const attached = Map.groupBy(
     snapshot.pods.filter((pod) => pod.owner?.kind === 'Pod'),
     (pod) => pod.owner?.uid ?? '',
@@ -109,12 +106,12 @@ export function classifyPods(
 
 const isTrue = (value: string | undefined): boolean => value !== undefined && value !== 'false'
 
-/** By the label of their pods. Longhorn takes their end for that of the data that they serve. */
+/** Longhorn treats the deletion of these pods as the loss of the data that they serve. */
 const LONGHORN_MANAGERS: ReadonlySet<string> = new Set(['instance-manager', 'backing-image-manager'])
 
 const isOfLonghorn = ({ labels }: PodView): boolean => LONGHORN_MANAGERS.has(labels['longhorn.io/component'] ?? '')
 
-/** Why a pod is never touched, whoever asks. */
+/** Why a pod is never deleted. */
 export function skipReason(pod: PodView, isOptedOut: boolean): string | undefined {
   if (pod.annotations['kubernetes.io/config.mirror'] !== undefined)
     return 'a static pod: its mirror in the API says nothing of it, and the kubelet makes it again'
@@ -124,16 +121,16 @@ export function skipReason(pod: PodView, isOptedOut: boolean): string | undefine
 }
 
 function staysByTolerations({ owner, tolerations }: PodView): string | undefined {
-  // Never a launcher: its VM has nothing else that brings it back. And what hangs on a launcher goes with it.
+  // Launchers are never skipped, because nothing else restarts their VM. Their dependent pods go with them.
   if (owner?.kind === 'VirtualMachineInstance' || owner?.kind === 'Pod') return undefined
   if (toleratesEverything(tolerations)) return 'it tolerates every taint: it is meant to stay on its node'
-  // Cleared, it might come back to a dead node, again and again. What may run twice is left to Kubernetes' own eviction.
+  // Its replacement could land on a dead node repeatedly. Pods that may run twice are left to Kubernetes' eviction.
   if (toleratesFence(tolerations)) return 'it tolerates the taints of a fenced node: its replacement could be placed there again'
   return undefined
 }
 
 function classOf(pod: PodView, vmi: VirtualMachineInstanceView | undefined, config: FailoverConfig): PodClass {
-  // KubeVirt copies a template's labels to the launcher: whatever they say, it is a VM, that runs once and has to be followed.
+  // KubeVirt copies the template's labels to the launcher, so labels must not change its class.
   if (pod.owner?.kind === 'VirtualMachineInstance')
     // The label of a migration stays on the pod after its end, so the instance's node decides.
     return vmi !== undefined && vmi.nodeName !== '' && vmi.nodeName !== pod.nodeName ? 'migration-target' : 'launcher'
@@ -198,10 +195,7 @@ function sharedStorage({ namespace, volumes: podVolumes, vmi, byClaim, localDriv
 const isReadOnly = (volume: PersistentVolumeView): boolean =>
   volume.accessModes.length > 0 && volume.accessModes.every((mode) => mode === 'ReadOnlyMany')
 
-/**
- * A pod without shared storage may be cleared on the fence alone, unless its name promises that there is one of it: StatefulSet pods and VMs.
- * Storage that cannot be looked up is taken for the worst.
- */
+/** A pod without shared storage needs no proof, unless it is a VM or a StatefulSet pod. Unknown storage needs the strongest proof. */
 function proofNeeded(pod: PodView, podClass: PodClass, storage: SharedStorage, config: FailoverConfig): ProofNeeded {
   if (storage.unknown.length > 0)
     return { kind: 'node', scope: 'kernel', why: `no volume is known for claim ${storage.unknown.join(', ')}` }

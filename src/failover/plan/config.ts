@@ -1,4 +1,4 @@
-/** What can be set about the failover. */
+/** The settings of the failover. */
 import type { UnfenceBackoff } from '../brakes/flapping.ts'
 
 /** Labels that a pod must all have; an empty value means any value. */
@@ -8,13 +8,13 @@ export interface PodSelector {
 }
 
 export interface FailoverConfig extends UnfenceBackoff {
-  /** Cleared first, in this order: without them nothing else comes back. A VM's pods are none of them, whatever their labels. */
+  /** Deleted first, in this order, because other workloads need them to restart. VM pods never match. */
   readonly controlPods: readonly PodSelector[]
   /** CSI drivers whose volumes are DRBD resources, so that the `storage` proof can hold for them. */
   readonly drbdDrivers: readonly string[]
   /** CSI drivers whose storage is closed to fenced nodes, so that the `network` proof can hold for them. Absent: none. */
   readonly closedDrivers?: readonly string[]
-  /** CSI drivers whose volumes no other node can write; containment goes by the same list. */
+  /** CSI drivers whose volumes no other node can write. Containment uses the same list. */
   readonly localDrivers: readonly string[]
   /** VMs cleared at once. */
   readonly waveSize: number
@@ -34,7 +34,7 @@ export interface FailoverConfig extends UnfenceBackoff {
   readonly volumeAttachmentDeadlineMs: number
   readonly maxConcurrency: number
   readonly apiCallMs: number
-  /** Longest pause between two looks at the cluster while something waits. */
+  /** The longest time between two plans while something waits. */
   readonly lookEveryMs: number
   readonly events: boolean
 }

@@ -1,4 +1,4 @@
-/** What is done for all the VMs whose pods are gone, each by what it needs (vm.ts). Pure. */
+/** Plans the next step for all VMs whose pods are gone; vm.ts decides for each. Pure. */
 import type { VirtualMachineInstanceView } from '../../kubernetes/resources.ts'
 import type { RecordedWorkload } from '../fence/fence.ts'
 import { compareText, fullName } from '../fence/names.ts'
@@ -30,7 +30,7 @@ export function followVms(input: PlanInput, workloads: readonly RecordedWorkload
     const clearedForMs = ageMs(`cleared ${workload.uid}`)
     const followUp = followVm({ record: workload, vm: snapshot.vms.get(name), vmi, replacement, fencedNodes, clearedForMs }, config)
     if (followUp.isUnplaced === true) unplaced.push({ workload: name, reason: followUp.reason })
-    // A touch starts nothing, but neither is it ours to hurry on what others did: virt-controller comes to it by itself.
+    // If someone else deleted the pod, do not speed up the restart.
     if (followUp.action?.kind === 'touch-vmi' && workload.proof === '') return { ...workload, reason: followUp.reason }
     if (followUp.action !== undefined && workload.proof === '') {
       return {
@@ -49,7 +49,7 @@ export function followVms(input: PlanInput, workloads: readonly RecordedWorkload
   return { workloads: next, steps, unplaced }
 }
 
-/** Of each set, the instances that it made since the fence and that stand in for none of the lost ones yet: those that run first. */
+/** Per replica set, the new instances that are not yet matched to a lost one, running ones first. */
 function replacementsBySet(
   { vmis, since }: Snapshot,
   workloads: readonly RecordedWorkload[],

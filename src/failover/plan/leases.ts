@@ -4,10 +4,10 @@ import type { FenceStatus, RecordedLease } from '../fence/fence.ts'
 import { fullName } from '../fence/names.ts'
 import type { PlanInput } from './plan-input.ts'
 
-/** Where kubelets show that they live: no leader election, and none of ours to touch. */
+/** The kubelets' Leases are not for leader election, and are never changed. */
 export const NODE_LEASE_NAMESPACE = 'kube-node-lease'
 
-/** Owners that give their pods names which no other pod ever had: a part of it is random. */
+/** These owners give their pods unique names with a random suffix. */
 const namesAtRandom = ['ReplicaSet', 'DaemonSet', 'Job', 'ReplicationController']
 
 /**
@@ -41,7 +41,7 @@ export function leasesOfNodes(nodes: readonly string[], pods: readonly PodView[]
   })
 }
 
-/** All that comes before one of its hyphens. */
+/** Every prefix that ends before a hyphen. */
 const beginningsOf = (holder: string): readonly string[] => [...holder.matchAll(/-/g)].map(({ index }) => holder.slice(0, index))
 
 /** The leases recorded before and those that are new; those that another holder has by now need no release. */

@@ -1,8 +1,6 @@
 /**
- * When a node may be put out of service, and what must be immune to Kubernetes' own eviction before (docs/failover.md, "Taints"). Pure.
- *
- * On a node out of service podgc removes whatever is terminating, and Kubernetes makes everything terminating that does not tolerate the node's death
- * for good, after five minutes by default. So what must not start elsewhere has to be immune before, not merely asked to be.
+ * Decides when a node gets the out-of-service taint (docs/failover.md, "Taints"). Kubernetes evicts pods after five minutes, and with that
+ * taint it also force-deletes them. So pods that must stay have to be observed as immune first. Pure.
  */
 import type { PodView } from '../../kubernetes/resources.ts'
 import { fullName } from '../fence/names.ts'
@@ -14,7 +12,7 @@ import type { Step } from './steps.ts'
 
 const tolerateKey = (pod: PodView): string => `tolerate ${pod.uid}`
 
-/** It stays for longer than Kubernetes leaves it alone. A short wait for the clock is far from its five minutes; one without an end is a hold. */
+/** Whether the pod may stay longer than Kubernetes' five minutes. A short wait for a timed proof does not count. */
 const isToBeImmune = ({ kind, readyInMs, classified }: PodVerdict): boolean =>
   classified.isToStay || kind === 'blocked' || (kind === 'waiting' && (readyInMs === undefined || readyInMs > 60_000))
 
@@ -30,25 +28,22 @@ export function immunitySteps(verdicts: readonly PodVerdict[]): readonly Step[] 
 
 export interface OutOfService {
   readonly eligible: readonly string[]
-  /** What keeps each other node in service. */
+  /** Why each remaining node stays in service. */
   readonly waitingFor: ReadonlyMap<string, string>
   /** Nodes that stay in service while their kubelet releases volumes. The fence stays open, because the kubelet may still die. */
   readonly releasing: ReadonlySet<string>
-  /** So long at most what stays on a node is still given to become immune, since all else is ready there; undefined when nothing is waited for. */
+  /** The remaining wait for pods to become immune, on nodes that are otherwise ready. */
   readonly dueInMs: number | undefined
 }
 
-/** As long as a patch and the news of it may take on a busy API server: a right that is missing must not keep what needs none of this for ever. */
+/** Enough for a patch and its watch event on a busy API server. A missing permission must not delay other pods for ever. */
 const LONGEST_IMMUNITY_MS = 2_000
 
-/**
- * Every pod and attachment with storage on the node must have its proof; nothing that is to stay may be terminating already; and all of that must be seen
- * to be immune.
- */
+/** Every pod and attachment with storage needs its proof. Pods that must stay must be immune and not terminating. */
 export function outOfServiceNodes(
   { committed, snapshot, proofs, config, refused }: PlanInput,
   verdicts: readonly PodVerdict[],
-  /** Nodes that nothing is done to, and why. */
+  /** Nodes that were un-fenced since, with the reason. */
   overtaken: ReadonlyMap<string, string>,
   ageMs: AgeMs,
 ): OutOfService {
@@ -61,7 +56,7 @@ export function outOfServiceNodes(
   const deletesPodsBy = snapshot.medik8s?.deletesPodsBy
   for (const verdict of verdicts) {
     const { pod, classified } = verdict
-    // All volumes of the node would be detached, and only those of one storage are closed to it.
+    // The taint would detach all volumes, but only one storage blocks the node.
     if (verdict.proof === 'network')
       blocks(pod.nodeName, `${fullName(pod)} has no access to its storage, which does not prove that the node has stopped`)
     if (classified.proofNeeded.kind === 'none' || verdict.kind === 'ready' || verdict.kind === 'stuck') continue
@@ -98,6 +93,6 @@ export function outOfServiceNodes(
   return { eligible: committed.nodes.filter((node) => snapshot.nodes.has(node) && !waitingFor.has(node)), waitingFor, releasing, dueInMs }
 }
 
-/** Kubernetes would evict it, if not now then in five minutes. DaemonSet and static pods are not its to evict. */
+/** Kubernetes would evict it within five minutes. It never evicts DaemonSet pods or static pods. */
 const isVulnerable = ({ pod, classified }: PodVerdict): boolean =>
   (classified.skipped === undefined || classified.isToStay) && immuneTolerations(pod.tolerations) !== undefined

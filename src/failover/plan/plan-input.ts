@@ -1,4 +1,4 @@
-/** What a plan is made from, and nothing else (types only). */
+/** The input of a plan. */
 import type { CommittedFence } from '../fence/committed-fence.ts'
 import type { DataGate, FrozenVolumes, Proofs } from '../fence/proofs.ts'
 import type { FailoverConfig } from './config.ts'
@@ -20,5 +20,5 @@ export interface PlanInput {
   readonly refused?: ReadonlyMap<string, string>
 }
 
-/** For how long this agent has seen a subject wait; whoever asks makes it one whose time counts. */
+/** How long this agent has seen a subject wait. The first call starts the count. */
 export type AgeMs = (subject: string) => number

@@ -1,4 +1,4 @@
-/** What a plan writes into the Fence object: how far each node is, what stands still, and the phase of it all. Pure. */
+/** The status that a plan writes into the Fence. Pure. */
 import type { FenceStatus, RecordedAttachment, RecordedNode } from '../fence/fence.ts'
 import { compareText, fullName } from '../fence/names.ts'
 import { evictingTaints, fencedTaint, hasTaint, isOutOfService, taintText, toleratesTaint } from '../fence/taints.ts'
@@ -9,7 +9,6 @@ import type { PodVerdict } from './pod-verdict.ts'
 import type { Stage } from './steps.ts'
 import { UNPLACED_SHOWN } from './unplaced.ts'
 
-/** How far each node is, and what keeps it. */
 export function nodeRecords({ committed, snapshot, proofs }: PlanInput, waitingFor: ReadonlyMap<string, string>): readonly RecordedNode[] {
   const before = new Map(snapshot.recorded.nodes.map((node) => [node.name, node]))
   return [...committed.nodes].sort(compareText).map((name) => {
@@ -28,13 +27,13 @@ export function nodeRecords({ committed, snapshot, proofs }: PlanInput, waitingF
   })
 }
 
-/** What stands still for reasons that are not ours to remove: finalizers of others, attachments that nobody detaches. Reported, never forced. */
+/** Objects that wait for foreign finalizers or for a detach. They are reported, never forced. */
 const stuckThings = (verdicts: readonly PodVerdict[], attachments: readonly RecordedAttachment[]): readonly string[] => [
   ...verdicts.flatMap((verdict) => (verdict.kind === 'stuck' ? [`pod ${fullName(verdict.pod)}: ${verdict.reason}`] : [])),
   ...attachments.filter(({ isLate }) => isLate).map(attachmentNote),
 ]
 
-/** A taint of others evicts what must stay, and nothing of ours holds that up once it is there. */
+/** A foreign taint is evicting a pod that must stay, and roomfence cannot stop that any more. */
 const endangered = ({ committed, snapshot }: PlanInput, verdicts: readonly PodVerdict[]): readonly string[] =>
   committed.nodes.flatMap((name) =>
     evictingTaints(snapshot.nodes.get(name)?.taints ?? []).flatMap((taint) => {
@@ -55,14 +54,13 @@ const endangered = ({ committed, snapshot }: PlanInput, verdicts: readonly PodVe
 interface StatusParts extends Pick<FenceStatus, 'workloads' | 'nodes' | 'leases' | 'volumeAttachments' | 'unplaced'> {
   readonly stages: readonly Stage[]
   readonly verdicts: readonly PodVerdict[]
-  /** Something else is still to come: attachments, the scheduler's verdict. */
+  /** Attachments or scheduling decisions are pending. */
   readonly isOpen: boolean
-  /** Nodes that are left alone though nothing says that they are none of this fence's. */
+  /** Nodes that claim a later un-fence which this agent has not learned. */
   readonly overtaken: Standstill['overtaken']
   readonly ageMs: AgeMs
 }
 
-/** The whole status to be written; a phase says whether anything is left to do or to wait for. */
 export function nextStatus(input: PlanInput, parts: StatusParts): FenceStatus {
   const { snapshot, committed, isoTime, frozenVolumes } = input
   const { recorded } = snapshot
@@ -73,7 +71,7 @@ export function nextStatus(input: PlanInput, parts: StatusParts): FenceStatus {
   const acting =
     stages.some((stage) => stage.steps.length > 0) || workloads.some((workload) => workload.state === 'ordered') || parts.isOpen
   const operator = operatorNeed(input, { workloads, verdicts, overtaken, stuck }, parts.ageMs)
-  // A dry run acts on nothing, so it never gets further than having been written down.
+  // A dry run stays in `Recorded`.
   const phase = committed.isDryRun
     ? 'Recorded'
     : operator.next !== ''

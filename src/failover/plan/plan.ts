@@ -1,7 +1,6 @@
 /**
- * The plan of a fence on the cluster: what may be done now, in which order, and why (docs/failover.md, "Executing the fence"). Pure.
- *
- * It is made anew after every change from the cluster as it is and the Fence object alone, so it is idempotent, and any agent can go on from any point.
+ * Plans the next steps of a failover (docs/failover.md, "Executing the fence"). The plan depends only on the cluster and the Fence, so it
+ * is idempotent and any agent can continue it. Pure.
  */
 import type { FenceStatus } from '../fence/fence.ts'
 import { followAttachments } from './attachments.ts'
@@ -26,7 +25,7 @@ export interface Plan {
   readonly status: FenceStatus
   /** Subjects whose waiting time counts. */
   readonly subjects: ReadonlySet<string>
-  /** The soonest proof that will hold by itself. */
+  /** The time until the next timed proof. */
   readonly lookAgainInMs: number | undefined
   readonly verdicts: readonly PodVerdict[]
   readonly unplaced: FollowedVms['unplaced']
@@ -47,7 +46,7 @@ export function planFailover(given: PlanInput): Plan {
     return input.nowMs - (input.sinceMs.get(subject) ?? input.nowMs)
   }
   const outOfService = outOfServiceNodes(input, verdicts, overtaken, ageMs)
-  // Both taints come before any delete, and the order of deletes is one for all nodes: so all wait for that moment.
+  // Both taints precede every delete, and deletes have one order across all nodes, so all of them wait.
   const cleared = outOfService.dueInMs === undefined ? verdicts : []
   const waves = vmWaves(cleared, snapshot.recorded.workloads, config, ageMs)
   const deletedNow = new Set(waves.flat().map((verdict) => verdict.pod.uid))
@@ -94,7 +93,7 @@ function soonest(waitsMs: readonly (number | undefined)[]): number | undefined {
   return known.length === 0 ? undefined : Math.max(0, Math.min(...known))
 }
 
-/** A node that was un-fenced is none of this fence’s any more, whatever the committed fence names. */
+/** Removes un-fenced nodes from the fence. */
 function withoutUnfenced(input: PlanInput): PlanInput {
   const left = new Set(input.snapshot.recorded.unfenced.map((entry) => entry.node))
   if (left.size === 0) return input

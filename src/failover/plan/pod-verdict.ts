@@ -10,17 +10,17 @@ export interface PodVerdict {
   readonly classified: ClassifiedPod
   readonly kind: 'ready' | 'waiting' | 'blocked' | 'skipped' | 'stuck'
   readonly reason: string
-  /** Its proof holds (or none is needed), whatever else keeps it. */
+  /** Its proof holds or is not needed. It may still be blocked. */
   readonly isProved: boolean
   readonly proof: Proof['kind'] | 'none'
   readonly readyInMs?: number
 }
 
-/** The most important first; names make one order of it for every agent. */
+/** Ties are broken by name, so that all agents get the same order. */
 export const byPriority = (a: PodVerdict, b: PodVerdict): number =>
   b.classified.priority - a.classified.priority || compareText(fullName(a.pod), fullName(b.pod))
 
-/** Where neither a proof nor data is asked for, the verdict is always the same. */
+/** The verdict of a pod that needs neither a proof nor data never changes. */
 const unasked = new WeakMap<ClassifiedPod, PodVerdict>()
 
 export function decidePod(classified: ClassifiedPod, deciding: Deciding): PodVerdict {
@@ -52,7 +52,7 @@ function decideAnew(classified: ClassifiedPod, { proofs, dataGate, committed }: 
   if (pod.isTerminating && pod.deletionGracePeriodSeconds === 0 && pod.finalizers.length > 0) {
     return { ...base, kind: 'stuck', reason: `it is deleted, and kept by finalizers of others: ${pod.finalizers.join(', ')}` }
   }
-  // A target of a VM that lives on a survivor starts nothing when it goes: there is nothing to be stale.
+  // Deleting the migration target of a VM that runs on a survivor starts nothing.
   const startsNothing =
     classified.podClass === 'migration-target' && vmi !== undefined && !committed.nodes.some((node) => node === vmi.nodeName)
   const { reason, note } = startsNothing ? {} : judgeData(classified, dataGate)
@@ -87,7 +87,7 @@ function proofOf({ pod, proofNeeded }: ClassifiedPod, proofs: Proofs): ProofAnsw
 }
 
 interface DataJudgement {
-  /** Why what replaces the pod might start from old data; undefined: it cannot. */
+  /** Why the replacement might start from old data. */
   readonly reason?: string
   readonly note?: string | undefined
 }
@@ -99,7 +99,7 @@ function judgeData({ pod, volumes, unknownClaims }: ClassifiedPod, dataGate: Dat
   return gate.isOpen ? { note: gate.note } : { reason: gate.reason }
 }
 
-/** It has ended, and its end has been answered: its claim may have been deleted since, and nothing is started in its place when it goes. */
+/** A finished pod is not replaced, and its claim may already be deleted. */
 const isRemains = ({ phase, owner }: PodView): boolean =>
   (phase === 'Succeeded' || phase === 'Failed') && owner?.kind !== 'StatefulSet' && owner?.kind !== 'VirtualMachineInstance'
 

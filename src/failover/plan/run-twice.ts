@@ -6,7 +6,7 @@ import { volumesByClaim } from './snapshot.ts'
 
 type Known = Pick<PlanInput, 'committed' | 'snapshot' | 'proofs' | 'config'>
 
-/** Somebody deleted its pod by force, or its Node. Once a proof holds, its former copy harms nobody any more. */
+/** Someone force-deleted its pod or Node. The danger ends when a proof holds. */
 export function mayRunTwice({ committed, snapshot, proofs, config }: Known, workload: RecordedWorkload): boolean {
   const node = committed.nodes.find((one) => one === workload.node)
   if (node === undefined || workload.proof !== '' || proofs.node(node).isProved) return false
@@ -19,7 +19,6 @@ export function mayRunTwice({ committed, snapshot, proofs, config }: Known, work
   return !isDrbd || handles.length === 0 || !proofs.workload(node, handles).isProved
 }
 
-/** What is written of one that runs. */
 export const runsTwice = (workload: RecordedWorkload, newNode: string): RecordedWorkload => ({
   ...workload,
   state: 'moved',

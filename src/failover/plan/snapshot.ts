@@ -1,4 +1,4 @@
-/** What was read of the cluster before a plan is made: plain data, nothing asked of anyone. */
+/** The cluster state that a plan is made from, as plain data. */
 import type {
   LeaseView,
   NodeView,
@@ -27,7 +27,7 @@ export interface Snapshot {
   readonly vmis: ReadonlyMap<string, VirtualMachineInstanceView>
   /** Those of the fence's nodes. */
   readonly volumeAttachments: readonly VolumeAttachmentView[]
-  /** Creation time of the Fence object, by the API server's clock, in whole seconds: what is not older was made since. */
+  /** The creation time of the Fence, by the API server's clock, in whole seconds. */
   readonly since: string
   /** Leader-election Leases: all but the kubelets' own. */
   readonly leases: readonly LeaseView[]
@@ -37,10 +37,7 @@ export interface Snapshot {
   readonly recorded: FenceStatus
 }
 
-/**
- * By `namespace/claim`. Of a claim that was just made again there may be two for a moment, while the volume of the one before is not marked as released
- * yet: nobody can tell then, so both are asked about.
- */
+/** By `namespace/claim`. A recreated claim may briefly have two volumes, until the old one is Released. Both are checked. */
 export const volumesByClaim = ({ volumes }: Pick<Snapshot, 'volumes'>): ReadonlyMap<string, readonly PersistentVolumeView[]> =>
   Map.groupBy(
     [...volumes.values()].filter(({ claim }) => claim !== undefined),

@@ -1,4 +1,4 @@
-/** The steps of a plan in their order: what comes first, what waits for what (docs/failover.md, "Executing the fence"). Pure. */
+/** Orders the steps of a plan into stages (docs/failover.md, "Executing the fence"). Pure. */
 import type { RecordedLease } from '../fence/fence.ts'
 import { mayExclude } from '../fence/medik8s.ts'
 import { fullName, OUT_OF_SERVICE_TAINT_KEY } from '../fence/names.ts'
@@ -12,9 +12,8 @@ import type { Snapshot } from './snapshot.ts'
 import type { Stage, Step } from './steps.ts'
 import type { ProofAnswer } from '../fence/proofs.ts'
 
-/** What was found out before, from which the stages follow. */
 export interface Findings {
-  /** Nodes that nothing is done to. */
+  /** Nodes that were un-fenced since. */
   readonly overtaken: ReadonlyMap<string, string>
   readonly verdicts: readonly PodVerdict[]
   /** Nodes that may be put out of service. */
@@ -59,7 +58,7 @@ function fencedTaintSteps({ committed, snapshot }: PlanInput, overtaken: Readonl
   }))
 }
 
-/** It acts a minute after us, on what stays there as on all else. */
+/** Medik8s acts about a minute later, and would also evict pods that must stay. */
 function exclusionSteps({ committed, snapshot }: PlanInput, overtaken: ReadonlyMap<string, string>): readonly Step[] {
   if (!snapshot.medik8s) return []
   const open = committed.nodes.filter((name) => {
@@ -130,7 +129,7 @@ function jobSteps(verdicts: readonly PodVerdict[]): readonly Step[] {
   })
 }
 
-/** Left to their owner's garbage collection; swept up when their launcher has gone and they have not. */
+/** Deletes hot-plug pods that garbage collection has left behind. */
 function hotplugSteps(verdicts: readonly PodVerdict[], snapshot: Snapshot): readonly Step[] {
   const uids = new Set(snapshot.pods.map((pod) => pod.uid))
   return verdicts

@@ -15,7 +15,7 @@ interface StepBase {
 export type Step = StepBase &
   (
     | { readonly kind: 'taint'; readonly node: string; readonly taint: Taint }
-    /** Medik8s is told to leave the node alone. */
+    /** Excludes the node from Medik8s. */
     | { readonly kind: 'exclude'; readonly node: string }
     | { readonly kind: 'tolerate'; readonly pod: PodView; readonly tolerations: readonly Toleration[] }
     | { readonly kind: 'release-lease'; readonly lease: RecordedLease }

@@ -1,20 +1,17 @@
-/** What has no node after a fence, in the scheduler's own words. Pure. */
+/** Pods that cannot be scheduled after a fence, with the scheduler's message. Pure. */
 import type { RecordedUnplaced } from '../fence/fence.ts'
 import type { AgeMs, PlanInput } from './plan-input.ts'
 
-/** The Fence object is read by operators: what is beyond this is counted only. */
+/** Further pods are only counted, to keep the Fence readable. */
 export const UNPLACED_SHOWN = 200
 
 export interface Unplaced {
   readonly all: readonly RecordedUnplaced[]
-  /** One waits for the scheduler's verdict, or for a node and not yet for very long. */
+  /** At least one pod has not been considered by the scheduler, or has not waited long. */
   readonly isYoung: boolean
 }
 
-/**
- * Pods without a node that were made since the fence. A launcher is reported as its VM. DaemonSet pods belong to one node each; a pod with a scheduling gate
- * waits for whoever gated it.
- */
+/** Unscheduled pods created since the fence. A launcher is reported as its VM. DaemonSet pods and gated pods are ignored. */
 export function unplacedWorkloads({ snapshot, config }: PlanInput, ageMs: AgeMs): Unplaced {
   const all: RecordedUnplaced[] = []
   let isYoung = false

@@ -1,14 +1,11 @@
-/** What is decided of all pods together: a VM's pods go as one, and nothing is done to a node that was un-fenced since. Pure. */
+/** Decisions across pods: the pods of a VM are deleted together, and un-fenced nodes are left alone. Pure. */
 import { fullName } from '../fence/names.ts'
 import { isUnfencedSince, unfencedSinceReason } from '../fence/taints.ts'
 import type { ClassifiedPod } from './classify.ts'
 import type { PlanInput } from './plan-input.ts'
 import { decidePod, type PodVerdict } from './pod-verdict.ts'
 
-/**
- * Nodes that say that they were un-fenced after this fence, and why nothing is done to them: another agent may have done that, and ours has not heard
- * of it yet. Their pods count, since a VM waits for all of its own.
- */
+/** Nodes with a later un-fence that this agent may not have learned yet. Their pods still count, because a VM waits for all of its pods. */
 export const overtakenNodes = ({ committed, snapshot }: PlanInput): ReadonlyMap<string, string> =>
   new Map(
     committed.nodes.flatMap((name) => {
@@ -34,7 +31,7 @@ export function judgePods(pods: readonly ClassifiedPod[], input: PlanInput, over
     const other = slowest.get(verdict.classified.vmi?.uid ?? '')
     if (other === undefined || verdict.kind !== 'ready') return verdict
     const reason = `${fullName(other.pod)} of the same VM: ${other.reason}`
-    // A pod that finalizers hold up is cleared as far as we can: the others need not wait for it.
+    // A pod that only waits for finalizers does not delay the others.
     if (other.kind === 'stuck') return verdict
     return {
       ...verdict,

@@ -1,10 +1,10 @@
-/** In which order, and how many at once, the pods of VMs are cleared. Pure. */
+/** The order and batch size in which VM pods are deleted. Pure. */
 import type { RecordedWorkload } from '../fence/fence.ts'
 import type { FailoverConfig } from './config.ts'
 import type { AgeMs } from './plan-input.ts'
 import { byPriority, type PodVerdict } from './pod-verdict.ts'
 
-/** VMs by priority, `waveSize` at a time, a VM's pods together. With the readiness gate one wave only, and none while the one before still starts. */
+/** Groups VMs by priority into waves of `waveSize`. With the readiness gate, a wave starts only when the previous one runs. */
 export function vmWaves(
   verdicts: readonly PodVerdict[],
   recorded: readonly RecordedWorkload[],

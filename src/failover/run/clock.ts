@@ -1,4 +1,4 @@
-/** Time as the failover is given it. */
+/** The clock of the failover. */
 
 export interface FailoverClock {
   /** Monotonic. */

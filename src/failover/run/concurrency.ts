@@ -1,17 +1,17 @@
-/** How many calls may be under way at once: fewer when the API server asks for it, fails or is slow, and slowly more when it is not. */
+/** Adapts the number of concurrent calls: fewer when the API server throttles, fails or is slow, and gradually more otherwise. */
 import { isKubeError } from '../../kubernetes/errors.ts'
 
 export interface Concurrency {
-  /** One at least. */
+  /** At least 1. */
   now(): number
-  /** After each call: what came of it, and how long that took. */
+  /** Called after each call. */
   adapt(error: unknown, durationMs: number): void
 }
 
 const SLOW_MS = 1_000
-/** Deletes are little beside what controllers make of them: slowness alone brings no fewer at once, or an overloaded API server would get one a second. */
+/** Deletes cost little compared with the controllers' reaction, so slowness alone never lowers the limit below this. */
 const LEAST_WHEN_SLOW = 8
-/** Nothing is known of the API server yet. A bare client that deletes pods is the fastest with so many (`npm run bench -- stuck-pods`). */
+/** The fastest concurrency of a bare client (`npm run bench -- stuck-pods`). */
 const AT_FIRST = 16
 
 export function createConcurrency(most: number): Concurrency {
@@ -21,7 +21,7 @@ export function createConcurrency(most: number): Concurrency {
     now: () => Math.max(1, Math.floor(limit)),
     adapt: (error, durationMs) => {
       if (isKubeError(error, 'too-many-requests')) limit = Math.max(1, Math.floor(limit / 2))
-      // A webhook that is away is slow for what it looks at, and says nothing of the API server.
+      // An unavailable webhook says nothing about the API server's load.
       else if (isWebhookFailure(error)) return
       else if (error !== undefined) limit = Math.max(1, limit - 1)
       else if (durationMs > SLOW_MS) limit = Math.max(Math.min(least, limit), limit - 1)

@@ -1,4 +1,4 @@
-/** One step of a plan, done on the cluster: the call, its preconditions, and what its answer means. Nothing is decided here. */
+/** Executes one step of a plan, and interprets the API server's answer. */
 import type { KubeClient } from '../../kubernetes/client.ts'
 import { isKubeError } from '../../kubernetes/errors.ts'
 import { paths } from '../../kubernetes/resources.ts'
@@ -15,12 +15,11 @@ export interface StepCalls {
   readonly client: KubeClient
   readonly config: FailoverConfig
   readonly clock: FailoverClock
-  /** Of the fence that is executed. */
   readonly fence: FencedIn
   readonly signal: AbortSignal
 }
 
-/** Where virt-api hangs, its steps must not hold up what does not need it. */
+/** A hanging virt-api must not delay other steps. */
 const KUBEVIRT_TIMEOUT_MS = 5_000
 
 export async function executeStep(step: Step, { client, fence, signal, config, clock }: StepCalls): Promise<StepOutcome> {
@@ -41,7 +40,7 @@ export async function executeStep(step: Step, { client, fence, signal, config, c
         ),
       )
     case 'fail-pod':
-      // Strategic, so that the condition comes beside those that are there.
+      // A strategic merge keeps the existing conditions.
       return unlessReplaced(
         client.patchStrategic(
           `${paths.pod(step.pod.namespace, step.pod.name)}/status`,
@@ -60,10 +59,7 @@ export async function executeStep(step: Step, { client, fence, signal, config, c
   }
 }
 
-/**
- * As podgc and eviction mark what they end: a Job whose podFailurePolicy ignores disruptions does not count the pod then, or it would fail for good with a
- * backoffLimit of 0.
- */
+/** The condition that podgc and eviction set. A Job whose podFailurePolicy ignores disruptions then does not count the pod as failed. */
 function disrupted(lastTransitionTime: string): object {
   const message = 'its node was fenced by roomfence and has stopped'
   const condition = { type: 'DisruptionTarget', status: 'True', reason: 'DeletionByRoomfence', message, lastTransitionTime }

@@ -1,4 +1,4 @@
-/** One step for a virtual machine, done on the cluster. All of them pass virt-api, itself or as a webhook. */
+/** Executes one step for a VM. Each passes through virt-api, directly or as a webhook. */
 import type { KubeClient } from '../../kubernetes/client.ts'
 import { isKubeError } from '../../kubernetes/errors.ts'
 import { paths } from '../../kubernetes/resources.ts'
@@ -7,7 +7,7 @@ import type { Step } from '../plan/steps.ts'
 import { touchText } from '../plan/vm.ts'
 import { type CallLimits, type StepOutcome, unlessReplaced } from './outcome.ts'
 
-/** virt-api's answer to a start of a VM that somebody has asked to start already. */
+/** virt-api's answer if a start was already requested. */
 export const isStartUnderWay = (error: unknown): boolean => isKubeError(error, 'server-error') && error.message.includes('already underway')
 
 export async function executeVmStep(

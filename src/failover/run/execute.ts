@@ -1,4 +1,4 @@
-/** Executes the steps of a plan, round by round: bounded concurrency that adapts to the API server, nothing decided. */
+/** Executes the steps of a plan in rounds, with a concurrency that adapts to the API server. */
 import { isKubeError, isTransient, KubeError } from '../../kubernetes/errors.ts'
 import type { Stage, Step } from '../plan/steps.ts'
 import { type Concurrency, createConcurrency, isWebhookFailure } from './concurrency.ts'
@@ -24,36 +24,35 @@ export interface Round {
 
 export interface Executor {
   run(stages: readonly Stage[]): Promise<Round>
-  /** Resolves when nothing is under way any more. Without it clearing goes on for a moment after a round that was cut. */
+  /** Resolves when no call is running. Otherwise deletes continue briefly after a round was cut short. */
   end(): Promise<void>
 }
 
 const FAILURES_UNTIL_AWAY = 3
 /**
- * Clearing hundreds of pods on a busy API server takes minutes: it is done in turns, so that the record and the VMs' next steps keep up with it. Where
- * looking and recording between two turns take long, too, the turns are longer in proportion.
+ * Deleting hundreds of pods can take minutes. It is split into turns, so that recording and VM steps keep up. Turns grow if the work
+ * between them is slow.
  */
 const SHORTEST_TURN_MS = 2_000
 const LONGEST_TURN_MS = 15_000
 const TURNS_PER_BREAK = 3
-/** While the watch has not yet shown what a step did, the next plan names it again. */
+/** Until the watch shows a step's result, the next plan still contains the step. */
 const SETTLE_MS = 2_000
 
 /** What is remembered from round to round. */
 interface Memory {
-  /** Clears what the last round left, until the next one begins with what came of it. */
+  /** Continues the remaining deletes until the next round starts. */
   goingOn: { readonly end: () => Promise<OpenRound> } | undefined
-  /** When the turn ended that left pods for the next one. */
+  /** When the last unfinished turn ended. */
   cutAtMs: number | undefined
   readonly doneAtMs: Map<string, number>
   /** When a step failed last. */
   readonly failedAtMs: Map<string, number>
 }
 
-/** A round under way. */
 interface OpenRound {
   readonly failed: { readonly step: Step; readonly error: KubeError }[]
-  /** Of steps that failed, and of those that needed them. */
+  /** Failed steps, and the steps that depend on them. */
   readonly failedKeys: Set<string>
   transientInARow: number
   kubevirtInARow: number
@@ -62,7 +61,6 @@ interface OpenRound {
   retryAfterMs: number | undefined
 }
 
-/** What the functions below work on. */
 interface ExecutionRound {
   readonly options: ExecutorOptions
   readonly concurrency: Concurrency
@@ -83,7 +81,7 @@ export function createExecutor(
   return {
     run: async (stages) => {
       const late = await ended()
-      // What failed meanwhile is tried again, but last.
+      // Failed steps are retried last.
       for (const key of late?.failedKeys ?? []) memory.failedAtMs.set(key, options.clock.nowMs())
       const round: OpenRound = { ...openRound(), ...late, failedKeys: new Set() }
       const left = await runStages(stages, round, execution)
@@ -105,11 +103,7 @@ const openRound = (): OpenRound => ({
   retryAfterMs: undefined,
 })
 
-/**
- * The API server need not wait for the next plan. What goes on was decided a moment ago, and ends by itself where no plan comes.
- *
- * @param failedKeys of the round: what needs one of these steps still does
- */
+/** Keeps deleting while the next plan is made, and stops by itself if none comes. Steps that depend on `failedKeys` stay blocked. */
 function goOn(left: readonly Stage[], failedKeys: ReadonlySet<string>, execution: ExecutionRound): NonNullable<Memory['goingOn']> {
   const { clock } = execution.options
   const round: OpenRound = { ...openRound(), failedKeys: new Set(failedKeys) }
@@ -118,7 +112,7 @@ function goOn(left: readonly Stage[], failedKeys: ReadonlySet<string>, execution
   const clearing = (async () => {
     for (const stage of left) await runStage(stage, round, execution, () => isEnded || clock.nowMs() > untilMs)
   })()
-  // The next round hears of it.
+  // The next round receives the error.
   clearing.catch(() => {})
   return {
     end: async () => {
@@ -145,7 +139,7 @@ async function runStage(stage: Stage, round: OpenRound, execution: ExecutionRoun
   return queue
 }
 
-/** @returns what was to be cleared and had no time left */
+/** @returns the deletes for which no time was left. */
 async function runStages(stages: readonly Stage[], round: OpenRound, execution: ExecutionRound): Promise<readonly Stage[]> {
   const { options, memory } = execution
   const { clock } = options
@@ -166,7 +160,7 @@ async function runStages(stages: readonly Stage[], round: OpenRound, execution: 
 
 const turnMsAfter = (cutForMs: number): number => Math.min(LONGEST_TURN_MS, Math.max(SHORTEST_TURN_MS, TURNS_PER_BREAK * cutForMs))
 
-/** A step that needs another of its own stage comes right after it: then one by one. */
+/** A stage with dependencies between its steps runs sequentially. */
 const isChained = ({ steps }: Stage): boolean => {
   const keys = new Set(steps.map(({ key }) => key))
   return steps.some(({ needs }) => needs !== undefined && keys.has(needs))
@@ -208,11 +202,11 @@ async function tryStep(step: Step, round: OpenRound, { options, concurrency, mem
   }
 }
 
-/** virt-api being away says nothing of the API server, and neither does a webhook that does not answer. */
+/** An unavailable virt-api or webhook does not mean that the API server is down. */
 const isFailureOfKubeVirt = (step: Step, error: KubeError): boolean =>
   step.kind === 'vm' && isTransient(error) && error.code !== 'too-many-requests'
 
-/** Of steps that are planned no more nothing is kept, or it would grow for as long as the fence lasts. */
+/** Forgets steps that are no longer planned, to bound the memory. */
 function remember(memory: Memory, stages: readonly Stage[], round: OpenRound, nowMs: number): void {
   const planned = new Set(stages.flatMap(({ steps }) => steps.map(({ key }) => key)))
   for (const key of memory.failedAtMs.keys()) if (!planned.has(key)) memory.failedAtMs.delete(key)
@@ -221,16 +215,10 @@ function remember(memory: Memory, stages: readonly Stage[], round: OpenRound, no
   memory.cutAtMs = round.isCut ? nowMs : undefined
 }
 
-/**
- * What comes after it rests on its having been done, so `replaced` is no success: the taint is not on a node that was un-fenced since, and a pod that
- * somebody wrote in between is not immune. The next plan looks at what is there.
- */
+/** Later steps depend on this one, so `replaced` counts as a failure: the node has no taint, or the pod is not immune. */
 const isConditionOfOthers = ({ kind }: Step): boolean => kind === 'taint' || kind === 'tolerate'
 
-/**
- * The stages with what failed before taken out, which comes after everything else, the longest ago first: twenty VMs whose deletion a webhook refuses
- * must not keep all others from their turn for ever. Of pods alone: a taint must be there before what comes after it.
- */
+/** Moves failed pod steps to the end, oldest failure first, so that refused deletes cannot starve the others. Taints keep their place. */
 function failedLast(stages: readonly Stage[], failedAtMs: ReadonlyMap<string, number>): readonly Stage[] {
   const isDeferred = (step: Step): boolean => (step.kind === 'delete-pod' || step.kind === 'fail-pod') && failedAtMs.has(step.key)
   const again = stages
@@ -243,7 +231,7 @@ function failedLast(stages: readonly Stage[], failedAtMs: ReadonlyMap<string, nu
   ]
 }
 
-/** Whether the API server itself is there: several calls in a row without an answer may be about one thing that all of them concern. */
+/** Probes the API server, because several timeouts in a row may have another common cause. */
 async function answers({ client, signal }: StepCalls): Promise<boolean> {
   try {
     await client.probe({ signal })
@@ -253,7 +241,7 @@ async function answers({ client, signal }: StepCalls): Promise<boolean> {
   }
 }
 
-/** Takes from the queue with as many calls under way as there is room for at each moment. */
+/** Runs the queue within the current concurrency limit. */
 async function drain(queue: Step[], isOver: () => boolean, room: () => number, one: (step: Step) => Promise<void>): Promise<void> {
   const running = new Set<Promise<void>>()
   try {

@@ -1,4 +1,4 @@
-/** What the execution of a fence is given, and what it knows from one look to the next (types only). */
+/** The input of a failover, and the state that it keeps between rounds. */
 import type { KubeClient } from '../../kubernetes/client.ts'
 import type { Fence, FenceStatus, RecordedFlapping, RecordedWorkload } from '../fence/fence.ts'
 import type { CommittedFence } from '../fence/committed-fence.ts'
@@ -19,7 +19,7 @@ export interface FailoverInput {
   readonly config: FailoverConfig
   readonly clock: FailoverClock
   readonly onProgress: FailoverProgress
-  /** With which this agent finished it before. */
+  /** The status with which this agent finished it earlier. */
   readonly finished?: FenceStatus | undefined
   /** Called with the status of each plan, whether it is written now or in a moment. */
   readonly onStatus?: (status: FenceStatus) => void
@@ -35,27 +35,26 @@ export interface ExecutorSurroundings {
   readonly signal: AbortSignal
 }
 
-/** A fence that is being executed: what is known of it from one look to the next. */
 export interface Execution extends ExecutorSurroundings {
   readonly input: FailoverInput
   readonly stepEvents: StepEvents
   readonly call: { readonly signal: AbortSignal; readonly timeoutMs: number }
   readonly done: DoneSteps
-  /** As it was read or written last, with the status that was planned last; undefined when it has to be looked for. */
+  /** The last known object, with the last planned status. Undefined if it must be read again. */
   fence: Fence | undefined
   known: FenceStatus | undefined
   written: FenceStatus
   writtenAtMs: number
   flapping: RecordedFlapping | undefined
   leasesAtMs: number
-  /** What had started elsewhere when the API server was set back in time. */
+  /** Workloads that had restarted before an API server rollback. */
   setBack: readonly RecordedWorkload[]
   /** Since when each subject of the plans waits. */
   sinceMs: ReadonlyMap<string, number>
   backoffMs: number
 }
 
-/** What this agent did, or was refused, and what the cluster may not show yet. */
+/** Results that the watches may not show yet. */
 export interface DoneSteps {
   /** Uids of the workloads whose start was asked for. */
   readonly startAsked: Set<string>

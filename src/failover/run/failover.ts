@@ -1,7 +1,6 @@
 /**
- * The failover of a committed fence: look, plan, record, act, again, until every workload has settled (docs/failover.md, "Executing the fence").
- *
- * Two agents may do this at once, or one after the other died at any point: every step is idempotent and carries the uid or version it means.
+ * The failover loop: read, plan, record and act until every workload has settled (docs/failover.md, "Executing the fence"). Two agents may
+ * run it at once, because every step is idempotent and has a uid or version precondition.
  */
 import { isTransient, KubeError } from '../../kubernetes/errors.ts'
 import { sleepUnless } from '../../kubernetes/watch.ts'
@@ -28,7 +27,7 @@ import { emptyResult, isChanged, resultOf, staleReason, startedElsewhere, withSt
 
 export interface Failover {
   readonly done: Promise<FailoverResult>
-  /** Something that the plan rests on has changed: proofs, replicas. */
+  /** Reports that proofs or replicas have changed. */
   poke(): void
   stop(): void
 }
@@ -45,7 +44,7 @@ export function startFailover(input: FailoverInput): Failover {
     isPoked = true
     wake()
   }
-  /** Sleeps until poked or stopped, but never less than a breath: a burst of watch events makes one plan, not fifty. */
+  /** Sleeps until poked or stopped. A minimum sleep merges a burst of watch events into one plan. */
   const rest = async (ms: number): Promise<void> => {
     await sleepUnless(20, stopping.signal)
     if (!isPoked && ms > 20) {
@@ -174,7 +173,7 @@ function executorOf({ input, stepEvents, done, signal }: Execution): Executor {
   })
 }
 
-/** @returns the result when that was the end */
+/** @returns the result if the failover has ended. */
 async function lookPlanAndAct(on: Execution, executor: Executor): Promise<FailoverResult | undefined> {
   const { input, observation } = on
   const { committed, config, clock } = input
@@ -209,7 +208,7 @@ async function lookPlanAndAct(on: Execution, executor: Executor): Promise<Failov
   return undefined
 }
 
-/** Reads the Fence object, or makes it. @returns the result where that is none of ours to execute */
+/** Reads or creates the Fence. @returns a result instead if this agent must not execute it. */
 async function takeUp(on: Execution): Promise<Fence | FailoverResult> {
   const { input, observation, known } = on
   const { committed, clock } = input
@@ -222,13 +221,13 @@ async function takeUp(on: Execution): Promise<Fence | FailoverResult> {
   on.written = fence.status
   if (input.finished && fence.status.phase !== 'Finished') on.setBack = startedElsewhere(input.finished)
   lookForFlapping(on, fence)
-  // The API server answers again: what could not be listed before need not wait out its pause.
+  // The API server is back, so failed lists can retry at once.
   if (on.backoffMs > FIRST_BACKOFF_MS && !observation.isFresh()) observation.relist()
   input.onProgress({ kind: 'fence-recorded', fence: committed.id, atMs: clock.nowMs(), isResumed })
   return merged
 }
 
-/** Beside all that is urgent: without it the un-fence is rejected all the same. */
+/** Runs in the background. The un-fence checks for flapping independently. */
 function lookForFlapping(on: Execution, present: Fence): void {
   const { client, committed, config } = on.input
   readPastFences(client, on.signal).then(
@@ -260,9 +259,8 @@ function planNow(on: Execution, snapshot: Snapshot): Plan {
 }
 
 /**
- * What was done must be known before more is done; what merely came true can wait a moment, or 200 VMs would be 200 writes of all.
- *
- * @returns whether something waits to be written
+ * Actions are recorded before the next action. Mere observations are batched, or 200 VMs would cause 200 writes. Returns whether a write is
+ * pending.
  */
 async function record(on: Execution, fence: Fence, plan: Plan): Promise<boolean> {
   const { client, clock, beforeWrite } = on.input
@@ -284,7 +282,7 @@ async function record(on: Execution, fence: Fence, plan: Plan): Promise<boolean>
 
 async function restAfter(on: Execution, plan: Plan, round: Round, isLeftForLater: boolean): Promise<void> {
   const { config } = on.input
-  // KubeVirt being away is no reason to leave the API server alone.
+  // An unavailable KubeVirt is no reason to back off from the API server.
   const first = round.failed.find(({ step }) => step.kind !== 'vm')
   const isFailing = first !== undefined && isTransient(first.error) && !isWebhookFailure(first.error)
   if (round.isApiAway || round.retryAfterMs !== undefined || isFailing) {

@@ -1,4 +1,4 @@
-/** The cluster as the failover sees it: collections kept current by watches, of the fenced nodes' pods and of what hangs on them. */
+/** Watches the pods of the fenced nodes and their related objects. */
 import type { KubeClient } from '../../kubernetes/client.ts'
 import { isKubeError, type KubeError } from '../../kubernetes/errors.ts'
 import {
@@ -28,9 +28,9 @@ export interface Observation {
   isFresh(): boolean
   /** @param since creation time of the Fence object: pods without a node are of interest if they are not older */
   snapshot(recorded: FenceStatus, since: string): Snapshot
-  /** Lists the leader leases anew: they change every other second, so they are not watched. And once what else fences nodes here. */
+  /** Lists the leader Leases, which change too often to watch. It also looks for Medik8s once. */
   refreshLeases(signal: AbortSignal): Promise<void>
-  /** Lists everything anew: the API server lost what it had announced. */
+  /** Lists everything again after an API server rollback. */
   relist(): void
   stop(): void
 }
@@ -39,7 +39,7 @@ interface ObservationOptions {
   readonly client: KubeClient
   readonly nodes: readonly string[]
   readonly onChange: () => void
-  /** What cannot be looked at, each reason once until it was seen again. */
+  /** Reports each read error once, until the read succeeds. */
   readonly onNotSeen: (path: string, reason: string) => void
 }
 
@@ -85,7 +85,6 @@ export function startObservation(options: ObservationOptions): Observation {
   }
 }
 
-/** What all collections have in common, whatever is in them. */
 type Watched = Pick<Collection<unknown>, 'isFresh' | 'relist' | 'stop'>
 
 interface Sight {
@@ -100,7 +99,7 @@ function sightOf(onNotSeen: ObservationOptions['onNotSeen']): Sight {
       reportedOf.delete(path)
     },
     notSeen: (path, error) => {
-      // Pods are asked for node by node: of which node it was makes no other reason.
+      // Pods are listed per node. Remove the node's name, so that the error is reported once.
       const reason = refusalReason(error).replace(error.path, path)
       if (reportedOf.get(path) === reason) return
       reportedOf.set(path, reason)
@@ -109,7 +108,7 @@ function sightOf(onNotSeen: ObservationOptions['onNotSeen']): Sight {
   }
 }
 
-/** Endings that come and go by themselves are none. */
+/** Routine watch endings are not problems. */
 const isProblem = (ending: WatchEnding): boolean =>
   ending === 'refused' || ending === 'broken' || ending === 'throttled' || ending === 'garbled'
 
@@ -158,7 +157,7 @@ function collectionsOf(options: ObservationOptions, { seen, notSeen }: Sight) {
   }
 }
 
-/** Undefined without the right to see leases: the standbys lead some seconds later then, which is no reason to stop, but one for a warning. */
+/** Undefined without permission. That only delays leader election, so it causes a warning. */
 async function listLeases(client: KubeClient, { seen, notSeen }: Sight, signal: AbortSignal): Promise<readonly LeaseView[] | undefined> {
   try {
     const { items } = await client.list(paths.leases, {
@@ -174,7 +173,7 @@ async function listLeases(client: KubeClient, { seen, notSeen }: Sight, signal: 
   }
 }
 
-/** No fence waits for it. Undefined: nobody could say, and it is asked again. */
+/** Never delays a fence. Undefined means that the read failed and will be repeated. */
 async function lookForMedik8s(
   client: KubeClient,
   { seen, notSeen }: Sight,

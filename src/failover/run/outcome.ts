@@ -1,12 +1,12 @@
 /** What the answer to a step's call means. */
 import { isKubeError } from '../../kubernetes/errors.ts'
 
-/** `replaced`: another object has the name by now; of a taint: its node was un-fenced since; of others: somebody wrote the object in between. */
+/** `replaced`: the name belongs to another object, the node was un-fenced, or the object changed concurrently. */
 export type StepOutcome = 'done' | 'gone' | 'replaced' | 'dry-run'
 
 export type CallLimits = { readonly signal: AbortSignal; readonly timeoutMs: number }
 
-/** 404: it is gone, which is what was wanted. 409 to a uid precondition: another object has its name, and that one is not ours to touch. */
+/** A 404 is success. A 409 on a uid precondition means that the name belongs to a new object, which must be left alone. */
 export async function unlessReplaced(call: Promise<unknown>): Promise<StepOutcome> {
   try {
     await call

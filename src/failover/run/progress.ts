@@ -48,9 +48,9 @@ export type FailoverEvent =
   | { readonly kind: 'vm-unplaced'; readonly vm: string; readonly reason: string; readonly atMs: number }
   | { readonly kind: 'pod-unplaced'; readonly pod: string; readonly reason: string; readonly atMs: number }
   | { readonly kind: 'blocked'; readonly workload: string; readonly reason: string; readonly atMs: number }
-  /** The API server was set back in time: it shows the old instance again, and not the one that ran elsewhere (`node`; empty where that is not known). */
+  /** After a rollback, the API server shows the old instance instead of the restarted one. `node` is empty if unknown. */
   | { readonly kind: 'doubled'; readonly workload: string; readonly node: string; readonly reason: string; readonly atMs: number }
-  /** It was to stay. */
+  /** Another controller moved a workload that had to stay. */
   | { readonly kind: 'moved'; readonly workload: string; readonly reason: string; readonly atMs: number }
   | { readonly kind: 'skipped'; readonly workload: string; readonly reason: string; readonly atMs: number }
   | {
@@ -60,10 +60,9 @@ export type FailoverEvent =
       readonly reason: string
       readonly atMs: number
     }
-  /** Something cannot be listed or watched (`path`), so nothing is decided without it, or it is done without: the reason says what is missing. */
+  /** `path` cannot be listed or watched. */
   | { readonly kind: 'not-seen'; readonly path: string; readonly reason: string; readonly atMs: number }
   | { readonly kind: 'flapping'; readonly fencesBefore: number; readonly unfenceNotBefore: string; readonly atMs: number }
-  /** It does not go on by itself. */
   | { readonly kind: 'operator-needed'; readonly reason: string; readonly next: string; readonly atMs: number }
   | { readonly kind: 'api-unavailable'; readonly reason: string; readonly retryInMs: number; readonly atMs: number }
   /** A Kubernetes Event could not be written: nothing depends on it. */

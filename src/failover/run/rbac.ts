@@ -1,4 +1,4 @@
-/** The rights that an agent uses, each and no more: deploy/ is checked against this list, and a 403 is explained with it. */
+/** The exact permissions of an agent. The manifests are tested against this list, and a 403 is explained with it. */
 import type { KubeError } from '../../kubernetes/errors.ts'
 
 export interface RbacRule {
@@ -32,7 +32,7 @@ export const rbacRules: readonly RbacRule[] = [
   },
 ]
 
-/** Only where storages are closed to fenced nodes (docs/network-fence.md): with it one can take the storage from any node. */
+/** Granted only with a network fence (docs/network-fence.md), because they can cut any node off its storage. */
 export const networkFenceRules: readonly RbacRule[] = [
   { apiGroups: ['csiaddons.openshift.io'], resources: ['csiaddonsnodes', 'networkfenceclasses'], verbs: ['list'] },
   { apiGroups: ['csiaddons.openshift.io'], resources: ['networkfences'], verbs: ['list', 'create', 'patch', 'delete'] },

@@ -1,4 +1,4 @@
-/** What a fence has to know of Medik8s: asked once it is executed, and never before. Adapter. */
+/** Reads the Medik8s settings that affect a running failover. Adapter. */
 import type { CallOptions, KubeClient } from '../../kubernetes/client.ts'
 import { listAt, textAt } from '../../kubernetes/reading.ts'
 import type { Medik8s } from '../fence/medik8s.ts'
@@ -7,7 +7,7 @@ export const REMEDIATION_GROUP = 'remediation.medik8s.io'
 export const SELF_REMEDIATION_GROUP = 'self-node-remediation.medik8s.io'
 export const TEMPLATES = `/apis/${SELF_REMEDIATION_GROUP}/v1alpha1/selfnoderemediationtemplates`
 
-/** `namespace/name` of a template that deletes all pods of a node; undefined of another one. */
+/** The `namespace/name` of a template, if it deletes all pods of a node. */
 export const deletingTemplate = (template: unknown): string | undefined =>
   textAt(template, 'spec', 'template', 'spec', 'remediationStrategy') === 'ResourceDeletion'
     ? `${textAt(template, 'metadata', 'namespace')}/${textAt(template, 'metadata', 'name')}`

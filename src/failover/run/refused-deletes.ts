@@ -1,4 +1,4 @@
-/** What the API server refuses to delete, for a right or a policy, is a wait like every other: in the Fence, with the server's own words. Pure. */
+/** Records refused deletes in the Fence, with the API server's message. Pure. */
 import type { FenceStatus } from '../fence/fence.ts'
 import { fullName } from '../fence/names.ts'
 import type { Plan } from '../plan/plan.ts'
@@ -8,7 +8,7 @@ import type { Step } from '../plan/steps.ts'
 export const isDelete = (step: Step): step is Extract<Step, { readonly kind: 'delete-pod' | 'fail-pod' }> =>
   step.kind === 'delete-pod' || step.kind === 'fail-pod'
 
-/** @param refused by the key of the step, as they were tried last */
+/** @param refused the last refusal of each step, by key */
 export function withRefusedDeletes(plan: Plan, refused: ReadonlyMap<string, string>): Plan {
   const waiting = plan.stages
     .flatMap(({ steps }) => steps.filter(isDelete))

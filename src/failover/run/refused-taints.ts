@@ -1,8 +1,8 @@
-/** A node that the API server does not let us taint holds up all that comes after it, which is told in the Fence. Pure. */
+/** Records refused taints in the Fence. They block all later steps. Pure. */
 import { taintText } from '../fence/taints.ts'
 import type { Plan } from '../plan/plan.ts'
 
-/** @param refused by the key of the step, as they were tried last */
+/** @param refused the last refusal of each step, by key */
 export function withRefusedTaints(plan: Plan, refused: ReadonlyMap<string, string>): Plan {
   const waiting = plan.stages.flatMap(({ steps }) =>
     steps.flatMap((step) => {

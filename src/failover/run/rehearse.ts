@@ -20,7 +20,7 @@ export interface RehearsalInput {
 const LOOK_EVERY_MS = 50
 const SEEN_WITHIN_MS = 8_000
 
-/** Rejects where the API server does not show what runs there. */
+/** Rejects if the cluster cannot be read. */
 export async function rehearse(input: RehearsalInput): Promise<Plan> {
   const isProved = { isProved: true, proof: { kind: 'timed', sinceMs: 0 } } as const
   const proofs: Proofs = { node: () => isProved, workload: () => isProved }
@@ -53,7 +53,7 @@ async function lookOnce({ client, committed, signal }: RehearsalInput): Promise<
         throw new Error(`the API server does not show what runs there. ${missing.join('; ')}`)
       await sleepUnless(LOOK_EVERY_MS, signal)
     }
-    // Of pods without a node, those count that were made since a fence: there is none.
+    // There is no fence, so no unscheduled pod counts.
     return { ...observation.snapshot(emptyFenceStatus, ''), unbound: [] }
   } finally {
     observation.stop()

@@ -24,7 +24,7 @@ export interface StepEvents {
   stepFailed(step: Step, error: KubeError, reason: string): void
 }
 
-/** The reason of every Event that calls an operator, on whatever it stands. */
+/** The reason of every Event that calls an operator. */
 export const OPERATOR_NEEDED = 'OperatorNeeded'
 
 interface StepEventsOptions {
@@ -34,15 +34,14 @@ interface StepEventsOptions {
   readonly events: EventWriter
 }
 
-/** What the functions below report with. */
 interface StepEventsContext extends StepEventsOptions {
-  /** Whether nothing was reported of these parts before. */
+  /** Whether this combination has not been reported before. */
   readonly isNew: (...parts: readonly string[]) => boolean
 }
 
 export function createStepEvents(options: StepEventsOptions): StepEvents {
   const reported = new Set<string>()
-  /** Numbers count down in a reason without its being another one. */
+  /** A countdown in a reason does not make it new. */
   const isNew = (...parts: readonly string[]): boolean => {
     const key = parts.join('|').replace(/\d+/g, '#')
     if (reported.has(key)) return false
@@ -134,7 +133,7 @@ function emitWorkload(
   }
 }
 
-/** Its old instance is there again, and is cleared and started once more: the one that runs already is known to its kubelet alone. */
+/** The old instance is back and will be restarted again. Only its kubelet knows the copy that already runs. */
 function emitDoubled(started: readonly RecordedWorkload[], { pods, vms, vmis }: Snapshot, context: StepEventsContext): void {
   const { clock, onProgress, events, isNew } = context
   const there = new Set([...pods, ...vmis.values()].map(({ uid }) => uid))
@@ -180,7 +179,7 @@ function emitFlapping({ flapping, nodes }: FenceStatus, { committed, clock, onPr
     events.write({ subject: nodeSubject(name, uid), type: 'Warning', reason: 'Flapping', action: 'Fence', note })
 }
 
-/** One event on the Fence and on each of its nodes for each thing that an operator is needed for. */
+/** Writes one Event per need, on the Fence and on each of its nodes. */
 function emitOperator({ operator, nodes }: FenceStatus, before: Fence, { clock, onProgress, events, isNew }: StepEventsContext): void {
   if (operator.next === '' || operator.next === before.status.operator.next || !isNew('operator', operator.next)) return
   onProgress({ kind: 'operator-needed', reason: operator.waitingFor, next: operator.next, atMs: clock.nowMs() })

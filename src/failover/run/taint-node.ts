@@ -17,7 +17,7 @@ export class SupersededError extends Error {
 
 const TAINT_ATTEMPTS = 10
 
-/** Adds the taint to the list as it is now; others write it, too, all the more during an outage. */
+/** Retries on conflicts, because other controllers also write taints during an outage. */
 export async function taintNode(client: KubeClient, name: string, taint: Taint, fence: FencedIn, call: CallLimits): Promise<StepOutcome> {
   for (let attempt = 1; ; attempt++) {
     let node: NodeView
@@ -29,7 +29,7 @@ export async function taintNode(client: KubeClient, name: string, taint: Taint, 
     }
     const fencedBy = fencedEpoch(node.taints)
     if (fencedBy !== undefined && fencedBy > fence.epoch) throw new SupersededError(name, fencedBy)
-    // The version in the patch makes this one step with the reading: an un-fence in between answers 409.
+    // The resource version makes this atomic: a concurrent un-fence causes a 409.
     if (isUnfencedSince(node.annotations, fence)) return 'replaced'
     const taints = withTaint(node.taints, taint)
     if (taints === node.taints) return 'done'
@@ -42,11 +42,11 @@ export async function taintNode(client: KubeClient, name: string, taint: Taint, 
   }
 }
 
-/** Tells Medik8s to leave the node alone. `replaced`: it has begun there, or somebody else has said something about it. */
+/** Sets Medik8s' exclude label. `replaced` means that a remediation has begun, or that the label exists. */
 export async function excludeNode(client: KubeClient, name: string, fence: FencedIn, call: CallLimits): Promise<StepOutcome> {
   const node = nodeView(await client.get(paths.node(name), call))
   if (isUnfencedSince(node.annotations, fence) || !mayExclude(node)) return 'replaced'
-  // The version: a remediation that begins in this moment must not be stopped half way.
+  // The resource version prevents stopping a remediation that starts concurrently.
   const { resourceVersion } = node
   const metadata = { resourceVersion, labels: { [EXCLUDE_LABEL]: 'true' }, annotations: { [EXCLUDED_ANNOTATION]: String(fence.epoch) } }
   return unlessReplaced(client.patchMerge(paths.node(name), { metadata }, call))

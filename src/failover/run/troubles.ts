@@ -1,4 +1,4 @@
-/** What is done when the API server does not do what it is asked: wait, or read again what others wrote. */
+/** Recovers from API errors, by waiting or by reading the Fence again. */
 import { isKubeError, type KubeError } from '../../kubernetes/errors.ts'
 import { readFence } from '../fence/fence-object.ts'
 import { emptyFenceStatus, type Fence, type FenceStatus } from '../fence/fence.ts'
@@ -36,7 +36,7 @@ export async function recover(on: Execution, error: KubeError): Promise<Failover
   return undefined
 }
 
-/** Another agent wrote, or the API server lost the fence (set back in time): what we know is written again. */
+/** Another agent wrote the Fence, or a rollback lost it. Our record is written again. */
 async function readAgain(on: Execution, fence: Fence): Promise<FailoverResult | undefined> {
   const { client, committed } = on.input
   const mine: FenceStatus = on.known ?? fence.status

@@ -1,4 +1,4 @@
-/** The Fence object beside what this agent knows: whether it is this one's, older or behind, and what it says of the end. Pure. */
+/** Compares the stored Fence with what this agent knows. Pure. */
 import type { Fence, FenceStatus, RecordedWorkload } from '../fence/fence.ts'
 import { fullName } from '../fence/names.ts'
 import type { CommittedFence } from '../fence/committed-fence.ts'
@@ -10,11 +10,11 @@ export const emptyResult = { running: [], stopped: [], failed: [], blocked: [] }
 export const startedElsewhere = ({ workloads }: FenceStatus): readonly RecordedWorkload[] =>
   workloads.filter(({ state }) => state === 'running' || state === 'cleared')
 
-/** Versions only ever grow, unless the API server was set back in time; so does the object that was made again under its name. */
+/** Resource versions only grow, also for a recreated object, unless the API server was rolled back. */
 export const isOlder = (found: Fence, known: Fence): boolean =>
   found.uid !== known.uid || Number(found.resourceVersion) < Number(known.resourceVersion)
 
-/** Why this agent has nothing to do with the fence that it found. */
+/** Why this agent must not execute the Fence that it found. */
 export function staleReason(
   committed: CommittedFence,
   fence: Fence,
@@ -49,7 +49,7 @@ export function withStartsRequested(status: FenceStatus, startAsked: ReadonlySet
 export const isChanged = (before: FenceStatus, after: FenceStatus): boolean =>
   !isSameJson({ ...before, updatedAt: '' }, { ...after, updatedAt: '' })
 
-/** What the API server gives back has its keys in another order, and lacks those that are undefined. For 200 VMs it is asked twenty times a second. */
+/** Ignores key order and undefined values. It must be fast: with 200 VMs it runs twenty times a second. */
 function isSameJson(one: unknown, other: unknown): boolean {
   if (typeof one !== 'object' || typeof other !== 'object' || one === null || other === null) return one === other
   if (Array.isArray(one) !== Array.isArray(other)) return false

@@ -1,4 +1,4 @@
-/** What stands on a Node about its un-fence: that it is requested, our reply, and, once it is back, that it was un-fenced. */
+/** The Node annotations of an un-fence: the request, the reply and the result. */
 import type { KubeClient } from '../../kubernetes/client.ts'
 import { isKubeError } from '../../kubernetes/errors.ts'
 import { type NodeView, nodeView, paths } from '../../kubernetes/resources.ts'
@@ -17,11 +17,7 @@ import { type FencedIn, fencedEpoch, isOurs, isUnfencedSince, withoutOurs } from
 const UNFENCE_ANSWER_ANNOTATION = 'roomfence.io/unfence-answer'
 const UNFENCED_ANNOTATION = 'roomfence.io/unfenced'
 
-/**
- * Once: whoever asks says it again. What is there already stays, or each repetition would be another request.
- *
- * @returns the reply that is there to it; undefined: none yet
- */
+/** Keeps an existing request, so that a repeated call is not a new request. Returns its reply, if there is one. */
 export async function writeRequest(client: KubeClient, node: NodeId, value: string, signal: AbortSignal): Promise<string | undefined> {
   const { annotations } = nodeView(await client.get(paths.node(node), { signal }))
   if (annotations[UNFENCE_ANNOTATION] === value) return annotations[UNFENCE_ANSWER_ANNOTATION]
@@ -29,7 +25,7 @@ export async function writeRequest(client: KubeClient, node: NodeId, value: stri
   return undefined
 }
 
-/** @param onNew called before it is written, when it is another reply than before */
+/** @param onNew called before a changed reply is written */
 export async function writeReply(client: KubeClient, node: NodeId, reply: string, onNew: (node: NodeView) => void): Promise<void> {
   const view = nodeView(await client.get(paths.node(node)))
   if (view.annotations[UNFENCE_ANSWER_ANNOTATION] === reply) return
@@ -39,16 +35,16 @@ export async function writeReply(client: KubeClient, node: NodeId, reply: string
 
 const annotated = (annotation: string, text: string): object => ({ metadata: { annotations: { [annotation]: text } } })
 
-/** What is ours goes, all else stays. */
+/** Removes only our own taints, labels and annotations. */
 export async function releaseNode(client: KubeClient, name: NodeId, { epoch, clusterId }: FencedIn, note: string): Promise<void> {
   for (let attempt = 1; ; attempt++) {
     try {
       const node = nodeView(await client.get(paths.node(name)))
-      // Fenced anew meanwhile: what is there now is the later fence's.
+      // The node was fenced again, so the taints belong to the later fence.
       if ((fencedEpoch(node.taints) ?? -1) > epoch) return
       const has = (annotation: string): boolean => node.annotations[annotation] !== undefined
       const over = [UNFENCE_ANNOTATION, UNFENCE_ANSWER_ANNOTATION, CONFIRM_DEAD_ANNOTATION, EXCLUDED_ANNOTATION].filter(has)
-      // Taints that somebody put back: who un-fenced the node stands there already, and stays.
+      // If someone restored the taints, keep the record of who un-fenced the node.
       const isWritten = isUnfencedSince(node.annotations, { epoch: fencedEpoch(node.taints) ?? epoch - 1, clusterId })
       if (!node.taints.some(isOurs) && over.length === 0 && isWritten) return
       await client.patchMerge(paths.node(name), {

@@ -6,9 +6,9 @@ import type { RecordedFlapping } from '../fence/fence.ts'
 
 /** What the node's own agent says in its present incarnation. */
 export interface AgentReport {
-  /** It killed its workloads under this epoch; a pause is no kill. */
+  /** The epoch under which it killed its workloads. A pause does not count. */
   readonly killedUnderEpoch: number | undefined
-  /** Undefined: it does not report its DRBD resources, which is not to have none. */
+  /** Undefined if it sent no report, which does not mean that it has no resources. */
   readonly resources:
     | readonly {
         readonly name: string
@@ -25,14 +25,14 @@ export interface UnfenceFacts {
   readonly node: NodeId
   readonly isThere: boolean
   readonly isReady: boolean
-  /** The kubelet has renewed its Lease while we looked: what the API says of it is not from before an outage. */
+  /** The kubelet was seen renewing its Lease, so the Node's status is current. */
   readonly isFresh: boolean
   readonly fencedByEpoch: number
   readonly report: AgentReport | undefined
-  /** Pods of before the fence that should have been cleared: not those that were blocked or opted out, which belong here. */
+  /** Pods from before the fence that should be gone. Blocked and opted-out pods do not count. */
   readonly oldPods: readonly string[]
   readonly volumeAttachments: readonly string[]
-  /** Taints of Medik8s, which goes on with what it has begun when the node is back: up to a minute later it evicts all that is there. */
+  /** Medik8s' taints. It continues its remediation after the node returns, and then evicts every pod. */
   readonly remediation: readonly string[]
   /** It was fenced and un-fenced not long before, and its back-off is not over yet. */
   readonly flapping: RecordedFlapping | undefined
@@ -54,7 +54,7 @@ export interface UnfenceVerdict {
   readonly overridden: readonly FailedCheck[]
 }
 
-/** An un-fence by force overrides everything but the one check of whether old workloads may still be alive. */
+/** `force` overrides every check except the kill of the old workloads. */
 export function checkUnfence(facts: readonly UnfenceFacts[], isForced: boolean): UnfenceVerdict {
   const failed = facts.flatMap(failedChecks)
   const rejectedBy = failed.filter((check) => !isForced || check.check === 'killed')
@@ -108,8 +108,8 @@ function failedChecks(facts: UnfenceFacts): readonly FailedCheck[] {
 }
 
 /**
- * Only the node's own statement of its kill counts. Another boot id is none: the boot that was recorded may be older than one that ran under a permit until
- * the fence (docs/protocol/proofs.md).
+ * Only the node's own report of its kill counts. A new boot id does not: the recorded boot may be older than the one that was fenced
+ * (docs/protocol/proofs.md).
  */
 function killProblem({ report, fencedByEpoch }: UnfenceFacts): string | undefined {
   if (report === undefined) return 'its agent does not report, so nobody knows whether it killed what it ran'

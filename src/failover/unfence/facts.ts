@@ -1,4 +1,4 @@
-/** What the cluster and the agents say of nodes that are to be un-fenced: read, for the checks. */
+/** Reads the facts for the checks of an un-fence. */
 import type { KubeClient } from '../../kubernetes/client.ts'
 import { isKubeError } from '../../kubernetes/errors.ts'
 import {
@@ -34,13 +34,13 @@ export interface FactsInput {
   readonly agentReport: (node: NodeId) => AgentReport | undefined
   /** How long to watch for a renewed kubelet Lease: kubelets renew every 10 s. */
   readonly freshnessMs?: number
-  /** What the Lease of a kubelet said at most `FRESH_MS` ago; undefined: nobody looked. */
+  /** A kubelet's renewal time as read within the last `FRESH_MS`, if it was read. */
   readonly renewedBefore?: (node: NodeId) => string | undefined
   /** How long nodes that flap have to wait. */
   readonly backoff: UnfenceBackoff
 }
 
-/** A kubelet that renewed its Lease no longer ago lives. */
+/** A kubelet that renewed its Lease within this time counts as alive. */
 export const FRESH_MS = 25_000
 
 /** Rejects with `KubeError` when it cannot be read. */
@@ -53,7 +53,7 @@ export async function readFacts(input: FactsInput, signal: AbortSignal): Promise
     return found && waitsForMs(found, input.clock.isoTime(), backoff) > 0 ? found : undefined
   }
   const fresh = freshNodes(input, signal)
-  // It runs beside the calls below; where one of them fails first, nobody asks for it any more.
+  // If a call below fails first, this promise is never awaited.
   fresh.catch(() => {})
   const attachments = await client.list(paths.volumeAttachments, { project: volumeAttachmentView, signal })
   const volumes = await client.list(paths.persistentVolumes, { project: persistentVolumeView, signal })
@@ -89,7 +89,7 @@ const stayingOf = (fence: Fence | undefined): ReadonlySet<string> =>
       .map((workload) => workload.uid),
   )
 
-/** What of before the fence is still on the node, though it should have been cleared. */
+/** Objects from before the fence that should be gone. */
 function leftOn(
   node: NodeId,
   pods: readonly PodView[],
@@ -101,7 +101,7 @@ function leftOn(
     skipReason(pod, pod.annotations[OPT_OUT_ANNOTATION] !== undefined) === undefined &&
     !staying.has(pod.uid) &&
     !staying.has(pod.owner?.uid ?? '')
-  // What stays keeps its volumes attached, those alone.
+  // Only the volumes of pods that stay may remain attached.
   const keptVolumes = new Set(
     pods
       .filter((pod) => !isOld(pod))

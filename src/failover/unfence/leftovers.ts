@@ -1,4 +1,4 @@
-/** What is ours on nodes that no fence has any more, taints and closed storage: found, and taken away. */
+/** Removes our taints and network fences from nodes that are no longer fenced. */
 import type { KubeClient } from '../../kubernetes/client.ts'
 import { nodeView, paths } from '../../kubernetes/resources.ts'
 import { nodeId, type NodeId } from '../../protocol/ids.ts'
@@ -10,25 +10,22 @@ import type { FailoverClock } from '../run/clock.ts'
 import { ownNetworkFences } from './open-storage.ts'
 import { finishUnfence } from './unfence.ts'
 
-/** Not known: of a fence that this agent has yet to learn, or of no epoch at all. */
+/** An unknown leftover has no epoch, or one that this agent has not learned yet. */
 export type LeftOver =
   | { readonly node: NodeId; readonly isKnown: true; readonly fencedIn: number }
   | { readonly node: NodeId; readonly isKnown: false; readonly fencedIn: number | undefined }
 
-/**
- * Whoever began their un-fence died after the choice, or the API server was set back to before it. A taint of an epoch that is not known here is left
- * alone: it is of a fence that this agent has yet to learn.
- */
+/** Leftovers remain if an agent died during an un-fence, or after an API server rollback. Taints of unknown epochs are kept. */
 export async function takeAwayLeftovers(options: {
   readonly client: KubeClient
   readonly clock: FailoverClock
   readonly membership: Membership
   readonly isClosingStorage: boolean
-  /** Somebody is about it already. */
+  /** Whether an un-fence of the node is in progress. */
   readonly isUnderWay: (node: NodeId) => boolean
   /** Called for each that is found, before it is taken away or left alone. */
   readonly onFound: (found: LeftOver) => void
-  /** Nothing more is done now for these of them. */
+  /** Called when these nodes are done. */
   readonly onOver?: (nodes: readonly NodeId[]) => void
   readonly signal: AbortSignal
 }): Promise<void> {
@@ -50,7 +47,7 @@ export async function takeAwayLeftovers(options: {
     options.onFound({ node, fencedIn, isKnown: true })
     left.set(fencedIn, [...(left.get(fencedIn) ?? []), node])
   }
-  // A storage that cannot be opened keeps its node, and no other one.
+  // A storage that cannot be unblocked delays only its own node.
   await Promise.all(
     [...left].map(async ([fencedIn, nodes]) =>
       finishUnfence({
@@ -69,7 +66,7 @@ export async function takeAwayLeftovers(options: {
   )
 }
 
-/** By node: the epoch of the last fence for which a storage was closed to it. One of an earlier installation is of none, one that is deleted is over. */
+/** The epoch of each node's last network fence. Objects of an earlier installation have no epoch, and terminating ones are ignored. */
 function closedIn({ clusterId }: Membership, fences: readonly NetworkFence[]): ReadonlyMap<string, number> {
   const epochs = new Map<string, number>()
   for (const { ofNode, isTerminating } of fences)

@@ -1,4 +1,4 @@
-/** Storage that was closed to fenced nodes is opened to them again: asked for, waited for, and only then is the NetworkFence deleted. Adapter. */
+/** Unblocks un-fenced nodes at their storage. A NetworkFence is deleted only after the driver has confirmed. Adapter. */
 import type { CallOptions, KubeClient } from '../../kubernetes/client.ts'
 import { isKubeError } from '../../kubernetes/errors.ts'
 import type { NodeId } from '../../protocol/ids.ts'
@@ -13,7 +13,7 @@ import {
 import { textAt } from '../../kubernetes/reading.ts'
 import type { FencedIn } from '../fence/taints.ts'
 
-/** Those that roomfence made: none where CSI-Addons is not installed, or where it never had the rights for that. */
+/** Empty if CSI-Addons is not installed, or the agents lack the permission. */
 export async function ownNetworkFences(client: KubeClient, call: CallOptions): Promise<readonly NetworkFence[]> {
   try {
     const { items } = await client.list(NETWORK_FENCES, { project: networkFenceOf, labelSelector: MADE_BY_US, ...call })
@@ -26,18 +26,17 @@ export async function ownNetworkFences(client: KubeClient, call: CallOptions): P
 
 export interface StillClosed {
   readonly reason: string
-  /** It may stay so until somebody does something. */
+  /** It may need an operator. */
   readonly isStuck: boolean
 }
 
-/** Whether it was made for this fence or one before; all of an earlier installation were. */
+/** Whether it belongs to this fence, an earlier one, or an earlier installation. */
 const isOver = ({ ofNode }: NetworkFence, { epoch, clusterId }: FencedIn): boolean =>
   ofNode !== undefined && (ofNode.clusterId !== clusterId || ofNode.epoch <= epoch)
 
 /**
- * Asks for the next step of each, and is called again until nothing is left. Deleting alone would leave the storage closed.
- *
- * @returns by node, of those whose storage is still closed. Rejects with `KubeError`.
+ * Advances each object by one step, and returns the nodes that are still blocked. Deleting alone would leave them blocked. Rejects with
+ * `KubeError`.
  */
 export async function openStorage(
   client: KubeClient,
@@ -68,7 +67,7 @@ export async function openStorage(
   return closed
 }
 
-/** CSI-Addons writes no status for those, and tries again for ever. */
+/** Without the class, CSI-Addons writes no status and retries for ever. */
 async function withoutClass(
   client: KubeClient,
   fences: readonly NetworkFence[],
@@ -76,7 +75,7 @@ async function withoutClass(
 ): Promise<readonly (readonly [string, string])[]> {
   if (fences.length === 0) return []
   const project = (object: unknown): string => textAt(object, 'metadata', 'name')
-  // It only says more of a wait: whoever may not read them waits all the same.
+  // This only improves the message, so errors are ignored.
   const classes = await client.list(NETWORK_FENCE_CLASSES, { project, ...call }).catch(() => undefined)
   if (!classes) return []
   return fences

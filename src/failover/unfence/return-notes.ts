@@ -1,4 +1,4 @@
-/** What a fenced node's return waits for, in words, and their writing: into the Fence object and as an event of the Node. */
+/** Describes what a fenced node's return waits for, in the Fence and in an Event. */
 import type { KubeClient } from '../../kubernetes/client.ts'
 import { isKubeError } from '../../kubernetes/errors.ts'
 import { nodeView, paths } from '../../kubernetes/resources.ts'

@@ -1,4 +1,4 @@
-/** Un-fencing a node or a room: read the facts, check, have the epoch chosen, then take away what is ours and nothing else (docs/protocol/operator.md). */
+/** Un-fences nodes: reads the facts, checks them, gets the epoch chosen, and removes our own marks (docs/protocol/operator.md). */
 import type { KubeClient } from '../../kubernetes/client.ts'
 import { isTransient, KubeError } from '../../kubernetes/errors.ts'
 import { type ClusterId, type Epoch, nodeId, type NodeId } from '../../protocol/ids.ts'
@@ -16,7 +16,7 @@ import { unstartedManual, startUnstartedManual } from './unstarted-manual.ts'
 
 /** A driver takes a second or so. */
 const STORAGE_AGAIN_MS = 1_000
-/** Whoever waits for longer wants to know for what. Where no controller of the driver runs, CSI-Addons writes no status. */
+/** A longer wait is reported. Without a running driver controller, CSI-Addons writes no status. */
 const SLOW_STORAGE_MS = 10_000
 /** The kubelet of a node that came back reports its dead pods with its first status; this is for a slow one. */
 const KILLED_IS_REPORTED_WITHIN_MS = 30_000
@@ -25,9 +25,9 @@ export interface UnfenceInput extends FactsInput {
   /** Who requested it. */
   readonly by: string
   readonly isForced: boolean
-  /** By an operator, who reads on the Node why it was rejected. */
+  /** An operator asked, so a rejection is written on the Node. */
   readonly isRequested?: boolean
-  /** Has the epoch without these nodes in `fenced` chosen and learned; called after the checks, before anything is changed in the cluster. */
+  /** Gets the un-fence epoch chosen and learned. It is called after the checks and before any change to the cluster. */
   readonly chooseEpoch: (nodes: readonly NodeId[]) => Promise<ChosenEpoch>
   /** Whether storages are closed to fenced nodes, and so have to be opened again. */
   readonly isClosingStorage?: boolean
@@ -82,11 +82,7 @@ async function unfence(input: UnfenceInput, signal: AbortSignal): Promise<Unfenc
   return isDone ? { outcome: 'unfenced', epoch: choice.epoch, overridden: verdict.overridden } : { outcome: 'stopped' }
 }
 
-/**
- * What follows once the epoch is chosen, retried until it is done: also for an agent that finds our taint on a node which the membership no longer fences.
- *
- * @returns false when stopped first
- */
+/** The cleanup after the epoch is chosen, also used for leftover taints. It retries until done, and returns false if stopped. */
 export async function finishUnfence(
   input: Pick<UnfenceInput, 'fencedIn' | 'nodes' | 'by' | 'client' | 'clock' | 'onProgress' | 'isClosingStorage'> & {
     readonly epoch: Epoch
@@ -122,7 +118,7 @@ export async function finishUnfence(
           left.delete(node)
           onProgress?.({ kind: 'node-unfenced', node, atMs: clock.nowMs() })
         } catch (error) {
-          // It keeps no other node.
+          // A refusal must not delay the other nodes.
           refused.push(error)
         }
       }
@@ -146,7 +142,7 @@ export async function finishUnfence(
   return false
 }
 
-/** @returns what asks the storages of those who are left, and says why each is still closed, once for each reason */
+/** @returns a function that unblocks the remaining nodes, and reports each obstacle once. */
 function createOpening(
   { client, clock, onProgress, fencedIn, clusterId, isClosingStorage, signal }: Parameters<typeof finishUnfence>[0],
   left: ReadonlySet<NodeId>,
@@ -183,7 +179,7 @@ async function recordUnfence(client: KubeClient, name: string, entries: readonly
   if (unfenced.length > fence.status.unfenced.length || status.phase !== fence.status.phase) await writeFenceStatus(client, fence, status)
 }
 
-/** On the node, where the request stands; and as an event when it is another reply than before. */
+/** Writes the rejection on the Node, and an Event if it changed. */
 async function writeRejection(input: UnfenceInput, checks: readonly FailedCheck[], signal: AbortSignal): Promise<void> {
   const { client, clock } = input
   const events = startEventWriter({
@@ -201,7 +197,7 @@ async function writeRejection(input: UnfenceInput, checks: readonly FailedCheck[
         events.write({ subject, type: 'Warning', reason: 'UnfenceRejected', action: 'Unfence', note: reply })
       })
     } catch (error) {
-      // The rejection stands without its being written on the node.
+      // The rejection holds even if it cannot be written.
       if (!(error instanceof KubeError)) throw error
     }
   }

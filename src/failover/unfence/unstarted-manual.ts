@@ -1,7 +1,4 @@
-/**
- * What a fence killed and nobody started again: VMs of runStrategy Manual that were blocked, or not yet followed to their end, when their node was un-fenced.
- * KubeVirt brings back all others by itself; these ran before the fence, so they are started, once (docs/protocol/operator.md).
- */
+/** After an un-fence, starts Manual VMs that the fence killed and did not restart. KubeVirt restarts all other kinds (docs/protocol/operator.md). */
 import type { KubeClient } from '../../kubernetes/client.ts'
 import { isKubeError } from '../../kubernetes/errors.ts'
 import {
@@ -16,7 +13,7 @@ import { isFinal, STOPPING_PHASE } from '../plan/vm.ts'
 import type { FailoverClock } from '../run/clock.ts'
 import { isStartUnderWay } from '../run/execute-vm-step.ts'
 
-/** Those that the record leaves open. Skipped (opted out) and settled ones are nobody's business. */
+/** Skipped and settled workloads are excluded. */
 export const unstartedManual = (workloads: readonly RecordedWorkload[], nodes: ReadonlySet<string>): readonly RecordedWorkload[] =>
   workloads.filter(
     ({ kind, runStrategy, state, phaseBefore, startAsked, node }) =>
@@ -25,7 +22,7 @@ export const unstartedManual = (workloads: readonly RecordedWorkload[], nodes: R
       nodes.has(node) &&
       (state === 'held' || state === 'waiting' || state === 'ordered') &&
       phaseBefore !== '' &&
-      // Not what an operator was stopping when the fence was recorded.
+      // Exclude VMs that an operator was stopping.
       phaseBefore !== STOPPING_PHASE &&
       !isFinal(phaseBefore) &&
       !startAsked,
