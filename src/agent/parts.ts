@@ -18,6 +18,7 @@ import { createPowerEvents } from './power-events.ts'
 import { createStorage, type Storage, type StorageOptions } from '../storage/drbd/runtime/storage.ts'
 import type { Surroundings } from './surroundings.ts'
 import { createVerdicts, type Verdicts } from './journal/verdicts.ts'
+import { createPodVolumes } from '../storage/drbd/runtime/pod-volumes.ts'
 
 export interface Parts {
   readonly loop: Loop
@@ -55,6 +56,7 @@ export function createParts(surroundings: Surroundings): Parts {
   const datastore = datastoreOf(surroundings, state)
   const storage = createStorage({
     drbd: configuration.drbd,
+    hasPod: createPodVolumes(configuration.containment.kubeletDirectory),
     nowMs,
     state,
     store: opened.replicaStore,

@@ -80,9 +80,9 @@ function addSimulator(program: Command): void {
     .addOption(
       new Option(
         '--profile <name>',
-        'hostile: short margins, tens of faults in minutes; steady: these without changes of members, versions and replicas; ordinary: default times',
+        'hostile: short margins, tens of faults in minutes; steady: these without changes of members, versions and replicas; ordinary: default times; linstor: hostile, always on LINSTOR’s default layout',
       )
-        .choices(['hostile', 'steady', 'ordinary'] as const)
+        .choices(['hostile', 'steady', 'ordinary', 'linstor'] as const)
         .default('hostile'),
     )
     .option('--workers <number>', 'run on so many cores (default: all); the result is the same', wholeNumber(1, 64))

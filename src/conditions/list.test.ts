@@ -119,6 +119,13 @@ const spoiled: Readonly<Record<string, readonly [level: 'warn' | 'fail', known: 
   RightsMissing: ['fail', withKnown({ lackingRights: ['patch nodes'] }), 'may not patch nodes'],
   ApiUnreachable: ['fail', withKnown({ api: { isReachable: false, failure: 'timeout' } }), 'timeout'],
   AdmissionPoliciesMissing: ['warn', withKnown({ missingPolicies: ['roomfence-nodes'] }), 'without roomfence-nodes'],
+  DrbdTooOld: ['fail', withKnown({ storage: { ...healthy().known.storage, version: '9.0.32' } }), 'DRBD 9.0.32 lacks'],
+  DrbdInPodNetwork: ['fail', withKnown({ storage: { ...healthy().known.storage, network: 'unreachable' } }), 'network namespace'],
+  DrbdFirewallUnusable: [
+    'fail',
+    withKnown({ isArmed: false, storage: { ...healthy().known.storage, volumes: [volume], firewallProblem: 'no nft' } }),
+    'no nft',
+  ],
   DrbdUnreadable: ['fail', withKnown({ storage: { problem: 'drbdsetup: exit code 1', volumes: [], alarms: [] } }), 'exit code 1'],
   DatastoreNotReady: [
     'warn',

@@ -220,7 +220,10 @@ function unconfirmed({ state, room, lost }: Loss, { storage: { volumes } }: Loss
 function withoutReplicaOn(members: readonly Member[], volumes: LossFacts['storage']['volumes']): readonly string[] {
   const nodes = new Set<string>(members.map(({ node }) => node))
   return volumes
-    .filter(({ role, currentPeers }) => role === 'Primary' && currentPeers?.every((peer) => !nodes.has(peer)) === true)
+    .filter(
+      ({ role, hasSkippedPeer = false, currentPeers }) =>
+        (role === 'Primary' || hasSkippedPeer) && currentPeers?.every((peer) => !nodes.has(peer)) === true,
+    )
     .map(({ resource }) => resource)
 }
 

@@ -158,6 +158,13 @@ const drbd = group(
   {
     program: textOr(/^(?:\/[^\0]*|[A-Za-z0-9_-]+)$/, 'drbdsetup', 'The drbdsetup program.', 'a program name, or an absolute path'),
     procDrbd: fileOr('/proc/drbd', 'Where the kernel module says its version; absent: no DRBD on this node.'),
+    hostProc: fileOr('/host/proc', 'The host’s /proc. The agent finds the network namespace of DRBD’s connections there.'),
+    nft: textOr(
+      /^(?:\/[^\0]*|[A-Za-z0-9_-]+)$/,
+      'nft',
+      'The nft program, which blocks the DRBD traffic of fenced peers.',
+      'a program name, an absolute path, or off',
+    ),
     usermodeHelperFile: fileOr(
       '/sys/module/drbd/parameters/usermode_helper',
       'Where the module says its fence helper; freeze mode needs `disabled`.',

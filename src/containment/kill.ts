@@ -1,7 +1,7 @@
 /** Killing: the pods that can write shared storage are gone, and DRBD is Secondary (docs/protocol/containment.md, docs/protocol/freeze-mode.md, "On a loser"). Adapter. */
 import { commandLine } from '../storage/drbd/commands.ts'
 import type { Drbd } from '../storage/drbd/drbdsetup.ts'
-import { planLoser } from '../storage/drbd/loser.ts'
+import { planDemotion } from '../storage/drbd/loser.ts'
 import type { Resource } from '../storage/drbd/model.ts'
 import type { Grip } from './grip.ts'
 import { inTwoSteps } from './pause.ts'
@@ -41,7 +41,7 @@ async function demoteAll(drbd: Drbd): Promise<readonly Unverified[]> {
   const isInUse = ({ role }: Resource) => role !== 'Secondary'
   const left = await Promise.all(
     before.resources.filter(isInUse).map(async (resource): Promise<Unverified[]> => {
-      const step = planLoser({ resource, rejoining: new Set(), cutOff: new Set(), newest: new Set() })
+      const step = planDemotion(resource)
       if (step.kind !== 'run') return step.kind === 'done' ? [] : [{ podUid: 'drbd', reason: step.reason }]
       const { message, snapshot } = await drbd.execute(step.command)
       const after = snapshot.kind === 'known' ? snapshot.resources.find(({ name }) => name === resource.name) : undefined

@@ -159,19 +159,9 @@ function readDoors(from: ByteReader): readonly DoorStatement[] {
 function writeEntry(out: ByteWriter, entry: StorageEntry): void {
   out.text(entry.resource)
   out.text(entry.peer)
-  out.short(
-    flagsOf(
-      entry.isOwnUpToDate,
-      entry.isPrimary,
-      entry.isFrozen,
-      entry.isConnected,
-      entry.isPeerUpToDate,
-      entry.hasFreezeMode,
-      entry.isUnlocked,
-      entry.isCutByForce,
-      entry.isClient,
-    ),
-  )
+  const first = [entry.isOwnUpToDate, entry.isPrimary, entry.isFrozen, entry.isConnected, entry.isPeerUpToDate, entry.hasFreezeMode]
+  const rest = [entry.isUnlocked, entry.isCutByForce, entry.isClient, entry.isPeerSkipped === true, entry.isDetached === true]
+  out.short(flagsOf(...first, ...rest))
 }
 
 function readEntry(from: ByteReader): StorageEntry {
@@ -190,6 +180,8 @@ function readEntry(from: ByteReader): StorageEntry {
     isUnlocked: flag(6),
     isCutByForce: flag(7),
     isClient: flag(8),
+    ...(flag(9) && { isPeerSkipped: true }),
+    ...(flag(10) && { isDetached: true }),
   }
 }
 

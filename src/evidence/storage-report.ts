@@ -20,6 +20,10 @@ export interface StorageEntry {
   readonly isUnlocked: boolean
   /** `disconnect --force` was done and verified. */
   readonly isCutByForce: boolean
+  /** Format 3. DRBD skipped the peer's replica, and has not resynced it since. */
+  readonly isPeerSkipped?: boolean
+  /** Format 3. The local disk failed or did not attach. */
+  readonly isDetached?: boolean
 }
 
 /** One page: a report of many volumes does not fit one packet. A report replaces the whole one before it. */

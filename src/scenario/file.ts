@@ -126,12 +126,16 @@ const file = z
     witness: z._default(z.boolean(), true),
     paths: z._default(between(1, 2), 1),
     vms: z._default(between(0, 20), 4),
-    /** One of each VM, where they are more than a pair of replicas in two rooms. */
+    /** Without `volumes`. `pairs`: one replica in each of two rooms. `linstor`: also a tie-breaker, and `quorum majority`. */
+    layout: z._default(z.enum(['pairs', 'linstor']), 'pairs'),
+    /** One per VM, in place of `layout`. */
     volumes: z.optional(
       z.array(z.strictObject({ home: target, replicas: z.array(target).check(z.minLength(1)), tieBreaker: z.optional(target) })),
     ),
     /** DRBD's own quorum, as LINSTOR sets it. */
     quorum: z._default(z.boolean(), false),
+    /** Which connections have freeze mode, with `volumes`. Default: everywhere. */
+    fencing: z.optional(z.enum(['everywhere', 'between-rooms'])),
     /** After the boot of a node, with `volumes`. */
     drbdUpAfterMs: z._default(moment, 0),
     /** Nodes that DRBD knows by another name, with `volumes`. */

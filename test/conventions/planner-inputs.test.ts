@@ -10,7 +10,9 @@ const textsIn = (folder: string): readonly string[] =>
 const inputs = plannerInputs([...textsIn('src/storage/drbd'), ...textsIn('src/failover/plan')])
 
 test('no input of a planner has one single constant caller in the agent', () => {
-  expect(inputs.map(({ type }) => type)).toEqual(expect.arrayContaining(['SurvivorView', 'LoserView', 'FreezeJudgementInput', 'PlanInput']))
+  expect(inputs.map(({ type }) => type)).toEqual(
+    expect.arrayContaining(['SurvivorView', 'ConnectionView', 'FreezeJudgementInput', 'PlanInput']),
+  )
   expect(constantInputs(inputs, textsIn('src/agent'))).toEqual([])
 })
 

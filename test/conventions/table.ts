@@ -62,6 +62,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'src/storage/drbd/runtime',
   ],
   'src/conditions': [
+    'src/storage/drbd',
     'src/datastore/runtime',
     'src/evidence',
     'src/failover/fence',

@@ -135,6 +135,8 @@ export const messages: { readonly [Kind in WireKind]: Full<Extract<WireMessage, 
         isUnlocked: true,
         isCutByForce: false,
         isClient: true,
+        isPeerSkipped: false,
+        isDetached: false,
       },
     ],
   },
@@ -183,7 +185,15 @@ const ofPeer = <T>(value: T): ReadonlyMap<string, ReadonlyMap<string, T>> => new
 const peers = new Map([['pvc-1', new Set(['b1'])]])
 
 const replicas: Full<KeptReplicas> = {
-  memory: ofPeer({ wasUpToDate: true, isVouched: true, lostAtMs: 5, connectedAtMs: undefined, hasPeerNoticed: false, isClient: true }),
+  memory: ofPeer({
+    wasUpToDate: true,
+    isVouched: true,
+    lostAtMs: 5,
+    connectedAtMs: undefined,
+    hasPeerNoticed: false,
+    isClient: true,
+    gap: 'hidden',
+  }),
   touched: peers,
   unlocked: peers,
   stated: ofPeer(6),

@@ -30,7 +30,7 @@ export const keptMutations: readonly DirectedMutation[] = [
   },
   {
     name: 'a proof that was acted upon is asked for again when the agent restarts',
-    edits: [edit('storage/drbd/survivor.ts', ' || view.settled.has(peer)', '')],
+    edits: [edit('storage/drbd/survivor.ts', 'provedStopped.has(peer) || view.settled.has(peer)', 'provedStopped.has(peer)')],
     caughtBy: 'P7 no stall',
     ...replayed('hostile 852021723'),
   },
@@ -42,7 +42,7 @@ export const keptMutations: readonly DirectedMutation[] = [
   },
   {
     name: 'a node without a disk lets a returning replica in before the newest one has met it',
-    edits: [edit('storage/drbd/replicas/next-step.ts', 'const rejoining = isClient ?', 'const rejoining = isClient && good.size < 0 ?')],
+    edits: [edit('storage/drbd/replicas/views.ts', '!isDiskless(resource) && ', '')],
     caughtBy: 'P4 no stale start',
     schedule: (seed) => anewAs('hostile 849138396', seed),
     seeds: 40,
@@ -70,7 +70,11 @@ export const keptMutations: readonly DirectedMutation[] = [
       ),
     ],
     caughtBy: 'P4 no stale start',
-    ...replayed('hostile 850407167'),
+    // From format 3 on, the agent resyncs the skipped replica first.
+    schedule: (seed) => {
+      const schedule = reordered(rememberedAs('hostile 850407167'), seed)
+      return { ...schedule, options: { ...schedule.options, newestFormat: 2 } }
+    },
   },
   {
     name: 'who is fenced and had no disk is never believed to have left a volume',

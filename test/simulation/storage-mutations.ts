@@ -3,22 +3,39 @@ import { edit } from '../support/mutation.ts'
 import type { ScenarioMutation } from './mutant.ts'
 
 /** A fenced node that has killed counts as connected, whatever DRBD says. */
-const awayButHeard = edit(
-  'storage/drbd/survivor.ts',
-  '  (view.fenced.has(peer) && !view.resource.connections.some(',
-  '  (view.nowMs < 0 && !view.resource.connections.some(',
-)
+const awayButHeard = edit('storage/drbd/survivor.ts', '(view.fenced.has(peer) && !isConnectedTo(', '(view.nowMs < 0 && !isConnectedTo(')
 
 export const storageMutations: readonly ScenarioMutation[] = [
   {
-    name: 'a survivor does not cut its replicas off from those who are fenced',
+    name: 'a Consistent disk is remembered as not UpToDate',
+    edits: [edit('storage/drbd/memory.ts', 'if (isUndecided) return known', '')],
+    scenario: 'writer-and-tie-breaker-lost',
+  },
+  {
+    name: 'a skipped replica is not resynced',
+    edits: [edit('storage/drbd/skipped.ts', 'if (source === undefined ||', 'if (true ||')],
+    scenario: 'skipped-replica-is-repaired',
+  },
+  {
+    name: 'freeze mode is stated for connections without it',
+    edits: [edit('storage/drbd/replicas/own-replicas.ts', 'isFreezing(shown, connection)', 'true')],
+    scenario: 'stale-replica-in-own-room',
+  },
+  {
+    name: 'the traffic of a fenced peer is not blocked',
     edits: [
-      edit(
-        'storage/drbd/survivor.ts',
-        'for (const connection of connections.filter(({ peer }) => mustStayOut(view, peer))) {',
-        'for (const connection of connections.slice(0, 0)) {',
-      ),
+      edit('storage/drbd/replicas/next-step.ts', "connectionsToBe('disconnected', connectionView(facts, membership, resource))", '[]'),
     ],
+    scenario: 'adjust-beside-frozen-loser',
+  },
+  {
+    name: 'a writer whose disk failed connects any returning replica',
+    edits: [edit('storage/drbd/replicas/views.ts', ' && !isDetached(resource)', '')],
+    scenario: 'older-replica-beside-failed-disk',
+  },
+  {
+    name: 'a survivor does not cut its replicas off from those who are fenced',
+    edits: [edit('storage/drbd/survivor.ts', "return planConnections('disconnected', view)", 'return undefined')],
     scenario: 'diskless-vms-without-watchdog',
   },
   {
@@ -50,7 +67,7 @@ export const storageMutations: readonly ScenarioMutation[] = [
   },
   {
     name: 'a peer that an operator has given up is waited for',
-    edits: [edit('storage/drbd/survivor.ts', ' || isGivenUp(view, peer)\n', '\n')],
+    edits: [edit('storage/drbd/connections.ts', ' || isGivenUp(view, peer)', '')],
     scenario: 'peer-with-another-name-in-freeze-mode',
   },
   {
@@ -77,13 +94,13 @@ export const storageMutations: readonly ScenarioMutation[] = [
   },
   {
     name: 'a node without a disk never hears which replicas are good',
-    edits: [edit('storage/drbd/replicas/next-step.ts', 'isClient ? facts.goodReplicas(name) : new Set()', 'new Set()')],
+    edits: [edit('storage/drbd/replicas/views.ts', 'isClient ? facts.goodReplicas(name) : NOBODY', 'new Set()')],
     scenario: 'diskless-vms-lose-a-room',
     isFreezeMode: true,
   },
   {
     name: 'a node that uses a volume only since the fence waits for what the lost peer stated to it',
-    edits: [edit('storage/drbd/replicas/next-step.ts', 'isClient && facts.isProvedByStorage(name)', 'isClient && nowMs < 0')],
+    edits: [edit('storage/drbd/replicas/views.ts', 'isClient && facts.isProvedByStorage(name)', 'isClient && nowMs < 0')],
     scenario: 'diskless-vms-without-watchdog',
   },
   {
@@ -120,7 +137,7 @@ export const storageMutations: readonly ScenarioMutation[] = [
   },
   {
     name: 'a host that stays after all does not follow the volumes that it has left',
-    edits: [edit('storage/drbd/replicas/next-step.ts', '  if (back !== undefined) return back\n', '')],
+    edits: [edit('storage/drbd/connections.ts', ' || view.returning.has(peer)', '')],
     scenario: 'host-stays-after-all',
   },
   {
@@ -142,12 +159,12 @@ export const storageMutations: readonly ScenarioMutation[] = [
   },
   {
     name: 'a fenced node keeps what it wrote alone, and DRBD keeps it apart for that',
-    edits: [edit('storage/drbd/replicas/next-step.ts', 'isClosed ? survivors.filter(', 'isClosed && facts.nowMs < 0 ? survivors.filter(')],
+    edits: [edit('storage/drbd/connections.ts', 'view.newest.has(peer)', 'false')],
     scenario: 'written-in-both-rooms',
   },
   {
     name: 'a volume stays closed while a tie-breaker is away',
-    edits: [edit('storage/drbd/replicas/next-step.ts', 'return planUnlockWithoutTieBreaker(resource, shown, isIdle)', 'return undefined')],
+    edits: [edit('storage/drbd/replicas/next-step.ts', ' ?? unlockWithoutTieBreaker(facts, membership, view)', '')],
     scenario: 'tie-breaker-path-cut-then-room-lost',
     isFreezeMode: true,
   },

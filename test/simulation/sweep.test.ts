@@ -61,7 +61,7 @@ describe('npm run simulate', () => {
   it.each([
     [['--workers', '0'], "option '--workers <number>' argument '0' is invalid. Allowed: a whole number from 1 to 64."],
     [['--seeds', 'many'], "option '--seeds <number>' argument 'many' is invalid."],
-    [['--profile', 'mild'], "argument 'mild' is invalid. Allowed choices are hostile, steady, ordinary."],
+    [['--profile', 'mild'], "argument 'mild' is invalid. Allowed choices are hostile, steady, ordinary, linstor."],
     [['--report', '/nonexistent'], '--report /nonexistent: ENOENT'],
     [['--scenario', 'nobody'], '--scenario: saw "nobody"; allowed: agent-stopped-on-purpose, '],
   ])('refuses %j', async (words, reason) => {

@@ -2,6 +2,8 @@
 import type { PeerMemory, Reading, ReplicaMemory } from '../../src/storage/drbd/memory.ts'
 import type { Resource } from '../../src/storage/drbd/model.ts'
 import type { SurvivorView } from '../../src/storage/drbd/survivor-view.ts'
+import { readFileSync } from 'node:fs'
+import { parseStatus } from '../../src/storage/drbd/status.ts'
 
 /** Of a peer that was lost while all was well. */
 export const wellRemembered: PeerMemory = {
@@ -33,6 +35,10 @@ export const quietView = (resource: Resource, shown: SurvivorView['shown']): Sur
   resource,
   shown,
   members: new Set(resource.connections.map(({ peer }) => peer)),
+  standing: 'unfenced',
+  returning: nobody,
+  newest: nobody,
+  leaving: nobody,
   fenced: nobody,
   rejoining: nobody,
   statedFreezeMode: nobody,
@@ -50,3 +56,24 @@ export const quietView = (resource: Resource, shown: SurvivorView['shown']): Sur
   staleReadsUntilMs: undefined,
   nowMs: 100,
 })
+
+/** A fenced node that has killed its workloads. It follows `survivors`, and disconnected `cutOff` before its own fence. */
+export const loserView = (resource: Resource, survivors = nobody, cutOff = nobody, newest = nobody): SurvivorView => ({
+  ...quietView(resource, undefined),
+  standing: 'killed',
+  members: new Set([...survivors, ...cutOff]),
+  confirmedSecondary: survivors,
+  fenced: cutOff,
+  touched: cutOff,
+  newest,
+})
+
+export const drbdFixture = (name: string): string =>
+  readFileSync(new URL(`../../src/storage/drbd/fixtures/${name}.txt`, import.meta.url), 'utf8')
+
+/** The first resource of a status that a real DRBD printed. */
+export function recordedStatus(name: string): Resource {
+  const [resource] = parseStatus(drbdFixture(`${name}.status`))
+  if (resource === undefined) throw new Error(`no resource in ${name}`)
+  return resource
+}

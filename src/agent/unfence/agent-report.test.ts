@@ -42,3 +42,13 @@ test('a replica is apart while no survivor that has it is connected, whatever it
   expect(isApart(end('a1', { isConnected: false, isPeerUpToDate: false }), end('a2', { isPeerUpToDate: true }))).toBe(false)
   expect(isApart(tieBreaker)).toBe(false)
 })
+
+test('a disk that did not attach is not resyncing', () => {
+  expect(reported([end('a1', { isOwnUpToDate: false, isDetached: true })])?.resources).toMatchObject([
+    { disk: 'disk not attached', isSyncTarget: false },
+  ])
+})
+
+test('a disconnected peer that has no member’s name counts as a survivor', () => {
+  expect(reported([end('a1.example.com', { isConnected: false, isPeerUpToDate: false })])?.resources).toMatchObject([{ isApart: true }])
+})

@@ -26,7 +26,7 @@ export function agentReport(
   if (!contact?.statement || contact.incarnation !== member?.incarnation || nowMs - contact.heardAtMs > state.timings.detectMs)
     return undefined
   const { killedEpoch } = contact.statement
-  const survivors = new Set<string>(state.durable.membership?.members.flatMap((one) => (one.standing === 'fenced' ? [] : [one.node])))
+  const fenced = new Set<string>(state.durable.membership?.members.flatMap((one) => (one.standing === 'fenced' ? [one.node] : [])))
   // One entry a connection: a replica resyncs from any one of its peers, and the dead ones among them say nothing against it.
   const resources =
     entries &&
@@ -37,9 +37,12 @@ export function agentReport(
         ? 'Diskless'
         : ends.every(({ isOwnUpToDate }) => isOwnUpToDate)
           ? 'UpToDate'
-          : 'not UpToDate',
-      isSyncTarget: ends.some(({ isConnected, isOwnUpToDate }) => isConnected && !isOwnUpToDate),
-      isApart: isApart(ends.filter(({ peer }) => survivors.has(peer))),
+          : ends.some(({ isDetached }) => isDetached)
+            ? 'disk not attached'
+            : 'not UpToDate',
+      isSyncTarget: ends.some(({ isConnected, isOwnUpToDate, isDetached }) => isConnected && !isOwnUpToDate && isDetached !== true),
+      // A peer that is no member may be a survivor under another name.
+      isApart: isApart(ends.filter(({ peer }) => peer !== '' && !fenced.has(peer))),
     }))
   return { killedUnderEpoch: killedEpoch >= 0 ? killedEpoch : undefined, resources }
 }

@@ -4,6 +4,7 @@ import { fencedNodes } from '../../protocol/membership.ts'
 import { fail, warn, when } from '../check-line.ts'
 import { type ConditionFinding, type ConditionType, info } from '../condition.ts'
 import type { Known } from '../known.ts'
+import { judgeVersion } from '../../storage/drbd/version.ts'
 
 type ArraySite = Known['arrays'][number]
 type Volume = Known['storage']['volumes'][number]
@@ -38,6 +39,51 @@ export const storageConditions: readonly ConditionType[] = [
     check: { group: 'storage', claim: 'DRBD answers' },
     findings: ({ storage: { problem } }) =>
       when(typeof problem === 'string', () => fail(`cannot read the state of DRBD: ${problem ?? ''}`, 'drbdsetup status, on this node')),
+  },
+  {
+    id: 'DrbdTooOld',
+    summary: 'runs a DRBD version with known faults',
+    check: { group: 'storage', claim: 'DRBD is at least 9.2.19 or 9.3.3' },
+    findings: ({ storage: { version } }) => {
+      const verdict = version === undefined ? 'good' : judgeVersion(version)
+      const next = 'upgrade the module to 9.2.19, 9.3.3 or later'
+      if (verdict === 'unsupported') return [fail(`DRBD ${version} lacks commands that a failover needs`, next)]
+      return when(verdict === 'faulty', () =>
+        warn(`in DRBD ${version}, a VM on a node without a replica can leave a replica behind unnoticed`, next),
+      )
+    },
+  },
+  {
+    id: 'DrbdInPodNetwork',
+    summary: 'runs DRBD in a pod network that does not suit its configuration',
+    check: { group: 'storage', claim: "the agent can manage DRBD's connections, and no pod restart freezes them" },
+    alert: { severity: 'warning', afterMs: 600_000 },
+    findings: ({ storage: { network, volumes } }) => {
+      const next = 'set hostNetwork: true for the satellites: docs/linstor.md'
+      if (network === 'unreachable')
+        return [
+          fail(
+            "the agent cannot find DRBD's network namespace, so volumes would not fail over",
+            `mount the host's /proc at drbd.hostProc, or ${next}`,
+          ),
+        ]
+      return when(network === 'pod' && volumes.some(({ hasFreezeMode }) => hasFreezeMode), () =>
+        fail('DRBD uses the pod network in freeze mode, so every satellite restart freezes the writers', next),
+      )
+    },
+  },
+  {
+    id: 'DrbdFirewallUnusable',
+    summary: 'cannot block the DRBD traffic of fenced peers',
+    check: { group: 'storage', claim: 'LINSTOR cannot reconnect a fenced peer' },
+    alert: { severity: 'warning', afterMs: 600_000 },
+    findings: ({ storage: { firewallProblem, volumes }, isArmed }) =>
+      when(firewallProblem !== undefined && volumes.length > 0, () =>
+        (isArmed ? warn : fail)(
+          `${firewallProblem}: drbdadm adjust could reconnect a hung fenced node ${isArmed ? 'before its watchdog resets it' : 'that no watchdog resets'}`,
+          'load the nf_tables module, and set drbd.nft to a working nft program',
+        ),
+      ),
   },
   {
     id: 'StorageAlarm',

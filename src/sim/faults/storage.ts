@@ -2,7 +2,7 @@
 import { useReplicas } from '../node/replicas.ts'
 import { isFencedInTruth } from '../observer/writers.ts'
 import type { FaultOf } from '../schedule/schedule.ts'
-import { adjustMesh, copyAnew, evict, failDisk, loseRace } from '../world/mesh-changes.ts'
+import { adjustMesh, copyAnew, evict, failDisk, loseNetwork, loseRace } from '../world/mesh-changes.ts'
 import { linkedPeers, type Mesh, type MeshSide, meshSideOn } from '../world/mesh.ts'
 import { reachesApi } from '../world/links.ts'
 import { contains } from '../world/writes.ts'
@@ -12,19 +12,22 @@ export function changeStorage(world: World, node: SimNode, { how, forMs = 0 }: F
   const { index } = node
   if (how === 'hang') node.stuckReadsUntilMs = Math.max(node.stuckReadsUntilMs, world.timeline.nowMs + forMs)
   else if (how === 'use') useReplicas(world, node, 'operator')
-  else for (const mesh of world.volumes) changeMesh(world, mesh, index, how)
+  else for (const mesh of world.volumes) changeMesh(world, mesh, index, how, forMs)
 }
 
-function changeMesh(world: World, mesh: Mesh, index: number, how: Exclude<FaultOf<'storage'>['how'], 'hang' | 'use'>): void {
+function changeMesh(world: World, mesh: Mesh, index: number, how: Exclude<FaultOf<'storage'>['how'], 'hang' | 'use'>, forMs: number): void {
   const side = meshSideOn(mesh, index)
   const node = world.nodes[index]
   if (!side || !node) return
+  mesh.changes += 1
   switch (how) {
     case 'disk-fails':
       // Nobody gets data back that were on one disk alone.
       if (linkedPeers(mesh, side).some(({ disk, head }) => disk === 'UpToDate' && head === side.head)) failDisk(mesh, index)
       return
     case 'adjust':
+      // With a duration it is a restart of the satellite.
+      if (forMs > 0 && world.options.storage?.hasPodNetwork === true) return loseNetwork(mesh, side, world.timeline.nowMs + forMs)
       return adjustMesh(mesh, index)
     case 'dont-care':
       for (const end of side.ends) end.isLocked = false

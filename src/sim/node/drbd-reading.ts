@@ -40,13 +40,15 @@ const nameOf = ({ nodes, options }: World, index: number): string => {
 
 function resourceOf(world: World, mesh: Mesh, side: MeshSide): Resource {
   const isClient = side.part !== 'replica'
+  const diskState = side.isAsking && side.disk === 'UpToDate' ? 'Consistent' : side.disk
   const isQuorate = hasQuorum(mesh, side)
   return {
     name: resourceName(mesh.vm),
     role: side.isPrimary ? 'Primary' : 'Secondary',
     suspended: { user: false, noData: false, fencing: side.isFrozen, quorum: side.isPrimary && !isQuorate },
     forceIoFailures: false,
-    volumes: [{ volume: 0, minor: 1000 + mesh.vm, diskState: side.disk, isClient, hasQuorum: isQuorate, upperPending: undefined }],
+    resyncs: side.resyncs,
+    volumes: [{ volume: 0, minor: 1000 + mesh.vm, diskState, isClient, hasQuorum: isQuorate, upperPending: undefined }],
     connections: side.ends.map((end) => connectionOf(world, mesh, side, end)),
   }
 }
@@ -68,6 +70,7 @@ function connectionOf(world: World, mesh: Mesh, side: MeshSide, end: MeshEnd): C
     peerNodeId: end.peer,
     connectionState: end.connection,
     losses: end.losses,
+    resyncs: end.peerResyncs,
     peerRole: seen ? (linkedPeer(mesh, side, end)?.isPrimary ? 'Primary' : 'Secondary') : 'Unknown',
     volumes: [
       {
@@ -76,7 +79,7 @@ function connectionOf(world: World, mesh: Mesh, side: MeshSide, end: MeshEnd): C
         peerDiskState,
         isPeerClient,
         resyncSuspended: 'no',
-        outOfSyncKib: undefined,
+        outOfSyncKib: end.isSkipped && side.part === 'replica' && seen?.head !== side.head ? 4 : 0,
       },
     ],
   }

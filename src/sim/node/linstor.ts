@@ -1,7 +1,7 @@
-/** DRBD's kernels on all nodes, where volumes have more than a pair of replicas, and LINSTOR, which brings them up and mends what it may. */
+/** LINSTOR and the storage administrator: they bring volumes up, adjust them, and repair what no agent may decide. */
 import { violate } from '../observer/violations.ts'
 import { isFencedInTruth } from '../observer/writers.ts'
-import { copyAnew, replaceEvicted } from '../world/mesh-changes.ts'
+import { adjustMesh, copyAnew, replaceEvicted } from '../world/mesh-changes.ts'
 import { type MeshEvents, turnMesh } from '../world/mesh-kernel.ts'
 import { endTo, feedOf, linkedPeers, type Mesh, type MeshSide } from '../world/mesh.ts'
 import { contains } from '../world/writes.ts'
@@ -31,7 +31,8 @@ export function turnMeshes(world: World, known: Omit<MeshEvents, 'isRaceLost' | 
     },
   }
   for (const mesh of world.volumes) {
-    for (const side of mesh.sides) if (!side.isUp) bringUp(world, side)
+    for (const side of mesh.sides) if (!side.isUp) bringUp(world, mesh, side)
+    runSatellites(world, mesh)
     turnMesh(mesh, events)
     decideSplits(world, mesh, events)
     invalidateSkipped(mesh, events)
@@ -103,10 +104,23 @@ function invalidateSkipped(mesh: Mesh, { nowMs, resyncMs }: MeshEvents): void {
 }
 
 /** Long after the boot, and one volume after the other. */
-function bringUp(world: World, side: MeshSide): void {
+function bringUp(world: World, mesh: Mesh, side: MeshSide): void {
   const node = world.nodes[side.node]
   if (!node?.isPowered || !node.hasBooted) return
   const [low, high] = world.options.storage?.upMs ?? [0, 0]
   if (side.upAtMs === Infinity) side.upAtMs = world.timeline.nowMs + world.storageRandom.between(low, high)
   side.isUp = world.timeline.nowMs >= side.upAtMs
+  if (side.isUp) mesh.changes += 1
+}
+
+/** Satellites run `drbdadm adjust` when they start, at every diskless attach and detach, and when a migration begins or ends. */
+function runSatellites(world: World, mesh: Mesh): void {
+  const isChanged = mesh.adjusted.sides !== mesh.sides || mesh.adjusted.isMigrating !== mesh.isMigrating
+  if (isChanged) mesh.adjusted = { sides: mesh.sides, isMigrating: mesh.isMigrating }
+  for (const side of mesh.sides) {
+    const node = world.nodes[side.node]
+    const isStarting = world.timeline.nowMs >= (side.withoutNetworkUntilMs ?? Infinity)
+    if (isStarting) side.withoutNetworkUntilMs = undefined
+    if (isStarting || (isChanged && node && reachesApi(world, node))) adjustMesh(mesh, side.node)
+  }
 }

@@ -10,8 +10,8 @@ import { mayDiverge } from '../../storage/drbd/replicas/divergence.ts'
 import { isInSync } from '../../storage/drbd/replicas/in-sync.ts'
 import { judgementOf } from '../../storage/drbd/replicas/judgement.ts'
 import { isCurrent, keepStatements, wasFenced } from '../../storage/drbd/replicas/freeze-statements.ts'
-import { afterReading, distrustAll, marksAfter, marksBefore, withoutLostDisks } from '../../storage/drbd/replicas/kept.ts'
-import { nextStep } from '../../storage/drbd/replicas/next-step.ts'
+import { afterReading, distrustAll, marksAfter, marksBefore, marksOfApproval, withoutLostDisks } from '../../storage/drbd/replicas/kept.ts'
+import { blockedConnections, nextStep } from '../../storage/drbd/replicas/next-step.ts'
 import { awaitedResources, connectedNodes, ownEntries } from '../../storage/drbd/replicas/own-replicas.ts'
 import { leavingNodes, livingNodes, peerStatements, REPORT_AGE_MS, reportedBy } from '../../storage/drbd/replicas/reports.ts'
 import { afterAcks, afterTakeovers, approve } from '../../storage/drbd/replicas/settled.ts'
@@ -33,11 +33,12 @@ import type { SimNode, World } from '../world/world.ts'
 import { readDrbd } from './drbd-reading.ts'
 import { isDeaf, localMs, whenAwake } from './process.ts'
 import { believedTwin, isTaken } from './twin.ts'
+import type { PlanFacts } from '../../storage/drbd/replicas/views.ts'
 
 /** As the shipped one reviews its plans; what DRBD announces is looked at before. */
 const REVIEW_EVERY_MS = 300
 const REPORT_EVERY_MS = 2_000
-const RELEASE_AGAIN_MS = 10_000
+const AT_REST_AFTER_MS = 2_500
 
 /** The agent of a node at one of its looks at the storage. */
 interface Look {
@@ -78,6 +79,8 @@ export function tendReplicas(world: World, node: SimNode): void {
   if (isReliable(look.state) && storage.membership !== membership) learn(look)
   const changes = world.volumes.reduce((sum, mesh) => sum + mesh.changes, 0)
   if (nowMs - storage.plannedAtMs < REVIEW_EVERY_MS && changes === storage.seenChanges) return
+  if (changes !== storage.seenChanges) storage.changedAtMs = nowMs
+  if (isAtRest(look)) return
   storage.seenChanges = changes
   read(look)
   storage.plannedAtMs = nowMs
@@ -87,6 +90,15 @@ export function tendReplicas(world: World, node: SimNode): void {
   settle(look)
   report(look)
 }
+
+/** Most of a run is spent with nothing to plan. Reviewing less often then keeps sweeps fast. */
+const isAtRest = ({ storage, state, nowMs }: Look): boolean =>
+  nowMs - storage.plannedAtMs < REPORT_EVERY_MS &&
+  nowMs - storage.reportedAtMs < REPORT_EVERY_MS &&
+  nowMs - storage.changedAtMs > AT_REST_AFTER_MS &&
+  !state.process.isHostStopping &&
+  [...storage.steps.values()].every(({ kind }) => kind === 'done' || kind === 'blocked') &&
+  leavingNodes(state, nowMs).size === 0
 
 function learn({ node, storage, membership, nowMs }: Look): void {
   if (wasFenced(node.name, membership, storage.membership)) storage.lastReports.clear()
@@ -171,23 +183,26 @@ function plan(look: Look): void {
   for (const resource of snapshot.resources) {
     let known: StorageFacts | undefined
     const facts = (): StorageFacts => (known ??= factsOf(look))
-    const step = nextStep(
-      {
-        state,
-        kept: storage.kept,
-        reports: storage.reports,
-        goodReplicas: (name) => goodReplicas(facts(), name),
-        isProvedByStorage: (name) => storageProof(facts(), [name]).isProved,
-        isOpenElsewhere: (name) => nowMs < (storage.releaseAtMs.get(name) ?? -Infinity),
-        tried: (name) => storage.connects.tried(name, nowMs),
-        ordered: storage.connects.ordered,
-        learnedAtMs: storage.learnedAtMs,
-        staleReads: 'wait',
-        nowMs,
-      },
-      snapshot,
-      resource,
-    )
+    const vm = vmOfResource(resource.name)
+    const planFacts: PlanFacts = {
+      state,
+      kept: storage.kept,
+      reports: storage.reports,
+      goodReplicas: (name) => goodReplicas(facts(), name),
+      isProvedByStorage: (name) => storageProof(facts(), [name]).isProved,
+      isInUse: () => liveCopy(world, vm, node.index) !== undefined,
+      tried: (name) => storage.connects.tried(name, nowMs),
+      ordered: storage.connects.ordered,
+      learnedAtMs: storage.learnedAtMs,
+      staleReads: 'wait',
+      nowMs,
+    }
+    if (isReliable(state) && !world.options.brakes.isDryRun) {
+      const blocked = blockedConnections(planFacts, look.membership, resource)
+      const ends = world.volumes[vm]?.sides.find((side) => side.node === node.index)?.ends ?? []
+      for (const end of ends) end.isBlocked = blocked.some(({ peerNodeId }) => peerNodeId === end.peer)
+    }
+    const step = nextStep(planFacts, snapshot, resource)
     storage.steps.set(resource.name, step)
     if (step.kind !== 'run' || world.options.brakes.isDryRun) continue
     run(look, step.command, step.why)
@@ -200,13 +215,12 @@ function run({ world, node, storage, nowMs }: Look, command: DrbdCommand, why: s
   const side = mesh && meshSideOn(mesh, node.index)
   if (!mesh || !side) return
   storage.kept = { ...storage.kept, ...marksBefore(storage.kept, command) }
-  storage.connects.note(command, nowMs)
   world.count(`drbd ${command.kind}`)
   if (world.log) world.note(`${node.name} ${command.kind} vm${vm}: ${why}`)
-  // Somebody opened it meanwhile, and goes on with it.
-  const isInUse = command.kind === 'release' && liveCopy(world, vm, node.index) !== undefined
-  if (isInUse) storage.releaseAtMs.set(command.resource, nowMs + RELEASE_AGAIN_MS)
-  else if (runMeshCommand(mesh, side, command)) storage.kept = { ...storage.kept, ...marksAfter(storage.kept, command) }
+  if (runMeshCommand(mesh, side, command, world.timeline.nowMs)) {
+    storage.connects.note(command, nowMs)
+    storage.kept = { ...storage.kept, ...marksAfter(storage.kept, command) }
+  }
   checkWriters(world, vm)
   storage.plannedAtMs = -Infinity
   storage.snapshot = readDrbd(world, node, { kind: 'unknown', reason: 'changed' }, nowMs)
@@ -241,18 +255,19 @@ function report(look: Look): void {
   const entries = ownOf(look)
   if (!entries) return
   const text = `${membership.epoch} ${JSON.stringify(entries)}`
-  if (text === storage.reported && nowMs - storage.reportedAtMs < REPORT_EVERY_MS) return
+  const isNew = text !== storage.reported
+  if (!isNew && nowMs - storage.reportedAtMs < REPORT_EVERY_MS) return
   storage.reported = text
   storage.reportedAtMs = nowMs
   storage.sequence += 1
   for (const page of pagesOf(membership.epoch, storage.sequence, entries))
     for (const { node: name } of membership.members) {
       const receiver = world.nodeByName.get(name)
-      if (receiver && receiver !== node && knowsAddress(node, receiver)) deliverReport(world, node, receiver, page)
+      if (receiver && receiver !== node && knowsAddress(node, receiver)) deliverReport(world, node, receiver, page, isNew)
     }
 }
 
-function deliverReport(world: World, from: SimNode, receiver: SimNode, page: StorageReport): void {
+function deliverReport(world: World, from: SimNode, receiver: SimNode, page: StorageReport, isNew: boolean): void {
   const { incarnation, name, life } = from
   const receiverLife = receiver.life
   if (world.twins.size > 0 && believedTwin(world, from, receiver.name)) return
@@ -263,6 +278,7 @@ function deliverReport(world: World, from: SimNode, receiver: SimNode, page: Sto
     whenAwake(world, receiver, () => {
       const { storage } = receiver
       if (!storage || receiver.life !== receiverLife) return
+      if (isNew) storage.changedAtMs = localMs(world, receiver)
       storage.reports = withPage(storage.reports, { node: name, incarnation, life: String(life) }, page, localMs(world, receiver))
       const complete = storage.reports.complete.get(name)
       if (complete && isCurrent(complete, receiver.state?.durable.membership)) storage.lastReports.set(name, complete)
@@ -283,7 +299,8 @@ export function useReplicas(world: World, node: SimNode, by: string): void {
     if (!look || isDone(look.storage, resource.name)) continue
     const answer = approve(resource, look.storage.kept.memory.get(resource.name), look.membership, by)
     if (!answer.isApproved) continue
-    look.storage.kept = { ...look.storage.kept, approved: new Map(look.storage.kept.approved).set(resource.name, answer.approval) }
+    look.storage.kept = { ...look.storage.kept, ...marksOfApproval(look.storage.kept, resource.name, answer.approval) }
+    look.storage.plannedAtMs = -Infinity
     world.count('replicas that an operator has used')
     const mesh = world.volumes[vmOfResource(resource.name)]
     const head = mesh && meshSideOn(mesh, node.index)?.head

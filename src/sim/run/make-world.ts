@@ -186,6 +186,8 @@ function datastoreOf({ datastore }: WorldOptions, nodes: readonly SimNode[]): Si
 
 function createMeshes({ storage, isFreezeMode, vms }: WorldOptions, nodes: readonly SimNode[]): Mesh[] {
   const indexOf = (name: string): number => nodes.findIndex((node) => node.name === name)
+  const rooms = nodes.map((node) => node.room)
+  const hasFencing = (a: number, b: number): boolean => isFreezeMode && (storage?.fencing !== 'between-rooms' || rooms[a] !== rooms[b])
   const all = nodes.map(({ index }) => index)
   return (
     storage?.volumes ??
@@ -199,6 +201,6 @@ function createMeshes({ storage, isFreezeMode, vms }: WorldOptions, nodes: reado
       replicas: replicas.map(indexOf),
       tieBreaker: tieBreaker === undefined ? undefined : indexOf(tieBreaker),
     }
-    return createMesh(vm, layout, all, { isFreezeMode, hasQuorum: storage?.hasQuorum === true })
+    return createMesh(vm, layout, all, { isFreezeMode, hasFencing, hasQuorum: storage?.hasQuorum === true })
   })
 }

@@ -1,8 +1,9 @@
 /** A scenario file as a schedule of the simulator, with what must hold when. */
 import { defaultTimings } from '../../protocol/timings.ts'
-import { readScenario, type ScenarioFile, scenarioNames } from '../../scenario/file.ts'
+import { nodesOf, readScenario, type ScenarioFile, scenarioNames } from '../../scenario/file.ts'
 import { type Fault, ORDINARY_WATCHDOG_MS, type Schedule, shippedBrakes, shippedRejoin } from '../schedule/schedule.ts'
 import { type Checkpoint, checkpointsOf } from './expectation.ts'
+import { linstorDefault } from '../schedule/storage-worlds.ts'
 
 export interface Scenario {
   readonly name: string
@@ -24,7 +25,23 @@ export function findScenario(name: string): readonly Scenario[] {
 }
 
 function scheduleOf(
-  { rooms, witness, paths, vms, volumes, quorum, drbdUpAfterMs, peerNames, watchdogMs, newestFormat, steps, untilMs, repair }: ScenarioFile,
+  {
+    rooms,
+    witness,
+    paths,
+    vms,
+    layout,
+    volumes,
+    quorum,
+    fencing,
+    drbdUpAfterMs,
+    peerNames,
+    watchdogMs,
+    newestFormat,
+    steps,
+    untilMs,
+    repair,
+  }: ScenarioFile,
   isFreezeMode: boolean,
 ): Schedule {
   return {
@@ -41,7 +58,8 @@ function scheduleOf(
       rebootMs: [20_000, 30_000],
       brakes: shippedBrakes,
       rejoin: shippedRejoin,
-      ...(volumes && { storage: { volumes, hasQuorum: quorum, upMs: [drbdUpAfterMs, drbdUpAfterMs], peerNames } }),
+      ...(layout === 'linstor' && { storage: linstorDefault(nodesOf({ rooms }, ['a', 'b', 'c']), vms) }),
+      ...(volumes && { storage: { volumes, hasQuorum: quorum, fencing, upMs: [drbdUpAfterMs, drbdUpAfterMs], peerNames } }),
       ...(newestFormat !== undefined && { newestFormat }),
     },
     planned: steps.map((step) => ({ atMs: step.atMs, fault: step.fault satisfies Fault })),

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest'
 import { generate } from './generate.ts'
 import type { Schedule } from './schedule.ts'
 
-const seeds = Array.from({ length: 300 }, (_, i) => 5_000_000 + i)
+const seeds = Array.from({ length: 700 }, (_, i) => 5_000_000 + i)
 
 /** Who belongs, what version runs, and where the replicas are. */
 const changes = ({ options, planned }: Schedule): boolean =>

@@ -3,7 +3,7 @@ import { defaultTimings } from '../../protocol/timings.ts'
 import { faultOf } from './draw-fault.ts'
 import { addEpisodes, strikeOf } from './episodes.ts'
 import { datastoreOf, withDatastore } from './datastore-worlds.ts'
-import { storageFaultsOf, storageWorldOf } from './storage-worlds.ts'
+import { linstorWorldOf, storageFaultsOf, storageWorldOf } from './storage-worlds.ts'
 import { addOrdinaryTrouble } from './year.ts'
 import { type Random, randomFrom } from './random.ts'
 import { mayChangeMembers, memberChangesOf, updatesOf, versionOf, withCopy } from './members.ts'
@@ -22,7 +22,7 @@ import {
   type WorldOptions,
 } from './schedule.ts'
 
-type Drawn = Exclude<Profile, 'steady'>
+type Drawn = Exclude<Profile, 'steady' | 'linstor'>
 
 /** Moments with how often they come: a strike picks one of so many first times. */
 const moments: readonly (readonly [Moment, number])[] = [
@@ -55,18 +55,19 @@ const moments: readonly (readonly [Moment, number])[] = [
 
 export function generate(seed: number, profile: Profile): Schedule {
   if (profile === 'steady') return draw(seed, 'hostile', true)
+  if (profile === 'linstor') return draw(seed, 'hostile', false, linstorWorldOf)
   const datastore = datastoreOf(seed)
   const schedule = draw(seed, profile, datastore !== undefined)
   return datastore ? withDatastore(schedule, datastore) : schedule
 }
 
 /** @param isSteady members, versions and the two replicas of each volume stay as they are. */
-function draw(seed: number, profile: Drawn, isSteady: boolean): Schedule {
+function draw(seed: number, profile: Drawn, isSteady: boolean, storageOf = storageWorldOf): Schedule {
   const random = randomFrom(Math.imul(seed, 7919) + (profile === 'hostile' ? 13 : 29))
   const drawn = { ...worldOf(seed, profile, random), ...(isSteady ? {} : versionOf(seed)) }
   const rooms = ['a', 'b', 'c'].slice(0, drawn.nodesOfRooms.length)
   const nodes = rooms.flatMap((room, r) => Array.from({ length: drawn.nodesOfRooms[r] ?? 0 }, (_, i) => `${room}${i + 1}`))
-  const storage = isSteady ? undefined : storageWorldOf(seed, nodes, drawn)
+  const storage = isSteady ? undefined : storageOf(seed, nodes, drawn)
   const options = storage ? { ...drawn, storage } : drawn
   const startMs = random.between(2_000, 5_000)
   let untilMs = startMs + (profile === 'hostile' ? random.between(12_000, 50_000) : random.between(60_000, 240_000))

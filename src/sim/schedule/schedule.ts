@@ -4,8 +4,8 @@ import type { ReturnPolicy } from '../../protocol/rejoin.ts'
 import type { Brakes } from '../../protocol/state.ts'
 import { defaultTimings, type Timings } from '../../protocol/timings.ts'
 
-/** `steady`: the hostile schedules, but members, versions and the two replicas of each volume stay as they are. */
-export type Profile = 'ordinary' | 'hostile' | 'steady'
+/** `steady`: the hostile schedules, but members, versions and the two replicas of each volume stay as they are. `linstor`: hostile, always on LINSTOR's default layout. */
+export type Profile = 'ordinary' | 'hostile' | 'steady' | 'linstor'
 
 export interface WorldOptions {
   readonly seed: number
@@ -82,6 +82,10 @@ export interface StorageWorld {
   readonly volumes: readonly VolumePlan[]
   /** DRBD's own quorum, as LINSTOR sets it. */
   readonly hasQuorum: boolean
+  /** Which connections have freeze mode, if it is on. Default: everywhere. */
+  readonly fencing?: 'everywhere' | 'between-rooms' | undefined
+  /** DRBD runs in the network namespace of the satellite's pod. */
+  readonly hasPodNetwork?: boolean
   /** How long after the agent's start DRBD is up on a node that has booted. */
   readonly upMs: readonly [number, number]
   /** Nodes whose DRBD module was not told to do without a helper: freeze mode is not believed there. */
@@ -161,7 +165,7 @@ export type Fault =
   | { readonly kind: 'shutdown'; readonly target: string; readonly backMs: number; readonly isGraceful?: boolean }
   | { readonly kind: 'migrate'; readonly vm: number }
   /**
-   * In worlds with `storage`. Of all volumes of a node: its disk fails; LINSTOR adjusts connections and options to what is configured; somebody takes freeze
+   * Of all volumes of a node: its disk fails; LINSTOR adjusts connections and options to what is configured; somebody takes freeze
    * mode off; LINSTOR gives the node up; its writers take it for Outdated though it is connected; drbdsetup hangs `forMs`; an operator has its replicas used.
    */
   | {

@@ -4,14 +4,18 @@ import type { FaultOf, Planned, StorageWorld, VolumePlan, WorldOptions } from '.
 
 /** Up to here the schedules are kept as they were: the mutations name seeds of them. */
 export const LAST_WITHOUT = 2_000
-const SHARE = 0.25
+const MIXED_SHARE = 0.25
+/** Of the other worlds. The rest have pairs. */
+const LINSTOR_SHARE = 0.6
 
 /** Drawn apart, so that all else in a schedule stays as it is. */
 const randomOf = (seed: number): Random => randomFrom(Math.imul(seed, 49_979_687) + 23)
 
-export function storageWorldOf(seed: number, nodes: readonly string[], { vms }: WorldOptions): StorageWorld | undefined {
+export function storageWorldOf(seed: number, nodes: readonly string[], options: WorldOptions): StorageWorld | undefined {
   const random = randomOf(seed)
-  if (seed <= LAST_WITHOUT || !random.chance(SHARE)) return undefined
+  const { vms } = options
+  if (seed <= LAST_WITHOUT) return undefined
+  if (!random.chance(MIXED_SHARE)) return random.chance(LINSTOR_SHARE) ? linstorWorldOf(seed, nodes, options) : undefined
   const isSlow = random.chance(0.2)
   return {
     volumes: Array.from({ length: vms }, (_, vm) => volumeOf(random, nodes, vm)),
@@ -30,6 +34,30 @@ export const pairsOn = (nodes: readonly string[], vms: number): readonly VolumeP
     const elsewhere = nodes.filter((node) => !isSameRoom(node, home))
     return { home, replicas: [home, elsewhere[(vm * 7 + 3) % elsewhere.length] ?? ''] }
   })
+
+/** LINSTOR's default: two replicas and, where a third node exists, a tie-breaker in either room. */
+export const withTieBreakers = (volumes: readonly VolumePlan[], nodes: readonly string[], offset = 0): readonly VolumePlan[] =>
+  volumes.map((volume, vm) => {
+    const free = nodes.filter((node) => !volume.replicas.includes(node))
+    return { ...volume, tieBreaker: free[(vm + offset) % free.length] }
+  })
+
+export const linstorDefault = (nodes: readonly string[], vms: number, offset = 0): StorageWorld => ({
+  volumes: withTieBreakers(pairsOn(nodes, vms), nodes, offset),
+  hasQuorum: nodes.length > 2,
+  upMs: [0, 0],
+})
+
+export function linstorWorldOf(seed: number, nodes: readonly string[], { vms, isFreezeMode }: WorldOptions): StorageWorld {
+  const random = randomFrom(Math.imul(seed, 104_395_301) + 37)
+  return {
+    ...linstorDefault(nodes, vms, random.integer(0, nodes.length)),
+    upMs: random.chance(0.2) ? [2_000, 8_000] : [0, 1_000],
+    fencing: random.chance(0.3) ? 'between-rooms' : 'everywhere',
+    // `check --pre` rejects freeze mode in the pod network.
+    hasPodNetwork: !isFreezeMode && random.chance(0.5),
+  }
+}
 
 function volumeOf(random: Random, nodes: readonly string[], vm: number): VolumePlan {
   const first = nodes[vm % nodes.length] ?? ''

@@ -23,11 +23,11 @@ export interface AgentStorage {
   readAtMs: number
   plannedAtMs: number
   seenChanges: number
+  /** When DRBD or a peer's report last changed. */
+  changedAtMs: number
   reports: StorageReports
   readonly lastReports: Map<NodeId, CompleteReport>
   readonly steps: Map<string, NextStep>
-  /** Devices that it took for a moment and that somebody has opened since: asked again from then on. */
-  readonly releaseAtMs: Map<string, number>
   readonly connects: Connects
   membership: Membership | undefined
   learnedAtMs: number
@@ -56,10 +56,10 @@ export function startStorage(
     readAtMs: -Infinity,
     plannedAtMs: -Infinity,
     seenChanges: -1,
+    changedAtMs: nowMs,
     reports: NO_REPORTS,
     lastReports: new Map(),
     steps: new Map(),
-    releaseAtMs: new Map(),
     connects: createConnects(),
     membership,
     learnedAtMs: nowMs,

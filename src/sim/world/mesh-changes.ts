@@ -4,6 +4,7 @@ import {
   closeMesh,
   endTo,
   isReadByWriter,
+  linkedPeer,
   linkedPeers,
   type Mesh,
   type MeshSide,
@@ -16,10 +17,12 @@ import {
 import { loseEnd } from './mesh-kernel.ts'
 import { contains, type Write } from './writes.ts'
 
+const FULL_RESYNC_MS = 2_000
+
 const nobody = { frozen: () => undefined }
 
 /** @returns whether it was done. */
-export function runMeshCommand(mesh: Mesh, side: MeshSide, command: DrbdCommand): boolean {
+export function runMeshCommand(mesh: Mesh, side: MeshSide, command: DrbdCommand, nowMs: number): boolean {
   mesh.changes += 1
   const end = 'peerNodeId' in command ? endTo(side, command.peerNodeId) : undefined
   switch (command.kind) {
@@ -34,12 +37,17 @@ export function runMeshCommand(mesh: Mesh, side: MeshSide, command: DrbdCommand)
       if (end) end.isLocked = command.kind === 'relock'
       return end !== undefined
     case 'connect':
+      if (side.withoutNetworkUntilMs !== undefined) return false
       if (end?.connection === 'StandAlone') {
         end.connection = 'Connecting'
         // What it was told once it does at its next meeting, after a disconnect as well.
         if (command.isGivingUp === true) end.isGivenUpBy = 'its agent'
       }
       return end !== undefined
+    case 'invalidate':
+      if (!end || linkedPeer(mesh, side, end)?.disk !== 'UpToDate') return false
+      copyAnew(mesh, side.node, nowMs + FULL_RESYNC_MS)
+      return true
     case 'resume-io':
       side.isFrozen = false
       return true
@@ -85,6 +93,7 @@ export function rebootMesh(mesh: Mesh, node: number): boolean {
     // Who crashed as the writer marks what was under way: that is copied at the next connect.
     if (end.isSkipped && peer) peer.claim = generationAt(peer.claim, peer.head?.depth ?? 0)
     end.isSkipped = false
+    end.isBlocked = false
     end.connection = 'Connecting'
     end.silentSinceMs = Infinity
   }
@@ -102,16 +111,26 @@ function generationAt(claim: Write | undefined, depth: number): Write | undefine
 }
 
 function setAsConfigured(mesh: Mesh, side: MeshSide): void {
-  for (const end of side.ends) end.isLocked = mesh.isFreezeMode
+  for (const end of side.ends) end.isLocked = mesh.hasFencing(side.node, end.peer)
   side.hasQuorumOption = mesh.hasQuorum
 }
 
 /** `drbdadm adjust`, as LINSTOR runs it when it will: connections and options are as configured, whoever changed them. */
 export function adjustMesh(mesh: Mesh, node: number): void {
   const side = meshSideOn(mesh, node)
-  if (!side?.isUp) return
+  if (!side?.isUp || side.withoutNetworkUntilMs !== undefined) return
+  mesh.changes += 1
   setAsConfigured(mesh, side)
   for (const end of side.ends) if (end.connection === 'StandAlone') end.connection = 'Connecting'
+}
+
+/** The satellite's network namespace ends, and DRBD disconnects all its connections by force. */
+export function loseNetwork(mesh: Mesh, side: MeshSide, untilMs: number): void {
+  side.withoutNetworkUntilMs = untilMs
+  for (const end of side.ends) {
+    if (end.connection === 'Connected') loseEnd(mesh, side, end, nobody)
+    end.connection = 'StandAlone'
+  }
 }
 
 /** The disk below a replica dies: DRBD goes on through its peers. */
@@ -139,8 +158,8 @@ export function copyAnew(mesh: Mesh, node: number, untilMs: number): void {
 
 function addSide(mesh: Mesh, side: MeshSide): void {
   for (const other of mesh.sides) {
-    other.ends = [...other.ends, newEnd(mesh, side.node, 'Connecting')]
-    side.ends.push(newEnd(mesh, other.node, 'Connecting'))
+    other.ends = [...other.ends, newEnd(mesh, other.node, side.node, 'Connecting')]
+    side.ends.push(newEnd(mesh, side.node, other.node, 'Connecting'))
   }
   mesh.sides = [...mesh.sides, side]
 }
@@ -174,7 +193,7 @@ export function replaceEvicted(mesh: Mesh, node: number, untilMs: number): void 
     part === 'replica' && others.every((other) => contains(side.claim, other.claim) && !isReadByWriter(mesh, other) && !other.isPrimary)
   if (isNewest) {
     for (const other of mesh.sides)
-      if (other !== side && !endTo(other, node)) other.ends = [...other.ends, newEnd(mesh, node, 'Connecting')]
+      if (other !== side && !endTo(other, node)) other.ends = [...other.ends, newEnd(mesh, other.node, node, 'Connecting')]
     return
   }
   // What is in use is not taken away.

@@ -27,6 +27,10 @@ export function turnMesh(mesh: Mesh, events: MeshEvents): void {
   for (const [i, a] of up.entries()) for (const b of up.slice(i + 1)) meet(mesh, a, b, events)
   for (const side of up) if (side.disk !== 'Diskless') reviewDisk(mesh, side, events)
   for (const side of up) {
+    if (side.isAsking && !side.ends.some(isSilent)) {
+      side.isAsking = false
+      mesh.changes += 1
+    }
     const isWhole = side.ends.every((end) => end.connection === 'Connected' || !end.isLocked || end.isPeerOutdated)
     if (isWhole) side.isThawedAlone = false
     // Seen: it goes on alone on the disk of a peer.
@@ -38,15 +42,23 @@ export function turnMesh(mesh: Mesh, events: MeshEvents): void {
   }
 }
 
+const isSilent = (end: MeshEnd): boolean => end.connection === 'Connected' && end.silentSinceMs !== Infinity
+
 function watch(mesh: Mesh, side: MeshSide, end: MeshEnd, events: MeshEvents): void {
   const isPassing = meshSideOn(mesh, end.peer)?.isUp === true && events.passes(side.node, end.peer)
   if (isPassing && linkedPeer(mesh, side, end)) {
     end.silentSinceMs = Infinity
+    end.isPeerPrimary = meshSideOn(mesh, end.peer)?.isPrimary === true
     return
   }
   if (end.silentSinceMs === Infinity) end.silentSinceMs = events.nowMs
   // Where the path is whole, the other kernel says that it has closed the connection.
-  if (isPassing || events.nowMs - end.silentSinceMs >= events.pingTimeoutMs) loseEnd(mesh, side, end, events)
+  if (isPassing) return loseEnd(mesh, side, end, events)
+  // Connections time out one by one. The worst order is simulated: the writer's first.
+  const isFirst = end.isPeerPrimary && !side.isPrimary && side.ends.some((other) => other !== end && isSilent(other))
+  if (events.nowMs - end.silentSinceMs < events.pingTimeoutMs / (isFirst ? 2 : 1)) return
+  loseEnd(mesh, side, end, events)
+  side.isAsking ||= isFirst
 }
 
 /** A Primary is frozen in the same change of state, also for a peer without a disk. */
@@ -66,6 +78,7 @@ function meet(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): void {
   const atA = endTo(a, b.node)
   const atB = endTo(b, a.node)
   if (atA?.connection !== 'Connecting' || atB?.connection !== 'Connecting' || !events.passes(a.node, b.node)) return
+  if (atA.isBlocked || atB.isBlocked) return
   const isOfDisks = a.disk !== 'Diskless' && b.disk !== 'Diskless'
   if (isOfDisks ? !joinDisks(mesh, a, b, events) : !fits(mesh, a, b) || !fits(mesh, b, a)) return
   mesh.changes += 1
@@ -149,7 +162,7 @@ function targetOf(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): Mes
 
 /** A writer that is reached only through others: DRBD calls such a replica Outdated. */
 function isOutOfReach(mesh: Mesh, side: MeshSide): boolean {
-  if (side.isPrimary) return false
+  if (side.isPrimary || side.isAsking) return false
   const near = linkedPeers(mesh, side)
   const isMissed = (far: MeshSide): boolean => far !== side && far.isPrimary && !near.includes(far) && feedOf(mesh, far) !== undefined
   return near.some((peer) => linkedPeers(mesh, peer).some(isMissed))
@@ -175,6 +188,7 @@ function changeDisk(mesh: Mesh, side: MeshSide, events: MeshEvents): void {
   if (side.disk === 'Inconsistent') {
     const source = linkedPeers(mesh, side).find(({ disk }) => disk === 'UpToDate')
     if (!source || events.nowMs < side.syncedAtMs || !events.passes(side.node, source.node)) return
+    side.resyncs += 1
     side.head = source.head
     side.claim = source.claim
     // What a source lacks it lacks unseen, and so does its copy.
@@ -183,6 +197,7 @@ function changeDisk(mesh: Mesh, side: MeshSide, events: MeshEvents): void {
     // What it has now is another history than that of a peer from which it was not copied: they have to meet anew.
     for (const peer of linkedPeers(mesh, side)) {
       const ends = [endTo(side, peer.node), endTo(peer, side.node)]
+      if (ends[1]) ends[1].peerResyncs += 1
       if (peer.disk === 'UpToDate' && peer.claim !== side.claim) for (const end of ends) if (end) end.connection = 'Connecting'
     }
     // A gap that DRBD has hidden is nobody's to find (docs/limits.md).

@@ -12,6 +12,10 @@ export interface MeshEnd {
   connection: 'Connected' | 'Connecting' | 'StandAlone'
   /** Freeze mode in force on this end. */
   isLocked: boolean
+  /** The agent's firewall drops new connections. */
+  isBlocked: boolean
+  /** The peer's role when it was last heard. */
+  isPeerPrimary: boolean
   /** The peer left in order, and this end knows that it has fallen behind. */
   isPeerOutdated: boolean
   /** DRBD takes the peer for Outdated although it is connected: it is sent none of the writes. */
@@ -25,6 +29,7 @@ export interface MeshEnd {
   silentSinceMs: number
   /** As events2 counts them. */
   losses: number
+  peerResyncs: number
 }
 
 /** What one node has of the volume. */
@@ -45,6 +50,12 @@ export interface MeshSide {
   isThawedAlone: boolean
   /** A write waits for a peer that does not answer. */
   isHanging: boolean
+  /** It lost a Primary, and shows its disk as Consistent until every connected peer answers or times out. */
+  isAsking: boolean
+  /** Its satellite pod, and with it the network namespace of its connections, is gone until then. */
+  withoutNetworkUntilMs: number | undefined
+  /** Completed resyncs to this side. */
+  resyncs: number
   syncedAtMs: number
   hasQuorumOption: boolean
   /** True ms; Infinity: its node has not come so far since its boot. */
@@ -61,9 +72,13 @@ export interface Mesh extends WriteHistory {
   readonly nodes: readonly number[]
   /** What the configuration says, and every adjustment brings back. */
   readonly isFreezeMode: boolean
+  /** Whether the connection between two nodes is configured with freeze mode. */
+  readonly hasFencing: (a: number, b: number) => boolean
   readonly hasQuorum: boolean
   sides: MeshSide[]
   isMigrating: boolean
+  /** What LINSTOR last applied. */
+  adjusted: Pick<Mesh, 'sides' | 'isMigrating'>
   /** Counts what DRBD announces: agents read it anew then. */
   changes: number
   /** DRBD itself let a writer go on alone, or begin from old data: others may have written as well. */
@@ -78,10 +93,17 @@ export interface MeshLayout {
   readonly tieBreaker: number | undefined
 }
 
-export const newEnd = ({ isFreezeMode }: Pick<Mesh, 'isFreezeMode'>, peer: number, connection: MeshEnd['connection']): MeshEnd => ({
+export const newEnd = (
+  { hasFencing }: Pick<Mesh, 'hasFencing'>,
+  node: number,
+  peer: number,
+  connection: MeshEnd['connection'],
+): MeshEnd => ({
   peer,
   connection,
-  isLocked: isFreezeMode,
+  isLocked: hasFencing(node, peer),
+  isBlocked: false,
+  isPeerPrimary: false,
   isPeerOutdated: false,
   isSkipped: false,
   skippedAtMs: 0,
@@ -89,6 +111,7 @@ export const newEnd = ({ isFreezeMode }: Pick<Mesh, 'isFreezeMode'>, peer: numbe
   isGivenUpBy: undefined,
   silentSinceMs: Infinity,
   losses: 0,
+  peerResyncs: 0,
 })
 
 export const newMeshSide = (node: number, part: MeshSide['part'], disk: MeshDisk, hasQuorumOption: boolean): MeshSide => ({
@@ -103,6 +126,9 @@ export const newMeshSide = (node: number, part: MeshSide['part'], disk: MeshDisk
   isFrozenInVain: false,
   isThawedAlone: false,
   isHanging: false,
+  isAsking: false,
+  withoutNetworkUntilMs: undefined,
+  resyncs: 0,
   syncedAtMs: 0,
   hasQuorumOption,
   upAtMs: 0,
@@ -114,7 +140,7 @@ export function createMesh(
   vm: number,
   { home, replicas, tieBreaker }: MeshLayout,
   nodes: readonly number[],
-  options: Pick<Mesh, 'isFreezeMode' | 'hasQuorum'>,
+  options: Pick<Mesh, 'isFreezeMode' | 'hasFencing' | 'hasQuorum'>,
 ): Mesh {
   const users = [home].filter((node) => !replicas.includes(node) && node !== tieBreaker)
   const sides = [
@@ -122,7 +148,7 @@ export function createMesh(
     ...(tieBreaker === undefined ? [] : [newMeshSide(tieBreaker, 'tie-breaker', 'Diskless', options.hasQuorum)]),
     ...users.map((node) => newMeshSide(node, 'user', 'Diskless', options.hasQuorum)),
   ]
-  for (const side of sides) side.ends = sides.filter((one) => one !== side).map(({ node }) => newEnd(options, node, 'Connected'))
+  for (const side of sides) side.ends = sides.filter((one) => one !== side).map(({ node }) => newEnd(options, side.node, node, 'Connected'))
   const history = { acknowledged: undefined, binding: undefined, shared: undefined, aloneWrites: [] }
   return {
     vm,
@@ -131,6 +157,7 @@ export function createMesh(
     ...options,
     sides,
     isMigrating: false,
+    adjusted: { sides, isMigrating: false },
     changes: 0,
     hasWrittenAlone: false,
     isRaceDue: false,
@@ -168,7 +195,7 @@ export function feedOf(mesh: Mesh, side: MeshSide): MeshSide | undefined {
 
 /** DRBD counts replicas, and where exactly half of them are there, those without a disk. */
 export function hasQuorum(mesh: Mesh, side: MeshSide): boolean {
-  if (!side.hasQuorumOption) return true
+  if (!side.hasQuorumOption || side.ends.every(({ connection }) => connection === 'Connected')) return true
   const isHere = ({ node }: MeshSide): boolean => node === side.node || endTo(side, node)?.connection === 'Connected'
   const isMost = (sides: readonly MeshSide[], isHalfEnough: boolean): boolean => {
     const here = 2 * sides.filter(isHere).length
@@ -176,6 +203,8 @@ export function hasQuorum(mesh: Mesh, side: MeshSide): boolean {
   }
   const known = mesh.sides.filter((one) => one === side || endTo(side, one.node))
   const replicas = known.filter(({ part }) => part === 'replica')
+  // Replicas that are known to be Outdated do not vote.
+  if (replicas.some(isHere) && replicas.every((one) => isHere(one) || endTo(side, one.node)?.isPeerOutdated === true)) return true
   return (
     isMost(replicas, false) ||
     (isMost(replicas, true) &&
@@ -194,7 +223,7 @@ function isPrimaryInReach(mesh: Mesh, side: MeshSide): boolean {
 /** Whether an opener may write here; DRBD's own refusals. */
 export function mayOpenMesh(mesh: Mesh, node: number): boolean {
   const side = meshSideOn(mesh, node)
-  if (!side?.isUp || !hasQuorum(mesh, side)) return false
+  if (!side?.isUp || side.isAsking || !hasQuorum(mesh, side)) return false
   if (side.ends.some((end) => end.connection !== 'Connected' && end.isLocked && !end.isPeerOutdated)) return false
   const hasData = side.disk === 'UpToDate' || side.disk === 'Consistent' || (side.disk === 'Diskless' && feedOf(mesh, side) !== undefined)
   return hasData && (mesh.isMigrating || !isPrimaryInReach(mesh, side))

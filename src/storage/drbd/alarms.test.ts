@@ -6,6 +6,7 @@ import { alarmsOf } from './alarms.ts'
 import type { Connection, PeerVolume, Resource } from './model.ts'
 import { parseStatus } from './status.ts'
 import { planSurvivor } from './survivor.ts'
+import { repairAdvice } from './skipped.ts'
 
 const [frozen] = parseStatus(readFileSync(join(import.meta.dirname, 'fixtures', 'frozen-primary.status-9.22.txt'), 'utf8'))
 if (frozen === undefined) throw new Error('no resource in the recording')
@@ -33,7 +34,7 @@ test('a connected replica that is Outdated at the writer’s end is an alarm, an
   const skipped = withPeer(writing, { connectionState: 'Connected' }, { peerDiskState: 'Outdated', replicationState: 'Established' })
   expect(kinds(skipped, 'node-b1')).toEqual(['replica-skipped node-b1'])
   const fenced = { ...quietView(skipped, undefined), fenced: new Set(['node-b1']) }
-  expect(planSurvivor(fenced)).toMatchObject({ kind: 'blocked', nextStep: 'on node-b1: drbdsetup invalidate 1000' })
+  expect(planSurvivor(fenced)).toMatchObject({ kind: 'blocked', nextStep: repairAdvice('node-b1') })
   const syncing = withPeer(skipped, {}, { replicationState: 'SyncSource' })
   expect(kinds(syncing, 'node-b1')).toEqual([])
   expect(planSurvivor({ ...fenced, resource: syncing })).toMatchObject({ kind: 'run', command: { kind: 'disconnect-force' } })

@@ -1,5 +1,7 @@
-/** What an operator must hear of at once, for nothing here will make it right by itself (docs/protocol/freeze-mode.md). Pure. */
-import { type Connection, isDisklessPeer, type Resource } from './model.ts'
+/** Storage states that an operator must know about at once (docs/protocol/freeze-mode.md). Pure. */
+import type { ReplicaMemory } from './memory.ts'
+import { isDisklessPeer, isSkippedPeer, type Resource } from './model.ts'
+import { lacksWrites, repairAdvice } from './skipped.ts'
 
 export interface Alarm {
   /**
@@ -13,34 +15,26 @@ export interface Alarm {
 }
 
 /** @param living unfenced nodes that were heard a moment ago. */
-export function alarmsOf(resource: Resource, living: ReadonlySet<string>): readonly Alarm[] {
-  if (resource.role !== 'Primary') return []
-  const { name, suspended, volumes } = resource
+export function alarmsOf(resource: Resource, living: ReadonlySet<string>, memory?: ReplicaMemory): readonly Alarm[] {
+  const { name, suspended } = resource
+  const isWriter = resource.role === 'Primary'
   const alarms: Alarm[] = []
   for (const connection of resource.connections) {
     const { peer, connectionState } = connection
-    if (suspended.fencing && connectionState !== 'Connected' && !isDisklessPeer(connection) && living.has(peer))
-      alarms.push({
-        kind: 'path-cut',
-        resource: name,
-        peer,
-        text: `the writer of ${name} stands still: DRBD has no connection to ${peer}, which is alive. Mend the storage network between them; it goes on by itself then`,
-      })
-    if (isSkipped(resource, connection))
-      alarms.push({
-        kind: 'replica-skipped',
-        resource: name,
-        peer,
-        text: `${peer} is connected and gets no write of ${name}. Before that connection is lost, on ${peer}: drbdsetup invalidate ${volumes[0]?.minor ?? 'MINOR'}`,
-      })
+    const known = memory?.get(peer)
+    const raise = (kind: Alarm['kind'], text: string): void => void alarms.push({ kind, resource: name, peer, text })
+    if (isWriter && suspended.fencing && connectionState !== 'Connected' && !isDisklessPeer(connection) && living.has(peer))
+      raise(
+        'path-cut',
+        `the writer of ${name} is frozen: DRBD has no connection to ${peer}, which is alive. Repair the storage network between them, and it resumes`,
+      )
+    if (known?.gap === 'peer' || (isWriter && isSkippedPeer(connection)))
+      raise('replica-skipped', `the replica of ${name} on ${peer} lacks writes because DRBD skipped it: ${repairAdvice(peer)}`)
+    else if (lacksWrites(known))
+      raise(
+        'replica-skipped',
+        `this node's replica of ${name} lacks writes that ${peer} has because DRBD skipped it: ${repairAdvice('this node')}`,
+      )
   }
   return alarms
 }
-
-/** `Outdated` and yet `Established`, at the writer's end: seen where an Outdated replica met a frozen Primary. */
-export const isSkipped = ({ role }: Resource, connection: Connection): boolean => role === 'Primary' && isBehindUnseen(connection)
-
-/** Its writer may have closed the volume meanwhile: what the peer lacks it lacks still. */
-export const isBehindUnseen = ({ connectionState, volumes }: Connection): boolean =>
-  connectionState === 'Connected' &&
-  volumes.some(({ peerDiskState, replicationState }) => peerDiskState === 'Outdated' && replicationState === 'Established')

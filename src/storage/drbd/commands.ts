@@ -7,14 +7,15 @@ interface ToPeer {
 }
 
 /**
- * - `disconnect-force`: StandAlone without a message to the peer.
- * - `disconnect`: the plain one. On a healthy network it outdates *us* and lets the other side write on: for a node that leaves, and for nobody else.
- * - `take` / `release`: Primary for a moment, without a write, and Secondary again.
- * - `connect` that gives up: what was written here alone is thrown away, also where it is newer (seen in DRBD's source, from protocol 121 on).
- * - `unlock` / `relock`: fencing `dont-care` / `resource-and-stonith` on one connection.
- * - `resume-io`: thaws the resource of this minor; on real DRBD it also bumps the UUID of a device that is not suspended, which is how data was lost.
- * - `quorum-off` / `quorum-back`: DRBD's own quorum on the resource, off and as it was.
- * - `secondary-force`: demotes, failing the hanging writes of whoever still has the device open.
+ * - `disconnect-force`: go StandAlone without notifying the peer.
+ * - `disconnect`: outdates this replica and lets the peer continue. Only a node that shuts down uses it.
+ * - `take` / `release`: become Primary without writing, and Secondary again.
+ * - `connect` with `isGivingUp`: discards writes that only this replica has, even if they are newer.
+ * - `unlock` / `relock`: set fencing to `dont-care` / `resource-and-stonith` on one connection.
+ * - `resume-io`: thaws the whole resource. On a device that is not suspended it starts a new data generation, which can lose writes.
+ * - `quorum-off` / `quorum-back`: turn DRBD's quorum off, and restore it.
+ * - `secondary-force`: demotes, and fails the pending writes.
+ * - `invalidate`: copies every volume from one peer. Without a named peer DRBD would also invalidate the last good copy.
  */
 export type DrbdCommand =
   | ({ readonly kind: 'disconnect-force' } & ToPeer)
@@ -23,6 +24,7 @@ export type DrbdCommand =
   | ({ readonly kind: 'unlock' } & ToPeer)
   | ({ readonly kind: 'relock' } & ToPeer)
   | ({ readonly kind: 'connect'; readonly isGivingUp?: boolean } & ToPeer)
+  | ({ readonly kind: 'invalidate'; readonly minors: readonly number[] } & ToPeer)
   | { readonly kind: 'resume-io'; readonly resource: string; readonly minor: number }
   | { readonly kind: 'quorum-off' | 'quorum-back'; readonly resource: string; readonly former: string }
   | { readonly kind: 'secondary-force'; readonly resource: string }
@@ -44,6 +46,8 @@ export function commandLine(command: DrbdCommand): readonly string[] {
       return ['net-options', command.resource, String(command.peerNodeId), '--fencing=resource-and-stonith']
     case 'connect':
       return ['connect', command.resource, String(command.peerNodeId), ...(command.isGivingUp === true ? ['--discard-my-data'] : [])]
+    case 'invalidate':
+      return ['invalidate', String(command.minors[0]), `--sync-from-peer-node-id=${command.peerNodeId}`]
     case 'resume-io':
       return ['resume-io', String(command.minor)]
     case 'quorum-off':
@@ -56,7 +60,11 @@ export function commandLine(command: DrbdCommand): readonly string[] {
   }
 }
 
-/** The answer of a planner: one thing at a time, for the state is read again after each command. */
+/** drbdsetup invalidates one volume per run. */
+export const commandLines = (command: DrbdCommand): readonly (readonly string[])[] =>
+  command.kind === 'invalidate' ? command.minors.map((minor) => commandLine({ ...command, minors: [minor] })) : [commandLine(command)]
+
+/** A planner names one step at a time, because the state is read again after each command. */
 export type NextStep<Command extends DrbdCommand = DrbdCommand> =
   | {
       readonly kind: 'run'
@@ -71,21 +79,14 @@ export type NextStep<Command extends DrbdCommand = DrbdCommand> =
   | { readonly kind: 'blocked'; readonly reason: string; readonly nextStep: string }
   | { readonly kind: 'done'; readonly outcome: string }
 
-/** Nothing keeps anybody from writing here. */
+/** Whether the volume may be written on this node. */
 export const isFree = (step: NextStep | undefined): boolean => step?.kind === 'done' || (step?.kind === 'run' && step.isFree === true)
 
-/**
- * DRBD goes on looking for a peer by itself: where it has closed the connection at once, it would do so again.
- *
- * @param tried as in the survivor's view
- */
-export function connectTo(
+export function setFencing(
+  kind: 'unlock' | 'relock',
   resource: string,
   { peer, peerNodeId }: Omit<ToPeer, 'resource'>,
   why: string,
-  { tried, isGivingUp = false }: { readonly tried?: ReadonlySet<string> | undefined; readonly isGivingUp?: boolean },
-): NextStep<Extract<DrbdCommand, { kind: 'connect' }>> {
-  if (tried?.has(peer) !== true) return { kind: 'run', command: { kind: 'connect', resource, peer, peerNodeId, isGivingUp }, why }
-  const reason = `DRBD keeps ${peer} apart: both replicas were written alone, and one of them must give that up (docs/operations.md, "A split brain")`
-  return { kind: 'wait', reason }
+): NextStep {
+  return { kind: 'run', command: { kind, resource, peer, peerNodeId }, why }
 }

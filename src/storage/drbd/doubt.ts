@@ -1,16 +1,12 @@
 /** P4, no stale start: what speaks against this replica's being the newest there is (docs/protocol/freeze-mode.md). Pure. */
 import type { NextStep } from './commands.ts'
-import { isConnectedUpToDate, isDisklessPeer, type Volume } from './model.ts'
+import { type Connection, isConnectedUpToDate, isDisklessPeer, type Volume } from './model.ts'
 import type { SurvivorView } from './survivor-view.ts'
+import { skippedBy } from './skipped.ts'
+import { optionsOf } from './freeze-mode.ts'
 
 /** Without freeze mode the lost end may have written alone for so long, and what it wrote is lost with it (docs/limits.md). */
 const MOST_LOST_MS = 10_000
-
-/** It bears no node's name, and an operator who approved the replica here said with that that it is gone. */
-export const isGivenUp = ({ resource, members, approvedBy }: SurvivorView, peer: string): boolean =>
-  approvedBy !== undefined &&
-  !members.has(peer) &&
-  !resource.connections.some((one) => one.peer === peer && one.connectionState === 'Connected')
 
 /** @param lost fenced peers that have, or had, a connection. @returns undefined when the data here is the newest there is. */
 export function doubtAboutData(view: SurvivorView, lost: readonly string[]): NextStep | undefined {
@@ -21,12 +17,15 @@ export function doubtAboutData(view: SurvivorView, lost: readonly string[]): Nex
   const isFoundOut = (peer: string): boolean => view.settled.has(peer) && areOthersThere(view)
   const isKnown = view.approvedBy !== undefined || (lost.length > 0 && lost.every(isFoundOut))
   if (bad !== undefined && !(bad.diskState === 'Consistent' && isKnown)) return doubtOfDisk(view, bad)
+  const [source] = skippedBy(view.memory)
+  if (source !== undefined)
+    return { kind: 'blocked', reason: `DRBD skipped this replica: it lacks writes that ${source} has`, nextStep: nextStepOf(view) }
   if (isKnown) return undefined
   for (const peer of lost) {
     if (isFoundOut(peer)) continue
     const reason = reasonAgainst(view, peer)
     if (reason !== undefined) return { kind: 'blocked', reason, nextStep: nextStepOf(view) }
-    if (!view.statedFreezeMode.has(peer) && view.resource.role !== 'Primary' && isAsked(view, peer))
+    if (!wasFrozen(view, peer) && view.resource.role !== 'Primary' && isAsked(view, peer))
       return { kind: 'wait', reason: `until when ${peer} was acked is being asked of the voters; if they cannot say, ${nextStepOf(view)}` }
   }
   return undefined
@@ -45,7 +44,7 @@ function reasonAgainst(view: SurvivorView, peer: string): string | undefined {
       : `nobody remembers that this replica was UpToDate while ${peer} was connected`
   if (isWithoutDisk(view, peer) && isEveryReplicaHere(view)) return undefined
   if (!known.wasUpToDate) return `this replica was not UpToDate when ${peer} was last connected: it says UpToDate now, but may be stale`
-  // Whoever is the writer has the newest by that.
+  // The writer has the newest data.
   if (view.resource.role === 'Primary') return undefined
   if (!known.isVouched)
     return `${peer} did not say of its own end that this replica was UpToDate since they were connected last: its writes may not be here`
@@ -70,6 +69,17 @@ function isEveryReplicaHere(view: SurvivorView): boolean {
   )
 }
 
+/** A peer's freeze mode covers only its own writes. A diskless node without freeze mode towards this one may have written through that peer. */
+function wasFrozen({ statedFreezeMode, resource, shown, memory, fenced, unlocked }: SurvivorView, peer: string): boolean {
+  const lostAtMs = memory.get(peer)?.lostAtMs ?? Infinity
+  const mayHaveWritten = (other: Connection): boolean => {
+    if (!isDisklessPeer(other) || fenced.has(other.peer) || unlocked.has(other.peer) || optionsOf(shown, other)?.fencing !== 'dont-care')
+      return false
+    return other.connectionState !== 'Connected' || (memory.get(other.peer)?.connectedAtMs ?? Infinity) > lostAtMs
+  }
+  return statedFreezeMode.has(peer) && !resource.connections.some(mayHaveWritten)
+}
+
 /** How long the peer may have written alone; not finite: nobody here knows. */
 const aloneMs = ({ lastAcks, memory }: SurvivorView, peer: string): number =>
   (lastAcks.get(peer)?.atMs ?? Infinity) - (memory.get(peer)?.lostAtMs ?? Infinity)
@@ -81,7 +91,7 @@ const isAsked = (view: SurvivorView, peer: string): boolean =>
 /** What a peer with freeze mode acknowledges is here, however long ago it was connected. Any other goes on alone. */
 function reasonOfTime(view: SurvivorView, peer: string): string | undefined {
   const forMs = aloneMs(view, peer)
-  if (view.statedFreezeMode.has(peer) || isAsked(view, peer) || !(forMs > MOST_LOST_MS)) return undefined
+  if (wasFrozen(view, peer) || isAsked(view, peer) || !(forMs > MOST_LOST_MS)) return undefined
   const since = Number.isFinite(forMs) ? `for ${Math.round(forMs / 1000)} s` : 'for a time that nobody here knows'
   return `${peer} ran on ${since} after its connection to this replica was lost, without freeze mode: it may have written alone`
 }
@@ -102,7 +112,7 @@ function areOthersThere({ resource, fenced, memory }: SurvivorView): boolean {
 
 function doubtOfDisk(view: SurvivorView, { volume, diskState }: Volume): NextStep {
   if (diskState === 'Consistent') {
-    // For some milliseconds after a loss this is normal; a node that restarted meanwhile stays so.
+    // Normal for up to a ping timeout after a loss. It lasts after a restart, or if DRBD suspects that another survivor is ahead.
     return {
       kind: 'wait',
       reason: `volume ${volume} is Consistent: settling after the loss, or restarted while the peer was away; if it stays so, ${nextStepOf(view)}`,
@@ -115,7 +125,7 @@ function doubtOfDisk(view: SurvivorView, { volume, diskState }: Volume): NextSte
   }
 }
 
-/** Who has no disk here reads through any of the others. Each must be what a start elsewhere would be let begin from. */
+/** A diskless node reads from any connected replica, so each of them must be the newest. */
 function doubtOfDiskless({ resource, goodReplicas, fenced }: SurvivorView): NextStep | undefined {
   const read = resource.connections.filter((connection) => !fenced.has(connection.peer) && isConnectedUpToDate(connection))
   const doubtful = read.find(({ peer }) => !goodReplicas.has(peer))

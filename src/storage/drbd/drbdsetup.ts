@@ -1,11 +1,14 @@
 /** DRBD on this node, read and commanded through drbdsetup. Adapter: it knows how old its knowledge is, and decides nothing. */
 import { access, readFile } from 'node:fs/promises'
-import { commandLine, type DrbdCommand } from './commands.ts'
+import type { DrbdCommand } from './commands.ts'
 import { type FollowerOptions, followEvents, withoutStatistics } from './follower.ts'
 import type { Resource } from './model.ts'
 import { type ProgramLimits, runProgram } from '../../exec/program.ts'
 import { parseShow, type ShownResource } from './show.ts'
 import { parseStatus } from './status.ts'
+import { type Counters, withCounters } from './counters.ts'
+import { runCommand } from './execute.ts'
+import { createNamespaces } from './namespaces.ts'
 
 export interface DrbdConfiguration {
   /** Name or absolute path of drbdsetup. */
@@ -14,6 +17,8 @@ export interface DrbdConfiguration {
   readonly procDrbd: string
   /** `/sys/module/drbd/parameters/usermode_helper` */
   readonly usermodeHelperFile: string
+  /** The host's /proc, for the network namespaces of pods. */
+  readonly hostProc?: string
   /** Node names of peers that DRBD knows by another name. */
   readonly peerNames?: Readonly<Record<string, string>>
   /** The state is read this often although nothing was announced: silence is not trusted. */
@@ -74,12 +79,12 @@ export function createDrbd(configuration: DrbdConfiguration, clock: { readonly n
   let hasCommanded = false
   let isStopped = false
 
-  const losses: Losses = new Map()
+  const runner = { program, limits, namespaces: createNamespaces(configuration.hostProc ?? '/proc', clock.nowMs) }
+  const counters = new Map<string, number>()
   const refresh = oneAtATime(async (): Promise<DrbdSnapshot> => {
     const before = hasCommanded || current.kind !== 'known' ? undefined : current
     hasCommanded = false
-    // Counted before it is asked: of a connection that is lost meanwhile the answer may still say that it is up, and that is no flap.
-    const snapshot = await read(configuration, limits, clock, { before, losses: new Map(losses) })
+    const snapshot = await read(configuration, limits, clock, { before, counters })
     if (isStopped) return current
     const isOther = comparable(snapshot) !== comparable(current)
     current = snapshot
@@ -90,10 +95,7 @@ export function createDrbd(configuration: DrbdConfiguration, clock: { readonly n
   const following = createFollowing({
     program,
     onChange: () => void refresh(),
-    onLoss: (resource, peerNodeId) => {
-      const key = lossKey(resource, peerNodeId)
-      losses.set(key, (losses.get(key) ?? 0) + 1)
-    },
+    onCount: (counter) => counters.set(counter, (counters.get(counter) ?? 0) + 1),
   })
 
   void refresh()
@@ -115,7 +117,7 @@ export function createDrbd(configuration: DrbdConfiguration, clock: { readonly n
         }
       }
       try {
-        const { exitCode, stdout, stderr } = await runProgram(program, commandLine(command), limits)
+        const { exitCode, stdout, stderr } = await runCommand(runner, command, current.kind === 'known' ? current.shown : [])
         hasCommanded = true
         return { exitCode, message: (stderr || stdout).trim().slice(0, 1000), snapshot: await refresh() }
       } catch (error) {
@@ -156,7 +158,7 @@ interface Following {
   readonly stop: () => void
 }
 
-function createFollowing(options: Pick<FollowerOptions, 'program' | 'onChange' | 'onLoss'>): Following {
+function createFollowing(options: Pick<FollowerOptions, 'program' | 'onChange' | 'onCount'>): Following {
   let problem: string | undefined
   let stopFollowing: (() => void) | undefined
   return {
@@ -178,22 +180,9 @@ function createFollowing(options: Pick<FollowerOptions, 'program' | 'onChange' |
   }
 }
 
-/** By `lossKey`. */
-type Losses = Map<string, number>
-const lossKey = (resource: string, peerNodeId: number): string => `${resource} ${peerNodeId}`
-
-/** Before peers get the names of their nodes. */
-const withLosses = (resource: Resource, losses: Losses): Resource => ({
-  ...resource,
-  connections: resource.connections.map((connection) => {
-    const count = losses.get(lossKey(resource.name, connection.peerNodeId))
-    return count === undefined ? connection : { ...connection, losses: count }
-  }),
-})
-
 interface KnownBefore {
   readonly before: KnownDrbd | undefined
-  readonly losses: Losses
+  readonly counters: Counters
 }
 
 /** Options change rarely and each reading is a process: they are read again when the state is another, after a command, and every so often. */
@@ -203,16 +192,17 @@ async function read(
   configuration: DrbdConfiguration,
   limits: ProgramLimits,
   clock: { readonly nowMs: () => number },
-  { before, losses }: KnownBefore,
+  { before, counters }: KnownBefore,
 ): Promise<DrbdSnapshot> {
   const { program, procDrbd, usermodeHelperFile, readEveryMs, peerNames = {} } = configuration
   const renamed = <T extends Named>(resource: T): T => withNodeNames(resource, peerNames)
   const readAtMs = clock.nowMs()
+  const countersBefore = new Map(counters)
   if (!(await exists(procDrbd))) return { kind: 'absent', readAtMs }
   let resources: readonly Resource[]
   try {
     const answer = parseStatus(await ask(program, ['status', '--json', '--verbose', '--statistics'], limits))
-    resources = answer.map((resource) => renamed(withLosses(resource, losses)))
+    resources = answer.map((resource) => renamed(withCounters(resource, countersBefore, counters)))
   } catch (error) {
     return { kind: 'unknown', reason: reasonOf(error) }
   }

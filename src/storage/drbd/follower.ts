@@ -1,7 +1,8 @@
 /** `drbdsetup events2`, kept running: it says at once *that* something changed; what is true, `status` is asked for. Adapter. */
 import { type ChildProcess, spawn } from 'node:child_process'
-import { applyEvent, type Event, type EventsState, noEvents, parseEvent } from './events2.ts'
+import { applyEvent, type EventsState, noEvents, parseEvent } from './events2.ts'
 import type { Resource } from './model.ts'
+import { counterOf } from './counters.ts'
 
 export interface FollowerOptions {
   readonly program: string
@@ -10,8 +11,8 @@ export interface FollowerOptions {
   readonly restartAtMostMs: number
   /** The state changed, was announced whole, or may have changed unseen (skipped lines, an exit): read it again. */
   readonly onChange: () => void
-  /** A connection is down, if only for a moment: the state that is read afterwards may not show it. */
-  readonly onLoss: (resource: string, peerNodeId: number) => void
+  /** Something happened that the next reading may no longer show. */
+  readonly onCount: (counter: string) => void
   /** Why events2 does not run; undefined once it has announced the whole state. For operators. */
   readonly onProblem: (reason: string | undefined) => void
 }
@@ -52,20 +53,21 @@ export function followEvents(options: FollowerOptions): () => void {
       rest = lines.pop() ?? ''
       try {
         const before = state
-        let hasLoss = false
+        let hasCounted = false
         for (const line of lines) {
           const event = parseEvent(line)
           state = applyEvent(state, event)
-          if (!isLoss(event)) continue
-          hasLoss = true
-          options.onLoss(event.fields.get('name') ?? '', Number(event.fields.get('peer-node-id')))
+          const counter = counterOf(event)
+          if (counter === undefined) continue
+          hasCounted = true
+          options.onCount(counter)
         }
         // A line without end would otherwise fill the memory.
         if (rest.length > 64 * 1024) parseEvent(rest)
         if (!state.isComplete) return
         restartInMs = options.restartAfterMs
         if (!before.isComplete) options.onProblem(undefined)
-        if (state.hasSkipped || hasLoss || isOtherState(before, state)) options.onChange()
+        if (state.hasSkipped || hasCounted || isOtherState(before, state)) options.onChange()
         state = { ...state, hasSkipped: false }
       } catch (error) {
         end(error instanceof Error ? error.message : String(error))
@@ -80,9 +82,6 @@ export function followEvents(options: FollowerOptions): () => void {
     child?.kill('SIGKILL')
   }
 }
-
-const isLoss = ({ object, fields }: Event): boolean =>
-  object === 'connection' && fields.has('connection') && fields.get('connection') !== 'Connected'
 
 const isOtherState = (before: EventsState, after: EventsState): boolean =>
   before.isComplete !== after.isComplete ||

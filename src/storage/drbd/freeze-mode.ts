@@ -52,11 +52,15 @@ export function judgeFreezeMode({ resource, shown, ownRoom, peerRoom, usermodeHe
   return { resource: resource.name, isOn: reasons.length === 0, isConfigured, reasons, warnings: warningsOf(shown, replicas) }
 }
 
+/** Whether a Primary on this node freezes when it loses this peer. Connections inside a room may be configured differently. */
+export const isFreezing = (shown: ShownResource | undefined, connection: Connection): boolean =>
+  reasonsOf(connection, optionsOf(shown, connection)).length === 0
+
 /** The options in force on the connection; undefined where `show` does not have it. */
 export const optionsOf = (shown: ShownResource | undefined, { peer, peerNodeId }: Connection): ShownConnection | undefined =>
   shown?.connections.find((one) => one.peer === peer && one.peerNodeId === peerNodeId)
 
-/** A Primary whose own disk is worse than a peer's is thawed by DRBD itself, and acknowledges alone. Who has no disk on purpose does freeze. */
+/** A Primary whose own disk is worse than a peer's is thawed by DRBD itself, and acknowledges alone. A diskless client does freeze. */
 function reasonsOfDisks({ volumes }: Resource): string[] {
   if (volumes.length === 0) return ['it has no volume here']
   if (volumes.every(({ isClient }) => isClient)) return []
@@ -81,9 +85,7 @@ function warningsOf(shown: ShownResource | undefined, replicas: readonly Connect
   const outdated = shown?.onSuspendedPrimaryOutdated
   if (outdated !== 'force-secondary') warnings.push(`on-suspended-primary-outdated is ${outdated ?? 'not shown'}, better force-secondary`)
   if (shown?.quorum !== undefined && shown.quorum !== 'off')
-    warnings.push(
-      `quorum is ${shown.quorum}, better off: DRBD would refuse to go on alone (linstor resource-group drbd-options --quorum off GROUP)`,
-    )
+    warnings.push(`quorum is ${shown.quorum}, better off: the agent must turn it off during a failover (docs/linstor.md)`)
   for (const connection of replicas) {
     const options = optionsOf(shown, connection)
     if (options === undefined) continue

@@ -3,9 +3,11 @@ import { afterEach, expect, test } from 'vitest'
 import { closeAll, type End, open, pair, until, written } from '../../../test/support/storage-testbed.ts'
 import { statusObject } from '../../demo/storage/render.ts'
 import { commandLine, type DrbdCommand, type NextStep } from './commands.ts'
-import { planFollowing, planLeaver, planStayer } from './leaving.ts'
+import { planLeaver, planStayer } from './leaving.ts'
 import type { Resource } from './model.ts'
 import { parseStatus } from './status.ts'
+import { planConnections } from './connections.ts'
+import { quietView } from '../../../test/support/survivor-views.ts'
 
 afterEach(closeAll)
 
@@ -21,6 +23,8 @@ async function runs(end: End, step: NextStep | undefined): Promise<DrbdCommand['
 }
 const a1: ReadonlySet<string> = new Set(['a1'])
 const b1: ReadonlySet<string> = new Set(['b1'])
+const follows = (end: End, returning: ReadonlySet<string>) =>
+  planConnections('connected', { ...quietView(read(end), undefined), confirmedSecondary: a1, returning })
 const leaves = (end: End) => planLeaver({ resource: read(end), staying: a1 })
 const stays = (end: End, isTaken: boolean) => planStayer({ resource: read(end), self: 'a1', leaving: b1, isTaken })
 
@@ -40,13 +44,13 @@ test('a host that stays after all follows again what it has left, and nothing el
   const { a, b } = await pair()
   const guest = await open(a)
   await until(() => expect(read(b).connections[0]?.peerRole).toBe('Primary'))
-  expect(planFollowing(read(b), a1, 'follows', new Set())).toBeUndefined()
+  expect(follows(b, a1)).toBeUndefined()
   expect(await runs(b, leaves(b))).toBe('disconnect')
   await written(guest, 'alone')
-  expect(planFollowing(read(b), new Set(), 'follows', new Set())).toBeUndefined()
-  expect(await runs(b, planFollowing(read(b), a1, 'follows', new Set()))).toBe('connect')
+  expect(follows(b, new Set())).toBeUndefined()
+  expect(await runs(b, follows(b, a1))).toBe('connect')
   await until(() => expect([a.state().peerDisk, b.state().disk]).toEqual(['UpToDate', 'UpToDate']))
-  expect(planFollowing(read(b), a1, 'follows', new Set())).toBeUndefined()
+  expect(follows(b, a1)).toBeUndefined()
 })
 
 test('where nobody writes: the node that stays takes the device for a moment, and it can be opened there without an unlock', async () => {
@@ -99,7 +103,7 @@ test('does not leave while DRBD skips a replica that stays: it would be the newe
   expect(planLeaver({ resource, staying: a1 }).kind).toBe('wait')
   expect(planLeaver({ resource: { ...resource, connections: skipped }, staying: a1 })).toMatchObject({
     kind: 'blocked',
-    nextStep: expect.stringContaining('invalidate') as string,
+    nextStep: expect.stringContaining('resynced') as string,
   })
 })
 

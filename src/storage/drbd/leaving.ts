@@ -2,9 +2,9 @@
  * A node that goes on purpose leaves its replicas Outdated, and the others know it: nothing freezes, and nothing needs to be unlocked
  * (docs/protocol/freeze-mode.md, "Leaving in order"). Pure.
  */
-import { isBehindUnseen } from './alarms.ts'
-import { connectTo, type DrbdCommand, type NextStep } from './commands.ts'
-import { isConnectedUpToDate, isDisklessPeer, isKnownBehind, type Resource } from './model.ts'
+import type { DrbdCommand, NextStep } from './commands.ts'
+import { isConnectedUpToDate, isDisklessPeer, isKnownBehind, isSkippedPeer, type Resource } from './model.ts'
+import { repairAdvice } from './skipped.ts'
 
 export interface LeaverView {
   readonly resource: Resource
@@ -23,12 +23,12 @@ export function planLeaver({ resource, staying }: LeaverView): NextStep<Extract<
   const stayers = connections.filter(({ peer, connectionState }) => connectionState === 'Connected' && staying.has(peer))
   if (stayers.length === 0) return { kind: 'done', outcome: 'nobody who stays is connected' }
   // Told that this replica is Outdated, the skipped one would be the newest that is left.
-  const skipped = stayers.find(isBehindUnseen)
+  const skipped = stayers.find(isSkippedPeer)
   if (skipped !== undefined)
     return {
       kind: 'blocked',
       reason: `${skipped.peer} is connected and lacks writes of ${name} that are here`,
-      nextStep: `on ${skipped.peer}: drbdsetup invalidate ${volumes[0]?.minor ?? 'MINOR'}`,
+      nextStep: repairAdvice(skipped.peer),
     }
   const isOutdated = volumes.some(({ diskState }) => diskState !== 'UpToDate')
   if (!isOutdated && !stayers.some(isConnectedUpToDate))
@@ -41,23 +41,6 @@ export function planLeaver({ resource, staying }: LeaverView): NextStep<Extract<
   if (next === undefined) return { kind: 'wait', reason: `nobody has ${name} open: a node that stays takes it for a moment` }
   const { peer, peerNodeId } = next
   return { kind: 'run', command: { kind: 'disconnect', resource: name, peer, peerNodeId }, why: `this node leaves, and ${peer} stays` }
-}
-
-/**
- * Connects again what was closed here, for nobody else does. Undefined where there is nothing to do.
- *
- * @param peers from which this node went in order since its boot, or beside which it has come back.
- * @param tried as in the survivor's view.
- */
-export function planFollowing(
-  { name, connections }: Resource,
-  peers: ReadonlySet<string>,
-  why: string,
-  tried: ReadonlySet<string>,
-): NextStep | undefined {
-  const end = connections.find(({ peer, connectionState }) => peers.has(peer) && connectionState === 'StandAlone')
-  if (end === undefined) return undefined
-  return connectTo(name, end, `${why} ${end.peer}`, { tried })
 }
 
 export interface StayerView {
@@ -78,14 +61,14 @@ export function planStayer({ resource, self, leaving, isTaken }: StayerView): Ne
   const connected = connections.filter(({ connectionState }) => connectionState === 'Connected')
   const leavers = connected.filter((one) => leaving.has(one.peer) && !isDisklessPeer(one))
   if (leavers.length === 0) {
-    // Until the connection is down, DRBD does not know that who leaves is Outdated.
+    // Until the connection is down, DRBD does not know that the leaving node is Outdated.
     const isClosing = connections.some(({ connectionState }) => connectionState === 'TearDown' || connectionState === 'Disconnecting')
     if (!isTaken || role !== 'Primary' || isClosing) return undefined
-    return { kind: 'run', command: { kind: 'release', resource: name }, why: 'who left is gone' }
+    return { kind: 'run', command: { kind: 'release', resource: name }, why: 'the leaving node has disconnected' }
   }
   const isGood = volumes.length > 0 && volumes.every(({ diskState }) => diskState === 'UpToDate')
   if (!isGood || role === 'Primary' || connected.some(({ peerRole }) => peerRole === 'Primary')) return undefined
-  // DRBD opens nothing while a peer is away and not known to be behind. Who leaves is fenced soon, and cut off for that.
+  // DRBD opens nothing while a peer is away and not known to be behind. The leaving node is then disconnected for its fence.
   if (connections.some((one) => one.connectionState !== 'Connected' && !isKnownBehind(one))) return undefined
   const stayers = connected.filter((one) => !leaving.has(one.peer) && isConnectedUpToDate(one)).map(({ peer }) => peer)
   if ([self, ...stayers].toSorted()[0] !== self) return undefined

@@ -1,7 +1,8 @@
 /** What must be remembered of a replica from before a cut: DRBD forgets its peer's state the moment the connection drops. Pure. */
 import { isDisklessPeer, type Resource } from './model.ts'
+import { type GapMemory, rememberGap } from './skipped.ts'
 
-export interface PeerMemory {
+export interface PeerMemory extends GapMemory {
   /** At the last reading that saw the peer connected, every volume's own disk was UpToDate. */
   readonly wasUpToDate: boolean
   /**
@@ -32,6 +33,8 @@ export interface PeerStatement {
   readonly isConnected: boolean
   /** `peer-disk UpToDate`, `Established`: our replica, as the peer's kernel knows it. */
   readonly isUpToDate: boolean
+  /** The peer remembers that DRBD skipped our replica. */
+  readonly isSkipped?: boolean | undefined
   readonly receivedAtMs: number
 }
 
@@ -68,10 +71,13 @@ const NOTHING_KNOWN: PeerMemory = {
 export function remember(memory: ReplicaMemory, reading: Reading): ReplicaMemory {
   const { resource, hasGivenUp } = reading
   const next = new Map<string, PeerMemory>()
-  for (const { peer, connectionState } of resource.connections) {
-    const known = memory.get(peer)
-    if (connectionState === 'Connected') next.set(peer, whileConnected(known ?? NOTHING_KNOWN, peer, reading))
-    else if (known !== undefined) next.set(peer, whileAway(known, peer, reading))
+  for (const connection of resource.connections) {
+    const { peer, connectionState } = connection
+    const known = memory.get(peer) ?? (connectionState === 'Connected' ? NOTHING_KNOWN : undefined)
+    if (known === undefined) continue
+    const end = connectionState === 'Connected' ? whileConnected(known, peer, reading) : whileAway(known, peer, reading)
+    const gap = rememberGap(known, resource, connection, reading.statementOf(peer)?.isSkipped === true, reading.readAtMs)
+    next.set(peer, Object.assign({}, end, gap))
   }
   for (const [peer, known] of memory)
     if (!next.has(peer) && !hasGivenUp(peer, known.isClient)) next.set(peer, whileAway(known, peer, reading))
@@ -88,6 +94,14 @@ function whileConnected(known: PeerMemory, peer: string, { resource, readAtMs, m
   // What was said of the connection before is not said of this one.
   const hasPeerNoticed = known.hasPeerNoticed && !(hasFlapped && known.lostAtMs === undefined)
   const connectedAtMs = isNew ? readAtMs : (known.connectedAtMs ?? -Infinity)
+  // A Secondary that loses its Primary is Consistent until the other peers answer or time out. That says nothing new about this connection.
+  const isUndecided =
+    !isNew &&
+    known.losses !== undefined &&
+    !isUpToDate &&
+    connection?.peerRole !== 'Primary' &&
+    resource.volumes.every(({ diskState }) => diskState === 'Consistent' || diskState === 'UpToDate')
+  if (isUndecided) return known
   const statement = statementOf(peer)
   const isOfThisConnection =
     statement?.isConnected === true && (hasPeerNoticed || statement.receivedAtMs - connectedAtMs >= OLDEST_STATEMENT_MS)
@@ -119,6 +133,7 @@ export const isSameMemory = (a: ReplicaMemory, b: ReplicaMemory): boolean =>
     return (
       after?.wasUpToDate === before.wasUpToDate &&
       after.isVouched === before.isVouched &&
+      after.gap === before.gap &&
       after.isClient === before.isClient &&
       after.lostAtMs === before.lostAtMs
     )

@@ -93,6 +93,8 @@ export interface Connection {
    * nobody listened.
    */
   readonly losses?: number
+  /** How often events2 reported the peer's disk as Inconsistent. A short resync fits between two readings. */
+  readonly resyncs?: number
 }
 
 /** One resource as its own node sees it. `volumes` and `connections` are ordered by number. */
@@ -104,6 +106,8 @@ export interface Resource {
   readonly forceIoFailures: boolean
   readonly volumes: readonly Volume[]
   readonly connections: readonly Connection[]
+  /** How often events2 reported a local disk as Inconsistent. */
+  readonly resyncs?: number
 }
 
 export type DrbdInputSource = 'status' | 'events2' | 'show'
@@ -147,3 +151,18 @@ export const isDisklessPeer = ({ volumes }: Connection): boolean => volumes.leng
 /** DRBD knows here that the peer's replica is older, and lets it connect only to be brought up to date. */
 export const isKnownBehind = ({ volumes }: Connection): boolean =>
   volumes.length > 0 && volumes.every(({ peerDiskState }) => peerDiskState === 'Outdated' || peerDiskState === 'Inconsistent')
+
+export const isConnectedTo = ({ connections }: Resource, peer: string): boolean =>
+  connections.some((one) => one.peer === peer && one.connectionState === 'Connected')
+
+/** This node has no disk by design: it is a tie-breaker or a diskless client. */
+export const isDiskless = ({ volumes }: Resource): boolean => volumes.length > 0 && volumes.every(({ isClient }) => isClient)
+
+/** This node should have a replica, but its disk failed or did not attach. */
+export const isDetached = ({ volumes }: Resource): boolean =>
+  volumes.some(({ diskState, isClient }) => !isClient && (diskState === 'Diskless' || diskState === 'Failed'))
+
+/** The peer is connected and Outdated, and no resync runs: DRBD sends it no writes. */
+export const isSkippedPeer = ({ connectionState, volumes }: Connection): boolean =>
+  connectionState === 'Connected' &&
+  volumes.some(({ peerDiskState, replicationState }) => peerDiskState === 'Outdated' && replicationState === 'Established')

@@ -1,6 +1,6 @@
 /** DRBD's own quorum, where it is on: taken off for a takeover, and put back when all are there again (docs/protocol/freeze-mode.md). Pure. */
 import type { NextStep } from './commands.ts'
-import { isGivenUp } from './doubt.ts'
+import { isGivenUp } from './connections.ts'
 import { isConnectedUpToDate, isDisklessPeer } from './model.ts'
 import type { SurvivorView } from './survivor-view.ts'
 

@@ -6,6 +6,7 @@ const MAXIMUM_NUMBER = 0xffff_ffff
 
 /** One object of the JSON, with the path that leads to it. */
 export interface JsonReader {
+  readonly keys: readonly string[]
   readonly has: (key: string) => boolean
   readonly text: (key: string) => string
   readonly boolean: (key: string) => boolean
@@ -59,6 +60,7 @@ function reader(source: DrbdInputSource, value: unknown, path: string): JsonRead
   }
   return {
     path,
+    keys: Object.keys(value),
     has: (key) => fields.has(key),
     text,
     boolean: (key) => {

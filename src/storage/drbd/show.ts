@@ -1,6 +1,16 @@
 /** `drbdsetup show --json --show-defaults`: the options in force, as far as freeze mode depends on them. Pure. */
 import { type JsonReader, readJsonArray, refuseTwins } from './reader.ts'
 
+export interface Endpoint {
+  readonly address: string
+  readonly port: number
+}
+
+export interface Path {
+  readonly local: Endpoint
+  readonly remote: Endpoint
+}
+
 export interface ShownConnection {
   readonly peer: string
   readonly peerNodeId: number
@@ -12,6 +22,7 @@ export interface ShownConnection {
   readonly pingTimeoutMs: number | undefined
   readonly allowTwoPrimaries: boolean | undefined
   readonly rrConflict: string | undefined
+  readonly paths?: readonly Path[]
 }
 
 export interface ShownResource {
@@ -24,7 +35,7 @@ export interface ShownResource {
 
 /** @throws DrbdInputError */
 export function parseShow(text: string): readonly ShownResource[] {
-  const resources = readJsonArray('show', text).map((json): ShownResource => {
+  const resources = readJsonArray('show', repaired(text)).map((json): ShownResource => {
     const options = json.has('options') ? json.object('options') : undefined
     const connections = json.objects('connections').map(readConnection)
     refuseTwins('show', `${json.path}.connections`, connections, ({ peerNodeId }) => peerNodeId)
@@ -36,6 +47,26 @@ export function parseShow(text: string): readonly ShownResource[] {
     }
   })
   return refuseTwins('show', 'the resource name', resources, ({ name }) => name)
+}
+
+/** drbdsetup does not escape the shared secret, and older versions repeat the key `path` for each path. */
+function repaired(text: string): string {
+  let paths = 0
+  return text.replace(/^([ \t]*"shared-secret": )".*"/gm, '$1""').replace(/"path":/g, () => `"path ${paths++}":`)
+}
+
+function readPaths(json: JsonReader): readonly Path[] {
+  const single = json.keys.filter((key) => key.startsWith('path ')).map(json.object)
+  return [...single, ...json.objects('paths')].flatMap((path) => {
+    const [local, remote] = ['this_host', 'remote_host'].map((key) => readEndpoint(path, key))
+    return local && remote ? [{ local, remote }] : []
+  })
+}
+
+/** `ipv4 10.0.0.1:7000` or `ipv6 [fd00::1]:7000`. */
+function readEndpoint(path: JsonReader, key: string): Endpoint | undefined {
+  const [, address, port] = /^ipv[46] \[?([\da-f.:]+)(?:%[^\]]+)?\]?:(\d+)$/.exec(optionalText(path, `_${key}`) ?? '') ?? []
+  return address === undefined ? undefined : { address, port: Number(port) }
 }
 
 function readConnection(json: JsonReader): ShownConnection {
@@ -50,6 +81,7 @@ function readConnection(json: JsonReader): ShownConnection {
     pingTimeoutMs: optionalCount(net, 'ping-timeout', 100),
     allowTwoPrimaries: net.has('allow-two-primaries') ? net.boolean('allow-two-primaries') : undefined,
     rrConflict: optionalText(net, 'rr-conflict'),
+    paths: readPaths(json),
   }
 }
 

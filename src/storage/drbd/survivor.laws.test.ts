@@ -9,8 +9,9 @@ import { planLoser } from './loser.ts'
 import { type Connection, connectionStates, diskStates, type Resource, roles, type Volume } from './model.ts'
 import type { ShownConnection, ShownResource } from './show.ts'
 import { parseStatus } from './status.ts'
-import { remembered } from '../../../test/support/survivor-views.ts'
-import { planSurvivor, planThawWithoutTieBreaker } from './survivor.ts'
+import { loserView, remembered } from '../../../test/support/survivor-views.ts'
+import { planSurvivor } from './survivor.ts'
+import { planThawWithoutTieBreaker } from './tie-breaker.ts'
 import type { SurvivorView } from './survivor-view.ts'
 
 const recorded = (name: string): Resource => {
@@ -80,6 +81,10 @@ describe('whatever the state, a planner', () => {
         fc.constantFrom('dont-care', 'resource-and-stonith').map((fencing) => shownAs(drawn, fencing)),
         { nil: undefined },
       ),
+      standing: fc.constant('unfenced' as const),
+      returning: nodes,
+      newest: fc.constant(new Set<string>()),
+      leaving: nodes,
       fenced: nodes,
       rejoining: nodes,
       statedFreezeMode: nodes,
@@ -199,16 +204,18 @@ describe('whatever the state, a planner', () => {
 
   test('never connects before the loser is confirmed, nor a peer that is fenced and not coming back', () => {
     law(
-      (command, { confirmedSecondary, fenced, rejoining, touched }) =>
+      (command, { confirmedSecondary, fenced, rejoining, touched, returning }) =>
         command.kind !== 'connect' ||
-        (confirmedSecondary.has(command.peer) && touched.has(command.peer) && (!fenced.has(command.peer) || rejoining.has(command.peer))),
+        (confirmedSecondary.has(command.peer) &&
+          (touched.has(command.peer) || returning.has(command.peer)) &&
+          (!fenced.has(command.peer) || rejoining.has(command.peer))),
     )
   })
 
   test('never lets a loser thaw anything', () => {
     fc.assert(
       fc.property(resource, nodes, nodes, (drawn, rejoining, cutOff) => {
-        const step = planLoser({ resource: drawn, rejoining, cutOff, newest: rejoining })
+        const step = planLoser(loserView(drawn, rejoining, cutOff, rejoining))
         if (step.kind !== 'run') return
         expect(
           ['secondary-force', 'disconnect-force'].includes(step.command.kind) ||

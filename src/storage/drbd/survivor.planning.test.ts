@@ -7,8 +7,9 @@ import { planLoser } from './loser.ts'
 import type { Connection, PeerVolume, Resource, Volume } from './model.ts'
 import { parseShow, type ShownConnection, type ShownResource } from './show.ts'
 import { parseStatus } from './status.ts'
-import { quietView, remembered } from '../../../test/support/survivor-views.ts'
-import { planSurvivor, planThawWithoutTieBreaker } from './survivor.ts'
+import { loserView, quietView, remembered } from '../../../test/support/survivor-views.ts'
+import { planSurvivor } from './survivor.ts'
+import { planThawWithoutTieBreaker } from './tie-breaker.ts'
 import type { SurvivorView } from './survivor-view.ts'
 
 const recorded = (name: string): Resource => {
@@ -196,6 +197,25 @@ describe('a survivor', () => {
     expect(planSurvivor(viewOf(waiting, doubtful)).kind).toBe('blocked')
   })
 
+  test('without freeze mode, first tries to fetch the last writes of a loser that is reachable again', () => {
+    const peers = new Set(['node-a1'])
+    const back = {
+      statedFreezeMode: new Set<string>(),
+      provedStopped: peers,
+      rejoining: peers,
+      confirmedSecondary: peers,
+      lastAcks: new Map([['node-a1', { atMs: 0, isWhole: true }]]),
+    }
+    const plan = (connectionState: Connection['connectionState'], tried: ReadonlySet<string>) =>
+      planSurvivor(
+        viewOf(withConnections(survivorSecondary, { connectionState }), { ...back, tried, shown: shownAs(survivorSecondary, 'dont-care') }),
+      )
+    expect(plan('StandAlone', new Set())).toMatchObject({ command: { kind: 'connect' }, isFree: false })
+    expect(plan('Connecting', peers).kind).toBe('wait')
+    // The attempt timed out, or DRBD refused it.
+    expect([plan('Connecting', new Set()).kind, plan('StandAlone', peers).kind]).toEqual(['done', 'done'])
+  })
+
   test('leaves alone what an administrator has disconnected', () => {
     const alone = withConnections(survivorSecondary, { connectionState: 'StandAlone' })
     const view = viewOf(alone, { fenced: new Set(), touched: new Set(), confirmedSecondary: new Set(['node-a1']) })
@@ -236,16 +256,10 @@ describe('a survivor', () => {
 
 describe('a loser', () => {
   test('demotes, waits for its openers to be gone, and is done', () => {
-    expect(ran(planLoser({ resource: frozenPrimary, rejoining: new Set(), cutOff: new Set(), newest: new Set() }))).toBe(
-      `secondary --force ${name}`,
-    )
+    expect(ran(planLoser(loserView(frozenPrimary)))).toBe(`secondary --force ${name}`)
     const demoted = recorded('demoted-loser.status-9.22.txt')
-    expect(
-      planLoser({ resource: { ...demoted, forceIoFailures: true }, rejoining: new Set(), cutOff: new Set(), newest: new Set() }).kind,
-    ).toBe('wait')
-    expect(
-      planLoser({ resource: { ...demoted, forceIoFailures: false }, rejoining: new Set(), cutOff: new Set(), newest: new Set() }).kind,
-    ).toBe('done')
+    expect(planLoser(loserView({ ...demoted, forceIoFailures: true })).kind).toBe('wait')
+    expect(planLoser(loserView({ ...demoted, forceIoFailures: false })).kind).toBe('done')
     expect([frozenPrimary.role, demoted.role]).toEqual(['Primary', 'Secondary'])
   })
 
@@ -253,18 +267,16 @@ describe('a loser', () => {
     const booted = withConnections(recorded('demoted-loser.status-9.22.txt'), { connectionState: 'Connecting' })
     const resource = { ...booted, forceIoFailures: false }
     const cutOff = new Set(['node-b1'])
-    expect(ran(planLoser({ resource, rejoining: new Set(), cutOff, newest: new Set() }))).toBe(`disconnect ${name} 1 --force`)
+    expect(ran(planLoser(loserView(resource, new Set(), cutOff)))).toBe(`disconnect ${name} 1 --force`)
     const closed = withConnections(resource, { connectionState: 'StandAlone' })
-    expect(planLoser({ resource: closed, rejoining: new Set(), cutOff, newest: new Set() }).kind).toBe('done')
+    expect(planLoser(loserView(closed, new Set(), cutOff)).kind).toBe('done')
   })
 
   test('follows a survivor only as Secondary and when it may', () => {
     const alone = withConnections(recorded('demoted-loser.status-9.22.txt'), { connectionState: 'StandAlone' })
     const resource = { ...alone, forceIoFailures: false }
-    expect(ran(planLoser({ resource, rejoining: new Set(['node-b1']), cutOff: new Set(), newest: new Set() }))).toBe(`connect ${name} 1`)
-    expect(
-      ran(planLoser({ resource: { ...resource, role: 'Primary' }, rejoining: new Set(['node-b1']), cutOff: new Set(), newest: new Set() })),
-    ).toBe(`secondary --force ${name}`)
+    expect(ran(planLoser(loserView(resource, new Set(['node-b1']))))).toBe(`connect ${name} 1`)
+    expect(ran(planLoser(loserView({ ...resource, role: 'Primary' }, new Set(['node-b1']))))).toBe(`secondary --force ${name}`)
   })
 
   test('gives up what it wrote alone only for a survivor whose replica is the newest, once DRBD has closed the connection', () => {
@@ -274,7 +286,7 @@ describe('a loser', () => {
     }
     const looking = withConnections(closed, { connectionState: 'Connecting' })
     const survivors = new Set(['node-b1'])
-    const view = { rejoining: survivors, cutOff: new Set<string>(), newest: survivors }
+    const view = loserView(closed, survivors, new Set(), survivors)
     expect(ran(planLoser({ ...view, resource: closed }))).toBe(`connect ${name} 1 --discard-my-data`)
     expect(ran(planLoser({ ...view, resource: closed, newest: new Set() }))).toBe(`connect ${name} 1`)
     expect(planLoser({ ...view, resource: looking }).kind).toBe('done')

@@ -5,7 +5,7 @@ import { performance } from 'node:perf_hooks'
 import { afterEach, describe, expect, test } from 'vitest'
 import { drbdsetupProgram } from '../../demo/storage/drbdsetup.ts'
 import { closeAll, closers, type End, frozen, open, pair, until, written } from '../../../test/support/storage-testbed.ts'
-import { quietView, readingOf } from '../../../test/support/survivor-views.ts'
+import { loserView, quietView, readingOf } from '../../../test/support/survivor-views.ts'
 import type { DrbdCommand, NextStep } from './commands.ts'
 import { createDrbd, type Drbd, type KnownDrbd } from './drbdsetup.ts'
 import { judgeFreezeMode } from './freeze-mode.ts'
@@ -16,8 +16,6 @@ import { planSurvivor } from './survivor.ts'
 import type { SurvivorView } from './survivor-view.ts'
 
 afterEach(closeAll)
-
-const nobody: ReadonlySet<string> = new Set()
 
 /** One end as its agent sees it. */
 async function agentOf(end: End) {
@@ -57,8 +55,7 @@ async function agentOf(end: End) {
         const view = { ...quietView(resource, known.shown[0]), memory, nowMs: performance.now() }
         return planSurvivor({ ...view, ...change })
       }),
-    lose: () =>
-      execute(drbd, async () => planLoser({ resource: (await reading()).resource, rejoining: nobody, cutOff: nobody, newest: nobody })),
+    lose: () => execute(drbd, async () => planLoser(loserView((await reading()).resource))),
   }
 }
 

@@ -1,71 +1,74 @@
 /** The survivor's side of one DRBD resource: next command after a committed fence, and on the way back (docs/protocol/freeze-mode.md). Pure. */
-import { isSkipped } from './alarms.ts'
-import { connectTo, type DrbdCommand, type NextStep } from './commands.ts'
-import { doubtAboutData, isGivenUp } from './doubt.ts'
+import { type DrbdCommand, type NextStep, setFencing } from './commands.ts'
+import { connectionsToBe, targetState, isGivenUp, planConnection, planConnections } from './connections.ts'
+import { doubtAboutData } from './doubt.ts'
 import { optionsOf } from './freeze-mode.ts'
-import { type Connection, type DiskState, isDisklessPeer, isKnownBehind, type Resource } from './model.ts'
-import type { ReplicaMemory } from './memory.ts'
+import { type Connection, isConnectedTo, isDiskless, isDisklessPeer, isKnownBehind, isSkippedPeer, type Resource } from './model.ts'
 import { planQuorumBack, planWithoutQuorum } from './quorum.ts'
-import type { ShownConnection, ShownResource } from './show.ts'
+import { repairAdvice } from './skipped.ts'
 import type { SurvivorView } from './survivor-view.ts'
 
-/**
- * The next step on a node that is *not* fenced. It stays right to ask when all is done: a reconnect that nobody here ordered (`drbdadm adjust`) is
- * undone while the fence stands, and a virtual machine that restarts finds its device unlocked.
- */
+/** The next step on a node that is not fenced. It is asked again after the takeover too, because `drbdadm adjust` reconnects and relocks peers. */
 export function planSurvivor(view: SurvivorView): NextStep {
   const connections = view.resource.connections.filter(({ peer }) => isLost(view, peer))
-  // A peer whose connection was taken away since is as lost as the others, and what it has written is as missing.
+  // A peer stays lost when LINSTOR deletes its connection.
   const removed = [...view.memory.keys()].filter((peer) => isLost(view, peer) && !connections.some((one) => one.peer === peer))
   const lost = [...connections.map(({ peer }) => peer), ...removed]
-  const takeover = lost.length > 0 || view.fenced.size > 0 ? planTakeover(view, connections, lost) : undefined
+  const takeover = lost.length > 0 || view.fenced.size > 0 ? (planCut(view) ?? planTakeover(view, connections, lost)) : undefined
   if (takeover?.kind === 'run') return takeover
-  const returning = view.resource.connections.filter(({ peer }) => view.touched.has(peer) && !mustStayOut(view, peer))
-  const steps = returning
-    .map((connection) => ({ connection, step: planRejoin(view, connection) }))
-    .filter(({ step }) => step.kind !== 'done')
-  const isFree = takeover?.kind === 'done' && returning.every(({ peer }) => lost.includes(peer))
-  // A peer that cannot connect yet keeps no other one away, and one that can may be what the takeover waits for.
-  for (const { step } of steps) if (step.kind === 'run') return { ...step, isFree }
-  if (takeover !== undefined && takeover.kind !== 'done') return takeover
+  const steps = connectionsToBe('connected', view).flatMap((connection) => {
+    const step = planConnection(view, connection) ?? planRelock(view, connection)
+    return step ? [{ connection, step }] : []
+  })
   const awaited = steps.find(({ connection }) => !lost.includes(connection.peer) && !isDisklessPeer(connection))
+  // The takeover may be waiting for one of these peers.
+  for (const { step } of steps) if (step.kind === 'run') return { ...step, isFree: takeover?.kind === 'done' && isOnlyLost(view, lost) }
+  if (takeover !== undefined && takeover.kind !== 'done') return takeover
   if (awaited !== undefined) return awaited.step
-  const isBack = lost.length === 0 ? planQuorumBack(view) : undefined
-  if (isBack !== undefined) return isBack
+  if (lost.length > 0) return { kind: 'done', outcome: 'the lost peers are disconnected and the volume may be written here' }
+  return planQuorumBack(view) ?? { kind: 'done', outcome: view.fenced.size === 0 ? 'nothing is fenced' : 'nothing is locked' }
+}
+
+/** Whether the takeover has judged every peer that is reconnecting. */
+const isOnlyLost = (view: SurvivorView, lost: readonly string[]): boolean =>
+  connectionsToBe('connected', view).every(({ peer }) => lost.includes(peer))
+
+/** A fenced peer that may reconnect is lost until it does: its storage path may stay down. */
+const isLost = (view: SurvivorView, peer: string): boolean =>
+  targetState(view, peer) === 'disconnected' || (view.fenced.has(peer) && !isConnectedTo(view.resource, peer))
+
+/** Comes before any doubt about the local data, or a survivor that restarted would let a frozen Primary in. */
+function planCut(view: SurvivorView): NextStep | undefined {
+  const skipped = view.resource.role === 'Primary' ? connectionsToBe('disconnected', view).find(isSkippedPeer) : undefined
+  if (skipped === undefined) return planConnections('disconnected', view)
   return {
-    kind: 'done',
-    outcome: lost.length > 0 ? 'the lost peers are disconnected and the volume is free to be written here' : 'nothing is locked',
+    kind: 'blocked',
+    reason: `DRBD skips the replica on ${skipped.peer}, and would call it UpToDate after a disconnect`,
+    nextStep: repairAdvice(skipped.peer),
   }
 }
 
-/** Fenced, and not known to have killed: it must not connect. */
-const mustStayOut = (view: SurvivorView, peer: string): boolean =>
-  (view.fenced.has(peer) && !view.rejoining.has(peer)) || isGivenUp(view, peer)
-
-/** Who was fenced and has killed follows again. Until it is connected the volume goes on without it: its storage path may be cut for long. */
-const isLost = (view: SurvivorView, peer: string): boolean =>
-  mustStayOut(view, peer) ||
-  (view.fenced.has(peer) && !view.resource.connections.some((one) => one.peer === peer && one.connectionState === 'Connected'))
+/**
+ * Without freeze mode, a lost peer that is reachable again may have writes that are one resync away. The first connection attempt gets a few seconds before
+ * the volume is opened here, which would discard them.
+ */
+function awaitLastWrites(view: SurvivorView, lost: readonly Connection[]): NextStep | undefined {
+  if (view.resource.role === 'Primary' || isDiskless(view.resource) || view.approvedBy !== undefined) return undefined
+  const source = lost.find((connection) => {
+    const { peer, connectionState } = connection
+    if (targetState(view, peer) !== 'connected' || view.statedFreezeMode.has(peer) || view.settled.has(peer)) return false
+    const isConnecting = (connectionState !== 'StandAlone') === view.tried.has(peer)
+    return isConnecting && !view.leaving.has(peer) && !isDisklessPeer(connection) && !isKnownBehind(connection)
+  })
+  return source && { kind: 'wait', reason: `${source.peer} is reachable again: connecting first to fetch its last writes` }
+}
 
 function planTakeover(view: SurvivorView, connections: readonly Connection[], lost: readonly string[]): NextStep {
   const { resource } = view
-  // Before any doubt about the data here: a node that restarted meanwhile would let a frozen loser in, which then thaws.
-  for (const connection of connections.filter(({ peer }) => mustStayOut(view, peer))) {
-    if (connection.connectionState === 'Disconnecting') return { kind: 'wait', reason: `the connection to ${connection.peer} is closing` }
-    if (isSkipped(resource, connection))
-      return {
-        kind: 'blocked',
-        reason: `${connection.peer} is connected and gets no write: cut off now, it would pass for UpToDate at the next connect`,
-        nextStep: `on ${connection.peer}: drbdsetup invalidate ${resource.volumes[0]?.minor ?? 'MINOR'}`,
-      }
-    if (connection.connectionState !== 'StandAlone') {
-      return run('disconnect-force', resource, connection, `${connection.peer} is fenced: it must not come back half way`)
-    }
-  }
   const outsider = outsiderAway(view)
   if (outsider !== undefined) return outsider
   if (lost.length === 0) return { kind: 'done', outcome: 'no lost peer has a replica of it' }
-  const doubt = doubtAboutData(view, lost)
+  const doubt = doubtAboutData(view, lost) ?? awaitLastWrites(view, connections)
   if (doubt !== undefined) return doubt
   const hasStopped = (peer: string): boolean =>
     isGivenUp(view, peer) || view.statedFreezeMode.has(peer) || view.provedStopped.has(peer) || view.settled.has(peer)
@@ -127,7 +130,7 @@ function planUnlock(view: SurvivorView, lost: readonly Connection[]): NextStep {
     if (view.staleReadsUntilMs !== undefined && view.nowMs < view.staleReadsUntilMs) {
       return { kind: 'wait', reason: 'the lost side may still answer reads', untilMs: view.staleReadsUntilMs }
     }
-    return run('unlock', view.resource, connection, `${connection.peer} is fenced: the volume may be opened here`)
+    return setFencing('unlock', view.resource.name, connection, `${connection.peer} is fenced: the volume may be opened here`)
   }
   return { kind: 'done', outcome: 'free to be promoted by whoever opens it' }
 }
@@ -142,89 +145,12 @@ function isMissingReplica(view: SurvivorView, connection: Connection): boolean {
 
 const fencingOf = (view: SurvivorView, connection: Connection): string | undefined => optionsOf(view.shown, connection)?.fencing
 
-/**
- * On the way back. A loser that reconnects while still a frozen Primary gets its hanging writes acknowledged and then erased (seen on real DRBD), so
- * the winner stays StandAlone until the loser is known to be Secondary.
- */
-function planRejoin(view: SurvivorView, connection: Connection): NextStep {
+/** Restores freeze mode as soon as a peer that this agent unlocked is connected again. */
+function planRelock(view: SurvivorView, connection: Connection): NextStep | undefined {
   const { peer, connectionState } = connection
-  const fencing = fencingOf(view, connection)
-  if (connectionState === 'Connected') {
-    if (fencing === 'resource-and-stonith') return { kind: 'done', outcome: `${peer} is connected and locked` }
-    if (!view.unlocked.has(peer)) return { kind: 'done', outcome: `${peer} is connected, and had no freeze mode before` }
-    return run('relock', view.resource, connection, `${peer} is connected again: freeze mode back at once`)
-  }
-  if (connectionState !== 'StandAlone') return { kind: 'wait', reason: `the connection to ${peer} is ${connectionState}` }
-  if (!view.confirmedSecondary.has(peer)) {
-    return { kind: 'wait', reason: `${peer} is not yet confirmed Secondary or rebooted: no reconnect before that` }
-  }
-  return connectTo(view.resource.name, connection, `${peer} is confirmed Secondary: it may follow`, view)
-}
-
-/**
- * A Primary that froze because a *diskless* peer went away (a tie-breaker of a resource whose fencing is set on every connection): it may go on when
- * every replica is connected, for then each of its writes reaches them all, or they know that they lack it. Undefined where that is not the case. No
- * fence and no proof is needed: nothing is unlocked towards any replica.
- *
- * @param memory a peer in it that is listed no more may have been a replica, and the one that is missed.
- */
-export function planThawWithoutTieBreaker(
-  resource: Resource,
-  shown: ShownResource | undefined,
-  memory: ReplicaMemory | undefined,
-): NextStep | undefined {
-  const [volume] = resource.volumes
-  if (resource.role !== 'Primary' || !resource.suspended.fencing || volume === undefined) return undefined
-  const gone = resource.connections.filter(({ connectionState }) => connectionState !== 'Connected')
-  const replicas = resource.connections.filter((connection) => !isDisklessPeer(connection))
-  const optionsAreKnown = (options: ShownConnection | undefined) => options?.allowTwoPrimaries === false
-  const isOnlyReplica = replicas.length === 0 && resource.volumes.every(({ diskState }) => diskState === 'UpToDate')
-  const isSafe =
-    gone.length > 0 &&
-    gone.every((connection) => isDisklessPeer(connection) && optionsAreKnown(optionsOf(shown, connection))) &&
-    [...(memory?.keys() ?? [])].every((peer) => resource.connections.some((one) => one.peer === peer)) &&
-    (replicas.length > 0 || isOnlyReplica) &&
-    replicas.every(isAwareOfWrites) &&
-    resource.volumes.every(({ hasQuorum }) => hasQuorum)
-  if (!isSafe) return undefined
-  const command: DrbdCommand = { kind: 'resume-io', resource: resource.name, minor: volume.minor }
-  return {
-    kind: 'run',
-    command,
-    why: `only diskless ${gone.map(({ peer }) => peer).join(', ')} is gone, and every replica is connected`,
-  }
-}
-
-/**
- * DRBD opens nothing while a peer is away that is not known to be behind, also one without a disk. Where such peers alone are in the way, freeze mode is
- * taken off towards them until they are back: they have nothing that could be missed, and cannot write without a replica. Undefined where that is not so.
- *
- * @param isIdle whether a peer said a moment ago that it has not opened the volume.
- */
-export function planUnlockWithoutTieBreaker(
-  resource: Resource,
-  shown: ShownResource | undefined,
-  isIdle: (peer: string) => boolean,
-): NextStep | undefined {
-  const { role, volumes, connections } = resource
-  const away = connections.filter(({ connectionState }) => connectionState !== 'Connected')
-  if (role !== 'Secondary' || connections.some(({ peerRole }) => peerRole === 'Primary')) return undefined
-  const closed = away.filter((connection) => !isKnownBehind(connection) && optionsOf(shown, connection)?.fencing !== 'dont-care')
-  const [first] = closed
-  const isSafe =
-    volumes.every(({ diskState, isClient }) => isClient || diskState === 'UpToDate') &&
-    closed.every((connection) => isDisklessPeer(connection) && optionsOf(shown, connection) !== undefined && isIdle(connection.peer))
-  return first && isSafe
-    ? run('unlock', resource, first, `${first.peer} is away, and has no disk: the volume may be opened here`)
-    : undefined
-}
-
-/** Not one that DRBD skips: that is Outdated, and takes itself for UpToDate after the next connect. */
-const isAwareOfWrites = ({ volumes }: Connection): boolean =>
-  volumes.length > 0 && volumes.every(({ peerDiskState }) => awareOfWrites.has(peerDiskState))
-
-const awareOfWrites: ReadonlySet<DiskState> = new Set(['UpToDate', 'Inconsistent', 'Diskless', 'Failed'])
-
-function run(kind: 'disconnect-force' | 'unlock' | 'relock', { name }: Resource, { peer, peerNodeId }: Connection, why: string): NextStep {
-  return { kind: 'run', command: { kind, resource: name, peer, peerNodeId }, why }
+  if (!view.touched.has(peer)) return undefined
+  if (connectionState !== 'Connected') return { kind: 'wait', reason: `the connection to ${peer} is ${connectionState}` }
+  if (!view.unlocked.has(peer) || fencingOf(view, connection) === 'resource-and-stonith') return undefined
+  if (view.leaving.has(peer) && isDisklessPeer(connection)) return undefined
+  return setFencing('relock', view.resource.name, connection, `${peer} is connected again`)
 }

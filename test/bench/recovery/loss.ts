@@ -12,6 +12,7 @@ import { randomFrom } from '../../../src/sim/schedule/random.ts'
 import { shippedBrakes, shippedRejoin, type VolumePlan } from '../../../src/sim/schedule/schedule.ts'
 import { resourceName } from '../../../src/sim/world/volumes.ts'
 import type { SimNode, World } from '../../../src/sim/world/world.ts'
+import { withTieBreakers } from '../../../src/sim/schedule/storage-worlds.ts'
 
 export interface Loss {
   readonly seed: number
@@ -157,7 +158,9 @@ function scheduleOf({
       rebootMs: [20_000, 30_000],
       brakes: shippedBrakes,
       rejoin: shippedRejoin,
-      ...(vms > 0 && { storage: { volumes, hasQuorum: false, upMs: [0, 0] } }),
+      ...(vms > 0 && {
+        storage: { volumes: withTieBreakers(volumes, rooms.flat(), seed), hasQuorum: rooms.flat().length > 2, upMs: [0, 0] },
+      }),
       pingMs: PING_MS,
       isFailoverQuick: true,
       ...(hasBmcs && { bmcs: { answerMs: [50, 500], executeMs: [100, 2_000], backMs: [LONGEST_MS, LONGEST_MS] } }),

@@ -1,4 +1,5 @@
 rooms: [3, 3]
+layout: linstor
 freezeMode: yes, because it is about freeze mode
 steps:
   - { atMs: 10000, fault: { kind: power-off, target: b } }

@@ -1,4 +1,5 @@
 rooms: [3, 4]
+layout: linstor
 steps:
   - { atMs: 10000, fault: { kind: power-off, target: b } }
 expect:

@@ -1,4 +1,5 @@
 rooms: [3, 3]
+layout: linstor
 steps:
   - { atMs: 10000, fault: { kind: maintenance, target: b, isOn: true } }
   - { atMs: 20000, fault: { kind: power-off, target: b } }

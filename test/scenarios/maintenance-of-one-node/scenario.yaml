@@ -1,4 +1,5 @@
 rooms: [2, 2]
+layout: linstor
 steps:
   - { atMs: 5000, fault: { kind: maintenance, target: b1, isOn: true } }
   - { atMs: 10000, fault: { kind: power-off, target: b1 } }

@@ -1,4 +1,5 @@
 rooms: [3, 3]
+layout: linstor
 steps:
   - { atMs: 10000, fault: { kind: shutdown, target: b1, backMs: 20000 } }
 expect:

@@ -1,4 +1,5 @@
 rooms: [2, 2]
+layout: linstor
 witness: false
 steps:
   - { atMs: 10000, fault: { kind: power-off, target: a } }

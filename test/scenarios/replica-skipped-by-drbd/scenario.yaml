@@ -3,6 +3,7 @@ volumes:
   - { home: a1, replicas: [a1, b1] }
   - { home: a2, replicas: [a2, b2] }
   - { home: b2, replicas: [b2, a2] }
+newestFormat: 2
 freezeMode: yes, because only a frozen writer does that
 steps:
   - { atMs: 10000, fault: { kind: storage, target: b1, how: skip } }

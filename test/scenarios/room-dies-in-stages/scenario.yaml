@@ -1,4 +1,5 @@
 rooms: [3, 3]
+layout: linstor
 vms: 6
 steps:
   - { atMs: 10000, fault: { kind: power-off, target: b1 } }

@@ -1,4 +1,5 @@
 rooms: [3, 3]
+layout: linstor
 steps:
   - { atMs: 10000, fault: { kind: cut, from: a, to: b } }
   - { atMs: 10000, fault: { kind: cut, from: b, to: witness } }

@@ -1,4 +1,5 @@
 rooms: [3, 3]
+layout: linstor
 steps:
   - { atMs: 9000, fault: { kind: api, how: down } }
   - { atMs: 10000, fault: { kind: power-off, target: b } }

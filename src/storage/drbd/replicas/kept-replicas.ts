@@ -2,6 +2,7 @@
 import type { PeerMemory, ReplicaMemory } from '../memory.ts'
 import type { BootId } from '../../../protocol/ids.ts'
 import { fieldsOf, textField, wholeField } from '../../../disk/fields.ts'
+import { gaps } from '../skipped.ts'
 
 /** By resource and peer: the number of an epoch. */
 export type EpochsOfPeers = ReadonlyMap<string, ReadonlyMap<string, number>>
@@ -120,6 +121,7 @@ function peerMemoryOf(wasUpToDate: boolean, end: unknown, zeroMs: number | undef
     connectedAtMs: undefined,
     hasPeerNoticed: false,
     isClient: fields?.['isClient'] === true,
+    gap: gaps.find((gap) => gap === fields?.['gap']),
   }
 }
 
@@ -145,7 +147,8 @@ export function parseKeptReplicas(value: unknown, boot: Boot): KeptReplicas {
     approved: approvalsOf(fields['approved']),
     acked: zeroMs === undefined ? new Map() : acksOf(fields['acked'], zeroMs),
     quorum: quorumOf(fields['quorum']),
-    taken: new Set(Array.isArray(fields['taken']) ? fields['taken'].map(String) : []),
+    // A reboot demotes every device.
+    taken: new Set(zeroMs !== undefined && Array.isArray(fields['taken']) ? fields['taken'].map(String) : []),
     // A boot connects everything anew.
     left: zeroMs === undefined ? new Map() : setsOf(fields['left'] ?? {}, 'left'),
   }
@@ -164,10 +167,11 @@ export function replicasAsJson(
     memory: objectOf(memory, (peers) => objectOf(peers, ({ wasUpToDate }) => wasUpToDate)),
     // JSON has no Infinity: it writes null.
     ends: objectOf(memory, (peers) =>
-      objectOf(peers, ({ isVouched, lostAtMs, isClient }) => ({
+      objectOf(peers, ({ isVouched, lostAtMs, isClient, gap }) => ({
         isVouched,
         lostAtMs: lostAtMs === undefined ? undefined : lostAtMs + boot.zeroMs,
         ...(isClient ? { isClient } : {}),
+        ...(gap && { gap }),
       })),
     ),
     touched: objectOf(touched, (peers) => [...peers]),

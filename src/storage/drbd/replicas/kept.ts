@@ -2,8 +2,9 @@
 import type { DrbdCommand } from '../commands.ts'
 import type { KnownDrbd } from '../drbdsetup.ts'
 import { distrust, isSameMemory, type Reading, remember } from '../memory.ts'
-import type { Resource } from '../model.ts'
-import type { KeptReplicas } from './kept-replicas.ts'
+import { isDetached, type Resource } from '../model.ts'
+import type { Approval, KeptReplicas } from './kept-replicas.ts'
+import { lacksWrites } from '../skipped.ts'
 
 /**
  * For a node that kills for its fence: others write on. What it had found out under fences that stand longer still holds, where all who may have written
@@ -16,9 +17,8 @@ export const distrustAll = (kept: KeptReplicas): KeptReplicas => ({
 })
 
 /** One that was attached: while DRBD brings a resource up, it has no disk and no connection for a moment. */
-const hasLostDisk = ({ volumes, connections }: Resource): boolean =>
-  volumes.some(({ diskState, isClient }) => !isClient && (diskState === 'Diskless' || diskState === 'Failed')) &&
-  connections.some(({ connectionState }) => connectionState !== 'StandAlone')
+const hasLostDisk = (resource: Resource): boolean =>
+  isDetached(resource) && resource.connections.some(({ connectionState }) => connectionState !== 'StandAlone')
 
 /**
  * A disk that fails takes with it all that was known of the replica on it: what is copied to the next disk may come from a peer that is behind. The very same
@@ -34,7 +34,7 @@ export function withoutLostDisks(kept: KeptReplicas, resources: readonly Resourc
   return { ...kept, memory, settled: left(kept.settled), approved: left(kept.approved) }
 }
 
-/** Who is touched or left, what quorum was and what is taken, if a command is about to change that. */
+/** What must be on disk before a command runs, so that the next agent can undo it. */
 export function marksBefore(
   { touched, unlocked, quorum, taken, left }: KeptReplicas,
   command: DrbdCommand,
@@ -54,16 +54,32 @@ export function marksBefore(
 }
 
 export function marksAfter(
-  { touched, unlocked, quorum, taken, left }: KeptReplicas,
+  { memory, touched, unlocked, quorum, taken, left }: KeptReplicas,
   command: DrbdCommand,
 ): Partial<KeptReplicas> | undefined {
   const { resource } = command
+  // DRBD itself now records that the replica is incomplete.
+  if (command.kind === 'invalidate') return { memory: withoutOwnGaps(memory, resource) }
   if (command.kind === 'quorum-back') return { quorum: new Map([...quorum].filter(([name]) => name !== resource)) }
   if (command.kind === 'release') return { taken: new Set([...taken].filter((name) => name !== resource)) }
   if (command.kind === 'connect') return left.has(resource) ? { left: withoutPeer(left, resource, command.peer) } : undefined
   if (command.kind !== 'relock') return undefined
   return { touched: withoutPeer(touched, resource, command.peer), unlocked: withoutPeer(unlocked, resource, command.peer) }
 }
+
+function withoutOwnGaps(memory: KeptReplicas['memory'], resource: string): KeptReplicas['memory'] {
+  const peers = [...(memory.get(resource) ?? [])]
+  return new Map(memory).set(
+    resource,
+    new Map(peers.map(([peer, known]) => [peer, lacksWrites(known) ? { ...known, gap: undefined } : known])),
+  )
+}
+
+/** An operator accepts the replica as it is, including the writes that DRBD skipped. */
+export const marksOfApproval = ({ approved, memory }: KeptReplicas, resource: string, approval: Approval): Partial<KeptReplicas> => ({
+  approved: new Map(approved).set(resource, approval),
+  memory: withoutOwnGaps(memory, resource),
+})
 
 type Peers = ReadonlyMap<string, ReadonlySet<string>>
 

@@ -13,7 +13,8 @@ import { nodeId, room } from '../../../protocol/ids.ts'
 import type { Membership } from '../../../protocol/membership.ts'
 import type { State } from '../../../protocol/state.ts'
 import { type KeptReplicas, NO_REPLICAS } from './kept-replicas.ts'
-import { nextStep, type PlanFacts } from './next-step.ts'
+import { nextStep } from './next-step.ts'
+import type { PlanFacts } from './views.ts'
 import { awaitedResources, connectedNodes, freshSnapshot, ownEntries } from './own-replicas.ts'
 
 const recording = new URL('../fixtures/survivor-secondary.status-9.22.txt', import.meta.url)
@@ -163,7 +164,7 @@ describe('the next step', () => {
       reports,
       goodReplicas: () => new Set<string>(),
       isProvedByStorage: () => false,
-      isOpenElsewhere: () => false,
+      isInUse: () => false,
       tried: () => new Set<string>(),
       ordered: () => ordered,
       learnedAtMs: 0,
@@ -186,8 +187,8 @@ describe('the next step', () => {
       const step = stepOf(lost, NO_REPLICAS, { process }, { resource, reports: { ...NO_REPORTS, complete }, ordered: new Set(ordered) })
       return step.kind === 'run' ? step.why : step.kind
     }
-    expect(whyOf(new Set(['b1']))).toContain('is given up')
-    expect(whyOf(new Set())).toContain('is to be followed')
+    expect(whyOf(new Set(['b1']))).toContain('are discarded')
+    expect(whyOf(new Set())).toContain('may replicate again')
   })
 
   test('waits until the membership is on disk', () => {

@@ -1,6 +1,6 @@
 /** What this node says of its own replicas: to the others, and to its protocol as evidence. Pure. */
 import type { DrbdSnapshot, KnownDrbd } from '../drbdsetup.ts'
-import { type Connection, isConnectedUpToDate, type Resource } from '../model.ts'
+import { isConnectedUpToDate, isDetached, isDiskless, type Resource } from '../model.ts'
 import type { StorageEntry } from '../../../evidence/storage-report.ts'
 import type { NodeId, Room } from '../../../protocol/ids.ts'
 import { fencedNodes, type Membership, memberOf } from '../../../protocol/membership.ts'
@@ -8,6 +8,9 @@ import type { State } from '../../../protocol/state.ts'
 import type { KeptReplicas } from './kept-replicas.ts'
 import { statedPeers } from './freeze-statements.ts'
 import { judgementOf } from './judgement.ts'
+import { isFreezing } from '../freeze-mode.ts'
+import { skippedBy } from '../skipped.ts'
+import { formatOf } from '../../../protocol/formats.ts'
 
 /** What was read too long ago is as unknown as what was never read. */
 export function freshSnapshot(snapshot: DrbdSnapshot, readEveryMs: number, nowMs: number): DrbdSnapshot {
@@ -64,55 +67,57 @@ const NOT_UP = {
   isCutByForce: false,
 } satisfies Partial<StorageEntry>
 
+/** Older agents may reject a report with flags that they do not know. */
+const FORMAT_WITH_DISK_FLAGS = 3
+
 function shownEntries({ ownRoom, kept, isDone }: OwnReplicas, snapshot: KnownDrbd, membership: Membership): readonly StorageEntry[] {
   const fenced = new Set<string>(fencedNodes(membership))
+  const isLost = (peer: string): boolean => peer !== '' && (fenced.has(peer) || memberOf(membership, peer as NodeId) === undefined)
+  const hasDiskFlags = formatOf(membership) >= FORMAT_WITH_DISK_FLAGS
   return snapshot.resources.flatMap((resource): StorageEntry[] => {
-    const { name, connections } = resource
+    const { name, connections, role, suspended } = resource
     const isFree = isDone(name)
-    const common = replicaOf(resource, judgementOf(snapshot, resource, ownRoom, membership).isOn, isFree)
-    const touched = kept.touched.get(name)
-    const stated = statedPeers(kept.stated, membership, name)
-    const isNoMember = (peer: string): boolean => memberOf(membership, peer as NodeId) === undefined
-    // A peer whose connection was taken away while it is fenced is lost as before: what it has written is not here for that.
+    const memory = kept.memory.get(name)
+    const shown = snapshot.shown.find((one) => one.name === name)
+    const { isOn } = judgementOf(snapshot, resource, ownRoom, membership)
+    const isClient = isDiskless(resource)
+    const isOwnUpToDate = isUpToDate(resource, isFree) && skippedBy(memory).length === 0
+    // A diskless node may have attached after the fence. It needs no statement, because a frozen writer waits for every replica.
+    const isKnownFrozen = (peer: string): boolean => isClient || statedPeers(kept.stated, membership, name).has(peer)
+    // A Primary that was thawed keeps writing without the peers that it had lost.
+    const isWriting = role === 'Primary' && !suspended.fencing
+    // A peer stays lost when LINSTOR deletes its connection.
     const removed = [...(kept.memory.get(name)?.keys() ?? [])].filter(
-      (peer) => (fenced.has(peer) || isNoMember(peer)) && !connections.some((one) => one.peer === peer),
+      (peer) => isLost(peer) && !connections.some((one) => one.peer === peer),
     )
-    const ends = [...connections.map(endOf), ...removed.map((peer) => ({ peer, isConnected: false, isPeerUpToDate: false }))]
-    if (ends.length === 0)
-      return [{ ...common, peer: '', isConnected: false, isPeerUpToDate: false, isUnlocked: false, isCutByForce: false }]
-    // Who has no disk may use the volume only since the fence. Then the lost peer has never stated anything to it, and need not: a frozen writer waits for
-    // every replica.
-    const isKnownFrozen = (peer: string): boolean => common.isClient || stated.has(peer)
-    const isOpen = (peer: string): boolean => connections.some((one) => one.peer === peer && one.connectionState !== 'StandAlone')
-    // It was thawed without that peer, and goes on so: whoever is fenced now and comes back may not take that for a freeze.
-    const isWritingAlone = common.isPrimary && !common.isFrozen
-    return ends.map((end) => ({
-      ...common,
-      ...end,
-      hasFreezeMode: common.hasFreezeMode && (end.isConnected || !isWritingAlone),
-      isUnlocked: (fenced.has(end.peer) || isNoMember(end.peer)) && isFree,
-      isCutByForce: fenced.has(end.peer) && touched?.has(end.peer) === true && isKnownFrozen(end.peer) && !isOpen(end.peer),
-    }))
+    const peers = [...connections.map(({ peer }) => peer), ...removed]
+    return (peers.length === 0 ? [''] : peers).map((peer, index) => {
+      const connection = connections[index]
+      const isConnected = connection?.connectionState === 'Connected'
+      const isClosed = connection === undefined || connection.connectionState === 'StandAlone'
+      const isPeerSkipped = memory?.get(peer)?.gap === 'peer'
+      return {
+        resource: name,
+        peer,
+        isOwnUpToDate,
+        isClient,
+        isPrimary: role === 'Primary',
+        isFrozen: suspended.fencing,
+        isConnected,
+        isPeerUpToDate: isConnected && isConnectedUpToDate(connection) && !isPeerSkipped,
+        hasFreezeMode: isOn && connection !== undefined && isFreezing(shown, connection) && (isConnected || !isWriting),
+        isUnlocked: isFree && isLost(peer),
+        isCutByForce: isClosed && fenced.has(peer) && kept.touched.get(name)?.has(peer) === true && isKnownFrozen(peer),
+        ...(hasDiskFlags && isPeerSkipped && { isPeerSkipped }),
+        ...(hasDiskFlags && isDetached(resource) && { isDetached: true }),
+      }
+    })
   })
 }
 
-type ReplicaPart = Pick<StorageEntry, 'resource' | 'isOwnUpToDate' | 'isPrimary' | 'isFrozen' | 'hasFreezeMode' | 'isClient'>
-
-/** @param isFree a takeover came to its end here: a disk that is Consistent since a restart is then known to be the newest, and opens as UpToDate. */
-const replicaOf = ({ name, volumes, role, suspended }: Resource, isFreezeModeOn: boolean, isFree: boolean): ReplicaPart => ({
-  resource: name,
-  isOwnUpToDate: volumes.length > 0 && volumes.every(({ diskState }) => diskState === 'UpToDate' || (isFree && diskState === 'Consistent')),
-  isPrimary: role === 'Primary',
-  isFrozen: suspended.fencing,
-  hasFreezeMode: isFreezeModeOn,
-  isClient: volumes.length > 0 && volumes.every(({ isClient }) => isClient),
-})
-
-const endOf = (connection: Connection): Pick<StorageEntry, 'peer' | 'isConnected' | 'isPeerUpToDate'> => ({
-  peer: connection.peer,
-  isConnected: connection.connectionState === 'Connected',
-  isPeerUpToDate: isConnectedUpToDate(connection),
-})
+/** @param isFree the takeover is complete, so a disk that is Consistent after a restart is known to be the newest. */
+const isUpToDate = ({ volumes }: Resource, isFree: boolean): boolean =>
+  volumes.length > 0 && volumes.every(({ diskState }) => diskState === 'UpToDate' || (isFree && diskState === 'Consistent'))
 
 /** To whom some DRBD connection is up: evidence that they live. */
 export function connectedNodes(snapshot: DrbdSnapshot): readonly NodeId[] {

@@ -33,13 +33,15 @@ export function livingNodes({ durable, process, timings }: State, nowMs: number)
   return new Set<string>(unfenced.map(({ node }) => node).filter(isHeard))
 }
 
-/** Nodes that are heard, go on purpose, and have killed what they ran. Who is in maintenance may stay up for days: it says so when it goes. */
+/** Reachable nodes that are shutting down and have killed their workloads. A node in maintenance counts only once it announces that. */
 export function leavingNodes({ durable, process, timings }: State, nowMs: number): ReadonlySet<string> {
   const { membership } = durable
-  const isLeaving = ({ node, incarnation }: Member): boolean => {
+  const isLeaving = ({ node, incarnation, standing, lastFence }: Member): boolean => {
     const contact = process.contacts.get(node)
     if (!contact?.statement || contact.incarnation !== incarnation || nowMs - contact.heardAtMs > timings.detectMs) return false
-    return contact.statement.isLeaving && contact.statement.killedEpoch >= (membership?.epoch ?? Infinity)
+    return (
+      contact.statement.isLeaving && contact.statement.killedEpoch >= (standing === 'fenced' ? lastFence : (membership?.epoch ?? Infinity))
+    )
   }
   return new Set<string>(membership?.members.filter(isLeaving).map(({ node }) => node) ?? [])
 }
@@ -77,7 +79,15 @@ export function peerStatements(
     statementOf: (peer) => {
       const report = reportBy(peer)
       const end = report && endsOf(peer, report).get(resource)
-      return report && end && { isConnected: end.isConnected, isUpToDate: end.isPeerUpToDate, receivedAtMs: report.receivedAtMs }
+      return (
+        report &&
+        end && {
+          isConnected: end.isConnected,
+          isUpToDate: end.isPeerUpToDate,
+          isSkipped: end.isPeerSkipped,
+          receivedAtMs: report.receivedAtMs,
+        }
+      )
     },
     hasGivenUp: (peer, isClient) => {
       const report = reportBy(peer)

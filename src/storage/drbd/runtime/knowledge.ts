@@ -20,7 +20,7 @@ import type { KeptReplicas } from '../replicas/kept-replicas.ts'
 import { isCurrent, keepStatements, wasFenced } from '../replicas/freeze-statements.ts'
 import { afterReading, withoutLostDisks } from '../replicas/kept.ts'
 import { createMemory, type Memory } from './memory.ts'
-import type { PlanFacts } from '../replicas/next-step.ts'
+import type { PlanFacts } from '../replicas/views.ts'
 import { awaitedResources, freshSnapshot, replicasIn } from '../replicas/own-replicas.ts'
 import { judgementOf } from '../replicas/judgement.ts'
 import { afterAcks } from '../replicas/settled.ts'
@@ -42,7 +42,7 @@ export interface Knowledge {
   readonly snapshot: () => DrbdSnapshot
   readonly reports: () => StorageReports
   readonly notes: () => NotesByNode
-  readonly planFacts: () => Omit<PlanFacts, 'goodReplicas' | 'isProvedByStorage' | 'isOpenElsewhere' | 'tried' | 'ordered'>
+  readonly planFacts: () => Omit<PlanFacts, 'goodReplicas' | 'isProvedByStorage' | 'isInUse' | 'tried' | 'ordered'>
   /** @returns whether it says something new. */
   readonly takeReport: (received: Received, report: StorageReport) => boolean
   /** @returns whether they are others than before. */

@@ -6,6 +6,7 @@ import type { StorageNote } from '../../../evidence/storage-notes.ts'
 import type { Log } from '../../../observe/log.ts'
 import { type Connects, createConnects } from '../replicas/connects.ts'
 import type { Memory } from './memory.ts'
+import { createReleases, type Releases } from '../replicas/releases.ts'
 
 export interface PlansOptions {
   readonly drbd: Pick<Drbd, 'execute'>
@@ -26,8 +27,7 @@ export interface Plans {
   readonly runPlan: () => void
   /** Whether nothing is left to do for a resource. */
   readonly isDone: (resource: string) => boolean
-  /** Somebody opened a device that was taken for a moment: it is asked again later. */
-  readonly isOpenElsewhere: (resource: string) => boolean
+  readonly isInUse: Releases['isInUse']
   /** Peers that DRBD was told to connect a moment ago. */
   readonly tried: (resource: string) => ReadonlySet<string>
   readonly ordered: Connects['ordered']
@@ -41,7 +41,6 @@ export interface Plans {
 
 /** A plan that takes more commands goes on at the next review. */
 const MOST_COMMANDS = 12
-const RELEASE_AGAIN_MS = 10_000
 
 interface Failures {
   readonly add: (command: DrbdCommand, why: string, executed: Executed) => void
@@ -66,23 +65,21 @@ function createFailures({ onFailure, log }: PlansOptions): Failures {
   }
 }
 
-interface Execution extends Pick<Plans, 'isOpenElsewhere' | 'tried' | 'ordered'> {
+interface Execution extends Pick<Plans, 'isInUse' | 'tried' | 'ordered'> {
   readonly runOne: (command: DrbdCommand, why: string) => Promise<{ readonly mayGoOn: boolean }>
 }
 
 function createExecution({ drbd, memory, nowMs, log }: PlansOptions, failures: Failures): Execution {
-  const releaseAtMs = new Map<string, number>()
+  const releases = createReleases()
   const connects = createConnects()
   const runOne = async (command: DrbdCommand, why: string): Promise<{ readonly mayGoOn: boolean }> => {
     const name = command.resource
     await memory.beforeCommand(command)
     const executed = await drbd.execute(command)
     const { exitCode, message, snapshot: after } = executed
-    if (exitCode !== 0 && command.kind === 'release') {
-      // Somebody opened it meanwhile, and goes on with it.
-      releaseAtMs.set(name, nowMs() + RELEASE_AGAIN_MS)
-      return { mayGoOn: false }
-    }
+    if (command.kind === 'release') releases.note(name, exitCode !== 0, nowMs())
+    // Expected if a workload has opened the device.
+    if (command.kind === 'release' && exitCode !== 0) return { mayGoOn: true }
     if (exitCode !== 0) {
       failures.add(command, why, executed)
       return { mayGoOn: false }
@@ -99,7 +96,7 @@ function createExecution({ drbd, memory, nowMs, log }: PlansOptions, failures: F
   }
   return {
     runOne,
-    isOpenElsewhere: (resource) => nowMs() < (releaseAtMs.get(resource) ?? -Infinity),
+    isInUse: releases.isInUse,
     tried: (resource) => connects.tried(resource, nowMs()),
     ordered: connects.ordered,
   }
@@ -110,7 +107,7 @@ export function createPlans(options: PlansOptions): Plans {
   const busy = new Set<string>()
   const steps = new Map<string, NextStep>()
   const failures = createFailures(options)
-  const { runOne, isOpenElsewhere, tried, ordered } = createExecution(options, failures)
+  const { runOne, isInUse, tried, ordered } = createExecution(options, failures)
   let isEnded = false
 
   const planOne = (snapshot: KnownDrbd, resource: Resource): NextStep => {
@@ -148,7 +145,7 @@ export function createPlans(options: PlansOptions): Plans {
       }
     },
     isDone: (resource) => isFree(steps.get(resource)),
-    isOpenElsewhere,
+    isInUse,
     tried,
     ordered,
     notes: () => [...steps].flatMap(([resource, step]) => noteOf(resource, step, failures.of(resource), isDryRun)),

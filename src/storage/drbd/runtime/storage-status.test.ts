@@ -2,6 +2,8 @@ import { expect, test } from 'vitest'
 import type { DrbdSnapshot } from '../drbdsetup.ts'
 import type { FreezeJudgement } from '../freeze-mode.ts'
 import { storageStatus } from './storage-status.ts'
+import { keptAfter, snapshotOf } from '../../../../test/support/drbd-node.ts'
+import { recordedStatus } from '../../../../test/support/survivor-views.ts'
 
 const resource = { name: 'pvc-1', role: 'Primary', connections: [], suspended: { fencing: false, quorum: false, noData: false } }
 const snapshot = { kind: 'known', resources: [resource], problems: [] } as unknown as DrbdSnapshot
@@ -12,4 +14,9 @@ test('a dry run warns of each volume that will stand still for a lost peer', () 
     storageStatus(snapshot, [{ ...inFreezeMode, isOn }], [], [], new Map(), isDryRun).volumes.flatMap((volume) => volume.warnings)
   expect(warnings(true, true)).toEqual([expect.stringContaining('dry run: nobody unlocks it')])
   expect([...warnings(true, false), ...warnings(false, true)]).toEqual([])
+})
+
+test('a tie-breaker has no replica to confirm', () => {
+  const idle = recordedStatus('tiebreaker-idle.b2')
+  expect(storageStatus(snapshotOf(idle), [], [], [], keptAfter(idle).memory, false).volumes).toMatchObject([{ unconfirmedBy: [] }])
 })

@@ -3,10 +3,12 @@ import type { Alarm } from '../alarms.ts'
 import type { DrbdSnapshot } from '../drbdsetup.ts'
 import type { FreezeJudgement } from '../freeze-mode.ts'
 import type { ReplicaMemory } from '../memory.ts'
-import { isConnectedUpToDate } from '../model.ts'
+import { isConnectedUpToDate, isDiskless } from '../model.ts'
 import type { StorageNote } from '../../../evidence/storage-notes.ts'
 import { JSON_NULL, type OrNull } from '../../../protocol/json.ts'
 import type { KeptReplicas } from '../replicas/kept-replicas.ts'
+import { lacksWrites } from '../skipped.ts'
+import type { HostFacts } from './host.ts'
 
 export interface VolumeStatus {
   readonly resource: string
@@ -21,11 +23,13 @@ export interface VolumeStatus {
   readonly unconfirmedBy: readonly string[]
   /** Connected peers that have each write of this one. */
   readonly currentPeers?: readonly string[]
+  /** DRBD skipped a peer's replica, so this one has writes that the peer lacks. */
+  readonly hasSkippedPeer?: boolean
   /** What roomfence waits for, if it does. */
   readonly waitsFor: OrNull<string>
 }
 
-export interface StorageStatus {
+export interface StorageStatus extends HostFacts {
   /** Why nothing is known of DRBD here; null: all is known, or its module is not loaded. */
   readonly problem: OrNull<string>
   readonly volumes: readonly VolumeStatus[]
@@ -47,8 +51,9 @@ export function storageStatus(
   return {
     alarms,
     problem: snapshot.problems.length === 0 ? JSON_NULL : snapshot.problems.join('; '),
-    volumes: snapshot.resources.map(({ name, role, suspended, connections }) => {
-      const judgement = judgements.find(({ resource }) => resource === name)
+    volumes: snapshot.resources.map((resource) => {
+      const { name, role, suspended, connections } = resource
+      const judgement = judgements.find((one) => one.resource === name)
       return {
         resource: name,
         role,
@@ -56,13 +61,19 @@ export function storageStatus(
         hasFreezeMode: judgement?.isOn === true,
         reasons: judgement?.reasons ?? [],
         warnings: [...(judgement?.warnings ?? []), ...(judgement?.isOn === true && isDryRun ? [FOR_NOBODY_UNLOCKS] : [])],
-        unconfirmedBy: role === 'Primary' ? [] : unconfirmed(memory.get(name)),
-        currentPeers: connections.filter(isConnectedUpToDate).map(({ peer }) => peer),
-        waitsFor: notes.find(({ resource }) => resource === name)?.text ?? JSON_NULL,
+        unconfirmedBy: role === 'Primary' || isDiskless(resource) ? [] : unconfirmed(memory.get(name)),
+        currentPeers: connections
+          .filter(isConnectedUpToDate)
+          .map(({ peer }) => peer)
+          .filter((peer) => memory.get(name)?.get(peer)?.gap !== 'peer'),
+        hasSkippedPeer: [...(memory.get(name)?.values() ?? [])].some(({ gap }) => gap === 'peer'),
+        waitsFor: notes.find((one) => one.resource === name)?.text ?? JSON_NULL,
       }
     }),
   }
 }
 
 const unconfirmed = (peers: ReplicaMemory = new Map()): readonly string[] =>
-  [...peers].filter(([, known]) => known.lostAtMs === undefined && !(known.wasUpToDate && known.isVouched)).map(([peer]) => peer)
+  [...peers]
+    .filter(([, known]) => lacksWrites(known) || (known.lostAtMs === undefined && !(known.wasUpToDate && known.isVouched)))
+    .map(([peer]) => peer)

@@ -24,8 +24,13 @@ import type { ApprovalReply } from './takeovers.ts'
 import { goodReplicas, type StorageFacts, storageProof } from '../replicas/storage-proof.ts'
 import { type StorageStatus, storageStatus } from './storage-status.ts'
 import { createTakeovers, type Takeovers } from './takeovers.ts'
+import type { PlanFacts } from '../replicas/views.ts'
+import { createHost, type HostOptions } from './host.ts'
 
 export interface StorageOptions extends KnowledgeOptions {
+  readonly drbd: KnowledgeOptions['drbd'] & HostOptions['drbd']
+  /** Whether a pod on this node has the PersistentVolume of this name. LINSTOR names resources after them. */
+  readonly hasPod: (resource: string) => boolean
   readonly send: (to: NodeId, message: StorageReport | StorageNotes) => void
   readonly onEvidence: (connected: readonly NodeId[], isInSync: boolean, mayDiverge: boolean) => void
   /** Reports of others or the own replicas changed: proofs may hold now. */
@@ -70,6 +75,7 @@ const difference = (of: ReadonlySet<string>, without: ReadonlySet<string>): Read
 
 interface Acting {
   readonly plans: Plans
+  readonly planFacts: () => PlanFacts
   readonly takeovers: Takeovers
   /** What this node says of its replicas; undefined while it does not know. */
   readonly own: () => readonly StorageEntry[] | undefined
@@ -118,17 +124,18 @@ function createActing(options: StorageOptions, knowledge: Knowledge, onDecision:
     return now !== undefined && storageProof(now, [resource]).isProved
   }
   const known = (): KnownDrbd | undefined => knownOf(knowledge.snapshot())
+  const isInUse = (resource: Resource): boolean => plans.isInUse(resource, options.hasPod(resource.name), nowMs())
+  const planFacts = (): PlanFacts => ({ ...plans, ...knowledge.planFacts(), goodReplicas: goodNow, isProvedByStorage, isInUse })
   const plans = createPlans({
     ...options,
     drbd,
     memory,
     known,
-    nextStep: (snapshot, resource) =>
-      nextStep({ ...plans, ...knowledge.planFacts(), goodReplicas: goodNow, isProvedByStorage }, snapshot, resource),
+    nextStep: (snapshot, resource) => nextStep(planFacts(), snapshot, resource),
   })
   const resources = (): readonly Resource[] => known()?.resources ?? []
   const takeovers = createTakeovers({ self, membership, resources, memory, isDone: plans.isDone, onDecision })
-  return { plans, takeovers, own, facts, resources }
+  return { plans, planFacts, takeovers, own, facts, resources }
 }
 
 export function createStorage(options: StorageOptions): Storage {
@@ -137,7 +144,8 @@ export function createStorage(options: StorageOptions): Storage {
   const { drbd, memory } = knowledge
   const membership = (): Membership | undefined => state().durable.membership
   let plannedAtMs = -Infinity
-  const { plans, takeovers, own, facts, resources } = createActing(options, knowledge, () => reviewAtOnce())
+  const host = createHost(options)
+  const { plans, planFacts, takeovers, own, facts, resources } = createActing(options, knowledge, () => reviewAtOnce())
   const reporter = createReporter({ self: state().self.node, nowMs, send: options.send, onChange })
   const logProtection = createProtectionLog(log)
   const alarms = createRaisedAlarms(log, options.onAlarm)
@@ -151,15 +159,14 @@ export function createStorage(options: StorageOptions): Storage {
     knowledge.rememberReading()
     if (nowMs() - plannedAtMs >= PLAN_EVERY_MS) {
       plannedAtMs = nowMs()
+      if (snapshot.kind === 'known') host.review(snapshot, planFacts())
       plans.runPlan()
     }
     const now = membership()
     if (now) logProtection(knowledge.judgements())
     const living = livingNodes(state(), nowMs())
-    alarms.review(
-      resources().flatMap((resource) => alarmsOf(resource, living)),
-      nowMs(),
-    )
+    const holding = resources().flatMap((resource) => alarmsOf(resource, living, memory.current().memory.get(resource.name)))
+    alarms.review(holding, nowMs())
     if (now) takeovers.remember(now)
     const entries = own()
     if (now && entries) reporter.report(now, entries, plans.notes())
@@ -186,18 +193,22 @@ export function createStorage(options: StorageOptions): Storage {
     facts,
     reported: knowledge.reported,
     useReplica: takeovers.useReplica,
-    status: () =>
-      storageStatus(drbd.snapshot(), knowledge.judgements(), plans.notes(), alarms.raised(), memory.current().memory, options.isDryRun),
+    status: () => ({
+      ...host.facts(),
+      ...storageStatus(drbd.snapshot(), knowledge.judgements(), plans.notes(), alarms.raised(), memory.current().memory, options.isDryRun),
+    }),
     leave: async (withinMs) => {
       plans.end()
-      const staying = (): ReadonlySet<string> => difference(livingNodes(state(), nowMs()), leavingNodes(state(), nowMs()))
-      return options.isDryRun
-        ? []
-        : leaveInOrder({ drbd, beforeCommand: memory.beforeCommand, staying, nowMs, sleep: options.sleep, log }, withinMs)
+      return options.isDryRun ? [] : leave(options, knowledge, withinMs)
     },
     stop: async () => {
       drbd.stop()
       await memory.stop()
     },
   }
+}
+
+function leave({ state, nowMs, sleep, log }: StorageOptions, { drbd, memory }: Knowledge, withinMs: number): Promise<readonly string[]> {
+  const staying = (): ReadonlySet<string> => difference(livingNodes(state(), nowMs()), leavingNodes(state(), nowMs()))
+  return leaveInOrder({ drbd, beforeCommand: memory.beforeCommand, staying, nowMs, sleep, log }, withinMs)
 }

@@ -5,6 +5,7 @@ import type { Membership } from '../../../protocol/membership.ts'
 import type { YesOrNo } from '../../../protocol/yes-or-no.ts'
 import type { Memory } from './memory.ts'
 import { afterTakeovers, approve } from '../replicas/settled.ts'
+import { marksOfApproval } from '../replicas/kept.ts'
 
 export interface TakeoversOptions {
   readonly self: NodeId
@@ -40,7 +41,7 @@ export function createTakeovers({ self, membership, resources, memory, isDone, o
       const resource = resources().find((one) => one.name === name)
       const answer = approve(resource, memory.current().memory.get(name), now, by)
       if (!answer.isApproved) return { isAccepted: false, reason: answer.reason }
-      void memory.change({ approved: new Map(memory.current().approved).set(name, answer.approval) }).then(onDecision)
+      void memory.change(marksOfApproval(memory.current(), name, answer.approval)).then(onDecision)
       const lost = [...answer.approval.fences.keys()].join(', ')
       const text = `${name} is used as it is on ${self}, by ${by}: what ${lost} wrote since they were connected last is given up`
       return { isAccepted: true, nodes: [], text }

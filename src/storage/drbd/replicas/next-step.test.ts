@@ -1,0 +1,77 @@
+import { describe, expect, test } from 'vitest'
+import { keptAfter, planFactsOf, planned, snapshotOf } from '../../../../test/support/drbd-node.ts'
+import { fencing, first } from '../../../../test/support/protocol-states.ts'
+import { recordedStatus } from '../../../../test/support/survivor-views.ts'
+import { room } from '../../../protocol/ids.ts'
+import type { Resource } from '../model.ts'
+import { marksBefore } from './kept.ts'
+import { ownEntries } from './own-replicas.ts'
+import { createReleases } from './releases.ts'
+
+/** a1 and b1 have replicas, and b2 is the tie-breaker. */
+const secondary = recordedStatus('tie-breaker-1-healthy')
+const writer: Resource = {
+  ...secondary,
+  role: 'Primary',
+  connections: secondary.connections.map((one) => ({ ...one, peerRole: 'Secondary' })),
+}
+const kept = keptAfter(writer)
+
+describe('a peer that shuts down', () => {
+  const facts = planFactsOf(fencing(first, 'b1'), kept, 'b1')
+
+  test('gets five seconds after its fence to disconnect by itself', () => {
+    expect(planned(facts, writer)).toBe('done')
+    expect(planned({ ...facts, learnedAtMs: facts.nowMs - 5_000 }, writer)).toBe('disconnect vm-03 1 --force')
+  })
+
+  test('gets no time if it is still Primary, or has not killed its workloads', () => {
+    expect(planned(facts, secondary)).toBe('disconnect vm-03 1 --force')
+    expect(planned(planFactsOf(fencing(first, 'b1'), kept), writer)).toBe('disconnect vm-03 1 --force')
+  })
+
+  test('is unlocked first if it has no disk, and locked again only if it stays', () => {
+    const fence = fencing(first, 'b2')
+    expect(planned({ ...planFactsOf(fence, kept, 'b2'), learnedAtMs: 0 }, writer)).toBe('net-options vm-03 2 --fencing=dont-care')
+    const after = { ...kept, ...marksBefore(kept, { kind: 'unlock', resource: 'vm-03', peer: 'b2', peerNodeId: 2 }) }
+    expect(planned(planFactsOf(fence, after, 'b2'), writer, 'b2')).toBe('done')
+    expect(planned(planFactsOf(first, after), writer, 'b2')).toBe('net-options vm-03 2 --fencing=resource-and-stonith')
+  })
+})
+
+test('a device that was promoted for a leaving peer is demoted when its pod ends, and never before a thaw', () => {
+  const releases = createReleases()
+  const facts = planFactsOf(first, { ...kept, taken: new Set(['vm-03']) })
+  const plan = (resource: Resource, hasPod: boolean, nowMs: number) =>
+    planned({ ...facts, isInUse: () => releases.isInUse(resource, hasPod, nowMs) }, resource)
+  const connections = writer.connections.map((one) => (one.peer === 'b2' ? { ...one, connectionState: 'Connecting' as const } : one))
+  const frozen = { ...writer, connections, suspended: { ...writer.suspended, fencing: true } }
+  expect(plan(frozen, true, 0)).toBe('resume-io 1002')
+  releases.note('vm-03', true, 0)
+  expect(plan(writer, true, 600_000)).toBe('done')
+  expect(plan(frozen, false, 600_000)).toBe('resume-io 1002')
+  expect(plan(writer, false, 600_000)).toBe('secondary vm-03')
+})
+
+describe('the report', () => {
+  const reportOf = (resource: Resource, format: number, ...unlocked: readonly string[]) =>
+    ownEntries({
+      snapshot: snapshotOf(resource, ...unlocked),
+      membership: { ...first, format },
+      ownRoom: room('b'),
+      kept,
+      awaited: [],
+      isDone: () => true,
+    })
+
+  test('states freeze mode per connection', () => {
+    expect(reportOf(recordedStatus('tiebreaker-idle.b2'), 3, 'b1')).toMatchObject([
+      { peer: 'a1', hasFreezeMode: true },
+      { peer: 'b1', hasFreezeMode: false },
+    ])
+  })
+
+  test('flags a disk that did not attach, once every agent understands the flag', () => {
+    expect([2, 3].map((format) => reportOf(recordedStatus('attach-failed.b1'), format)?.[0]?.isDetached)).toEqual([undefined, true])
+  })
+})

@@ -1,0 +1,74 @@
+/** What the DRBD runtime needs from its host besides drbdsetup: the firewall, the module's version, and the network namespaces. Adapter shell. */
+import { readFile } from 'node:fs/promises'
+import { isReliable } from '../../../protocol/running.ts'
+import type { KnownDrbd } from '../drbdsetup.ts'
+import { createFirewall } from '../firewall.ts'
+import { optionsOf } from '../freeze-mode.ts'
+import { createNamespaces, hasAddress } from '../namespaces.ts'
+import { blockedConnections } from '../replicas/next-step.ts'
+import type { PlanFacts } from '../replicas/views.ts'
+import type { Path } from '../show.ts'
+
+export interface HostOptions {
+  readonly drbd: { readonly procDrbd: string; readonly hostProc: string; readonly nft: string }
+  readonly isDryRun: boolean
+  readonly nowMs: () => number
+}
+
+export interface HostFacts {
+  /** Of the kernel module. */
+  readonly version?: string | undefined
+  /** The namespace of DRBD's connections. `unreachable`: the agent cannot find it, and so cannot disconnect a fenced peer. */
+  readonly network?: 'host' | 'pod' | 'unreachable'
+  /** Why the traffic of fenced peers cannot be blocked. */
+  readonly firewallProblem?: string | undefined
+}
+
+export interface Host {
+  readonly review: (snapshot: KnownDrbd, facts: PlanFacts) => void
+  readonly facts: () => HostFacts
+}
+
+const INSPECT_EVERY_MS = 60_000
+
+/** A peer on a loopback address is not another machine. */
+const isRemote = ({ remote: { address } }: Path): boolean => !address.startsWith('127.') && address !== '::1'
+
+export function createHost({ drbd: { procDrbd, hostProc, nft }, isDryRun, nowMs }: HostOptions): Host {
+  const firewall = nft === 'off' ? undefined : createFirewall(nft, nowMs)
+  const namespaces = createNamespaces(hostProc, nowMs)
+  let found: HostFacts = {}
+  let inspected = { addresses: '', atMs: -Infinity }
+  const inspect = async (addresses: readonly string[]): Promise<void> => {
+    const version = /^version: (\S+)/.exec(await readFile(procDrbd, 'utf8').catch(() => ''))?.[1]
+    let network: HostFacts['network'] = 'host'
+    for (const address of addresses)
+      if (network !== 'unreachable' && !(await hasAddress('/proc/self', address)))
+        network = (await namespaces.withAddress(address)).length > 0 ? 'pod' : 'unreachable'
+    found = { version, network }
+  }
+  return {
+    review: (snapshot, facts) => {
+      const paths = snapshot.shown.flatMap(({ connections }) => connections.flatMap((one) => one.paths ?? [])).filter(isRemote)
+      const addresses = [...new Set(paths.map(({ local }) => local.address))]
+      if (inspected.addresses !== addresses.join() || nowMs() - inspected.atMs >= INSPECT_EVERY_MS) {
+        inspected = { addresses: addresses.join(), atMs: nowMs() }
+        void inspect(addresses)
+      }
+      const { membership } = facts.state.durable
+      // While paths or fences are unknown, the rules stay as they are.
+      if (paths.length === 0 || !membership || !isReliable(facts.state)) return
+      const blocked = snapshot.resources.flatMap((resource) =>
+        blockedConnections(facts, membership, resource).flatMap(
+          (connection) =>
+            optionsOf(
+              snapshot.shown.find(({ name }) => name === resource.name),
+              connection,
+            )?.paths ?? [],
+        ),
+      )
+      firewall?.block(isDryRun ? [] : blocked.filter(isRemote))
+    },
+    facts: () => ({ ...found, firewallProblem: firewall ? firewall.problem() : 'drbd.nft is off' }),
+  }
+}

@@ -1,0 +1,86 @@
+/** In freeze mode DRBD also waits for diskless peers. These rules continue without one, and need no fence (docs/protocol/freeze-mode.md). Pure. */
+import { type DrbdCommand, type NextStep, setFencing } from './commands.ts'
+import { optionsOf } from './freeze-mode.ts'
+import type { ReplicaMemory } from './memory.ts'
+import { type Connection, type DiskState, isDisklessPeer, isKnownBehind, type Resource } from './model.ts'
+import type { ShownConnection, ShownResource } from './show.ts'
+
+/** A diskless peer cannot be outdated, so its shutdown would freeze the writer. Freeze mode is turned off towards it while it is still connected. */
+export function planTieBreakerLeaving(
+  resource: Resource,
+  shown: ShownResource | undefined,
+  leaving: ReadonlySet<string>,
+): NextStep | undefined {
+  const leaver = resource.connections.find(
+    (one) =>
+      leaving.has(one.peer) &&
+      isDisklessPeer(one) &&
+      one.peerRole === 'Secondary' &&
+      optionsOf(shown, one)?.fencing === 'resource-and-stonith',
+  )
+  return leaver && setFencing('unlock', resource.name, leaver, `${leaver.peer} has no disk and is shutting down`)
+}
+
+/**
+ * A Primary that froze because a *diskless* peer went away (a tie-breaker of a resource whose fencing is set on every connection): it may go on when
+ * every replica is connected, for then each of its writes reaches them all, or they know that they lack it. Undefined where that is not the case. No
+ * fence and no proof is needed: nothing is unlocked towards any replica.
+ *
+ * @param memory a peer in it that is listed no more may have been a replica, and the one that is missed.
+ */
+export function planThawWithoutTieBreaker(
+  resource: Resource,
+  shown: ShownResource | undefined,
+  memory: ReplicaMemory | undefined,
+): NextStep | undefined {
+  const [volume] = resource.volumes
+  if (resource.role !== 'Primary' || !resource.suspended.fencing || volume === undefined) return undefined
+  const gone = resource.connections.filter(({ connectionState }) => connectionState !== 'Connected')
+  const replicas = resource.connections.filter((connection) => !isDisklessPeer(connection))
+  const optionsAreKnown = (options: ShownConnection | undefined) => options?.allowTwoPrimaries === false
+  const isOnlyReplica = replicas.length === 0 && resource.volumes.every(({ diskState }) => diskState === 'UpToDate')
+  const isSafe =
+    gone.length > 0 &&
+    gone.every((connection) => isDisklessPeer(connection) && optionsAreKnown(optionsOf(shown, connection))) &&
+    [...(memory?.keys() ?? [])].every((peer) => resource.connections.some((one) => one.peer === peer)) &&
+    (replicas.length > 0 || isOnlyReplica) &&
+    replicas.every(isAwareOfWrites) &&
+    resource.volumes.every(({ hasQuorum }) => hasQuorum)
+  if (!isSafe) return undefined
+  const command: DrbdCommand = { kind: 'resume-io', resource: resource.name, minor: volume.minor }
+  return {
+    kind: 'run',
+    command,
+    why: `only diskless ${gone.map(({ peer }) => peer).join(', ')} is gone, and every replica is connected`,
+  }
+}
+
+/**
+ * DRBD opens nothing while a peer is away that is not known to be behind, also one without a disk. Where such peers alone are in the way, freeze mode is
+ * taken off towards them until they are back: they have nothing that could be missed, and cannot write without a replica. Undefined where that is not so.
+ *
+ * @param isIdle whether a peer said a moment ago that it has not opened the volume.
+ */
+export function planUnlockWithoutTieBreaker(
+  resource: Resource,
+  shown: ShownResource | undefined,
+  isIdle: (peer: string) => boolean,
+): NextStep | undefined {
+  const { role, volumes, connections } = resource
+  const away = connections.filter(({ connectionState }) => connectionState !== 'Connected')
+  if (role !== 'Secondary' || connections.some(({ peerRole }) => peerRole === 'Primary')) return undefined
+  const closed = away.filter((connection) => !isKnownBehind(connection) && optionsOf(shown, connection)?.fencing !== 'dont-care')
+  const [first] = closed
+  const isSafe =
+    volumes.every(({ diskState, isClient }) => isClient || diskState === 'UpToDate') &&
+    closed.every((connection) => isDisklessPeer(connection) && optionsOf(shown, connection) !== undefined && isIdle(connection.peer))
+  return first && isSafe
+    ? setFencing('unlock', resource.name, first, `${first.peer} is away, and has no disk: the volume may be opened here`)
+    : undefined
+}
+
+/** Not one that DRBD skips: that is Outdated, and takes itself for UpToDate after the next connect. */
+const isAwareOfWrites = ({ volumes }: Connection): boolean =>
+  volumes.length > 0 && volumes.every(({ peerDiskState }) => awareOfWrites.has(peerDiskState))
+
+const awareOfWrites: ReadonlySet<DiskState> = new Set(['UpToDate', 'Inconsistent', 'Diskless', 'Failed'])

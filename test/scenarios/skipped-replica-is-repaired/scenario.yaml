@@ -1,0 +1,12 @@
+rooms: [2, 2]
+volumes:
+  - { home: b1, replicas: [a1, b1] }
+freezeMode: yes, because only a frozen writer skips a replica
+steps:
+  - { atMs: 10000, fault: { kind: storage, target: a1, how: skip } }
+  - { atMs: 19000, fault: { kind: power-off, target: b } }
+expect:
+  - { atMs: 50000, fenced: [b], run: [a] }
+untilMs: 50000
+repair: false
+demo: no, because it has volumes of its own
