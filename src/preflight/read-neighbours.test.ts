@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import type { KubeClient, ListOptions } from '../kubernetes/client.ts'
-import { findRecordings } from '../../test/support/recordings.ts'
+import { recordingsOf } from '../../test/support/recordings.ts'
 import { changesOf } from '../../test/support/medik8s-recordings.ts'
 import { durationMs, readNeighbours } from './read-neighbours.ts'
 
@@ -61,9 +61,8 @@ test('settings of others are read only where these are installed', async () => {
 })
 
 test('a NodeHealthCheck is read as it is written, with the shortest of its durations', async () => {
-  const recording = findRecordings('medik8s')
+  const recording = recordingsOf('medik8s')
   expect([durationMs('5m0s'), durationMs('1h30m'), durationMs('')]).toEqual([300_000, 5_400_000, 0])
-  if (recording === undefined) return
   const [check] = changesOf(recording, 'b-storm').filter(({ kind }) => kind === 'NodeHealthCheck')
   const client = clientOf([check?.object ?? {}], ['remediation.medik8s.io'])
   expect((await readNeighbours(client, ROOM)).medik8s?.healthChecks).toMatchObject([

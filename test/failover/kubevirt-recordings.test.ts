@@ -12,9 +12,9 @@ import {
   virtualMachineView,
   type VirtualMachineView,
 } from '../../src/kubernetes/resources.ts'
-import { findRecordings } from '../support/recordings.ts'
+import { recordingsOf } from '../support/recordings.ts'
 
-const recordings = findRecordings('kubevirt/fixtures')
+const recordings = recordingsOf('kubevirt/fixtures')
 
 interface Change {
   readonly t: number
@@ -36,7 +36,7 @@ function followed(
   readonly actions: readonly string[]
   readonly launcher: PodView | undefined
 } {
-  const changes = readFileSync(join(recordings ?? '', `${scenario}.jsonl`), 'utf8')
+  const changes = readFileSync(join(recordings, `${scenario}.jsonl`), 'utf8')
     .trim()
     .split('\n')
     .map((line) => JSON.parse(line) as Change)
@@ -80,7 +80,7 @@ function followed(
   return { states, actions: [...actions], launcher }
 }
 
-describe.skipIf(recordings === undefined)('the recorded VM', () => {
+describe('the recorded VM', () => {
   test.each([
     ['always', ['ordered', 'running'], []],
     ['rof', ['ordered', 'running'], []],

@@ -9,15 +9,15 @@ import { createFailoverBed, eventually, type FailoverBed, roomB, startUnfenceOfR
 import { exampleInput, exampleLauncher, exampleRecord } from '../support/failover-examples.ts'
 import { changesOf } from '../support/medik8s-recordings.ts'
 import { first } from '../support/protocol-states.ts'
-import { findRecordings } from '../support/recordings.ts'
+import { recordingsOf } from '../support/recordings.ts'
 
 let bed: FailoverBed | undefined
 afterEach(async () => bed?.close())
 
-const recordings = findRecordings('medik8s')
+const recordings = recordingsOf('medik8s')
 /** As SelfNodeRemediation has them on a dead node while it evicts what is there. */
 const theirs = (): readonly Taint[] => {
-  const nodes = changesOf(recordings ?? '', 'd-ours-first').filter(({ kind }) => kind === 'Node')
+  const nodes = changesOf(recordings, 'd-ours-first').filter(({ kind }) => kind === 'Node')
   const isAtWork = ({ taints }: ReturnType<typeof nodeView>): boolean => taints.some(({ value }) => value === 'nodeshutdown')
   const found = nodes.map(({ object }) => nodeView(object)).find(isAtWork)
   return (found?.taints ?? []).filter(({ key, value }) => key.startsWith('remediation.medik8s.io/') || value === 'nodeshutdown')
@@ -117,7 +117,7 @@ test('where it is not, no Node gets a label', async () => {
   expect((await nodeOf(bed, 'b1')).labels[EXCLUDE_LABEL]).toBeUndefined()
 })
 
-describe.skipIf(recordings === undefined)('what SelfNodeRemediation evicts', () => {
+describe('what SelfNodeRemediation evicts', () => {
   test('is not what a fence holds: the pod stays, as it did beside the real one', async () => {
     const made = await createFailoverBed()
     bed = made

@@ -283,8 +283,8 @@ export const mutations: readonly LineMutation[] = [
   }),
   ...inFile('src/failover/capacity/capacity.ts', {
     'capacity-count-changes-nothing': [
-      '      const rooms = roomsAtRisk(membership)\n',
-      "      const rooms = roomsAtRisk(membership)\n      await options.client.patchMerge(paths.node(seen.nodes[0]?.name ?? ''), { metadata: { annotations: { 'roomfence.io/counted': 'yes' } } })\n",
+      '    const rooms = roomsAtRisk(membership)\n',
+      "    const rooms = roomsAtRisk(membership)\n      await options.client.patchMerge(paths.node(seen.nodes[0]?.name ?? ''), { metadata: { annotations: { 'roomfence.io/counted': 'yes' } } })\n",
     ],
   }),
   ...inFile('src/failover/plan/unplaced.ts', {

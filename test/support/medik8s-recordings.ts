@@ -1,5 +1,5 @@
-/** Plays of the real managers of Medik8s, as they were recorded: each change of an object, in its sequence. */
-import { execFileSync } from 'node:child_process'
+/** Recorded runs of Medik8s' real managers: every change of an object, in order. */
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 
 export interface Change {
@@ -10,9 +10,8 @@ export interface Change {
   readonly object: object
 }
 
-/** @param folder of the recordings, in one archive */
-export const changesOf = (folder: string, play: string): readonly Change[] =>
-  execFileSync('tar', ['-xJOf', join(folder, 'medik8s.tar.xz'), `${play}.jsonl`], { encoding: 'utf8', maxBuffer: 64 * 1024 * 1024 })
+export const changesOf = (folder: string, scenario: string): readonly Change[] =>
+  readFileSync(join(folder, `${scenario}.jsonl`), 'utf8')
     .trim()
     .split('\n')
     .map((line) => JSON.parse(line) as Change)

@@ -1,8 +1,26 @@
-/** Where the recordings of real programs are, which are not part of the repository: tests on them are skipped, loudly, where there are none. */
-import { existsSync } from 'node:fs'
+/** Test data: the project's own recordings, and other people's files, which are not in the repository. */
+import { execFileSync } from 'node:child_process'
+import { hash } from 'node:crypto'
+import { existsSync, mkdirSync, readFileSync, renameSync, rmSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 
-export const findRecordings = (name: string): string | undefined => findShared(`recordings/${name}`)
+/** A folder of test/recordings. The archive is unpacked once, into the cache of the installed packages. */
+export function recordingsOf(name: string): string {
+  const archive = join(import.meta.dirname, '../recordings/recordings.tar.xz')
+  const folder = join(import.meta.dirname, '../../node_modules/.cache', `recordings-${hash('sha1', readFileSync(archive))}`)
+  if (existsSync(folder)) return join(folder, name)
+  const partial = `${folder}.${process.pid}`
+  mkdirSync(partial, { recursive: true })
+  try {
+    execFileSync('tar', ['-xJf', archive, '-C', partial])
+    renameSync(partial, folder)
+  } catch (error) {
+    rmSync(partial, { recursive: true })
+    // Another test process may have been faster.
+    if (!existsSync(folder)) throw error
+  }
+  return join(folder, name)
+}
 
 /**
  * What lies there in `ROOMFENCE_SHARED`, or in a `shared` folder beside this repository or above; undefined where there is none.

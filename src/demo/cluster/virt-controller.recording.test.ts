@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, describe, expect, test } from 'vitest'
-import { findRecordings } from '../../../test/support/recordings.ts'
+import { recordingsOf } from '../../../test/support/recordings.ts'
 import type { KubeObject } from '../apiserver/store.ts'
 import { createVm, DEMO_NAMESPACE, requestStart } from './fixtures.ts'
 import { conditionOf, type Pod, type VirtualMachine, type VirtualMachineInstance, readAll } from './objects.ts'
@@ -60,13 +60,13 @@ function digest(changes: readonly Change[]): Life {
   return { vmi: [...instances.values()], pods: [...pods.values()], vm }
 }
 
-const recordings = findRecordings('kubevirt/fixtures')
+const recordings = recordingsOf('kubevirt/fixtures')
 
 const strategies = { always: 'Always', rof: 'RerunOnFailure', manual: 'Manual', once: 'Once', halted: 'Halted' } as const
 
 /** The recording's taint came 10 s after the power loss; before it, all the machines ran in room-b. */
 function recorded(name: string): Life {
-  const lines = readFileSync(join(recordings ?? '', `b_nosched.${name}.jsonl`), 'utf8')
+  const lines = readFileSync(join(recordings, `b_nosched.${name}.jsonl`), 'utf8')
     .trim()
     .split('\n')
   return digest(lines.map((line) => JSON.parse(line) as Change))
@@ -102,7 +102,7 @@ async function replayed(bed: Testbed): Promise<Record<string, Life>> {
   return Object.fromEntries([...changes].map(([name, seen]) => [name, digest(seen)]))
 }
 
-describe.skipIf(recordings === undefined)('a dead room with out-of-service:NoSchedule and force-deleted launchers', () => {
+describe('a dead room with out-of-service:NoSchedule and force-deleted launchers', () => {
   let bed: Testbed | undefined
   afterEach(() => bed?.cluster.stop())
 

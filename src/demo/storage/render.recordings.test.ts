@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { findRecordings } from '../../../test/support/recordings.ts'
+import { recordingsOf } from '../../../test/support/recordings.ts'
 import { judgeFreezeMode } from '../../storage/drbd/freeze-mode.ts'
 import { parseShow } from '../../storage/drbd/show.ts'
 import { parseStatus } from '../../storage/drbd/status.ts'
@@ -11,7 +11,7 @@ import { runCommand } from './commands.ts'
 import { type Kernel, startKernel } from './kernel.ts'
 import { changedLines, existingLines } from './render.ts'
 
-const recordings = findRecordings('drbd-freeze')
+const recordings = recordingsOf('drbd-freeze')
 
 const directory = mkdtempSync(join(tmpdir(), 'roomfence-render-'))
 let kernel: Kernel
@@ -61,8 +61,8 @@ function keys(value: unknown, path = ''): Set<string> {
 
 const eventKeys = (line: string): string[] => [...line.matchAll(/ ([\w-]+):/g)].map((match) => match[1] ?? '')
 
-describe.skipIf(recordings === undefined)('the stand-in prints what the recordings have', () => {
-  const folder = join(recordings ?? '', '01-cut-primary-writing-freezes')
+describe('the stand-in prints what the recordings have', () => {
+  const folder = join(recordings, '01-cut-primary-writing-freezes')
 
   test('status --json has exactly the keys that drbd-utils 9.34 prints', async () => {
     const real: unknown = JSON.parse(readFileSync(join(folder, 'before.node-a1.v9.34.json'), 'utf8'))

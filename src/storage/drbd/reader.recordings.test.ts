@@ -2,18 +2,17 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { basename, dirname, join, relative } from 'node:path'
 import { describe, expect, test } from 'vitest'
-import { findRecordings } from '../../../test/support/recordings.ts'
+import { recordingsOf } from '../../../test/support/recordings.ts'
 import { applyEvent, type EventsState, noEvents, parseEvent } from './events2.ts'
 import { mergedResources } from './fixtures/merged.ts'
 import type { Resource } from './model.ts'
 import { parseShow } from './show.ts'
 import { parseStatus } from './status.ts'
 
-const [ofLabs, ofFreezeMode] = [findRecordings('drbd'), findRecordings('drbd-freeze')]
-const areHere = ofLabs !== undefined && ofFreezeMode !== undefined
+const [ofLabs, ofFreezeMode] = [recordingsOf('drbd'), recordingsOf('drbd-freeze')]
 
-describe.skipIf(!areHere)('the recordings', () => {
-  const files = areHere ? [ofLabs, ofFreezeMode].flatMap(filesUnder) : []
+describe('the recordings', () => {
+  const files = [ofLabs, ofFreezeMode].flatMap(filesUnder)
   const statusFiles = files.filter((file) => file.endsWith('.json') && !basename(file).startsWith('show') && !file.endsWith('latency.json'))
   const eventFiles = files.filter((file) => /events2.*\.txt$/.test(basename(file)))
 
@@ -76,7 +75,7 @@ describe.skipIf(!areHere)('the recordings', () => {
         if (wasRebootedLater(file) && untilMs > (history.at(-1)?.atMs ?? 0)) continue
         const wanted = comparable(parseStatus(readFileSync(snapshot, 'utf8')))
         if (!candidates.some(({ resources }) => resources === wanted))
-          differing.push(`${relative(dirname(ofLabs ?? ''), file)} and ${basename(snapshot)}`)
+          differing.push(`${relative(dirname(ofLabs), file)} and ${basename(snapshot)}`)
         compared += 1
       }
     }
@@ -85,7 +84,7 @@ describe.skipIf(!areHere)('the recordings', () => {
   })
 
   test('are understood as options', () => {
-    const [shown] = parseShow(readFileSync(join(ofLabs ?? '', 'config/show-defaults.node-a2.json'), 'utf8'))
+    const [shown] = parseShow(readFileSync(join(ofLabs, 'config/show-defaults.node-a2.json'), 'utf8'))
     expect(shown).toMatchObject({ name: expect.stringMatching(/^pvc-5d3b/), onSuspendedPrimaryOutdated: 'force-secondary' })
     expect(shown?.connections).toMatchObject([
       {
@@ -130,7 +129,7 @@ const comparable = (resources: readonly Resource[]): string => JSON.stringify(wi
 /** The status snapshots of the same node in the same scenario, with the time in which each was taken by the scenario's log. */
 function snapshotsBeside(eventsFile: string) {
   const node = /node-[ab]\d/.exec(basename(eventsFile))?.[0]
-  const log = readFileSync(join(dirname(eventsFile), 'README.md'), 'utf8').split('\n')
+  const log = readFileSync(join(dirname(eventsFile), 'snapshots.txt'), 'utf8').split('\n')
   const entries = log.filter((line) => /^\d{10}\.\d+ /.test(line)).map((line) => ({ line, atMs: Number(line.split(' ')[0]) * 1000 }))
   return entries.flatMap(({ line, atMs }, index) => {
     const name = /snapshot (\S+): rc/.exec(line)?.[1]
