@@ -91,6 +91,8 @@ export interface PodView extends Namespaced {
   readonly requests: { readonly cpuMilli: number; readonly memoryBytes: number }
   /** A container of it was ended by SIGKILL (exit code 137) and not for its memory: from outside, as containment does. */
   readonly wasKilled?: true
+  /** The kubelet ended it because its node was shutting down. */
+  readonly wasShutDown?: true
   /** A privileged container has the node's devices: by them it may write what other nodes write, too. */
   readonly hasDevices?: true
 }
@@ -248,6 +250,7 @@ export function podView(object: unknown, share: Share = (part) => part): PodView
     volumes: share(volumes),
     requests: requestsOf(object),
     ...(wasKilled(object) ? { wasKilled: true } : {}),
+    ...(wasShutDown(object) ? { wasShutDown: true } : {}),
     ...(hasDevices(object) ? { hasDevices: true } : {}),
   }
 }
@@ -267,6 +270,9 @@ function hasDevices(object: unknown): boolean {
  */
 export const mayServeStorage = ({ hasDevices: isWithDevices, owner, annotations }: PodView): boolean =>
   isWithDevices === true && owner?.kind !== 'DaemonSet' && annotations['kubernetes.io/config.mirror'] === undefined
+
+const wasShutDown = (object: unknown): boolean =>
+  [at(object, 'status'), ...listAt(object, 'status', 'conditions')].some((one) => textAt(one, 'message').includes('imminent node shutdown'))
 
 const wasKilled = (object: unknown): boolean =>
   listAt(object, 'status', 'containerStatuses').some((status) => {

@@ -12,7 +12,7 @@ import type { Epoch, NodeId } from '../../protocol/ids.ts'
 import { JSON_NULL, type OrNull } from '../../protocol/json.ts'
 import { fencedNodes, type Member, type Membership, withStanding } from '../../protocol/membership.ts'
 import { proofTimesOf, type State } from '../../protocol/state.ts'
-import { fenceWithinMs, silentAfterMs } from '../../protocol/timings.ts'
+import { fenceWithinMs, graceLastsMs, silentAfterMs } from '../../protocol/timings.ts'
 import type { Known } from '../../conditions/known.ts'
 import { roomLosses } from '../../conditions/room-loss.ts'
 import { readCluster } from '../../failover/capacity/capacity.ts'
@@ -106,10 +106,16 @@ const movesOf = ({ stages }: Plan): Drill['moves'] =>
 
 /** Until it is certain that nothing there writes: at once in freeze mode, else when permits and watchdogs have run out. */
 function proofWithinMs(state: State, lost: readonly Member[], { storage: { volumes } }: Known): number | undefined {
-  if (volumes.length > 0 && volumes.every(({ hasFreezeMode }) => hasFreezeMode)) return 0
+  const graceMs = Math.max(
+    0,
+    ...lost.map(({ node }) => (node === state.self.node ? state.process.terms : contactOf(state, node).statement)?.graceMs ?? 0),
+  )
+  if (graceMs === 0 && volumes.length > 0 && volumes.every(({ hasFreezeMode }) => hasFreezeMode)) return 0
   const watchdogs = lost.map(({ node }) =>
     node === state.self.node ? state.process.watchdogMs : contactOf(state, node).statement?.watchdogMs,
   )
   const known = watchdogs.filter((watchdogMs) => watchdogMs !== undefined)
-  return known.length < watchdogs.length ? undefined : silentAfterMs(proofTimesOf(state), Math.max(...known))
+  return known.length < watchdogs.length
+    ? undefined
+    : silentAfterMs(proofTimesOf(state), Math.max(...known)) + graceLastsMs(proofTimesOf(state), graceMs)
 }

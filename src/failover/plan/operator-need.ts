@@ -45,9 +45,16 @@ function firstNeed(
   isOld: (subject: string) => boolean,
 ): OperatorNeed | undefined {
   const { committed, proofs } = input
+  const hasOtherStorage = (name: string): boolean =>
+    keepingVolumes(input).includes(name) ||
+    verdicts.some(
+      ({ pod, classified: { proofNeeded: needed } }) =>
+        pod.nodeName === name &&
+        (needed.kind === 'node' ? needed.scope === 'kernel' : needed.kind === 'storage' && needed.drivers.length > 0),
+    )
   const hasDate = (name: string): boolean => {
     const node = committed.nodes.find((one) => one === name)
-    const answer = node && proofs.node(node)
+    const answer = node && proofs.node(node, hasOtherStorage(name) ? 'kernel' : 'workloads')
     return !answer || answer.isProved || answer.readyInMs !== undefined
   }
   const twice = workloads.find((one) => one.state === 'moved' && one.newNode !== '' && !hasDate(one.node) && mayRunTwice(input, one))

@@ -8,7 +8,7 @@ import type { CommittedFence } from '../fence/committed-fence.ts'
 import type { ClassifiedPod } from './classify.ts'
 import type { PodVerdict } from './pod-verdict.ts'
 import type { Snapshot } from './snapshot.ts'
-import { isFinal, STOPPING_PHASE } from './vm.ts'
+import { isFinal, NODE_SHUTDOWN_PHASE, STOPPING_PHASE } from './vm.ts'
 
 interface RecordInput {
   readonly snapshot: Snapshot
@@ -61,7 +61,7 @@ function firstRecord({ pod, vmi, vm, priority, podClass }: ClassifiedPod, isoTim
     node: pod.nodeName,
     priority,
     runStrategy: vm?.runStrategy ?? '',
-    phaseBefore: isVm ? (isKilledByFence(vmi, pod) ? 'Running' : phaseOf(vmi)) : pod.phase,
+    phaseBefore: isVm ? phaseBeforeFence(vmi, pod) : pod.phase,
     state: 'waiting',
     proof: '',
     reason: '',
@@ -78,6 +78,11 @@ function firstRecord({ pod, vmi, vm, priority, podClass }: ClassifiedPod, isoTim
  */
 const isKilledByFence = (vmi: VirtualMachineInstanceView, pod: PodView): boolean =>
   vmi.phase === 'Failed' && pod.wasKilled === true && !vmi.isTerminating && !pod.isTerminating
+
+function phaseBeforeFence(vmi: VirtualMachineInstanceView, pod: PodView): string {
+  if (pod.wasShutDown && phaseOf(vmi) !== STOPPING_PHASE) return NODE_SHUTDOWN_PHASE
+  return isKilledByFence(vmi, pod) ? 'Running' : phaseOf(vmi)
+}
 
 const phaseOf = (vmi: VirtualMachineInstanceView): string => (vmi.isTerminating && !isFinal(vmi.phase) ? STOPPING_PHASE : vmi.phase)
 

@@ -45,6 +45,9 @@ export const STOPPING_PHASE = 'Terminating'
 /** Precedes KubeVirt's own message in the reason of a workload. */
 export const CANNOT_START = 'KubeVirt cannot start it: '
 
+/** Recorded instead of its phase: the kubelet's graceful shutdown ended it, which KubeVirt reports like a shutdown from inside the guest. */
+export const NODE_SHUTDOWN_PHASE = 'NodeShutdown'
+
 export const isFinal = (phase: string): boolean => phase === 'Failed' || phase === 'Succeeded'
 
 export function followVm(situation: VmSituation, config: FailoverConfig): VmFollowUp {
@@ -68,7 +71,8 @@ export function followVm(situation: VmSituation, config: FailoverConfig): VmFoll
   if (vmi !== undefined && !isFinal(vmi.phase)) {
     return vmi.isTerminating ? wait('its old instance is being deleted') : waitForController(vmi, clearedForMs, config)
   }
-  if (vmi?.phase === 'Succeeded' && vm.runStrategy !== 'Always') return settled('stopped', 'its guest had shut down by itself')
+  if (vmi?.phase === 'Succeeded' && vm.runStrategy !== 'Always' && record.phaseBefore !== NODE_SHUTDOWN_PHASE)
+    return settled('stopped', 'its guest had shut down by itself')
   if (vm.isManualRecoveryNeeded) return settled('failed', 'KubeVirt asks for manual recovery (condition ManualRecoveryRequired)')
   if (vmi?.isTerminating === true) return wait('its old instance is being deleted')
   return startAgain(situation, vm, wait, settled, config)
