@@ -1,4 +1,4 @@
-/** `roomfence agent`: one process a node. Makes the adapters, joins them to the protocol, and stops in good order. */
+/** `roomfence agent`: creates the adapters, connects them to the protocol, and shuts down in order. */
 import { isAnyClosed } from '../failover/fence/network-fence.ts'
 import { hasHostAgent } from '../boot-guard/host-agent.ts'
 import type { Configuration } from '../config/schema.ts'
@@ -47,20 +47,16 @@ import { createClient, createSurroundings, readBootId, type Surroundings } from 
 import { lifeOnHost, takeState, takeStateOnHost } from './take-state.ts'
 
 const API_PROBE_EVERY_MS = 2_000
-/** An API server that takes seconds is slow, not away: handing a failover over to another agent only adds to what it has to do. */
+/** A slow API server is not down. Handing the failover to another agent would only add load. */
 const API_PROBE_TIMEOUT_MS = 5_000
 const SLOW_REVIEW_MS = 300
 const CONDITIONS_EVERY_MS = 3_000
 const LEAVE_WITHIN_MS = 10_000
 const OUT_WITHIN_MS = 10_000
-/** What was sent last goes out before the sockets are closed. */
+/** Time for the last packets to leave before the sockets close. */
 const LAST_PACKETS_MS = 20
 
-/**
- * @param giveWay given to the host agent alone: ends it, for the agent of the node's pod
- * @throws ConfigurationError, DurableError, KeyError, CredentialsError or the system's error: each says what is wrong and what to do. The host agent: also
- * NotNeeded.
- */
+/** Only the host agent gets `giveWay`, which ends it when the pod's agent starts. Each thrown error names its cause and a next step. */
 export async function runAgent(
   configuration: Configuration,
   giveWay?: () => void,
@@ -119,12 +115,12 @@ export async function runAgent(
   }
 }
 
-/** @returns the error where nobody knows what this node promised. */
+/** @returns the error if this node's promises cannot be read. */
 async function openOrDamaged(configuration: Configuration, boot: BootId): Promise<OpenState | DurableError> {
   try {
     return await takeState(configuration, boot)
   } catch (error) {
-    // Another agent lives and guards this node. All else nobody guards: a disk that is read-only or full, a state that a later version wrote.
+    // `locked` means that another agent guards this node. After any other error, this agent must stay and guard it.
     if (error instanceof DurableError && error.code !== 'locked') return error
     throw error
   }
@@ -147,7 +143,7 @@ interface Pulse {
   readonly stop: () => void
 }
 
-/** What is asked at every tick, and what is asked less often. */
+/** Starts the periodic work. */
 function startPulse(
   { configuration, source, self, client, network, log }: Surroundings,
   { loop, storage, guard, fences, capacity, datastore, bmcs }: Parts,
@@ -189,7 +185,7 @@ function startPulse(
   }
 }
 
-/** Looked up when the page is made: nobody reads them in between. */
+/** Gauges are computed only when they are scraped. */
 function numbersNow({ network, metrics }: Surroundings, { loop, storage, capacity, datastore, bmcs }: Parts): Promise<string> {
   metrics.packetsDropped.reset()
   metrics.packetsDropped.inc(network.transport.dropped())
@@ -241,7 +237,7 @@ interface Running {
   readonly pulse: Pulse
 }
 
-/** The page for operators and for Prometheus, and the socket on which operators ask. */
+/** Starts the metrics port and the control socket. */
 async function startServers(
   surroundings: Surroundings,
   parts: Parts,
@@ -311,7 +307,7 @@ async function startServers(
   return { observePort: observe.port, stop: async () => Promise.all([observe.stop(), control.stop()]) }
 }
 
-/** This node's own vote may be missed for its fence: it stays until that is chosen, if anybody is there to choose it. */
+/** The fence may need this node's own vote, so the agent stays until it is chosen. */
 async function leaveWithHost({ loop: { state }, storage, datastore, guard }: Parts, log: Surroundings['log']): Promise<void> {
   // The kubelet needs time to unmount.
   const withinMs = OUT_WITHIN_MS * (guard.openVolumes().length > 0 ? 2 : 1)
@@ -321,7 +317,7 @@ async function leaveWithHost({ loop: { state }, storage, datastore, guard }: Par
   }
   await untilDone(() => isOut(state()) || hasConsented(state()))
   const restarted = isOut(state()) || hasConsented(state()) ? guard.restartGuests() : undefined
-  // Where nobody is left to choose the fence, nobody freezes for this node all the same.
+  // Leave the volumes even if no fence can be chosen, so that no peer freezes.
   const [left] = await Promise.all([storage.leave(Math.max(0, untilMs - nowMs())), untilDone(() => isOut(state())), restarted])
   if (isOut(state())) await untilDone(() => datastore?.isHandedOver() !== false)
   for (const reason of left) log.warn(`a volume is not left in order: ${reason}`)
@@ -348,7 +344,7 @@ async function stopInOrder(
   for (const part of [pulse, probe, fences, capacity, guard]) part.stop()
   await sleep(LAST_PACKETS_MS)
   await Promise.all([transport.stop(), servers.stop(), storage.stop(), datastore?.stop(), bmcs.stop()])
-  // Last: another agent may wait for this, and takes the same ports.
+  // Release the lock last: a waiting agent will bind the same ports.
   await opened.store.close()
   keyRing.stop()
   witness?.close()

@@ -1,4 +1,4 @@
-/** Kubernetes Events of storage alarms, on the Node with the volume: one for each kind and peer, for they come by the hundred. Adapter shell. */
+/** Writes storage alarms as Node Events, one per kind and peer, because hundreds may occur at once. Adapter shell. */
 import type { Alarm } from '../storage/drbd/alarms.ts'
 import { type EventWriter, startEventWriter } from '../failover/run/events.ts'
 import { isoTime, nowMs } from '../time/clock.ts'
@@ -8,7 +8,6 @@ const AGAIN_AFTER_MS = 10 * 60_000
 
 const reasons: Readonly<Record<Alarm['kind'], string>> = { 'path-cut': 'StoragePathCut', 'replica-skipped': 'ReplicaSkipped' }
 
-/** @returns what writes an alarm's event. */
 export function createAlarmEvents({ client, configuration, self, stopping }: Surroundings): (alarm: Alarm) => void {
   const writer: EventWriter = startEventWriter({
     client,

@@ -13,10 +13,7 @@ interface ApiConfiguration {
   readonly datastore: Configuration['datastore']
 }
 
-/**
- * That of the own room first. One in a fenced room may have an old datastore behind it, and so has one beside an instance whose node alone was fenced: none is
- * asked while another one is left.
- */
+/** Prefers this room's server. A server in a fenced room, or beside a fenced datastore instance, may serve old data and is a last resort. */
 export function apiServersFor({ cluster, datastore }: ApiConfiguration, { room, membership }: AgentPlace): readonly string[] {
   const hasInstance = (node: string): boolean => datastore.kind !== 'none' && Object.hasOwn(datastore.instances, node)
   const isFenced = (name: string): boolean => {

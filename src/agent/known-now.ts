@@ -1,4 +1,4 @@
-/** What `roomfence check` and `status` judge by: what the agent's parts know, and what is noted for that alone. Adapter shell. */
+/** Collects the facts that conditions are evaluated against. Adapter shell. */
 import type { Condition } from '../conditions/condition.ts'
 import { conditionTypes } from '../conditions/list.ts'
 import { createTracker } from '../conditions/tracker.ts'
@@ -15,9 +15,8 @@ import { configuredFacts } from './queries/configured.ts'
 import type { Surroundings } from './surroundings.ts'
 
 export interface KnownNow {
-  /** As it is now. */
   readonly known: () => Known
-  /** Asked often. */
+  /** Called several times a second. */
   readonly review: () => void
 }
 

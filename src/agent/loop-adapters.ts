@@ -14,7 +14,7 @@ import type { Storage } from '../storage/drbd/runtime/storage.ts'
 import type { Surroundings } from './surroundings.ts'
 import type { Verdicts } from './journal/verdicts.ts'
 
-/** What effects reach. The loop comes first and they need its state, so they are asked for when an effect is there. */
+/** The targets of effects. They depend on the loop's state, so they are resolved lazily. */
 export interface Reached {
   readonly state: () => State
   readonly guard: Guard
@@ -33,12 +33,12 @@ export function loopAdapters(surroundings: Surroundings, reached: () => Reached)
   return {
     nowMs,
     onInput: recorder.onInput,
-    // What is learned here is said when it is on disk. From then on others count with it, and the thread that pets must, too.
+    // Others rely on this state as soon as it is saved, so the petting thread must know it by then.
     persist: (durable) => {
       reached().guard.limitPets()
       return persist(durable)
     },
-    // Who learned a fence while its state was being written executes it from then on.
+    // A fence that was learned during a save is executed now.
     onPersisted: () => reached().fences.review(),
     send: (to, message) => network.transport.send(to, message),
     askWitness: (request) =>

@@ -8,9 +8,9 @@ import { step } from '../protocol/step.ts'
 
 export interface LoopAdapters {
   readonly nowMs: () => number
-  /** Before each step: from the state and all inputs, the steps can be done again. */
+  /** Called before each step, so that the steps can be recorded and replayed. */
   readonly onInput: (state: State, input: Input, atMs: number) => void
-  /** Resolves when it is on disk for good. */
+  /** Resolves when the state is durable. */
   readonly persist: (durable: Durable) => Promise<void>
   /** A state is on disk, and the protocol knows it. */
   readonly onPersisted: () => void
@@ -18,9 +18,9 @@ export interface LoopAdapters {
   readonly askWitness: (request: WitnessRequest) => Promise<WitnessAnswer>
   readonly contain: (level: ContainmentLevel) => void
   readonly reboot: (reason: string) => void
-  /** Resolves with whether all that is alive here is bound to this node; rejects where nobody can tell now. */
+  /** Whether every live pod is still bound to this node. Rejects if that is unknown. */
   readonly isAllBound: () => Promise<boolean>
-  /** Resolves with what the BMC made of it; undefined: nobody can tell. Never rejects. */
+  /** Resolves with the result, or undefined if it is unknown. Never rejects. */
   readonly askBmc: (effect: Extract<Effect, { kind: 'switch-off' | 'look-power' }>) => Promise<Input | undefined>
   readonly onLearned: (membership: Membership, before: Membership | undefined) => void
   readonly onNote: (code: NoteCode, text: string, nodes: readonly NodeId[]) => void
@@ -31,7 +31,6 @@ export interface Loop {
   readonly feed: (input: Input) => void
 }
 
-/** How often the protocol is asked what time it is. */
 export const TICK_MS = 100
 
 const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error))
@@ -100,7 +99,7 @@ export function createLoop(first: State, adapters: LoopAdapters): Loop {
           (isAllBound) => {
             if (isAllBound) feed({ kind: 'bound', lastFence })
           },
-          // Asked again.
+          // The protocol asks again.
           () => undefined,
         )
         return

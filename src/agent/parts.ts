@@ -1,4 +1,4 @@
-/** Joins what decides and what acts: the protocol's loop, the storage, the guard, the fences and the count of places. Adapter shell. */
+/** Connects the protocol's loop, the storage, the guard, the fences and the capacity check. Adapter shell. */
 import { randomInt } from 'node:crypto'
 import { isCopied } from '../protocol/contact.ts'
 import { start, type State } from '../protocol/state.ts'
@@ -103,7 +103,7 @@ export function createParts(surroundings: Surroundings): Parts {
   return parts
 }
 
-/** Gives each message of the others to the part that it is for. */
+/** Dispatches each received message. */
 function listen({ network }: Surroundings, { loop: { state, feed }, storage, fences, verdicts, datastore }: Parts): void {
   network.transport.onMessage((received) => {
     const { from, incarnation, message, path, atMs } = received
@@ -121,7 +121,7 @@ function listen({ network }: Surroundings, { loop: { state, feed }, storage, fen
   network.setMembers(state().durable.membership)
 }
 
-/** The volumes say whether this node is in sync, and so does the datastore. */
+/** This node is in sync only if both its volumes and its datastore instance are. */
 function evidenceOf(
   configuration: Surroundings['configuration'],
   { state, feed }: Loop,

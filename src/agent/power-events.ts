@@ -1,7 +1,4 @@
-/**
- * An order to switch a node off is written down before it is sent: in the Fence, and as an event of the Node. Who looks for a machine that is off finds out
- * why. Adapter shell.
- */
+/** Records a power-off order in the Fence and as a Node Event before it is sent. Adapter shell. */
 import pRetry from 'p-retry'
 import { fenceId } from '../failover/fence/names.ts'
 import { startEventWriter } from '../failover/run/events.ts'
@@ -11,14 +8,14 @@ import type { Epoch, NodeId } from '../protocol/ids.ts'
 import { isoTime, sleep } from '../time/clock.ts'
 import type { Surroundings } from './surroundings.ts'
 
-/** Most of the agents have it on their disks already: an API server that is away holds up no order. */
+/** A majority has already saved the order, so an unavailable API server must not delay it. */
 const WAIT_MS = 1_000
 const FIRST_AGAIN_MS = 200
 const LONGEST_AGAIN_MS = 5_000
-/** A fence that is left to others has no object. */
+/** A fence that Medik8s handles never gets an object. */
 const GIVE_UP_AFTER_MS = 60_000
 
-/** @returns what writes an order down, and resolves when that is done or has to wait */
+/** @returns a function that resolves when the order is recorded, or after `WAIT_MS`. */
 export function createPowerEvents({
   client,
   configuration,

@@ -1,4 +1,4 @@
-/** An inert agent in place of one that did not start: where it ended instead, what runs on its node would run on unguarded. */
+/** Starts an inert agent if the real one cannot start. Exiting would leave the node's workloads unguarded. */
 import { readFileSync } from 'node:fs'
 import type { Environment } from '../config/environment.ts'
 import { ConfigurationError } from '../config/errors.ts'
@@ -9,10 +9,7 @@ import { createLog } from '../observe/log.ts'
 import { createMetrics } from '../observe/metrics.ts'
 import { runInert, type RunningAgent } from './guard/inert.ts'
 
-/**
- * @param error by which the agent of this configuration did not start
- * @throws that error where no configuration is wrong, or there is none: then nobody meant this node to have an agent.
- */
+/** Rethrows `error` unless a configuration exists and is invalid. */
 export async function startInert(file: string, environment: Environment, error: unknown): Promise<RunningAgent> {
   if (!(error instanceof ConfigurationError || error instanceof KeyError || error instanceof CredentialsError) || error.code === 'file')
     throw error

@@ -1,4 +1,4 @@
-/** What the parts of an agent stand on: its log, disk, keys, sockets, and the ways to the API server and the witness. Adapter shell. */
+/** The resources that an agent's parts share: log, disk, keys, sockets and clients. Adapter shell. */
 import { readFileSync } from 'node:fs'
 import type { Configuration } from '../config/schema.ts'
 import { type KeyRing, openKeyRing } from '../evidence/keys.ts'
@@ -28,7 +28,7 @@ export interface Surroundings {
   readonly client: KubeClient
   readonly keyRing: KeyRing
   readonly network: Network
-  /** Null where none is configured. */
+  /** Undefined if none is configured. */
   readonly witness: WitnessClient | undefined
   readonly stopping: AbortController
   readonly log: Log
@@ -39,7 +39,7 @@ export interface Surroundings {
 }
 
 interface ClientOptions extends Pick<Surroundings, 'metrics' | 'isOnHost'> {
-  /** The API servers to use now; none: that of the credentials. */
+  /** If it is empty, the server from the credentials is used. */
   readonly servers: () => readonly string[]
 }
 

@@ -1,7 +1,4 @@
-/**
- * Whose the node's state directory is: one agent's at a time. After a boot it may be the host agent's, until the agent of the node's pod tries to take it
- * (docs/protocol/containment.md, "The host agent"). Adapter shell.
- */
+/** Hands the state directory from the host agent to the pod's agent (docs/protocol/containment.md, "The host agent"). Adapter shell. */
 import type { Configuration } from '../config/schema.ts'
 import { DurableError } from '../disk/durable-error.ts'
 import { type BootId, bootId, nodeId } from '../protocol/ids.ts'
@@ -15,11 +12,7 @@ const TRY_EVERY_MS = 100
 
 const isLocked = (error: unknown): boolean => error instanceof DurableError && error.code === 'locked'
 
-/**
- * For the agent of the node's pod.
- *
- * @throws DurableError: `locked` where another agent stays
- */
+/** For the pod's agent. Throws DurableError `locked` if another agent keeps the directory. */
 export async function takeState({ stateDirectory }: Pick<Configuration, 'stateDirectory'>, boot: BootId): Promise<OpenState> {
   const untilMs = nowMs() + GIVEN_WITHIN_MS
   for (;;) {
@@ -35,17 +28,12 @@ export async function takeState({ stateDirectory }: Pick<Configuration, 'stateDi
 /** The host agent has nothing to do here. */
 export class NotNeeded extends Error {}
 
-/**
- * A life of its own, as if the host booted once more after it: nothing has run in it, and the agent of the pod must not take a permit of the host agent for one
- * under which it finds its pods.
- */
+/** The host agent uses its own boot id, so that the pod's agent does not mistake its permit for one under which pods ran. */
 export const lifeOnHost = (boot: BootId): BootId => bootId(`${boot}-host`)
 
 /**
- * For the host agent.
- *
- * @param giveWay another agent tries to take it: one of an earlier version does not ask otherwise
- * @throws NotNeeded where the agent of the node's pod runs, or has had a permit since the boot: from then on pods run here that the host agent does not see
+ * For the host agent. `giveWay` is called when another agent tries the lock. Throws NotNeeded if the pod's agent runs or has had a permit
+ * in this boot, because pods may then run that the host agent cannot see.
  */
 export async function takeStateOnHost({ stateDirectory, node }: Configuration, boot: BootId, giveWay: () => void): Promise<OpenState> {
   const opened = await openState(stateDirectory, { id: lifeOnHost(boot), zeroMs: PROCESS_ZERO_MS }, giveWay).catch((error: unknown) => {

@@ -1,4 +1,4 @@
-/** May this room be lost now, and if not, why not? What this agent knows, played against the loss of each room (docs/verify.md, "May a room be lost now?"). Pure. */
+/** Evaluates what would happen if each room were lost now (docs/verify.md, "May a room be lost now?"). Pure. */
 import type { Advice } from '../protocol/advice.ts'
 import { firstNames } from '../protocol/first-names.ts'
 import { contactOf, isHeard } from '../protocol/contact.ts'
@@ -12,7 +12,7 @@ import type { StorageStatus } from '../storage/drbd/runtime/storage-status.ts'
 
 export interface RoomLoss {
   readonly room: Room
-  /** The cluster gets on by itself if the room is lost now. */
+  /** Its loss would need no operator. */
   readonly isSurvivable: boolean
   /** Nothing runs there: it is lost already, or out of service. */
   readonly isFenced: boolean
@@ -24,7 +24,7 @@ export interface LossFacts {
   readonly storage: Pick<StorageStatus, 'volumes'>
   /** Undefined where this node has no instance of it. */
   readonly datastore?: DatastoreStatus | undefined
-  /** The nodes with its instances. */
+  /** The nodes that run a datastore instance. */
   readonly instanceNodes?: readonly string[]
   /** Pods that would find no node, by the room that is lost. Only the agent that counts them knows it. */
   readonly unplacedPods: ReadonlyMap<string, number>
@@ -36,7 +36,7 @@ interface Loss {
   readonly nowMs: number
   readonly room: Room
   readonly lost: readonly Member[]
-  /** Who would be left to go on: not fenced, in another room. */
+  /** The unfenced members of other rooms. */
   readonly remaining: readonly Member[]
 }
 
@@ -76,7 +76,7 @@ function obstaclesOf(loss: Loss, facts: LossFacts): readonly Advice[] {
   return found.filter((one) => one !== undefined)
 }
 
-/** As the commands take them. */
+/** Formatted for `--node`. */
 export const namesOf = (members: readonly Member[]): string => members.map(({ node }) => node).join(',')
 
 function nobodyRemaining({ now, room }: Loss): Advice {
@@ -113,7 +113,7 @@ export const suspension = (now: Membership): Advice | undefined =>
     ? undefined
     : { reason: `fencing is suspended by ${now.fencingPausedBy}`, next: 'roomfence resume --by NAME' }
 
-/** Those who are left must choose the fence. */
+/** The survivors must form a majority. */
 function votesMissing(loss: Loss, { instanceNodes }: LossFacts): readonly Advice[] {
   const { state, now, nowMs, room, remaining } = loss
   const voters = remaining.filter(({ standing }) => standing === 'voting')
@@ -176,7 +176,7 @@ function witnessMissing({ state, now, nowMs, room }: Loss): readonly Advice[] {
 
 const confirmLater = (room: Room): string => `once ${room} is lost and off: roomfence confirm-dead --room ${room} --by NAME`
 
-/** Who is left must reach an API server, or nothing starts elsewhere. */
+/** A survivor must reach an API server, or nothing restarts. */
 function apiOutOfReach({ state, remaining, nowMs }: Loss): Advice | undefined {
   const heard = remaining.filter(({ node }) => node === state.self.node || isHeard(state, node, nowMs))
   const isReaching = ({ node }: Member): boolean =>
@@ -203,7 +203,7 @@ function unproved({ state, lost }: Loss, { storage: { volumes } }: LossFacts): A
       }
 }
 
-/** A replica here takes over only when the end that writes has said that it has everything. */
+/** A replica can take over only after the writer has confirmed that it is complete. */
 function unconfirmed({ state, room, lost }: Loss, { storage: { volumes } }: LossFacts): Advice | undefined {
   if (state.self.room === room) return undefined
   const names = new Set<string>(lost.map(({ node }) => node))
@@ -216,7 +216,7 @@ function unconfirmed({ state, room, lost }: Loss, { storage: { volumes } }: Loss
       }
 }
 
-/** Volumes that are written here, and of which none of these nodes has all. */
+/** Volumes that this node writes and that have no current replica on these members. */
 function withoutReplicaOn(members: readonly Member[], volumes: LossFacts['storage']['volumes']): readonly string[] {
   const nodes = new Set<string>(members.map(({ node }) => node))
   return volumes
@@ -227,13 +227,13 @@ function withoutReplicaOn(members: readonly Member[], volumes: LossFacts['storag
     .map(({ resource }) => resource)
 }
 
-/** By room, of those others in which something runs: one that is lost has none of anything. */
+/** Counts per room. Fenced rooms are left out. */
 export function volumesWithoutReplica({ self, durable }: State, volumes: LossFacts['storage']['volumes']): ReadonlyMap<Room, number> {
   const running = (durable.membership?.members ?? []).filter(({ standing, room }) => standing !== 'fenced' && room !== self.room)
   return new Map([...Map.groupBy(running, ({ room }) => room)].map(([room, members]) => [room, withoutReplicaOn(members, volumes).length]))
 }
 
-/** What is written in this room, and in no other one: nobody there can tell. */
+/** Only the writer's room can notice that a volume has no replica elsewhere. */
 function onlyHere({ state, room, remaining }: Loss, { storage: { volumes } }: LossFacts): Advice | undefined {
   if (state.self.room !== room) return undefined
   const names = withoutReplicaOn(remaining, volumes)
@@ -252,7 +252,7 @@ function unplaced({ room }: Loss, { unplacedPods }: LossFacts): Advice | undefin
     : { reason: `${pods} pods would find no node by their requests`, next: 'add nodes or lower requests; the log of this agent names them' }
 }
 
-/** Who is missing for a room to vote again. */
+/** What a room needs to regain its votes. */
 export function waitForVote({ members }: Membership, room: Room, instanceNodes: readonly string[] = []): string {
   const counted = members.filter((member) => member.room === room && !member.isInMaintenance)
   const fenced = counted.filter(({ standing }) => standing === 'fenced').map(({ node }) => node)
@@ -262,7 +262,7 @@ export function waitForVote({ members }: Membership, room: Room, instanceNodes: 
   return `room ${room} votes again when ${Math.floor(counted.length / 2) + 1} of its ${counted.length} nodes are back and in sync${among}${away}`
 }
 
-/** The answer in words: a line a room, and under a "no" each reason with what to do. */
+/** One line per room, followed by the reasons for a "no". */
 export function lossLines(losses: readonly RoomLoss[]): readonly string[] {
   if (losses.length === 0) return ['No room may be lost yet: roomfence has not begun. Next: roomfence init']
   return losses.flatMap(({ room, isFenced, isSurvivable, obstacles }) => [

@@ -2,7 +2,7 @@
 import { spawn } from 'node:child_process'
 
 export interface ProgramLimits {
-  /** After it the program is killed and the call fails, even if the kernel keeps the process (a command that hangs in the kernel cannot be killed). */
+  /** The call fails after this time, even if the process hangs in the kernel and cannot be killed. */
   readonly timeoutMs: number
   readonly outputLimitBytes: number
   /** Written to its stdin. */
@@ -14,7 +14,7 @@ export interface ProgramLimits {
 }
 
 export interface ProgramResult {
-  /** 0 proves nothing by itself: `secondary --force` says so with no module loaded. */
+  /** 0 alone proves nothing: `drbdsetup secondary --force` returns it even without a module. */
   readonly exitCode: number
   readonly stdout: string
   readonly stderr: string
@@ -32,7 +32,7 @@ class DrbdsetupError extends Error {
   }
 }
 
-/** @throws DrbdsetupError where the program did not come to an exit code of its own. */
+/** @throws DrbdsetupError if the program did not exit by itself. */
 export function runProgram(program: string, parameters: readonly string[], limits: ProgramLimits): Promise<ProgramResult> {
   const shown = [program, ...parameters].join(' ')
   return new Promise((resolve, reject) => {
@@ -45,7 +45,7 @@ export function runProgram(program: string, parameters: readonly string[], limit
       clearTimeout(timer)
       if (limits.isGroup === true && child.pid !== undefined) killGroup(child.pid)
       else child.kill('SIGKILL')
-      // Nobody waits for a process that the kernel does not let go.
+      // Do not wait for a process that is stuck in the kernel.
       child.stdout.destroy()
       child.stderr.destroy()
       child.unref()

@@ -89,11 +89,11 @@ export interface PodView extends Namespaced {
   readonly priority: number
   readonly volumes: readonly PodVolume[]
   readonly requests: { readonly cpuMilli: number; readonly memoryBytes: number }
-  /** A container of it was ended by SIGKILL (exit code 137) and not for its memory: from outside, as containment does. */
+  /** A container exited with code 137 and was not OOM-killed, as after containment. */
   readonly wasKilled?: true
   /** The kubelet ended it because its node was shutting down. */
   readonly wasShutDown?: true
-  /** A privileged container has the node's devices: by them it may write what other nodes write, too. */
+  /** A privileged container can write to shared storage through the node's devices. */
   readonly hasDevices?: true
 }
 
@@ -104,12 +104,12 @@ export interface UnboundPodView extends Namespaced {
   readonly isTerminating: boolean
   /** Held back by a scheduling gate: the scheduler has not looked at it. */
   readonly isGated: boolean
-  /** Why no node takes it, in the scheduler's words; undefined before it has tried. */
+  /** The scheduler's message. Undefined before its first attempt. */
   readonly unschedulable: string | undefined
 }
 
 export interface PersistentVolumeView extends Named {
-  /** The claim that has it. None of a `Released` one: it goes on naming the claim that it had, and another one of that name has another volume. */
+  /** Undefined for a `Released` volume, whose old claim name may now belong to another volume. */
   readonly claim: { readonly namespace: string; readonly name: string } | undefined
   readonly accessModes: readonly string[]
   /** CSI driver, or the kind of another source (`nfs`, `local`). */
@@ -141,7 +141,7 @@ export interface VirtualMachineInstanceView extends Namespaced {
   readonly phase: string
   readonly nodeName: string
   readonly isTerminating: boolean
-  /** Of all its volumes: hot-plugged ones, memory dumps and utility volumes too. */
+  /** Includes hot-plugged volumes, memory dumps and utility volumes. */
   readonly claims: readonly string[]
   /** The reason that its pod finds no node, when KubeVirt says so (`Unschedulable: 0/3 nodes ...`). */
   readonly unschedulable: string | undefined
@@ -219,7 +219,7 @@ const networkSources = [
   'flocker',
 ] as const
 
-/** @param share where thousands are kept */
+/** @param share deduplicates equal parts when thousands of pods are kept */
 export function podView(object: unknown, share: Share = (part) => part): PodView {
   const name = textAt(object, 'metadata', 'name')
   const volumes: PodVolume[] = []
@@ -265,8 +265,8 @@ function hasDevices(object: unknown): boolean {
 }
 
 /**
- * Whether a pod may serve storage to others, as Longhorn's share manager does: a second one elsewhere would attach what this one still writes. Pods that
- * belong to their node (of DaemonSets, static) are never started elsewhere for it.
+ * Whether a pod may serve storage, as Longhorn's share manager does. A second copy would attach a volume that this one still writes.
+ * DaemonSet pods and static pods never move.
  */
 export const mayServeStorage = ({ hasDevices: isWithDevices, owner, annotations }: PodView): boolean =>
   isWithDevices === true && owner?.kind !== 'DaemonSet' && annotations['kubernetes.io/config.mirror'] === undefined

@@ -1,4 +1,4 @@
-/** The scenario files, `test/scenarios/<name>/scenario.yaml`: one failure that others have published, its steps, and what must hold when. The simulator and the demo play the same files. */
+/** The format of `test/scenarios/<name>/scenario.yaml`: a failure, its steps and expectations. The simulator and the demo run the same files. */
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { parse } from 'yaml'
 import * as z from 'zod/mini'
@@ -82,11 +82,11 @@ const expectation = z.strictObject({
   atMs: moment,
   /** Exactly these rooms and nodes are fenced in the newest epoch. */
   fenced: z.array(target),
-  /** Every VM writes, on one of these; an empty list: none writes anywhere. Who is frozen does not write. */
+  /** Every VM writes on one of these. An empty list means that none writes. A frozen VM does not write. */
   run: z.array(target),
-  /** But those that were started here at first, which do not write. */
+  /** The exception: VMs that first started here do not write. */
   down: z._default(z.array(target), []),
-  /** Every VM is the very copy that was started at first: none was ended, moved or started again. */
+  /** No VM was stopped, moved or restarted. */
   sameCopies: z._default(z.boolean(), false),
   /** Whether the witness has its vote; not looked at when absent. */
   witnessVotes: z.optional(z.boolean()),
@@ -94,10 +94,7 @@ const expectation = z.strictObject({
   observing: z.optional(z.array(target)),
 })
 
-/**
- * Real processes play a scenario with its times multiplied by `scale`: the demo's own times are about so much shorter than the defaults. With
- * `watchdogSeconds` where the demo's two are too few.
- */
+/** The demo multiplies a scenario's times by this, because its timings are shorter than the defaults. */
 const USUAL_SCALE = 0.4
 const demo = z.union([
   z.pipe(
@@ -114,7 +111,7 @@ const demo = z.union([
   ),
 ])
 
-/** The one storage mode in which a scenario is played, and why not in the other: `yes, because ...`. */
+/** Restricts a scenario to one storage mode, with the reason: `yes, because ...`. */
 const onlyMode = z.pipe(
   z.string().check(z.regex(/^(?:yes|no), because \S/)),
   z.transform((text) => ({ isOn: text.startsWith('yes'), why: text.replace(/^\w+, because /, '') })),
@@ -140,7 +137,7 @@ const file = z
     drbdUpAfterMs: z._default(moment, 0),
     /** Nodes that DRBD knows by another name, with `volumes`. */
     peerNames: z.optional(z.record(z.string(), z.string())),
-    /** Absent: played in both storage modes. */
+    /** By default, the scenario runs in both storage modes. */
     freezeMode: z.optional(
       z.union([
         onlyMode,
@@ -150,7 +147,7 @@ const file = z
         ),
       ]),
     ),
-    /** Of all programs at first; absent: that of this one. */
+    /** The newest format of all agents at the start. The default is this program's. */
     newestFormat: z.optional(format),
     /** null: no node has a watchdog. */
     watchdogMs: z.optional(z.nullable(duration)),
@@ -211,7 +208,7 @@ export function nodesOf({ rooms }: Pick<ScenarioFile, 'rooms'>, places: readonly
 
 const scenarioFolder = new URL('../../test/scenarios/', import.meta.url)
 
-/** Sorted; none where the folder is not there. */
+/** Sorted. Empty if the folder does not exist. */
 export function scenarioNames(): readonly string[] {
   if (!existsSync(scenarioFolder)) return []
   return readdirSync(scenarioFolder, { withFileTypes: true })

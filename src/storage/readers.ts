@@ -1,10 +1,10 @@
-/** Who reads in quiet times what a fence will need of other storages than DRBD. Pure. */
+/** Chooses the agents that read storage objects in advance of a fence. Pure. */
 import { isHeard } from '../protocol/contact.ts'
 import type { State } from '../protocol/state.ts'
 
 const READERS = 2
 
-/** One of those who would execute the fence of another room. */
+/** The first two agents of each room, which are the likely coordinators. */
 export function isReader(state: State, nowMs: number): boolean {
   const { self, durable, process } = state
   if (!process.isApiReachable || !durable.membership) return false

@@ -2,7 +2,7 @@
 
 export const nowMs = (): number => performance.now()
 
-/** Only to see whether it is set. */
+/** Used only to detect clock steps. */
 export const wallMs = (): number => Date.now()
 
 /** Wall-clock time, for records only. */
@@ -10,5 +10,5 @@ export const isoTime = (): string => new Date().toISOString()
 
 export const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms))
 
-/** When this process's clock read 0, on the host's monotonic clock: times that outlive the process are kept on that one. */
+/** The host's monotonic time at which `nowMs` was 0. Times that outlive the process use the host's clock. */
 export const PROCESS_ZERO_MS = Number(process.hrtime.bigint() / 1000n) / 1000 - performance.now()

@@ -6,7 +6,7 @@ import type { Epoch, NodeId } from '../../protocol/ids.ts'
 import { consentedNodes, type Membership } from '../../protocol/membership.ts'
 import { lostWithRooms } from '../../protocol/rejoin.ts'
 
-/** Why an epoch fences whom it fences; undefined for an epoch that fences nobody. */
+/** The reason of a fence. Undefined if the epoch fences no node. */
 export function fenceReason({ cause }: Membership): string | undefined {
   if (cause.kind === 'fence') return cause.reason
   return cause.kind === 'forced' ? `${cause.by} confirmed ${cause.nodes.join(', ')} dead` : undefined
@@ -49,7 +49,7 @@ export function committedFence(
   }
 }
 
-/** Of nodes that were lost alone, whose pods another program moves (failover.singleNodes). It knows nothing of a room, nor of who went by its own will. */
+/** With `failover.singleNodes: off`, another program moves the pods of a single lost node. Rooms and consenting nodes remain ours. */
 function isLeftToOthers(membership: Membership, epoch: number): boolean {
   const consented = consentedNodes(membership)
   const withRooms = lostWithRooms(membership)

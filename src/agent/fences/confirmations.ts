@@ -1,7 +1,4 @@
-/**
- * Operator confirmations that this agent knows, from the cluster's objects, its control socket or another agent: given to the protocol, and passed on to the
- * other survivors, whose replicas wait for the same proof. Adapter shell.
- */
+/** Passes operator confirmations to the protocol and to the other survivors, whose replicas wait for the same proof. Adapter shell. */
 import type { Confirmations } from '../../evidence/confirmations.ts'
 import type { Configuration } from '../../config/schema.ts'
 import type { FailoverClock } from '../../failover/run/clock.ts'
@@ -24,16 +21,16 @@ export interface PassingOptions {
 }
 
 export interface KnownConfirmations {
-  /** Asked about twice a second. */
+  /** Called several times a second. */
   readonly review: () => void
   readonly onMessage: (from: NodeId, message: Confirmations) => void
 }
 
-/** Packets are lost, and disks: each who knows it says it again while the fence stands. */
+/** Packets and disks can be lost, so confirmations are repeated while the fence lasts. */
 const AGAIN_MS = 5_000
 
 export interface Confirming extends KnownConfirmations {
-  /** Admission policies without which no object is believed; undefined: nobody could say yet. */
+  /** Written confirmations count only if none is missing. Undefined until they have been read. */
   readonly missingPolicies: () => readonly string[] | undefined
 }
 
@@ -43,7 +40,7 @@ interface ConfirmingOptions extends PassingOptions, Omit<WrittenOptions, 'isoTim
   readonly metrics: Metrics
 }
 
-/** Those that are found in the cluster as well. */
+/** Also reads confirmations from the cluster's objects. */
 export function createConfirmations(options: ConfirmingOptions): Confirming {
   const { clock, configuration } = options
   const passing = createPassing(options)

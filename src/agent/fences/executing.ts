@@ -1,4 +1,4 @@
-/** The failovers of this agent: which are under way, which are over, and what each says. Adapter shell. */
+/** Starts and tracks the failovers of this agent. Adapter shell. */
 import type { Configuration } from '../../config/schema.ts'
 import { type Failover, startFailover } from '../../failover/run/failover.ts'
 import type { FenceStatus, OperatorNeed } from '../../failover/fence/fence.ts'
@@ -27,7 +27,7 @@ export interface ExecutingOptions {
   readonly clock: FailoverClock
   readonly state: () => State
   readonly storageFacts: () => StorageFacts | undefined
-  /** When the fence of an epoch was learned here; undefined: before this life of the agent. */
+  /** Undefined if the fence was learned before this agent started. */
   readonly learnedAtMs: (epoch: number) => number | undefined
   readonly signal: AbortSignal
   readonly log: Log
@@ -40,17 +40,16 @@ export interface Executing {
   readonly isTaken: (epoch: number) => boolean
   /** Whether this agent executed it to its end, and has no reason to do so again. */
   readonly isExecuted: (epoch: number) => boolean
-  /** That one is executed again. */
+  /** Allows a finished fence to be executed again. */
   readonly again: (epoch: number) => void
-  /** Each is looked at once more, to its end. */
+  /** Allows all completed fences to be executed again. */
   readonly allAgain: () => void
-  /** What they said of the others is forgotten, too. */
+  /** Also forgets the status of the other fences. */
   readonly stopExcept: (epochs: ReadonlySet<number>) => void
   readonly poke: () => void
   readonly underWay: () => readonly number[]
   /** By epoch. */
   readonly statuses: () => ReadonlyMap<number, FenceStatus>
-  /** What they need an operator for. */
   readonly operatorNeeds: () => readonly OperatorNeed[]
   readonly storages: readonly StorageSystem[]
 }
@@ -131,7 +130,7 @@ function failoverOf(
   onStatus: (status: FenceStatus) => void,
 ): Failover {
   const { configuration, client, clock, state, storageFacts } = options
-  // The permit alone: whoever else coordinates by now does no harm, and a state that is being written for a moment is no reason to hold a call up.
+  // Only the permit is checked. A second coordinator does no harm, and a pending save must not delay a call.
   const guarded = guardedWrites(client, () => hasPermit(state(), clock.nowMs()))
   const answers = storages.map(({ drivers, forFence }) => ({ drivers, ...forFence(committed, guarded, () => failover.poke()) }))
   const ask = <Question extends keyof StorageAnswers>(question: Question, driver: string): StorageAnswers[Question] | undefined =>
@@ -181,7 +180,7 @@ function failoverOf(
   return failover
 }
 
-/** Not of a fence that another life of the agent learned. */
+/** Ignores fences that were learned before this agent started. */
 function observeSince(histogram: Metrics['fenceSeconds'], epoch: number, { learnedAtMs, clock }: ExecutingOptions): void {
   const sinceMs = learnedAtMs(epoch)
   if (sinceMs !== undefined) histogram.observe((clock.nowMs() - sinceMs) / 1000)
@@ -192,7 +191,7 @@ function logProgress(epoch: number, event: FailoverEvent, options: ExecutingOpti
   metrics.failoverEvents.inc({ kind: event.kind })
   const { atMs: _, kind, ...rest } = event
   if (kind === 'vm-running') observeSince(metrics.recoverySeconds, epoch, options)
-  // What a step came to has a line of its own, and a room has thousands of them.
+  // A room has thousands of steps, and their results are logged separately.
   const level = kind === 'step-done' ? 'debug' : 'info'
   log[level]({ fence: fenceId(epoch), event: kind, ...rest }, `fence ${epoch}: ${kind}`)
 }

@@ -4,12 +4,7 @@ import { fenceId } from '../../failover/fence/names.ts'
 import { type UnfenceBackoff, waitsForMs } from '../../failover/brakes/flapping.ts'
 import type { Metrics } from '../../observe/metrics.ts'
 
-/**
- * All zero for an agent that executes nothing: the coordinator alone knows.
- *
- * @param statuses by epoch
- * @param isoTime wall-clock time
- */
+/** Only the coordinator has statuses, so all other agents report zero. */
 export function showFences(metrics: Metrics, statuses: ReadonlyMap<number, FenceStatus>, backoff: UnfenceBackoff, isoTime: string): void {
   let blocked = 0
   let unplaced = 0

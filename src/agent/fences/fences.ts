@@ -31,9 +31,8 @@ export interface FencesOptions {
   readonly storageFacts: () => StorageFacts | undefined
   readonly reported: (node: NodeId) => readonly StorageEntry[] | undefined
   readonly requestUnfence: (nodes: readonly NodeId[], by: string) => void
-  /** Who is to be un-fenced and is off gets power, where the configuration says so. */
+  /** Powers nodes on before their un-fence, if configured. */
   readonly powerOn?: (nodes: readonly NodeId[]) => Promise<void>
-  /** What operators ask for by objects of the cluster. */
   readonly feed: (input: Input) => void
   readonly send: (to: NodeId, message: Confirmations) => void
   readonly log: Log
@@ -41,31 +40,31 @@ export interface FencesOptions {
 }
 
 export interface Fences {
-  /** Starts, stops and pokes what is under way. Asked when the state was written, and now and then: whose turn it is changes with silence, too. */
+  /** Starts, stops and wakes failovers. It is called after each save and periodically, because silence also changes the coordinator. */
   readonly review: () => void
   /** Proofs or replicas changed. */
   readonly poke: () => void
-  /** The state has the membership: its fence is executed at once, and what it un-fences is stopped. */
+  /** Starts the new epoch's fence at once, and stops the failovers that it ends. */
   readonly onLearned: (membership: Membership, before: Membership | undefined, evidence?: FenceEvidence) => void
   readonly confirmations: Omit<Confirming, 'review'>
-  /** This agent has written a request on the Nodes just now: it need not find that by its next look. */
+  /** This agent has just written a request, so handle it without waiting for the next poll. */
   readonly onRequestWritten: () => void
   readonly underWay: () => readonly string[]
   /** What the fences that this agent executes need an operator for. */
   readonly operatorNeeds: () => readonly OperatorNeed[]
   /** What each fenced node waits for before it comes back. */
   readonly returns: () => readonly RecordedReturn[]
-  /** Nodes of which a storage does not say by which address it knows them. Undefined: this agent does not read it. */
+  /** Why a network fence would fail. Undefined if this agent does not read the addresses. */
   readonly unnamedClients: () => readonly string[] | undefined
   /** Whether this agent executes fences. */
   readonly isCoordinator: () => boolean
   readonly stop: () => void
 }
 
-/** Whether this agent is the one that executes fences now. It begins nothing before what it has learned is on its disk. */
+/** Whether this agent is the coordinator now. */
 const coordinates = (state: State, nowMs: number): boolean => coordinator(state, nowMs) === state.self.node && hasPermit(state, nowMs)
 
-/** A node is back, or was about to go and stays after all: that one has the taint of a fence that never came. */
+/** A node was un-fenced, or cancelled its shutdown and has the taint of a fence that never came. */
 const leavesTaints = (now: Membership, before: Membership | undefined): boolean =>
   now.cause.kind === 'no-op' || (before !== undefined && fencedNodes(before).some((node) => memberOf(now, node)?.standing !== 'fenced'))
 
@@ -76,7 +75,7 @@ function proofsNow(membership: Membership, state: State, nowMs: number): string 
     .join()
 }
 
-/** Calls back when somebody answers again who did not. */
+/** Calls back on each change from unreachable to reachable. */
 function createReturnNotice(onReturn: () => void): (isReachable: boolean) => void {
   let wasReachable = true
   return (isReachable) => {
@@ -85,7 +84,7 @@ function createReturnNotice(onReturn: () => void): (isReachable: boolean) => voi
   }
 }
 
-/** Calls back when it is given another text than before. */
+/** Calls back when the text changes. */
 function createChangeNotice(onChange: () => void): (text: string) => void {
   let before = ''
   return (text) => {
@@ -96,7 +95,7 @@ function createChangeNotice(onChange: () => void): (text: string) => void {
 
 const nobody: ReadonlySet<number> = new Set()
 
-/** Epochs of the fences that are executed, whoever does it. */
+/** The epochs of the fences that roomfence executes. */
 function executedIn({ state, configuration }: FencesOptions): ReadonlySet<number> {
   const { membership } = state().durable
   return membership ? fencingEpochs(membership, configuration.failover.singleNodes) : nobody
@@ -108,7 +107,7 @@ export function createFences(options: FencesOptions): Fences {
   const { nowMs, metrics, configuration } = options
   const clock = { nowMs, isoTime: () => new Date().toISOString(), sleep: sleepUnless }
   const stopping = new AbortController()
-  /** Of the fences that were learned in this life of the agent. */
+  /** The fences that were learned since this agent started. */
   const learned = new Map<number, { readonly reason: string; readonly evidence: FenceEvidence | undefined; readonly atMs: number }>()
   const unfencing = createUnfencing({ ...options, clock, signal: stopping.signal })
   const rejoining = createRejoining({ ...options, clock, unfencing, executed: () => executedIn(options), signal: stopping.signal })
@@ -122,7 +121,7 @@ export function createFences(options: FencesOptions): Fences {
   }
   const confirmations = createConfirmations({ ...options, clock, onUnfenceWritten: onRequestWritten, signal: stopping.signal })
 
-  /** It may have been set back in time meanwhile, to before an un-fence or into the middle of a fence: both are looked at once more. */
+  /** The API server may have been rolled back meanwhile, so fences and un-fences are checked again. */
   const noticeApi = createReturnNotice(() => {
     unfencing.expectLeftovers()
     executing.allAgain()
@@ -138,7 +137,7 @@ export function createFences(options: FencesOptions): Fences {
     noticeApi(options.state().process.isApiReachable)
     for (const part of [unfencing, rejoining, confirmations, ...executing.storages]) part.review?.(mine)
     if (!membership) return
-    // What is under way goes on while the state is being written: it would list the whole room anew.
+    // A running failover continues during a save, because a restart would list the whole room again.
     const staysMine = coordinates(options.state(), nowMs())
     const epochs = staysMine ? executedIn(options) : nobody
     executing.stopExcept(epochs)

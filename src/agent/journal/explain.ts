@@ -8,7 +8,7 @@ import type { KeptLog, LogLine } from './kept-log.ts'
 
 export interface Explained {
   readonly fence: OrNull<Fence>
-  /** Why there is no object to show; else empty. */
+  /** Why the Fence could not be read, or empty. */
   readonly problem: string
   readonly events: readonly LogLine[]
 }
@@ -16,7 +16,7 @@ export interface Explained {
 const BEFORE_MS = 60_000
 const AFTER_MS = 10_000
 
-/** What led to it belongs to it as well: vetoes, attempts, and who fell silent. */
+/** Includes the lines that led to the fence: silences, attempts and vetoes. */
 export function linesAbout(name: string, lines: readonly LogLine[]): readonly LogLine[] {
   const learned = lines.find(({ epoch, cause }) => cause !== undefined && fenceId(Number(epoch)) === name)
   const learnedAtMs = Date.parse(learned?.time ?? '')

@@ -1,14 +1,11 @@
-/**
- * The log of this agent on its host's disk, for `roomfence events` and `explain`: a container's log goes with its pod. Nothing waits for it, and what a
- * disk does not take is lost. Adapter.
- */
+/** A copy of the log on the host's disk, which outlives the pod. Writing is best effort and never delays the agent. Adapter. */
 import { promises as disk } from 'node:fs'
 
-/** A failure of power costs what was logged in this time. */
+/** A power loss loses this much of the log. */
 const WRITE_AFTER_MS = 1_000
-/** Of each of the two files: some thousand lines. */
+/** Per file; two are kept. */
 const MOST_BYTES = 512 * 1024
-/** Each step of a failover: the Fence has what came of it. */
+/** The Fence already records the result of each step. */
 const LEFT_OUT = '"event":"step-done"'
 
 export interface LogLine {
@@ -19,9 +16,9 @@ export interface LogLine {
 
 export interface KeptLog {
   readonly add: (line: string) => void
-  /** From the oldest on. */
+  /** Oldest first. */
   readonly read: () => Promise<readonly LogLine[]>
-  /** Before the agent ends: its last lines say why. Never rejects. */
+  /** Flushes before the agent exits. Never rejects. */
   readonly writeNow: () => Promise<void>
 }
 
@@ -64,7 +61,7 @@ export function createKeptLog(stateDirectory: string, writeAfterMs = WRITE_AFTER
   }
 }
 
-/** Lines that a failure of power cut off are left out. */
+/** Skips lines that a power loss truncated. */
 const linesOf = (text: string): readonly LogLine[] =>
   text.split('\n').flatMap((line) => {
     try {

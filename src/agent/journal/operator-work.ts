@@ -1,4 +1,4 @@
-/** Who suspended fencing or put nodes in maintenance, and when: for `roomfence status`. The membership has the fact alone. Pure. */
+/** Records who suspended fencing or started maintenance, and when. The membership does not keep that. Pure. */
 import type { Cause, Membership } from '../../protocol/membership.ts'
 import type { LogLine } from './kept-log.ts'
 
@@ -17,7 +17,7 @@ export interface OperatorWork {
   readonly inForce: (membership: Membership | undefined) => readonly WorkInForce[]
 }
 
-/** @param before what this agent logged in its earlier lives */
+/** @param before the log of this agent's earlier runs */
 export function createOperatorWork(before: readonly LogLine[]): OperatorWork {
   let suspended: Begun | undefined
   const maintained = new Map<string, Begun>()

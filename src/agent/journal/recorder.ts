@@ -1,25 +1,22 @@
-/**
- * Keeps the last minute of what the protocol was given, in memory, and writes it to the host's disk when nodes are fenced: for `roomfence record`.
- * Nothing waits for it, and nothing depends on it. Adapter.
- */
+/** Keeps the protocol's last minute of input in memory, and saves it after a fence for `roomfence record`. It is best effort. Adapter. */
 import { promises as disk } from 'node:fs'
 import { fenceId } from '../../failover/fence/names.ts'
 import { type Membership, newlyFenced } from '../../protocol/membership.ts'
 import type { Input, State } from '../../protocol/state.ts'
 import { type RecordingTitle, recordedVerdictOf, written } from './recording.ts'
 
-/** A new part begins after so long, or so much; two are kept. */
+/** A new part starts at a time or size limit. Two parts are kept. */
 const PART_MS = 30_000
 const MOST_CHARACTERS = 4_000_000
 /** Recordings on disk: the newest. */
 const KEPT = 5
 const ENDING = '.recording'
-/** Characters that one takes which is not written yet, about. */
+/** The estimated size of an input that is not serialized yet. */
 const UNWRITTEN = 500
 /** Lines written in one go: a millisecond's work. */
 const AT_ONCE = 200
 
-/** An input, written or as it was given. */
+/** An input, serialized or not. */
 type Line = string | readonly [atMs: number, input: Input]
 
 interface Part {
@@ -33,7 +30,7 @@ interface Part {
 export interface Recorder {
   readonly onInput: (state: State, input: Input, atMs: number) => void
   readonly onLearned: (membership: Membership, before: Membership | undefined) => void
-  /** @param fence empty: the newest. Rejects where there is none, and names those that are there. */
+  /** An empty name means the newest. If there is none, the error lists the available recordings. */
   readonly read: (fence: string) => Promise<string>
 }
 
@@ -45,7 +42,7 @@ export interface RecorderOptions {
   readonly sleep: (ms: number) => Promise<void>
 }
 
-/** Small, and nearly all that comes. It is written when a fence wants it, which hardly ever happens. */
+/** These inputs are small and very frequent, so they are serialized only after a fence. */
 const isFrequent = (input: Input): boolean =>
   input.kind === 'tick' ||
   input.kind === 'storage' ||
@@ -55,7 +52,7 @@ export function createRecorder({ stateDirectory, version, node, isoTime, sleep }
   let parts: readonly Part[] = []
   const fileOf = (fence: string): string => `${stateDirectory}/${fence}${ENDING}`
 
-  /** From the oldest on. */
+  /** Oldest first. */
   const names = async (): Promise<readonly string[]> =>
     (await disk.readdir(stateDirectory))
       .filter((name) => name.endsWith(ENDING))
@@ -72,7 +69,7 @@ export function createRecorder({ stateDirectory, version, node, isoTime, sleep }
       await disk.writeFile(fileOf(fence), `${texts.join('\n')}\n`, { mode: 0o600 })
       for (const old of (await names()).slice(0, -KEPT)) await disk.rm(fileOf(old), { force: true })
     } catch {
-      // The Fence and the log have what came of it.
+      // The Fence and the log still have the result.
     }
   }
 

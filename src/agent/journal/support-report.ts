@@ -1,4 +1,4 @@
-/** What whoever helps from afar asks for: all that this agent says, in one answer. It holds no key and no token, since nothing of that is in its parts. */
+/** Collects everything that this agent reports, for remote support. None of it contains keys or tokens. */
 import type { KubeClient } from '../../kubernetes/client.ts'
 import { paths } from '../../kubernetes/resources.ts'
 import type { KeptLog } from './kept-log.ts'

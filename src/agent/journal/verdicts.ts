@@ -1,4 +1,4 @@
-/** What spoke for and against a fence, as this agent saw it: for its log, from which `roomfence explain` has it. */
+/** Logs the evidence for and against a fence, for `roomfence explain`. */
 import type { FenceEvidence } from '../../failover/fence/fence.ts'
 import type { Log } from '../../observe/log.ts'
 import type { Epoch, NodeId } from '../../protocol/ids.ts'
@@ -13,7 +13,6 @@ export interface Veto {
 }
 
 export interface Verdicts {
-  /** Of another agent. */
   readonly onMessage: (from: NodeId, message: Message) => void
   readonly onNote: (code: NoteCode, text: string) => void
   /** For the log of a learned epoch and for its Fence; undefined where it fences nobody. */
@@ -56,13 +55,13 @@ export function createVerdicts({ state, heardOnMs, paths, nowMs, isoTime, log }:
       if (code === 'veto') lastVeto = { at: isoTime(), text }
     },
     about: (membership, before) => {
-      // What was vetoed before is settled, one way or the other.
+      // A new epoch makes earlier vetoes irrelevant.
       lastVeto = undefined
       const fenced = before ? newlyFenced(before, membership) : []
       if (fenced.length === 0) return undefined
       const own = state()
       const others = votes.epoch === membership.epoch ? [...votes.from] : []
-      // Who only learned of it did not count the votes.
+      // Only the proposer knows the votes.
       const counted = others.length === 0 ? {} : { votes: [own.self.node, ...others, ...(own.epoch.hasWitnessVote ? ['the witness'] : [])] }
       return { seenBy: own.self.node, ...counted, lastHeard: Object.fromEntries(fenced.map((node) => [node, evidence(node)])) }
     },

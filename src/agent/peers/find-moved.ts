@@ -21,7 +21,7 @@ export interface FindMovedOptions {
 
 const LOOK_EVERY_MS = 10_000
 
-/** @returns what is asked about twice a second */
+/** @returns a function to call several times a second. */
 export function createFindMoved({ client, nowMs, state, isCoordinator, introduce, log }: FindMovedOptions): () => void {
   const isMissed = (node: string): boolean => !isHeard(state(), nodeId(node), nowMs())
   const look = async (): Promise<void> => {
@@ -39,7 +39,7 @@ export function createFindMoved({ client, nowMs, state, isCoordinator, introduce
     const { durable, process } = state()
     if (!process.isApiReachable) return
     if (durable.membership?.members.some(({ node }) => isMissed(node)) !== true) return
-    // One of those with a permit is enough: the next epoch tells the others.
+    // One agent with a permit is enough, because the next epoch informs the others.
     if (hasPermit(state(), nowMs()) && !isCoordinator()) return
     poll.runIfDue()
   }

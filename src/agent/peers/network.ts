@@ -1,4 +1,4 @@
-/** Whom this agent talks to: the members, and strangers who introduced themselves. Adapter shell. */
+/** The peers of this agent: the members, and new nodes that have introduced themselves. Adapter shell. */
 import type { Configuration } from '../../config/schema.ts'
 import type { KeyRing } from '../../evidence/keys.ts'
 import { WANTED_RECEIVE_BUFFER_BYTES } from '../../evidence/sockets.ts'
@@ -22,18 +22,18 @@ export interface NetworkOptions {
 export interface Network {
   readonly transport: Transport
   readonly setMembers: (membership: Membership | undefined) => void
-  /** Nodes that are no members yet, or silent, by what the API server says of them. */
+  /** Adds the addresses that the API server has for new or silent nodes. */
   readonly introduce: (agents: readonly Peer[]) => void
-  /** Two agents run as that node: said again and again. */
+  /** Called repeatedly while two agents run as one node. */
   readonly onCopied: (listener: (node: NodeId, incarnation: Incarnation) => void) => void
-  /** When a packet came that does not count, as its sender has not heard this agent: the one direction works. -Infinity: never. */
+  /** When an unverified packet last arrived, which shows that one direction works. -Infinity if none has. */
   readonly arrivedAtMs: (node: NodeId) => number
   /** When each peer was last heard on each path, by `peer path`. */
   readonly heardOnMs: Map<string, number>
-  /** When a packet with a key that this agent does not have last came; -Infinity: never. */
+  /** When a packet with an unknown key last arrived, or -Infinity. */
   readonly otherKeyAtMs: () => number
   readonly probes: Pick<PeerProbes, 'unansweredSinceMs' | 'clockRates'>
-  /** Asked often: probes the members that are due. */
+  /** Probes the members that are due. */
   readonly probe: () => void
 }
 
@@ -92,7 +92,7 @@ export async function createNetwork({ configuration, node, incarnation, keys, me
       members = membership?.members ?? []
       for (const { node: name, addresses } of members) {
         const former = before.get(name)
-        // Who is still there is heard as well: it may be the node itself, and the other one a copy.
+        // Keep the former address too: it may be the real node, and the new one a copy.
         if (former && !isSameAddresses(former, addresses)) strangers.set(name, former)
       }
       setPeers()
@@ -128,10 +128,7 @@ function movedReporter(metrics: Metrics, log: Log): (from: NodeId, seen: string,
   }
 }
 
-/**
- * An address that is configured here counts more than what a peer states of itself. A member that says where it is has not been verified there yet: it is
- * sent to both places until all agree.
- */
+/** Configured addresses take precedence. A member that announces a new address gets packets at both until the change is agreed. */
 function peersOf(
   members: Membership['members'],
   strangers: ReadonlyMap<NodeId, readonly Address[]>,

@@ -1,12 +1,12 @@
-/** Sends each peer a packet as large as one gets, now and then, and notes what came back: for `roomfence check` alone. Adapter shell. */
+/** Periodically sends each peer a full-size packet, to check the MTU and the clock rate. Adapter shell. */
 import { type ClockRate, clockRate, type ClockSample, clockSample, type Echo } from '../../evidence/probe.ts'
 import type { Peer } from '../../evidence/transport.ts'
 import type { NodeId } from '../../protocol/ids.ts'
 
 const EVERY_MS = 30_000
-/** Between two looks at one clock: the way there and back is a small part of it. */
+/** The interval between two clock samples must be much longer than a round trip. */
 const LEAST_BETWEEN_MS = 20_000
-/** A peer that is not heard on a path is no question of large packets. */
+/** A peer that is silent on a path says nothing about its MTU. */
 const HEARD_WITHIN_MS = 5_000
 
 export interface PeerProbesOptions {
@@ -16,7 +16,6 @@ export interface PeerProbesOptions {
 }
 
 export interface PeerProbes {
-  /** Asked often. */
   readonly review: (peers: readonly Peer[], probe: (to: NodeId) => void) => void
   readonly onEcho: (echo: Echo) => void
   /** By `peer path`: since when none came back. */

@@ -26,7 +26,7 @@ export interface Drill {
   /** From the loss to the fence, and to the first start; null: an operator would have to confirm that the nodes are off. */
   readonly fenceSeconds: number
   readonly startSeconds: OrNull<number>
-  /** In their sequence. */
+  /** In order. */
   readonly moves: readonly { readonly stage: string; readonly workloads: readonly string[] }[]
   readonly blocked: readonly { readonly workload: string; readonly reason: string }[]
   /** Pods that no node would have a place for. */
@@ -41,7 +41,7 @@ export interface DrillOptions {
   readonly signal: AbortSignal
 }
 
-/** Rejects where the room has nothing to lose, and where the API server does not show what runs there. */
+/** Rejects if the room has no running member, or the cluster cannot be read. */
 export async function drill(name: string, options: DrillOptions): Promise<Drill> {
   const { client, known } = options
   const { state, nowMs } = known

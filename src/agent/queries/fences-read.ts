@@ -1,17 +1,17 @@
-/** The Fence objects for whoever watches: the newest first. Adapter shell. */
+/** Reads the Fences for the status page, newest first. Adapter shell. */
 import { cachedFor } from '../../time/poll.ts'
 import { readFences } from '../../failover/fence/fence-object.ts'
 import type { Fence } from '../../failover/fence/fence.ts'
 import type { KubeClient } from '../../kubernetes/client.ts'
 
 export interface FencesRead {
-  /** Those that are over have no workloads: a room may have hundreds of them. */
+  /** Finished older fences omit their workloads, to keep the answer small. */
   readonly fences: readonly Fence[]
-  /** Why these may be old; empty: they are not. */
+  /** Why the list may be stale, or empty. */
   readonly problem: string
 }
 
-/** However many ask: the API server is asked so often, and waited for so long. */
+/** All callers share one read. */
 const EVERY_MS = 2_000
 const LIMIT_MS = 3_000
 

@@ -1,11 +1,11 @@
-/** Which of the rights in deploy/ the agents lack: asked of the API server itself, when somebody runs `roomfence check`. Adapter shell. */
+/** Asks the API server which permissions the agents lack. Adapter shell. */
 import { type RbacRule, rbacRules } from '../../failover/run/rbac.ts'
 import type { KubeClient } from '../../kubernetes/client.ts'
 import { at } from '../../kubernetes/reading.ts'
 
 const REVIEWS = '/apis/authorization.k8s.io/v1/selfsubjectaccessreviews'
 
-/** Undefined: no API server says. */
+/** Undefined if no API server answers. */
 export async function lackingRights(
   client: KubeClient,
   signal: AbortSignal,

@@ -15,7 +15,7 @@ export interface AwayVm {
   readonly name: string
   readonly runsOn: string
   readonly home: string
-  /** Empty: it can go now. */
+  /** Empty if it can migrate now. */
   readonly waitsFor: string
 }
 
@@ -29,7 +29,7 @@ export interface RunningInstance {
   readonly namespace: string
   readonly name: string
   readonly node: string
-  /** Why KubeVirt would not migrate it; empty: it would. */
+  /** Why KubeVirt cannot migrate it, or empty. */
   readonly obstacle: string
 }
 
@@ -41,7 +41,7 @@ export interface HomecomingInput {
   readonly isInSync: (node: string) => boolean
 }
 
-/** The newest fence that moved a VM says where it was at home. Pure. */
+/** A VM's home is the node from which the newest fence moved it. Pure. */
 export function homecoming({ fences, instances, members, isInSync }: HomecomingInput): Homecoming {
   const homes = new Map<string, string>()
   for (const { status } of fences.toSorted((a, b) => b.spec.epoch - a.spec.epoch))
@@ -93,7 +93,7 @@ export async function planReturn(client: KubeClient, state: State, signal: Abort
   ])
   const isInSync = (name: string): boolean => {
     const node = nodeId(name)
-    // Who votes is in sync; its own end says so of a node that does not vote yet.
+    // A voter is in sync. For other nodes, use their own statement.
     const isVoting = membership !== undefined && memberOf(membership, node)?.standing === 'voting'
     return isVoting || contactOf(state, node).statement?.isInSync === true
   }

@@ -1,4 +1,4 @@
-/** What an operator can read of this agent: the data of `roomfence status`, and the gauges. Pure reading. */
+/** The data of `roomfence status`, the readiness and the gauges. */
 import type { TransportStats } from '../../evidence/transport.ts'
 import { droppedLines } from '../../observe/log.ts'
 import type { Metrics } from '../../observe/metrics.ts'
@@ -36,7 +36,6 @@ const waitingStatus = ({ nodes, sinceMs, reason, next }: Waiting, nowMs: number)
 /** As it comes out of the JSON on the control socket. */
 export type AgentStatus = ReturnType<typeof statusOf>
 
-/** What the parts around the protocol say of themselves. */
 interface ShellStatus extends Known {
   readonly conditions: readonly Condition[]
   readonly lastVeto: Veto | undefined
@@ -108,7 +107,7 @@ export function statusOf(state: State, nowMs: number, shell: ShellStatus) {
   }
 }
 
-/** From the first silence on, where nothing is in the way. */
+/** The time from the first silence to the fence, if nothing vetoes it. */
 const fencedAfter = ({ timings }: State) => ({
   room: seconds(fenceWithinMs(timings)),
   node: seconds(timings.detectNodeMs + timings.attemptMs),
@@ -127,14 +126,14 @@ function formatsStatus(state: State, membership: Membership, nowMs: number) {
   }
 }
 
-/** What all go by, what the proofs count with, and whose configuration says otherwise. */
+/** The agreed timings, those that proofs use, and the configurations that differ. */
 const timesStatus = (state: State, membership: Membership, nowMs: number) => ({
   inForce: agreedOf(state.timings),
   proofs: agreedOf(proofTimesOf(state)),
   others: otherTimes(state, membership, nowMs),
 })
 
-/** When one comes that comes by itself: in so many seconds; null: nobody knows, or it is there. */
+/** `readyInSeconds` is set only while a timed proof is pending. */
 function proofStatus(state: State, node: NodeId, nowMs: number) {
   const proof = nodeProof(state, node, nowMs)
   const isDated = !proof.isProved && proof.readyAtMs !== undefined
@@ -162,8 +161,8 @@ const peersStatus = (
     }))
 
 /**
- * Ready is what has nothing to wait for: an update of the agents goes on while a room is fenced, and before genesis. A node that lost its permit is not, or a
- * bad version would pause one node after the other.
+ * A rollout must continue before genesis and while a room is fenced. It must stop at a node without a permit, or a bad version would pause
+ * every node.
  */
 export function readinessOf(state: State, nowMs: number): { readonly isReady: boolean; readonly text: string } {
   const { durable, process, self } = state
@@ -191,7 +190,7 @@ export function updateMetrics(metrics: Metrics, state: State, packets: Transport
   metrics.fencedNodes.set(membership ? fencedNodes(membership).filter((node) => !maintained.has(node)).length : 0)
   metrics.fencingSuspended.set(typeof membership?.fencingPausedBy === 'string' ? 1 : 0)
   metrics.roomsWithoutVote.set(membership ? roomsWithoutVote(membership).length : 0)
-  // One that was taken out for good is in maintenance for ever.
+  // A removed node stays in maintenance for ever, so count only nodes that are heard.
   metrics.nodesInMaintenance.set([...maintained].filter((node) => isHeard(state, node, nowMs)).length)
   metrics.conflict.set(state.epoch.hasConflict ? 1 : 0)
   metrics.invariantBroken.set(state.process.broken ? 1 : 0)
@@ -206,7 +205,7 @@ export function updateMetrics(metrics: Metrics, state: State, packets: Transport
     else metrics.peerSilence.set({ peer: node }, seconds(nowMs - contact.heardAtMs))
     metrics.peerStorageConnected.set({ peer: node }, nowMs - contact.storageAtMs < state.timings.detectMs ? 1 : 0)
   }
-  // The transport and the log count; the metrics follow them.
+  // These counters mirror those of the transport and the log.
   metrics.logLinesDropped.reset()
   metrics.logLinesDropped.inc(droppedLines())
   metrics.packetsSent.reset()
@@ -224,13 +223,13 @@ export function updateMetrics(metrics: Metrics, state: State, packets: Transport
   for (const [room, count] of volumesWithoutReplica(state, storage.volumes)) metrics.volumesWithoutReplica.set({ room }, count)
 }
 
-/** The BMC of a lost node is silent with its room: that is no news. */
+/** The switch of a fenced node is expected to be silent. */
 export function showBmcs({ bmcsUnusable }: Metrics, { durable: { membership } }: State, bmcs: Known['bmcs']): void {
   const fenced = new Set<string>(membership ? fencedNodes(membership) : [])
   bmcsUnusable.set(bmcs.filter(({ node, problem }) => problem !== undefined && !fenced.has(node)).length)
 }
 
-/** Who has no permit cannot tell, and shows nothing: else one node that is cut off would speak for all. */
+/** A node without a permit reports nothing, so that one isolated node cannot raise the alert. */
 export function showRoomLosses(metrics: Metrics, state: State, facts: LossFacts, nowMs: number): void {
   metrics.roomSurvivable.reset()
   if (!hasPermit(state, nowMs)) return

@@ -1,4 +1,4 @@
-/** What of a fence does not go on by itself, and what an operator does about it (docs/failover.md, "The phases of a Fence"). Pure. */
+/** What a failover needs from an operator (docs/failover.md, "The phases of a Fence"). Pure. */
 import type { OperatorNeed, RecordedWorkload } from '../fence/fence.ts'
 import { compareText, fullName } from '../fence/names.ts'
 import type { AgeMs, PlanInput } from './plan-input.ts'
@@ -6,7 +6,7 @@ import type { PodVerdict } from './pod-verdict.ts'
 import { mayRunTwice } from './run-twice.ts'
 import { CANNOT_START } from './vm.ts'
 
-/** Agents report, replicas thaw and controllers answer within this: what still waits then, without a time at which it ends, waits for an operator. */
+/** Agents, replicas and controllers normally respond within this time. A longer wait without a known end needs an operator. */
 const OPERATOR_AFTER_MS = 10_000
 
 export interface Standstill {
@@ -19,12 +19,12 @@ export interface Standstill {
 
 const nobody: OperatorNeed = { waitingFor: '', next: '' }
 
-/** The most urgent: the others are told when that is done. */
+/** Returns only the most urgent need. */
 export function operatorNeed(input: PlanInput, standstill: Standstill, ageMs: AgeMs): OperatorNeed {
   const need = firstNeed(input, standstill, (subject) => ageMs(`operator ${subject}`) >= OPERATOR_AFTER_MS)
   const { operator: recorded } = input.snapshot.recorded
   if (need || recorded.next === '') return need ?? nobody
-  // Whoever takes the fence over has not seen it wait.
+  // An agent that takes the fence over has not observed the earlier wait.
   const known = firstNeed(input, standstill, () => true)
   return known?.next === recorded.next ? known : nobody
 }
@@ -32,7 +32,7 @@ export function operatorNeed(input: PlanInput, standstill: Standstill, ageMs: Ag
 const nodesOf = (verdicts: readonly PodVerdict[]): readonly string[] =>
   [...new Set(verdicts.map(({ pod }) => pod.nodeName))].sort(compareText)
 
-/** Pods are gone, since their storage refuses the node, and nobody detaches it there: what one node alone may have at a time starts nowhere else. */
+/** After a network proof nothing is detached, so a single-node volume cannot start elsewhere. */
 const keepingVolumes = ({ snapshot, config: { closedDrivers = [] } }: PlanInput): readonly string[] =>
   snapshot.volumeAttachments.flatMap(({ persistentVolume, nodeName }) => {
     const volume = snapshot.volumes.get(persistentVolume)

@@ -1,4 +1,4 @@
-/** What is written down of each workload before it is touched: once its pod is gone, the cluster no longer knows that it ever ran. Pure. */
+/** Records each workload before its pod is deleted, because the cluster then forgets that it ran. Pure. */
 import type { PodView, VirtualMachineInstanceView } from '../../kubernetes/resources.ts'
 import { isSettled, type RecordedWorkload, type WorkloadState } from '../fence/fence.ts'
 import { remediationTaints } from '../fence/medik8s.ts'
@@ -17,10 +17,8 @@ interface RecordInput {
 }
 
 /**
- * The workloads recorded before, brought up to date, and those that are new. A fact of before the fence (uid, runStrategy, phase, node) is never
- * written over: after the first step the cluster shows something else.
- *
- * @param clearedNow uids of VM pods that the present plan clears
+ * Updates the recorded workloads and adds new ones. Facts from before the fence (uid, runStrategy, phase, node) are never overwritten.
+ * `clearedNow` has the uids of the VM pods that this plan deletes.
  */
 export function recordWorkloads(
   { snapshot, committed, isoTime }: RecordInput,
@@ -73,8 +71,8 @@ function firstRecord({ pod, vmi, vm, priority, podClass }: ClassifiedPod, isoTim
 }
 
 /**
- * A loser that still reaches the API server kills its workloads before anyone has written them down: the instance has Failed by then, and was running
- * when the fence was chosen. A guest that ended by itself leaves another exit code; one that was being stopped is terminating.
+ * A fenced node that reaches the API server may kill a VM before it is recorded, so its instance is already Failed. A guest that stopped by
+ * itself has another exit code, and one that was being stopped is terminating.
  */
 const isKilledByFence = (vmi: VirtualMachineInstanceView, pod: PodView): boolean =>
   vmi.phase === 'Failed' && pod.wasKilled === true && !vmi.isTerminating && !pod.isTerminating
@@ -130,12 +128,12 @@ function podlessVmis(
 
 const withoutStandIn = ({ replacedBy: _replacedBy, ...workload }: RecordedWorkload): RecordedWorkload => workload
 
-/** None of it is left on the fenced nodes. What was to stay has been moved where somebody else is at work on its node. */
+/** Its pods are gone. If it had to stay and another controller is acting on its node, it counts as moved. */
 function withoutPods(workload: RecordedWorkload, { nodes }: Snapshot): RecordedWorkload {
   if (isSettled(workload.state)) return workload
   const node = nodes.get(workload.node)
   const taints = node?.taints ?? []
-  // Medik8s may delete pods without a taint that evicts. On a node that is back they have ended with their power, or by our own kill.
+  // Medik8s may delete pods without a NoExecute taint. On a node that is back, the power loss or our own kill ended them.
   const [by] = [...evictingTaints(taints), ...(node?.isReady ? [] : remediationTaints(taints))]
   if (by && (workload.state === 'held' || workload.state === 'skipped'))
     return { ...workload, state: 'moved', reason: `others moved it, by the taint ${taintText(by)} on ${workload.node}` }
@@ -145,7 +143,7 @@ function withoutPods(workload: RecordedWorkload, { nodes }: Snapshot): RecordedW
 function bringUpToDate(recorded: RecordedWorkload, verdicts: readonly PodVerdict[], clearedNow: ReadonlySet<string>): RecordedWorkload {
   const isBack = verdicts.some(({ kind }) => kind !== 'stuck' && kind !== 'skipped')
   if (isSettled(recorded.state) && !isBack) return recorded
-  // It had settled after its pods were gone, and they are there again: the API server was set back in time, and all of it happens once more.
+  // Pods of a settled workload reappear after an API server rollback, and its failover starts again.
   const workload: RecordedWorkload = isSettled(recorded.state)
     ? { ...withoutStandIn(recorded), state: 'waiting', newNode: '', startAsked: false }
     : recorded

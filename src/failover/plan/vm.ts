@@ -1,8 +1,6 @@
 /**
- * What a virtual machine of a fenced node needs once its pods are cleared, by runStrategy (docs/failover.md, "Virtual machines"). Pure.
- *
- * Always and RerunOnFailure come back by themselves; Manual and Once do not; a stop is never asked for, and no instance is deleted but a failed one of
- * a Once VM, by policy. Judged by the instance's uid, phase and node, never by printableStatus, which lags and lies.
+ * The next step for a VM whose pods are deleted (docs/failover.md, "Virtual machines"). It never stops a VM, and deletes only the failed
+ * instance of a Once VM. It judges by the instance's uid, phase and node, because printableStatus is unreliable. Pure.
  */
 import type { VirtualMachineInstanceView, VirtualMachineView } from '../../kubernetes/resources.ts'
 import type { RecordedWorkload, WorkloadState } from '../fence/fence.ts'
@@ -13,7 +11,7 @@ export type VmAction =
   | { readonly kind: 'start' }
   /** The failed instance of a Once VM: its VM makes another. */
   | { readonly kind: 'delete-vmi'; readonly uid: string }
-  /** An annotation, so that virt-controller looks at an instance it lost sight of; `count` is how often it was touched before. */
+  /** Writes an annotation that makes virt-controller reconcile the instance. `count` is the number of earlier touches. */
   | { readonly kind: 'touch-vmi'; readonly count: number }
   | { readonly kind: 'skip-backoff' }
 
@@ -24,7 +22,7 @@ export interface VmFollowUp {
   readonly action?: VmAction
   /** It cannot be placed now; it is waited for, and reported. */
   readonly isUnplaced?: boolean
-  /** Of a set's instance: the name of the one that stands in for it. */
+  /** For an instance of a replica set: the name of its replacement. */
   readonly replacedBy?: string
 }
 
@@ -32,7 +30,7 @@ export interface VmSituation {
   readonly record: RecordedWorkload
   readonly vm: VirtualMachineView | undefined
   readonly vmi: VirtualMachineInstanceView | undefined
-  /** Of an instance that belongs to a set: one that the set made since and that stands in for no other. */
+  /** For an instance of a replica set: a new instance that replaces no other. */
   readonly replacement?: VirtualMachineInstanceView | undefined
   readonly fencedNodes: ReadonlySet<string>
   /** How long its pods have been gone, as far as this agent saw. */
@@ -81,7 +79,7 @@ export function followVm(situation: VmSituation, config: FailoverConfig): VmFoll
 type Wait = (reason: string, action?: VmAction) => VmFollowUp
 type Settled = (state: 'stopped' | 'failed', reason: string) => VmFollowUp
 
-/** For as long as it takes: a virt-controller that is away for an hour is back after it, and only then can a Manual VM be started. Late, it is reported. */
+/** Waits without a limit, because a Manual VM can start only when virt-controller is back. A long wait is reported. */
 function waitForController(vmi: VirtualMachineInstanceView, clearedForMs: number, config: FailoverConfig): VmFollowUp {
   const action = touch(vmi, clearedForMs, config)
   return {
@@ -93,12 +91,12 @@ function waitForController(vmi: VirtualMachineInstanceView, clearedForMs: number
   }
 }
 
-/** Where the instance runs, when that is no fenced node. */
+/** The instance's node, unless it is fenced. */
 function survivorOf(vmi: VirtualMachineInstanceView | undefined, fencedNodes: ReadonlySet<string>): string | undefined {
   return vmi === undefined || vmi.phase !== 'Running' || vmi.nodeName === '' || fencedNodes.has(vmi.nodeName) ? undefined : vmi.nodeName
 }
 
-/** Ever more rarely: each touch passes KubeVirt's webhooks, and many instances may wait for a virt-controller that is merely busy. */
+/** Backs off, because each touch passes KubeVirt's webhooks and virt-controller may only be busy. */
 function touch(vmi: VirtualMachineInstanceView, clearedForMs: number, config: FailoverConfig): VmAction | undefined {
   const count = touchesOf(vmi.annotations[TOUCH_ANNOTATION])
   return clearedForMs >= config.touchAfterMs * 2 ** count ? { kind: 'touch-vmi', count } : undefined
@@ -112,7 +110,7 @@ function touchesOf(text: string | undefined): number {
   return Number.isInteger(count) && count > 0 ? Math.min(count, 20) : 1
 }
 
-/** An instance that no VirtualMachine made: a set makes another under another name, and nothing does it for one that stands alone. */
+/** An instance without a VirtualMachine is replaced only if it belongs to a replica set. */
 function followLoneInstance(
   { record, vmi, replacement, fencedNodes, clearedForMs }: VmSituation,
   wait: Wait,
@@ -142,7 +140,7 @@ function followNewInstance(vmi: VirtualMachineInstanceView, vm: VirtualMachineVi
   return wait(`its new instance is ${vmi.phase === '' ? 'Pending' : vmi.phase}`)
 }
 
-/** No instance, or the old one Failed: who makes the next one? */
+/** The VM has no instance, or only the old Failed one. */
 function startAgain(
   { record, vmi, clearedForMs }: VmSituation,
   vm: VirtualMachineView,
@@ -154,7 +152,7 @@ function startAgain(
     const backoff = vm.startFailure
     if (backoff === undefined) return wait('virt-controller makes its new instance')
     if (backoff.vmiUid !== record.uid) return wait(`start back-off until ${backoff.retryAfter}, after ${backoff.count} starts that failed`)
-    // One failure, and it was the instance that the fence cleared: the VM is not at fault, so it need not wait.
+    // The only failure was caused by the fence, so the back-off can be skipped.
     const reason = `start back-off until ${backoff.retryAfter}, because it was starting when its node was fenced`
     return wait(reason, config.skipStartBackoff && backoff.count <= 1 ? { kind: 'skip-backoff' } : undefined)
   }

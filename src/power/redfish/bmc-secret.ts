@@ -1,10 +1,10 @@
-/** The mounted Secret with which BMCs are asked. Read for each request, so that what is replaced is used at once. Adapter. */
+/** The mounted BMC credentials. They are read for each request, so changes apply at once. Adapter. */
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Tls } from '../../http/connections.ts'
 
 export interface BmcSecret {
-  /** @throws the system's error where nothing is there for the node. */
+  /** Throws if the node has no credentials. */
   readonly credentials: (node: string) => { readonly username: string; readonly password: string }
   readonly tls: () => Tls
 }

@@ -1,4 +1,4 @@
-/** Which machine of which BMC is which node: found in quiet times, and kept on this node's disk for the time in which nobody can be asked. Adapter shell. */
+/** Stores which BMC system belongs to which node, so that a fence needs no API server. Adapter shell. */
 import { join } from 'node:path'
 import { openDurableStore } from '../../disk/durable-store.ts'
 import type { Log } from '../../observe/log.ts'
@@ -7,7 +7,7 @@ import { fieldsOf, textField } from '../../disk/fields.ts'
 
 export interface Binding extends Machine {
   readonly node: string
-  /** Of the BMC as it is configured: another one must be bound anew. */
+  /** A changed address invalidates the binding. */
   readonly url: string
   readonly path: string
 }

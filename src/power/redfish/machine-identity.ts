@@ -1,11 +1,11 @@
-/** Which machine a BMC stands in: by what the machine says of itself, never by a place in a list. Pure. */
+/** Matches a BMC's systems to nodes by UUID or serial number, never by position. Pure. */
 
 /** What is known of a node: from its Node object, and from the configuration. */
 export interface NodeMachine {
   readonly node: string
   /** `status.nodeInfo.systemUUID`; empty: unknown. */
   readonly systemUuid: string
-  /** Configured where the UUID identifies none. */
+  /** Configured if the UUID is not unique. */
   readonly serial?: string | undefined
 }
 
@@ -19,7 +19,7 @@ const HEX = /^[0-9a-f]{32}$/
 /** Firmware that was never given a UUID. */
 const NO_UUID = /^(?:0+|f+)$/
 
-/** Undefined: it identifies nobody. */
+/** Undefined for a placeholder UUID. */
 function digitsOf(uuid: string): string | undefined {
   const digits = uuid.toLowerCase().replaceAll('-', '')
   return HEX.test(digits) && !NO_UUID.test(digits) ? digits : undefined
@@ -50,6 +50,6 @@ export function unknowable(node: NodeMachine, all: readonly NodeMachine[]): stri
 export const isMachineOf = (node: NodeMachine, { uuid, serial }: Machine): boolean =>
   node.serial === undefined ? isSameUuid(node.systemUuid, uuid) : serial !== '' && serial === node.serial
 
-/** Whose machine it is by its UUID, where a serial number that somebody typed says something else: it must not be switched off for either. */
+/** The node whose UUID matches although the configured serial number names another. Such a machine is never powered off. */
 export const otherOwner = (node: NodeMachine, { uuid }: Machine, all: readonly NodeMachine[]): string | undefined =>
   isSameUuid(node.systemUuid, uuid) ? undefined : all.find((other) => other.node !== node.node && isSameUuid(other.systemUuid, uuid))?.node

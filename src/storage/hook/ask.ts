@@ -8,7 +8,7 @@ import { parseAnswer, type StorageQuestion, unknownData } from './exchange.ts'
 
 export interface HookLimits {
   readonly timeoutMs: number
-  /** Of the authority for its certificate; the system's where it is not given. */
+  /** By default, the system's authorities are used. */
   readonly caFile?: string | undefined
 }
 
@@ -40,7 +40,7 @@ async function run(program: string, question: string, { timeoutMs }: HookLimits)
   return stdout
 }
 
-/** Never rejects: no answer is an answer that says nothing. */
+/** Never rejects: a failure gives `unknown`. */
 export const askHookWithin =
   (limits: HookLimits): AskHook =>
   async (hook, question) => {
@@ -50,7 +50,7 @@ export const askHookWithin =
     } catch (error) {
       const isLate = error instanceof Error && error.name === 'AbortError'
       if (isLate) return unknownData(`no answer within ${limits.timeoutMs} ms`)
-      // What went wrong with a program names its arguments, and the question is one.
+      // The error contains the arguments. Remove the long question.
       return unknownData((error instanceof Error ? error.message : String(error)).replace(` ${body}`, ''))
     }
   }

@@ -6,9 +6,7 @@ export const EXCHANGE = 'roomfence.io/storage-hook/v1'
 
 export const questionSchema = z.strictObject({
   version: z.literal(EXCHANGE),
-  /** Of the CSI driver. */
   driver: z.string(),
-  /** Of the volume, as the driver knows it. */
   handle: z.string(),
   /** `spec.csi.volumeAttributes` of its PersistentVolume. */
   attributes: z.record(z.string(), z.string()),
@@ -26,7 +24,7 @@ export const answerSchema = z.looseObject({
 
 export const unknownData = (reason: string): DataAnswer => ({ data: 'unknown', reason })
 
-/** What is no whole answer says nothing. */
+/** An incomplete or invalid answer gives `unknown`. */
 export function parseAnswer(text: string): DataAnswer {
   let value: unknown
   try {

@@ -1,4 +1,4 @@
-/** What every storage hook must get right, tried on a real one: the kit for whoever writes it. */
+/** The conformance test for storage hooks. */
 import type { DataAnswer } from '../../plugins/plugin.ts'
 import type { AskHook } from './ask.ts'
 import { EXCHANGE, type StorageQuestion } from './exchange.ts'
@@ -11,7 +11,7 @@ export interface HookTrial {
 
 const shown = ({ data, reason }: DataAnswer): string => `${data}: ${reason}`
 
-/** With a volume that exists, and that is in use or was. */
+/** Needs a volume that exists and has been used. */
 export async function tryHook(
   hook: string,
   volume: Pick<StorageQuestion, 'driver' | 'handle'>,

@@ -1,4 +1,4 @@
-/** Attributes of the volumes of other drivers than DRBD's, for their storage hooks: one list for all that are asked about at once. Adapter shell. */
+/** Reads the volume attributes for storage hooks. Concurrent questions share one list. Adapter shell. */
 import { cachedFor } from '../../time/poll.ts'
 import type { VolumeName } from '../../failover/fence/proofs.ts'
 import type { KubeClient } from '../../kubernetes/client.ts'

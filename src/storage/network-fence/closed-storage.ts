@@ -1,6 +1,6 @@
 /**
- * Closes the storage of some CSI drivers to fenced nodes, by a NetworkFence of CSI-Addons for each, and says which are closed. The drivers name the addresses
- * of nodes in quiet times: their objects go soon after the node. Adapter shell.
+ * Blocks fenced nodes at their storage with NetworkFences of CSI-Addons. Addresses are read in advance, because their objects are deleted
+ * soon after a node fails. Adapter shell.
  */
 import type { Plugin } from '../../plugins/plugin.ts'
 import { createPoll } from '../../time/poll.ts'
@@ -46,15 +46,15 @@ export interface ClosedStorageOptions {
   readonly signal: AbortSignal
 }
 
-/** Whether the storage of a driver refuses a node of the fence. Who asks has it closed. */
+/** Whether the driver's storage blocks the node. The first call starts the blocking. */
 export type IsClosed = (node: NodeId, driver: string) => YesOrNo<'isProved'>
 
 export interface ClosedStorage {
-  /** Asked often. @param isMine this agent executes fences */
+  /** @param isMine whether this agent is the coordinator */
   readonly review: (isMine: boolean) => void
-  /** @param client writes only while this agent may */
+  /** @param client writes only while this agent has a permit */
   readonly forFence: (committed: CommittedFence, client: KubeClient, onChange: () => void) => IsClosed
-  /** Whose volumes will wait for the node's own proof, and why: drivers, and nodes of the others. Undefined: this agent does not read it. */
+  /** Why some nodes could not be blocked. Undefined if this agent does not read the addresses. */
   readonly unnamed: () => readonly string[] | undefined
 }
 
@@ -147,7 +147,7 @@ interface Wanted {
   answer: Answer
 }
 
-/** One look for all that is asked about: a list, and what is missing is made. */
+/** Serves all questions with one list, and creates the missing objects. */
 function createClosing(closing: Closing): IsClosed {
   const { clock, committed, onChange, signal, state } = closing
   const wanted = new Map<string, Wanted>()
@@ -173,7 +173,7 @@ function createClosing(closing: Closing): IsClosed {
     const isChanged = closed().length !== before
     if (isChanged) onChange()
     againMs = isChanged ? FIRST_AGAIN_MS : Math.min(LONGEST_AGAIN_MS, 2 * againMs)
-    // Nothing tells when a driver has answered.
+    // NetworkFences are polled, not watched.
     await clock.sleep(closed().length === wanted.size ? LONGEST_AGAIN_MS : againMs, signal)
     isUnderWay = false
     if (closed().length < wanted.size) onChange()
@@ -193,13 +193,13 @@ async function answersTo(
   readElsewhere: () => Promise<ReadonlyMap<string, string>>,
 ): Promise<readonly Answer[]> {
   const { client, committed, readClients } = closing
-  // What was closed stays so while nobody can look.
+  // A confirmed block still counts while it cannot be read.
   const unanswered = ({ answer }: Wanted, error: unknown): Answer => (answer.isProved ? answer : { isProved: false, reason: textOf(error) })
   try {
     const elsewhere = await readElsewhere()
     const { items } = await client.list(NETWORK_FENCES, { project: networkFenceOf })
     const ownOf = ({ node, driver }: Wanted): NetworkFence | undefined => latestNamed(items, networkFenceName(committed, node, driver))
-    // What the drivers say now is newer than what was copied, as long as they say it.
+    // Prefer the current addresses to the cached ones, if they still exist.
     if (!wanted.every(ownOf)) await readClients()
     const answers: Answer[] = []
     for (const one of wanted) {
@@ -227,7 +227,7 @@ async function answerTo(one: Wanted, own: NetworkFence | undefined, all: readonl
 
 const textOf = (error: unknown): string => (isKubeError(error) ? refusalReason(error) : String(error))
 
-/** Whoever closed it now would take the storage from a node that is back. */
+/** Blocking it now would cut off a node that is back in service. */
 function whyNotFenced({ node }: Wanted, { committed, state }: Closing): string | undefined {
   const { membership } = state().durable
   const member = membership && memberOf(membership, node)

@@ -1,7 +1,4 @@
-/**
- * Storage that is closed to a fenced node stays so until the un-fence. Others open it by a NetworkFence of their own, as Rook did until 1.15: that is noticed, and the
- * storage is closed again, also when the fence is long over. Adapter shell.
- */
+/** Restores a block that a foreign NetworkFence has lifted, as Rook up to 1.15 does. This continues until the un-fence. Adapter shell. */
 import { createPoll } from '../../time/poll.ts'
 import {
   closingAgain,
@@ -21,7 +18,7 @@ import { fencedNodes, memberOf, type Membership } from '../../protocol/membershi
 import { nodeId } from '../../protocol/ids.ts'
 
 export interface KeptClosedOptions {
-  /** Writes only while this agent may. */
+  /** Writes only while this agent has a permit. */
   readonly client: KubeClient
   readonly clock: FailoverClock
   readonly log: Log
@@ -30,7 +27,7 @@ export interface KeptClosedOptions {
 
 const EVERY_MS = 5_000
 
-/** @returns what is asked often, by the agent that executes fences */
+/** @returns a function that the coordinator calls several times a second. */
 export function createKeptClosed(options: KeptClosedOptions): (membership: Membership) => void {
   const { clock, log } = options
   const poll = createPoll(keepClosed, {
@@ -55,7 +52,7 @@ async function keepClosed(membership: Membership, { client, log, signal }: KeptC
   for (const fence of latestOfOurs(all).filter((one) => isOfNow(one, membership))) {
     const uids = newBeside(fence, all)
     if (uids.length > 0) await client.patchMerge(`${NETWORK_FENCES}/${fence.name}`, withBeside(fence, uids), { signal })
-    // Whoever still opens it would do so again after us.
+    // An object that is still unblocking the address would undo the new block.
     if (!isUndone({ beside: [...fence.beside, ...uids] }, all) || whyNotYet(fence.cidrs, all) !== undefined) continue
     const node = fence.ofNode?.node
     log.warn({ node, networkFence: fence.name }, `somebody may have opened the storage to ${node}, which is fenced: it is closed again`)
