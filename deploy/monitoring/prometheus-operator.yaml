@@ -42,43 +42,43 @@ spec:
           annotations:
             runbook_url: docs/runbook.md#roomfenceoperatorneeded
             summary: 'workloads are down until an operator acts'
-            description: '{{ $labels.next }}. This does not go on by itself; `roomfence status` says what it waits for.'
+            description: '{{ $labels.next }}. `roomfence status` gives the reason.'
         - alert: RoomfenceNodesFenced
           expr: max by (cluster) (roomfence_fenced_nodes) > 0
           labels: { severity: critical }
           annotations:
             runbook_url: docs/runbook.md#roomfencenodesfenced
             summary: '{{ $value }} nodes are fenced'
-            description: 'Their workloads start elsewhere. See `kubectl get fences`; when the nodes are well again, run `roomfence unfence --node NODE --by NAME`.'
+            description: 'A majority has fenced lost nodes, and their workloads restart elsewhere. `roomfence explain FENCE` says why. Do: wait. When the nodes are repaired, un-fence them with `roomfence unfence --node NODE --by NAME`.'
         - alert: RoomfenceConflict
           expr: max by (cluster) (roomfence_conflict) > 0
           labels: { severity: critical }
           annotations:
             runbook_url: docs/runbook.md#roomfenceconflict
             summary: two memberships of one epoch exist
-            description: 'Nodes that saw both contain themselves until an operator picks one. See docs/operations.md, "Two memberships".'
+            description: 'Two memberships of one epoch exist. Volumes may have been written in both rooms. Do: see "Two memberships" in the runbook.'
         - alert: RoomfenceInvariantBroken
           expr: roomfence_invariant_broken > 0
           labels: { severity: critical }
           annotations:
             runbook_url: docs/runbook.md#roomfenceinvariantbroken
-            summary: 'the agent on {{ $labels.agent_node }} found an error of its own and keeps its node paused'
-            description: 'It votes for nothing and runs nothing until it is restarted. Save its log first: the line says which invariant broke. Please report it. Then delete its pod.'
+            summary: 'the agent on {{ $labels.agent_node }} found an internal error and keeps its node paused'
+            description: 'The agent found an internal error. Its node is paused and does not vote. Do: save the output of `roomfence report` there for a bug report. Then delete the agent''s pod.'
         - alert: RoomfenceNotUnderstood
           expr: roomfence_not_understood > 0
           labels: { severity: critical }
           annotations:
             runbook_url: docs/runbook.md#roomfencenotunderstood
             summary: 'the version of roomfence on {{ $labels.agent_node }} is too old for this cluster'
-            description: 'Nothing runs on its node, and it does not vote. Install the version of the other nodes there; `roomfence status` says which format is in use.'
+            description: 'This agent is too old for the cluster. Its node runs nothing and does not vote. Do: install the version of the other nodes.'
         - alert: RoomfenceOtherTimes
           expr: max by (cluster, peer, time) (roomfence_other_times) > 0
           for: 30m
           labels: { severity: warning }
           annotations:
             runbook_url: docs/runbook.md#roomfenceothertimes
-            summary: 'the configuration of {{ $labels.peer }} says another {{ $labels.time }} than all go by'
-            description: 'It is so for half an hour. A time changes when all configurations say the same: see `roomfence check`, and restart the agents that have not read theirs.'
+            summary: 'the configuration of {{ $labels.peer }} differs from the agreed {{ $labels.time }}'
+            description: 'A node''s configuration differs from the agreed timings. A change applies only when all nodes have it. Do: restart the agents that `roomfence check` names.'
         - alert: RoomfenceFencingSuspended
           expr: max by (cluster) (roomfence_fencing_suspended) > 0
           for: 1h
@@ -86,7 +86,7 @@ spec:
           annotations:
             runbook_url: docs/runbook.md#roomfencefencingsuspended
             summary: all fencing is suspended by an operator, for an hour or more
-            description: 'A room that is lost now stays lost. roomfence resume --by NAME, on any node; `roomfence status` says who suspended it.'
+            description: 'Fencing has been suspended for an hour. A lost room would not fail over. Do: when the work is done, run `roomfence resume --by NAME`.'
         - alert: RoomfenceMaintenance
           expr: max by (cluster) (roomfence_nodes_in_maintenance) > 0
           for: 8h
@@ -94,15 +94,15 @@ spec:
           annotations:
             runbook_url: docs/runbook.md#roomfencemaintenance
             summary: '{{ $value }} nodes are in maintenance for eight hours or more'
-            description: 'They have no vote and are not fenced when they die. When the work is done: roomfence end-maintenance --node NAME --by NAME, on any node.'
+            description: 'Nodes have been in maintenance for eight hours. Do: when the work is done, run `roomfence end-maintenance --node NODE --by NAME`.'
         - alert: RoomfenceRoomNotSurvivable
           expr: min by (cluster, room) (roomfence_room_survivable) == 0
           for: 30m
           labels: { severity: warning }
           annotations:
             runbook_url: docs/runbook.md#roomfenceroomnotsurvivable
-            summary: 'if {{ $labels.room }} were lost now, the cluster would not get on by itself'
-            description: 'It is so for half an hour. `roomfence status` on a node says why, and what to do about it, in its first lines.'
+            summary: 'if {{ $labels.room }} were lost now, the cluster would need an operator'
+            description: 'For half an hour, the loss of this room would have needed an operator. Do: follow the first lines of `roomfence status`. During a resync, wait.'
         - alert: RoomfenceVolumesWithoutReplica
           # A room that is back gets its replicas anew for some time.
           expr: sum by (cluster, room) (roomfence_storage_volumes_without_replica) > 0
@@ -111,7 +111,7 @@ spec:
           annotations:
             runbook_url: docs/runbook.md#roomfencevolumeswithoutreplica
             summary: '{{ $value }} volumes have no current replica in {{ $labels.room }}'
-            description: 'It is so for an hour: if the other room is lost now, they are gone with it. `roomfence status` on the nodes that write them names them.'
+            description: 'For an hour, some volumes have had no current replica in this room. Losing the other room would lose their newest data. Do: run `drbdsetup status` on the writing nodes. Wait for the resync, connect the replica, or create one.'
         - alert: RoomfenceRoomWithoutVote
           expr: max by (cluster) (roomfence_rooms_without_vote) > 0
           for: 30m
@@ -119,7 +119,7 @@ spec:
           annotations:
             runbook_url: docs/runbook.md#roomfenceroomwithoutvote
             summary: a room runs without a vote for half an hour or more
-            description: 'Too few of its nodes are back and in sync. The loss of the other room would need an operator. `roomfence status` says who is missing, and what to do.'
+            description: 'Too few nodes of a room are back and in sync, or its datastore instance is behind. Do: start the missing nodes and wait for the resync. If DRBD says `StandAlone`, see "A split brain" in the runbook.'
         - alert: RoomfencePermitLost
           # The quarantine after an un-fence takes 42 s.
           expr: |-
@@ -131,14 +131,14 @@ spec:
           annotations:
             runbook_url: docs/runbook.md#roomfencepermitlost
             summary: '{{ $labels.agent_node }} has no permit, and is not fenced: its workloads are paused'
-            description: 'No majority acknowledges it. Look at its links and at the witness; `roomfence status` in its pod says who answers.'
+            description: 'An unfenced node has had no majority for two minutes, so its workloads are paused. Do: run `roomfence status` there, and repair the links that it names. The workloads resume automatically.'
         - alert: RoomfenceHeartbeatsDropped
           expr: increase(roomfence_packets_dropped_total[5m]) > 0
           labels: { severity: warning }
           annotations:
             runbook_url: docs/runbook.md#roomfenceheartbeatsdropped
-            summary: '{{ $labels.agent_node }} did not take {{ $value }} heartbeats in time'
-            description: 'Its agent gets too little processor time, or somebody floods its heartbeat port. On the node: sysctl net.core.rmem_max (4194304 is wanted). docs/install.md has a firewall for that port.'
+            summary: '{{ $labels.agent_node }} dropped {{ $value }} heartbeats'
+            description: 'The kernel dropped heartbeats. If this continues, fences are delayed. Do: check the load, run `sysctl -w net.core.rmem_max=4194304`, and set up the firewall.'
         - alert: RoomfencePacketsUnsent
           expr: increase(roomfence_packets_unsent_total[5m]) > 10
           for: 5m
@@ -146,7 +146,7 @@ spec:
           annotations:
             runbook_url: docs/runbook.md#roomfencepacketsunsent
             summary: '{{ $labels.agent_node }} cannot send to its peers: {{ $labels.reason }}'
-            description: 'no-address: a name of a heartbeat path is not found by the node’s DNS. system: no route, or another family of addresses than the path listens for.'
+            description: 'The agent cannot send on a heartbeat path. A node without any path is fenced. Do: for `no-address`, check DNS or set `peerAddresses`. For `system`, check routes and address families.'
         - alert: RoomfencePeerMoved
           expr: roomfence_peer_at_other_address > 0
           for: 1m
@@ -154,14 +154,14 @@ spec:
           annotations:
             runbook_url: docs/runbook.md#roomfencepeermoved
             summary: '{{ $labels.peer }} sends from {{ $labels.seen }}, but is known at {{ $labels.known }}'
-            description: 'It gets no answers, so it is fenced or cannot come back. Give it its address back, or name the new one in peerAddresses of all agents.'
+            description: 'A node sends from an unknown address and gets no answers. Do: restore its address, or add the new one to `peerAddresses` on all agents.'
         - alert: RoomfenceWitnessCertificateEnds
           expr: roomfence_witness_certificate_remaining_seconds < 14 * 86400
           labels: { severity: warning }
           annotations:
             runbook_url: docs/runbook.md#roomfencewitnesscertificateends
-            summary: 'the certificate of the witness ends in {{ $value | humanizeDuration }}'
-            description: 'After that no agent believes it, and it loses its vote. Replace the files; the witness reads them again by itself.'
+            summary: 'the certificate of the witness expires in {{ $value | humanizeDuration }}'
+            description: 'The witness''s certificate expires within 14 days. The witness would then lose its vote. Do: replace `tls.crt` and `tls.key`; no restart is needed. Also put a self-signed certificate into the Secret `roomfence-witness-client` as `ca.crt`.'
         - alert: RoomfenceContainmentNotVerified
           expr: roomfence_containment{level=~"pause|kill"} == 1 and on (cluster, job, instance) roomfence_containment_verified == 0
           for: 1m
@@ -169,7 +169,7 @@ spec:
           annotations:
             runbook_url: docs/runbook.md#roomfencecontainmentnotverified
             summary: '{{ $labels.agent_node }} could not verify its {{ $labels.level }}, and was not reset'
-            description: 'What ran there may go on writing. Switch the node off. Its log names the pods.'
+            description: 'A node could not verify a pause or kill, and was not reset. Its workloads may run twice. Do: power the node off. Later, use `roomfence check` to see why it was not reset.'
         - alert: RoomfenceContainmentBlind
           expr: roomfence_containment_blind == 1
           for: 1m
@@ -177,7 +177,7 @@ spec:
           annotations:
             runbook_url: docs/runbook.md#roomfencecontainmentblind
             summary: 'the agent on {{ $labels.agent_node }} does not see the pods of its node'
-            description: 'It can verify no pause and no kill: without a permit its node is reset. Its log and `roomfence status` say which setting is wrong.'
+            description: 'The agent cannot see the pods of its node, so it cannot pause or kill them. Do: correct the kubelet directory and the cgroups (distributions), and restart the agent.'
         - alert: RoomfenceWorkloadsBlocked
           expr: max by (cluster) (roomfence_blocked_workloads) > 0
           for: 1m
@@ -185,29 +185,29 @@ spec:
           annotations:
             runbook_url: docs/runbook.md#roomfenceworkloadsblocked
             summary: '{{ $value }} workloads are blocked by a failover'
-            description: 'The reasons are in status.workloads of the Fence object.'
+            description: 'The failover keeps some workloads down. Do: read the reasons in `status.workloads` of the Fence, and see "A workload is blocked" in the runbook.'
         - alert: RoomfenceWorkloadsUnplaced
           expr: max by (cluster) (roomfence_unplaced_workloads) > 0
           for: 1m
           labels: { severity: critical }
           annotations:
             runbook_url: docs/runbook.md#roomfenceworkloadsunplaced
-            summary: 'no node takes {{ $value }} pods after a fence'
-            description: 'The scheduler says why: status.unplaced of the Fence object (kubectl get fences). Make room, or add nodes.'
+            summary: '{{ $value }} pods cannot be scheduled after a fence'
+            description: 'No node accepts some replacement pods. `status.unplaced` of the Fence has the scheduler''s reason. Do: add nodes, or stop less important workloads.'
         - alert: RoomfenceVolumesStillAttached
           expr: max by (cluster, blocks) (roomfence_volume_attachments_late) > 0
           labels: { severity: warning }
           annotations:
             runbook_url: docs/runbook.md#roomfencevolumesstillattached
             summary: '{{ $value }} volumes are still attached to fenced nodes past their deadline'
-            description: 'With blocks="true" their pods cannot start elsewhere. See status.volumeAttachments of the Fence object, the attach-detach controller and the CSI attacher.'
+            description: 'A volume is still attached to a fenced node after a minute. With `blocks="true"`, its new pod is waiting. Do: read the logs of the attach-detach controller and the CSI attacher. Never delete a VolumeAttachment before its node has a proof.'
         - alert: RoomfenceFlapping
           expr: max by (cluster) (roomfence_unfence_backoff_seconds) > 0
           labels: { severity: warning }
           annotations:
             runbook_url: docs/runbook.md#roomfenceflapping
             summary: 'nodes were fenced again soon after they were un-fenced; their un-fence waits for {{ $value | humanizeDuration }}'
-            description: 'Find out why: link, power, overload. The Fence object says from when on an un-fence is accepted (status.flapping); roomfence unfence --force overrides it.'
+            description: 'Nodes were fenced again soon after an un-fence, so the next un-fence is delayed. Do: find the silent path with `roomfence explain FENCE`, and check links, power and load.'
         - alert: RoomfenceCapacityMissing
           expr: max by (cluster, room) (roomfence_capacity_unplaced_pods) > 0
           for: 15m
@@ -215,7 +215,7 @@ spec:
           annotations:
             runbook_url: docs/runbook.md#roomfencecapacitymissing
             summary: '{{ $value }} pods would find no node if {{ $labels.room }} were lost'
-            description: 'By their requests, against what is free on the other nodes. The log of the coordinator names the first of them. Add nodes, or lower requests.'
+            description: 'Some pods would find no node if this room were lost. `roomfence drill ROOM` lists them. Do: add nodes, or lower the requests.'
         - alert: RoomfenceNodeUnguarded
           expr: max by (cluster, node) (label_replace(roomfence_node_unguarded, "node", "$1", "exported_node", "(.+)")) == 1
           for: 10m
@@ -223,7 +223,7 @@ spec:
           annotations:
             runbook_url: docs/runbook.md#roomfencenodeunguarded
             summary: '{{ $labels.node }} runs VMs or databases, and nobody would fence it'
-            description: 'It is no member: its room label is missing, or its agent does not run. Its workloads would never start elsewhere. Give it its room label.'
+            description: 'A node runs VMs or StatefulSets but is not a member, so it would never be fenced. Do: give it a room label. Its agent then starts and joins.'
         - alert: RoomfenceNoCoordinator
           expr: sum by (cluster) (roomfence_coordinator) == 0 and max by (cluster) (roomfence_epoch) >= 0
           for: 1m
@@ -231,7 +231,7 @@ spec:
           annotations:
             runbook_url: docs/runbook.md#roomfencenocoordinator
             summary: no agent executes fences
-            description: 'No agent with a permit knows itself to be the first. Look at permits and at epochs by node.'
+            description: 'No agent with a permit can execute fences, so nothing restarts. Do: restore the nodes, the links or the witness. See "Everything is paused" in the runbook.'
         - alert: RoomfenceAgentsGone
           expr: |-
             absent(roomfence_epoch)
@@ -241,7 +241,7 @@ spec:
           annotations:
             runbook_url: docs/runbook.md#roomfenceagentsgone
             summary: no agent is scraped
-            description: 'Nobody fences. See `kubectl -n roomfence get pods -o wide`.'
+            description: 'Prometheus has scraped no agent for two minutes. Do: run `kubectl -n roomfence get pods -o wide`. If the agents run, check the scraping of port 9810.'
         - alert: RoomfenceNoWatchdog
           expr: roomfence_watchdog_armed == 0 and on (cluster, job, instance) roomfence_epoch >= 0
           for: 5m
@@ -249,7 +249,7 @@ spec:
           annotations:
             runbook_url: docs/runbook.md#roomfencenowatchdog
             summary: '{{ $labels.agent_node }} has no armed watchdog'
-            description: 'Its fence would wait for another proof than `timed`. Is the driver loaded (softdog, iTCO_wdt), and does systemd or another program hold the device?'
+            description: 'The agent has had no watchdog for five minutes. A fence of this node would need another proof. Do: load a driver (`modprobe softdog soft_margin=5`), and stop other users of the device, such as systemd''s `RuntimeWatchdogSec`.'
         - alert: RoomfenceBmcUnusable
           # A room that loses its power takes its BMCs with it, and is fenced.
           expr: max by (cluster, agent_room) (roomfence_bmcs_unusable) > 0
@@ -258,14 +258,14 @@ spec:
           annotations:
             runbook_url: docs/runbook.md#roomfencebmcunusable
             summary: '{{ $value }} BMCs cannot be used from {{ $labels.agent_room }}'
-            description: 'A fence of their nodes waits for another proof. `roomfence check` on a node there names them, and docs/power.md says what to do.'
+            description: 'For half an hour, the agents of a room have been unable to use a power switch. Do: run `roomfence check` in that room, and look up the reason.'
         - alert: RoomfenceWatchdogFailures
           expr: increase(roomfence_watchdog_failures_total[5m]) > 0
           labels: { severity: critical }
           annotations:
             runbook_url: docs/runbook.md#roomfencewatchdogfailures
-            summary: the watchdog of {{ $labels.agent_node }} does not take its pets
-            description: 'The node is about to be reset.'
+            summary: the watchdog of {{ $labels.agent_node }} rejects writes
+            description: 'Writes to the watchdog fail. The node may be reset within seconds. Do: drain the node, read `dmesg`, and replace the device or its driver.'
         - alert: RoomfenceWitnessUnreachable
           expr: |-
             roomfence_witness_voting == 1 and roomfence_witness_reachable == 0
@@ -276,7 +276,7 @@ spec:
           annotations:
             runbook_url: docs/runbook.md#roomfencewitnessunreachable
             summary: '{{ $labels.agent_node }} does not reach the witness'
-            description: 'After a minute in which no agent reaches it, an epoch without its vote is chosen.'
+            description: 'An agent cannot reach the witness. If none can for a minute, the witness loses its vote. A room lost before then may need an operator. Do: check `systemctl status roomfence-witness`, and the route from each room.'
         - alert: RoomfenceWitnessLostItsVote
           expr: max_over_time(roomfence_witness_voting[1d]) == 1 and roomfence_witness_voting == 0
           for: 2m
@@ -284,14 +284,14 @@ spec:
           annotations:
             runbook_url: docs/runbook.md#roomfencewitnesslostitsvote
             summary: the witness has no vote any more
-            description: 'It was out of reach, or came back older than it was. It votes again after answering for ten seconds.'
+            description: 'The witness was unreachable, or returned with older data. Losing the preferred room would need an operator. Do: restore the witness. It votes again after ten seconds.'
         - alert: RoomfenceWitnessDisk
           expr: roomfence_witness_healthy == 0
           labels: { severity: critical }
           annotations:
             runbook_url: docs/runbook.md#roomfencewitnessdisk
             summary: the witness {{ $labels.instance }} cannot serve its register
-            description: 'Its disk failed or its file is damaged. See its log.'
+            description: 'The witness cannot read or write its register, and will lose its vote. Do: read `journalctl -u roomfence-witness`. Free space or replace the disk, but never restore a backup.'
         - alert: RoomfenceEpochNotInstalled
           expr: |-
             roomfence_epoch_installed == 0 and roomfence_epoch >= 0
@@ -300,23 +300,23 @@ spec:
           labels: { severity: warning }
           annotations:
             runbook_url: docs/runbook.md#roomfenceepochnotinstalled
-            summary: '{{ $labels.agent_node }} does not know its epoch to be installed'
-            description: 'Until then it proposes no next epoch, so nothing is fenced by it.'
+            summary: '{{ $labels.agent_node }} cannot confirm that a majority has its epoch'
+            description: 'The agent does not know that a majority has its epoch, so it proposes no fence. Do: run `roomfence status` there, and repair its links.'
         - alert: RoomfencePeerSilent
           expr: max by (cluster, peer) (roomfence_peer_silence_seconds) > 10 and on (cluster) (max by (cluster) (roomfence_fenced_nodes) == 0 and max by (cluster) (roomfence_epoch) >= 0)
           for: 20s
           labels: { severity: warning }
           annotations:
             runbook_url: docs/runbook.md#roomfencepeersilent
-            summary: '{{ $labels.peer }} is not heard by somebody, and nothing is fenced'
-            description: 'A cut between single nodes, a stopped agent, or a veto: `roomfence status` in the coordinator’s pod names the last one.'
+            summary: '{{ $labels.peer }} is silent and not fenced'
+            description: 'A node has been silent for more than 10 s and is not fenced. Do: start its agent or repair its link. If it is dead, see "Silent nodes are not fenced" in the runbook.'
         - alert: RoomfencePersistFailures
           expr: increase(roomfence_persist_failures_total[5m]) > 0
           labels: { severity: critical }
           annotations:
             runbook_url: docs/runbook.md#roomfencepersistfailures
             summary: '{{ $labels.agent_node }} cannot write its state'
-            description: 'It says nothing until it can, and so does not vote. Is /var/lib/roomfence full or read-only?'
+            description: 'The agent cannot save its state. It does not vote, and its node may be fenced. Do: check `df /var/lib/roomfence` and `dmesg`. Free space or replace the disk.'
         - alert: RoomfencePacketsRefused
           expr: sum by (cluster, agent_node, reason) (rate(roomfence_packets_refused_total[5m])) > 0.1
           for: 10m
@@ -324,14 +324,14 @@ spec:
           annotations:
             runbook_url: docs/runbook.md#roomfencepacketsrefused
             summary: '{{ $labels.agent_node }} refuses packets: {{ $labels.reason }}'
-            description: 'Usually a key that is not the same on every node.'
+            description: 'The agent rejects packets, so their senders count as silent. Do: for the reason `key`, give all nodes the same key.'
         - alert: RoomfenceLate
           expr: increase(roomfence_late_total[15m]) > 3
           labels: { severity: warning }
           annotations:
             runbook_url: docs/runbook.md#roomfencelate
             summary: the agent on {{ $labels.agent_node }} is often late
-            description: 'It accuses nobody and pets its watchdog late. The node is overloaded, or its clock jumps.'
+            description: 'The agent often gets no CPU time, or the clock jumps. A longer delay would pause the node. Do: check load, memory pressure, steal time and `chronyc tracking`.'
         - alert: RoomfenceApiUnreachable
           expr: |-
             roomfence_api_reachable == 0
@@ -342,7 +342,7 @@ spec:
           annotations:
             runbook_url: docs/runbook.md#roomfenceapiunreachable
             summary: '{{ $labels.agent_node }} reaches no API server'
-            description: 'It can decide, but not execute a fence.'
+            description: 'The agent has reached no API server for two minutes. It can decide a fence, but not execute it. Do: check `kubectl get --raw /readyz`, and restore an API server in the surviving room.'
         - alert: RoomfenceVolumesFrozen
           expr: |-
             roomfence_storage_resources_frozen > 0
@@ -352,16 +352,16 @@ spec:
           labels: { severity: critical }
           annotations:
             runbook_url: docs/runbook.md#roomfencevolumesfrozen
-            summary: 'the writers of {{ $value }} DRBD volumes on {{ $labels.agent_node }} stand still'
-            description: 'A frozen volume goes on when the lost side is fenced and proved to have stopped. What it waits for: status.stuck of the Fence object, and storage.volumes in roomfence status on that node.'
+            summary: 'the writers of {{ $value }} DRBD volumes on {{ $labels.agent_node }} are frozen'
+            description: 'DRBD writers on this node have been frozen for a minute. Do: read `status.stuck` of the Fence, which says what each volume waits for.'
         - alert: RoomfenceStoragePathCut
           expr: roomfence_storage_path_cut_resources > 0
           for: 30s
           labels: { severity: critical }
           annotations:
             runbook_url: docs/runbook.md#roomfencestoragepathcut
-            summary: 'the storage path from {{ $labels.agent_node }} to {{ $labels.peer }} is cut: {{ $value }} volumes stand still'
-            description: 'Both nodes live and hear each other, so nobody is fenced. Repair the storage network between them, and the volumes go on by themselves.'
+            summary: 'the storage path from {{ $labels.agent_node }} to {{ $labels.peer }} is cut: {{ $value }} volumes are frozen'
+            description: 'DRBD lost a peer that still sends heartbeats. Nothing is fenced, and in freeze mode the writers hang. Do: repair the storage network. If that takes too long, drain one of the two nodes and power it off.'
         - alert: RoomfenceReplicaSkipped
           expr: roomfence_storage_replicas_skipped > 0
           for: 30s
@@ -369,14 +369,14 @@ spec:
           annotations:
             runbook_url: docs/runbook.md#roomfencereplicaskipped
             summary: '{{ $value }} replicas on {{ $labels.peer }} are connected to {{ $labels.agent_node }} and get no write'
-            description: 'DRBD would take them for UpToDate after the next connect. Before that, on {{ $labels.peer }}: drbdsetup invalidate MINOR. `roomfence status` on the writing node names the volumes.'
+            description: 'DRBD sent no writes to a connected replica, and may call it UpToDate. Its agent resyncs it once it is connected and unused. Do: if the alert lasts, run `drbdsetup invalidate MINOR --sync-from-peer-node-id=N` on the stale node. `drbdsetup status --verbose` shows the good peer''s N. Never omit that option: the command could destroy the last good copy.'
         - alert: RoomfenceDrbdCommandFails
           expr: increase(roomfence_drbd_command_failures_total[5m]) > 3
           labels: { severity: critical }
           annotations:
             runbook_url: docs/runbook.md#roomfencedrbdcommandfails
             summary: 'drbdsetup {{ $labels.command }} fails on {{ $labels.agent_node }}'
-            description: 'It is tried again, and its volumes stand still until it works. The agent logs why. resume-io needs a writable /run/lock.'
+            description: 'A `drbdsetup` command fails repeatedly, and its volumes stay frozen. Do: read the error in the agent''s log. `resume-io` needs a writable `/run/lock` in the pod.'
         - alert: RoomfenceFreezeModeMissing
           expr: roomfence_storage_resources_without_freeze_mode > 0
           for: 1h
@@ -384,7 +384,7 @@ spec:
           annotations:
             runbook_url: docs/runbook.md#roomfencefreezemodemissing
             summary: '{{ $value }} DRBD resources on {{ $labels.agent_node }} are not in freeze mode'
-            description: 'Their VMs wait for the timed proof, 15 to 20 seconds longer. storage.volumes in roomfence status and the log of the agent say why; docs/operations.md says where to set it.'
+            description: 'Some DRBD volumes lack freeze mode. Their failover takes about 20 s longer. Do: set the options that `roomfence status` names.'
         - alert: RoomfenceConditionCritical
           expr: max by (cluster, id, subject, summary, next) (roomfence_condition_alert{severity="critical"}) > 0
           labels: { severity: critical }

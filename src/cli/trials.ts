@@ -96,7 +96,7 @@ function addSimulator(program: Command): void {
       'keep in it how far this came, in parts with their commit: the same command again goes on until the part has its schedules; ' +
         'another commit begins another part, with seeds that no part before has run',
     )
-    .option('--report <file>', 'print its parts as a table for docs/simulation-runs.md, and run nothing')
+    .option('--report <file>', 'print its parts as a table, and run nothing')
     .option('--trace', "print each run's whole log", false)
     .option('--scenario <name>', 'run one scenario and print its log; "list" names them')
     .action(async (options: Omit<SimulateCommand, 'workers'>) => {

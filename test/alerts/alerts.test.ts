@@ -1,6 +1,6 @@
 /** Each alert is played by promtool, and has its entry in docs/runbook.md. */
 import { spawnSync } from 'node:child_process'
-import { readdirSync, readFileSync } from 'node:fs'
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
 import { parse } from 'yaml'
@@ -60,4 +60,23 @@ test('promtool takes the rules, and finds each case as it says', (context) => {
   const files = readdirSync(`${root}test/alerts`).filter((file) => file.endsWith('.yaml'))
   const played = run('test', 'rules', ...files.map((file) => `test/alerts/${file}`))
   expect(played.status, played.stdout + played.stderr).toBe(0)
+})
+
+test('each description is the text of its runbook entry (UPDATE_DOCS=1 copies it; then npm run render)', () => {
+  const entries = textOf('docs/runbook.md').split(/^#{2,3} /m)
+  const plainText = (alert: string): string =>
+    (entries.find((entry) => entry.startsWith(`${alert}\n`)) ?? '')
+      .slice(alert.length)
+      .replaceAll(/\[([^\]]+)\]\(#[^)]+\)/g, '"$1" in the runbook')
+      .replaceAll(/\[([^\]]+)\]\([^)]+\)|\*\*/g, '$1')
+      .replaceAll(/\s+/g, ' ')
+      .replaceAll("'", "''")
+      .trim()
+  // Alerts with the label `next` get their step from the agent.
+  const made = textOf(RULES_FILE).replaceAll(
+    /(- alert: (\w+)\n[\s\S]*?description: )(.*)/g,
+    (whole, head: string, alert: string, old: string) => (old.includes('$labels.next') ? whole : `${head}'${plainText(alert)}'`),
+  )
+  if (process.env['UPDATE_DOCS'] === '1') writeFileSync(`${root}${RULES_FILE}`, made)
+  expect(textOf(RULES_FILE)).toBe(made)
 })

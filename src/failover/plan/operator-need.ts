@@ -77,7 +77,7 @@ function firstNeed(
   if (first)
     return {
       waitingFor: `${blocked.length} pods are blocked; ${fullName(first.pod)}: ${first.reason}`,
-      next: `bring ${nodesOf(blocked).join(', ')} back; if that cannot be: docs/operations.md, "A workload is blocked"`,
+      next: `bring ${nodesOf(blocked).join(', ')} back; if that cannot be: docs/runbook.md, "A workload is blocked"`,
     }
   const left = nodesOf(waiting).filter((name) => overtaken.has(name))
   if (left.length > 0 && isOld('overtaken'))

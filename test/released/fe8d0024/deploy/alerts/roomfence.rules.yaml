@@ -28,7 +28,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: two memberships of one epoch exist
-          description: 'Nodes that saw both contain themselves until an operator picks one. See docs/operations.md, "Two memberships".'
+          description: 'Nodes that saw both contain themselves until an operator picks one. See docs/runbook.md, "Two memberships".'
       - alert: RoomfenceInvariantBroken
         expr: roomfence_invariant_broken > 0
         labels: { severity: critical }
