@@ -153,7 +153,7 @@ test('in words: a line a room, and what to do under each reason', () => {
   expect(lossLines(roomLosses(state, nothing, 0))).toEqual([
     'May room a be lost now? NO:',
     '  - nothing runs in another room than a: fenced are b1,b2',
-    '    next: when they are well again: roomfence unfence --node b1,b2 --by NAME',
+    '    next: when they are repaired: roomfence unfence --node b1,b2 --by NAME',
     'May room b be lost now? It is fenced already: nothing runs there.',
   ])
 })

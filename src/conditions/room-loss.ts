@@ -91,7 +91,7 @@ function nobodyRemaining({ now, room }: Loss): Advice {
       }
     : {
         reason: `${reason}: fenced are ${namesOf(others)}`,
-        next: `when they are well again: roomfence unfence --node ${namesOf(others)} --by NAME`,
+        next: `when they are repaired: roomfence unfence --node ${namesOf(others)} --by NAME`,
       }
 }
 
@@ -103,7 +103,7 @@ function datastoreLost({ state, lost }: Loss, { datastore }: LossFacts): Advice 
   return lost.some(({ node }) => node === primary)
     ? {
         reason: `the datastore's standby may lack writes${weakness === null ? '' : `: ${weakness}`}`,
-        next: 'mend its replication: docs/protocol/datastore.md',
+        next: 'repair its replication: docs/protocol/datastore.md',
       }
     : undefined
 }
@@ -166,7 +166,7 @@ function witnessMissing({ state, now, nowMs, room }: Loss): readonly Advice[] {
     return [
       {
         reason: `the witness does not answer ${state.self.node}${because}`,
-        next: `start the witness or mend the way to it; else, ${confirmLater(room)}`,
+        next: `start the witness or repair the route to it; otherwise, ${confirmLater(room)}`,
       },
     ]
   return now.witness.isVoting && !isStale

@@ -34,7 +34,7 @@ export function refusedBySystem(file: string, doing: string, cause: unknown): Du
       'denied',
       file,
       `${doing} failed: its file system is read-only`,
-      'kernels do this to a disk that fails: see the kernel log, mend or replace it, then restart this agent',
+      'kernels do this to a disk that fails: see the kernel log, repair or replace it, then restart this agent',
       cause,
     )
   if (DENIED.has(errno)) return new DurableError('denied', file, `${doing} failed: ${errno}`, 'let this user write there', cause)

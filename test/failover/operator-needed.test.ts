@@ -39,7 +39,7 @@ test('a fence without a proof calls an operator, once, on itself and on its node
   const clock = { ...testClock, nowMs: () => 20 * performance.now() }
   const failover = bed.start({ clock, proofs: { node: () => never, workload: () => never } })
   await eventually('the fence needs an operator', () => fence()?.status?.phase === 'NeedsOperator', PATIENCE_MS)
-  const next = 'go and look that they are off; then: roomfence confirm-dead --node b1 --by NAME'
+  const next = 'check that they are off; then: roomfence confirm-dead --node b1 --by NAME'
   expect(fence()?.status).toMatchObject({ operator: { next } })
   const calls = () => bed.store.list('events').filter(({ reason }) => reason === 'OperatorNeeded') as unknown as readonly CallEvent[]
   await eventually('its events', () => calls().length === 3)

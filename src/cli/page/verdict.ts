@@ -114,7 +114,7 @@ function underWay(watched: Watched): readonly string[] {
         : [`${node} may run nothing at the moment: ${permitWait?.reason ?? 'it has no permit'}.`]),
     ...unseen(watched).map((name) => `${name} is chosen. What runs again is not known here yet.`),
     ...(problem !== '' && members.some(({ standing }) => standing === 'fenced')
-      ? ['No API server answers, so nobody can see here what runs again.']
+      ? ['No API server answers, so the state of the VMs is unknown here.']
       : []),
   ]
 }

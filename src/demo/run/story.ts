@@ -143,7 +143,11 @@ function createTally({ vms, hasFreezeMode }: StoryOptions, add: Gathering['add']
     const names = missing.map(({ name }) => name).join(', ')
     if (seen?.missing !== names) {
       const areOver = missing.length > 0 && missing.every(({ runStrategy }) => runStrategy === 'Once')
-      const why = areOver ? ` (${names} may run only once)` : isFenceDue && hasFreezeMode ? ': who lost its mirror waits for the fence' : ''
+      const why = areOver
+        ? ` (${names} may run only once)`
+        : isFenceDue && hasFreezeMode
+          ? ': VMs that lost their replica wait for the fence'
+          : ''
       const count = vms.length - missing.length
       seen = { missing: names, atMs, text: count === vms.length ? `All ${count} VMs write` : `${count} of ${vms.length} VMs write${why}` }
     }

@@ -20,7 +20,7 @@ test('a fence whose proof does not come by itself says so, with the command', ()
   const later = afterTenSeconds(input)
   expect(later).toMatchObject({
     phase: 'NeedsOperator',
-    operator: { next: 'go and look that they are off; then: roomfence confirm-dead --node b1 --by NAME' },
+    operator: { next: 'check that they are off; then: roomfence confirm-dead --node b1 --by NAME' },
   })
   // The next executor begins to wait anew, and knows what was asked for.
   expect(planFailover({ ...input, snapshot: { ...input.snapshot, recorded: later } }).status.operator).toEqual(later.operator)

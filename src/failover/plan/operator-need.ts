@@ -70,7 +70,7 @@ function firstNeed(
   if (unproved.length > 0)
     return {
       waitingFor: `nothing proves that ${unproved.join(', ')} stopped, and no proof comes by itself`,
-      next: `go and look that they are off; then: roomfence confirm-dead --node ${unproved.join(',')} --by NAME`,
+      next: `check that they are off; then: roomfence confirm-dead --node ${unproved.join(',')} --by NAME`,
     }
   const blocked = verdicts.filter(({ kind, pod }) => kind === 'blocked' && isOld(pod.uid))
   const [first] = blocked

@@ -121,7 +121,7 @@ function followLoneInstance(
     return vmi.isTerminating ? wait('it is being deleted') : waitForController(vmi, clearedForMs, config)
   }
   if (record.set === undefined)
-    return settled('failed', 'an instance without a VirtualMachine: nothing starts it again, so create it anew where it is wanted')
+    return settled('failed', 'an instance without a VirtualMachine: nothing starts it again, so create it again if it is needed')
   if (replacement === undefined || isFinal(replacement.phase)) return wait('its set has made no other instance yet')
   const survivor = survivorOf(replacement, fencedNodes)
   if (survivor !== undefined)

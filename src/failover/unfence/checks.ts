@@ -91,7 +91,7 @@ function failedChecks(facts: UnfenceFacts): readonly FailedCheck[] {
     fail(
       'storage',
       `DRBD ${firstNames(apart.map(({ name }) => name))} not connected to the survivors: what is there may be old`,
-      'mend the storage network between them, and it connects by itself; where LINSTOR has evicted the node: linstor node restore NODE',
+      'repair the storage network between them, and it connects by itself; where LINSTOR has evicted the node: linstor node restore NODE',
     )
   const storage = storageProblem(report)
   if (storage !== undefined) fail('storage', storage, 'look at drbdsetup status on the node')
