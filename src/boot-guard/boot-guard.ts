@@ -29,7 +29,7 @@ export interface BootGuardOptions {
   readonly settings: BootGuardSettings
   /** Undefined while no agent answers on its control socket. */
   readonly askAgent: () => Promise<AgentAnswer | undefined>
-  /** To the console: operators who look there have nothing else. */
+  /** Prints to the console, which may be an operator's only view of the node. */
   readonly print: (line: string) => void
   /** The kubelet may start now. */
   readonly onReady: () => void
@@ -67,7 +67,7 @@ export async function runBootGuard({
     onReady()
     return 'nothing-to-guard'
   }
-  // Of a boot before this one.
+  // A release is valid for one boot.
   rmSync(releaseFile(stateDirectory), { force: true })
   const pods = await heldPods(settings)
   const watch = watchFolders()
@@ -83,9 +83,9 @@ export async function runBootGuard({
     while (!signal.aborted) {
       const agent = asking.answer()
       if (agent !== undefined) {
-        // An agent in a dry run lets nobody go: it never holds anybody.
+        // An agent in dry run never resumes pods.
         if (agent.isDryRun) await pods.release()
-        print(`the agent has taken over${agent.isDryRun ? ' in a dry run: all is let go' : ''}`)
+        print(`the agent has taken over${agent.isDryRun ? ' in dry run: all pods are released' : ''}`)
         return 'taken-over'
       }
       if (existsSync(releaseFile(stateDirectory))) {
@@ -106,7 +106,7 @@ export async function runBootGuard({
       }
       await watch.next(await foldersOfPods(settings), LOOK_EVERY_MS)
     }
-    // The host shuts down, or the unit is started anew: what is held stays so, and the agent lets it go.
+    // The host is shutting down or the unit is restarting. The pods stay held for the agent.
     return 'stopped'
   } finally {
     clearInterval(probing)
@@ -120,7 +120,7 @@ const askPod: (askAgent: BootGuardOptions['askAgent']) => Promise<AgentAnswer | 
   return answer?.isOnHost === true ? undefined : answer
 }
 
-/** Beside the looks: an agent that does not answer must not keep them. */
+/** Runs concurrently, so that a slow agent cannot delay the freezing of new pods. */
 function askOn(askAgent: BootGuardOptions['askAgent']): { readonly answer: () => AgentAnswer | undefined; readonly stop: () => void } {
   let answer: AgentAnswer | undefined
   const stopping = new AbortController()
@@ -134,7 +134,7 @@ function askOn(askAgent: BootGuardOptions['askAgent']): { readonly answer: () =>
   return { answer: () => answer, stop: () => stopping.abort() }
 }
 
-/** Where something changes before a pod has its first process. */
+/** The directories that change before a pod gets its first process. */
 async function foldersOfPods({ form, kubeletDirectory, cgroupRoot }: BootGuardSettings): Promise<readonly string[]> {
   const pods = join(kubeletDirectory, 'pods')
   const uids = await readdir(pods).catch(() => [])
@@ -143,7 +143,7 @@ async function foldersOfPods({ form, kubeletDirectory, cgroupRoot }: BootGuardSe
 }
 
 interface HeldPods {
-  /** One look. @returns those that are held since it */
+  /** Freezes all workloads, and returns the newly held ones. */
   readonly hold: () => Promise<readonly Workload[]>
   readonly release: () => Promise<void>
   readonly count: () => number
@@ -151,12 +151,12 @@ interface HeldPods {
 
 const gripOf = ({ form, cgroupRoot }: BootGuardSettings): Grip => (form === 'cgroup' ? cgroupGrip(cgroupRoot) : processGroupGrip())
 
-/** What runs already when the guard begins is none of its business: it was started on a node that is up, and an agent has, or had, it in hand. */
+/** Pods that already run are left alone: the guard was started on a running node, where the agent is responsible. */
 async function heldPods(settings: BootGuardSettings): Promise<HeldPods> {
   const grip = gripOf(settings)
   const serving = new Set(await readServing(settings.stateDirectory))
   const find = workloadFinder({ ...settings, isServing: (podUid) => serving.has(podUid) })
-  // Before the kubelet's first start there is no directory, and nobody to hold.
+  // The directory does not exist before the kubelet's first start.
   const workloads = (): Promise<readonly Workload[]> => find().catch(() => [])
   const held = new Map<string, Workload>()
   await grip.survey()
@@ -167,7 +167,7 @@ async function heldPods(settings: BootGuardSettings): Promise<HeldPods> {
     hold: async () => {
       const found = (await workloads()).filter(({ podUid }) => !running.has(podUid))
       if (found.length > 0) await grip.survey()
-      // Each time: the kubelet may have made the pod's cgroup anew.
+      // Freeze every time, because the kubelet may have recreated the cgroup.
       for (const workload of found) await grip.pause(workload).catch(() => undefined)
       const begun = found.filter(({ podUid }) => !held.has(podUid))
       held.clear()
@@ -187,13 +187,13 @@ export async function releaseHeld(
   { askAgent, print }: Pick<BootGuardOptions, 'askAgent' | 'print'>,
 ): Promise<boolean> {
   if ((await askPod(askAgent)) !== undefined) {
-    print('the agent of this node runs and has taken over: it alone lets pods go. "roomfence status" says what it waits for')
+    print('the agent of this node runs and has taken over: only it can release pods. "roomfence status" says what it waits for')
     return false
   }
   const file = releaseFile(stateDirectory)
   mkdirSync(dirname(file), { recursive: true })
   writeFileSync(file, '')
   await sleep(2 * LOOK_EVERY_MS)
-  print('the boot guard lets go what it holds. It holds again after the next boot')
+  print('the boot guard has released the pods; it will hold them again after the next boot')
   return true
 }

@@ -1,7 +1,4 @@
-/**
- * What the host agent needs: a unit, and copies of the configuration and the secrets of the agent in the node's pod, which keeps them on its host
- * (docs/protocol/containment.md, "The host agent"). Adapter.
- */
+/** The host agent's unit, and its copies of the configuration and secrets (docs/protocol/containment.md, "The host agent"). Adapter. */
 import { access, mkdir, readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Configuration } from '../config/schema.ts'
@@ -11,13 +8,13 @@ import { type BootGuardSettings, readSettings } from './settings.ts'
 
 export const HOST_AGENT_UNIT = 'roomfence-host-agent.service'
 
-/** The agent's pod is there sooner than that wherever an API server answers. */
+/** With a working API server, the agent's pod starts sooner than this. */
 const START_AFTER_SECONDS = 60
 
 const folderIn = (stateDirectory: string): string => join(stateDirectory, 'boot-guard', 'agent')
 const configurationIn = (folder: string): string => join(folder, 'roomfence.yaml')
 
-/** Whether all is there that it needs, as the agent of the pod sees it. */
+/** Whether the host agent's files are complete. */
 export const hasHostAgent = (stateDirectory: string): Promise<boolean> =>
   access(configurationIn(folderIn(stateDirectory))).then(
     () => true,
@@ -40,7 +37,7 @@ After=network-online.target ${guardUnit}
 Type=exec
 RuntimeDirectory=roomfence-host-agent
 RuntimeDirectoryPreserve=restart
-# After a crash it waits for nobody: the others fence a node that is silent for long.
+# After a crash it restarts without the delay, before the node is fenced.
 ExecStart=/bin/sh -c '[ -e "$RUNTIME_DIRECTORY/began" ] || sleep ${START_AFTER_SECONDS}; touch "$RUNTIME_DIRECTORY/began"; ${start}'
 Restart=on-failure
 RestartSec=5
@@ -50,7 +47,7 @@ WantedBy=multi-user.target
 `
 }
 
-/** With the host's paths in place of the container's. What only the failover needs is left out: that waits for the API server. */
+/** Replaces container paths with host paths, and leaves out what only a failover needs. */
 function configurationOnHost(configuration: Configuration, host: BootGuardSettings): object {
   const { stateDirectory, containment, keys, witness } = configuration
   const moved = (text: string): string =>
@@ -71,10 +68,8 @@ function configurationOnHost(configuration: Configuration, host: BootGuardSettin
 }
 
 /**
- * To be called now and then, since keys change. Only nodes whose API server may need its agents to start have such copies: those of a cluster with a
- * `datastore`. Nor do those whose host has the program of another version: it may not read this configuration, and may know of no host agent.
- *
- * @param bundle the program of this agent
+ * Refreshes the copies; call it periodically, because keys change. They exist only with a `datastore`, and only while the host has the same
+ * program as `bundle`.
  */
 export async function keepHostAgent(configuration: Configuration, bundle: string): Promise<void> {
   const { stateDirectory, datastore, isDryRun, keys, witness } = configuration
@@ -89,7 +84,7 @@ export async function keepHostAgent(configuration: Configuration, bundle: string
     await replaceContent(file, bytes, 0o600)
   }
   await keep('key', await readFile(keys.file))
-  // Not there before a change of the key, nor after it.
+  // The file exists only during a key rotation.
   if (keys.previousFile !== undefined) await keep('previous', await readFile(keys.previousFile).catch(() => Buffer.alloc(0)))
   if (witness.kind === 'http') {
     await keep('ca.crt', await readFile(witness.caFile))

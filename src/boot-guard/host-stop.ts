@@ -1,12 +1,12 @@
 /**
- * What the host does when it shuts down: the agent hears of it first, while kubelet, container runtime and network are still there. A script for `sh`, so
- * that it works whatever the disk still has of roomfence. Pure.
+ * Notifies the agent of a shutdown while the kubelet, the runtime and the network still work. It is a shell script, so it does not depend
+ * on the installed program. Pure.
  */
 import { join } from 'node:path'
 
 export const HOST_STOP_UNIT = 'roomfence-host-stop.service'
 
-/** Longer than an agent takes to consent, to kill and to leave. */
+/** The time that the agent gets to kill, consent and exit. */
 const WAIT_SECONDS = 30
 
 const quoted = (text: string): string => `'${text.replaceAll("'", `'\\''`)}'`
@@ -51,10 +51,10 @@ done
 exit 0
 `
 
-/** Started last and so stopped first: only then can the agent still reach the others. */
+/** The unit starts last, so systemd stops it first. */
 export const hostStopUnit = (stateDirectory: string, kubelets: readonly string[]): string => `# Written by roomfence. Taken away with it.
 [Unit]
-Description=roomfence: the agent hears first that this host shuts down
+Description=roomfence: notify the agent of a host shutdown
 ConditionPathExists=${join(stateDirectory, 'boot-guard', 'host-stop')}
 RequiresMountsFor=${stateDirectory}
 After=network-online.target dbus.service containerd.service crio.service ${kubelets.join(' ')}

@@ -1,15 +1,15 @@
-/** Whether this node takes part, as far as its disk can say it at a boot. Adapter. */
+/** Reads this node's membership from its state file. Adapter. */
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import * as z from 'zod/mini'
 import { decodeStateFile } from '../disk/state-file.ts'
 
-/** As little of it as can be: an older guard must understand a newer agent's disk. */
+/** Minimal, because an older guard must read a newer agent's state. */
 const schema = z.object({ durable: z.nullish(z.object({ membership: z.nullish(z.looseObject({})) })) })
 
 export type KnownMembership = 'none' | 'known' | 'damaged'
 
-/** `damaged` is never read as none: the agent will be inert then, and keep all paused as well. */
+/** A damaged state also holds the pods, as the inert agent will. */
 export function membershipOf(stateDirectory: string): KnownMembership {
   const at = (ending: string): string => join(stateDirectory, 'protocol', `protocol.${ending}`)
   let bytes: Buffer

@@ -1,4 +1,4 @@
-/** The program that the host has, a copy of that of the agent in the node's pod. Adapter. */
+/** Compares the host's copy of the program with the pod's. Adapter. */
 import { createHash } from 'node:crypto'
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'

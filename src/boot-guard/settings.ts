@@ -1,4 +1,4 @@
-/** What the boot guard has to know. It is written once, when the guard is installed: at a boot there is no configuration of the cluster's. Adapter. */
+/** The boot guard's settings. They are written at installation, because the cluster's configuration is unavailable at boot. Adapter. */
 import { readFileSync } from 'node:fs'
 import * as z from 'zod/mini'
 
@@ -8,7 +8,7 @@ const schema = z.strictObject({
   stateDirectory: path,
   form: z.enum(['cgroup', 'processGroup']),
   kubeletDirectory: path,
-  /** As the host has it, not as a container sees it. */
+  /** The host's path. */
   cgroupRoot: path,
   localDrivers: z.array(z.string()),
 })

@@ -2,12 +2,12 @@
 import { type FSWatcher, watch } from 'node:fs'
 
 export interface FolderWatch {
-  /** Resolves soon after the next change in one of the folders, or after so long. */
+  /** Resolves soon after the next change, or after `atMostMs`. */
   readonly next: (folders: readonly string[], atMostMs: number) => Promise<void>
   readonly stop: () => void
 }
 
-/** Folders are made one in the other: after the first the next is there in a moment, before anybody can watch it. */
+/** Nested directories appear faster than they can be watched, so poll briefly after a change. */
 const QUICK_MS = 10
 const QUICK_FOR_MS = 300
 
@@ -30,7 +30,7 @@ export function watchFolders(): FolderWatch {
         watch(folder, { persistent: false }, changed).on('error', () => forget(folder)),
       )
     } catch {
-      // Not there yet, or no more.
+      // The directory does not exist.
     }
   }
   return {
@@ -42,7 +42,7 @@ export function watchFolders(): FolderWatch {
       await new Promise<void>((resolve) => {
         const timer = setTimeout(resolve, waitMs)
         wake = () => {
-          // One look serves a burst of changes.
+          // Handle a burst of changes together.
           clearTimeout(timer)
           setTimeout(resolve, Math.min(QUICK_MS, waitMs))
           wake = () => undefined

@@ -1,4 +1,4 @@
-/** Where the processes of pods are in cgroup v2: the kubelet's tree, found and read. Adapter. */
+/** Finds and reads the kubelet's cgroup v2 tree. Adapter. */
 import { access, readdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 
@@ -15,7 +15,7 @@ export async function podCgroups(cgroupRoot: string): Promise<ReadonlyMap<string
   return found
 }
 
-/** The cgroups in which the kubelet makes those of pods, and the root. */
+/** The root and every cgroup in which the kubelet creates pod cgroups. */
 export const podParents = (cgroupRoot: string): Promise<readonly string[]> => walkTree(cgroupRoot, () => undefined)
 
 async function walkTree(cgroupRoot: string, onPod: (podUid: string, path: string) => void): Promise<readonly string[]> {
@@ -61,7 +61,7 @@ export async function isPopulated(directories: readonly string[]): Promise<boole
   return events.some((text) => text !== undefined && !/^populated 0$/m.test(text))
 }
 
-/** Unless it is configured otherwise, Kata keeps its hypervisors, which do a pod's writes, in a cgroup of its own beside `kubepods`: that one, if they run. */
+/** By default, Kata runs its hypervisors in a cgroup beside `kubepods`. Returns that cgroup if it has processes. */
 export async function populatedOutside(cgroupRoot: string): Promise<string | undefined> {
   const found = (await directoriesIn(cgroupRoot)).filter((name) => name.startsWith('kata')).map((name) => join(cgroupRoot, name))
   for (const directory of found) if (await isPopulated([directory])) return directory
@@ -73,12 +73,12 @@ export const directoriesIn = async (path: string): Promise<readonly string[]> =>
   return entries.filter((entry) => entry.isDirectory()).map((entry) => entry.name)
 }
 
-/** Undefined where the cgroup is gone, and with it all its processes. */
+/** Returns undefined if the cgroup is gone. */
 export const read = (directory: string, file: string): Promise<string | undefined> =>
   readFile(join(directory, file), 'utf8').catch(whenGone<string | undefined>(undefined))
 
 export const write = (directory: string, file: string, text: string): Promise<void> =>
-  // Without O_CREAT: on anything that is no cgroup it must fail instead of making a file.
+  // Without O_CREAT, so that a wrong path creates no file.
   writeFile(join(directory, file), text, { flag: 'r+' }).catch(whenGone<void>(undefined))
 
 const exists = (path: string): Promise<boolean> =>

@@ -36,7 +36,7 @@ export function cgroupGrip(cgroupRoot: string): Grip {
     resume: (workload) => inEach(workload, (directory) => write(directory, 'cgroup.freeze', '0')),
     kill: (workload) =>
       inEach(workload, async (directory) => {
-        // Frozen first and left so: what the kubelet starts in this pod afterwards is born frozen and waits for the next round.
+        // The cgroup stays frozen, so containers that the kubelet restarts cannot run.
         await write(directory, 'cgroup.freeze', '1')
         await write(directory, 'cgroup.kill', '1')
       }),
@@ -50,7 +50,7 @@ export function cgroupGrip(cgroupRoot: string): Grip {
       const usages = await Promise.all(
         cgroupsOf(workload).map(async (directory) => Number(/^usage_usec (\d+)$/m.exec((await read(directory, 'cpu.stat')) ?? '')?.[1])),
       )
-      // Gone, or never made: then nobody can tell. What is not a number is not less, either.
+      // A missing cgroup or an unreadable counter counts as having run.
       return usages.length === 0 || !usages.every((usage) => usage < LEAST_START_USEC)
     },
     survey: async () => {
@@ -60,10 +60,7 @@ export function cgroupGrip(cgroupRoot: string): Grip {
   }
 }
 
-/**
- * For operators: which containers are in the way, and whether they wait for I/O. Tasks that do, neither freeze nor die. An agent in a PID namespace of its
- * own sees none of these tasks, but their cgroups.
- */
+/** Names the containers that have not stopped, and whether they wait for I/O. The agent cannot see their tasks from its PID namespace. */
 async function whoIsInTheWay(directory: string, done: RegExp): Promise<string> {
   const found: string[] = []
   const visit = async (path: string): Promise<void> => {
@@ -77,7 +74,7 @@ async function whoIsInTheWay(directory: string, done: RegExp): Promise<string> {
   return found.length === 0 ? '' : `; in the way: ${found.slice(0, 5).join(', ')}`
 }
 
-/** By the kernel's pressure figures, where it keeps them. */
+/** Uses pressure stall information, if the kernel has it. */
 async function waitingForIo(directory: string): Promise<string> {
   const pressure = await read(directory, 'io.pressure').catch(() => undefined)
   const share = /^some avg10=([\d.]+)/m.exec(pressure ?? '')?.[1]

@@ -1,4 +1,4 @@
-/** The driver of containment: pause, resume, kill, and keeping it so while new pods are born. Adapter; the protocol decides, this does it. */
+/** Pauses, resumes and kills workloads, and applies the same to pods that start later. Adapter. */
 import { cgroupGrip } from './cgroup.ts'
 import type { Grip } from './grip.ts'
 import { type Pods, type PodsOptions, podsInGrip } from './pods.ts'
@@ -7,49 +7,46 @@ import type { ContainmentConfiguration } from './sight.ts'
 import { type ContainmentResult, type Unverified, verified } from './verification.ts'
 
 export interface ContainmentOptions extends PodsOptions {
-  /** T_kill: what is not verified after so long is not contained. */
+  /** The deadline for verifying a pause or kill. */
   readonly killWithinMs: number
-  /** While contained, pods are looked for so often: the kubelet starts some at boot, or again after a kill. */
+  /** How often a contained node is checked for pods that the kubelet has started. */
   readonly lookEveryMs: number
   readonly nowMs: () => number
-  /** A later look, while contained, that could not be verified in time: as bad as a failed pause or kill. */
+  /** Called when a periodic check cannot verify the containment. */
   readonly onBreach: (result: ContainmentResult) => void
-  /** A later look that was verified: what a call or a look before it could not verify in time has become true. */
+  /** Called when a periodic check verifies it. */
   readonly onVerified?: (wanted: 'paused' | 'killed') => void
 }
 
 export type ContainmentState = 'free' | 'paused' | 'killed'
 
 export interface Resumed {
-  /** False: the permit was gone before the last pod ran, everything is paused again, and `again` says whether that was verified. */
+  /** False if the permit ended meanwhile. Everything is then contained again, with the result in `again`. */
   readonly isResumed: boolean
   readonly failed: readonly Unverified[]
   readonly again: ContainmentResult | undefined
 }
 
 export interface Containment {
-  /** What was called for last; whether it was reached is in the results. */
+  /** The last requested state, which may not have been reached. */
   readonly state: () => ContainmentState
   readonly pause: () => Promise<ContainmentResult>
-  /** Also after a kill: it lets pods be started again. The permit is asked right before each pod and once more after the last. */
+  /** Also allows pods to start after a kill. Checks the permit before each pod and after the last. */
   readonly resume: (mayResume: () => boolean) => Promise<Resumed>
   readonly kill: () => Promise<ContainmentResult>
-  /** Pods to contain that have processes, paused ones among them, by uid. Rejects where nobody can tell. */
+  /** The uids of workloads that have processes, paused or not. Rejects if the agent is blind. */
   readonly alive: () => Promise<readonly string[]>
   readonly openVolumes: Pods['openVolumes']
   readonly stop: () => void
 }
 
-/**
- * At its start the agent does not know what an earlier life of it has paused: it pauses, and resumes with the permit.
- * A call may be repeated and then shares the result. A pause never weakens a kill; a kill cuts a pause under way short. None of them rejects.
- */
+/** Repeated calls share a result. A pause never weakens a kill, and a kill supersedes a pending pause. No call rejects. */
 export function createContainment(configuration: ContainmentConfiguration, options: ContainmentOptions): Containment {
   const { killWithinMs, lookEveryMs, nowMs, onBreach, onVerified } = options
   const pods = podsOf(configuration, options)
   const turns = createTurns()
   let state: ContainmentState = 'free'
-  /** Counts calls: what is under way for an earlier one stops. */
+  /** Counts calls, so that superseded work can stop. */
   let latest = 0
   let underWay: { readonly wanted: ContainmentState; readonly result: Promise<ContainmentResult> } | undefined
 
@@ -63,7 +60,7 @@ export function createContainment(configuration: ContainmentConfiguration, optio
     state = wanted
     latest += 1
     const mine = latest
-    // The time runs from the call, also while an earlier one is let go.
+    // The deadline includes the wait for earlier calls.
     const untilMs = nowMs() + killWithinMs
     const result = turns
       .take(() => contained(wanted, mine, untilMs))
@@ -74,7 +71,7 @@ export function createContainment(configuration: ContainmentConfiguration, optio
     return result
   }
   const resume = async (asked: number, mayResume: () => boolean): Promise<Resumed> => {
-    // Another call came before this one's turn, and that one counts.
+    // A later call supersedes this one.
     if (latest !== asked || !mayResume()) return { isResumed: false, failed: [], again: undefined }
     latest += 1
     const mine = latest
@@ -121,7 +118,7 @@ function podsOf(configuration: ContainmentConfiguration, options: ContainmentOpt
 }
 
 interface Turns {
-  /** Runs `work` when all before it is over. */
+  /** Runs `work` after all earlier work has ended. */
   readonly take: <T>(work: () => Promise<T>) => Promise<T>
   readonly isBusy: () => boolean
 }

@@ -3,7 +3,7 @@ import { existsSync, readFileSync } from 'node:fs'
 
 export interface MachineFiles {
   readonly cpuinfo: string
-  /** There on a guest, and nowhere else: of Xen, and in the device trees of ARM and POWER. */
+  /** Files that exist only in guests of Xen, ARM and POWER. */
   readonly marks: readonly string[]
 }
 

@@ -8,7 +8,7 @@ import { inTwoSteps } from './pause.ts'
 import type { Unverified } from './verification.ts'
 import type { Workload } from './workloads.ts'
 
-/** Kills each, and returns what still lives. */
+/** Kills each pod, and returns those that still have processes. */
 export const killAll = (grip: Grip, workloads: readonly Workload[]): Promise<readonly Unverified[]> =>
   inTwoSteps(workloads, grip.kill, grip.whyNotGone)
 
@@ -30,8 +30,8 @@ export function createDemotion(drbd: Drbd | undefined): () => Promise<readonly U
 }
 
 /**
- * One round of demoting what is Primary here, by the role that is read afterwards. It goes on while the killed ones are dying, for a process that waits
- * for a frozen write cannot die before that write has failed.
+ * Demotes each Primary and reads its role back. It runs concurrently with the kill, because a process cannot die until its suspended write
+ * has failed.
  */
 async function demoteAll(drbd: Drbd): Promise<readonly Unverified[]> {
   const before = await drbd.refresh()
@@ -45,7 +45,7 @@ async function demoteAll(drbd: Drbd): Promise<readonly Unverified[]> {
       if (step.kind !== 'run') return step.kind === 'done' ? [] : [{ podUid: 'drbd', reason: step.reason }]
       const { message, snapshot } = await drbd.execute(step.command)
       const after = snapshot.kind === 'known' ? snapshot.resources.find(({ name }) => name === resource.name) : undefined
-      // A resource that is gone from a state that is known is down, and nobody's.
+      // A resource that has disappeared is down.
       if (snapshot.kind === 'known' && (after === undefined || after.role === 'Secondary')) return []
       const role = after?.role ?? 'unknown'
       return [{ podUid: 'drbd', reason: `${resource.name} is ${role} after drbdsetup ${commandLine(step.command).join(' ')}: ${message}` }]

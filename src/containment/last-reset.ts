@@ -1,4 +1,4 @@
-/** Why this node reset itself: one small file that is written in the moment before, and read after the boot. Adapter. */
+/** Records the reason just before a self-reset, and reads it after the boot. Adapter. */
 import { closeSync, constants, fstatSync, openSync, readSync, write } from 'node:fs'
 
 export interface Reset {
@@ -12,22 +12,21 @@ export interface Reset {
 }
 
 export interface LastReset {
-  /** Undefined: none is known. */
   readonly last: Reset | undefined
-  /** How often so far, by cause. */
+  /** The number of resets by cause. */
   readonly counts: Readonly<Record<string, number>>
-  /** On disk for good when it resolves. */
+  /** Resolves when the record is durable. */
   readonly write: (reset: Reset) => Promise<void>
   readonly close: () => void
 }
 
-/** Written as a whole and in one piece, so that one write is enough. */
+/** A fixed size lets one write replace the whole file. */
 const FILE_BYTES = 4096
 const LONGEST_REASON = 2000
 
 /** @throws the system's error where the file can be neither opened nor made. */
 export function openLastReset(file: string): LastReset {
-  // Opened beforehand and with O_DSYNC: in the moment of need there is no more to do than one write, in another thread.
+  // Opened in advance with O_DSYNC, so that a reset waits for one write only.
   const descriptor = openSync(file, constants.O_RDWR | constants.O_CREAT | constants.O_DSYNC, 0o600)
   const { last, counts } = readFrom(descriptor)
   let isOpen = true
@@ -35,7 +34,7 @@ export function openLastReset(file: string): LastReset {
     last,
     counts,
     write: async (reset) => {
-      // The number may be another file's by now.
+      // The descriptor may have been reused.
       if (!isOpen) return
       const content = {
         last: { ...reset, reason: reset.reason.slice(0, LONGEST_REASON) },
@@ -54,7 +53,7 @@ export function openLastReset(file: string): LastReset {
   }
 }
 
-/** What is empty, torn or of another kind is no reason for anything: then nothing is known. */
+/** An empty or damaged file reads as no record. */
 function readFrom(descriptor: number): Pick<LastReset, 'last' | 'counts'> {
   const text = Buffer.alloc(Math.min(FILE_BYTES, fstatSync(descriptor).size))
   readSync(descriptor, text, 0, text.length, 0)

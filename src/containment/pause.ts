@@ -1,4 +1,4 @@
-/** Pausing: every pod that can write shared storage stands still, and can be resumed where it stood (docs/protocol/containment.md). Adapter. */
+/** Pauses and resumes workloads (docs/protocol/containment.md). Adapter. */
 import type { Drbd, DrbdSnapshot } from '../storage/drbd/drbdsetup.ts'
 import type { Grip } from './grip.ts'
 import type { Unverified } from './verification.ts'
@@ -18,11 +18,7 @@ function isBlockedByDrbd({ persistentVolumes }: Workload, snapshot: DrbdSnapshot
   )
 }
 
-/**
- * Resumes one after the other while the permit holds. It is asked again right before each, and after the last.
- *
- * @returns false where it was gone: the caller then pauses everything again. Pods that could not be resumed are listed.
- */
+/** Resumes the pods one by one, and checks the permit before each and after the last. If `isResumed` is false, the caller must pause them again. */
 export async function resumeAll(
   grip: Grip,
   workloads: readonly Workload[],

@@ -1,12 +1,8 @@
-/**
- * The thread that pets the watchdog, and in which nothing else runs: whatever keeps the agent's own thread busy costs no pet. It looks at what it may
- * immediately before each pet.
- */
+/** Pets the watchdog from its own thread, so that a busy main thread misses no pet. It checks its deadline immediately before each one. */
 import { readFileSync, writeSync } from 'node:fs'
 import { parentPort, workerData } from 'node:worker_threads'
 
 export interface PetTask {
-  /** Of the open device. */
   readonly descriptor: number
   readonly everyMs: number
   /** First withhold the pets until the time left in `file` falls, but no longer than `withinMs`. */
@@ -21,10 +17,10 @@ export type PetReport =
 
 const report = (message: PetReport): void => parentPort?.postMessage(message, [])
 
-/** Refused when it was due: looked at again so soon, or a permit that comes and goes in step with the pets ends in a reset. */
+/** A refused pet is retried soon. Otherwise a permit that flaps in step with the pets would cause a reset. */
 const AGAIN_MS = 50
 
-/** Until when it may pet, in nanoseconds of the system's monotonic clock; written by the agent's thread. */
+/** The deadline for pets on the system's monotonic clock, written by the main thread. */
 const untilNs = workerData as BigInt64Array
 const mayPetNow = (): boolean => process.hrtime.bigint() < Atomics.load(untilNs, 0)
 

@@ -1,12 +1,12 @@
-/** Pets from a thread of their own, for as long as they are allowed. Adapter. */
+/** Controls the thread that pets the watchdog. Adapter. */
 import { Worker } from 'node:worker_threads'
 import type { PetTask, PetReport } from './pet-worker.ts'
 
 export interface Petter {
-  /** False until the thread has begun: whoever opens a device pets it so long. */
+  /** Until it is true, the caller must pet. */
   readonly isReady: () => boolean
   readonly start: (task: PetTask, onCountdown?: (isStuck: boolean) => void) => void
-  /** Replaces what was said before; monotonic ms of `nowMs`. */
+  /** Replaces the deadline, on the clock of `nowMs`. */
   readonly allowUntil: (untilMs: number) => void
   /** Resolves when no pet is under way and none will come: only then may the device be closed. */
   readonly stop: () => Promise<void>
@@ -14,9 +14,9 @@ export interface Petter {
 
 export interface PetterOptions {
   readonly nowMs: () => number
-  /** A pet that the device did not take, by the system's error code. */
+  /** Called with the error code of a failed pet. */
   readonly onFailure: (code: string) => void
-  /** The thread has ended by itself; another one is started. */
+  /** Called when the thread has crashed. It is then restarted. */
   readonly onEnd: (error: unknown) => void
 }
 
@@ -71,10 +71,7 @@ export function createPetter({ nowMs, onFailure, onEnd }: PetterOptions): Petter
   }
 }
 
-/**
- * How far the system's monotonic clock, which all threads share, is ahead of this thread's. Never more than it is, so that a pause between the two readings
- * cannot make what is allowed longer.
- */
+/** The offset of the system's monotonic clock from this thread's. It errs low, so a stall between two readings cannot extend a deadline. */
 function systemAheadNs(nowMs: () => number): bigint {
   const readings = Array.from({ length: 5 }, () => {
     const systemNs = process.hrtime.bigint()

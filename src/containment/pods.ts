@@ -1,4 +1,4 @@
-/** One look at the pods of this node, and what is done to all of them in it: paused, killed, resumed, or only seen. Adapter. */
+/** One pass over this node's pods, which pauses, kills, resumes or only lists them. Adapter. */
 import type { Drbd } from '../storage/drbd/drbdsetup.ts'
 import type { Grip } from './grip.ts'
 import { createDemotion, killAll } from './kill.ts'
@@ -22,14 +22,14 @@ export interface PodsOptions {
 }
 
 export interface Pods {
-  /** @returns what is in the way; nothing where a newer call has come meanwhile. */
+  /** Returns what is not contained, or nothing if the call was superseded. */
   readonly contain: (wanted: 'paused' | 'killed', isCurrent: () => boolean) => Promise<readonly Unverified[]>
   readonly thaw: (mayResume: () => boolean) => Promise<{ readonly isResumed: boolean; readonly failed: readonly Unverified[] }>
   /** Call at every look while nothing is contained. It reads pods and volumes now and then, so that none can hide later. Never rejects. */
   readonly notice: () => Promise<void>
   /** As last seen. */
   readonly openVolumes: () => readonly OpenVolume[]
-  /** Rejects where nobody can tell. */
+  /** Rejects if the agent is blind. */
   readonly alive: () => Promise<readonly string[]>
 }
 
@@ -57,7 +57,7 @@ export function podsInGrip(grip: Grip, configuration: ContainmentConfiguration, 
       const found = await workloads()
       const reason = await grip.survey()
       if (reason !== undefined) return [{ podUid: 'node', reason }]
-      // A look that hung must not pause what has been resumed since.
+      // A delayed pass must not pause pods that were resumed meanwhile.
       if (!isCurrent()) return []
       const paused = await pauseAll(grip, found, drbd)
       await writes.noteUnstarted(found)
@@ -65,7 +65,7 @@ export function podsInGrip(grip: Grip, configuration: ContainmentConfiguration, 
       open = await volumesOf(found, hasProcesses)
       if (!isCurrent()) return []
       const contained = [...running, ...writes.pending(open).map(stillOpen)]
-      // After the rest: what is seen is contained in any case.
+      // Checked last, so that a blind agent still contains the pods that it sees.
       const blind = await whyBlind(configuration)
       return blind === undefined ? contained : [...contained, { podUid: 'node', reason: blind }]
     },

@@ -23,7 +23,7 @@ const isGone = (state: string): boolean => state === 'Z' || state === 'X'
 const isStopped = (state: string): boolean => state === 'T' || state === 't' || isGone(state)
 
 export function processGroupGrip(): Grip {
-  // One reading at the start of a look and one after the signals serve all pods: with dozens of pods, reading /proc for each would stall the agent.
+  // /proc is read before and after the signals. Reading it for each pod would stall the agent.
   let before: Groups = new Map()
   let after: Groups | undefined
   const signalled = async (workload: Workload, signal: 'SIGSTOP' | 'SIGCONT' | 'SIGKILL'): Promise<number | undefined> => {
@@ -37,7 +37,7 @@ export function processGroupGrip(): Grip {
     }
     return group
   }
-  /** The same processes in both readings, every thread of them so. (The kernel signals a group as a whole: no child slips out by being born meanwhile.) */
+  /** Verified when both readings show the same processes and every thread is in the wanted state. */
   const whyNot = async (workload: Workload, isDone: (state: string) => boolean, wanted: string): Promise<string | undefined> => {
     const group = await processGroupOf(workload)
     if (group === undefined) return undefined
@@ -88,9 +88,8 @@ async function releaseVforks(group: number, members: readonly Member[]): Promise
 }
 
 /**
- * The pod directory's file `pgid`; undefined where there is none: nothing of the pod was started yet.
- *
- * @throws where it is not the number of a group that may be signalled: 0 and 1 are everybody's, and our own is ours.
+ * Reads the pod's `pgid` file; undefined if the pod has not started. @throws for groups 0 and 1 and the agent's own, which must never be
+ * signalled.
  */
 async function processGroupOf({ directory }: Workload): Promise<number | undefined> {
   const file = join(directory, 'pgid')
@@ -125,7 +124,7 @@ function readGroups(): Groups {
   return groups
 }
 
-/** Each thread has a state of its own; the process's is only the first one's. */
+/** A process's state shows only its first thread. */
 function threadsOf(pid: number): readonly { readonly thread: string; readonly state: string }[] {
   let threads: readonly string[]
   try {
@@ -139,7 +138,7 @@ function threadsOf(pid: number): readonly { readonly thread: string; readonly st
   })
 }
 
-/** Undefined for a process that is gone. The command's name stands in brackets and may hold anything, so the last bracket counts. */
+/** Returns undefined if the process is gone. The command name may contain brackets, so the last one counts. */
 function readStat(path: string): { readonly state: string; readonly parent: number; readonly group: number } | undefined {
   try {
     const text = readFileSync(`/proc/${path}/stat`, 'utf8')

@@ -10,32 +10,28 @@ export interface RebootConfiguration {
   readonly rebootCommand: readonly string[]
   /** `/proc/sysrq-trigger`; written by root regardless of `kernel.sysrq`. */
   readonly sysrqFile: string
-  /** `/dev/kmsg`: what stands there reaches a serial console, netconsole and pstore. */
+  /** `/dev/kmsg`, which reaches a serial console and netconsole. */
   readonly kernelLogFile: string
 }
 
 export interface ResetNotices {
-  /** Writes the reason where it outlives the reset. It is given a moment, and no more. */
+  /** Saves the reason. The reset waits only briefly for it. */
   readonly remember: (reason: string) => Promise<void>
   /** Gets a line once the reset is triggered, and one after a failure. */
   readonly shout: (line: string) => void
 }
 
-/** A disk that is dead, or a machine that is slow, must not keep a node that cannot be contained. */
+/** A slow or dead disk must not delay the reset. */
 const REMEMBER_WITHIN_MS = 100
 
-/**
- * Resolves when the reset is triggered, if at all: whatever it gives, the caller goes on without petting the watchdog.
- *
- * @returns why it could not be triggered; undefined: it is
- */
+/** Triggers the reset, or returns why that failed. Either way the caller must not pet the watchdog. */
 export async function reboot(
   configuration: RebootConfiguration,
   reason: string,
   { remember, shout }: ResetNotices,
 ): Promise<string | undefined> {
   const { rebootMethod, kernelLogFile } = configuration
-  // To the kernel's own memory first: that waits for nothing.
+  // The kernel log comes first, because it never blocks.
   if (rebootMethod !== 'none') writeToKernelLog(kernelLogFile, `<0>roomfence: this node is reset now: ${reason}\n`)
   await Promise.race([remember(reason).catch(() => undefined), sleep(REMEMBER_WITHIN_MS)])
   const failure = await triggerReset(configuration)
@@ -53,7 +49,7 @@ function writeToKernelLog(file: string, line: string): void {
       closeSync(descriptor)
     }
   } catch {
-    // Not there in a container without the host's devices: the state directory has the reason, too.
+    // The container may lack the device. The state directory also gets the reason.
   }
 }
 

@@ -1,4 +1,4 @@
-/** The pods of this node that serve storage to others, by uid, on its disk: for when no API server can be asked, and for the boot guard. Adapter. */
+/** Saves which pods serve storage, for the boot guard and for API server outages. Adapter. */
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { replaceContent } from '../disk/replace-file.ts'
@@ -9,7 +9,7 @@ export async function writeServing(stateDirectory: string, podUids: readonly str
   await replaceContent(fileIn(stateDirectory), JSON.stringify(podUids))
 }
 
-/** A file that is torn or not there says nothing. */
+/** A missing or damaged file reads as empty. */
 export async function readServing(stateDirectory: string): Promise<readonly string[]> {
   try {
     const podUids: unknown = JSON.parse(await readFile(fileIn(stateDirectory), 'utf8'))

@@ -1,6 +1,6 @@
 /**
- * Whether this agent sees what runs on its node. "No pods found" must never be read as "nothing runs": the kubelet's directory or its cgroups may be
- * elsewhere, and the usual ones be there and empty. The agent is a pod of this node itself, so it has to find itself in both. Adapter.
+ * Checks that the agent sees its node's pods. Finding none may mean a wrong directory, so the agent must find its own pod among both the
+ * kubelet's directories and its cgroups. Adapter.
  */
 import { access } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -12,17 +12,13 @@ export interface ContainmentConfiguration {
   readonly kubeletDirectory: string
   /** Where cgroup v2 is mounted. */
   readonly cgroupRoot: string
-  /** Of the agent's own pod; empty: not known, and then nothing is verified. */
+  /** The agent's own pod. Nothing is verified while it is empty. */
   readonly podUid: string
   /** CSI drivers whose volumes no other node can write. */
   readonly localDrivers: readonly string[]
 }
 
-/**
- * Why nobody can say what runs here, and what to set; undefined: all pods are seen.
- *
- * @throws the system's error where something cannot be read: then nobody can say either.
- */
+/** Returns why the agent cannot see all pods, and what to set. @throws the system's error if a file cannot be read. */
 export async function whyBlind(configuration: ContainmentConfiguration): Promise<string | undefined> {
   const { form, kubeletDirectory, cgroupRoot, podUid } = configuration
   // With process groups, the first release let the agent run outside any pod. The recorded groups then identify the directory.
@@ -36,7 +32,7 @@ export async function whyBlind(configuration: ContainmentConfiguration): Promise
   if (form === 'processGroup')
     return (await leadsOwnGroup(directoryOf(podUid)))
       ? undefined
-      : `${directoryOf(podUid)}/pgid is not the agent's own process group: who starts the agent has to write it`
+      : `${directoryOf(podUid)}/pgid is not the agent's own process group: the program that starts the agent must write it`
   const unusable = await whyUnusable(cgroupRoot)
   if (unusable !== undefined) return unusable
   const cgroups = await podCgroups(cgroupRoot)
@@ -46,7 +42,7 @@ export async function whyBlind(configuration: ContainmentConfiguration): Promise
   if (outside !== undefined)
     return `${outside} has processes of Kata's pods, outside of the kubelet's cgroups: set sandbox_cgroup_only = true in Kata's configuration.toml`
   for (const [uid, folders] of cgroups) {
-    // Looked at once more after its directory was not found: the pod may have ended meanwhile.
+    // Check the cgroup last, because the pod may have just ended.
     if (!(await isThere(directoryOf(uid))) && (await isPopulated(folders)))
       return `pod ${uid} runs, and ${join(kubeletDirectory, 'pods')} does not show it: is there another kubelet? Else ${elsewhere}`
   }

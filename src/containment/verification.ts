@@ -13,20 +13,20 @@ export interface Unverified {
 export const isUnmounting = (unverified: readonly Unverified[]): boolean =>
   unverified.some(({ waitsFor }) => waitsFor === 'volume') && unverified.every(({ waitsFor }) => waitsFor !== undefined)
 
-/** What containment came to. Not verified in time: the caller reboots the node, and stops petting its watchdog. */
+/** If it is not verified in time, the caller stops petting the watchdog and resets the node. */
 export interface ContainmentResult {
   readonly isVerified: boolean
   readonly unverified: readonly Unverified[]
-  /** Monotonic ms at which the last look began. */
+  /** When the last check began. */
   readonly atMs: number
-  /** It was cut short by a stronger call, whose result counts; this one is no failure. */
+  /** A later call replaced this one, which is not a failure. */
   readonly isSuperseded: boolean
 }
 
 export interface Deadline {
   readonly nowMs: () => number
   readonly untilMs: number
-  /** Asked between two looks: something stronger was called for meanwhile (a kill while pausing). */
+  /** Whether a later call has replaced this one. */
   readonly isSuperseded: () => boolean
 }
 
@@ -37,7 +37,7 @@ const BETWEEN_LOOKS_MS = 10
  * the reasons are those of the look before.
  */
 export async function verified(look: () => Promise<readonly Unverified[]>, deadline: Deadline): Promise<ContainmentResult> {
-  let lastSeen: readonly Unverified[] = [{ podUid: 'node', reason: 'looking took too long' }]
+  let lastSeen: readonly Unverified[] = [{ podUid: 'node', reason: 'the check timed out' }]
   for (;;) {
     const atMs = deadline.nowMs()
     const seen = await inTime(look, deadline)
@@ -51,7 +51,7 @@ export async function verified(look: () => Promise<readonly Unverified[]>, deadl
   }
 }
 
-/** Nothing that hangs (a dead disk under the kubelet's directory) may hold up the answer beyond its time: undefined then. */
+/** Returns undefined at the deadline, even if the check hangs on a dead disk. */
 async function inTime(
   look: () => Promise<readonly Unverified[]>,
   { nowMs, untilMs }: Deadline,

@@ -1,11 +1,8 @@
-/**
- * One real reset by the watchdog, measured: nothing is petted any more, and a file says every few milliseconds how long ago the last pet was. What it said
- * last is what the next boot finds. Adapter.
- */
+/** Measures a real watchdog reset. The time since the last pet is saved every few milliseconds, and the next boot reads the last value. Adapter. */
 import { closeSync, constants, openSync, readFileSync, write } from 'node:fs'
 
 export interface MeasuredReset {
-  /** What the driver said. */
+  /** The driver's timeout. */
   readonly timeoutMs: number
   /** From the last pet to the last sign of this node. */
   readonly afterMs: number
@@ -15,24 +12,24 @@ export interface MeasuredReset {
   readonly isSurvived?: true
 }
 
-/** What `roomfence watchdog-test` asks before it asks its operator. */
+/** What `roomfence watchdog-test` shows before it asks for confirmation. */
 export interface WatchdogTested {
   readonly node: string
-  /** Of the open one. */
+  /** Absent if no watchdog is open. */
   readonly timeoutMs?: number
   /** Why it cannot be tested now. */
   readonly refusal?: string
   readonly isRunning: boolean
-  /** Of an earlier boot. */
+  /** The result of the last test. */
   readonly measured?: MeasuredReset
 }
 
 export interface WatchdogTrial {
   /** Nothing may be petted meanwhile. */
   readonly isRunning: () => boolean
-  /** Right after a pet. Ends by the reset, or when it is plain that none comes. */
+  /** Call at the last pet. The test ends with the reset, or well after it was due. */
   readonly begin: (timeoutMs: number) => void
-  /** Of an earlier boot. */
+  /** The result of the last test. */
   readonly measured: MeasuredReset | undefined
 }
 
@@ -41,11 +38,11 @@ export interface WatchdogTrialOptions {
   readonly bootId: string
   readonly nowMs: () => number
   readonly isoTime: () => string
-  /** The node is still there, and nobody should count on its watchdog. */
+  /** Called if no reset came. */
   readonly onSurvived: (afterMs: number) => void
 }
 
-/** Written as a whole and in one piece, so that one write is enough. */
+/** A fixed size lets one write replace the whole file. */
 const FILE_BYTES = 512
 const NOTE_EVERY_MS = 5
 const GIVEN_UP_AFTER_MS = 5_000
@@ -88,7 +85,7 @@ function readMeasured(file: string, bootId: string): MeasuredReset | undefined {
       isSurvived,
     } = JSON.parse(readFileSync(file, 'utf8')) as MeasuredReset & { readonly bootId: string }
     if (isSurvived) return { timeoutMs, afterMs, at, isSurvived }
-    // The same boot: it was never reset.
+    // In the same boot there has been no reset.
     return before === bootId || ![timeoutMs, afterMs].every(Number.isSafeInteger) ? undefined : { timeoutMs, afterMs, at }
   } catch {
     return undefined

@@ -10,11 +10,11 @@ export type WatchdogConfiguration =
       readonly kind: 'device'
       /** `/dev/watchdog0`. Opening it starts the timer. */
       readonly device: string
-      /** Whole seconds, as `/sys/class/watchdog/watchdog0/timeout`; the other facts of that watchdog lie beside it. */
+      /** Such as `/sys/class/watchdog/watchdog0/timeout`. The other attributes are read from the same directory. */
       readonly timeoutFile: string
       /** `1`: once opened, nothing but petting keeps the node up. Undefined reads as 0. */
       readonly nowayoutFile?: string | undefined
-      /** Given to the driver before it is opened; undefined: whatever it has. */
+      /** Set before the device is opened. By default the driver's timeout stays. */
       readonly timeoutSeconds?: number | undefined
     }
 
@@ -40,7 +40,7 @@ class WatchdogError extends Error {
 
 export interface Watchdog {
   readonly timeoutMs: number
-  /** What its driver calls it; undefined where the kernel does not say. */
+  /** The driver's name for it, if the kernel shows one. */
   readonly identity: string | undefined
   /** The driver's `WDIOF_*` flags, in hexadecimal; undefined where the kernel does not show them. */
   readonly options: string | undefined
@@ -50,18 +50,9 @@ export interface Watchdog {
   readonly descriptor: number
   /** False with `nowayout`: then only a reboot ends it. */
   readonly mayDisarm: boolean
-  /**
-   * Puts the timer back to its start. Never blocks. Look at the permit immediately before, not earlier.
-   *
-   * @returns why the device did not take it; undefined: it did
-   */
+  /** Restarts the timer without blocking, or returns why that failed. Check the permit immediately before. */
   readonly pet: () => string | undefined
-  /**
-   * Magic close: the timer is stopped. Only after a majority has acknowledged that this node's watchdog protects no longer. With `nowayout` it is refused
-   * and the device stays open, to be petted on.
-   *
-   * @returns why it is still armed; undefined: it is not
-   */
+  /** Stops the timer by a magic close, or returns why it is still armed. Call it only after a majority has acked the withdrawal. */
   readonly disarm: () => string | undefined
   /** Closes without disarming: the node is reset after `timeoutMs`. */
   readonly abandon: () => void
@@ -94,7 +85,7 @@ export function openWatchdog(configuration: WatchdogConfiguration, setTimeoutOf:
       writeSync(descriptor, text)
       return undefined
     } catch (error) {
-      // EAGAIN and EPIPE come from a pipe in place of a device: nobody counts the pets.
+      // EAGAIN and EPIPE occur when a FIFO stands in for the device.
       return `cannot write to ${device} (${(error as NodeJS.ErrnoException).code}): the node is reset in ${timeoutMs} ms`
     }
   }
@@ -159,8 +150,8 @@ function open(device: string): number {
 }
 
 /**
- * A host may have several watchdogs, and `/dev/watchdog` need not be the first of them: an old driver takes that name and has no folder in sysfs. The others
- * count with the timeout that is stated, so it must be that of the very device.
+ * The stated timeout must belong to this very device. A host may have several, and a legacy driver takes `/dev/watchdog` without appearing
+ * in sysfs.
  */
 function refuseAnother(device: string, folder: string, identity: string | undefined): void {
   const stat = statSync(device, { bigint: true, throwIfNoEntry: false })
@@ -193,7 +184,7 @@ function refuseUnreliable(device: string, folder: string, identity: string | und
 
 type SetTimeoutOf = (device: string, seconds: number) => void
 
-/** A driver takes a timeout by ioctl alone, which Node does not have; util-linux does. It closes the device in good order. */
+/** Setting a timeout needs an ioctl, which Node lacks. wdctl disarms the device when it is done. */
 const byWdctl: SetTimeoutOf = (device, seconds) => {
   const { status, stderr, error } = spawnSync('wdctl', ['--settimeout', String(seconds), device], { encoding: 'utf8', timeout: 5_000 })
   if (status !== 0)
@@ -211,7 +202,7 @@ function timeoutOfOpened(descriptor: number, { timeoutFile, timeoutSeconds }: De
     if (timeoutSeconds !== undefined && timeoutMs !== timeoutSeconds * 1000)
       throw new WatchdogError(
         'timeout-refused',
-        `watchdog.timeoutSeconds is ${timeoutSeconds}, and the watchdog has taken ${timeoutMs / 1000}: say that, or another one that it has`,
+        `watchdog.timeoutSeconds is ${timeoutSeconds}, and the watchdog has taken ${timeoutMs / 1000}: set that value, or another that it supports`,
       )
     return timeoutMs
   } catch (error) {

@@ -1,8 +1,6 @@
 /**
- * The pods of this node that must stand still with it, found in the kubelet's own directories: it works with the API server gone. Adapter.
- *
- * They are those whose second copy elsewhere may have waited for a proof of this *node* (src/failover/plan/classify.ts): with a volume on storage that other
- * nodes can write, and those that run at most once without any: virtual machines and the pods of StatefulSets (docs/protocol/containment.md).
+ * Finds the pods to contain in the kubelet's directory, without the API server. They are the pods for which src/failover/plan/classify.ts
+ * requires a proof: those with shared storage, virtual machines and StatefulSet pods. Adapter.
  */
 import { open, readdir } from 'node:fs/promises'
 import { basename, join } from 'node:path'
@@ -12,16 +10,13 @@ export interface Workload {
   readonly podUid: string
   /** `<kubelet directory>/pods/<uid>` */
   readonly directory: string
-  /** Names of the PersistentVolumes that other nodes may write, too (for one named in the pod itself: of the volume in the pod). */
+  /** The names of its shared PersistentVolumes and inline volumes. */
   readonly persistentVolumes: readonly string[]
   /** Where the kubelet mounts or links them. */
   readonly volumePaths: readonly string[]
 }
 
-/**
- * Folders of volumes that no other node can write: the kubelet's own files, and disks of this node (which the failover, too, asks no proof for).
- * Whatever is not here counts as shared, FlexVolume drivers (`vendor~driver`) and what Kubernetes may bring among it.
- */
+/** Plugins whose volumes no other node can write. Every unknown plugin counts as shared. */
 const localPlugins = new Set(
   ['configmap', 'downward-api', 'empty-dir', 'git-repo', 'host-path', 'image', 'local-volume', 'projected', 'secret'].map(
     (plugin) => `kubernetes.io~${plugin}`,
@@ -36,17 +31,13 @@ export interface NodePods {
   readonly kubeletDirectory: string
   /** CSI drivers whose volumes no other node can write. */
   readonly localDrivers: readonly string[]
-  /** Pods that write shared storage by the node's devices; undefined: nobody knows of any. */
+  /** Whether a pod writes shared storage through the node's devices. */
   readonly isServing?: ((podUid: string) => boolean) | undefined
 }
 
 /**
- * Finds them, ordered by uid. The kubelet makes these directories before it starts the containers, and removes them after they are gone.
- *
- * It remembers whom it has known by a file that the pod itself may write: a pod never leaves containment by writing something else there.
- *
- * @throws where the kubelet's pod directory cannot be read: then nobody knows what runs here, and nothing may be called contained. A node on which
- *   the kubelet never ran has none: `ENOENT` of the `pods` directory inside an existing kubelet directory reads as no pods.
+ * Lists the workloads by uid. Their directories exist from before the first container until after the last. A pod that was once recognised
+ * by its host name stays a workload, because it can rewrite that file. @throws if the kubelet's directory cannot be read.
  */
 export function workloadFinder({ kubeletDirectory, localDrivers, isServing }: NodePods): () => Promise<readonly Workload[]> {
   const knownByName = new Set<string>()
@@ -74,11 +65,11 @@ export function workloadFinder({ kubeletDirectory, localDrivers, isServing }: No
   }
 }
 
-/** Where the kubelet keeps what it knows of a block volume; of a mounted one it lies beside the mount. */
+/** The kubelet's metadata of a block volume. For a file system it lies beside the mount. */
 export const blockVolumeData = (kubeletDirectory: string, volume: string): string =>
   join(kubeletDirectory, 'plugins', 'kubernetes.io', 'csi', 'volumeDevices', volume, 'data', 'vol_data.json')
 
-/** Finds their folders. */
+/** Lists the directories of a pod's shared volumes. */
 const sharedVolumesOf =
   (localDrivers: ReadonlySet<string>) =>
   async (directory: string, dataOf: (volume: string) => string): Promise<readonly string[]> => {
@@ -95,7 +86,7 @@ const sharedVolumesOf =
     return volumes.flat()
   }
 
-/** The CSI driver that the kubelet has written down for a volume; empty where it is not known, which is no driver's name. */
+/** The CSI driver in a volume's metadata; empty if it is unknown. */
 export async function driverIn(file: string): Promise<string> {
   const { text } = await beginningOf(file, LONGEST_VOLUME_DATA)
   try {
@@ -111,20 +102,19 @@ const isLauncher = async (directory: string): Promise<boolean> =>
   (await namesIn(join(directory, 'volumes', 'kubernetes.io~empty-dir'))).includes('libvirt-runtime')
 
 /**
- * A StatefulSet gives each pod its own name for a host name, and the kubelet writes that into `etc-hosts` before the pod's first container. The random
- * ends of other names have five characters. A static pod's name ends with its node's; it has a hash for a uid, without hyphens. A pod in the network of
- * the host has the host's file, after another first line: it is not known by its name (docs/limits.md).
+ * Recognises a StatefulSet pod by the ordinal in its host name, which the kubelet writes to `etc-hosts`. Random suffixes have five
+ * characters, and a static pod's uid has no hyphen. Pods on the host network are missed (docs/limits.md).
  */
 async function isOfStatefulSet(directory: string, podUid: string): Promise<boolean> {
   if (!podUid.includes('-')) return false
   const { text, isWhole } = await beginningOf(join(directory, 'etc-hosts'), LONGEST_HOSTS)
   const [own = ''] = text.split('# Entries added by HostAliases.')
   if (!own.startsWith('# Kubernetes-managed hosts file.')) return false
-  // The pod may write there, and could hide its name behind more than is read.
+  // The pod could hide its name by padding the file.
   return !isWhole || /^[^#\n]*[^\s#]-(?:0|[1-9]\d{0,3})$/m.test(own)
 }
 
-/** A uid names cgroups and files below: nothing else than letters, digits and dashes may pass. Static pods have 32 hex digits, others a UUID. */
+/** A uid becomes part of paths, so only letters, digits and hyphens are accepted. */
 const isUid = (name: string): boolean => /^[A-Za-z0-9][A-Za-z0-9-]{0,63}$/.test(name)
 
 export const namesIn = (path: string): Promise<readonly string[]> => ifPresent(readdir(path), [])
@@ -134,7 +124,7 @@ interface Beginning {
   readonly isWhole: boolean
 }
 
-/** Never more of a file than that, whoever wrote it. Empty where it is gone. */
+/** Reads at most `mostBytes`. A missing file reads as empty. */
 const beginningOf = (path: string, mostBytes: number): Promise<Beginning> =>
   ifPresent(readBeginning(path, mostBytes), { text: '', isWhole: true })
 

@@ -1,4 +1,4 @@
-/** Whether what is alive on this node still belongs on it, by the API server: asked once after an un-fence, before it runs again. Adapter. */
+/** Checks after an un-fence that every live pod is still bound to this node. Adapter. */
 import { randomUUID } from 'node:crypto'
 import type { KubeClient } from '../../kubernetes/client.ts'
 import { paths, podView } from '../../kubernetes/resources.ts'
@@ -7,13 +7,12 @@ import { JSON_NULL } from '../../protocol/json.ts'
 
 const BARRIER_ANNOTATION = 'roomfence.io/read-barrier'
 
-/** A static pod is known to its node by this hash, and in the API server, as its mirror, by another uid. */
+/** The node knows a static pod by this hash. Its mirror pod has a different uid. */
 const STATIC_POD_ANNOTATION = 'kubernetes.io/config.mirror'
 
 /**
- * The pods among `alive` (uids) that the API server does not have on this node: they were deleted, and may have a replacement elsewhere.
- *
- * @throws KubeError while the API server does not answer: then nobody knows.
+ * Returns the uids in `alive` that are no longer bound here. Such a pod may have a replacement elsewhere. @throws KubeError if the API
+ * server does not answer.
  */
 export async function podsNotBound(
   client: KubeClient,

@@ -1,4 +1,4 @@
-/** Contains this node's workloads as the protocol wants it, and feeds back what came of that. Adapter shell. */
+/** Applies the protocol's containment level and reports the result. Adapter shell. */
 import type { Configuration } from '../../config/schema.ts'
 import { type Containment, createContainment } from '../../containment/containment.ts'
 import type { KernelFiles } from '../../containment/open-volumes.ts'
@@ -17,7 +17,7 @@ export interface ContainingOptions {
   readonly nowMs: () => number
   readonly state: () => State
   readonly feed: (input: Input) => void
-  /** Others have written since this node was fenced: what it remembers of its replicas is distrusted, on disk, before its kill is said. */
+  /** Saves that this node's replicas may be stale. It must finish before the kill is stated. */
   readonly distrustReplicas: () => Promise<void>
   readonly log: Log
   readonly metrics: Metrics
@@ -28,7 +28,7 @@ type WithServing = ContainingOptions & Pick<ServingPods, 'isServing'>
 
 export interface Containing {
   readonly contain: (level: ContainmentLevel) => void
-  /** Asked at every tick: lets go what an earlier life of this agent had paused, and again what could not be let go. */
+  /** Call at every tick. Resumes what an earlier agent paused, and retries failed resumes. */
   readonly review: () => void
   readonly pauseAll: Containment['pause']
   readonly alive: Containment['alive']
@@ -40,7 +40,7 @@ export interface Containing {
 
 const LOOK_EVERY_MS = 500
 const RELEASE_AGAIN_MS = 100
-/** The host's boot guard ends when it hears of this agent. What it held in that very moment is let go by a second release. */
+/** The boot guard may freeze one more pod while it exits, so the agent resumes a second time. */
 const GUARD_GONE_MS = 5_000
 
 type Contained = Extract<Input, { kind: 'contained' }>
@@ -121,7 +121,7 @@ function logResult(level: ContainmentLevel, { unverified, isVerified }: Containm
 
 interface Releasing {
   readonly release: () => Promise<void>
-  /** What runs here is to be let go: first by each life of the agent, and again where it was not, or not wholly. */
+  /** True after the agent's start, and after an incomplete resume. */
   readonly isDue: () => boolean
 }
 
@@ -134,8 +134,8 @@ function createReleasing({ resume }: Containment, { state, nowMs, log }: Contain
     release: async () => {
       atMs = Infinity
       const { isResumed, failed } = await resume(mayRun)
-      for (const { podUid, reason } of failed) log.error({ podUid }, `a workload could not be resumed, it is tried again: ${reason}`)
-      // The protocol asks once: a permit that was away for a moment, unseen by its ticks, must not leave all paused for ever.
+      for (const { podUid, reason } of failed) log.error({ podUid }, `cannot resume a workload, retrying: ${reason}`)
+      // The protocol asks only once. Without a retry, a permit gap between two ticks would leave the node paused.
       if (!isResumed || failed.length > 0) atMs = nowMs() + RELEASE_AGAIN_MS
       else if (isFirst) {
         isFirst = false
@@ -153,10 +153,7 @@ interface LateVerificationOptions extends Pick<ContainingOptions, 'state' | 'dis
   readonly feedContained: (level: Contained['level'], isVerified: boolean) => void
 }
 
-/**
- * A slow machine, or a kubelet that started a pod again just then: the pause or kill was not verified in time, and now it is. Said, or a node that cannot
- * reset itself would wait for ever, and one that can would reset itself again and again.
- */
+/** Reports a pause or kill that was verified late, for example after an unmount. Otherwise the node would wait for ever or reset itself needlessly. */
 function createLateVerification({
   state,
   distrustReplicas,

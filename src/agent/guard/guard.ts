@@ -1,4 +1,4 @@
-/** Keeps this node harmless when the protocol says so: containment, the watchdog, and the reboot where neither can be verified. Adapter shell. */
+/** Combines containment, the watchdog and the self-reset. Adapter shell. */
 import type { KubeClient } from '../../kubernetes/client.ts'
 import type { ContainmentLevel } from '../../protocol/process.ts'
 import { type Containing, type ContainingOptions, createContaining } from './containing.ts'
@@ -15,18 +15,18 @@ import { watchStoppedGuests } from './stopped-guests.ts'
 export interface Guard extends Pick<Sight, 'blindness'>, Pick<Resetting, 'reboot' | 'lastReset'> {
   readonly watchdog: Petting['testing']
   readonly contain: (level: ContainmentLevel) => void
-  /** Before anything is said that may shorten this node's permit. */
+  /** Call before sending anything that may shorten this node's permit. */
   readonly limitPets: () => void
-  /** Asked at every tick: opens the watchdog as soon as it may be petted, and lets go what an earlier life of this agent had paused. */
+  /** Call at every tick. */
   readonly review: () => void
   readonly isArmed: Petting['isArmed']
   readonly watchdogFacts: Petting['facts']
-  /** What could write and is alive here, by pod uid. */
+  /** The uids of the workloads that have processes. */
   readonly alive: () => Promise<readonly string[]>
   readonly openVolumes: Containing['openVolumes']
-  /** Whatever the protocol wants. */
+  /** Pauses regardless of the protocol's target. */
   readonly pauseAll: Containing['pauseAll']
-  /** Gives up the watchdog in good order, which takes a majority; true when it was disarmed, or there is none. */
+  /** Withdraws the watchdog, which needs a majority. Returns true if none is left armed. */
   readonly leave: (withinMs: number) => Promise<boolean>
   readonly isHostStopping: () => Promise<boolean>
   /** Starts the VMs again that the host's shutdown has ended. */
@@ -35,7 +35,7 @@ export interface Guard extends Pick<Sight, 'blindness'>, Pick<Resetting, 'reboot
 }
 
 export interface GuardOptions extends ContainingOptions {
-  /** Until when all else is secured that this node has to secure without a permit; Infinity: there is nothing else. */
+  /** Until when the datastore instance is known to be secured; Infinity if there is none. */
   readonly elseSecuredUntilMs: () => number
   /** Undefined: no API server is asked. */
   readonly client: KubeClient | undefined

@@ -1,7 +1,4 @@
-/**
- * An agent that cannot know what it promised, or what it is to do: its state or its configuration cannot be read. It votes for nothing, and keeps this
- * node's workloads paused.
- */
+/** The agent that runs when the state or the configuration cannot be read. It does not vote, and keeps the workloads paused. */
 import type { Configuration } from '../../config/schema.ts'
 import { createContainment } from '../../containment/containment.ts'
 import type { Log } from '../../observe/log.ts'
@@ -12,9 +9,9 @@ import { isUnmounting } from '../../containment/verification.ts'
 
 export interface RunningAgent {
   readonly observePort: number
-  /** In good order: the others know of it, and what runs here goes on. */
+  /** Announces the exit to the peers. Workloads keep running. */
   stop(): Promise<void>
-  /** After an error that nobody expected: what runs here is paused first, and the next agent lets it go on. */
+  /** Exits after an unexpected error. Workloads stay paused until the next agent resumes them. */
   abandon(error: unknown): Promise<void>
 }
 
@@ -25,7 +22,7 @@ const LOG_EVERY_MS = 60_000
 const LOOK_EVERY_MS = 500
 export const UNEXPECTED = 'an error that nobody expected: what runs here is paused, and this agent ends; please report this line'
 
-/** Stays up until it is stopped: an agent that ends would leave the workloads to run without a permit. */
+/** Keeps running, because new pods would start without a permit if it exited. */
 export async function runInert(configuration: Configuration, error: InertReason, log: Log, metrics: Metrics): Promise<RunningAgent> {
   const nowMs = (): number => performance.now()
   let isVerified = false
@@ -54,13 +51,13 @@ export async function runInert(configuration: Configuration, error: InertReason,
     host: configuration.observe.host,
     port: configuration.observe.port,
     metrics: () => metrics.registry.metrics(),
-    // Healthy on purpose: a restart by the kubelet would change nothing.
+    // Liveness passes on purpose: a restart would change nothing.
     readiness: () => ({ isReady: false, text: error.message }),
     onEnd: (cause) => log.error({ error: cause }, 'the thread that answers on the port for metrics has ended: another one begins'),
   })
   const stop = async (): Promise<void> => {
     clearInterval(timer)
-    // What is paused stays paused: nobody gave this node the right to run.
+    // Workloads stay paused, because the node has no permit.
     containment.stop()
     serving.stop()
     await observe.stop()

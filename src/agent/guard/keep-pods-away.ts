@@ -1,6 +1,6 @@
 /**
- * A node that goes by its own will gets no new pods from the moment in which it kills. Else Kubernetes, which knows of nothing yet, starts there again what was
- * killed, and KubeVirt makes the next start wait for each that failed. Adapter.
+ * Taints a node that leaves voluntarily as soon as it kills. Otherwise Kubernetes would restart the workloads there, and each failure would
+ * add to KubeVirt's back-off. Adapter.
  */
 import { fencedTaint } from '../../failover/fence/taints.ts'
 import { taintNode } from '../../failover/run/taint-node.ts'
@@ -9,7 +9,7 @@ import type { Log } from '../../observe/log.ts'
 import { hasConsented, wantsFence } from '../../protocol/consent.ts'
 import type { State } from '../../protocol/state.ts'
 
-/** The taint is that of the fence to come. Where the node stays after all, the coordinator takes it away. */
+/** Uses the taint of the coming fence. The coordinator removes it if the node stays. */
 export async function keepPodsAway(
   state: State,
   {

@@ -1,6 +1,6 @@
 /**
- * The guard of the host agent. The host's boot guard holds what the kubelet starts until the agent of the node's pod takes over. So this one lets nobody go, and
- * never says that it has paused or killed anything, or that a watchdog is open: others could start elsewhere what it does not see.
+ * The guard of the host agent, which cannot see pods. It resumes nothing, verifies nothing and states no watchdog. The boot guard holds the
+ * pods until the pod's agent takes over.
  */
 import type { Guard, GuardOptions } from './guard.ts'
 

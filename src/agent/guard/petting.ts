@@ -18,11 +18,10 @@ export interface PettingOptions {
   readonly feed: (input: Input) => void
   readonly log: Log
   readonly metrics: Metrics
-  /** Whether this agent does not see the pods of its node. */
   readonly isBlind: () => boolean
   /** Whether this node is a virtual machine. */
   readonly isGuest: () => boolean
-  /** When a look last found all contained and secured that is to be, monotonic ms. */
+  /** When containment and the datastore were last verified. */
   readonly verifiedAtMs: () => number
 }
 
@@ -38,17 +37,13 @@ interface WatchdogFacts {
 
 export interface Petting {
   readonly testing: Testing
-  /** Sends the thread that pets until when it may, by what is known now. */
+  /** Updates the petting thread's deadline. */
   readonly limit: () => void
-  /** Asked at every tick: opens the watchdog as soon as it may be petted. */
+  /** Call at every tick. Opens the watchdog as soon as it may be petted. */
   readonly review: () => void
   readonly isArmed: () => boolean
   readonly facts: () => WatchdogFacts
-  /**
-   * Gives the watchdog up in good order, which takes a majority; true when it was disarmed, or there is none.
-   *
-   * @param pauseAll tried where no majority acks it: what runs here must not run on without the agent
-   */
+  /** Withdraws the watchdog, and calls `pauseAll` if no majority acks that. Returns true if none is left armed. */
   readonly leave: (withinMs: number, pauseAll: () => Promise<{ readonly isVerified: boolean }>) => Promise<boolean>
   readonly stop: () => void
 }
@@ -69,7 +64,7 @@ export function createPetting(options: PettingOptions): Petting {
   const mayPetNow = (): boolean => mayPetUntilMs(state(), nowMs(), verifiedAtMs()) > nowMs()
   const testing = createTesting({ ...options, watchdog: () => watchdog, onBegin: () => limit() })
   const limit = (): void => petter?.allowUntil(testing.isRunning() ? -Infinity : mayPetUntilMs(state(), nowMs(), verifiedAtMs()))
-  /** Until the thread has begun, which takes a moment, and again where it had to begin anew. */
+  /** Pets from the main thread while the petting thread starts. */
   const petMeanwhile = (): void => {
     if (!watchdog || testing.isRunning() || petter?.isReady() !== false || !mayPetNow()) return
     const failure = watchdog.pet()
@@ -91,10 +86,7 @@ export function createPetting(options: PettingOptions): Petting {
     }
   }
 
-  /**
-   * With the first permit or the first verified containment of this life, and stated only then: what a stated watchdog guards must be guarded. A node that
-   * waits out its un-fence has said it by the time it dies again, and one whose agent was killed while all is paused is not reset for that.
-   */
+  /** A verified containment is enough to open the watchdog. So a node in quarantine has stated one, and a paused node survives an agent restart. */
   const mayOpen = (): boolean =>
     !watchdog && isWanted && nowMs() - triedAtMs >= OPEN_AGAIN_MS && !state().process.isLeaving && !isBlind() && mayPetNow()
 
@@ -113,7 +105,7 @@ export function createPetting(options: PettingOptions): Petting {
       await untilAllowed(() => mayCloseWatchdog(state()), withinMs, nowMs)
       const mayClose = mayCloseWatchdog(state())
       if (!mayClose) await pauseForLeaving(pauseAll, log)
-      // A pet behind the magic close would take it back.
+      // A pet after the magic character would cancel it.
       await petter?.stop()
       if (!mayClose) watchdog.abandon()
       if (!mayClose || !disarm(watchdog, log)) return false
@@ -166,12 +158,12 @@ const tooShort = (watchdog: Watchdog | undefined, { timings }: Configuration): s
 const reporterOf = (log: Log, metrics: Metrics) => ({
   onFailure: (reason: string): void => {
     metrics.watchdogFailures.inc()
-    log.error(`the watchdog did not take a pet: ${reason}`)
+    log.error(`cannot pet the watchdog: ${reason}`)
   },
-  onEnd: (error: unknown): void => log.error({ error }, 'the thread that pets the watchdog has ended: another one begins'),
+  onEnd: (error: unknown): void => log.error({ error }, 'the watchdog thread crashed and is being restarted'),
 })
 
-/** Undefined: it is to be opened. */
+/** Returns undefined if the watchdog should be opened. */
 function whyUnwanted({ configuration: { isDryRun, watchdog }, isGuest, log }: PettingOptions): string | undefined {
   if (isDryRun) return 'in dry run it is left alone'
   if (watchdog.kind === 'none') return 'watchdog.kind is none'
@@ -201,7 +193,7 @@ function disarm(watchdog: Watchdog, log: Log): boolean {
   return failure === undefined
 }
 
-/** Nobody acked that this node gives up its protection, so a proof may count on it, and once this agent is gone nobody holds what the kubelet starts. */
+/** Without an acked withdrawal, a timed proof may still rely on the watchdog, so it stays armed. */
 async function pauseForLeaving(pauseAll: () => Promise<{ readonly isVerified: boolean }>, log: Log): Promise<void> {
   const { isVerified } = await pauseAll()
   const paused = isVerified ? 'all is paused' : 'the pause is not verified'

@@ -1,4 +1,4 @@
-/** Puts an Event on the Node that roomfence has reset, as soon as an API server takes it. Adapter shell. */
+/** Reports a self-reset as an Event on the Node, once an API server answers. Adapter shell. */
 import type { Reset } from '../../containment/last-reset.ts'
 import { eventObject } from '../../failover/run/events.ts'
 import type { KubeClient } from '../../kubernetes/client.ts'
@@ -21,14 +21,14 @@ const NAMESPACE = 'default'
 export async function reportReset({ reason, at, bootId }: Reset, options: ReportResetOptions): Promise<void> {
   const { client, node, isoTime, sleep, signal, log } = options
   const note = {
-    // By the name that the kubelet gives its own events: `kubectl describe node` shows both.
+    // The kubelet also uses the name as uid, so `kubectl describe node` shows this Event.
     subject: { apiVersion: 'v1', kind: 'Node', name: node, uid: node },
     type: 'Warning',
     reason: 'RoomfenceReset',
     action: 'Reset',
     note: `roomfence reset this node at ${at}: ${reason}`,
   } as const
-  // One name for one reset: an agent that starts again does not report it twice.
+  // A fixed name keeps a restarted agent from reporting the same reset twice.
   const metadata = { name: `${node}.reset-${bootId}`, namespace: NAMESPACE }
   const event = { ...eventObject(note, NAMESPACE, node, isoTime()), metadata }
   while (!signal.aborted) {
@@ -38,7 +38,7 @@ export async function reportReset({ reason, at, bootId }: Reset, options: Report
     } catch (error) {
       if (isKubeError(error, 'already-exists')) return
       if (!isKubeError(error, 'unavailable', 'timeout', 'too-many-requests', 'server-error'))
-        return log.warn({ error }, 'no Event says that this node was reset')
+        return log.warn({ error }, 'cannot create the Event for this node’s reset')
     }
     await sleep(AGAIN_MS)
   }

@@ -1,4 +1,4 @@
-/** Resets this node where nothing else makes it harmless, and knows after the boot why it did. Adapter shell. */
+/** Resets this node when containment fails, and reads the reason after the boot. Adapter shell. */
 import { join } from 'node:path'
 import type { Configuration } from '../../config/schema.ts'
 import { type LastReset, openLastReset, type Reset } from '../../containment/last-reset.ts'
@@ -8,9 +8,9 @@ import type { Metrics } from '../../observe/metrics.ts'
 import type { State } from '../../protocol/state.ts'
 
 export interface Resetting {
-  /** One at a time, and again where the node is still there. */
+  /** Ignores repeated calls for a few seconds. */
   readonly reboot: (reason: string) => void
-  /** The reset that ended the boot before this one; undefined: there was none, or nobody knows. */
+  /** The last recorded reset of an earlier boot. */
   readonly lastReset: Reset | undefined
   readonly stop: () => void
 }
@@ -55,7 +55,7 @@ function openOrNothing(file: string, log: Log): LastReset | undefined {
   try {
     return openLastReset(file)
   } catch (error) {
-    log.warn({ error }, `nobody will know why this node was reset, if it is: ${file} cannot be opened`)
+    log.warn({ error }, `the reason for a self-reset will not be saved: ${file} cannot be opened`)
     return undefined
   }
 }

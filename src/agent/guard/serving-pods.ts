@@ -1,7 +1,6 @@
 /**
- * Pods of this node that serve storage to others (Longhorn's share manager, say): privileged, with the node's devices. The failover asks for a proof of
- * the node before it clears one, so it has to be contained. The kubelet's directory does not show it: the API server is asked once for each new pod,
- * and the answer is remembered for when it is away. Adapter.
+ * Finds the privileged pods that may serve storage, such as Longhorn's share manager. The kubelet's directory does not identify them, so
+ * the agent asks the API server once for each new pod and saves the answer. Adapter.
  */
 import { readdir } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -18,7 +17,7 @@ export interface ServingPods {
 
 export interface ServingPodsOptions {
   readonly configuration: Pick<Configuration, 'node' | 'stateDirectory' | 'containment'>
-  /** Undefined: only what is remembered. */
+  /** Without a client, only saved answers are used. */
   readonly client: KubeClient | undefined
   readonly log: Log
 }
@@ -28,7 +27,7 @@ const LOOK_EVERY_MS = 5_000
 export function watchServingPods({ configuration, client, log }: ServingPodsOptions): ServingPods {
   const { node, stateDirectory, containment } = configuration
   const stopping = new AbortController()
-  /** Pods of which it is known, by uid. */
+  /** By pod uid. */
   let known: ReadonlyMap<string, boolean> = new Map()
 
   const look = async (): Promise<void> => {
@@ -43,7 +42,7 @@ export function watchServingPods({ configuration, client, log }: ServingPodsOpti
       signal: stopping.signal,
     })
     const bound = new Map(items)
-    // Not bound here any more, or a static pod, which the server knows by another uid: what was known of it stays.
+    // Keep the earlier answer for deleted and static pods, which the list lacks.
     known = new Map(here.map((uid) => [uid, (bound.get(uid) ?? false) || known.get(uid) === true]))
     await writeServing(
       stateDirectory,
@@ -53,7 +52,7 @@ export function watchServingPods({ configuration, client, log }: ServingPodsOpti
   const lookOn = async (): Promise<void> => {
     known = new Map((await readServing(stateDirectory)).map((uid) => [uid, true]))
     while (!stopping.signal.aborted) {
-      await look().catch((error: unknown) => log.debug({ error }, 'nobody says now which pods here serve storage'))
+      await look().catch((error: unknown) => log.debug({ error }, 'cannot ask which pods serve storage'))
       await new Promise((resolve) => setTimeout(resolve, LOOK_EVERY_MS).unref())
     }
   }

@@ -1,11 +1,11 @@
-/** Looks now and then whether this agent sees the pods of its node, and says so when that changes. Adapter shell. */
+/** Checks periodically whether the agent sees its node's pods, and logs changes. Adapter shell. */
 import type { Configuration } from '../../config/schema.ts'
 import { whyBlind } from '../../containment/sight.ts'
 import type { Log } from '../../observe/log.ts'
 import type { Metrics } from '../../observe/metrics.ts'
 
 export interface Sight {
-  /** Why the agent does not see what runs here, and what to set; undefined: it sees all. */
+  /** Why the agent is blind, and what to set. */
   readonly blindness: () => string | undefined
   /** False until the first look has ended. */
   readonly isBlind: () => boolean
@@ -13,7 +13,7 @@ export interface Sight {
 }
 
 const LOOK_EVERY_MS = 10_000
-/** A pod that begins or ends in that moment, or a node that is just being set up. */
+/** Blindness is often brief, as when a pod starts or ends during the check. */
 const LOOK_AGAIN_MS = 500
 
 export function watchSight({ containment }: Pick<Configuration, 'containment'>, log: Log, metrics: Metrics): Sight {

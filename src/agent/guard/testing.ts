@@ -1,4 +1,4 @@
-/** One reset by the watchdog, for an operator who wants to know whether it comes, and after how long. Adapter shell. */
+/** The agent's side of `roomfence watchdog-test`. Adapter shell. */
 import { join } from 'node:path'
 import type { Configuration } from '../../config/schema.ts'
 import type { Watchdog } from '../../containment/watchdog.ts'
@@ -11,9 +11,9 @@ import type { Input, State } from '../../protocol/state.ts'
 export interface Testing {
   /** Nothing may be petted meanwhile. */
   readonly isRunning: () => boolean
-  /** What `roomfence watchdog-test` asks before it asks its operator. */
+  /** What the command shows before it asks for confirmation. */
   readonly tested: () => WatchdogTested
-  /** This node is reset by its watchdog, where nothing is lost by that. @returns why not; undefined: it is */
+  /** Lets the watchdog reset this node, or returns the reason for refusing. */
   readonly test: () => string | undefined
 }
 
@@ -23,9 +23,8 @@ export interface TestingOptions {
   readonly state: () => State
   readonly feed: (input: Input) => void
   readonly log: Log
-  /** The open one. */
   readonly watchdog: () => Watchdog | undefined
-  /** Whoever pets has to stop. */
+  /** Must stop the petting thread. */
   readonly onBegin: () => void
 }
 
@@ -60,14 +59,14 @@ export function createTesting({ configuration, nowMs, state, feed, log, watchdog
       if (refusal !== undefined || !open || trial.isRunning()) return refusal
       trial.begin(open.timeoutMs)
       onBegin()
-      // The last one, from which on it counts.
+      // The measurement starts at this last pet.
       open.pet()
       return undefined
     },
   }
 }
 
-/** A reset costs nothing where all has left: in maintenance, and with what ran there killed. */
+/** A reset is harmless only in maintenance, after the kill. */
 function whyNot(state: State, watchdog: Watchdog | undefined): string | undefined {
   const { self, durable } = state
   const member = durable.membership && memberOf(durable.membership, self.node)
