@@ -13,11 +13,23 @@ import { instanceNodesOf } from '../datastore/runtime/voting.ts'
 import type { Parts } from './parts.ts'
 import { configuredFacts } from './queries/configured.ts'
 import type { Surroundings } from './surroundings.ts'
+import { type HostFacts, readHostFacts } from '../boot-guard/host-facts.ts'
 
 export interface KnownNow {
   readonly known: () => Known
   /** Called several times a second. */
   readonly review: () => void
+}
+
+const HOST_EVERY_MS = 10_000
+
+function watchHost({ isDryRun, containment, stateDirectory }: Surroundings['configuration']): () => HostFacts | undefined {
+  let last: { readonly facts: HostFacts; readonly atMs: number } | undefined
+  return () => {
+    if (isDryRun || containment.form !== 'cgroup') return undefined
+    if (!last || nowMs() - last.atMs > HOST_EVERY_MS) last = { facts: readHostFacts(stateDirectory), atMs: nowMs() }
+    return last.facts
+  }
 }
 
 export function createKnownNow({ configuration, source, network, isOnHost }: Surroundings, parts: Parts, probe: ApiProbe): KnownNow {
@@ -27,6 +39,7 @@ export function createKnownNow({ configuration, source, network, isOnHost }: Sur
   const instanceNodes = instanceNodesOf(configuration)
   const arrays = arraySites(byDriver, preferredRooms)
   const configured = configuredFacts({ configuration, ...source })
+  const host = watchHost(configuration)
   const clockSteps = createClockSteps()
   const witnessWay = createWitnessWay()
   return {
@@ -40,6 +53,7 @@ export function createKnownNow({ configuration, source, network, isOnHost }: Sur
       returns: fences.returns(),
       blindness: guard.blindness(),
       openVolumes: [...new Set(guard.openVolumes().map(({ name }) => name))],
+      host: host(),
       isArmed: guard.isArmed(),
       watchdog: guard.watchdogFacts(),
       clockStep: clockSteps.last(),

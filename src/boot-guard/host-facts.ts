@@ -8,7 +8,7 @@ export interface HostFacts {
   /** `installed`: it did not run in this boot. */
   readonly bootGuard: 'absent' | 'installed' | 'ran'
   /** Undefined where the kernel has no detector for hard lockups. */
-  readonly panicsOnLockup: boolean | undefined
+  readonly hasLockupPanic: boolean | undefined
 }
 
 /** The agent does not see the host's units, so the installer leaves this note each time the pod starts. */
@@ -32,6 +32,6 @@ export function readHostFacts(stateDirectory: string, root = '/'): HostFacts {
   return {
     maySleep: (textOf(join(root, 'sys/power/state')) ?? '') !== '' && !existsSync(sleepMaskedFile(stateDirectory)),
     bootGuard: textOf(guardedBootFile(stateDirectory)) === textOf(BOOT_ID_FILE) ? 'ran' : idle,
-    panicsOnLockup: lockup === undefined ? undefined : lockup === '1',
+    hasLockupPanic: lockup === undefined ? undefined : lockup === '1',
   }
 }

@@ -30,6 +30,10 @@ export interface Known extends LossFacts {
   /** Volumes that a pause of this node does not stop. */
   readonly openVolumes: readonly string[]
   readonly isArmed: boolean
+  /** Undefined where it was not measured: in dry run, or without cgroups. */
+  readonly host?:
+    | { readonly maySleep: boolean; readonly bootGuard: 'absent' | 'installed' | 'ran'; readonly hasLockupPanic: boolean | undefined }
+    | undefined
   readonly watchdog: WatchdogFacts
   /** The last step of the wall clock since the agent started. */
   readonly clockStep: ClockStep | undefined
@@ -68,6 +72,8 @@ interface WatchdogFacts {
   readonly tooShort: string | undefined
   /** False with `nowayout`. */
   readonly mayDisarm: boolean
+  readonly identity?: string | undefined
+  readonly options?: string | undefined
 }
 
 interface ClockStep {

@@ -36,6 +36,8 @@ const withKnown = (change: Partial<Known>) => (): Known => ({ ...healthy().known
 const spoiled: Readonly<Record<string, readonly [level: 'warn' | 'fail', known: () => Known, reason: string]>> = {
   ContainmentBlind: ['fail', withKnown({ blindness: 'its own pod is not there' }), 'its own pod'],
   NotPausable: ['warn', withKnown({ openVolumes: ['pvc-7'] }), 'reset when it loses its permit: pvc-7'],
+  WatchdogMayStop: ['warn', withKnown({ host: { maySleep: true, bootGuard: 'ran', hasLockupPanic: true } }), 'sleep.target'],
+  NoBootGuard: ['warn', withKnown({ host: { maySleep: false, bootGuard: 'absent', hasLockupPanic: true } }), 'pods write before'],
   NoWatchdog: ['warn', withKnown({ isArmed: false }), 'no watchdog is open'],
   WatchdogTooShort: [
     'warn',

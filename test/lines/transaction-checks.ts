@@ -63,7 +63,7 @@ export const transactionLines: readonly Line<Room>[] = [
       ])
       for (const workload of status?.workloads ?? []) {
         expect(workload).toMatchObject({ at: expect.stringMatching(/^\d{4}-.*Z$/) as string, node: expect.stringMatching(/./) as string })
-        if (workload.state === 'running' || workload.state === 'cleared') expect(workload.proof).toMatch(/^(?:storage|killed)$/)
+        if (workload.state === 'running' || workload.state === 'cleared') expect(workload.proof).toMatch(/^(?:storage|power)$/)
         else expect(workload.reason).not.toBe('')
       }
       expect(status).toMatchObject({ startedAt: expect.stringMatching(/Z$/) as string, leases: [{ released: true }] })

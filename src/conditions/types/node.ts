@@ -3,6 +3,7 @@ import { firstNames } from '../../protocol/first-names.ts'
 import { fail, secondsAgo, warn, when } from '../check-line.ts'
 import { type ConditionType, info } from '../condition.ts'
 import type { State } from '../../protocol/state.ts'
+import { nodeProof } from '../../protocol/proof.ts'
 
 const resetDelay = ({ process: { terms, watchdogMs }, timings }: State): string =>
   watchdogMs === undefined || (terms.graceMs > 0 && terms.isAcked)
@@ -41,13 +42,14 @@ export const nodeConditions: readonly ConditionType[] = [
     check: {
       group: 'this node',
       claim: 'the watchdog is open',
-      detail: ({ state }) => `it resets the node after ${(state.process.watchdogMs ?? 0) / 1000} s`,
+      detail: ({ state, watchdog: { identity, options = 'not shown' } }) =>
+        `it resets the node after ${(state.process.watchdogMs ?? 0) / 1000} s${identity === undefined ? '' : ` (${identity}, options ${options})`}`,
     },
     alert: 'RoomfenceNoWatchdog',
-    findings: ({ isArmed, watchdog: { problem } }) =>
-      when(!isArmed, () =>
+    findings: ({ isArmed, state, watchdog: { problem } }) =>
+      when(!isArmed || state.process.watchdogMs === undefined, () =>
         warn(
-          `no watchdog is open, so a fence of this node waits for another proof${problem === undefined ? '' : `: ${problem}`}`,
+          `${isArmed ? 'the watchdog is not known to work' : 'no watchdog is open'}, so a fence of this node waits for another proof${problem === undefined ? '' : `: ${problem}`}`,
           'ls /sys/class/watchdog; then watchdog in the configuration; in a virtual machine also watchdog.inGuest',
         ),
       ),
@@ -69,6 +71,67 @@ export const nodeConditions: readonly ConditionType[] = [
           'load its driver with nowayout=0, or set updateStrategy: OnDelete (docs/upgrade.md)',
         ),
       ),
+  },
+  {
+    id: 'WatchdogMayStop',
+    summary: 'can stop together with its watchdog',
+    check: { group: 'this node', claim: 'the watchdog cannot stop with the host' },
+    findings: ({ host, watchdog }) => [
+      ...when(host?.maySleep === true, () =>
+        warn(
+          'sleep.target is not known to be masked: a suspended host is taken for dead, and writes when it wakes',
+          'set bootGuard.enabled=true, which masks it; otherwise run systemctl mask sleep.target on the host',
+        ),
+      ),
+      ...when(watchdog.identity === 'Software Watchdog' && host?.hasLockupPanic === false, () =>
+        warn('softdog does not fire if its CPU locks up', 'set the sysctl kernel.hardlockup_panic=1 on the host'),
+      ),
+    ],
+  },
+  {
+    id: 'NoBootGuard',
+    summary: 'has no boot guard',
+    check: {
+      group: 'this node',
+      claim: 'the boot guard is installed',
+      detail: ({ host }) =>
+        host === undefined ? 'not checked here' : `it ${host.bootGuard === 'ran' ? 'ran' : 'has not run'} in this boot`,
+    },
+    findings: ({ host }) =>
+      when(host?.bootGuard === 'absent', () =>
+        warn(
+          'after a reboot, pods write before the agent starts, although they may run elsewhere by then',
+          'on a systemd host, set bootGuard.enabled=true and read the log of the init container boot-guard',
+        ),
+      ),
+  },
+  {
+    id: 'VolumesStillOpen',
+    summary: 'is contained, but still has open volumes',
+    alert: { severity: 'warning', afterMs: 60_000 },
+    findings: ({ state, openVolumes }) =>
+      when(state.process.containment.isUnmounting, () =>
+        warn(
+          `this node cannot prove that it has stopped while these volumes are open: ${firstNames(openVolumes)}`,
+          'wait for the permit, the unmount or the reset; in maintenance, delete the pods that still use them',
+        ),
+      ),
+  },
+  {
+    id: 'KernelNotProved',
+    summary: 'is proved stopped for DRBD only',
+    findings: ({ state, nowMs }) =>
+      [...state.epoch.fences.keys()]
+        .filter(
+          (node) => node !== state.self.node && nodeProof(state, node, nowMs).isProved && !nodeProof(state, node, nowMs, 'kernel').isProved,
+        )
+        .map((node) => ({
+          ...info(
+            `the proof of ${node} comes from an earlier version or boot, and does not count for shared storage other than DRBD`,
+            `if its workloads wait, upgrade its agent, or switch it off and run roomfence confirm-dead --node ${node} --by NAME`,
+          ),
+          subject: [node],
+        })),
   },
   {
     id: 'ClockStepped',
