@@ -46,13 +46,13 @@ const { host, port, pages: first, stuckMs, numbersEveryMs } = workerData as Http
 let given = { pages: first, atMs: performance.now() }
 /** The same bytes for all who ask: however slowly they read, they cost no memory. */
 const bytesOf = new Map<string, Buffer>()
-/** The pages that are computed on demand: when each was last requested from the agent's thread, and the clients that wait for it. */
-const onDemand = new Map([
+/** The pages that are computed on request: when each was last requested from the agent's thread, and the clients that wait for it. */
+const lazyPages = new Map([
   ['/metrics', { wantedAtMs: performance.now(), waiting: new Set<() => void>() }],
   ['/status', { wantedAtMs: -Infinity, waiting: new Set<() => void>() }],
 ])
 const serveWaiting = (path: string): void => {
-  const waiting = onDemand.get(path)?.waiting
+  const waiting = lazyPages.get(path)?.waiting
   for (const serve of waiting ?? []) serve()
   waiting?.clear()
 }
@@ -89,7 +89,7 @@ try {
 /** Calls `serve` at once, or as soon as an outdated page has been refreshed. */
 function whenCurrent(head: string, serve: () => void): void {
   const [, , path = ''] = REQUEST_LINE.exec(head) ?? []
-  const page = onDemand.get(path)
+  const page = lazyPages.get(path)
   if (page && performance.now() - page.wantedAtMs >= numbersEveryMs) {
     page.wantedAtMs = performance.now()
     report({ kind: path === '/status' ? 'wants-status' : 'wants-numbers' })

@@ -4,6 +4,8 @@
 export const nodeModulesOf: Readonly<Record<string, readonly string[]>> = {
   'src/config': ['fs'],
   'src/exec': ['child_process'],
+  'src/failover/fence/stored-status.ts': ['zlib'],
+  'src/power/redfish/transport.ts': ['zlib'],
   'src/disk': ['crypto', 'fs', 'fs/promises', 'net', 'path'],
   'src/observe': ['net', 'worker_threads'],
   'src/http': ['fs/promises', 'http', 'https', 'net', 'stream', 'tls'],
@@ -75,6 +77,7 @@ export const adapters: readonly string[] = [
   'src/observe/http-worker.ts',
   'src/observe/server.ts',
   'src/power/redfish/redfish.ts',
+  'src/power/redfish/transport.ts',
   'src/storage/hook/ask.ts',
   'src/tls/',
   'src/witness/http-client.ts',

@@ -1,6 +1,6 @@
 /** The Redfish operations on one BMC: reading its systems and tasks, `ForceOff` and `On`. Adapter. */
 import type { Machine } from './machine-identity.ts'
-import { type BmcResponse, createTransport, type RedfishOptions, type Send } from './transport.ts'
+import { type BmcResponse, createBmcTransport, type RedfishOptions, type Send } from './transport.ts'
 
 export interface System extends Machine {
   readonly path: string
@@ -14,7 +14,7 @@ export interface System extends Machine {
   readonly resetTypes: readonly string[] | undefined
 }
 
-/** `open` means that the BMC may still carry out the order. */
+/** `open` means that the BMC may still execute the order. */
 export type ResetOutcome = { readonly kind: 'accepted' | 'open' } | { readonly kind: 'refused'; readonly reason: string }
 
 export interface Bmc {
@@ -179,7 +179,7 @@ async function outcomeOf(send: Send, response: BmcResponse): Promise<ResetOutcom
 const isTooEarly = ({ status, text }: BmcResponse): boolean => status === 400 && text.includes('InvalidOperationForSystemState')
 
 export function createBmc(options: RedfishOptions): Bmc {
-  const { send, close } = createTransport(options)
+  const { send, close } = createBmcTransport(options)
   const system = async (path: string): Promise<System> => parseSystem(path, await read(send, path))
   const reset: Bmc['reset'] = async ({ path, resetPath, etag }, type, mayRepeat = () => false) => {
     if (resetPath === undefined) return { kind: 'refused', reason: 'the BMC offers no reset action for the machine' }

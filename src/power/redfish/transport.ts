@@ -39,11 +39,11 @@ async function textOf({ chunks, header }: HttpAnswer): Promise<string> {
   return new TextDecoder().decode(isCompressed ? unzipSync(bytes, { maxOutputLength: MOST_BYTES }) : bytes)
 }
 
-/** After a POST, 302 and 303 can mean that the request was carried out, so it is not sent again. */
+/** After a POST, 302 and 303 can mean that the request was executed, so it is not sent again. */
 const isRedirect = (method: string, status: number): boolean =>
   [301, 307, 308].includes(status) || (method === 'GET' && [302, 303].includes(status))
 
-export function createTransport({ url, tls, credentials, timeoutMs }: RedfishOptions) {
+export function createBmcTransport({ url, tls, credentials, timeoutMs }: RedfishOptions) {
   const { origin } = new URL(url)
   const connections = createConnections({ server: origin, tls, isKept: false })
   const sendAsGiven: Send = async (method, path, body, more) => {
