@@ -1,4 +1,4 @@
-# Rendered from deploy/chart/templates/00-namespace.yaml (npm run render): what is to last is changed there.
+# Rendered from deploy/chart/templates/00-namespace.yaml (npm run render): do not edit.
 # roomfence's own namespace. Its agents control the host, which Pod Security calls privileged; nothing else belongs in here.
 apiVersion: v1
 kind: Namespace

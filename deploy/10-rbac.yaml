@@ -1,4 +1,4 @@
-# Rendered from deploy/chart/templates/10-rbac.yaml (npm run render): what is to last is changed there.
+# Rendered from deploy/chart/templates/10-rbac.yaml (npm run render): do not edit.
 # The rights of the agents, each used and no more: test/deploy compares this file with the list in src/failover/run/rbac.ts and with what
 # src/agent asks for. A 403 is reported with the rule that is missing.
 apiVersion: v1

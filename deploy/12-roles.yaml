@@ -1,4 +1,4 @@
-# Rendered from deploy/chart/templates/12-roles.yaml (npm run render): what is to last is changed there.
+# Rendered from deploy/chart/templates/12-roles.yaml (npm run render): do not edit.
 # The rights of operators. Who may confirm a death, un-fence, suspend fencing or move a node to another room has these verbs of fences, which no call
 # to the API server has by itself: 15-admission.yaml asks the authorizer for them.
 apiVersion: rbac.authorization.k8s.io/v1

@@ -1,4 +1,4 @@
-# Rendered from deploy/chart/templates/15-admission.yaml (npm run render): what is to last is changed there.
+# Rendered from deploy/chart/templates/15-admission.yaml (npm run render): do not edit.
 # Who may write roomfence's annotations on a Node, and what the agents' account may change. RBAC knows resources and verbs, not fields, so the rest is
 # stated here. The account's rights are in 10-rbac.yaml, operators' verbs in 12-roles.yaml. Every refusal is a 403: what roomfence
 # takes for "somebody was faster" are 409 and 422.
@@ -86,7 +86,7 @@ spec:
     - expression: >-
         variables.roomBefore == '' || variables.roomBefore == variables.roomAfter || variables.fences.check('relabel').allowed()
       reason: Forbidden
-      message: 'topology.kubernetes.io/zone: who moves a node to another room needs the verb relabel on fences.roomfence.io (ClusterRole roomfence-operator)'
+      message: 'topology.kubernetes.io/zone: moving a node to another room needs the verb relabel on fences.roomfence.io (ClusterRole roomfence-operator). If a kubelet gets this error, correct its --node-labels (k3s, RKE2: node-label)'
 ---
 # A death that an operator confirms, and whatever an OperatorRequest asks for: who may, and in no other name than the own.
 apiVersion: admissionregistration.k8s.io/v1

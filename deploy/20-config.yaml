@@ -1,6 +1,5 @@
-# Rendered from deploy/chart/templates/20-config.yaml (npm run render): what is to last is changed there.
-# The agents' configuration: the same on every node, as some of its times are part of proofs. What differs by node comes from the
-# environment that 30-agent.yaml sets: ${NODE_NAME}, ${NODE_IP}. Every field, with its default: docs/configuration.md.
+# Rendered from deploy/chart/templates/20-config.yaml (npm run render): do not edit.
+# The configuration of all agents (docs/configuration.md). The DaemonSet sets ${NODE_NAME} and ${NODE_IP} for each node.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -13,15 +12,13 @@ data:
     node: ${NODE_NAME}
     cluster:
       namespace: roomfence
-      # Label of a node whose value is its room.
       roomLabel: topology.kubernetes.io/zone
     paths:
-      - name: node
+      - advertiseHost: ${NODE_IP}
         listenHost: '::'
         listenPort: 9812
-        advertiseHost: ${NODE_IP}
-      # A second network that shares no switch with the first, best the one that DRBD uses. advertiseHost must be each node's address in it:
-      # a name that every host resolves without the cluster's DNS.
+        name: node
+      # A second network should share no switch with the first. Hosts must resolve its names without the cluster's DNS.
       # - name: storage
       #   listenHost: "::"
       #   listenPort: 9813
@@ -29,31 +26,30 @@ data:
     keys:
       file: /etc/roomfence/keys/key
     witness:
-      # CHANGE ME: the address of your witness, outside both rooms (deploy/witness). Without one: `kind: none`, and the preferred room
-      # survives a cut while the loss of that room needs an operator.
       kind: http
       url: https://witness.example.com:9811
       caFile: /etc/roomfence/witness/ca.crt
       tokenFile: /etc/roomfence/witness/token
     stateDirectory: /var/lib/roomfence
-    watchdog:
-      # Without a working watchdog a node has no `timed` proof: its fence then waits for freeze mode, power off or an operator.
-      kind: device
-      device: /host/dev/watchdog0
-      timeoutFile: /sys/class/watchdog/watchdog0/timeout
-      nowayoutFile: /sys/class/watchdog/watchdog0/nowayout
     containment:
+      cgroupRoot: /host/cgroup
       form: cgroup
       kubeletDirectory: /var/lib/kubelet
-      cgroupRoot: /host/cgroup
       rebootMethod: sysrq
     drbd:
       program: drbdsetup
       staleReads: wait
+    failover: {}
+    isDryRun: false
+    log:
+      level: info
     observe:
       host: '::'
       port: 9810
-    log:
-      level: info
-    # Decide and record, touch nothing. A good first week.
-    isDryRun: false
+    peerAddresses: {}
+    timings: {}
+    watchdog:
+      device: /host/dev/watchdog0
+      kind: device
+      nowayoutFile: /sys/class/watchdog/watchdog0/nowayout
+      timeoutFile: /sys/class/watchdog/watchdog0/timeout

@@ -1,6 +1,5 @@
-# Rendered from deploy/chart/templates/30-agent.yaml (npm run render): what is to last is changed there.
-# One agent on every node that has the room label, control plane nodes included. Before it: the key (deploy/examples/key-secret.yaml) and the
-# witness's certificate authority and token (deploy/examples/witness-secret.yaml).
+# Rendered from deploy/chart/templates/30-agent.yaml (npm run render): do not edit.
+# One agent runs on every node that has the room label, including control plane nodes.
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
@@ -38,16 +37,16 @@ spec:
               - matchExpressions:
                   - key: topology.kubernetes.io/zone
                     operator: Exists
-                  # There is no image for others.
+                  # The image is built for x86-64 only.
                   - key: kubernetes.io/arch
                     operator: In
                     values: [amd64]
       tolerations:
         # A fenced, unreachable or cordoned node needs its agent most.
         - operator: Exists
-      # Heartbeats leave from the node's own address and must not depend on the pod network, which dies with what it is to watch.
+      # Heartbeats must not depend on the pod network.
       hostNetwork: true
-      # Names are resolved by the host: the cluster's DNS is one of the things that a fence brings back.
+      # Use the host's resolver, because the cluster's DNS may be in the lost room.
       dnsPolicy: Default
       # Not needed: pods are found through their cgroups. `containment.form: processGroup` would need it.
       hostPID: false
@@ -101,7 +100,7 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: status.hostIP
-            # The agent looks for its own pod in the kubelet's directory and cgroups. Where it does not find it, it sees too little to verify anything.
+            # The agent looks for its own pod in the kubelet's directory and cgroups. This shows that it can see the other pods.
             - name: ROOMFENCE_CONTAINMENT_POD_UID
               valueFrom:
                 fieldRef:
@@ -119,13 +118,13 @@ spec:
             httpGet: { path: /healthz, port: metrics }
             periodSeconds: 2
             failureThreshold: 60
-          # Only a loop that stands still is unhealthy. An agent without a permit is healthy, and must not be restarted for it.
+          # Only a stalled event loop is unhealthy. An agent without a permit is healthy, and must not be restarted for it.
           livenessProbe:
             httpGet: { path: /healthz, port: metrics }
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
-          # Not ready: no permit, unless the node is fenced and killed or waits for genesis. An update stops there.
+          # A rollout stops at an agent that has an invalid configuration or that has lost its permit.
           readinessProbe:
             httpGet: { path: /readyz, port: metrics }
             periodSeconds: 5
@@ -134,13 +133,13 @@ spec:
             requests:
               cpu: 50m
               memory: 96Mi
-            # No limit of the CPU: an agent that is throttled pets its watchdog late, and a healthy node reboots.
+            # No CPU limit: an agent that is throttled pets its watchdog late, and a healthy node reboots.
             limits:
               memory: 256Mi
           securityContext:
             # Root: cgroup.freeze and cgroup.kill of other pods, /dev/watchdog, /proc/sysrq-trigger and the kubelet's directory belong to root.
             runAsUser: 0
-            # Each of these needs it; what a capability could replace is said:
+            # Privileged mode is needed for:
             # - /dev/watchdog (arm and pet it): the device cgroup of a container lets no device through that a device plugin did not hand out.
             # - /proc/sysrq-trigger (the reset of a node that cannot be contained): container runtimes mount it read-only, whatever the
             #   capabilities are.
@@ -148,7 +147,7 @@ spec:
             #   CAP_NET_ADMIN in the host's network namespace, and CAP_SYS_ADMIN for secondary --force and resume-io.
             # - cgroup.freeze and cgroup.kill of other pods: a writable mount of the host's cgroup v2, below.
             # With privileged, Kubernetes ignores seccomp profiles and dropped capabilities, so none are listed here that would not hold.
-            # docs/operations.md shows the form with `drop: [ALL]` and NET_ADMIN, SYS_ADMIN for clusters with a device plugin.
+            # Clusters with a device plugin can set isPrivileged to false (docs/values.md).
             privileged: true
             readOnlyRootFilesystem: true
           volumeMounts:
@@ -161,13 +160,17 @@ spec:
             - name: witness
               mountPath: /etc/roomfence/witness
               readOnly: true
-            # What this node promised: fsynced before it is answered. Losing it makes the node a stranger that must join again.
+            # The node's protocol state. A node that loses it must join again.
             - name: state
               mountPath: /var/lib/roomfence
             # The watchdog, also one whose driver is loaded later (softdog). Not over the container's own /dev: the runtime would leave files of its
             # own in the host's.
             - name: dev
               mountPath: /host/dev
+            # To enter the network namespace that DRBD runs in. By default, Piraeus uses that of its satellite pod.
+            - name: proc
+              mountPath: /host/proc
+              readOnly: true
             # Written to: cgroup.freeze and cgroup.kill of pods that can write shared storage.
             - name: cgroup
               mountPath: /host/cgroup
@@ -187,7 +190,7 @@ spec:
           hostPath:
             path: /etc
             type: Directory
-        # Of the pod alone: no other program on the host may name a minor of DRBD while the agent is at it, and none that does asks this file.
+        # The lock files of drbdsetup, private to this pod.
         - name: lock
           emptyDir:
             medium: Memory
@@ -211,6 +214,10 @@ spec:
         - name: dev
           hostPath:
             path: /dev
+            type: Directory
+        - name: proc
+          hostPath:
+            path: /proc
             type: Directory
         - name: cgroup
           hostPath:

@@ -1,16 +1,23 @@
-/** What the values of the Helm chart mean and allow: values.schema.json and the table in docs/install.md are made from it. Pure. */
+/** What the values of the Helm chart mean and allow: values.schema.json and the table in docs/values.md are made from it. Pure. */
 import * as z from 'zod/mini'
 import { field, type Meaning, meaningOf } from '../src/config/fields.ts'
 import { configurationSchema } from '../src/config/schema.ts'
 import { childrenOf, elementOf, unwrap } from '../src/config/shape.ts'
 
 const text = (meaning: string, pattern: RegExp, allowed: string) => field(z.string().check(z.regex(pattern)), meaning, allowed)
-const name = (meaning: string) => text(meaning, /^[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?$/, 'a name of Kubernetes')
+/** Without quotes, YAML and `--set` read a name that consists of digits as a number. */
+const textOrDigits = (meaning: string, pattern: RegExp, allowed: string) =>
+  field(z.union([z.string().check(z.regex(pattern)), z.int()]), meaning, allowed)
+const name = (meaning: string) => textOrDigits(meaning, /^[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?$/, 'a Kubernetes name')
+const secrets = (meaning: string) =>
+  field(z.array(z.union([z.string(), z.strictObject({ name: z.string() })])), meaning, 'a list of names, or of `{name}`')
+const unavailable = (meaning: string) =>
+  field(z.union([z.int().check(z.minimum(1)), z.string().check(z.regex(/^[1-9][0-9]*%$/))]), meaning, 'a number or a percentage')
 const directory = (meaning: string) => text(meaning, /^\/[A-Za-z0-9._/-]*$/, 'an absolute path')
 const flag = (meaning: string) => field(z.boolean(), meaning, 'true or false')
 const choice = <const T extends readonly [string, ...string[]]>(values: T, meaning: string) =>
   field(z.enum(values), meaning, `one of ${values.join(', ')}`)
-const labels = (meaning: string) => field(z.record(z.string(), z.string()), meaning, 'a mapping of texts')
+const labels = (meaning: string) => field(z.record(z.string(), z.union([z.string(), z.number(), z.boolean()])), meaning, 'a mapping')
 const group = <S extends z.core.$ZodShape>(shape: S, meaning: string) => field(z.strictObject(shape), meaning, '')
 
 const quantities = (meaning: string) =>
@@ -31,17 +38,20 @@ const toleration = group(
   'A toleration.',
 )
 
-/** All of it is required, as the defaults stand in values.yaml alone. `config` is the agent's own schema, see `configSchema`. */
+/** The defaults are in values.yaml. `config` is the agent's own schema, see `configSchema`. */
 export const chartSchema = z.strictObject({
   image: group(
     {
-      repository: text('Where the image is.', /^[^\s]+$/, 'an image without its tag'),
-      tag: text('Empty: the version of the chart.', /^[A-Za-z0-9_.-]{0,128}(@sha256:[0-9a-f]{64})?$/, 'a tag, a digest may follow'),
-      pullPolicy: choice(['IfNotPresent', 'Always', 'Never'], 'When it is pulled.'),
-      pullSecrets: field(z.array(name('A Secret.')), 'Secrets for pulling it.', 'a list of names'),
+      registry: text('Put in front of the repository.', /^[^\s]*$/, 'a host, or empty'),
+      repository: text('The image of roomfence in your registry.', /^[^\s]+$/, 'an image without its tag'),
+      tag: textOrDigits('Empty: the version of the chart.', /^[A-Za-z0-9_.-]{0,128}(@sha256:[0-9a-f]{64})?$/, 'a tag, a digest may follow'),
+      digest: text('Pins the image.', /^(sha256:[0-9a-f]{64})?$/, 'a digest, or empty'),
+      pullPolicy: choice(['IfNotPresent', 'Always', 'Never'], 'The pull policy.'),
+      pullSecrets: secrets('Secrets for pulling the image.'),
     },
     'The one image of agents and init.',
   ),
+  imagePullSecrets: secrets('Added to `image.pullSecrets`.'),
   roomLabel: text(
     'The node label whose value is the room. Nodes without it get no agent.',
     /^([a-z0-9]([a-z0-9.-]*[a-z0-9])?\/)?[A-Za-z0-9]([A-Za-z0-9._-]{0,61}[A-Za-z0-9])?$/,
@@ -54,8 +64,8 @@ export const chartSchema = z.strictObject({
   ),
   host: group(
     {
-      kubeletDirectory: directory('The kubelet’s root directory. Some distributions have another one.'),
-      stateDirectory: directory('Where agents remember what they promised. On a disk that outlives a reboot.'),
+      kubeletDirectory: text('The kubelet’s root directory. Empty: detected.', /^(\/[A-Za-z0-9._/-]*)?$/, 'an absolute path, or empty'),
+      stateDirectory: directory('The agents’ state. It must survive a reboot.'),
       cgroupDirectory: directory('Where cgroup v2 is mounted.'),
       deviceDirectory: directory('Where the watchdog’s device is.'),
     },
@@ -63,15 +73,16 @@ export const chartSchema = z.strictObject({
   ),
   keys: group(
     {
-      secretName: name('The Secret with the key of the heartbeats, as `key`.'),
-      hasPrevious: flag('The Secret has the key before, too, as `previous`.'),
+      create: flag('Create the Secret in a new cluster if it is missing. Set it to false if another tool provides it.'),
+      secretName: name('The Secret with the heartbeat key, as `key`.'),
+      hasPrevious: flag('The Secret also has the old key, as `previous`.'),
     },
     'Authentication of heartbeats.',
   ),
   witness: group(
     {
-      kind: choice(['http', 'none'], 'With `none`, the preferred room survives a cut, and its loss needs an operator.'),
-      url: text('Address of the witness.', /^https:\/\/[^/@\s]+(\/[^?#\s]*)?$/, 'an https:// address'),
+      kind: choice(['auto', 'http', 'none'], '`auto` uses a witness if `witness.url` is set.'),
+      url: text('Address of the witness.', /^(https:\/\/[^/@\s]+(\/[^?#\s]*)?)?$/, 'an https:// address, or empty'),
       secretName: name('The Secret with `ca.crt` and `token`.'),
       timeoutMs: field(
         z.exactOptional(z.int().check(z.minimum(50), z.maximum(60_000))),
@@ -93,13 +104,15 @@ export const chartSchema = z.strictObject({
   ),
   init: group(
     {
-      preferredRoom: text(
-        'The room that goes on when no vote decides. Empty: no `roomfence init`.',
-        /^([A-Za-z0-9]([A-Za-z0-9._-]{0,61}[A-Za-z0-9])?)?$/,
+      enabled: flag('Run `roomfence init` as a hook. It changes nothing in an initialised cluster.'),
+      // The template explains the error for a boolean.
+      preferredRoom: field(
+        z.union([z.string().check(z.regex(/^([A-Za-z0-9]([A-Za-z0-9._-]{0,61}[A-Za-z0-9])?)?$/)), z.int(), z.boolean()]),
+        'The room that wins a tie, fixed at the first installation. Empty: the one with the most control plane nodes.',
         'a value of the room label, or empty',
       ),
-      accept: field(z.array(z.string()), 'Lines of its checks that may fail, as it prints them.', 'a list of texts'),
-      acceptedBy: text('Who accepts them; it is recorded.', /^[^\s]*$/, 'a name'),
+      accept: field(z.array(z.string()), 'Failed checks to ignore, as `init` prints them.', 'a list of texts'),
+      acceptedBy: text('Your name, recorded with `init.accept`.', /^[^\s]*$/, 'a name'),
     },
     'Genesis, once, as a hook after `helm install`.',
   ),
@@ -114,24 +127,50 @@ export const chartSchema = z.strictObject({
   tolerations: field(z.array(toleration), 'A fenced, unreachable or cordoned node needs its agent most.', 'a list of tolerations'),
   resources: group(
     {
-      requests: quantities('What an agent is sure to get.'),
-      limits: quantities('No limit of the CPU: an agent that is throttled pets its watchdog late.'),
+      requests: quantities('Resource requests of an agent.'),
+      limits: quantities('Set no CPU limit: a throttled agent pets its watchdog late.'),
     },
     'Of the agent’s container.',
   ),
   updateStrategy: group(
     {
       type: choice(['RollingUpdate', 'OnDelete'], '`OnDelete` where the watchdog has `nowayout`.'),
-      maxUnavailable: field(z.int().check(z.minimum(1)), 'Voters that are updated at once.', 'a whole number from 1'),
+      maxUnavailable: unavailable('How many agents are replaced at once. Nodes that are off count too.'),
+      rollingUpdate: field(
+        z.exactOptional(
+          z.strictObject({
+            maxUnavailable: field(
+              z.exactOptional(unavailable('')),
+              'The same, as a DaemonSet spells it. It takes precedence.',
+              'a number or a percentage',
+            ),
+          }),
+        ),
+        '',
+        '',
+      ),
     },
     'Of the DaemonSet.',
   ),
-  podAnnotations: labels('More annotations of the agents’ pods.'),
+  nodeSelector: labels('Limits the nodes that run an agent. Every node with the room label needs one.'),
+  commonLabels: labels('Labels for all objects and pods.'),
+  podLabels: labels('Labels for all pods.'),
+  podAnnotations: labels('Annotations for the agents’ pods.'),
+  openshift: group(
+    {
+      enabled: field(
+        z.union([z.boolean(), z.literal('auto')]),
+        'Grant the SecurityContextConstraints that OpenShift and OKD require.',
+        'true, false or auto',
+      ),
+    },
+    'OpenShift and OKD.',
+  ),
   isPrivileged: flag('False: root with two capabilities, where a device plugin hands out the watchdog.'),
-  crds: group({ enabled: flag('Install and upgrade the CRDs. They stay when the release goes.') }, 'The kinds of roomfence.'),
+  crds: group({ enabled: flag('Install and upgrade the CRDs. They remain after an uninstall.') }, 'The kinds of roomfence.'),
   rbac: group(
     {
-      aggregateToView: flag('Whoever has the role `view` in the whole cluster reads fences.'),
+      aggregateToView: flag('Let the cluster-wide role `view` read Fences.'),
       aggregateOperatorTo: field(
         z.array(choice(['edit', 'admin'], 'A role of Kubernetes.')),
         'Roles of Kubernetes that get all rights of `roomfence-operator`.',
@@ -142,7 +181,7 @@ export const chartSchema = z.strictObject({
   ),
   admissionPolicies: group(
     {
-      enabled: flag('Who may write roomfence’s annotations on Nodes, and what agents may change.'),
+      enabled: flag('Limit who can make requests and what agents can change.'),
       action: choice(['Deny', 'Warn', 'Audit'], 'What happens to a write that breaks them.'),
     },
     'ValidatingAdmissionPolicies.',
@@ -153,38 +192,45 @@ export const chartSchema = z.strictObject({
       podMonitor: group(
         {
           enabled: flag('Needs the CRDs of the Prometheus operator.'),
-          interval: text('How often.', /^[0-9]+(ms|s|m)$/, 'a time, as `10s`'),
-          labels: labels('By which your Prometheus finds it.'),
+          interval: text('The scrape interval.', /^[0-9]+(ms|s|m)$/, 'a time, as `10s`'),
+          labels: labels('Labels that your Prometheus selects.'),
         },
         'A PodMonitor.',
       ),
       prometheusRule: group(
-        { enabled: flag('Needs the CRDs of the Prometheus operator.'), labels: labels('By which your Prometheus finds it.') },
+        {
+          enabled: flag('Needs the CRDs of the Prometheus operator.'),
+          runbookUrl: text('Where you serve docs/runbook.md, for the `runbook_url` of each alert.', /^[^\s#]+$/, 'a URL'),
+          labels: labels('Labels that your Prometheus selects.'),
+        },
         'The alerts of deploy/alerts.',
       ),
       dashboards: group(
-        { enabled: flag('One ConfigMap for each of deploy/dashboards.'), labels: labels('By which Grafana’s sidecar finds them.') },
+        { enabled: flag('One ConfigMap for each of deploy/dashboards.'), labels: labels('Labels that Grafana’s sidecar selects.') },
         'Dashboards for Grafana.',
       ),
     },
     'For Prometheus and Grafana.',
   ),
-  networkPolicy: group(
-    { enabled: flag('Nothing reaches the pod of init. Agents are in the host’s network: see below.') },
-    'NetworkPolicy.',
-  ),
-  plainManifests: flag('For deploy/render.ts alone: with the namespace, without what only Helm reads.'),
+  networkPolicy: group({ enabled: flag('Deny ingress to the init pod. It does not cover the agents.') }, 'NetworkPolicy.'),
+  plainManifests: flag('Internal: used to render the plain manifests.'),
 })
 
 type Json = z.core.JSONSchema.BaseSchema
 
-/** Go's regular expressions, by which Helm checks, know no looking ahead: the agent checks these itself. */
+/** Helm uses Go's regular expressions, which have no lookahead. The agent checks those patterns itself. */
 const isForGo = (pattern: string | undefined): boolean => pattern === undefined || !pattern.includes('(?=')
 
 function described({ zodSchema, jsonSchema }: { zodSchema: z.core.$ZodType; jsonSchema: Json }): void {
   const meaning = meaningOf(zodSchema)
   if (meaning !== undefined) jsonSchema.description = meaning.text
   if (!isForGo(jsonSchema.pattern)) delete jsonSchema.pattern
+}
+
+/** `helm upgrade --reuse-values` omits the values that are new in this version. The templates fill them in. */
+function describedAndOptional(context: Parameters<typeof described>[0]): void {
+  described(context)
+  delete context.jsonSchema.required
 }
 
 const without = (schema: Json | undefined, ...fields: readonly string[]): Json => ({
@@ -213,18 +259,16 @@ function configSchema(): Json {
       watchdog: flat(watchdog ?? {}),
       containment: without(containment, 'kubeletDirectory', 'cgroupRoot', 'podUid'),
     },
-    required: ['paths', 'watchdog', 'containment', 'drbd', 'observe', 'log', 'isDryRun'],
     additionalProperties: false,
   }
 }
 
 export function valuesSchemaText(): string {
-  const chart = z.toJSONSchema(chartSchema, { io: 'input', target: 'draft-2020-12', override: described }) as Json
+  const chart = z.toJSONSchema(chartSchema, { io: 'input', target: 'draft-2020-12', override: describedAndOptional }) as Json
   const schema = {
     ...chart,
-    // Helm hands `global` to every chart that is a part of another.
-    properties: { ...chart.properties, config: configSchema(), global: { type: 'object' } },
-    required: [...(chart.required ?? []), 'config'],
+    // An umbrella chart passes `global` and `enabled`.
+    properties: { ...chart.properties, config: configSchema(), global: { type: 'object' }, enabled: { type: 'boolean' } },
   }
   return `${JSON.stringify(schema, undefined, 2)}\n`
 }

@@ -21,10 +21,10 @@ const plainFiles: Readonly<Record<string, string>> = {
   'monitoring.yaml': 'monitoring/prometheus-operator.yaml',
 }
 
-/** CHANGE ME in the file: with Helm there is no such default. */
 const plainValues = [
   'plainManifests=true',
-  'init.preferredRoom=room-a',
+  'witness.url=https://witness.example.com:9811',
+  'openshift.enabled=false',
   'monitoring.podMonitor.enabled=true',
   'monitoring.prometheusRule.enabled=true',
 ]
@@ -32,7 +32,7 @@ const plainValues = [
 /** @throws with Helm's own words when it refuses */
 export function helm(program: string, parameters: readonly string[]): string {
   const { error, status, stdout, stderr } = spawnSync(program, parameters, { encoding: 'utf8', maxBuffer: 64 * 1024 * 1024 })
-  if (error) throw new Error(`${program}: ${error.message}; HELM names another one, and node test/cluster/build/helm.ts builds one`)
+  if (error) throw new Error(`cannot run ${program} (${error.message}). Install Helm, or set HELM to its path.`)
   if (status !== 0) throw new Error(`helm ${parameters.join(' ')}: ${stderr}`)
   return stdout
 }
@@ -59,7 +59,7 @@ export function plainManifests(program: string): ReadonlyMap<string, string> {
     Object.entries(plainFiles).map(([template, file]) => {
       const text = files.get(template)
       if (text === undefined) throw new Error(`the chart gives no ${template}; it gives ${[...files.keys()].join(', ')}`)
-      return [file, `# Rendered from deploy/chart/templates/${template} (npm run render): what is to last is changed there.\n${text}`]
+      return [file, `# Rendered from deploy/chart/templates/${template} (npm run render): do not edit.\n${text}`]
     }),
   )
 }
@@ -74,7 +74,7 @@ const withTable = (page: string): string => {
 }
 
 if (import.meta.main) {
-  const page = `${deploy}../docs/install.md`
+  const page = `${deploy}../docs/values.md`
   writeFileSync(page, withTable(readFileSync(page, 'utf8')))
   writeFileSync(`${chartDirectory}/values.schema.json`, valuesSchemaText())
   for (const [file, text] of plainManifests(process.env['HELM'] || 'helm')) {

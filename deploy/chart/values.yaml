@@ -1,10 +1,13 @@
-# The defaults, which deploy/*.yaml are rendered with. What each value means: docs/install.md. A value that is not here is refused.
+# docs/values.md explains each value. Only image.repository is required. Unknown values are rejected.
 image:
+  registry: ""
   repository: roomfence
   # Empty: the chart's appVersion.
   tag: ""
+  digest: ""
   pullPolicy: IfNotPresent
   pullSecrets: []
+imagePullSecrets: []
 
 # Label of a node whose value is its room. Nodes without it get no agent.
 roomLabel: topology.kubernetes.io/zone
@@ -12,9 +15,10 @@ roomLabel: topology.kubernetes.io/zone
 # The API server of each room, where each has one of its own (docs/protocol/datastore.md): room-a: https://10.0.1.1:6443
 apiServers: {}
 
-# Where things are on every host. The configuration and the mounts follow.
+# Paths on every host.
 host:
-  kubeletDirectory: /var/lib/kubelet
+  # Empty: detected.
+  kubeletDirectory: ""
   stateDirectory: /var/lib/roomfence
   cgroupDirectory: /sys/fs/cgroup
   deviceDirectory: /dev
@@ -26,16 +30,15 @@ bootGuard:
 
 # The Secret with the key that authenticates heartbeats (deploy/examples/key-secret.yaml).
 keys:
+  create: true
   secretName: roomfence-key
-  # While a key is changed: the Secret holds the one before, too, as `previous`.
+  # During a key rotation, the Secret also holds the old key as `previous`.
   hasPrevious: false
 
-# The third vote. CHANGE ME: the address of your witness, outside both rooms. Without one, `kind: none`: the preferred room
-# survives a cut while the loss of that room needs an operator.
+# The third vote, outside both rooms. Without one, the loss of the preferred room needs an operator.
 witness:
-  kind: http
-  url: https://witness.example.com:9811
-  # With its certificate authority and token (deploy/examples/witness-secret.yaml).
+  kind: auto
+  url: ""
   secretName: roomfence-witness-client
 
 # The Secret with the account of your nodes' BMCs (docs/power.md); their addresses are config.power.bmcs. Empty: none is used.
@@ -68,14 +71,15 @@ config:
     port: 9810
   log:
     level: info
-  # Decide and record, touch nothing. A good first week.
+  # Set this to true on the command line for a first installation. The default must stay false, or upgrades would disarm clusters.
   isDryRun: false
 
-# `roomfence init`, once, as a hook after `helm install`: the room that survives a cut when there is no witness to ask.
-# Empty: no init.
+# Creates the first membership.
 init:
+  enabled: true
+  # The room that wins a tie. Empty: the one with the most control plane nodes.
   preferredRoom: ""
-  # Lines of its checks that may fail, and who says so.
+  # Failed checks to ignore, and who decided that.
   accept: []
   acceptedBy: ""
 
@@ -91,9 +95,15 @@ resources:
 updateStrategy:
   type: RollingUpdate
   maxUnavailable: 1
+nodeSelector: {}
+commonLabels: {}
+podLabels: {}
 podAnnotations: {}
-# false: root without privileges, for a cluster with a device plugin for the watchdog (docs/install.md).
+# false: root without privileges, for a cluster with a device plugin for the watchdog.
 isPrivileged: true
+
+openshift:
+  enabled: auto
 
 crds:
   # Kept when the release is removed.
@@ -119,6 +129,7 @@ monitoring:
     labels: {}
   prometheusRule:
     enabled: false
+    runbookUrl: docs/runbook.md
     labels: {}
   dashboards:
     enabled: false

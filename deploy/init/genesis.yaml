@@ -1,30 +1,39 @@
-# Rendered from deploy/chart/templates/init.yaml (npm run render): what is to last is changed there.
-# `roomfence init`, once, when every agent runs (kubectl -n roomfence get pods): makes epoch 0, create-only in the cluster and in the witness.
-# CHANGE ME: --preferred-room. Then
-#
-#   kubectl apply -f deploy/init/ && kubectl -n roomfence logs -f job/roomfence-init
-#
-# Running it again changes nothing. Afterwards it may be deleted; its rights go with it: kubectl delete -f deploy/init/
+# Rendered from deploy/chart/templates/init.yaml (npm run render): do not edit.
+# `roomfence init` creates the first membership once all agents are running. In an initialised cluster it changes nothing.
+# These objects can be deleted afterwards.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: roomfence-init
   namespace: roomfence
+  labels:
+    app.kubernetes.io/name: roomfence
+    app.kubernetes.io/component: init
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: roomfence-init
+  labels:
+    app.kubernetes.io/name: roomfence
+    app.kubernetes.io/component: init
 rules:
-  # Rooms, and what each agent says of itself.
+  # The rooms, and the identity that each agent publishes.
   - apiGroups: [""]
     resources: [nodes]
+    verbs: [list]
+  # Leftovers of an earlier installation.
+  - apiGroups: [roomfence.io]
+    resources: [fences, operatorrequests]
     verbs: [list]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
   name: roomfence-init
+  labels:
+    app.kubernetes.io/name: roomfence
+    app.kubernetes.io/component: init
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -39,17 +48,20 @@ kind: Role
 metadata:
   name: roomfence-init
   namespace: roomfence
+  labels:
+    app.kubernetes.io/name: roomfence
+    app.kubernetes.io/component: init
 rules:
   - apiGroups: [""]
     resources: [configmaps]
     resourceNames: [roomfence-genesis]
-    verbs: [get]
-  # The question whom each agent hears, which goes when it is answered.
+    verbs: [get, delete]
+  # The roll call asks each agent which peers it hears.
   - apiGroups: [""]
     resources: [configmaps]
     resourceNames: [roomfence-roll-call]
     verbs: [get, delete]
-  # RBAC knows no names when something is created.
+  # RBAC cannot limit create to names. An admission policy does that.
   - apiGroups: [""]
     resources: [configmaps]
     verbs: [create]
@@ -59,6 +71,9 @@ kind: RoleBinding
 metadata:
   name: roomfence-init
   namespace: roomfence
+  labels:
+    app.kubernetes.io/name: roomfence
+    app.kubernetes.io/component: init
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -78,6 +93,8 @@ metadata:
     app.kubernetes.io/component: init
 spec:
   backoffLimit: 20
+  # A Job cannot be changed, so it must be gone before the next version is applied.
+  ttlSecondsAfterFinished: 3600
   template:
     metadata:
       labels:
@@ -85,11 +102,15 @@ spec:
         app.kubernetes.io/component: init
     spec:
       serviceAccountName: roomfence-init
-      restartPolicy: Never
-      # As the agents: the witness is found by the host's names and on the host's ways. Where init reaches it, they do.
+      # Use the same names and routes to the witness as the agents do.
       hostNetwork: true
       dnsPolicy: Default
+      restartPolicy: Never
       enableServiceLinks: false
+      nodeSelector:
+        kubernetes.io/arch: amd64
+      tolerations:
+        - { key: node-role.kubernetes.io/control-plane, operator: Exists, effect: NoSchedule }
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
@@ -101,11 +122,7 @@ spec:
         - name: init
           image: roomfence:0.1.0
           imagePullPolicy: IfNotPresent
-          args: [init, --config, /etc/roomfence/config/roomfence.yaml, --preferred-room, room-a]
-          env:
-            # Only the names of the configuration are used here: cluster, room label and witness.
-            - { name: NODE_NAME, value: init }
-            - { name: NODE_IP, value: 127.0.0.1 }
+          terminationMessagePolicy: FallbackToLogsOnError
           resources:
             requests: { cpu: 50m, memory: 96Mi }
             limits: { memory: 256Mi }
@@ -114,6 +131,11 @@ spec:
             readOnlyRootFilesystem: true
             capabilities:
               drop: [ALL]
+          args: [init, --config, /etc/roomfence/config/roomfence.yaml]
+          env:
+            # The configuration refers to these, but init does not use them.
+            - { name: NODE_NAME, value: init }
+            - { name: NODE_IP, value: 127.0.0.1 }
           volumeMounts:
             - { name: config, mountPath: /etc/roomfence/config, readOnly: true }
             - { name: witness, mountPath: /etc/roomfence/witness, readOnly: true }

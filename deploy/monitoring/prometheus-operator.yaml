@@ -1,4 +1,4 @@
-# Rendered from deploy/chart/templates/monitoring.yaml (npm run render): what is to last is changed there.
+# Rendered from deploy/chart/templates/monitoring.yaml (npm run render): do not edit.
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:

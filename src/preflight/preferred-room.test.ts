@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { defaultPreferredRoom } from './preferred-room.ts'
+import { defaultPreferredRoom, roomLabelAdvice } from './preferred-room.ts'
 
 const node = (room: string, role = 'worker') => ({ labels: { room, [`node-role.kubernetes.io/${role}`]: '' } })
 
@@ -10,4 +10,9 @@ test.each([
   ['the name', 'a', [node('b'), node('a')]],
 ])('%s decides', (_, room, nodes) => {
   expect(defaultPreferredRoom(nodes, 'room')).toBe(room)
+})
+
+test('another label is suggested only if it splits the nodes in two', () => {
+  expect(roomLabelAdvice([node('a'), node('b')], 'zone')).toContain('--set roomLabel=room')
+  expect(roomLabelAdvice([node('a'), node('a')], 'zone')).toContain('kubectl label node')
 })

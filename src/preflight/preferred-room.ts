@@ -1,4 +1,4 @@
-/** Chooses the preferred room when the operator names none. Pure. */
+/** Derives the room settings from the labels of the Nodes. Pure. */
 import type { NodeView } from '../kubernetes/resources.ts'
 
 type Labelled = Pick<NodeView, 'labels'>
@@ -17,4 +17,15 @@ export function defaultPreferredRoom(nodes: readonly Labelled[], roomLabel: stri
       (name < otherName ? -1 : 1),
   )
   return ranked[0]?.[0] ?? ''
+}
+
+/** Suggests a label that splits the nodes in two. It is never used unasked, because wrong rooms would cause wrong fences. */
+export function roomLabelAdvice(nodes: readonly Labelled[], roomLabel: string): string {
+  const found = Object.keys(nodes[0]?.labels ?? {}).find((key) => {
+    const values = new Set(nodes.map(({ labels }) => labels[key] ?? ''))
+    return /room|zone|site|hall|region|datacent|location/i.test(key) && values.size === 2 && !values.has('')
+  })
+  return found === undefined
+    ? `give every node its room: kubectl label node NODE ${roomLabel}=ROOM`
+    : `if ${found} names your rooms, use --room-label ${found} here and --set roomLabel=${found} with Helm`
 }

@@ -1,4 +1,5 @@
 /** The lines of `roomfence check --pre`: what the API server says of the cluster, before an agent runs there. Pure. */
+import { defaultPreferredRoom, roomLabelAdvice } from './preferred-room.ts'
 import { firstNames } from '../protocol/first-names.ts'
 import type { NodeView } from '../kubernetes/resources.ts'
 import { type CheckFinding, type CheckLine, fail, warn, when } from '../conditions/check-line.ts'
@@ -48,11 +49,11 @@ export const preflightLines: readonly CheckLine<Cluster>[] = [
   {
     group: 'rooms',
     claim: 'the labels name two rooms',
+    detail: (cluster) =>
+      `${roomsOf(cluster).join(' and ')}; ${defaultPreferredRoom(cluster.nodes, cluster.roomLabel)} wins a tie unless you set init.preferredRoom`,
     findings: (cluster) => {
       const rooms = roomsOf(cluster)
-      return when(rooms.length !== 2, () =>
-        fail(`rooms: ${rooms.join(', ') || 'none'}`, `kubectl get nodes -L ${cluster.roomLabel}; or name another label, cluster.roomLabel`),
-      )
+      return when(rooms.length !== 2, () => fail(`rooms: ${rooms.join(', ') || 'none'}`, roomLabelAdvice(cluster.nodes, cluster.roomLabel)))
     },
   },
   {

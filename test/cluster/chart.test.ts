@@ -94,7 +94,7 @@ describe.skipIf(isClusterSkipped())('the chart', () => {
       'RoleBinding',
       'ServiceAccount',
     ])
-    expect(manifestsOf().filter(({ kind }) => kind === 'Job')).toEqual([])
+    expect(manifestsOf('init.enabled=false', 'keys.create=false').filter(({ kind }) => kind === 'Job')).toEqual([])
     expect(kindsOf(manifestsOf('crds.enabled=false'))).not.toContain('CustomResourceDefinition')
   })
 
@@ -114,7 +114,7 @@ describe.skipIf(isClusterSkipped())('the chart', () => {
     )
     const { volumes, containers } = podOf(manifests)
     const hostPaths = Object.fromEntries(volumes.flatMap(({ name, hostPath }) => (hostPath ? [[name, hostPath.path]] : [])))
-    expect(hostPaths).toEqual({ units: '/etc', state: '/s', dev: '/d', cgroup: '/c', kubelet: '/k/kubelet' })
+    expect(hostPaths).toEqual({ units: '/etc', state: '/s', dev: '/d', proc: '/proc', cgroup: '/c', kubelet: '/k/kubelet' })
     expect(containers[0]?.volumeMounts.find(({ name }) => name === 'kubelet')?.mountPath).toBe('/k/kubelet')
     expect(configurationOf(manifests).containment.kubeletDirectory).toBe('/k/kubelet')
   })
@@ -138,6 +138,7 @@ describe.skipIf(isClusterSkipped())('the chart', () => {
       'config.timings.permitMs=6000',
       'config.failover.waveSize=5',
       'config.watchdog.kind=none',
+      'witness.url=https://witness:9811',
       'witness.timeoutMs=2000',
       'keys.hasPrevious=true',
       'image.tag=1.2.3',

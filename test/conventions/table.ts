@@ -320,7 +320,7 @@ export const testsMayImport: readonly string[] = [
  */
 export const suitesMayImport: Readonly<Record<string, readonly string[]>> = {
   'test/bench': ['test/agent', 'test/cluster', 'test/deploy', 'test/takeover'],
-  'test/cluster': ['test/contract', 'test/deploy', 'test/lines', 'test/pod'],
+  'test/cluster': ['test/contract', 'test/deploy', 'test/lines', 'test/pod', 'test/released'],
   // Each mutation of the simulator still finds the text that it changes.
   'test/conventions': ['test/simulation'],
   'test/lines': ['test/cluster'],

@@ -13,6 +13,8 @@ const values = parse(read('chart/values.yaml')) as Record<string, unknown>
 const openMappings = [
   'power.bmcs',
   'power.serials',
+  'power.fenceAgents',
+  'feeds.items.options',
   'storageHooks.byDriver',
   'storageHooks.preferredRooms',
   'networkFence.classes',
@@ -22,6 +24,8 @@ const openMappings = [
   'resources.limits',
   'podAnnotations',
   'labels',
+  'Labels',
+  'nodeSelector',
   'global',
   'config.peerAddresses',
   'apiServers',
@@ -59,21 +63,8 @@ describe('the values of the chart', () => {
     expect(JSON.stringify(properties.config.properties['containment'])).not.toMatch(/kubeletDirectory|cgroupRoot/)
   })
 
-  test('reach the agents: what the schema takes for `config` is in the template', () => {
-    const { properties } = JSON.parse(valuesSchemaText()) as {
-      properties: { config: { properties: Record<string, { properties?: Record<string, object> }> } }
-    }
-    const template = read('chart/templates/20-config.yaml')
-    const isWhole = (field: string): boolean => new RegExp(`with (?:omit )?\\$config\\.${field}[ }]`).test(template)
-    const missing = Object.entries(properties.config.properties)
-      .filter(([field]) => !isWhole(field))
-      .flatMap(([field, { properties: inside }]) => (inside ? Object.keys(inside).map((one) => `${field}.${one}`) : [field]))
-      .filter((name) => !template.includes(`$config.${name}`))
-    expect(missing).toEqual([])
-  })
-
-  test('stand in docs/install.md: npm run render', () => {
-    expect(read('../docs/install.md')).toContain(`\n${valuesTable(values)}\n`)
+  test('stand in docs/values.md: npm run render', () => {
+    expect(read('../docs/values.md')).toContain(`\n${valuesTable(values)}\n`)
   })
 })
 

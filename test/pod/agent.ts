@@ -94,6 +94,7 @@ export function prepareAgent(options: AgentOnNode): PreparedPod {
         '/var/lib/kubelet': node.kubeletDirectory,
         '/sys/fs/cgroup': lab.cgroupOf(node.name).folder,
         '/dev': node.directory,
+        '/proc': node.directory,
       },
       token,
       caPem,

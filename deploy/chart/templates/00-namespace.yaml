@@ -1,3 +1,4 @@
+{{- include "roomfence.prepare" . }}
 {{- if .Values.plainManifests }}
 # roomfence's own namespace. Its agents control the host, which Pod Security calls privileged; nothing else belongs in here.
 apiVersion: v1
@@ -5,7 +6,7 @@ kind: Namespace
 metadata:
   name: {{ .Release.Namespace }}
   labels:
-    app.kubernetes.io/name: roomfence
+    {{- include "roomfence.labels" (list $) | nindent 4 }}
     pod-security.kubernetes.io/enforce: privileged
     pod-security.kubernetes.io/warn: privileged
     pod-security.kubernetes.io/audit: privileged

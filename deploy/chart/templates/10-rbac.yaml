@@ -1,3 +1,4 @@
+{{- include "roomfence.prepare" . }}
 # The rights of the agents, each used and no more: test/deploy compares this file with the list in src/failover/run/rbac.ts and with what
 # src/agent asks for. A 403 is reported with the rule that is missing.
 apiVersion: v1
@@ -6,14 +7,14 @@ metadata:
   name: roomfence
   namespace: {{ .Release.Namespace }}
   labels:
-    app.kubernetes.io/name: roomfence
+    {{- include "roomfence.labels" (list $) | nindent 4 }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: roomfence
   labels:
-    app.kubernetes.io/name: roomfence
+    {{- include "roomfence.labels" (list $) | nindent 4 }}
 rules:
   # Rooms are read from node labels; taints, the un-fence annotation and the agent's statement (roomfence.io/agent) are on the Node.
   - apiGroups: [""]
@@ -90,7 +91,7 @@ kind: ClusterRoleBinding
 metadata:
   name: roomfence
   labels:
-    app.kubernetes.io/name: roomfence
+    {{- include "roomfence.labels" (list $) | nindent 4 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -107,7 +108,7 @@ metadata:
   name: roomfence
   namespace: {{ .Release.Namespace }}
   labels:
-    app.kubernetes.io/name: roomfence
+    {{- include "roomfence.labels" (list $) | nindent 4 }}
 rules:
   - apiGroups: [""]
     resources: [configmaps]
@@ -120,7 +121,7 @@ metadata:
   name: roomfence
   namespace: {{ .Release.Namespace }}
   labels:
-    app.kubernetes.io/name: roomfence
+    {{- include "roomfence.labels" (list $) | nindent 4 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role

@@ -1,3 +1,4 @@
+{{- include "roomfence.prepare" . }}
 # The rights of operators. Who may confirm a death, un-fence, suspend fencing or move a node to another room has these verbs of fences, which no call
 # to the API server has by itself: 15-admission.yaml asks the authorizer for them.
 apiVersion: rbac.authorization.k8s.io/v1
@@ -5,7 +6,7 @@ kind: ClusterRole
 metadata:
   name: roomfence-operator
   labels:
-    app.kubernetes.io/name: roomfence
+    {{- include "roomfence.labels" (list $) | nindent 4 }}
     {{- range .Values.rbac.aggregateOperatorTo }}
     rbac.authorization.k8s.io/aggregate-to-{{ . }}: "true"
     {{- end }}
@@ -34,7 +35,7 @@ kind: ClusterRole
 metadata:
   name: roomfence-view
   labels:
-    app.kubernetes.io/name: roomfence
+    {{- include "roomfence.labels" (list $) | nindent 4 }}
     {{- if .Values.rbac.aggregateToView }}
     # Kubernetes takes all of view into edit and admin, too.
     rbac.authorization.k8s.io/aggregate-to-view: "true"

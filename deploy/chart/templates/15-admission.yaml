@@ -1,3 +1,4 @@
+{{- include "roomfence.prepare" . }}
 {{- if .Values.admissionPolicies.enabled }}
 {{- $agent := include "roomfence.agentUser" . }}
 # Who may write roomfence's annotations on a Node, and what the agents' account may change. RBAC knows resources and verbs, not fields, so the rest is
@@ -10,7 +11,7 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: roomfence-nodes
   labels:
-    app.kubernetes.io/name: roomfence
+    {{- include "roomfence.labels" (list $) | nindent 4 }}
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -84,7 +85,7 @@ spec:
     - expression: >-
         variables.roomBefore == '' || variables.roomBefore == variables.roomAfter || variables.fences.check('relabel').allowed()
       reason: Forbidden
-      message: '{{ .Values.roomLabel }}: who moves a node to another room needs the verb relabel on fences.roomfence.io (ClusterRole roomfence-operator)'
+      message: '{{ .Values.roomLabel }}: moving a node to another room needs the verb relabel on fences.roomfence.io (ClusterRole roomfence-operator). If a kubelet gets this error, correct its --node-labels (k3s, RKE2: node-label)'
 {{ include "roomfence.policyBinding" (list . "roomfence-nodes") }}
 ---
 # A death that an operator confirms, and whatever an OperatorRequest asks for: who may, and in no other name than the own.
@@ -93,7 +94,7 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: roomfence-confirmations
   labels:
-    app.kubernetes.io/name: roomfence
+    {{- include "roomfence.labels" (list $) | nindent 4 }}
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -139,7 +140,7 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: roomfence-agent-nodes
   labels:
-    app.kubernetes.io/name: roomfence
+    {{- include "roomfence.labels" (list $) | nindent 4 }}
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -203,7 +204,7 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: roomfence-agent-pods
   labels:
-    app.kubernetes.io/name: roomfence
+    {{- include "roomfence.labels" (list $) | nindent 4 }}
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -271,7 +272,7 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: roomfence-agent-deletes
   labels:
-    app.kubernetes.io/name: roomfence
+    {{- include "roomfence.labels" (list $) | nindent 4 }}
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -313,7 +314,7 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: roomfence-agent-leases
   labels:
-    app.kubernetes.io/name: roomfence
+    {{- include "roomfence.labels" (list $) | nindent 4 }}
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -353,7 +354,7 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: roomfence-agent-instances
   labels:
-    app.kubernetes.io/name: roomfence
+    {{- include "roomfence.labels" (list $) | nindent 4 }}
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -393,7 +394,7 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: roomfence-agent-fences
   labels:
-    app.kubernetes.io/name: roomfence
+    {{- include "roomfence.labels" (list $) | nindent 4 }}
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -432,7 +433,7 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: roomfence-init
   labels:
-    app.kubernetes.io/name: roomfence
+    {{- include "roomfence.labels" (list $) | nindent 4 }}
 spec:
   failurePolicy: Fail
   matchConstraints:

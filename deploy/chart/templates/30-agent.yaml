@@ -1,5 +1,5 @@
-# One agent on every node that has the room label, control plane nodes included. Before it: the key (deploy/examples/key-secret.yaml) and the
-# witness's certificate authority and token (deploy/examples/witness-secret.yaml).
+{{- include "roomfence.prepare" . }}
+# One agent runs on every node that has the room label, including control plane nodes.
 {{- $config := .Values.config }}
 {{- if and (not .Values.isPrivileged) (eq $config.containment.rebootMethod "sysrq") }}
 {{- fail "isPrivileged is false, so there is no /proc/sysrq-trigger to write to: set config.containment.rebootMethod to none, and config.watchdog.device to what the device plugin gives" }}
@@ -10,7 +10,7 @@ metadata:
   name: roomfence
   namespace: {{ .Release.Namespace }}
   labels:
-    app.kubernetes.io/name: roomfence
+    {{- include "roomfence.labels" (list $) | nindent 4 }}
     app.kubernetes.io/component: agent
 spec:
   selector:
@@ -22,12 +22,12 @@ spec:
     {{- if eq .Values.updateStrategy.type "RollingUpdate" }}
     rollingUpdate:
       # One voter at a time.
-      maxUnavailable: {{ .Values.updateStrategy.maxUnavailable }}
+      maxUnavailable: {{ dig "rollingUpdate" "maxUnavailable" .Values.updateStrategy.maxUnavailable .Values.updateStrategy }}
     {{- end }}
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: roomfence
+        {{- include "roomfence.labels" (list . .Values.podLabels) | nindent 8 }}
         app.kubernetes.io/component: agent
       annotations:
         {{- if .Values.monitoring.scrapeAnnotations }}
@@ -35,13 +35,21 @@ spec:
         prometheus.io/port: {{ $config.observe.port | quote }}
         {{- end }}
         {{- with .Values.podAnnotations }}
-        {{- toYaml . | nindent 8 }}
+        {{- include "roomfence.texts" . | nindent 8 }}
+        {{- end }}
+        {{- if not .Values.plainManifests }}
+        # Agents read their configuration only when they start.
+        checksum/config: {{ include (print .Template.BasePath "/20-config.yaml") . | sha256sum }}
         {{- end }}
         kubectl.kubernetes.io/default-container: agent
     spec:
       serviceAccountName: roomfence
       {{- with include "roomfence.pullSecrets" . }}{{ . | trim | nindent 6 }}{{- end }}
       priorityClassName: {{ .Values.priorityClassName }}
+      {{- with .Values.nodeSelector }}
+      nodeSelector:
+        {{- include "roomfence.texts" . | nindent 8 }}
+      {{- end }}
       affinity:
         nodeAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
@@ -49,16 +57,16 @@ spec:
               - matchExpressions:
                   - key: {{ .Values.roomLabel }}
                     operator: Exists
-                  # There is no image for others.
+                  # The image is built for x86-64 only.
                   - key: kubernetes.io/arch
                     operator: In
                     values: [amd64]
       tolerations:
         # A fenced, unreachable or cordoned node needs its agent most.
         {{- toYaml .Values.tolerations | nindent 8 }}
-      # Heartbeats leave from the node's own address and must not depend on the pod network, which dies with what it is to watch.
+      # Heartbeats must not depend on the pod network.
       hostNetwork: true
-      # Names are resolved by the host: the cluster's DNS is one of the things that a fence brings back.
+      # Use the host's resolver, because the cluster's DNS may be in the lost room.
       dnsPolicy: Default
       # Not needed: pods are found through their cgroups. `containment.form: processGroup` would need it.
       hostPID: {{ eq $config.containment.form "processGroup" }}
@@ -114,7 +122,7 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: status.hostIP
-            # The agent looks for its own pod in the kubelet's directory and cgroups. Where it does not find it, it sees too little to verify anything.
+            # The agent looks for its own pod in the kubelet's directory and cgroups. This shows that it can see the other pods.
             - name: ROOMFENCE_CONTAINMENT_POD_UID
               valueFrom:
                 fieldRef:
@@ -134,13 +142,13 @@ spec:
             httpGet: { path: /healthz, port: metrics }
             periodSeconds: 2
             failureThreshold: 60
-          # Only a loop that stands still is unhealthy. An agent without a permit is healthy, and must not be restarted for it.
+          # Only a stalled event loop is unhealthy. An agent without a permit is healthy, and must not be restarted for it.
           livenessProbe:
             httpGet: { path: /healthz, port: metrics }
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
-          # Not ready: no permit, unless the node is fenced and killed or waits for genesis. An update stops there.
+          # A rollout stops at an agent that has an invalid configuration or that has lost its permit.
           readinessProbe:
             httpGet: { path: /readyz, port: metrics }
             periodSeconds: 5
@@ -150,7 +158,7 @@ spec:
             requests:
               {{- toYaml . | nindent 14 }}
             {{- end }}
-            # No limit of the CPU: an agent that is throttled pets its watchdog late, and a healthy node reboots.
+            # No CPU limit: an agent that is throttled pets its watchdog late, and a healthy node reboots.
             {{- with .Values.resources.limits }}
             limits:
               {{- toYaml . | nindent 14 }}
@@ -159,7 +167,7 @@ spec:
             # Root: cgroup.freeze and cgroup.kill of other pods, /dev/watchdog, /proc/sysrq-trigger and the kubelet's directory belong to root.
             runAsUser: 0
             {{- if .Values.isPrivileged }}
-            # Each of these needs it; what a capability could replace is said:
+            # Privileged mode is needed for:
             # - /dev/watchdog (arm and pet it): the device cgroup of a container lets no device through that a device plugin did not hand out.
             # - /proc/sysrq-trigger (the reset of a node that cannot be contained): container runtimes mount it read-only, whatever the
             #   capabilities are.
@@ -167,7 +175,7 @@ spec:
             #   CAP_NET_ADMIN in the host's network namespace, and CAP_SYS_ADMIN for secondary --force and resume-io.
             # - cgroup.freeze and cgroup.kill of other pods: a writable mount of the host's cgroup v2, below.
             # With privileged, Kubernetes ignores seccomp profiles and dropped capabilities, so none are listed here that would not hold.
-            # docs/operations.md shows the form with `drop: [ALL]` and NET_ADMIN, SYS_ADMIN for clusters with a device plugin.
+            # Clusters with a device plugin can set isPrivileged to false (docs/values.md).
             privileged: true
             {{- else }}
             # The watchdog comes from a device plugin, and there is no reset but that. drbdsetup needs both capabilities.
@@ -196,7 +204,7 @@ spec:
               mountPath: /etc/roomfence/bmc
               readOnly: true
             {{- end }}
-            # What this node promised: fsynced before it is answered. Losing it makes the node a stranger that must join again.
+            # The node's protocol state. A node that loses it must join again.
             - name: state
               mountPath: /var/lib/roomfence
             {{- if .Values.isPrivileged }}
@@ -205,6 +213,10 @@ spec:
             - name: dev
               mountPath: /host/dev
             {{- end }}
+            # To enter the network namespace that DRBD runs in. By default, Piraeus uses that of its satellite pod.
+            - name: proc
+              mountPath: /host/proc
+              readOnly: true
             # Written to: cgroup.freeze and cgroup.kill of pods that can write shared storage.
             - name: cgroup
               mountPath: /host/cgroup
@@ -226,7 +238,7 @@ spec:
             path: {{ regexFind "^/[^/]+" .Values.bootGuard.unitsDirectory }}
             type: Directory
         {{- end }}
-        # Of the pod alone: no other program on the host may name a minor of DRBD while the agent is at it, and none that does asks this file.
+        # The lock files of drbdsetup, private to this pod.
         - name: lock
           emptyDir:
             medium: Memory
@@ -236,19 +248,19 @@ spec:
             name: roomfence
         - name: keys
           secret:
-            secretName: {{ .Values.keys.secretName }}
+            secretName: {{ include "roomfence.text" .Values.keys.secretName | toYaml }}
             # Octal 0400: the agent refuses a key that others may read.
             defaultMode: 0400
         {{- if eq .Values.witness.kind "http" }}
         - name: witness
           secret:
-            secretName: {{ .Values.witness.secretName }}
+            secretName: {{ include "roomfence.text" .Values.witness.secretName | toYaml }}
             defaultMode: 0400
         {{- end }}
         {{- with .Values.bmcs.secretName }}
         - name: bmc
           secret:
-            secretName: {{ . }}
+            secretName: {{ . | quote }}
             defaultMode: 0400
         {{- end }}
         - name: state
@@ -261,6 +273,10 @@ spec:
             path: {{ .Values.host.deviceDirectory }}
             type: Directory
         {{- end }}
+        - name: proc
+          hostPath:
+            path: /proc
+            type: Directory
         - name: cgroup
           hostPath:
             path: {{ .Values.host.cgroupDirectory }}

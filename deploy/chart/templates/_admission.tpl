@@ -31,7 +31,7 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: {{ index . 1 }}
   labels:
-    app.kubernetes.io/name: roomfence
+    {{- include "roomfence.labels" (list $root) | nindent 4 }}
 spec:
   policyName: {{ index . 1 }}
   validationActions: [{{ $root.Values.admissionPolicies.action }}]

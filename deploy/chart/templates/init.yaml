@@ -1,33 +1,34 @@
-{{- if .Values.init.preferredRoom }}
-# `roomfence init`, once, when every agent runs (kubectl -n roomfence get pods): makes epoch 0, create-only in the cluster and in the witness.
-# CHANGE ME: --preferred-room. Then
-#
-#   kubectl apply -f deploy/init/ && kubectl -n roomfence logs -f job/roomfence-init
-#
-# Running it again changes nothing. Afterwards it may be deleted; its rights go with it: kubectl delete -f deploy/init/
+{{- include "roomfence.prepare" . }}
+{{- if .Values.init.enabled }}
+# `roomfence init` creates the first membership once all agents are running. In an initialised cluster it changes nothing.
+# These objects can be deleted afterwards.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: roomfence-init
   namespace: {{ .Release.Namespace }}
-  {{- with include "roomfence.hook" (list . "-1") }}{{ . | trim | nindent 2 }}{{- end }}
+  {{- include "roomfence.hook" (list . "init" "-1") | nindent 2 }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: roomfence-init
-  {{- with include "roomfence.hook" (list . "-1") }}{{ . | trim | nindent 2 }}{{- end }}
+  {{- include "roomfence.hook" (list . "init" "-1") | nindent 2 }}
 rules:
-  # Rooms, and what each agent says of itself.
+  # The rooms, and the identity that each agent publishes.
   - apiGroups: [""]
     resources: [nodes]
+    verbs: [list]
+  # Leftovers of an earlier installation.
+  - apiGroups: [roomfence.io]
+    resources: [fences, operatorrequests]
     verbs: [list]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
   name: roomfence-init
-  {{- with include "roomfence.hook" (list . "-1") }}{{ . | trim | nindent 2 }}{{- end }}
+  {{- include "roomfence.hook" (list . "init" "-1") | nindent 2 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -42,18 +43,18 @@ kind: Role
 metadata:
   name: roomfence-init
   namespace: {{ .Release.Namespace }}
-  {{- with include "roomfence.hook" (list . "-1") }}{{ . | trim | nindent 2 }}{{- end }}
+  {{- include "roomfence.hook" (list . "init" "-1") | nindent 2 }}
 rules:
   - apiGroups: [""]
     resources: [configmaps]
     resourceNames: [roomfence-genesis]
-    verbs: [get]
-  # The question whom each agent hears, which goes when it is answered.
+    verbs: [get, delete]
+  # The roll call asks each agent which peers it hears.
   - apiGroups: [""]
     resources: [configmaps]
     resourceNames: [roomfence-roll-call]
     verbs: [get, delete]
-  # RBAC knows no names when something is created.
+  # RBAC cannot limit create to names. An admission policy does that.
   - apiGroups: [""]
     resources: [configmaps]
     verbs: [create]
@@ -63,7 +64,7 @@ kind: RoleBinding
 metadata:
   name: roomfence-init
   namespace: {{ .Release.Namespace }}
-  {{- with include "roomfence.hook" (list . "-1") }}{{ . | trim | nindent 2 }}{{- end }}
+  {{- include "roomfence.hook" (list . "init" "-1") | nindent 2 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -78,51 +79,33 @@ kind: Job
 metadata:
   name: roomfence-init
   namespace: {{ .Release.Namespace }}
-  {{- with include "roomfence.hook" (list . "0") }}{{ . | trim | nindent 2 }}{{- end }}
-  labels:
-    app.kubernetes.io/name: roomfence
-    app.kubernetes.io/component: init
+  {{- include "roomfence.hook" (list . "init" "0") | nindent 2 }}
 spec:
   backoffLimit: 20
+  # A Job cannot be changed, so it must be gone before the next version is applied.
+  ttlSecondsAfterFinished: 3600
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: roomfence
+        {{- include "roomfence.labels" (list . .Values.podLabels) | nindent 8 }}
         app.kubernetes.io/component: init
     spec:
       serviceAccountName: roomfence-init
-      {{- with include "roomfence.pullSecrets" . }}{{ . | trim | nindent 6 }}{{- end }}
-      restartPolicy: Never
-      # As the agents: the witness is found by the host's names and on the host's ways. Where init reaches it, they do.
+      # Use the same names and routes to the witness as the agents do.
       hostNetwork: true
       dnsPolicy: Default
-      enableServiceLinks: false
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
-        seccompProfile:
-          type: RuntimeDefault
+      {{- include "roomfence.jobPod" . | nindent 6 }}
       containers:
         - name: init
-          image: {{ include "roomfence.image" . }}
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
-          args: [init, --config, /etc/roomfence/config/roomfence.yaml, --preferred-room, {{ .Values.init.preferredRoom }}
+          {{- include "roomfence.jobContainer" . | nindent 10 }}
+          args: [init, --config, /etc/roomfence/config/roomfence.yaml
+            {{- with include "roomfence.text" .Values.init.preferredRoom }}, --preferred-room, {{ . | quote }}{{ end }}
             {{- range .Values.init.accept }}, --accept, {{ . | quote }}{{ end }}
             {{- with .Values.init.acceptedBy }}, --by, {{ . | quote }}{{ end }}]
           env:
-            # Only the names of the configuration are used here: cluster, room label and witness.
+            # The configuration refers to these, but init does not use them.
             - { name: NODE_NAME, value: init }
             - { name: NODE_IP, value: 127.0.0.1 }
-          resources:
-            requests: { cpu: 50m, memory: 96Mi }
-            limits: { memory: 256Mi }
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities:
-              drop: [ALL]
           volumeMounts:
             - { name: config, mountPath: /etc/roomfence/config, readOnly: true }
             {{- if eq .Values.witness.kind "http" }}
@@ -135,7 +118,7 @@ spec:
         {{- if eq .Values.witness.kind "http" }}
         - name: witness
           secret:
-            secretName: {{ .Values.witness.secretName }}
+            secretName: {{ include "roomfence.text" .Values.witness.secretName | toYaml }}
             defaultMode: 0440
         {{- end }}
 {{- end }}

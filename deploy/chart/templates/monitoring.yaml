@@ -1,3 +1,4 @@
+{{- include "roomfence.prepare" . }}
 {{- with .Values.monitoring.podMonitor }}
 {{- if .enabled }}
 apiVersion: monitoring.coreos.com/v1
@@ -6,10 +7,7 @@ metadata:
   name: roomfence
   namespace: {{ $.Release.Namespace }}
   labels:
-    app.kubernetes.io/name: roomfence
-    {{- with .labels }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+    {{- include "roomfence.labels" (list $ .labels) | nindent 4 }}
 spec:
   selector:
     matchLabels:
@@ -29,12 +27,9 @@ metadata:
   name: roomfence
   namespace: {{ $.Release.Namespace }}
   labels:
-    app.kubernetes.io/name: roomfence
-    {{- with .labels }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+    {{- include "roomfence.labels" (list $ .labels) | nindent 4 }}
 spec:
-  {{- $.Files.Get "files/alerts/roomfence.rules.yaml" | nindent 2 }}
+  {{- $.Files.Get "files/alerts/roomfence.rules.yaml" | replace "runbook_url: docs/runbook.md" (print "runbook_url: " .runbookUrl) | nindent 2 }}
 {{- end }}
 {{- end }}
 {{- with .Values.monitoring.dashboards }}
@@ -47,10 +42,7 @@ metadata:
   name: roomfence-dashboard-{{ base $path | trimSuffix ".json" }}
   namespace: {{ $.Release.Namespace }}
   labels:
-    app.kubernetes.io/name: roomfence
-    {{- with $.Values.monitoring.dashboards.labels }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+    {{- include "roomfence.labels" (list $ $.Values.monitoring.dashboards.labels) | nindent 4 }}
 data:
   {{ base $path }}: |
     {{- toString $text | nindent 4 }}

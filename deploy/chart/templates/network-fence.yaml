@@ -1,3 +1,4 @@
+{{- include "roomfence.prepare" . }}
 {{- if or .Values.plainManifests (dig "networkFence" "classes" dict .Values.config) }}
 # Only where storages are closed to fenced nodes (docs/network-fence.md): whoever has these rights can take the storage from any node.
 apiVersion: rbac.authorization.k8s.io/v1
@@ -5,7 +6,7 @@ kind: ClusterRole
 metadata:
   name: roomfence-network-fence
   labels:
-    app.kubernetes.io/name: roomfence
+    {{- include "roomfence.labels" (list $) | nindent 4 }}
 rules:
   # By which addresses a storage knows the nodes, and which storage a class closes.
   - apiGroups: [csiaddons.openshift.io]
@@ -21,7 +22,7 @@ kind: ClusterRoleBinding
 metadata:
   name: roomfence-network-fence
   labels:
-    app.kubernetes.io/name: roomfence
+    {{- include "roomfence.labels" (list $) | nindent 4 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole

@@ -1,13 +1,13 @@
+{{- include "roomfence.prepare" . }}
 {{- if .Values.networkPolicy.enabled }}
-# Agents are in the host's network, which NetworkPolicies do not reach: their ports are the host's firewall's to guard (docs/install.md).
-# What is left in this namespace is the pod of init, and nobody has anything to ask of it.
+# NetworkPolicies do not apply to the host's network, which the agents use. Protect their ports with a firewall (docs/access.md).
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   name: roomfence-init
   namespace: {{ .Release.Namespace }}
   labels:
-    app.kubernetes.io/name: roomfence
+    {{- include "roomfence.labels" (list $) | nindent 4 }}
 spec:
   podSelector:
     matchLabels:
