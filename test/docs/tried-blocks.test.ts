@@ -161,10 +161,7 @@ describe.skipIf(!existsSync(kubectl))('blocks of commands in the pages', () => {
         expect(controls.wrongs).toEqual([])
       })
       const here = blocks.filter((block) => block.scene === scene && block.notRun === undefined)
-      test.each(here.map((block): [string, Block] => [`${block.page}:${block.line}`, block]))('%s', async (_, { page, text }) => {
-        // Both ways of installing make the same Secrets.
-        if (page === 'docs/install.md')
-          for (const { metadata } of demo.store.list('secrets')) demo.store.remove('secrets', metadata.namespace, metadata.name)
+      test.each(here.map((block): [string, Block] => [`${block.page}:${block.line}`, block]))('%s', async (_, { text }) => {
         const { code, output } = await type(asTyped(text))
         expect(code, `${text}\n\n${output}`).toBe(0)
         if (process.env['SHOW_OUTPUT']) console.log(`${text}\n\n${output}`)
