@@ -25,6 +25,8 @@ export interface ConditionType {
   readonly summary: string
   /** Its line in `roomfence check`, if it has one. */
   readonly check?: Omit<CheckLine<Known>, 'findings'>
+  /** If this returns false, the feature is not in use, and `roomfence check` omits a line that passes. */
+  readonly isInUse?: (known: Known) => boolean
   /** Either the name of its own rule in deploy/alerts, or when the general rules for conditions fire. */
   readonly alert?: string | { readonly severity: 'critical' | 'warning'; readonly afterMs: number }
   /** The status page asks for action now. */

@@ -184,7 +184,7 @@ test('asks which room a storage with a hook prefers, until that is said', () => 
   const known = { ...healthy().known, arrays: arraySites({ 'array.example.com': '/hook' }, {}) }
   expect(checkText(checkAll(known))).toContain('warn: the configuration does not say which room the storage of array.example.com prefers')
   const stated = { ...known, arrays: arraySites({ 'array.example.com': '/hook' }, { 'array.example.com': 'none' }) }
-  expect(checkText(checkAll(stated))).toContain(`${checked.length} pass`)
+  expect(checkText(checkAll(stated))).toContain(`${checkAll(stated).length} pass`)
 })
 
 test('a warning ends with 0, a failure with 1, and each stands under its line', () => {
@@ -194,7 +194,7 @@ test('a warning ends with 0, a failure with 1, and each stands under its line', 
   const failed = checkAll(withKnown({ api: { isReachable: false, failure: 'timeout' } })())
   expect(exitCodeOf(failed)).toBe(1)
   expect(checkText(failed)).toContain(`× an API server answers\n    fail: no API server answers: timeout\n    next: `)
-  expect(checkText(failed)).toContain(`${checked.length - 1} pass, 0 warn, 1 fail`)
+  expect(checkText(failed)).toContain(`${failed.length - 1} pass, 0 warn, 1 fail`)
 })
 
 test('a connection to a fenced peer does not count as missing freeze mode', () => {
@@ -202,4 +202,9 @@ test('a connection to a fenced peer does not count as missing freeze mode', () =
   const outcome = ({ known }: { readonly known: Known }) =>
     checkAll({ ...known, storage: { ...known.storage, volumes } }).find(({ id }) => id === 'FreezeModeMissing')?.outcome
   expect([outcome(healthy()), outcome(healthy(fencing(first, 'b1')))]).toEqual(['warn', 'pass'])
+})
+
+test('features that are not configured have no line', () => {
+  expect(checkText(checkAll(healthy().known))).toContain('Metro')
+  expect(checkText(checkAll({ ...healthy().known, arrays: [], bmcs: [] }))).not.toMatch(/Metro|power switch|datastore/)
 })

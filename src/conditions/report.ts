@@ -26,7 +26,9 @@ export const checkAll = (known: Known): readonly CheckResult[] =>
   conditionTypes.flatMap((type) => {
     const findings = (): readonly CheckFinding[] =>
       findingsOf(type, known).flatMap(({ level, reason, next }) => (level === 'info' ? [] : [{ level, reason, next }]))
-    return judged(type.check ? [{ ...type.check, findings }] : [], known).map((result) => ({ id: type.id, ...result }))
+    return judged(type.check ? [{ ...type.check, findings }] : [], known)
+      .filter(({ outcome }) => outcome !== 'pass' || type.isInUse?.(known) !== false)
+      .map((result) => ({ id: type.id, ...result }))
   })
 
 /** The failed checks of this node alone. `roomfence init` asks for them before a membership exists. */

@@ -30,6 +30,7 @@ export const configurationConditions: readonly ConditionType[] = [
     id: 'UnknownRoom',
     summary: 'has an API server configured for a room that does not exist',
     check: { group: 'membership', claim: 'the configuration names existing rooms' },
+    isInUse: ({ configured }) => configured.apiServerRooms.length > 0,
     alert: { severity: 'warning', afterMs: 600_000 },
     findings: ({ configured, state }) => {
       const rooms = new Set<string>(state.durable.membership?.members.map(({ room }) => room))

@@ -8,6 +8,7 @@ export const datastoreConditions: readonly ConditionType[] = [
     id: 'DatastoreNotReady',
     summary: 'has a datastore instance that is not ready for a takeover',
     check: { group: 'storage', claim: 'the datastore is ready for the loss of a room' },
+    isInUse: ({ datastore }) => datastore !== undefined,
     alert: { severity: 'warning', afterMs: 300_000 },
     findings: ({ datastore }) => (datastore ? readinessFindings(datastore) : []),
   },
@@ -26,6 +27,7 @@ export const datastoreConditions: readonly ConditionType[] = [
     id: 'HostAgentMissing',
     summary: 'cannot run an agent after a blackout',
     check: { group: 'storage', claim: 'the datastore can restart after a blackout' },
+    isInUse: ({ datastore, instanceNodes = [] }) => datastore !== undefined || instanceNodes.length > 0,
     findings: ({ instanceNodes = [], hasHostAgent }) =>
       when(instanceNodes.length > 0 && hasHostAgent === false, () =>
         warn(

@@ -16,6 +16,7 @@ export const storageConditions: readonly ConditionType[] = [
     id: 'NetworkFenceUnusable',
     summary: 'cannot block some nodes at their storage',
     check: { group: 'storage', claim: 'each storage with a network fence reports the address of every node' },
+    isInUse: ({ unnamedClients }) => unnamedClients !== undefined,
     findings: ({ unnamedClients = [] }) =>
       when(unnamedClients.length > 0, () =>
         warn(
@@ -28,6 +29,7 @@ export const storageConditions: readonly ConditionType[] = [
     id: 'ArrayPrefersOtherRoom',
     summary: 'uses an array that may choose the other room after a link cut',
     check: { group: 'storage', claim: 'each array with Metro volumes prefers the same room as roomfence' },
+    isInUse: ({ arrays }) => arrays.length > 0,
     findings: ({ arrays, state }) => {
       const { membership } = state.durable
       return membership ? arrays.flatMap((array) => siteFindings(array, membership.preferredRoom)) : []

@@ -61,6 +61,7 @@ export const surroundingConditions: readonly ConditionType[] = [
     id: 'PowerSwitchUnusable',
     summary: 'cannot be powered off by this agent',
     check: { group: 'surroundings', claim: 'each configured power switch answers, belongs to its node, and may power it off' },
+    isInUse: ({ bmcs }) => bmcs.length > 0,
     alert: 'RoomfenceBmcUnusable',
     findings: ({ bmcs }) =>
       bmcs.flatMap(({ node, problem }) =>

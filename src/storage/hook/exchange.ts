@@ -32,7 +32,7 @@ export function parseAnswer(text: string): DataAnswer {
   } catch {
     return unknownData('its answer is no JSON, or half of it')
   }
-  const parsed = answerSchema.safeParse(value)
+  const parsed = answerSchema.safeParse(value, { error: ({ input }) => (input === undefined ? 'missing' : undefined) })
   if (parsed.success) return { data: parsed.data.data, reason: parsed.data.reason }
   const [issue] = parsed.error.issues
   return unknownData(`its answer is not as docs/storage-hooks.md says: ${issue?.path.join('.') ?? ''}: ${issue?.message ?? ''}`)
