@@ -8,7 +8,7 @@ import { build, type BuildOptions, type Metafile, type Plugin } from 'esbuild'
 const root = fileURLToPath(new URL('..', import.meta.url))
 
 /**
- * One of Node's own modules without what it only makes when it is asked for: an `import` of it evaluates all exports, and those of `node:http` alone bring
+ * Wraps a built-in module so that unused exports stay lazy. A plain `import` evaluates all of them, and `node:http` alone then loads
  * all of fetch into memory.
  */
 function builtinModule(path: string): string {
@@ -44,7 +44,7 @@ const leftOut: Plugin = {
 
 const packageOf = (file: string): string | undefined => /^node_modules\/((?:@[^/]+\/)?[^/]+)\//.exec(file)?.[1]
 
-/** What the licences of the bundled packages ask for: their texts, beside the bundle. */
+/** The licence texts of the bundled packages. */
 function licencesOf(files: readonly string[]): string {
   const packages = [...new Set(files.flatMap((file) => packageOf(file) ?? []))].toSorted()
   return packages

@@ -1,4 +1,4 @@
-/** What the values of the Helm chart mean and allow: values.schema.json and the table in docs/values.md are made from it. Pure. */
+/** The values of the Helm chart. values.schema.json and the table in docs/values.md are generated from this file. Pure. */
 import * as z from 'zod/mini'
 import { field, type Meaning, meaningOf } from '../src/config/fields.ts'
 import { configurationSchema } from '../src/config/schema.ts'

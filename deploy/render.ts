@@ -29,7 +29,7 @@ const plainValues = [
   'monitoring.prometheusRule.enabled=true',
 ]
 
-/** @throws with Helm's own words when it refuses */
+/** @throws with Helm's error message */
 export function helm(program: string, parameters: readonly string[]): string {
   const { error, status, stdout, stderr } = spawnSync(program, parameters, { encoding: 'utf8', maxBuffer: 64 * 1024 * 1024 })
   if (error) throw new Error(`cannot run ${program} (${error.message}). Install Helm, or set HELM to its path.`)
@@ -52,7 +52,7 @@ export function rendered(program: string, values: readonly string[] = [], more: 
   return files
 }
 
-/** The files of deploy/ by name, as they shall be. */
+/** The expected content of each rendered file in deploy/. */
 export function plainManifests(program: string): ReadonlyMap<string, string> {
   const files = rendered(program, plainValues)
   return new Map(
@@ -64,7 +64,7 @@ export function plainManifests(program: string): ReadonlyMap<string, string> {
   )
 }
 
-/** The page with the table of values as it shall be. */
+/** Replaces the table of values in the page. */
 const withTable = (page: string): string => {
   const table = valuesTable(parse(readFileSync(`${chartDirectory}/values.yaml`, 'utf8')))
   return page.replace(

@@ -25,7 +25,7 @@ export async function runHostAgent(configuration: Configuration): ReturnType<typ
   }
 }
 
-/** For as long as this agent runs. Best effort: a full disk keeps no agent from its work. */
+/** For as long as this agent runs. A failure, such as a full disk, must not stop the agent. */
 export async function keepHostAgentReady(configuration: Configuration): Promise<void> {
   await keepHostAgent(configuration, process.argv[1] ?? '').catch((error: unknown) => {
     process.stderr.write(`roomfence: no host agent after the next boot: ${error instanceof Error ? error.message : String(error)}\n`)

@@ -47,7 +47,7 @@ export async function writeHostCommand(command: HostCommand): Promise<string> {
   return file
 }
 
-/** Where the agent is a pod. Best effort: a full disk keeps no agent from its work. */
+/** Where the agent is a pod. A failure, such as a full disk, must not stop the agent. */
 export async function keepHostCommand({ stateDirectory, containment }: Configuration, configFile: string): Promise<void> {
   const { form, podUid } = containment
   if (form !== 'cgroup' || podUid === '') return

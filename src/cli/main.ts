@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-/** The commands. Each is loaded when it is called, so that the agent carries no simulator and the demo no agent. */
+/** The commands. Each loads its code only when it runs, which keeps the agent small. */
 import { type Command, CommanderError } from 'commander'
 import type { Homecoming } from '../agent/queries/rebalance.ts'
 import type { OperatorRequest } from '../agent/requests/request.ts'
@@ -18,7 +18,7 @@ interface Stoppable {
   abandon?(error: unknown): Promise<void>
 }
 
-/** While it starts, nothing has to be given up in order, and what it waits for may never come. */
+/** A service that is still starting has nothing to clean up, and may wait for ever. */
 const START_ENDS_WITHIN_MS = 2_000
 const ABANDON_WITHIN_MS = 20_000
 
@@ -49,7 +49,7 @@ async function untilSignal(starting: Promise<Stoppable>): Promise<void> {
 }
 
 function fail(error: unknown, exitCode = 1): never {
-  // Of an option whose value only the command itself can judge.
+  // An option value that the command itself rejected.
   if (error instanceof CommanderError) called.error(`error: ${error.message}`)
   const text = error instanceof Error ? `${error.name === 'Error' ? '' : `${error.name}: `}${error.message}` : String(error)
   process.stderr.write(`roomfence: ${text}\n`)
@@ -68,7 +68,7 @@ program
   .command('agent')
   .description('run the agent of this node')
   .addOption(configOption())
-  .option('--until-pod', 'on the host, after a boot without an API server: until the agent of its pod takes over')
+  .option('--until-pod', 'run on the host until the agent pod takes over, for a boot without an API server')
   .action(async ({ config, untilPod = false }: { config: string; untilPod?: boolean }) => {
     const { startAgent } = await import('./agent.ts')
     await untilSignal(startAgent(config, untilPod))
@@ -79,8 +79,8 @@ program
   .description(
     'hold pods with shared storage after a boot, until the agent of this node has taken over; a unit of the host, started before the kubelet',
   )
-  .option('--settings <file>', 'written when the guard was installed; left out: the one beside this program')
-  .option('--release', 'let go what it holds, where no agent comes: pods then run without a permit')
+  .option('--settings <file>', 'the settings written at installation (default: beside this program)')
+  .option('--release', 'release the held pods if no agent will start; they then run without a permit')
   .action(async ({ settings, release = false }: { settings?: string; release?: boolean }) => {
     const { bootGuard } = await import('./boot-guard.ts')
     process.exit(await bootGuard(settings, release))
@@ -88,11 +88,11 @@ program
 
 program
   .command('boot-guard-install')
-  .description("put the boot guard on this agent's host, in force from the next boot on; to be run in the agent's container")
+  .description("install the boot guard for the next boot; run this in the agent's container")
   .addOption(configOption())
-  .option('--state-directory <path>', 'where the host has the state directory', '/var/lib/roomfence')
-  .option('--cgroup-root <path>', 'where the host has cgroup v2', '/sys/fs/cgroup')
-  .option('--units <path>', "the host's folder for units of systemd; left out: the unit is written beside the program")
+  .option('--state-directory <path>', 'the state directory on the host', '/var/lib/roomfence')
+  .option('--cgroup-root <path>', 'the cgroup v2 mount on the host', '/sys/fs/cgroup')
+  .option('--units <path>', "the host's systemd unit directory (default: write the units beside the program)")
   .action(async (options: InstallOptions) => {
     const { installFromAgent } = await import('./boot-guard.ts')
     await installFromAgent(options)
@@ -103,16 +103,16 @@ addSetupCommands(program, untilSignal)
 const NOT_ASKED = 2
 const EXIT_CODES = `
 Exit code:
-  0  done, and nothing fails
-  1  rejected, or something fails
-  2  nothing was asked: the call was wrong, or no agent answers
-  3  the request is not chosen yet`
+  0  success
+  1  the request was rejected, or a check failed
+  2  usage error, or no agent answers
+  3  the request is still pending`
 
 /** A command that only prints what this node's agent answers. */
 const reading = (name: string, description: string): Command =>
   program.command(name).description(description).addOption(configOption()).addOption(outputOption()).addHelpText('after', EXIT_CODES)
 
-reading('status', 'print whether each room may be lost now, the nodes, and all that waits with what ends it')
+reading('status', 'show whether the loss of each room is survivable, the nodes, and any problems with their next steps')
   .option('-w, --watch', 'print it again every two seconds')
   .action(async ({ watch: isRepeated = false, ...options }: AnswerOptions & { watch?: boolean }) => {
     const { statusText } = await import('./status.ts')
@@ -120,9 +120,9 @@ reading('status', 'print whether each room may be lost now, the nodes, and all t
     process.exit(await readAndPrint({ ...options, isRepeated }, '/status', statusText))
   })
 
-reading('check', "check, by what this node's agent knows, that a lost room would be fenced and its VMs come back")
+reading('check', 'check that a lost room would be fenced and its VMs restarted')
   .option('--file <file>', 'validate a configuration file or rendered manifests before a rollout; - reads standard input')
-  .option('--pre', 'before the installation: check the cluster by its API server alone; needs no agent and no --config')
+  .option('--pre', 'check a cluster before installation, read-only, from a workstation')
   .option('--kubeconfig <file>', 'with --pre (default: $KUBECONFIG, or ~/.kube/config)')
   .option('--context <name>', 'with --pre: the kubeconfig context to use')
   .option('--room-label <label>', 'with --pre: the label of Nodes that names their room', 'topology.kubernetes.io/zone')
@@ -141,14 +141,14 @@ reading('check', "check, by what this node's agent knows, that a lost room would
     process.exit(await answerAndPrint(async () => runPreflight(options), options.output, checkText, exitCodeOf))
   })
 
-reading('events', "print what this node's agent logged, also before its last start").action(async (options: AnswerOptions) => {
+reading('events', "show the agent's recent log, including earlier runs").action(async (options: AnswerOptions) => {
   const { eventsText } = await import('./events.ts')
   const { readAndPrint } = await import('./read-agent.ts')
   process.exit(await readAndPrint(options, '/events', eventsText))
 })
 
 reading('explain', 'print why and how something was fenced: evidence, votes, vetoes, steps, and each workload')
-  .argument('<fence>', 'its name: fence-7')
+  .argument('<fence>', 'for example fence-7')
   .action(async (fence: string, options: AnswerOptions) => {
     const { explanationText } = await import('./events.ts')
     const { readAndPrint } = await import('./read-agent.ts')
@@ -169,8 +169,8 @@ reading('rebalance', 'list the live migrations that would bring VMs home after a
     )
   })
 
-reading('record', 'print all that led to a fence, as this agent had it: for roomfence replay, on any machine')
-  .argument('[fence]', 'its name: fence-7; left out: the newest', '')
+reading('record', 'print the inputs that led to a fence, for roomfence replay')
+  .argument('[fence]', 'for example fence-7 (default: the newest)', '')
   .action(async (fence: string, { config }: AnswerOptions) => {
     const { readAndPrint } = await import('./read-agent.ts')
     const textOf = ({ text }: { readonly text: string }): string => text
@@ -179,7 +179,7 @@ reading('record', 'print all that led to a fence, as this agent had it: for room
 
 program
   .command('replay')
-  .description('decide a recording again, without a cluster: exit code 1 when another verdict comes of it')
+  .description('replay a recording without a cluster; exit code 1 if the decision differs')
   .argument('<file>', 'what roomfence record printed')
   .action(async (file: string) => {
     const { runReplay } = await import('./replay.ts')
@@ -187,9 +187,9 @@ program
   })
 
 reading('drill', 'print what would happen if a room were lost now; changes nothing without --for-real')
-  .argument('<room>', 'as its label names it')
-  .option('--for-real', 'stop all that runs in the room, in order, and let it start elsewhere; asks twice')
-  .option('--by <name>', 'with --for-real: who does it; it is recorded')
+  .argument('<room>', 'the value of the room label')
+  .option('--for-real', 'stop the workloads of the room and restart them elsewhere; asks for confirmation')
+  .option('--by <name>', 'with --for-real: your name, for the record')
   .action(async (room: string, options: AnswerOptions & { readonly forReal?: true; readonly by?: string }) => {
     if (options.forReal === true) {
       const { drillForReal } = await import('./real-drill.ts')
@@ -200,27 +200,26 @@ reading('drill', 'print what would happen if a room were lost now; changes nothi
     process.exit(await readAndPrint(options, `/drill/${encodeURIComponent(room)}`, drillText, drillExitCode))
   })
 
-reading(
-  'report',
-  'print all that may help whoever helps you, as YAML: version, configuration, status, check, fences, events. No secrets',
-).action(async ({ config, output }: AnswerOptions) => {
-  const { report } = await import('./report.ts')
-  const { answerAndPrint } = await import('./read-agent.ts')
-  const form = output === 'json' ? 'json' : 'yaml'
-  process.exit(
-    await answerAndPrint(
-      async () => report(config, version()),
-      form,
-      () => '',
-    ),
-  )
-})
+reading('report', 'print a support report without secrets: version, configuration, status, checks, fences and events').action(
+  async ({ config, output }: AnswerOptions) => {
+    const { report } = await import('./report.ts')
+    const { answerAndPrint } = await import('./read-agent.ts')
+    const form = output === 'json' ? 'json' : 'yaml'
+    process.exit(
+      await answerAndPrint(
+        async () => report(config, version()),
+        form,
+        () => '',
+      ),
+    )
+  },
+)
 
 program
   .command('ui')
-  .description('serve a page that says whether you may go back to bed, live; ends with Ctrl-C')
+  .description('serve the live status page until Ctrl-C')
   .addOption(configOption())
-  .option('--listen <address>', 'of this node, to open the page from elsewhere: with TLS', '127.0.0.1')
+  .option('--listen <address>', 'the address to listen on; addresses other than loopback use TLS', '127.0.0.1')
   .option('--port <number>', 'TCP port', wholeNumber(0, 65_535), 9813)
   .action(async (options: PageOptions) => {
     const { runPage } = await import('./page/run.ts')
@@ -229,7 +228,7 @@ program
 
 program
   .command('complete')
-  .description('print what a shell offers for these words; without any, the lines for ~/.bashrc')
+  .description('print shell completions; without words, print the lines for ~/.bashrc')
   .argument('[words...]', 'after --')
   .action(async (words: readonly string[]) => {
     const { BASH, candidates } = await import('./complete.ts')
@@ -265,7 +264,7 @@ function requesting(
     .command(name)
     .description(description)
     .addOption(configOption())
-    .requiredOption('--by <name>', 'who asks; it is recorded')
+    .requiredOption('--by <name>', 'your name, for the record')
     .option('--wait <seconds>', 'for the epoch', aNumber(0.1, 86_400), 60)
     .addHelpText('after', EXIT_CODES)
   if (hasNodes)
@@ -338,11 +337,9 @@ requesting(
 
 program
   .command('watchdog-test')
-  .description(
-    'have this node reset by its watchdog, and measure how long that takes; in maintenance alone, and only when you say so twice',
-  )
+  .description('let the watchdog reset this node and measure the time; needs maintenance mode and a confirmation')
   .addOption(configOption())
-  .requiredOption('--by <name>', 'who asks; it is recorded')
+  .requiredOption('--by <name>', 'your name, for the record')
   .addHelpText('after', EXIT_CODES)
   .action(async ({ config, by }: { config: string; by: string }) => {
     const { testWatchdog } = await import('./watchdog-test.ts')
@@ -352,7 +349,7 @@ program
 addPowerTest(program)
 addTrials(program)
 
-/** An agent that cannot start as it is configured stays and keeps its node harmless. All else that goes wrong ends the command. */
+/** An agent without a usable configuration stays up and keeps its workloads paused. Any other error ends the command. */
 async function stayInert(cause: unknown): Promise<void> {
   // The boot guard goes on without the host agent.
   if (called.name() !== 'agent' || called.opts<{ untilPod?: boolean }>().untilPod === true) fail(cause)

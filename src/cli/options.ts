@@ -1,7 +1,7 @@
-/** How every command of this project reads its command line: one parser, one form of error, and exit code 2 for a wrong call. */
+/** Shared command-line parsing. A usage error ends with exit code 2. */
 import { Command, InvalidArgumentError, Option } from 'commander'
 
-/** 1 is left to what a command was asked to do and could not. */
+/** Exit code 1 means that a valid command failed. */
 const WRONG_CALL = 2
 
 /** A program, or a command of it that was made by `program.command()`. */
@@ -31,10 +31,10 @@ export const names = (text: string): readonly string[] => text.split(/[\s,]+/).f
 export type Output = 'text' | 'wide' | 'json' | 'yaml'
 
 export const outputOption = (): Option =>
-  new Option('-o, --output <form>', 'text to read, wide for all there is, JSON or YAML for programs')
+  new Option('-o, --output <form>', 'output format; wide includes all fields')
     .choices(['text', 'wide', 'json', 'yaml'] as const)
     .default('text')
 
-/** Where the agent's pod has it. The command on a host names its agent's own. */
+/** The default is the path in the agent's pod. */
 export const configOption = (): Option =>
-  new Option('--config <file>', "this node's agent's YAML file").default('/etc/roomfence/config/roomfence.yaml')
+  new Option('--config <file>', 'the configuration file of the local agent').default('/etc/roomfence/config/roomfence.yaml')

@@ -1,4 +1,4 @@
-/** `roomfence status`, `check` and all others that only read: one answer of this node's agent, in the form that was asked for. */
+/** Prints one answer of the local agent in the requested format, for `status`, `check` and the other read-only commands. */
 import { stringify } from 'yaml'
 import { readAgent } from '../agent/requests/client.ts'
 import { agentDirectory } from '../config/last-valid.ts'
@@ -15,7 +15,7 @@ export interface AnswerOptions {
   readonly isRepeated?: boolean
 }
 
-/** As text for people; `isWide`: with all there is. */
+/** Formats an answer for people. `isWide` adds all fields. */
 export type TextOf<Answer> = (answer: Answer, isWide: boolean) => string
 
 function printed<Answer>(answer: Answer, output: Output, textOf: TextOf<Answer>): string {

@@ -5,7 +5,7 @@ import { lossLines } from '../conditions/room-loss.ts'
 import type { AgentStatus } from '../agent/queries/status.ts'
 import { inColumns } from './columns.ts'
 
-/** An agent says no longer time than an hour. */
+/** An agent caps durations at one hour. */
 const NEVER_SECONDS = 3600
 
 const ago = (seconds = NEVER_SECONDS): string => (seconds >= NEVER_SECONDS ? 'no' : `${Math.max(0, seconds).toFixed(1)} s ago`)
@@ -70,7 +70,7 @@ function ownLine({ node, epoch, clusterId, isDryRun, permitRemainingSeconds, wit
   return `As ${node} sees it${isDryRun ? ', in dry run' : ''}: ${epoch === null ? 'no epoch yet' : `epoch ${epoch} of cluster ${clusterId ?? ''}`}; ${permit}; ${third}; ${server}.`
 }
 
-/** Whom the last fence named; the table says it of those that it still holds. */
+/** Only for a fence that is over. The table shows current ones. */
 function lastFenceLines({ members }: AgentStatus): readonly string[] {
   const last = Math.max(0, ...members.map(({ lastFence }) => lastFence))
   const nodes = members.filter(({ lastFence }) => lastFence === last)
@@ -80,7 +80,7 @@ function lastFenceLines({ members }: AgentStatus): readonly string[] {
     : []
 }
 
-/** What operators began and have to end. */
+/** Maintenance and suspensions that are still active. */
 const workLines = ({ operatorWork }: AgentStatus): readonly string[] =>
   operatorWork.map(({ what, by, since }) => {
     const details = [...(by === undefined ? [] : [`by ${by}`]), ...(since === undefined ? [] : [`since ${since.replace(/\.\d+Z$/, 'Z')}`])]

@@ -1,4 +1,4 @@
-/** `roomfence storage-hook-test`: the kit for whoever writes a storage hook. */
+/** `roomfence storage-hook-test`: tests a storage hook. */
 import { resolve } from 'node:path'
 import { askHookWithin, type HookLimits } from '../storage/hook/ask.ts'
 import type { StorageQuestion } from '../storage/hook/exchange.ts'

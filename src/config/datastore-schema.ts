@@ -27,7 +27,7 @@ const mayGiveUpMs = milliseconds(
 export const datastore = field(
   z._default(
     z.discriminatedUnion('kind', [
-      field(z.strictObject({ kind: z.literal('none') }), 'roomfence leaves it alone.', 'kind alone'),
+      field(z.strictObject({ kind: z.literal('none') }), 'roomfence leaves it alone.', 'only kind'),
       field(
         z.strictObject({
           kind: z.literal('postgres'),

@@ -29,7 +29,7 @@ function rowsOf(schema: z.core.$ZodType, path: string): readonly Row[] {
     const element = elementOf(child)
     const inside = element ? rowsOf(element, `${at}[]`) : rowsOf(child, at)
     const isGroup = childrenOf(child).length > 0
-    const text = meaning?.text ?? (key === 'kind' ? 'Which of the forms.' : '')
+    const text = meaning?.text ?? (key === 'kind' ? 'Selects the variant.' : '')
     const row: Row = {
       path: at,
       text,

@@ -35,7 +35,7 @@ const REFERENCE = /\$\{([A-Za-z_][A-Za-z0-9_]*)\}/g
 /** Kubernetes' form. As there, it stays unchanged if the variable is not set: it may be part of a shell command. */
 const KUBERNETES_REFERENCE = /\$\(([A-Z_][A-Z0-9_]*)\)/g
 
-/** `tree` with `${NAME}` replaced in every text; what is not set is a problem, never an empty text. */
+/** `tree` with `${NAME}` replaced in every string. A variable that is not set is an error. */
 function expanded(tree: unknown, environment: Environment, at: string, problems: FromEnvironment['problems'][number][]): unknown {
   if (typeof tree === 'string')
     return tree
@@ -67,7 +67,7 @@ export function withEnvironment(schema: z.core.$ZodType, tree: unknown, environm
       sources.set(leaf.path.join('.'), variable)
       continue
     }
-    // Other ROOMFENCE_ variables exist for good reasons (Kubernetes sets some for a Service of that name), a near miss does not.
+    // Only likely typos are errors. Kubernetes sets other ROOMFENCE_ variables for a Service of that name.
     const meant = nearest(variable, [...leaves.keys()], 2)
     if (meant !== undefined && variable.length > PREFIX.length + 3)
       problems.push({ path: `environment ${variable}`, seen: 'an unknown variable', allowed: `did you mean ${meant}?` })

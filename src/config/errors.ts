@@ -1,16 +1,16 @@
-/** What is wrong with a configuration, all of it at once. */
+/** The problems of an invalid configuration. */
 
 export interface Problem {
   /** `timings.permitMs`, `paths[0].name`; with the variable where the value came from the environment. */
   readonly path: string
-  /** The value, or a word on it where it may be a secret. */
+  /** The value, or a description if it may be a secret. */
   readonly seen: string
   readonly allowed: string
 }
 
 export const problemText = ({ path, seen, allowed }: Problem): string => `${path}: saw ${seen}; allowed: ${allowed}`
 
-/** `file`: cannot be read; `yaml`: is no YAML; `fields`: has wrong values. */
+/** `file`: cannot be read; `yaml`: has a syntax error; `fields`: has wrong values. */
 export type ConfigurationErrorCode = 'file' | 'yaml' | 'fields'
 
 export class ConfigurationError extends Error {

@@ -1,10 +1,10 @@
-/** The kinds of field a configuration is made of; each remembers its meaning, so that errors and docs/configuration.md say it. Pure. */
+/** The field types of a configuration. Each field has a description, for error messages and docs/configuration.md. Pure. */
 import * as z from 'zod/mini'
 
 export interface Meaning {
   /** What the field does, with its unit. */
   readonly text: string
-  /** What may stand there, in words. */
+  /** The valid values, in words. */
   readonly allowed: string
 }
 
@@ -94,7 +94,7 @@ export const pathName = (text: string) =>
 export const textOr = (pattern: RegExp, defaultText: string, text: string, allowed: string) =>
   field(z._default(z.string().check(z.regex(pattern)), defaultText), text, allowed)
 
-/** A configuration that was read, which nobody changes. */
+/** Deeply read-only. */
 export type Frozen<T> = T extends readonly (infer E)[]
   ? readonly Frozen<E>[]
   : T extends object

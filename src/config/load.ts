@@ -1,4 +1,4 @@
-/** Reading a configuration: file and environment in, frozen typed configuration out, or one error that names everything wrong. */
+/** Loads a configuration from a file and the environment. One error lists all problems. */
 import { readFileSync } from 'node:fs'
 import type * as z from 'zod/mini'
 import { deriveTimings } from './derived-timings.ts'

@@ -22,7 +22,7 @@ const TIMING_RULES: readonly TimingRule[] = [
   {
     field: 'detectMs',
     isKept: (t) => t.detectMs >= 3 * t.heartbeatMs,
-    allowed: (t) => `at least 3 * timings.heartbeatMs = ${3 * t.heartbeatMs}: one or two lost heartbeats are no silence`,
+    allowed: (t) => `at least 3 * timings.heartbeatMs = ${3 * t.heartbeatMs}: one or two lost heartbeats must not cause a fence`,
   },
   {
     field: 'detectMs',
@@ -184,7 +184,7 @@ function brokenInstances({ datastore }: Configuration): readonly Problem[] {
 }
 
 /**
- * Whether the watchdog's real timeout goes together with the timings; the device is asked at start, so it is no rule of the file.
+ * Whether the watchdog's real timeout goes together with the timings; the device is asked at start, so this cannot be checked in the file.
  *
  * @returns the problem in words; undefined when there is none.
  */

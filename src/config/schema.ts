@@ -1,4 +1,4 @@
-/** Everything that can be configured of an agent, with units and defaults; docs/configuration.md is made from it. Pure. */
+/** The agent's configuration, with units and defaults. docs/configuration.md is generated from it. Pure. */
 import * as z from 'zod/mini'
 import type { Timings } from '../protocol/timings.ts'
 import { datastore } from './datastore-schema.ts'
@@ -32,11 +32,8 @@ import { watchdog } from './watchdog-schema.ts'
 
 const heartbeatPath = field(
   z.strictObject({
-    name: pathName('Name of the path (`node`, `storage`): the same on every node, as packets of one path are refused on another.'),
-    listenHost: hostOr(
-      '::',
-      'Local address to listen on for heartbeats; `::` is IPv4 and IPv6 alike, or IPv4 alone where the host has nothing else.',
-    ),
+    name: pathName('Name of the path (`node`, `storage`). It must be the same on every node.'),
+    listenHost: hostOr('::', 'Local address to listen on for heartbeats. `::` accepts both IPv4 and IPv6.'),
     listenPort: port('UDP port to listen on.'),
     advertiseHost: field(
       z.exactOptional(z.string().check(z.minLength(1), z.maxLength(253))),
@@ -68,7 +65,7 @@ const keys = field(
     file: file(
       'The key that authenticates heartbeats: at least 32 bytes, the same on every node, not readable by others. Read again when it changes.',
     ),
-    previousFile: optionalFile('The key before, accepted while a new one is rolled out.'),
+    previousFile: optionalFile('The previous key, accepted during a key rotation.'),
   }),
   'Authentication of heartbeats.',
   'a mapping of the fields listed for it',
@@ -77,7 +74,7 @@ const keys = field(
 const witness = field(
   z._default(
     z.discriminatedUnion('kind', [
-      field(z.strictObject({ kind: z.literal('none') }), 'No witness: the preferred room of the membership wins a tie.', 'kind alone'),
+      field(z.strictObject({ kind: z.literal('none') }), 'No witness: the preferred room of the membership wins a tie.', 'only kind'),
       field(
         z.strictObject({
           kind: z.literal('http'),
@@ -141,7 +138,7 @@ const containment = group(
     ),
     localDrivers: field(
       z._default(z.array(z.string().check(z.minLength(1))), [...LOCAL_DRIVERS]),
-      'CSI drivers whose volumes no other node can ever write: secrets, certificates, disks of the node. Volumes of all others count as shared, for containment and for the failover alike. A list replaces the default.',
+      'CSI drivers whose volumes no other node can ever write: secrets, certificates, disks of the node. Volumes of all other drivers count as shared. A list replaces the default.',
       'a list of driver names',
     ),
     rebootMethod: oneOf(
@@ -151,13 +148,13 @@ const containment = group(
     ),
     rebootCommand: command('The command of `rebootMethod: command`.'),
   },
-  'Making this node harmless.',
+  'How this node stops its workloads.',
 )
 
 const drbd = group(
   {
     program: textOr(/^(?:\/[^\0]*|[A-Za-z0-9_-]+)$/, 'drbdsetup', 'The drbdsetup program.', 'a program name, or an absolute path'),
-    procDrbd: fileOr('/proc/drbd', 'Where the kernel module says its version; absent: no DRBD on this node.'),
+    procDrbd: fileOr('/proc/drbd', 'The file with the kernel module’s version. If it is missing, the node has no DRBD.'),
     hostProc: fileOr('/host/proc', 'The host’s /proc. The agent finds the network namespace of DRBD’s connections there.'),
     nft: textOr(
       /^(?:\/[^\0]*|[A-Za-z0-9_-]+)$/,
@@ -167,13 +164,13 @@ const drbd = group(
     ),
     usermodeHelperFile: fileOr(
       '/sys/module/drbd/parameters/usermode_helper',
-      'Where the module says its fence helper; freeze mode needs `disabled`.',
+      'The file that names the module’s fence helper. Freeze mode needs `disabled`.',
     ),
-    readEveryMs: milliseconds(1000, 'DRBD’s state is read this often.', 50),
+    readEveryMs: milliseconds(1000, 'The interval between reads of DRBD’s state.', 50),
     peerNames: field(
       z._default(z.record(z.string(), z.string().check(z.minLength(1), z.maxLength(253))), {}),
-      'Names of peers in DRBD that are not those of their Nodes, each with its Node’s name. A peer that is no Node blocks its volumes after a fence.',
-      'a mapping of texts',
+      'Maps DRBD peer names to Node names where they differ. A peer that matches no Node blocks its volumes after a fence.',
+      'a mapping of strings',
     ),
     staleReads: oneOf(['wait', 'allow'], 'wait', 'Whether a fence waits until the lost room’s guests can no longer read old contents.'),
   },
@@ -186,7 +183,7 @@ const podSelector = field(
     labels: field(
       z.record(z.string(), z.string()),
       'Labels that a pod must all have; an empty value means any value.',
-      'a mapping of label to value, both texts',
+      'a mapping of label to value, both strings',
     ),
   }),
   'Pods, by namespace and labels.',
@@ -208,7 +205,7 @@ const failover = group(
   {
     controlPods: field(
       z._default(z.array(podSelector), [...CONTROL_PODS]),
-      'Pods that are cleared before all others, in this order: without them nothing else comes back. Virtual machines are none, whatever their labels: their order is that of `roomfence.io/priority`.',
+      'Pods that the recovery depends on. They are moved first, in this order. VMs never match; they are ordered by `roomfence.io/priority`.',
       'a list of {namespace, labels}',
     ),
     drbdDrivers: field(
@@ -216,8 +213,11 @@ const failover = group(
       'CSI drivers whose volumes are DRBD resources of the same name as the volume handle.',
       'a list of driver names',
     ),
-    waveSize: whole(20, 'So many VMs are cleared at once, the most important first.', 1, 1000),
-    waveReadinessGate: yesOrNo(false, 'Whether the next wave waits until the VMs of the one before run, or for waveReadyMs.'),
+    waveSize: whole(20, 'How many VMs are restarted at once, highest priority first.', 1, 1000),
+    waveReadinessGate: yesOrNo(
+      false,
+      'Whether the next wave waits until the VMs of the previous wave are running, at most for `waveReadyMs`.',
+    ),
     waveReadyMs: milliseconds(120_000, 'The longest wait for a wave.', 1000),
     onceVms: oneOf(
       ['leave', 'restart'],
@@ -230,44 +230,53 @@ const failover = group(
     ),
     touchAfterMs: milliseconds(
       5000,
-      'An instance that is still Running without a pod is touched after so long, then after twice as long and so on, so that virt-controller looks at it again.',
+      'When to annotate an instance that is still Running without a pod, so that virt-controller reconciles it. The delay doubles each time.',
       100,
     ),
-    startSafetyNetMs: milliseconds(15_000, 'A RerunOnFailure VM without instance and without a queued start gets one after so long.', 100),
-    vmDeadlineMs: milliseconds(600_000, 'A VM that does not run after so long is reported as failed.', 1000),
-    volumeAttachmentDeadlineMs: milliseconds(60_000, 'A VolumeAttachment of a fenced node that stays for longer raises an event.', 1000),
+    startSafetyNetMs: milliseconds(15_000, 'When to start a RerunOnFailure VM that has neither an instance nor a queued start.', 100),
+    vmDeadlineMs: milliseconds(600_000, 'A VM that is not running after this time is reported as failed.', 1000),
+    volumeAttachmentDeadlineMs: milliseconds(60_000, 'A VolumeAttachment of a fenced node that remains for longer raises an Event.', 1000),
     flapWindowMs: milliseconds(
       21_600_000,
-      'A node that was fenced and un-fenced within this time before its present fence flaps: its next un-fence has to wait.',
+      'A node that is fenced again within this time is flapping, and its next un-fence is delayed.',
       1000,
       2_592_000_000,
     ),
-    unfenceBackoffMs: milliseconds(300_000, 'The first such wait, from the fence on; twice as long with every further round.', 0),
+    unfenceBackoffMs: milliseconds(
+      300_000,
+      'The first delay for a flapping node, counted from the fence. It doubles with each further fence.',
+      0,
+    ),
     rejoin: group(
       {
-        nodes: oneOf(['automatic', 'manual'], 'automatic', 'A node that was fenced alone: comes back by itself, or waits for an operator.'),
-        rooms: oneOf(['automatic', 'manual'], 'manual', 'A node whose whole room was lost: the same.'),
+        nodes: oneOf(['automatic', 'manual'], 'automatic', 'How a single fenced node is un-fenced.'),
+        rooms: oneOf(['automatic', 'manual'], 'manual', 'How the nodes of a lost room are un-fenced.'),
       },
-      'Who is un-fenced without being asked for.',
+      'Which nodes are un-fenced without an operator.',
     ),
     rejoinAfterMs: milliseconds(
       60_000,
-      'So long a fenced node is heard without a gap, and harmless, before it comes back by itself.',
+      'How long a fenced node must be reachable, with its workloads killed, before an automatic un-fence.',
       1000,
     ),
-    unfenceBackoffMaxMs: milliseconds(3_600_000, 'The longest such wait. `force` in the request overrides it.', 0, 86_400_000),
-    maxConcurrency: whole(24, 'Calls to the API server under way at once.', 1, 500),
-    lookEveryMs: milliseconds(5000, 'The longest pause between two looks at the cluster while something waits.', 100),
+    unfenceBackoffMaxMs: milliseconds(
+      3_600_000,
+      'The longest delay for a flapping node. `force` in the request overrides it.',
+      0,
+      86_400_000,
+    ),
+    maxConcurrency: whole(24, 'The limit of concurrent calls to the API server.', 1, 500),
+    lookEveryMs: milliseconds(5000, 'The longest interval between two checks of the cluster during a failover.', 100),
     events: yesOrNo(true, 'Whether Kubernetes Events are written.'),
     capacityEveryMs: milliseconds(
       300_000,
-      'How often the coordinator counts what a room’s loss would move, and whether the other rooms have a place for it: two lists in pages.',
+      'How often the coordinator checks that each room has capacity for the other’s pods. Each check lists all Nodes and pods.',
       1000,
     ),
     singleNodes: oneOf(
       ['on', 'off'],
       'on',
-      'Whether taints and pods of a node that is lost alone are roomfence’s. `off` where another program does that, as Medik8s: votes and storage go on without the node all the same.',
+      'Whether roomfence moves the pods of a single lost node. Use `off` if another tool, such as Medik8s, does that. The node still loses its vote and its storage.',
     ),
     maxFencedShare: deprecated(
       field(
@@ -278,7 +287,7 @@ const failover = group(
     ),
     maxFencedShareOfRoom: share(
       0.5,
-      'At most this share of a room’s nodes is fenced one by one while the room lives; for more an operator has to confirm that they are dead.',
+      'The largest share of a running room’s nodes that is fenced automatically. Further nodes need an operator’s confirmation.',
       0.01,
       1,
     ),
@@ -305,7 +314,7 @@ export const configurationSchema = z.strictObject({
   ),
   paths: field(
     z.array(heartbeatPath).check(z.minLength(1), z.maxLength(4)),
-    'The networks over which heartbeats go; two that share no switch are better than one.',
+    'The networks for heartbeats. Use two that share no switch.',
     'a list of 1 to 4 paths',
   ),
   peerAddresses: field(
@@ -317,10 +326,7 @@ export const configurationSchema = z.strictObject({
   timings,
   rollbackWindowMs,
   witness,
-  stateDirectory: fileOr(
-    '/var/lib/roomfence',
-    'Where the agent remembers what it promised. Local disk, one agent alone, never copied or restored.',
-  ),
+  stateDirectory: fileOr('/var/lib/roomfence', 'The agent’s state. It must be on a local disk. Never share, copy or restore it.'),
   watchdog,
   containment,
   drbd,
@@ -328,7 +334,7 @@ export const configurationSchema = z.strictObject({
   power,
   storageHooks,
   networkFence,
-  bootIdFile: fileOr('/proc/sys/kernel/random/boot_id', 'Where the kernel says which boot this is.'),
+  bootIdFile: fileOr('/proc/sys/kernel/random/boot_id', 'The file with the kernel’s boot id.'),
   failover,
   observe: group(
     {
@@ -339,13 +345,13 @@ export const configurationSchema = z.strictObject({
         'Whether /status shows more than /metrics: members, votes, proofs and names of operators. The port has no authentication.',
       ),
     },
-    'What others can watch.',
+    'Metrics and health probes.',
   ),
   log: group(
-    { level: oneOf(['trace', 'debug', 'info', 'warn', 'error', 'fatal'], 'info', 'Lines below this level are left out.') },
+    { level: oneOf(['trace', 'debug', 'info', 'warn', 'error', 'fatal'], 'info', 'The lowest level that is logged.') },
     'Logs, JSON lines on stdout.',
   ),
-  isDryRun: yesOrNo(false, 'Decide and record, but propose nothing, contain nothing and touch nothing.'),
+  isDryRun: yesOrNo(false, 'Record what would be done, but fence and pause nothing.'),
 })
 
 export type ConfigurationFile = Frozen<z.output<typeof configurationSchema>>

@@ -1,4 +1,4 @@
-/** Walking a schema: which field stands at a path, and which leaves there are. Pure. */
+/** Walks a schema, to find the field at a path and to list its leaves. Pure. */
 import type * as z from 'zod/mini'
 
 type Path = readonly PropertyKey[]
@@ -26,7 +26,7 @@ export interface Child {
   readonly schema: z.core.$ZodType
 }
 
-/** Fields of a mapping; of a choice of mappings those of every choice. */
+/** The fields of a mapping, or of all variants of a union. */
 export function childrenOf(schema: z.core.$ZodType): readonly Child[] {
   const { def } = (unwrap(schema).inner as z.core.$ZodTypes)._zod
   if (def.type === 'object') return Object.entries(def.shape).map(([key, child]) => ({ key, schema: child }))

@@ -1,4 +1,4 @@
-/** What can be configured of storage hooks, and of arrays that choose a room themselves; docs/configuration.md is made from it. Pure. */
+/** The configuration of storage hooks and of arrays that choose a room themselves. Pure. */
 import * as z from 'zod/mini'
 import { field, group, milliseconds, optionalFile } from './fields.ts'
 
@@ -10,7 +10,7 @@ export const storageHooks = group(
   {
     byDriver: field(
       z._default(z.record(z.string(), z.string().check(z.regex(HOOK))), {}),
-      'Who says whether a volume of another storage than DRBD has the newest data, by CSI driver: docs/storage-hooks.md.',
+      'For each CSI driver, the hook that reports whether a volume has the newest data (docs/storage-hooks.md).',
       'a mapping of driver name to an https:// address, or to the absolute path of a program',
     ),
     preferredRooms: field(
@@ -19,7 +19,7 @@ export const storageHooks = group(
       'a mapping of driver name to a room, or to none',
     ),
     caFile: optionalFile('Authority for the certificates of those addresses. Default: those that Node.js has.'),
-    timeoutMs: milliseconds(5000, 'Who has not answered within this has not answered.', 100, 60_000),
+    timeoutMs: milliseconds(5000, 'The timeout of one call to a hook.', 100, 60_000),
   },
   'Storage hooks.',
 )

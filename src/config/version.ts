@@ -1,7 +1,7 @@
 /** Which version of roomfence this is. */
 import { readFileSync } from 'node:fs'
 
-/** Put in by the build of the bundle, beside which no package.json lies. */
+/** Defined by the build, because the image has no package.json. */
 declare const BUNDLE_VERSION: string | undefined
 
 export function version(): string {

@@ -1,20 +1,20 @@
-/** What can be configured of the watchdog. Pure. */
+/** The configuration of the watchdog. Pure. */
 import * as z from 'zod/mini'
 import { field, fileOr, optionalFile } from './fields.ts'
 
 export const watchdog = field(
   z._default(
     z.discriminatedUnion('kind', [
-      field(z.strictObject({ kind: z.literal('none') }), 'No watchdog: no `timed` proof for this node.', 'kind alone'),
+      field(z.strictObject({ kind: z.literal('none') }), 'No watchdog: no `timed` proof for this node.', 'only kind'),
       field(
         z.strictObject({
           kind: z.literal('device'),
-          device: fileOr('/dev/watchdog0', 'The device that is written to: the one that `timeoutFile` is of.'),
+          device: fileOr('/dev/watchdog0', 'The watchdog device. It must be the one that `timeoutFile` describes.'),
           timeoutFile: fileOr(
             '/sys/class/watchdog/watchdog0/timeout',
-            'Where the kernel says the timeout, whole seconds. What it is called, its device number and its state are read beside it.',
+            'The file with the timeout in seconds. The identity, device number and state are read from the same directory.',
           ),
-          nowayoutFile: optionalFile('Where the kernel says whether closing disarms it (`/sys/class/watchdog/watchdog0/nowayout`).'),
+          nowayoutFile: optionalFile('The file that shows whether the watchdog can be stopped (`/sys/class/watchdog/watchdog0/nowayout`).'),
           timeoutSeconds: field(
             z.exactOptional(z.int().check(z.minimum(1), z.maximum(3_600))),
             'Given to the driver by `wdctl` before the device is opened, and read back afterwards. Default: what the driver has.',

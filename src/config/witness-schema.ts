@@ -1,4 +1,4 @@
-/** Everything that can be configured of the bundled witness, a small server outside both rooms; docs/configuration.md is made from it. Pure. */
+/** The witness's configuration. docs/configuration.md is generated from it. Pure. */
 import * as z from 'zod/mini'
 import { file, fileOr, type Frozen, group, hostOr, oneOf, portOr } from './fields.ts'
 
@@ -6,7 +6,7 @@ export const witnessSchema = z.strictObject({
   listen: group(
     {
       host: hostOr('::', 'Address to listen on.'),
-      port: portOr(9811, 'TCP port to listen on; 0 is not allowed: agents must know it.'),
+      port: portOr(9811, 'TCP port to listen on.'),
     },
     'Where agents reach the witness.',
   ),
@@ -15,10 +15,10 @@ export const witnessSchema = z.strictObject({
   tokenFile: file('The bearer token that agents must show: at least 16 characters. Read again when it changes.'),
   stateDirectory: fileOr(
     '/var/lib/roomfence-witness',
-    'Where the register is kept. Local disk, one witness alone, never restored from a backup.',
+    'The register. It must be on a local disk. Never share it or restore it from a backup.',
   ),
   log: group(
-    { level: oneOf(['trace', 'debug', 'info', 'warn', 'error', 'fatal'], 'info', 'Lines below this level are left out.') },
+    { level: oneOf(['trace', 'debug', 'info', 'warn', 'error', 'fatal'], 'info', 'The lowest level that is logged.') },
     'Logs, JSON lines on stdout.',
   ),
 })
