@@ -42,6 +42,15 @@ const leftOut: Plugin = {
   },
 }
 
+/** Only the credential plugins of client-node are used. Its HTTP client is large and does not load on Node 20. */
+const withoutUndici: Plugin = {
+  name: 'without-undici',
+  setup(builder) {
+    builder.onResolve({ filter: /^undici$/ }, ({ path }) => ({ path, namespace: 'no-undici' }))
+    builder.onLoad({ filter: /.*/, namespace: 'no-undici' }, () => ({ contents: 'module.exports = {}' }))
+  },
+}
+
 const packageOf = (file: string): string | undefined => /^node_modules\/((?:@[^/]+\/)?[^/]+)\//.exec(file)?.[1]
 
 /** The licence texts of the bundled packages. */
@@ -66,7 +75,7 @@ interface Sbom {
 }
 
 /** The generator lists what esbuild put into the bundle, our stand-ins too. The image runs it on a Node of its own, which no scanner finds by itself. */
-export function writeSbom(file: string, metafile: Metafile): void {
+export function writeSbom(file: string, metafile: Metafile, hasNode = true): void {
   const inputs = `${file}.inputs`
   writeFileSync(inputs, JSON.stringify(metafile))
   const generator = join(root, 'node_modules/.bin/cyclonedx-esbuild')
@@ -90,7 +99,7 @@ export function writeSbom(file: string, metafile: Metafile): void {
   }
   const complete = {
     ...sbom,
-    components: [...sbom.components.filter((one) => isReal(one['bom-ref'])), node],
+    components: [...sbom.components.filter((one) => isReal(one['bom-ref'])), ...(hasNode ? [node] : [])],
     dependencies: sbom.dependencies
       .filter(({ ref }) => isReal(ref))
       .map((one) => (one.dependsOn ? { ...one, dependsOn: one.dependsOn.filter(isReal) } : one)),
@@ -123,7 +132,7 @@ export async function buildPackage(outdir: string): Promise<Metafile> {
   }
   await build({ ...options, entryPoints: helpers })
   const entryPoints = { roomfence: 'src/cli/main.ts', 'sweep-worker': 'src/sim/sweep/sweep-worker.ts' }
-  const { metafile } = await build({ ...options, entryPoints, splitting: true, metafile: true })
+  const { metafile } = await build({ ...options, entryPoints, splitting: true, metafile: true, plugins: [withoutUndici] })
   writeFileSync(join(outdir, 'licences.txt'), licencesOf(Object.keys(metafile.inputs)))
   return metafile
 }

@@ -17,7 +17,7 @@ import { isClusterSkipped } from './presence.ts'
 
 const POD = { NODE_NAME: 'a1', NODE_IP: '192.0.2.1' }
 const objectsIn = (text: string): readonly Manifest[] =>
-  parseAllDocuments(text, { version: '1.1' }).flatMap((document) => (document.toJS() as Manifest | null) ?? [])
+  parseAllDocuments(text, { version: '1.1' }).flatMap((document) => (document.toJS() as Manifest | undefined) ?? [])
 const find = (all: readonly Manifest[], kind: string, name = 'roomfence') =>
   all.find((one) => one.kind === kind && one.metadata.name === name)
 const podOf = (all: readonly Manifest[], job?: string) => at(find(all, job === undefined ? 'DaemonSet' : 'Job', job), 'spec', 'template')
