@@ -1,6 +1,6 @@
 /** Puts the boot guard on the host: program, settings and units of systemd, in force from the next boot on. Adapter. */
 import { lstatSync, mkdirSync, readdirSync, readlinkSync, rmSync, symlinkSync } from 'node:fs'
-import { copyFile } from 'node:fs/promises'
+import { copyFile, readdir } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { replaceContent, replaceFile } from '../disk/replace-file.ts'
 import { HOST_AGENT_UNIT, hostAgentUnit } from './host-agent.ts'
@@ -66,6 +66,7 @@ export async function installBootGuard({ settings, stateDirectory, unitsDirector
   const directory = join(stateDirectory, 'boot-guard')
   mkdirSync(directory, { recursive: true, mode: 0o700 })
   if (!isProgramOnHost(directory, bundle)) {
+    await copyLibraries(join(dirname(node), 'lib'), join(directory, 'lib'))
     await replaceFile(join(directory, 'node'), async (aside) => copyFile(node, aside))
     await replaceFile(join(directory, 'roomfence.mjs'), async (aside) => copyFile(bundle, aside))
     // The host agent needs them.
@@ -101,4 +102,12 @@ function maskSleep(unitsDirectory: string): boolean {
   const target = join(unitsDirectory, 'sleep.target')
   if (!lstatSync(target, { throwIfNoEntry: false })) symlinkSync('/dev/null', target)
   return lstatSync(target).isSymbolicLink() && readlinkSync(target) === '/dev/null'
+}
+
+/** conda-forge's build of Node loads its libraries from `lib` beside it. The official build has none. */
+async function copyLibraries(from: string, to: string): Promise<void> {
+  for (const name of await readdir(from).catch(() => [])) {
+    mkdirSync(to, { recursive: true })
+    await replaceFile(join(to, name), async (aside) => copyFile(join(from, name), aside))
+  }
 }
