@@ -1,6 +1,6 @@
 # Rendered from deploy/chart/templates/10-rbac.yaml (npm run render): do not edit.
-# The rights of the agents, each used and no more: test/deploy compares this file with the list in src/failover/run/rbac.ts and with what
-# src/agent asks for. A 403 is reported with the rule that is missing.
+# The agents' rights. test/deploy checks that each one is used (src/failover/run/rbac.ts).
+# After a 403, an agent reports the missing rule.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -28,7 +28,7 @@ rules:
   - apiGroups: [""]
     resources: [pods/status]
     verbs: [patch]
-  # Which DRBD resource stands behind a claim.
+  # To find the DRBD resource of a claim.
   - apiGroups: [""]
     resources: [persistentvolumes]
     verbs: [list, watch]
@@ -66,22 +66,22 @@ rules:
   - apiGroups: [roomfence.io]
     resources: [fences/status]
     verbs: [patch]
-  # What operators ask for from a workstation. Agents read it and reply; they cannot make one.
+  # Agents read and answer operator requests, but cannot create them.
   - apiGroups: [roomfence.io]
     resources: [operatorrequests]
     verbs: [list, watch]
   - apiGroups: [roomfence.io]
     resources: [operatorrequests/status]
     verbs: [patch]
-  # Where Medik8s is installed: whether it would delete what a fence holds.
+  # To detect whether Medik8s would delete pods that a fence holds back.
   - apiGroups: [self-node-remediation.medik8s.io]
     resources: [selfnoderemediationtemplates]
     verbs: [list]
-  # Where Longhorn is installed: which replica of a volume was current.
+  # To find out which Longhorn replicas were current.
   - apiGroups: [longhorn.io]
     resources: [engines, replicas]
     verbs: [list]
-  # Whether 15-admission.yaml is in force: without it nobody knows who wrote a confirmation, and none is believed.
+  # Agents accept confirmations only while the policies of 15-admission.yaml are in force.
   - apiGroups: [admissionregistration.k8s.io]
     resources: [validatingadmissionpolicies, validatingadmissionpolicybindings]
     verbs: [list]
@@ -101,7 +101,7 @@ subjects:
     name: roomfence
     namespace: roomfence
 ---
-# Genesis, which `roomfence init` made once, and its roll call before that: read by an agent with an empty disk.
+# An agent without state reads the roll call and the first membership, which `roomfence init` creates.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

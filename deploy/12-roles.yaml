@@ -1,6 +1,6 @@
 # Rendered from deploy/chart/templates/12-roles.yaml (npm run render): do not edit.
-# The rights of operators. Who may confirm a death, un-fence, suspend fencing or move a node to another room has these verbs of fences, which no call
-# to the API server has by itself: 15-admission.yaml asks the authorizer for them.
+# The operators' rights. The custom verbs on fences match no API call.
+# The policies of 15-admission.yaml check them.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -12,7 +12,7 @@ rules:
   - apiGroups: [roomfence.io]
     resources: [fences]
     verbs: [get, list, watch, patch]
-  # For all that is asked of roomfence from a workstation.
+  # Requests from a workstation.
   - apiGroups: [roomfence.io]
     resources: [operatorrequests]
     verbs: [get, list, watch, create, delete]
@@ -26,14 +26,14 @@ rules:
     resources: [nodes]
     verbs: [get, list, watch, patch]
 ---
-# What was fenced and how far it is, for whoever may look.
+# Read-only access.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: roomfence-view
   labels:
     app.kubernetes.io/name: roomfence
-    # Kubernetes takes all of view into edit and admin, too.
+    # The roles edit and admin include view.
     rbac.authorization.k8s.io/aggregate-to-view: "true"
 rules:
   - apiGroups: [roomfence.io]

@@ -74,7 +74,7 @@ interface Sbom {
   readonly dependencies: readonly { readonly ref: string; readonly dependsOn?: readonly string[] }[]
 }
 
-/** The generator lists what esbuild put into the bundle, our stand-ins too. The image runs it on a Node of its own, which no scanner finds by itself. */
+/** Lists the bundled packages without the build's stubs. It adds the image's Node, which scanners do not find. */
 export function writeSbom(file: string, metafile: Metafile, hasNode = true): void {
   const inputs = `${file}.inputs`
   writeFileSync(inputs, JSON.stringify(metafile))
@@ -107,7 +107,7 @@ export function writeSbom(file: string, metafile: Metafile, hasNode = true): voi
   writeFileSync(file, `${JSON.stringify(complete, undefined, 2)}\n`)
 }
 
-/** Writes the bundle, and beside it its threads, which pet the watchdog and answer HTTP, and the licences of what is in the bundle. Returns what went into the bundle. */
+/** Writes the image's bundle, its worker threads and the licences. Returns the bundle's inputs. */
 export async function buildBundle(outfile: string): Promise<Metafile> {
   mkdirSync(dirname(outfile), { recursive: true })
   await bundled('src/containment/pet-worker.ts', join(dirname(outfile), 'pet-worker.mjs'))

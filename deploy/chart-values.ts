@@ -238,7 +238,7 @@ const without = (schema: Json | undefined, ...fields: readonly string[]): Json =
   properties: Object.fromEntries(Object.entries(schema?.properties ?? {}).filter(([key]) => !fields.includes(key))),
 })
 
-/** Values are laid over defaults field by field, so a choice of mappings becomes one mapping: what its kind does not have is left out. */
+/** Helm merges values field by field, so the variants of a union become one mapping. */
 function flat(schema: Json): Json {
   const forms = (schema.oneOf ?? schema.anyOf ?? []) as readonly Json[]
   const properties: Record<string, Json> = Object.assign({}, ...forms.map((form) => form.properties))
@@ -246,7 +246,7 @@ function flat(schema: Json): Json {
   return { type: 'object', properties: { ...properties, kind: { enum: kinds } }, required: ['kind'], additionalProperties: false }
 }
 
-/** The agent's configuration without what the chart itself fills in from another value. */
+/** The agent's schema without the fields that the chart sets. */
 function configSchema(): Json {
   const agent = z.toJSONSchema(configurationSchema, { io: 'input', override: described }) as Json
   const config = without(agent, 'node', 'cluster', 'keys', 'witness', 'stateDirectory')
@@ -275,7 +275,7 @@ export function valuesSchemaText(): string {
 
 const cell = (words: string): string => words.replaceAll('|', '\\|')
 
-/** @param values what values.yaml says */
+/** @param values the content of values.yaml */
 export function valuesTable(values: unknown): string {
   const rows = (schema: z.core.$ZodType, path: string, value: unknown): readonly string[] =>
     childrenOf(schema).flatMap(({ key, schema: child }) => {

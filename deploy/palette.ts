@@ -1,4 +1,4 @@
-/** `npm run palette`: a pack for Spectro Cloud's Palette, made from the chart, and a profile that has it. */
+/** `npm run palette`: builds a pack and a profile for Spectro Cloud Palette from the chart. */
 import { spawnSync } from 'node:child_process'
 import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
@@ -12,9 +12,9 @@ const NAME = 'roomfence'
 
 export interface Pack {
   readonly version: string
-  /** Of roomfence, without its tag. */
+  /** The image of roomfence, without a tag. */
   readonly image: string
-  /** The chart's, as they stand in its file. */
+  /** The text of values.yaml. */
   readonly chartValues: string
 }
 
@@ -71,7 +71,7 @@ export const profileOf = (pack: Pack, registry: string): object => ({
 const SIDE = 64
 const [WALL, LIT, DARK] = [0xff, 0x30, 0xb0]
 
-/** Two rooms with a wall between, one of them dark: a pack must have a picture. */
+/** Palette requires a logo. This one shows two rooms and a wall. */
 export function logo(): Buffer {
   const row = Buffer.from([0, ...Array.from({ length: SIDE }, (_, x) => (Math.abs(x - SIDE / 2) < 3 ? WALL : x < SIDE / 2 ? LIT : DARK))])
   const head = Buffer.alloc(13)

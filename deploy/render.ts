@@ -1,4 +1,4 @@
-/** `npm run render`: deploy/*.yaml and the schema of the chart's values, made from deploy/chart, so that what is applied by hand is what Helm installs. */
+/** `npm run render`: generates deploy/*.yaml, the chart's schema and its table of values. */
 import { spawnSync } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
@@ -8,7 +8,7 @@ import { valuesSchemaText, valuesTable } from './chart-values.ts'
 const deploy = fileURLToPath(new URL('.', import.meta.url))
 export const chartDirectory = `${deploy}chart`
 
-/** The file of deploy/ that each template of the chart is, in the order in which kubectl takes them. What is not here is Helm's alone. */
+/** The file in deploy/ that each template is rendered to. Other templates are for Helm only. */
 const plainFiles: Readonly<Record<string, string>> = {
   '00-namespace.yaml': '00-namespace.yaml',
   '10-rbac.yaml': '10-rbac.yaml',
@@ -37,7 +37,7 @@ export function helm(program: string, parameters: readonly string[]): string {
   return stdout
 }
 
-/** What `helm template` gives for these values, by template, with the comments that stand in it. */
+/** The output of `helm template` for each template, with its comments. */
 export function rendered(program: string, values: readonly string[] = [], more: readonly string[] = []): ReadonlyMap<string, string> {
   const set = values.flatMap((value) => ['--set', value])
   const text = helm(program, ['template', 'roomfence', chartDirectory, '--namespace', 'roomfence', ...set, ...more])

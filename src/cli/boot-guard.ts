@@ -1,4 +1,4 @@
-/** `roomfence boot-guard`: the guard with this host around it: its console, the agent's control socket, systemd. */
+/** `roomfence boot-guard`: connects the guard to the console, the agent's control socket and systemd. */
 import { existsSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import * as z from 'zod/mini'
@@ -42,7 +42,7 @@ export interface InstallOptions {
   readonly units?: string
 }
 
-/** Run where the agent runs: in its image, with its configuration. */
+/** Runs in the agent's image, with the agent's configuration. */
 export async function installFromAgent({ config, stateDirectory, cgroupRoot, units }: InstallOptions): Promise<void> {
   if (units !== undefined && !existsSync(units))
     return void process.stdout.write('roomfence: this host has no directory for systemd units, so the boot guard is not installed\n')

@@ -1,4 +1,4 @@
-/** What a shell offers at the Tab key: commands, their options, and an option's choices. Pure. */
+/** Shell completion for commands, options and their choices. Pure. */
 import type { Command } from 'commander'
 
 /** @param words after the program's name; the last one is being typed, and may be empty */

@@ -1,4 +1,4 @@
-/** What `roomfence drill` prints for people. Pure. */
+/** The text output of `roomfence drill`. Pure. */
 import { firstNames } from '../protocol/first-names.ts'
 import type { Drill } from '../agent/queries/drill.ts'
 
@@ -24,6 +24,6 @@ export function drillText(drill: Drill, isWide: boolean): string {
   ].join('\n')
 }
 
-/** 1: something would not come back by itself. */
+/** 1 if a workload would not recover without an operator. */
 export const drillExitCode = ({ obstacles, blocked, unplaced }: Drill): number =>
   obstacles.length + blocked.length + unplaced.length > 0 ? 1 : 0

@@ -1,4 +1,4 @@
-/** What `roomfence events` and `explain` print for people. Pure. */
+/** The text output of `roomfence events` and `explain`. Pure. */
 import type { Explained } from '../agent/journal/explain.ts'
 import type { Fence } from '../failover/fence/fence.ts'
 import type { LogLine } from '../agent/journal/kept-log.ts'
@@ -12,10 +12,10 @@ const shown = (value: unknown): string => {
   return typeof value === 'number' ? String(Math.round(value)) : String(value)
 }
 
-/** For programs, or said by the line itself. */
+/** Fields that add nothing for a reader. */
 const LEFT_OUT = new Set(['time', 'agent_node', 'level', 'msg', 'note', 'event', 'fence', 'epoch'])
 
-/** A line, with its details behind it; what belongs together, as who was heard last when, below it. */
+/** Prints simple fields after the message, and nested ones below it. */
 function lineOf({ time, msg, ...fields }: LogLine, hasDetails: boolean): readonly string[] {
   const details = Object.entries(fields).filter(([name, value]) => hasDetails && !LEFT_OUT.has(name) && !msg.includes(shown(value)))
   const flat = details.filter(([, value]) => !isObject(value)).map(([name, value]) => `${name} ${shown(value)}`)

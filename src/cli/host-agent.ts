@@ -1,4 +1,4 @@
-/** `roomfence agent --until-pod`, and what the agent of a pod keeps on its host for that. */
+/** Runs the host agent (`roomfence agent --until-pod`), and keeps its files on the host up to date. */
 import { runAgent } from '../agent/agent.ts'
 import { NotNeeded } from '../agent/take-state.ts'
 import { keepHostAgent } from '../boot-guard/host-agent.ts'
@@ -6,11 +6,11 @@ import type { Configuration } from '../config/schema.ts'
 
 const KEEP_EVERY_MS = 60_000
 
-/** Ends the process where the agent of the node's pod runs: that is no failure. */
+/** Exits successfully if the agent's pod is already running. */
 export async function runHostAgent(configuration: Configuration): ReturnType<typeof runAgent> {
   let hasGivenWay = false
   const giveWay = (): void => {
-    // The other one tries again and again, and a second signal would end this one at once.
+    // The pod's agent keeps retrying, and a second signal would skip the orderly stop.
     if (hasGivenWay) return
     hasGivenWay = true
     process.stdout.write('roomfence: the host agent ends: that of the pod takes over\n')

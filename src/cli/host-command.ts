@@ -1,4 +1,4 @@
-/** A command on the agent's host that needs no container tool: the host has no roomfence, and often no crictl. */
+/** Writes a script that runs roomfence on the host without a container tool such as crictl. */
 import { join } from 'node:path'
 import type { Configuration } from '../config/schema.ts'
 import { replaceContent } from '../disk/replace-file.ts'
@@ -7,7 +7,7 @@ export interface HostCommand {
   readonly stateDirectory: string
   /** The agent's own pod. */
   readonly podUid: string
-  /** As the agent sees it. */
+  /** The path inside the agent's container. */
   readonly configFile: string
 }
 
@@ -40,7 +40,7 @@ echo "roomfence: the agent's container does not run on this host" >&2
 exit 1
 `
 
-/** @returns the file. Written aside first, as somebody may be running it. */
+/** Replaces the script atomically, because it may be running. Returns its path. */
 export async function writeHostCommand(command: HostCommand): Promise<string> {
   const file = join(command.stateDirectory, 'roomfence')
   await replaceContent(file, scriptOf(command), 0o755)

@@ -22,7 +22,7 @@ interface Stoppable {
 const START_ENDS_WITHIN_MS = 2_000
 const ABANDON_WITHIN_MS = 20_000
 
-/** Runs until a signal, also one that comes while it starts, then stops once; a second signal ends it at once. */
+/** Runs a service until a signal arrives, then stops it in order. A second signal exits at once. */
 async function untilSignal(starting: Promise<Stoppable>): Promise<void> {
   let isStopping = false
   let running: Stoppable | undefined

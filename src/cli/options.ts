@@ -4,7 +4,6 @@ import { Command, InvalidArgumentError, Option } from 'commander'
 /** Exit code 1 means that a valid command failed. */
 const WRONG_CALL = 2
 
-/** A program, or a command of it that was made by `program.command()`. */
 export function createProgram(name: string): Command {
   return new Command(name).showHelpAfterError().exitOverride(({ exitCode }) => process.exit(exitCode === 0 ? 0 : WRONG_CALL))
 }
@@ -25,7 +24,7 @@ export const aNumber =
     throw new InvalidArgumentError(`Allowed: a number from ${lowest} to ${highest}.`)
   }
 
-/** Names with commas between. */
+/** Parses a list of names that are separated by commas. */
 export const names = (text: string): readonly string[] => text.split(/[\s,]+/).filter((name) => name !== '')
 
 export type Output = 'text' | 'wide' | 'json' | 'yaml'

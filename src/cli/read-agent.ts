@@ -41,10 +41,10 @@ export async function answerAndPrint<Answer>(
   }
 }
 
-/** What the agent with this configuration answers under `path`. */
+/** Reads `path` from the local agent's control socket. */
 export const askAgent = async (config: string, path: string): Promise<unknown> => readAgent(agentDirectory(config, process.env), path)
 
-/** The same, printed. */
+/** Reads `path` from the local agent and prints the answer. */
 export async function readAndPrint<Answer>(
   { config, output, isRepeated = false }: AnswerOptions,
   path: string,

@@ -1,7 +1,4 @@
-/**
- * `roomfence drill ROOM --for-real`: the room consents to its fence, as it does before a maintenance, its VMs start elsewhere, and it comes back. Nobody is
- * declared dead, and no link is cut.
- */
+/** `roomfence drill ROOM --for-real`: the room consents to its fence as for maintenance, its VMs restart elsewhere, and it returns. No link is cut. */
 import { createInterface } from 'node:readline'
 import type { Drill } from '../agent/queries/drill.ts'
 import type { Explained } from '../agent/journal/explain.ts'
@@ -41,7 +38,7 @@ export async function drillForReal({ config, room, by = '' }: RealDrill): Promis
     const answers = lines[Symbol.asyncIterator]()
     print(`ALL THAT RUNS IN ${room} STOPS NOW, and starts elsewhere. To go on, type the name of the room:`)
     if (await isOther(answers, room)) return refuse('that is not its name')
-    // Meanwhile a node may have gone, or a replica.
+    // A node or replica may have failed during the prompt.
     if (drillExitCode(await plan()) !== 0) return refuse('meanwhile the other rooms would not get on alone')
     print(`Once more: ${vmsOf(first)} workloads are down for about ${first.startSeconds ?? 0} s. To go on, type "yes":`)
     if (await isOther(answers, 'yes')) return refuse('that is not "yes"')
@@ -76,7 +73,7 @@ async function play({ config, room, by }: Required<RealDrill>, planned: Drill): 
   return isDone ? ended : STILL_OPEN
 }
 
-/** Prints how far the failover is, until it is over. @returns whether all of it went well */
+/** Prints the progress of the failover until it ends, and returns whether it succeeded. */
 async function follow(config: string, planned: Drill, beganMs: number): Promise<boolean> {
   let shown = ''
   while (performance.now() - beganMs < OVER_WITHIN_MS) {

@@ -1,4 +1,4 @@
-/** What `roomfence rebalance --plan` prints: a table for people, and the migrations themselves for `kubectl create`. Pure. */
+/** The output of `roomfence rebalance --plan`: a table, or migrations for `kubectl create`. Pure. */
 import type { AwayVm, Homecoming } from '../agent/queries/rebalance.ts'
 import { inColumns } from './columns.ts'
 
@@ -16,7 +16,7 @@ export function rebalanceText({ vms }: Homecoming): string {
   ].join('\n')
 }
 
-/** Those that can go now, as KubeVirt takes them. */
+/** The migration objects for the VMs that can move now. */
 export const migrationsOf = ({ vms, hostnames }: Homecoming): object => ({
   apiVersion: 'v1',
   kind: 'List',

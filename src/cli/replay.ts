@@ -1,4 +1,4 @@
-/** `roomfence replay`: decides a recording again, on any machine, and says whether the same comes of it. */
+/** `roomfence replay`: runs the protocol on a recording and compares the decision. */
 import { readFileSync } from 'node:fs'
 import { type Replayed, replay } from '../agent/journal/recording.ts'
 
@@ -22,7 +22,7 @@ function replayText({ title, lengthMs, notes, verdict, isSame }: Replayed, versi
   ].join('\n')
 }
 
-/** @returns the exit code: 1 where another verdict comes of it. */
+/** @returns the exit code, which is 1 if the decision differs */
 export function runReplay(file: string, version: string): number {
   const replayed = replay(readFileSync(file, 'utf8'))
   process.stdout.write(replayText(replayed, version))

@@ -5,6 +5,6 @@ import { agentDirectory } from '../config/last-valid.ts'
 
 export async function report(config: string, version: string): Promise<object> {
   const answer = (await readAgent(agentDirectory(config, process.env), '/report')) as object
-  // Not as it was read: what stands for ${NAME} is nobody's business.
+  // Use the file's text, because expanded variables may contain secrets.
   return { version, configuration: readFileSync(config, 'utf8'), ...answer }
 }

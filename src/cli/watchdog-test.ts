@@ -1,4 +1,4 @@
-/** `roomfence watchdog-test`: asks its operator twice, and then this node's agent. */
+/** `roomfence watchdog-test`: asks for confirmation, then sends the request to the local agent. */
 import { createInterface } from 'node:readline'
 import { readAgent, requestAndWait } from '../agent/requests/client.ts'
 import { loadConfiguration } from '../config/load.ts'

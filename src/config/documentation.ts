@@ -1,4 +1,4 @@
-/** docs/configuration.md, made from the schemas, so that the page and the program cannot disagree. Pure. */
+/** Generates docs/configuration.md from the schemas. Pure. */
 import type * as z from 'zod/mini'
 import { variableOf } from './environment.ts'
 import { isDeprecated, meaningOf } from './fields.ts'

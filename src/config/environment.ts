@@ -14,9 +14,9 @@ export const variableOf = (path: readonly string[]): string =>
   PREFIX + path.map((key) => key.replaceAll(/([a-z0-9])([A-Z])/g, '$1_$2').toUpperCase()).join('_')
 
 export interface FromEnvironment {
-  /** The file's tree with the variables laid over it. */
+  /** The file's values, overridden by the variables. */
   readonly tree: unknown
-  /** Variable by dotted path: an error names the place where the value came from. */
+  /** The variable that set each dotted path, for error messages. */
   readonly sources: ReadonlyMap<string, string>
   readonly problems: readonly { readonly path: string; readonly seen: string; readonly allowed: string }[]
 }

@@ -12,7 +12,7 @@ const meanings = new WeakMap<z.core.$ZodType, Meaning>()
 
 export const meaningOf = (schema: z.core.$ZodType): Meaning | undefined => meanings.get(schema)
 
-/** `schema`, with its meaning noted. */
+/** Attaches a description to a schema. */
 export function field<S extends z.core.$ZodType>(schema: S, text: string, allowed: string): S {
   meanings.set(schema, { text, allowed })
   return schema
@@ -28,7 +28,7 @@ export function deprecated<S extends z.core.$ZodType>(schema: S): S {
 
 export const isDeprecated = (schema: z.core.$ZodType): boolean => deprecatedFields.has(schema)
 
-/** A group of fields; without any of them in the file, all have their defaults. */
+/** A group of fields. If it is omitted, all of them have their defaults. */
 export const group = <S extends z.core.$ZodShape>(shape: S, text: string) =>
   field(z.prefault(z.strictObject(shape), {} as never), text, 'a mapping of the fields listed for it')
 
@@ -48,7 +48,7 @@ export const whole = (defaultValue: number, text: string, minimum: number, maxim
     `a whole number from ${minimum} to ${maximum}`,
   )
 
-/** A share or rate: a number in `from` to `to`, both allowed. */
+/** A share or rate between `from` and `to`, inclusive. */
 export const share = (defaultValue: number, text: string, from: number, to: number) =>
   field(z._default(z.number().check(z.minimum(from), z.maximum(to)), defaultValue), text, `a number from ${from} to ${to}`)
 

@@ -1,4 +1,4 @@
-/** The known name that a mistyped one was probably meant to be. Pure. */
+/** Suggests a known name for a mistyped one. Pure. */
 
 /** How many letters must be inserted, dropped, replaced or swapped with their neighbour. */
 function editDistance(a: string, b: string): number {
@@ -18,7 +18,7 @@ function editDistance(a: string, b: string): number {
   return last[b.length] ?? 0
 }
 
-/** The closest of `known`, when it is close enough to be meant; case does not count. */
+/** The closest known name, ignoring case, if it is close enough to be a typo. */
 export function nearest(seen: string, known: readonly string[], farthest = Math.max(2, Math.floor(seen.length / 3))): string | undefined {
   let best: string | undefined
   let bestDistance = farthest + 1

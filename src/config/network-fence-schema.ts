@@ -1,4 +1,4 @@
-/** What can be configured of storages that refuse fenced nodes; docs/configuration.md is made from it. Pure. */
+/** The configuration of storage systems that can block fenced nodes. Pure. */
 import * as z from 'zod/mini'
 import { field, group } from './fields.ts'
 

@@ -1,4 +1,4 @@
-/** Rules that hold between fields; each says what it compares and why. Pure. */
+/** Rules between fields. Each error names the fields and gives the reason. Pure. */
 import { addressProblems } from './addresses.ts'
 import { isNodeName } from './fields.ts'
 import type { Problem } from './errors.ts'
@@ -147,7 +147,7 @@ export function brokenRules(configuration: Configuration): readonly Problem[] {
   return problems
 }
 
-/** Agents know DRBD's volumes themselves. */
+/** Agents check DRBD volumes themselves, so a hook would never be called. */
 const uselessHooks = ({ storageHooks, failover }: Configuration): readonly Problem[] =>
   Object.keys(storageHooks.byDriver)
     .filter((driver) => failover.drbdDrivers.includes(driver))
@@ -157,7 +157,7 @@ const uselessHooks = ({ storageHooks, failover }: Configuration): readonly Probl
       allowed: 'a driver that is not in failover.drbdDrivers: nobody would ask this hook',
     }))
 
-/** Freeze mode closes DRBD's volumes, and nobody else writes those of a node. */
+/** DRBD volumes and local volumes need no network fence. */
 const uselessClasses = ({ networkFence, failover, containment }: Configuration): readonly Problem[] =>
   Object.keys(networkFence.classes)
     .filter((driver) => [...failover.drbdDrivers, ...containment.localDrivers].includes(driver))

@@ -200,7 +200,7 @@ const CONTROL_PODS: readonly z.output<typeof podSelector>[] = [
   { labels: { 'roomfence.io/control': '' } },
 ]
 
-/** Names are those of the failover's own configuration: test/configuration.test.ts compares them, and the values. */
+/** These fields mirror FailoverConfig. test/configuration.test.ts compares names and defaults. */
 const failover = group(
   {
     controlPods: field(

@@ -38,7 +38,7 @@ export function childrenOf(schema: z.core.$ZodType): readonly Child[] {
   return []
 }
 
-/** What every element of a list or value of a map is; undefined for anything else. */
+/** The schema of a list's elements or a map's values. */
 export function elementOf(schema: z.core.$ZodType): z.core.$ZodType | undefined {
   const { def } = (unwrap(schema).inner as z.core.$ZodTypes)._zod
   if (def.type === 'array') return def.element

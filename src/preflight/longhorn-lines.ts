@@ -3,21 +3,21 @@ import { firstNames } from '../protocol/first-names.ts'
 import { type CheckFinding, type CheckLine, fail, warn, when } from '../conditions/check-line.ts'
 
 export interface LonghornSettings {
-  /** By name; what is not there has its default. */
+  /** Missing settings have their defaults. */
   readonly settings: Readonly<Record<string, string>>
-  /** Where the replicas of each volume are; empty for one that failed, or that no node takes. */
+  /** The node of each replica, or an empty string if the replica failed or is unscheduled. */
   readonly nodesByVolume: ReadonlyMap<string, readonly string[]>
   /** Volumes that may have all replicas in one room, whatever the setting says. */
   readonly careless: readonly string[]
   /** Volumes that a share manager serves, to many nodes at once. */
   readonly shared: readonly string[]
-  /** Nodes by migratable volume, of those that are attached to two. */
+  /** The nodes of each migratable volume that is attached to two. */
   readonly attachedTwice: ReadonlyMap<string, readonly string[]>
 }
 
 interface Subject {
   readonly longhorn: LonghornSettings | undefined
-  /** By node. */
+  /** The room of each node. */
   readonly rooms: ReadonlyMap<string, string>
 }
 

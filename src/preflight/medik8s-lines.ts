@@ -1,9 +1,9 @@
-/** Lines of `roomfence check --pre` about Medik8s, which fences nodes, too: it must come after roomfence, or not at all (docs/medik8s.md). Pure. */
+/** The Medik8s checks of `roomfence check --pre`. Medik8s must act after roomfence or not at all (docs/medik8s.md). Pure. */
 import { type CheckFinding, type CheckLine, fail, warn, when } from '../conditions/check-line.ts'
 
 export interface HealthCheck {
   readonly name: string
-  /** As it is written there; both empty where it is not. */
+  /** The thresholds as written, or empty if they are not set. */
   readonly minHealthy: string
   readonly maxUnhealthy: string
   /** The shortest time after which it calls a node unhealthy. */
@@ -15,11 +15,11 @@ export interface Medik8sSettings {
   readonly healthChecks: readonly HealthCheck[]
   /** `namespace/name` of templates that delete all pods of a node. */
   readonly deletingTemplates: readonly string[]
-  /** What its agents open on each node. */
+  /** The watchdog devices that its agents open. */
   readonly watchdogFiles: readonly string[]
 }
 
-/** All nodes of a room are not ready within ten seconds of each other. */
+/** The nodes of a lost room become NotReady within ten seconds of each other. */
 const LEAST_MS = 30_000
 
 const isMoreThanHalf = (share: string): boolean => share.endsWith('%') && Number.parseInt(share, 10) > 50

@@ -3,19 +3,19 @@ import { type CheckFinding, type CheckLine, fail, warn, when } from '../conditio
 import type { LonghornSettings } from './longhorn-lines.ts'
 import type { Medik8sSettings } from './medik8s-lines.ts'
 
-/** What is read of every pod. */
+/** The fields of a pod that the checks need. */
 export interface NeighbourPod {
   /** `namespace/name`. */
   readonly name: string
   readonly images: readonly string[]
-  /** The command line of a program of which it says whether it deletes pods. */
+  /** The command line, for programs that delete pods only with certain options. */
   readonly options?: readonly string[]
   readonly isVm: boolean
   readonly isInHostNetwork: boolean
   readonly hasLivenessProbe: boolean
-  /** After so long without its node Kubernetes deletes it; undefined: never. */
+  /** When Kubernetes evicts it from an unreachable node. Undefined means never. */
   readonly unreachableSeconds: number | undefined
-  /** Where it is bound; empty: nowhere yet. */
+  /** Empty if the pod is not scheduled. */
   readonly node: string
   /** The scheduler may place it on a fenced node. */
   readonly isToleratingFence: boolean
@@ -29,11 +29,8 @@ export interface FencingRook {
 }
 
 /**
- * Versions that close the storage of a node which is out of service to whoever uses its volumes at that moment (rook/rook#14832): by then that may be a
- * survivor.
- *
- * @param image of the operator
- * @returns its version, if it is one of them
+ * Returns the version of a Rook operator image that can block a survivor. Those versions block the current user of an out-of-service node's
+ * volumes (rook/rook#14832).
  */
 export function fencingVersion(image: string): string | undefined {
   const [, version, minor, patch] = /(?:^|\/)rook\/ceph:v(1\.(\d+)\.(\d+))/.exec(image) ?? []
@@ -42,15 +39,15 @@ export function fencingVersion(image: string): string | undefined {
 }
 
 export interface Neighbours {
-  /** Undefined: it is not installed, or nobody asked. */
+  /** Undefined if it is not installed or was not queried. */
   readonly medik8s: Medik8sSettings | undefined
-  /** Undefined: nobody listed them. */
+  /** Undefined if pods were not listed. */
   readonly pods: readonly NeighbourPod[] | undefined
-  /** Undefined: it is not installed, or nobody asked. */
+  /** Undefined if it is not installed or was not queried. */
   readonly longhorn: LonghornSettings | undefined
   /** Longhorn's `node-down-pod-deletion-policy`, undefined: there is no Longhorn. */
   readonly longhornDeletes: string | undefined
-  /** One that closes storage by itself; undefined: none does. */
+  /** A Rook operator that blocks storage clients by itself, if there is one. */
   readonly rook: FencingRook | undefined
   /** Harvester's `vm-force-reset-policy` as JSON, undefined: there is no Harvester. */
   readonly harvesterResets: string | undefined

@@ -1,11 +1,11 @@
-/** Lines of `roomfence check --pre` about where pods are, and may be: what VMs need to start elsewhere, and what their nodes need to come back. Pure. */
+/** The placement checks of `roomfence check --pre`, for the pods that a failover or a returning node depends on. Pure. */
 import { type CheckFinding, type CheckLine, warn, when } from '../conditions/check-line.ts'
 import type { NeighbourPod } from './neighbour-lines.ts'
 
 export interface Placement {
-  /** By node. */
+  /** The room of each node. */
   readonly rooms: ReadonlyMap<string, string>
-  /** Undefined: nobody listed them. */
+  /** Undefined if pods were not listed. */
   readonly pods: readonly NeighbourPod[] | undefined
   readonly nodes: readonly {
     readonly name: string
@@ -16,7 +16,7 @@ export interface Placement {
 
 /** Without one of these, no VM starts. */
 const CONTROL = /(?:^|-)(virt-api|virt-controller|linstor-controller|linstor-csi-controller|coredns)-/
-/** A node needs them on itself: for its volumes, and for its VMs. */
+/** Every node needs these pods for its volumes and VMs. */
 const ON_NODE = /(?:^|-)(linstor-satellite|linstor-csi-node|virt-handler|csi-[\w-]*(?:node|plugin))[-.]/
 const DESCHEDULER = /(?:^|\/)descheduler(?:[:@]|$)/
 const AUTOSCALER = /cluster-autoscaler|karpenter/
@@ -28,7 +28,7 @@ function together({ pods = [], rooms }: Placement): readonly CheckFinding[] {
   const copies = Map.groupBy(pods, (pod) => programOf(pod, CONTROL))
   return [...copies].flatMap(([program, ones]) => {
     const inRooms = [...new Set(ones.flatMap(({ node }) => rooms.get(node) ?? []))]
-    // One outside both rooms goes on.
+    // A pod outside both rooms survives the loss of either.
     const areAllInside = ones.every(({ node }) => rooms.has(node))
     return when(program !== undefined && areAllInside && inRooms.length === 1, () =>
       warn(

@@ -1,4 +1,4 @@
-/** The lines of `roomfence check --pre`: what the API server says of the cluster, before an agent runs there. Pure. */
+/** The checks of `roomfence check --pre`, which use the API server only. Pure. */
 import { defaultPreferredRoom, roomLabelAdvice } from './preferred-room.ts'
 import { firstNames } from '../protocol/first-names.ts'
 import type { NodeView } from '../kubernetes/resources.ts'
@@ -10,7 +10,7 @@ import { neighbourLines, type Neighbours } from './neighbour-lines.ts'
 import { type Placement, placementLines } from './placement-lines.ts'
 
 export interface ClusterNode extends NodeView {
-  /** Both empty where the Node does not say. */
+  /** Empty if the Node does not report it. */
   readonly kernel: string
   readonly architecture: string
   readonly isKept: boolean

@@ -1,4 +1,4 @@
-/** What `roomfence check --pre` and `roomfence init` read of the cluster before an agent decides anything. Adapter shell. */
+/** Reads the cluster for `roomfence check --pre` and `roomfence init`. Adapter shell. */
 import { capacityAfterLoss } from '../failover/brakes/capacity.ts'
 import type { KubeClient } from '../kubernetes/client.ts'
 import { mapAt, textAt } from '../kubernetes/reading.ts'
@@ -10,7 +10,7 @@ import type { AskLinstor } from '../storage/linstor/rest.ts'
 import { readLinstor } from './read-linstor.ts'
 import { readNeighbours } from './read-neighbours.ts'
 
-/** Of the cluster autoscaler, and of Karpenter. */
+/** The annotations that keep the cluster autoscaler and Karpenter from removing a node. */
 const KEEPING = ['cluster-autoscaler.kubernetes.io/scale-down-disabled', 'karpenter.sh/do-not-disrupt']
 
 const clusterNode = (object: unknown): ClusterNode => ({
@@ -21,8 +21,8 @@ const clusterNode = (object: unknown): ClusterNode => ({
 })
 
 /**
- * @param isCounting pods and storage are looked at, too: who may not do that gets an error. Rejects with `KubeError`.
- * @param linstor the way to LINSTOR where the API server has none
+ * With `isCounting`, it also reads pods and storage, which needs more rights. `linstor` is a direct connection to LINSTOR. Rejects with
+ * `KubeError`.
  */
 export async function preflight(
   client: KubeClient,

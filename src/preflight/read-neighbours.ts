@@ -1,4 +1,4 @@
-/** What else in the cluster deletes pods of silent nodes, and how it is set. Adapter shell. */
+/** Reads the settings of other tools that delete the pods of silent nodes. Adapter shell. */
 import { toleratesFence, toleratesTaint } from '../failover/fence/taints.ts'
 import { deletingTemplate, REMEDIATION_GROUP, SELF_REMEDIATION_GROUP, TEMPLATES } from '../failover/run/read-medik8s.ts'
 import type { KubeClient } from '../kubernetes/client.ts'
@@ -11,7 +11,7 @@ import { type FencingRook, fencingVersion, isOptionalDeleter, type NeighbourPod,
 
 const UNREACHABLE = 'node.kubernetes.io/unreachable'
 
-/** Of a Deployment as of a VM: by the labels of nodes, or as a constraint that counts nodes which are lost. */
+/** A pod is bound by a node selector, or by a spread constraint that counts lost nodes. */
 function isBoundToRoom(pod: unknown, roomLabel: string): boolean {
   const constraints = listAt(pod, 'spec', 'topologySpreadConstraints')
   const terms = listAt(pod, 'spec', 'affinity', 'nodeAffinity', 'requiredDuringSchedulingIgnoredDuringExecution', 'nodeSelectorTerms')
@@ -128,7 +128,7 @@ async function readLonghorn(client: KubeClient): Promise<LonghornSettings> {
   }
 }
 
-/** It needs CSI-Addons for that, and may be switched off. */
+/** Rook fences only with CSI-Addons, and only if the feature is enabled. */
 async function readRook(client: KubeClient, apiGroups: readonly string[], pods: readonly NeighbourPod[]): Promise<FencingRook | undefined> {
   if (!apiGroups.includes('csiaddons.openshift.io')) return undefined
   const [operator] = pods.flatMap(({ name, images }) => {

@@ -1,6 +1,6 @@
 {{- include "roomfence.prepare" . }}
-# The rights of operators. Who may confirm a death, un-fence, suspend fencing or move a node to another room has these verbs of fences, which no call
-# to the API server has by itself: 15-admission.yaml asks the authorizer for them.
+# The operators' rights. The custom verbs on fences match no API call.
+# The policies of 15-admission.yaml check them.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -15,7 +15,7 @@ rules:
   - apiGroups: [roomfence.io]
     resources: [fences]
     verbs: [get, list, watch, patch]
-  # For all that is asked of roomfence from a workstation.
+  # Requests from a workstation.
   - apiGroups: [roomfence.io]
     resources: [operatorrequests]
     verbs: [get, list, watch, create, delete]
@@ -29,7 +29,7 @@ rules:
     resources: [nodes]
     verbs: [get, list, watch, patch]
 ---
-# What was fenced and how far it is, for whoever may look.
+# Read-only access.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -37,7 +37,7 @@ metadata:
   labels:
     {{- include "roomfence.labels" (list $) | nindent 4 }}
     {{- if .Values.rbac.aggregateToView }}
-    # Kubernetes takes all of view into edit and admin, too.
+    # The roles edit and admin include view.
     rbac.authorization.k8s.io/aggregate-to-view: "true"
     {{- end }}
 rules:

@@ -1,11 +1,11 @@
 {{- include "roomfence.prepare" . }}
 {{- if .Values.admissionPolicies.enabled }}
 {{- $agent := include "roomfence.agentUser" . }}
-# Who may write roomfence's annotations on a Node, and what the agents' account may change. RBAC knows resources and verbs, not fields, so the rest is
-# stated here. The account's rights are in 10-rbac.yaml, operators' verbs in 12-roles.yaml. Every refusal is a 403: what roomfence
-# takes for "somebody was faster" are 409 and 422.
+# RBAC cannot limit access to single fields, so these policies do.
+# The agents' rights are in 10-rbac.yaml, and the operators' verbs in 12-roles.yaml.
+# Every denial is a 403, because agents treat 409 and 422 as a lost race.
 #
-# Operator requests. Kubelets, which may annotate their own Node, and whoever may patch Nodes for other reasons, cannot make them.
+# The right to patch a Node, which every kubelet has, is not enough to make operator requests.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -16,13 +16,13 @@ spec:
   failurePolicy: Fail
   matchConstraints:
     resourceRules:
-      # Through nodes/status annotations and labels are written, too.
+      # nodes/status can also change annotations and labels.
       - apiGroups: [""]
         apiVersions: [v1]
         operations: [CREATE, UPDATE]
         resources: [nodes, nodes/status]
   matchConditions:
-    # roomfence-agent-nodes is for these.
+    # roomfence-agent-nodes covers the agents.
     - name: not-an-agent
       expression: request.userInfo.username != '{{ $agent }}'
   variables:
@@ -67,7 +67,7 @@ spec:
       reason: Forbidden
       messageExpression: >-
         'roomfence.io/unfence: ' + object.metadata.name + ' is not fenced'
-    # An unfenced-epoch of the future would keep fences from the node. To take these away is a part of removing roomfence.
+    # A future unfenced-epoch would prevent fences of the node. Removal is allowed, for uninstalling.
     - expression: >-
         !variables.changed.exists(key, key in variables.after && key in
         ['roomfence.io/agent', 'roomfence.io/unfence-answer', 'roomfence.io/unfenced', 'roomfence.io/unfenced-epoch', 'roomfence.io/unfenced-cluster',
@@ -88,7 +88,7 @@ spec:
       message: '{{ .Values.roomLabel }}: moving a node to another room needs the verb relabel on fences.roomfence.io (ClusterRole roomfence-operator). If a kubelet gets this error, correct its --node-labels (k3s, RKE2: node-label)'
 {{ include "roomfence.policyBinding" (list . "roomfence-nodes") }}
 ---
-# A death that an operator confirms, and whatever an OperatorRequest asks for: who may, and in no other name than the own.
+# Confirmations and OperatorRequests need the matching verb, and must name their author.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -103,7 +103,7 @@ spec:
         apiVersions: ['*']
         operations: [CREATE, UPDATE]
         resources: [fences]
-      # Its schema lets nobody change one.
+      # The schema makes them immutable.
       - apiGroups: [roomfence.io]
         apiVersions: ['*']
         operations: [CREATE]
@@ -134,7 +134,7 @@ spec:
         object.metadata.name + ' is over: its nodes were un-fenced'
 {{ include "roomfence.policyBinding" (list . "roomfence-confirmations") }}
 ---
-# What an agent changes on a Node: the two taints of a fence, roomfence's annotations, and the label by which Medik8s leaves a node alone.
+# On a Node, an agent may change only the two taints of a fence, roomfence's annotations and the exclusion label of Medik8s.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -198,7 +198,7 @@ spec:
       message: 'roomfence.io/confirm-dead: an agent can only answer or remove it'
 {{ include "roomfence.policyBinding" (list . "roomfence-agent-nodes") }}
 ---
-# What an agent changes of a pod: the tolerations of one that is to stay, and the status of one whose node has stopped.
+# An agent may change only the tolerations of a pod that must stay, and the status of a pod whose node has stopped.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -209,7 +209,7 @@ spec:
   failurePolicy: Fail
   matchConstraints:
     resourceRules:
-      # Every subresource: of those, RBAC gives the agents status alone.
+      # Of the subresources, RBAC grants only status.
       - apiGroups: [""]
         apiVersions: [v1]
         operations: [UPDATE]
@@ -234,7 +234,7 @@ spec:
         && object.metadata.?ownerReferences == oldObject.metadata.?ownerReferences
       reason: Forbidden
       message: an agent changes no labels, annotations, finalizers or owners of a pod
-    # What else Kubernetes lets anybody change of a pod.
+    # The other mutable fields of a pod.
     - expression: >-
         object.spec.containers == oldObject.spec.containers
         && object.spec.?initContainers == oldObject.spec.?initContainers
@@ -247,7 +247,7 @@ spec:
         && object.spec.?resources == oldObject.spec.?resources
       reason: Forbidden
       message: of what a pod runs and where, an agent changes tolerations alone
-    # Those of a node's death, added without a limit or freed from their limit: so eviction leaves a blocked pod alone.
+    # Unlimited tolerations for a lost node keep a blocked pod from being evicted.
     - expression: >-
         variables.tolerationsAfter.all(one, one in variables.tolerationsBefore || (!has(one.tolerationSeconds)
         && one.?effect.orValue('NoExecute') == 'NoExecute' && (variables.tolerationsBefore.exists(old, old.?key == one.?key
@@ -287,7 +287,7 @@ spec:
         resources: [virtualmachineinstances]
   matchConditions:
     {{- include "roomfence.isAgent" . | nindent 4 }}
-    # The API server converts the whole pod for this, and three times more for all that follows. So only what will be refused gets there.
+    # The validations are expensive, so only requests that will be denied reach them.
     - name: is-wrong
       expression: >-
         request.options.?preconditions.?uid.orValue('') == ''
@@ -308,7 +308,7 @@ spec:
       message: an agent deletes by uid alone, lest it delete what has taken the name
 {{ include "roomfence.policyBinding" (list . "roomfence-agent-deletes") }}
 ---
-# What an agent changes of a Lease: it empties the holder of a leader election.
+# An agent may only clear the holder of a leader election.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -326,7 +326,7 @@ spec:
   matchConditions:
     {{- include "roomfence.isAgent" . | nindent 4 }}
   validations:
-    # There a Lease is a node's sign of life.
+    # These Leases are the kubelets' heartbeats.
     - expression: request.namespace != 'kube-node-lease'
       reason: Forbidden
       message: an agent changes no Lease of a node
@@ -348,7 +348,7 @@ spec:
       message: of a Lease, an agent changes the holder alone
 {{ include "roomfence.policyBinding" (list . "roomfence-agent-leases") }}
 ---
-# What an agent writes of KubeVirt: the touch of an instance that virt-controller overlooked, and the end of a VM's back-off.
+# An agent may only annotate an instance that virt-controller overlooked, and clear a VM's back-off.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -388,7 +388,7 @@ spec:
       message: of the status of a virtual machine, an agent takes startFailure away and nothing else
 {{ include "roomfence.policyBinding" (list . "roomfence-agent-instances") }}
 ---
-# The record of a fence: named after its epoch; who was un-fenced stays so, and so does the reply to an operator.
+# A Fence is named after its epoch. Recorded un-fences and replies are permanent.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -427,7 +427,7 @@ spec:
       message: who was un-fenced stays in status.unfenced
 {{ include "roomfence.policyBinding" (list . "roomfence-agent-fences") }}
 ---
-# `roomfence init` makes genesis. RBAC knows no names when something is created.
+# RBAC cannot limit create to names, so this policy does that for `roomfence init`.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:

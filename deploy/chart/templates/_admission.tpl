@@ -5,7 +5,7 @@
 
 {{- /* Tokens of pods name their node since Kubernetes 1.30. A token that somebody asked for by hand does not. */}}
 {{- define "roomfence.ownNode" -}}
-# The node that the token is bound to, by Kubernetes. Empty for a token that is bound to no pod: agents have none such.
+# The node that the token is bound to. An agent's token always has one.
 - name: ownNode
   expression: >-
     has(request.userInfo.extra) && 'authentication.kubernetes.io/node-name' in request.userInfo.extra

@@ -1,4 +1,4 @@
-/** The page itself: one file that asks for nothing else, in which the parts change. Pure but for the digests of its policy. */
+/** The status page: one self-contained document whose parts are replaced. Pure, apart from hashing its security policy. */
 import { createHash } from 'node:crypto'
 
 const STYLE = `
@@ -23,7 +23,7 @@ th, td { border-bottom: 1px solid var(--line); padding: .2rem .8rem .2rem 0; tex
 footer { margin: 1.5rem 0; font-size: .85rem }
 `
 
-/** Answers replace whole parts; what stands there was made and escaped by the server. */
+/** Each update replaces whole parts, which the server has already escaped. */
 const SCRIPT = `
 const stale = document.getElementById('stale')
 let heardAt = Date.now()

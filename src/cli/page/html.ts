@@ -1,8 +1,8 @@
-/** HTML whose values cannot leave their place: names and reasons come from the cluster. Pure. */
+/** HTML templates that escape their values, because names and reasons come from the cluster. Pure. */
 
 const ESCAPES: Readonly<Record<string, string>> = { '&': '&amp;', '<': '&lt;', '>': '&gt;', '"': '&quot;', "'": '&#39;' }
 
-/** A piece of HTML that was made here. */
+/** HTML that is already escaped. */
 export class Html {
   readonly text: string
   constructor(text: string) {

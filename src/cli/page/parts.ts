@@ -1,15 +1,15 @@
-/** The parts of the page that an operator opens, each by the id of its place in it. Everything is said in words, so nothing needs colours. Pure. */
+/** Renders the parts of the status page. No information depends on colour. Pure. */
 import type { AgentStatus } from '../../agent/queries/status.ts'
 import { type Fence, isSettled, type OperatorNeed, type RecordedWorkload } from '../../failover/fence/fence.ts'
 import { JSON_NULL, type OrNull } from '../../protocol/json.ts'
 import { type Html, html } from './html.ts'
 import { isSilent, present, silences, type OperatorAnswer, verdictOf, type Watched } from './verdict.ts'
 
-/** By id. What has not changed is not sent again. */
+/** HTML by element id. Unchanged parts are not sent again. */
 export type PageParts = Readonly<Record<'title' | 'answer' | 'rooms' | 'evidence' | 'way' | 'history' | 'foot', string>>
 
 const MOST_ROWS = 200
-/** An agent says no longer time than an hour. */
+/** An agent caps durations at one hour. */
 const NEVER_SECONDS = 3600
 
 const ago = (seconds: number): string => (seconds >= NEVER_SECONDS ? 'never' : `${Math.max(0, seconds).toFixed(1)} s`)
@@ -18,7 +18,7 @@ const table = (head: readonly string[], rows: readonly (readonly (string | Html)
     (row) => html`<tr>${row.map((cell) => html`<td>${cell}</td>`)}</tr>`,
   )}</table></div>`
 
-/** A line never ends inside of `--by`. */
+/** Prevents line breaks inside options such as `--by`. */
 const wordsOf = (text: string): readonly Html[] => text.split(' ').map((word) => html`<span>${word}</span> `)
 
 const needList = (needs: readonly OperatorNeed[]): Html =>
@@ -124,7 +124,7 @@ const historyPart = (fences: readonly Fence[]): Html =>
           ]),
       )
 
-/** @param time of the day */
+/** @param time the time of day */
 export function partsOf(watched: Watched, time: string): PageParts {
   const { status, fences, problem } = watched
   const verdict = verdictOf(watched)

@@ -1,4 +1,4 @@
-/** `roomfence ui`: a process of its own beside the agent, which it asks as every command does. What browsers do to it costs the agent nothing. Adapter. */
+/** `roomfence ui`: a separate process that polls the agent, so browsers put no load on the agent. Adapter. */
 import { X509Certificate } from 'node:crypto'
 import { fstatSync } from 'node:fs'
 import { isIPv6 } from 'node:net'
@@ -19,13 +19,13 @@ export interface PageOptions {
 
 const LOOK_EVERY_MS = 1_000
 const ANSWER_WITHIN_MS = 4_000
-/** Nobody opens a page for longer, and forgets it. */
+/** A forgotten page stops after this time. */
 const LONGEST_MS = 24 * 3_600_000
 const CERTIFICATE_DAYS = 2
 
 const print = (line: string): void => void process.stdout.write(`${line}\n`)
 
-/** Who runs this by `kubectl exec` and goes away leaves nothing behind but a closed pipe. */
+/** When a `kubectl exec` client disconnects, the only sign is a closed pipe. */
 function whenLeft(end: () => void): void {
   const stdin = fstatSync(0)
   if (stdin.isFIFO() || stdin.isSocket()) process.stdin.on('end', end).on('error', end).resume()
@@ -57,7 +57,7 @@ function showEverySecond(server: PageServer, stateDirectory: string): () => void
 
 export async function runPage({ config, listen, port }: PageOptions): Promise<{ readonly stop: () => Promise<void> }> {
   const stateDirectory = agentDirectory(config, process.env)
-  // It says at once where there is no agent.
+  // Fail at once if there is no agent.
   await readAgent(stateDirectory, '/status', ANSWER_WITHIN_MS)
   const isHere = listen === 'localhost' || listen === '::1' || listen.startsWith('127.')
   const credentials = isHere ? undefined : createAuthority('roomfence ui', CERTIFICATE_DAYS).server(listen, [listen])

@@ -1,4 +1,4 @@
-/** Serves the page to whoever opened a link that works once, and sends what changes. Reads nothing, and changes nothing. Adapter. */
+/** Serves the read-only page through single-use links, and streams its updates. Adapter. */
 import { randomBytes } from 'node:crypto'
 import { createServer as createPlain, type IncomingMessage, type ServerResponse } from 'node:http'
 import { createServer as createSecure } from 'node:https'
@@ -8,9 +8,9 @@ import { DOCUMENT, POLICY } from './document.ts'
 export interface PageServerOptions {
   readonly host: string
   readonly port: number
-  /** Undefined: the page is for this host alone, and goes without TLS. */
+  /** Undefined on loopback, which needs no TLS. */
   readonly tls: { readonly cert: string; readonly key: string } | undefined
-  /** A browser has used the link: there is a new one for the next. */
+  /** Called when a link has been used and replaced. */
   readonly onOpened: () => void
 }
 
@@ -83,7 +83,7 @@ export async function servePage({ host, port, tls, onOpened }: PageServerOptions
       for (const [response, sent] of watchers) {
         const changed = Object.entries(parts).filter(([id, part]) => sent.get(id) !== part)
         for (const [id, part] of changed) sent.set(id, part)
-        // Also when nothing did: the browser counts for how long it has heard nothing.
+        // Empty updates show the browser that the connection is alive.
         response.write(`data: ${JSON.stringify(Object.fromEntries(changed))}\n\n`)
       }
     },

@@ -1,4 +1,4 @@
-/** Whether a tired operator may go back to bed, by what one agent knows and what the Fence objects say. Pure. */
+/** Decides whether an operator must act, from one agent's status and the Fence objects. Pure. */
 import type { Condition } from '../../conditions/condition.ts'
 import type { FencesRead } from '../../agent/queries/fences-read.ts'
 import type { AgentStatus } from '../../agent/queries/status.ts'
@@ -11,39 +11,39 @@ export interface Watched extends FencesRead {
 export interface OperatorAnswer {
   readonly answer: 'Yes' | 'Not yet' | 'No'
   readonly because: readonly string[]
-  /** With "No": what to do now. */
+  /** The steps to take now. */
   readonly now: readonly OperatorNeed[]
   /** What can wait until morning. */
   readonly later: readonly OperatorNeed[]
 }
 
-/** Of the time after which a room is fenced: who was heard later than that is not called silent. */
+/** A node counts as silent after this share of the time that it takes to fence a room. */
 const SILENT_SHARE = 1 / 3
 
 export interface Silence {
-  /** A room, or a node whose room lives. */
+  /** A room, or a single node. */
   readonly name: string
   readonly isRoom: boolean
   readonly silentSeconds: number
-  /** Until its fence at the latest. */
+  /** The longest time until it is fenced. */
   readonly fencedInSeconds: number
 }
 
 export const present = (fences: readonly Fence[]): readonly Fence[] =>
   fences.filter(({ spec, status }) => status.phase !== 'Unfenced' && !spec.dryRun)
 
-/** For how long nobody here has heard it; 0 for this agent itself. */
+/** The time since this agent last heard the node, or 0 for its own node. */
 function silenceOf({ node: self, peers }: AgentStatus, node: string): number {
   if (node === self) return 0
   const peer = peers.find((one) => one.node === node)
   return peer ? Math.max(0, Math.min(peer.heardSecondsAgo, peer.storageSecondsAgo)) : Infinity
 }
 
-/** Nobody here has heard it for so long that its room may be fenced soon. */
+/** Whether the node has been silent for long enough that a fence may follow. */
 export const isSilent = (status: AgentStatus, node: string): boolean =>
   silenceOf(status, node) > status.fencedAfterSeconds.room * SILENT_SHARE
 
-/** Who is silent, and not fenced for that yet. */
+/** The silent rooms and nodes that are not fenced yet. */
 export function silences(status: AgentStatus): readonly Silence[] {
   const { members, fencedAfterSeconds: after } = status
   const running = members.filter(({ standing, isInMaintenance }) => standing !== 'fenced' && !isInMaintenance)
@@ -68,7 +68,7 @@ const byNextStep = (conditions: readonly Condition[]): readonly OperatorNeed[] =
 
 function needsNow({ status, fences }: Watched, isMoving: boolean): readonly OperatorNeed[] {
   const { node, conditions } = status
-  // The other room goes on: what this node has no votes for is no matter.
+  // If the other room has taken over, this node's lack of votes needs no action.
   const isFencedElsewhere = present(fences).some(({ spec }) => spec.nodes.includes(node))
   // Volumes stall briefly in every failover.
   const isExpected = ({ id, wait }: Condition): boolean => (wait === 'votes' && isFencedElsewhere) || (id === 'StorageAlarm' && isMoving)
@@ -91,7 +91,7 @@ function needsNow({ status, fences }: Watched, isMoving: boolean): readonly Oper
 
 const about = (seconds: number): string => `${Math.ceil(seconds)} s`
 
-/** What is on its way by itself. */
+/** The work in progress that needs no operator. */
 function underWay(watched: Watched): readonly string[] {
   const { status, fences, problem } = watched
   const { node, members, epoch, permitRemainingSeconds, permitWait, proofs } = status
@@ -119,7 +119,7 @@ function underWay(watched: Watched): readonly string[] {
   ]
 }
 
-/** Fences that were chosen, and of which no API server has said anything here yet. */
+/** Fences that were decided, but whose objects this agent has not read yet. */
 const unseen = ({ status: { members, isDryRun }, fences }: Watched): readonly string[] =>
   isDryRun
     ? []

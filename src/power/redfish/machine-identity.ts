@@ -1,6 +1,6 @@
 /** Matches a BMC's systems to nodes by UUID or serial number, never by position. Pure. */
 
-/** What is known of a node: from its Node object, and from the configuration. */
+/** A node's identity, from its Node object and the configuration. */
 export interface NodeMachine {
   readonly node: string
   /** `status.nodeInfo.systemUUID`; empty: unknown. */
@@ -9,7 +9,7 @@ export interface NodeMachine {
   readonly serial?: string | undefined
 }
 
-/** What a BMC says of one of its systems. */
+/** A system's identity, as its BMC reports it. */
 export interface Machine {
   readonly uuid: string
   readonly serial: string
@@ -36,7 +36,7 @@ export function isSameUuid(one: string, other: string): boolean {
   return a !== undefined && b !== undefined && (a === b || a === inOtherOrder(b))
 }
 
-/** Why the machine of a node cannot be recognised; undefined: it can. */
+/** Why the node's machine cannot be identified, or undefined if it can. */
 export function unknowable(node: NodeMachine, all: readonly NodeMachine[]): string | undefined {
   if (node.serial !== undefined) {
     const namesake = all.find((other) => other.node !== node.node && other.serial === node.serial)

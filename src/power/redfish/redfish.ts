@@ -10,7 +10,7 @@ export interface System extends Machine {
   readonly resetPath: string | undefined
   /** Some BMCs accept an order only with this ETag. Empty if there is none. */
   readonly etag: string
-  /** Undefined: the BMC does not say which it knows. */
+  /** Undefined if the BMC does not list them. */
   readonly resetTypes: readonly string[] | undefined
 }
 
@@ -41,7 +41,7 @@ type Json = Readonly<Record<string, unknown>>
 const ROOT = '/redfish/v1/'
 /** Blades of one chassis. */
 const MOST_SYSTEMS = 64
-/** From each end of their list. */
+/** How many tasks are read from each end of the list. */
 const MOST_TASKS = 32
 const MOST_PAGES = 20
 const MOST_REPEATS = 10
@@ -76,7 +76,7 @@ function isOpenReset(task: Json): boolean {
   return !OVER.has(textOf(task['TaskState'])) && (target === '' || target.includes('Reset'))
 }
 
-/** Some answer with the task itself, and 200 from its beginning on. */
+/** Some BMCs return the task itself with status 200 while it is still running. */
 function isTaskUnderWay(text: string): boolean {
   try {
     const state = textOf(objectOf(JSON.parse(text))['TaskState'])
