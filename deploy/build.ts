@@ -32,6 +32,8 @@ const leftOut: Plugin = {
     }))
     builder.onResolve({ filter: /^node:/ }, ({ path, kind }) => (kind === 'import-statement' ? { path, namespace: 'builtin' } : undefined))
     builder.onLoad({ filter: /.*/, namespace: 'builtin' }, ({ path }) => ({ contents: builtinModule(path) }))
+    // node-fetch's polyfill for web streams. The agent uses none, and the polyfill's feature test alone loads Node's own.
+    builder.onLoad({ filter: /fetch-blob[/\\]streams\.cjs$/ }, () => ({ contents: '' }))
     // Zod's messages in fifty languages: the configuration has its own.
     builder.onResolve({ filter: /\/locales\/index\.js$/ }, ({ path }) => ({ path, namespace: 'no-locales' }))
     builder.onLoad({ filter: /.*/, namespace: 'no-locales' }, () => ({ contents: 'export {}' }))
