@@ -2,6 +2,7 @@
 import { setTimeout } from 'node:timers/promises'
 import type { AgentStatus } from '../agent/queries/status.ts'
 import { loadConfiguration } from '../config/load.ts'
+import { feedText } from '../config/power-schema.ts'
 import { createFeed } from '../power/fence-agent/feed.ts'
 import { mappingDigest, testMapping } from '../power/fence-agent/mapping.ts'
 import { readAgent } from '../agent/requests/client.ts'
@@ -21,7 +22,7 @@ const SILENT_SECONDS = 8
 const print = (line: string): void => void process.stdout.write(`${line}\n`)
 
 export async function runPowerTest({ config, node, by, wait, yes }: PowerTestArguments): Promise<void> {
-  const { power, stateDirectory, node: self } = loadConfiguration(config, process.env)
+  const { power, timings, stateDirectory, node: self } = loadConfiguration(config, process.env)
   const status = async (): Promise<AgentStatus> => (await readAgent(stateDirectory, '/status', ANSWER_WITHIN_MS)) as AgentStatus
   const feeds = power.fenceAgents[node]?.feeds
   if (!feeds) throw new Error(`power.fenceAgents has no feeds for ${node}: add them as docs/power.md describes`)
@@ -29,6 +30,8 @@ export async function runPowerTest({ config, node, by, wait, yes }: PowerTestArg
   const { members, isDryRun } = await status()
   if (!isDryRun && !members.some((one) => one.node === node && one.isInMaintenance))
     throw new Error(`${node} may run workloads. First: roomfence maintenance --node ${node} --by NAME`)
+  for (const [index, feed] of feeds.entries()) print(`Feed ${index + 1}: ${feedText(feed)}`)
+  print('If this command dies during the test, switch these feeds on by hand.')
   if (yes !== true) throw new Error(`this cuts the power of ${node}, or of another machine if a feed is wrong. Drain it, then add --yes`)
   // The power must come back even if the operator presses Ctrl-C or the connection drops.
   const interrupted = new AbortController()
@@ -41,6 +44,7 @@ export async function runPowerTest({ config, node, by, wait, yes }: PowerTestArg
       const { peers } = await status()
       return new Map(peers.flatMap((one) => (one.heardSecondsAgo < SILENT_SECONDS && one.bootId !== null ? [[one.node, one.bootId]] : [])))
     },
+    offWithinMs: timings.apiCallMs,
     bootWithinMs: wait * 1000,
     sleep: async (ms) => setTimeout(ms, undefined, { signal: interrupted.signal }),
     print,

@@ -65,15 +65,27 @@ interface PowerDevices {
   readonly fenceAgents: Readonly<Record<string, { readonly feeds: readonly FeedConfiguration[] }>>
 }
 
-const CREDENTIAL = /(?:passw(?:or)?d|community|token|secret|secret_key|_kg)$/
+export const isCredential = (option: string): boolean => /(?:passw(?:or)?d|community|token|secret|secret_key|_kg)$/.test(option)
+
+/** The same for every order of the options, and for quoted and unquoted values. */
+export const feedText = ({ agent, options }: FeedConfiguration): string =>
+  [
+    agent,
+    ...Object.entries(options)
+      .map((entry) => entry.join('='))
+      .toSorted(),
+  ].join(' ')
 
 export const powerProblems = ({ bmcs, fenceAgents }: PowerDevices): readonly Problem[] =>
   Object.entries(fenceAgents).flatMap(([node, ofNode]) => {
     const path = `power.fenceAgents.${node}`
     if (Object.hasOwn(bmcs, node)) return [{ path, seen: 'a node that is also in power.bmcs', allowed: 'one of the two' }]
+    const all = Object.values(fenceAgents).flatMap((one) => one.feeds.map(feedText))
+    if (ofNode.feeds.map(feedText).some((text) => all.indexOf(text) !== all.lastIndexOf(text)))
+      return [{ path, seen: 'a feed that is listed twice', allowed: 'feeds that power only this node' }]
     return ofNode.feeds.flatMap(({ options }, index) =>
       Object.keys(options)
-        .filter((name) => CREDENTIAL.test(name))
+        .filter(isCredential)
         .map((name) => ({
           path: `${path}.feeds[${index}].options.${name}`,
           seen: 'a credential',

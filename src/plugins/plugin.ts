@@ -66,6 +66,8 @@ export type SwitchOutcome = { readonly kind: 'accepted' | 'open' } | { readonly 
 
 export interface PowerReading {
   readonly power: PowerState
+  /** The device may be reporting an error as "off", so this reading proves nothing. */
+  readonly isDoubtful?: boolean
   /** Switches the machine that this reading has just identified. It never rejects. */
   readonly switchTo: (power: 'on' | 'off', mayRepeat?: () => boolean) => Promise<SwitchOutcome>
 }

@@ -87,8 +87,8 @@ function watch(one: WatchedSwitch, firstAtMs: number, { state, nowMs, feed, log 
   }
   const read = async (isFenced: boolean): Promise<void> => {
     const sentAtMs = nowMs()
-    const power = isFenced ? (await one.read()).power : await one.verify()
-    feed({ kind: 'power-seen', node, isOff: power === 'off', isOn: power === 'on', sentAtMs })
+    const { power, isDoubtful = false } = isFenced ? await one.read() : { power: await one.verify() }
+    feed({ kind: 'power-seen', node, isOff: power === 'off' && !isDoubtful, isOn: power === 'on', sentAtMs })
     if (power === 'off' && isFenced) one.offAskedAtMs = sentAtMs
     else if (power === 'off' && isHeard(state(), node, nowMs()))
       throw new Error('it reports Off although the node sends heartbeats, so it proves nothing until it reports On')

@@ -32,13 +32,16 @@ test('a node on two outlets is off only when both are, and a silent PDU proves n
   const { outlet, stop } = await startPdu(directory)
   const both = switchOf(directory, [outlet(1), outlet(2)])
   expect(await both.verify()).toBe('on')
+  expect((await both.read()).power).toBe('on')
   await expect(switchOf(directory, [outlet(1)], mappingDigest('b1', [outlet(2)])).read()).rejects.toThrow('roomfence power-test')
   await createFeed(outlet(1), directory).switchTo('off', 20_000)
   expect(await both.verify()).toBe('off')
   const half = await both.read()
   expect(half.power).toBe('unknown')
   expect(await half.switchTo('off')).toEqual({ kind: 'accepted' })
-  expect((await both.read()).power).toBe('off')
+  expect(await both.read()).toMatchObject({ power: 'off', isDoubtful: false })
+  // An OFF that was never seen ON may be an error of the device.
+  expect(await switchOf(directory, [outlet(1)]).read()).toMatchObject({ power: 'off', isDoubtful: true })
   await stop()
   await Promise.all([
     expect(both.read()).rejects.toThrow('fence_apc_snmp'),

@@ -1,7 +1,7 @@
 /** One power feed of a node, switched by a program of the fence-agents package. Options and credentials go to its stdin. Adapter. */
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { FeedConfiguration } from '../../config/power-schema.ts'
+import { type FeedConfiguration, isCredential } from '../../config/power-schema.ts'
 import { type ProgramResult, runProgram } from '../../exec/program.ts'
 import { createTurns } from '../../kubernetes/turns.ts'
 import { nowMs } from '../../time/clock.ts'
@@ -19,7 +19,9 @@ type Options = Readonly<Record<string, string | number | boolean>>
 const STATUS_WITHIN_MS = 15_000
 const OUTPUT_LIMIT_BYTES = 256_000
 /** Each call starts a Python interpreter inside the agent's memory limit. */
-const inTurn = createTurns(4)
+const readInTurn = createTurns(3)
+/** Commands must not wait behind reads of a dead device. */
+const switchInTurn = createTurns(2)
 
 /** Each file `SECRET.OPTION` is one option. The files are read for every call, so a new password applies at once. */
 function readSecret(directory: string, secret: string | undefined): Readonly<Record<string, string>> {
@@ -40,6 +42,7 @@ function inputOf(options: Options): string {
 }
 
 async function run(agent: string, options: Options, untilMs: number): Promise<ProgramResult> {
+  const inTurn = options['action'] === 'off' || options['action'] === 'on' ? switchInTurn : readInTurn
   return inTurn(async () => {
     const timeoutMs = Math.floor(untilMs - nowMs())
     if (timeoutMs <= 0) throw new Error(`${agent} could not start in time`)
@@ -53,6 +56,9 @@ export function createFeed({ agent, options, secret }: FeedConfiguration, secret
   const call = async (action: 'status' | 'on' | 'off', withinMs: number): Promise<ProgramResult & { readonly failure: string }> => {
     const untilMs = nowMs() + withinMs
     const credentials = readSecret(secretDirectory, secret)
+    // The recorded test covers only the configuration, so the Secret must not select a device or an outlet.
+    const stray = Object.keys(credentials).find((name) => !isCredential(name) && name !== 'username' && name !== 'login')
+    if (stray !== undefined) throw new Error(`${stray} is not a credential: move it from the Secret to the feed's options`)
     metadata ||= (await run(agent, { action: 'metadata' }, untilMs)).stdout
     const refusal = whyUnsuitable(agent, Object.keys({ ...options, ...credentials }), metadata)
     if (refusal !== undefined) throw new Error(`${agent} is refused: ${refusal}`)
@@ -82,5 +88,9 @@ export async function switchAll(feeds: readonly Feed[], power: 'on' | 'off', wit
   return results.flatMap((result) => (result.status === 'rejected' ? [String(result.reason)] : []))
 }
 
-export const statusOfAll = async (feeds: readonly Feed[]): Promise<readonly ('on' | 'off')[]> =>
-  Promise.all(feeds.map(async (feed) => feed.status()))
+export async function statusOfAll(feeds: readonly Feed[]): Promise<readonly ('on' | 'off')[]> {
+  const calls = feeds.map(async (feed) => feed.status())
+  // An early rejection would let the next poll start beside calls that still hang.
+  await Promise.allSettled(calls)
+  return Promise.all(calls)
+}

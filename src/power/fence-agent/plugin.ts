@@ -2,6 +2,7 @@
 import type { FeedConfiguration } from '../../config/power-schema.ts'
 import type { Plugin, PowerContext, PowerState, PowerSwitch, SwitchOutcome } from '../../plugins/plugin.ts'
 import { nodeId } from '../../protocol/ids.ts'
+import { memberOf } from '../../protocol/membership.ts'
 import { createFeed, statusOfAll, switchAll } from './feed.ts'
 import { mappingDigest } from './mapping.ts'
 
@@ -15,6 +16,8 @@ function switchOf(node: string, configured: readonly FeedConfiguration[], tested
   const feeds = configured.map((feed) => createFeed(feed, configuration.power.secretDirectory))
   const isTested = tested.startsWith(mappingDigest(node, configured))
   let running = 0
+  /** For each feed, the fence under which it last reported ON. */
+  const onUnderFence = new Map<number, number | undefined>()
   const statuses = async (): Promise<readonly PowerState[]> => {
     const found = await statusOfAll(feeds)
     if (!isTested) throw new Error(`these feeds have no recorded test: roomfence power-test --node ${node} --by NAME`)
@@ -22,8 +25,8 @@ function switchOf(node: string, configured: readonly FeedConfiguration[], tested
   }
   const switchTo = async (power: 'on' | 'off', readAtMs: number): Promise<SwitchOutcome> => {
     const { timings } = state()
-    // Other agents assume that an order has been sent, if ever, one quarantine after they learned of it. That allows one such call.
-    const withinMs = readAtMs + timings.apiCallMs - nowMs()
+    // Other agents assume that an order has been sent, if ever, one quarantine after they learned of it.
+    const withinMs = Math.min(timings.apiCallMs, readAtMs + 1.5 * timings.apiCallMs - nowMs())
     running += 1
     const errors = await switchAll(feeds, power, withinMs)
     running -= 1
@@ -37,8 +40,18 @@ function switchOf(node: string, configured: readonly FeedConfiguration[], tested
     verify: async () => ((await statuses()).includes('off') ? 'off' : 'on'),
     read: async () => {
       const readAtMs = nowMs()
-      const [first = 'unknown', ...others] = await statuses()
-      return { power: others.every((one) => one === first) ? first : 'unknown', switchTo: async (power) => switchTo(power, readAtMs) }
+      const { membership } = state().durable
+      const fenceEpoch = membership && memberOf(membership, nodeId(node))?.lastFence
+      const found = await statuses()
+      for (const [index, power] of found.entries()) if (power === 'on') onUnderFence.set(index, fenceEpoch)
+      // Some agents report every unexpected answer as OFF. So only a change from ON during this fence is believed.
+      const isDoubtful = fenceEpoch === undefined || found.some((_, index) => onUnderFence.get(index) !== fenceEpoch)
+      const [first = 'unknown', ...others] = found
+      return {
+        power: others.every((one) => one === first) ? first : 'unknown',
+        isDoubtful,
+        switchTo: async (power) => switchTo(power, readAtMs),
+      }
     },
     isBusy: async () => {
       // These devices have no task list. One that answers a new request is taken to have finished the earlier ones.
