@@ -1,50 +1,44 @@
 /**
- * The thread that answers /metrics, /healthz and /readyz, with what the agent's thread gave it last: however much strangers ask, that one is asked for new
- * numbers every few seconds at most, and nobody waits long for it. Adapter.
- *
- * One request a connection, and what follows it is never looked at: `node:http` answers all requests that one read brings, 2500 in 64 KiB.
+ * The thread that serves metrics and probes from cached pages, so that requests cannot slow the agent's main thread. It serves one request
+ * per connection, because `node:http` would answer up to 2,500 pipelined requests from one read. Adapter.
  */
 import { createServer, type Socket } from 'node:net'
 import { parentPort, workerData } from 'node:worker_threads'
 import { listenOn } from '../http/listen.ts'
 import { answer, HEAD_END } from './answer.ts'
 
-/**
- * Whole answers, by path. As text: bytes that are sent from thread to thread lie outside of the heap, and this thread does so little that nothing would
- * collect them for minutes.
- */
+/** Complete responses by path. They are strings, because buffers live outside the heap and would not be collected for minutes. */
 export type Pages = Readonly<Record<'/metrics' | '/status' | '/healthz' | '/readyz', string>>
 
 export interface HttpTask {
   readonly host: string
   readonly port: number
   readonly pages: Pages
-  /** Whoever gives no pages for so long stands still. */
+  /** The main thread counts as stalled after this time without an update. */
   readonly stuckMs: number
-  /** Numbers are looked up for whoever asks, and not more often than this. */
+  /** The minimum time between two collections of metrics. */
   readonly numbersEveryMs: number
 }
 
 export type HttpReport =
   | { readonly kind: 'listens'; readonly port: number }
   | { readonly kind: 'failed'; readonly code: string | undefined; readonly text: string }
-  /** Somebody asks for numbers, and those that are here are old. */
+  /** A scrape has arrived, and the cached metrics are old. */
   | { readonly kind: 'wants-numbers' }
   | { readonly kind: 'wants-status' }
 
-/** Kubelet and Prometheus need three. A further one ends the oldest, so that idle connections keep no probe out. */
+/** The kubelet and Prometheus need three. Above the limit the oldest is closed, so idle connections cannot lock out a probe. */
 const MOST_CONNECTIONS = 64
-/** As many wait to be accepted; all of them are at once. */
 const BACKLOG = 64
 const LONGEST_HEAD = 8_192
 const REQUEST_LINE = /^(\S+) ([^\s?]*)/
 const CONNECTION_MS = 5_000
-/** Where the agent's thread stands still, the numbers of before have to do. */
+/** If the main thread is stalled, serve the cached metrics. */
 const WAIT_FOR_NUMBERS_MS = 1_000
 
 const { host, port, pages: first, stuckMs, numbersEveryMs } = workerData as HttpTask
 let given = { pages: first, atMs: performance.now() }
-/** The same bytes for all who ask: however slowly they read, they cost no memory. */
+/** All clients share one buffer, so slow readers cost no memory. */
 const bytesOf = new Map<string, Buffer>()
 /** The pages that are computed on request: when each was last requested from the agent's thread, and the clients that wait for it. */
 const lazyPages = new Map([
@@ -99,7 +93,7 @@ function whenCurrent(head: string, serve: () => void): void {
   else serve()
 }
 
-/** Calls `take` once, with the first request line and its headers, or with as much as there may be of them. */
+/** Calls `take` once, with the request line and headers up to the size limit. */
 function readHead(socket: Socket, take: (head: string) => void): void {
   let head = ''
   const read = (chunk: Buffer): void => {

@@ -1,4 +1,4 @@
-/** Who may do what: the roles and bindings in the store, read as kube-apiserver's RBAC authorizer reads them. */
+/** RBAC authorization from the roles and bindings in the store. */
 import { isJsonObject } from './freeze.ts'
 import { StoreError } from './status.ts'
 import type { KubeObject, Store } from './store.ts'

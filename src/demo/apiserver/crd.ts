@@ -41,7 +41,7 @@ export function checkDefinition(definition: KubeObject): FieldError[] {
     if (!isJsonObject(record(version['schema'])['openAPIV3Schema']))
       errors.push(required(`${field}.schema.openAPIV3Schema`, 'schemas are required'))
     for (const [column, printed] of records(version['additionalPrinterColumns']).entries()) {
-      // Of a definition with one version, kube-apiserver has moved the columns up before it checks them.
+      // For a definition with one version, kube-apiserver moves the columns to the top level before it validates them.
       const at = `${records(spec['versions']).length === 1 ? 'spec' : field}.additionalPrinterColumns[${column}]`
       if (text(printed['jsonPath']) === '') errors.push(required(`${at}.JSONPath`))
       if (text(printed['name']) === '') errors.push(required(`${at}.name`))

@@ -1,4 +1,4 @@
-/** What kube-apiserver fills in on create (defaulting and built-in admission), for the kinds where someone reads it. */
+/** The defaults that kube-apiserver sets on create, as far as the demo needs them. */
 import { isJsonObject } from './freeze.ts'
 import type { Resource } from './resources.ts'
 import type { KubeObject } from './objects.ts'

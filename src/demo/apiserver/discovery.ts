@@ -1,4 +1,4 @@
-/** What the API server says of itself: `/version`, health, `/api` and `/apis`. */
+/** The discovery endpoints: `/version`, health, `/api` and `/apis`. */
 import type { Resource } from './resources.ts'
 import type { Store } from './store.ts'
 

@@ -1,4 +1,4 @@
-/** What the demo and the tests can make go wrong with the API server. Not reachable over the network. */
+/** Fault injection for the API server. It is not reachable over the network. */
 import type { Snapshot, Store } from './store.ts'
 
 export interface Fault {
@@ -68,7 +68,7 @@ export function createFaults(store: Store, doors: Doors): FaultState {
     compact: () => store.history.compact(store.version()),
     snapshot: () => store.snapshot(),
     rollback(snapshot) {
-      // First, or the open watches would get what nobody gets from an API server that starts on a restored etcd.
+      // Drop the watches first: a real server that restarts from a backup sends them nothing.
       doors.dropConnections()
       store.rollback(snapshot)
     },

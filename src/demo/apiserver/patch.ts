@@ -81,7 +81,7 @@ export function jsonPatch(document: unknown, patch: unknown): unknown {
         outcome = add(outcome, path, operation['value'])
         break
       case 'replace':
-        // Of a field that is absent, kube-apiserver makes it.
+        // kube-apiserver creates the field if it is absent.
         valueOrNull(outcome, path)
         outcome =
           path.length === 0

@@ -4,7 +4,7 @@ import type { Resource } from './resources.ts'
 import { badRequest } from './status.ts'
 import type { Store } from './store.ts'
 
-/** A request about one resource, as far as its path and query tell. */
+/** A resource request, as parsed from its path and query. */
 export interface Target {
   readonly verb: 'get' | 'list' | 'watch' | 'create' | 'update' | 'patch' | 'delete' | 'deletecollection'
   readonly group: string
@@ -47,7 +47,7 @@ export function targetOf(method: string, path: string, query: URLSearchParams): 
   const [plural, name, ...sub] = isInNamespace ? rest.slice(2) : rest
   const verb = verbOf(method, name !== undefined, query)
   if (plural === undefined || version === '' || verb === undefined) return undefined
-  // As kube-apiserver sees it, a namespace is in itself.
+  // kube-apiserver treats a namespace as contained in itself.
   const namespace = isInNamespace ? rest[1] : plural === 'namespaces' && group === '' ? name : undefined
   return { verb, group, version, plural, namespace, name, subresource: sub.length === 0 ? undefined : sub.join('/') }
 }

@@ -156,7 +156,7 @@ const hasRules = (schema: Schema): boolean =>
 
 const blocking = ['FieldValueNotSupported', 'FieldValueRequired', 'FieldValueTooLong', 'FieldValueTooMany', 'FieldValueTypeInvalid']
 
-/** What kube-apiserver adds when rules exist that it did not come to. */
+/** The error that kube-apiserver adds if it skipped validation rules. */
 export function uncheckedRules(schema: Schema, errors: readonly FieldError[]): FieldError[] {
   if (!hasRules(schema) || !errors.some(({ reason }) => blocking.includes(reason))) return []
   const message =
@@ -164,7 +164,7 @@ export function uncheckedRules(schema: Schema, errors: readonly FieldError[]): F
   return [{ reason: 'FieldValueInvalid', field: '<nil>', message }]
 }
 
-/** What may not change (`self == oldSelf`) and did. */
+/** Changes to immutable fields (`self == oldSelf`). */
 export function forbiddenChanges(schema: Schema, next: unknown, previous: unknown, path = ''): FieldError[] {
   if (next === undefined || previous === undefined) return []
   const errors: FieldError[] = []

@@ -21,7 +21,7 @@ export interface ApiServerOptions {
   readonly host?: string
   /** Default 0: any free port. */
   readonly port?: number
-  /** Who signs the server's certificate, and whose client certificates are accepted (CN: user, O: groups). */
+  /** Signs the server's certificate and verifies clients (CN: user, O: groups). */
   readonly authority?: Authority
   /** Further names and addresses for the server's certificate; `localhost` and the host are in it. */
   readonly names?: readonly string[]

@@ -1,4 +1,4 @@
-/** One request: who asks, whether that is allowed, and which part of the server answers. */
+/** Authenticates, authorizes and routes one request. */
 import { randomUUID } from 'node:crypto'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -163,7 +163,7 @@ function serveResource({ store, faults, watches, pages, tokens }: Serving, call:
   }
 }
 
-/** What is read, as a table where that is asked for. */
+/** Returns a Table if the client asks for one. */
 function asAsked(resource: Resource, { target, accept }: Call, given: Answer): Answer {
   if ((target.verb !== 'get' && target.verb !== 'list') || !wantsTable(accept)) return given
   const table = tableOf(resource, JSON.parse(given.text) as object)

@@ -53,7 +53,7 @@ export class StoreError extends Error {
   }
 }
 
-/** What was thrown, as an answer: anything that is none of ours is a fault of this server. */
+/** Any unexpected exception becomes an internal server error. */
 export function storeErrorOf(error: unknown): StoreError {
   if (error instanceof StoreError) return error
   const text = String(error)

@@ -300,7 +300,7 @@ function asObject(resource: Resource, input: unknown): KubeObject {
   }
 }
 
-/** What an update leaves: the new state without what the writer may not change. */
+/** The result of an update, without the fields that the writer may not change. */
 function merged(resource: Resource, previous: KubeObject, next: KubeObject, subresource: 'status' | undefined): KubeObject {
   const was = previous.metadata
   const metadata: ObjectMeta = subresource === 'status' && resource.isCustom ? { ...was } : { ...next.metadata }

@@ -77,7 +77,7 @@ const builtIn: Readonly<Record<string, readonly Column[]>> = {
   ],
 }
 
-/** Those of a definition: `additionalPrinterColumns`. */
+/** Parses an entry of `additionalPrinterColumns`. */
 const columnOfDefinition = (given: unknown): Column => {
   const [type, path] = [String(at(given, 'type')), String(at(given, 'jsonPath'))]
   return {
@@ -108,7 +108,7 @@ export function tableOf(resource: Resource, given: object): object | undefined {
       { name: 'Name', type: 'string', format: 'name', description: '', priority: 0 },
       ...columns.map(({ name, type, priority }) => ({ name, type, format: '', description: '', priority })),
     ],
-    // What is missing becomes null: this is JSON.
+    // JSON turns missing cells into null.
     rows: objects.map((object) => ({
       cells: [object.metadata.name, ...columns.map(({ cellOf }) => cellOf(object))],
       object: { kind: 'PartialObjectMetadata', apiVersion: 'meta.k8s.io/v1', metadata: object.metadata },

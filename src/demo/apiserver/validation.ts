@@ -83,7 +83,7 @@ function checkLease(lease: KubeObject): FieldError[] {
 function checkEvent(event: KubeObject, isNewGroup: boolean): FieldError[] {
   const about = record(event['involvedObject'])
   const namespace = typeof about['namespace'] === 'string' ? about['namespace'] : ''
-  // What has no namespace, as a node, is reported in one of these.
+  // Events about cluster-scoped objects must be in one of these namespaces.
   const expected = namespace === '' ? ['default', 'kube-system'] : [namespace]
   if (!expected.includes(event.metadata.namespace ?? '')) {
     return [wrong('involvedObject.namespace', namespace, 'does not match event.namespace')]

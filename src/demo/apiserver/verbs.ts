@@ -39,7 +39,7 @@ const notAllowed = (): StoreError =>
 const json = (status: number, value: unknown): Answer => ({ status, text: JSON.stringify(value) })
 
 function parsed(text: string): unknown {
-  // What kubectl sends for typed commands, as `create configmap`: it begins so, and only a real API server reads it.
+  // kubectl sends protobuf for typed commands such as `create configmap`, which this server does not support.
   if (text.startsWith('k8s\0')) {
     throw new StoreError(
       415,
@@ -132,7 +132,7 @@ function checkObject(resource: Resource, target: Target, object: KubeObject): vo
 function create(store: Store, resource: Resource, call: Call, body: unknown): Answer {
   const object = objectOf(resource, { ...call.target, name: undefined }, body)
   checkNamespace(store, resource, call.target, object.metadata.name || '')
-  // What a client says of the status does not count, but of nodes: a kubelet registers with it.
+  // The status is ignored on create, except for Nodes, which a kubelet registers with their status.
   const { status: _status, ...withoutStatus } = object
   const draft = resource.plural === 'nodes' ? withNotReadyTaint(object) : resource.hasStatus ? withoutStatus : object
   if (object.metadata.name || object.metadata.generateName) checkObject(resource, call.target, draft)

@@ -78,7 +78,7 @@ function createFeed(from: number, isSelected: (object: KubeObject) => boolean, {
       if (isNowSelected) writeObject(wasSelected ? 'MODIFIED' : 'ADDED', change.object)
       else if (wasSelected) writeObject('DELETED', change.type === 'DELETED' ? change.object : gone(change, version))
     },
-    // As a real server's: only if the watcher learns something new by it.
+    // Like a real server, send a bookmark only if its version is new.
     bookmark: (version) => {
       if (version <= known) return
       known = version

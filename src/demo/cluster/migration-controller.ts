@@ -71,7 +71,7 @@ function beginHandover(store: Store, migration: Migration, vmi: VirtualMachineIn
   })
 }
 
-/** What a migration that is over leaves behind. */
+/** Cleans up after a finished migration. */
 function conclude(context: ClusterContext, migration: Migration, vmi: VirtualMachineInstance | undefined): void {
   const { store } = context
   const state = vmi?.status?.migrationState

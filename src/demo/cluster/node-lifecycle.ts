@@ -98,7 +98,7 @@ function createMoves(nowMs: () => number): Moves {
   }
 }
 
-/** Not within the event: the write that is being reported must be over. */
+/** Taints asynchronously, because the write that caused the event must finish first. */
 function createTainting(context: ClusterContext): { readonly soon: (name: string) => void; readonly stop: Stop } {
   const { store, clock } = context
   const waiting = new Set<string>()

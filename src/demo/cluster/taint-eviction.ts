@@ -11,7 +11,7 @@ import { type ClusterContext, later, type Stop, stopAll, timestamp, watch } from
 const REQUESTS_PER_SECOND = 20
 const BURST = 30
 const REQUESTS_PER_POD = 3
-/** What was seen between the taint and the delete even of the first pods in a cluster that also writes their Events. */
+/** The shortest delay between taint and delete that was measured on a real control plane. */
 const BASE_LATENCY_MS = 700
 
 /** How long a pod may stay: 0 = goes now, undefined = for ever, else ms (the shortest of the tolerations used). */

@@ -188,7 +188,7 @@ const updateStatus = (controller: VmController, vm: VirtualMachine, vmi: Virtual
     const isSame = known?.status === own.status && known.reason === own.reason
     let conditions = isSame ? (status.conditions ?? []) : withCondition(status.conditions, own, now)
     if (vmi !== undefined) {
-      // Whatever the instance says of itself is the machine's too; what it no longer says is dropped.
+      // The VM mirrors the conditions of its instance.
       const others = (vmi.status?.conditions ?? []).filter(({ type }) => type !== 'Ready' && type !== 'PodScheduled')
       conditions = [...conditions.filter(({ type }) => type === 'Ready' || type === 'ManualRecoveryRequired'), ...others]
     }
@@ -205,7 +205,7 @@ const reconcile = (controller: VmController, key: string): void => {
     amend(controller.store, 'virtualmachines', locationOf(vm), (stored) => {
       stored.metadata.finalizers = [...(stored.metadata.finalizers ?? []), VM_FINALIZER]
     })
-    // Its event brings the VM back here.
+    // The resulting event reconciles the VM again.
     return
   }
   const before = instanceOf(controller, vm)

@@ -21,7 +21,7 @@ const isOf =
   (object: KubeObject): boolean =>
     controllerOf(object)?.uid === owner.metadata.uid
 
-/** One that has ended, or is on its way out, counts no longer: another is made at once, under another name, and the ended one is deleted. */
+/** A finished or terminating instance is replaced at once under a new name. */
 function reconcileReplicaSet(store: Store, set: VmSet): void {
   const { name, namespace } = set.metadata
   const instances = readAll(store, 'virtualmachineinstances', namespace).filter(isOf(set))
@@ -46,7 +46,7 @@ function reconcileReplicaSet(store: Store, set: VmSet): void {
   })
 }
 
-/** Its VMs are numbered and stay: what becomes of their instances is the VM controller's matter. */
+/** A pool's VMs are numbered and permanent. The VM controller manages their instances. */
 function reconcilePool(store: Store, owner: VmSet): void {
   const { name, namespace } = owner.metadata
   const { metadata, spec } = owner.spec.virtualMachineTemplate ?? {}

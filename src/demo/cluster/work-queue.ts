@@ -58,7 +58,7 @@ interface Timers {
   readonly stop: () => void
 }
 
-/** One timer a key: the earliest that was asked for. */
+/** One timer per key, at the earliest requested time. */
 function createTimers(clock: Clock, run: (key: string) => void): Timers {
   const timers = new Map<string, { atMs: number; cancel: () => void }>()
   return {

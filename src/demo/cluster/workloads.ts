@@ -126,7 +126,7 @@ const daemonSet = (store: Store, owner: Workload): void => {
   for (const node of nodes) {
     const here = pods.filter((pod) => daemonNodeOf(pod) === node.metadata.name)
     for (const pod of here) if (isPodFinal(pod) && !isTerminating(pod)) store.remove('pods', pod.metadata.namespace, pod.metadata.name)
-    // One that is Terminating still has the node.
+    // A Terminating pod still occupies its node.
     if (here.length === 0 && canRunDaemon(owner, node)) createDaemonPod(store, owner, node)
   }
   setStatus(store, 'daemonsets', owner, { currentNumberScheduled: pods.length, numberReady: pods.filter(isReady).length })

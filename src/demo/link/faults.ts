@@ -1,4 +1,4 @@
-/** What a link between two endpoints does to traffic now: the rules of the demo's faulty network, without sockets. */
+/** The fault rules of the demo's network, without sockets. */
 
 /** One end of a link: the site it stands in (a room, `witness`, `api`) and, where it belongs to one, the node. Names are free. */
 export interface Endpoint {
@@ -31,7 +31,7 @@ interface Rule {
 export type Direction = 'both' | 'forward'
 
 export interface FaultTable {
-  /** What traffic from one endpoint to the other meets now; several rules that match are combined to the worse of each. */
+  /** The faults on traffic between two endpoints. If several rules match, the worst value of each fault applies. */
   between(from: Endpoint, to: Endpoint): Faults
   /**
    * Sets faults between two names, on one path or, without `path`, on all; a name is a site or a node. They replace what was set for exactly

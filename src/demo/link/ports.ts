@@ -13,13 +13,13 @@ export const datagramSocket = (host: string): Socket => createSocket(isIPv6(host
 export const inUrl = ({ host, port }: { readonly host: string; readonly port: number }): string =>
   `${isIPv6(host) ? `[${host}]` : host}:${port}`
 
-/** An address of 127.0.0.0/8 for one run of the demo: ports on it meet nobody else's. */
+/** A separate address in 127.0.0.0/8 for each run, so that ports do not collide. */
 export function loopbackAddress(): string {
   const pick = (low: number, high: number): number => low + Math.floor(Math.random() * (high - low + 1))
   return `127.${pick(1, 254)}.${pick(0, 255)}.${pick(2, 254)}`
 }
 
-/** What was given away: the kernel knows only of ports that are open, and gave the same one twice in about one of three hundred demos. */
+/** Ports that were already assigned. The kernel may return a closed port twice. */
 const given = new Set<string>()
 
 async function onlyOnce(protocol: string, host: string, pick: () => Promise<number>): Promise<number> {

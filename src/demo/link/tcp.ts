@@ -10,7 +10,7 @@ export type StreamTarget = { readonly host: string; readonly port: number } | { 
 const RETRANSMIT_MS = 200
 
 interface Flow {
-  /** Looks at the faults again: a healed direction goes on, and an ending that waited is passed on. */
+  /** Re-evaluates the faults: a healed direction resumes, and a pending close is delivered. */
   review(): void
   stop(): void
 }

@@ -1,4 +1,4 @@
-/** What was started and has to be ended, the newest first. */
+/** Cleanup actions, run in reverse order. */
 export interface Endings {
   /** Ended at once where all else has ended already. */
   readonly add: (end: () => Promise<void>) => void

@@ -1,4 +1,4 @@
-/** What the demo can play: its own scenarios, and the files that the simulator plays too. */
+/** Finds a scenario among the demo's own and the simulator's files. */
 import { InvalidArgumentError } from 'commander'
 import { readScenario, scenarioNames } from '../../scenario/file.ts'
 import type { Scenario } from './controls.ts'
@@ -21,7 +21,7 @@ export interface Played extends Scenario {
 const REJOIN_AFTER_MS = 4_000
 const SHIPPED_REJOIN_AFTER_MS = 60_000
 const NODES_A_ROOM = 3
-/** Who dies, who votes and who takes over is the same, and takes half the processor time. */
+/** Fewer nodes give the same result for half the CPU time. */
 const FEWER_NODES = 2
 
 const ordinary = {
@@ -33,7 +33,7 @@ const ordinary = {
   rejoinAfterMs: REJOIN_AFTER_MS,
 }
 
-/** For whoever does it all by hand. */
+/** The empty scenario, for interactive use. */
 export const nothingHappens = (isSmall = false): Played => ({
   ...ordinary,
   nodesARoom: isSmall ? FEWER_NODES : NODES_A_ROOM,
@@ -42,7 +42,7 @@ export const nothingHappens = (isSmall = false): Played => ({
   run: async () => undefined,
 })
 
-/** @throws when there is no such scenario, or when real processes cannot play it: with the reason. */
+/** @throws if the scenario does not exist, or cannot run with real processes. */
 export function findScenario(name: string, isSmall = false): Played {
   const own = scenarios[name]
   const nodesARoom = isSmall ? FEWER_NODES : NODES_A_ROOM
@@ -66,7 +66,7 @@ export function findScenario(name: string, isSmall = false): Played {
   }
 }
 
-/** The demo's own scenarios, then the files that the simulator plays too, with who can play them. */
+/** Lists the demo's scenarios and the simulator's files. */
 export function listScenarios(): readonly string[] {
   const own = Object.entries(scenarios).map(([name, { description }]) => `${name.padEnd(36)} ${description}`)
   const files = scenarioNames().map((name) => {

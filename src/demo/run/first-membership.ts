@@ -32,7 +32,7 @@ export interface GenesisOptions {
   readonly print: (line: string) => void
 }
 
-/** As `roomfence init` does, again and again until all agents have come up. */
+/** Runs the logic of `roomfence init` until all agents are up. */
 export async function makeGenesis({ directory, kubeconfig, namespace, witness, agents, print }: GenesisOptions): Promise<void> {
   const client = createKubeClient({ credentials: kubeconfigCredentials(kubeconfig) })
   const register =

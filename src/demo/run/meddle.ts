@@ -11,13 +11,13 @@ const PASSES = 8
 export function meddle(controls: Controls, broken: BrokenRule | undefined): () => void {
   const { demo } = controls
   const [, loser] = demo.roomNames
-  // Nobody informs the loser: its permit alone would have to stop it.
+  // The losing room learns nothing, so only its permit could stop it.
   if (broken === 'permits') demo.network.cut(loser, WITNESS_SITE)
   const over = new AbortController()
   if (broken === 'unlock') for (const { name, paths } of demo.rooms.nodesOf(loser)) void unlock(name, paths.drbdsetup)
   return () => over.abort()
 
-  /** Thaws every frozen volume of a node that no committed fence gave the right to go on. */
+  /** Thaws the node's frozen volumes without a fence that allows it. */
   async function unlock(node: string, drbdsetup: string): Promise<void> {
     const minors = demo.vms.flatMap(({ replicaNodes }, index) => (replicaNodes.includes(node) ? [1000 + index] : []))
     await controls.until('a frozen volume', () => controls.writing().size < demo.vms.length - 3, 20_000)

@@ -1,21 +1,21 @@
-/** What happens to every site in an ordinary year: hosts that stop on purpose, and come back one after the other. VMs of healthy nodes write all the time. */
+/** Scenarios of planned shutdowns and staggered returns. VMs on healthy nodes must keep writing. */
 import { standstills } from '../observer/standstill.ts'
 import { monotonicMs } from '../storage/replica.ts'
 import { type Controls, returningVms, runCommand, type Scenario, switchHosts } from './controls.ts'
 import { A, allWrite, B, COMES_BACK_MS, everyNode, nodesIn, roomA, untilBack, untilFenced, untilReturned, vmsOn } from './outcomes.ts'
 import type { Demo } from './setup.ts'
 
-/** Who goes on purpose leaves its volumes in order, so no writer freezes. What is left is a busy machine. */
+/** An orderly shutdown freezes no writer, so this only allows for a busy machine. */
 const BUSY_MS = 4_000
 /** Without a word from the other end a writer in freeze mode waits for the fence: 8 s, a choice, and a busy machine. */
 const UNTIL_FENCED_MS = 25_000
-/** Of the 8 s after which a single silent node is fenced. */
+/** Just under the 8 s after which a single silent node is fenced. */
 const NEXT_STAGE_MS = 7_000
 const OFF_MS = 2_000
 /** The hosts of a blackout come back in turns, each so much later. */
 const NEXT_BOOT_MS = 2_500
 
-/** Whatever becomes of `away`, VMs that run on other nodes write all the time, but for `atMostMs`. */
+/** Checks that VMs outside `away` never stall for longer than `atMostMs`. */
 async function whileOthersWrite(
   controls: Controls,
   { away, atMostMs }: { readonly away: readonly string[]; readonly atMostMs: number },
@@ -32,7 +32,7 @@ async function whileOthersWrite(
     if (ms > atMostMs) controls.wrong(`${vm} stood still for ${Math.round(ms)} ms, though nothing was done to its node`)
 }
 
-/** VMs that ran on these nodes start elsewhere without a wait for anybody's silence: the nodes have said that they killed. */
+/** These nodes consented, so their VMs restart without a detection delay. */
 function startedByConsent(controls: Controls): void {
   const waited = controls.progress.logged().filter(({ line }) => line['event'] === 'vm-ordered' && line['proof'] === 'timed')
   if (waited.length > 0) controls.wrong(`${waited.length} VMs waited for the timed proof, although their nodes had consented`)
@@ -108,7 +108,7 @@ async function loseAllPower(controls: Controls): Promise<void> {
     await controls.sleep(NEXT_BOOT_MS)
   }
   await Promise.all(booting)
-  // No fence, so nobody starts what is started by hand.
+  // Without a fence, nothing restarts a Manual VM.
   const isManual = (vm: string): boolean => controls.demo.vms.some(({ name, runStrategy }) => name === vm && runStrategy === 'Manual')
   const expected = returningVms(controls, running).filter((vm) => !isManual(vm))
   await allWrite(controls, expected, COMES_BACK_MS)
@@ -134,7 +134,7 @@ async function loseRoomInStages(controls: Controls): Promise<void> {
   await allWrite(controls, returningVms(controls, vmsOn(controls, new Set(nodesIn(controls, A)))), COMES_BACK_MS)
 }
 
-/** What a site does once a year: the loss of a room, with its consent. */
+/** A drill: a room consents to its fence. */
 async function drillRoomB(controls: Controls): Promise<void> {
   const running = controls.writing()
   const nodes = nodesIn(controls, B)
@@ -149,7 +149,7 @@ async function drillRoomB(controls: Controls): Promise<void> {
   await allWrite(controls, returningVms(controls, running), COMES_BACK_MS)
   const { lines } = await runCommand(controls.demo, asked, ['rebalance', '--plan'])
   for (const line of lines) controls.show(line)
-  // What had stopped before its fence was started again by KubeVirt alone, and no fence knows where it was.
+  // KubeVirt restarted the VMs that stopped before the fence, so no Fence records their home.
   const ordered = controls.progress.logged().filter(({ line }) => line['event'] === 'vm-ordered')
   const moved = new Set(ordered.map(({ line }) => String(line['vm']).split('/').at(-1)))
   const away = returningVms(controls, lost).filter((vm) => moved.has(vm))

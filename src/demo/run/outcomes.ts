@@ -1,4 +1,4 @@
-/** What plays wait for, each with what it waited for in vain: a fence, VMs that write again, nodes that are back. */
+/** The outcomes that scenarios wait for: a fence, VMs that write again, and nodes that return. */
 import { monotonicMs } from '../storage/replica.ts'
 import type { Demo } from './setup.ts'
 import { returningVms, type Controls } from './controls.ts'
@@ -61,7 +61,7 @@ export async function bringBack(controls: Controls, room: string): Promise<void>
   await untilReturned(controls, nodes)
 }
 
-/** Un-fenced by whoever asked for it, without our taints, and voting again. */
+/** Waits until the nodes are un-fenced, untainted and voting. */
 export async function untilReturned(controls: Controls, nodes: readonly string[]): Promise<void> {
   const { demo } = controls
   await controls.until(`${nodes.join(', ')} to be un-fenced`, () => nodes.every((node) => !controls.fenced().has(node)), COMES_BACK_MS)

@@ -1,8 +1,8 @@
-/** What a run of the demo was worth: its last words, and its exit code. Pure. */
+/** The final message and exit code of a demo run. Pure. */
 import type { Finding } from '../observer/judge.ts'
 
 export interface DemoResult {
-  /** What a user would call wrong; empty: all well. */
+  /** Failed expectations. */
   readonly wrongs: readonly string[]
   /** What the observer saw, by type. */
   readonly findings: readonly Finding['type'][]

@@ -36,7 +36,7 @@ async function waitsForAnotherProof(controls: Controls): Promise<void> {
   await controls.until('the fence to say that it waits for another proof', wasLogged, COMES_BACK_MS)
   const isCalling = (): boolean => controls.progress.logged().some(({ line }) => line['event'] === 'operator-needed')
   await controls.until('the fence to call an operator', isCalling, COMES_BACK_MS)
-  // Who goes and looks is not back at once.
+  // An operator needs time to inspect the room.
   await controls.sleep(4_000)
   const ordered = controls.progress.logged().filter(({ line }) => line['event'] === 'vm-ordered')
   if (ordered.length > 0) controls.wrong(`${ordered.length} VMs were ordered elsewhere without a proof`)
@@ -57,7 +57,7 @@ async function untouched(controls: Controls, forMs: number, what: string): Promi
   sameCopies(controls, before, what)
 }
 
-/** After a cut of any kind: whoever was fenced comes back, and everything runs. */
+/** After a cut, all fenced nodes must return and all VMs must run. */
 async function settle(controls: Controls, before: ReadonlySet<string>): Promise<void> {
   await controls.sleep(3_000)
   for (const room of [A, B]) if (nodesIn(controls, room).some((node) => controls.fenced().has(node))) await bringBack(controls, room)

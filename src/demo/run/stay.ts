@@ -127,7 +127,7 @@ function untilQuit(keys: ReadonlyMap<string, Key>, { show }: Controls): Promise<
 
 const answeringFile = ({ demo }: Controls): string => join(demo.options.directory, 'answering')
 
-/** For the command, which has to ask an agent that is there, best one that goes on. Never half written: somebody may read it now. */
+/** Records which agent the command should ask, preferably one with a permit. The file is replaced atomically. */
 function noteWhoAnswers(controls: Controls): void {
   const statuses = [...controls.progress.statuses()]
   const [node] = statuses.find(([, { permitRemainingSeconds }]) => permitRemainingSeconds > 0) ?? statuses[0] ?? []

@@ -1,4 +1,4 @@
-/** What only the disks can say: a writer that rightly stands still, and a survivor that restarts while the newest word about its replicas is a memory. */
+/** Storage scenarios: a writer that must stall, and a survivor that restarts and relies on its saved state. */
 import { monotonicMs } from '../storage/replica.ts'
 import { metricsOf, PATHS } from './agent-configurations.ts'
 import { type Controls, returningVms, type Scenario, switchHosts } from './controls.ts'
@@ -107,7 +107,7 @@ async function restartSurvivor(controls: Controls): Promise<void> {
   await allWrite(controls, there, COMES_BACK_MS)
 }
 
-/** Room B and a survivor go together, so nobody has found out before that the survivor's replicas are the newest. */
+/** Room B and a survivor fail together, before that survivor's replicas are known to be the newest. */
 async function useReplicas(controls: Controls): Promise<void> {
   if (!controls.demo.options.freeze) return controls.wrong(NEEDS_FREEZE)
   const lost = new Set(nodesIn(controls, B))
@@ -149,7 +149,7 @@ async function loseRoomOfDiskless(controls: Controls): Promise<void> {
   for (const vm of stays) if (controls.instances().get(vm) !== before.get(vm)) controls.wrong(`${vm} was restarted although its node lives`)
 }
 
-/** Of a VM of room A whose own node has no replica: the node in that room which has one. */
+/** A diskless VM in room A, and the node of that room that has its replica. */
 function relayIn({ vms }: Demo): { readonly vm: string; readonly relay: string } | undefined {
   const vm = vms.find(({ disklessNode, preferredRoom }) => disklessNode !== undefined && preferredRoom === A)
   const relay = vm?.replicaNodes.find((node) => node.startsWith(vm.disklessNode?.slice(0, 1) ?? ''))

@@ -1,7 +1,4 @@
-/**
- * The demo as a story: a line for each thing that matters to whoever watches, in whole words. All else is in the log (`--verbose`).
- * Times are milliseconds since the demo's first line.
- */
+/** The demo's summary: one line for each important event. Times count from the first line. */
 import type { Cause } from '../../protocol/membership.ts'
 
 export interface StoryOptions {
@@ -18,7 +15,7 @@ interface LogLine {
 }
 
 export interface Story {
-  /** What is done to the cluster, and what a play finds: at once, after all that was before. */
+  /** Prints an action or result at once, after all pending lines. */
   readonly show: (text: string, atMs: number) => void
   /** A line of an agent's log. */
   readonly onLogLine: (node: string, line: LogLine, atMs: number) => void
@@ -29,9 +26,9 @@ export interface Story {
   readonly tick: (nowMs: number) => void
 }
 
-/** What happens to several nodes or VMs within this time is one line. */
+/** Similar events within this time share one line. */
 const GATHER_MS = 1_500
-/** What lasts no longer is no news: each failover waits a moment for its proofs. */
+/** Shorter waits occur in every failover, and are not shown. */
 const SHORT_MS = 5_000
 
 const NO_PROOF =
@@ -94,7 +91,7 @@ const PROOFS: Readonly<Record<string, string>> = {
   human: 'an operator has confirmed it',
 }
 
-/** Undefined: it changes nothing for whoever watches. */
+/** Undefined if the epoch is not worth a line. */
 function textOfCause(cause: Cause, votes: readonly string[]): TextOf | undefined {
   const voters = votes.length === 0 ? '' : `; votes: ${votes.join(', ')}`
   switch (cause.kind) {
@@ -159,7 +156,7 @@ function createTally({ vms, hasFreezeMode }: StoryOptions, add: Gathering['add']
   }
 }
 
-/** What is no news unless it lasts, each with its text. */
+/** Shows a state only if it lasts. */
 function createDelays(add: Gathering['add']) {
   const open = new Map<string, { readonly sinceMs: number; readonly name: string; readonly textOf: TextOf }>()
   return {
@@ -177,7 +174,7 @@ function createDelays(add: Gathering['add']) {
   }
 }
 
-/** What an agent logs, as far as it is news. */
+/** Picks the important lines from an agent's log. */
 function createReader(add: Gathering['add'], delays: ReturnType<typeof createDelays>, onFence: () => void): Story['onLogLine'] {
   const epochs = new Set<unknown>()
   const onCause = ({ epoch, cause, votes }: LogLine, atMs: number): void => {

@@ -6,7 +6,7 @@ import { A, allWrite, B, COMES_BACK_MS, everyNode, nodesIn, sameCopies, untilBac
 import { installVersion, type Version } from './program.ts'
 
 const SPEAKS: Readonly<Record<Version, number>> = { before: 1, present: SPOKEN.most }
-/** Of a DaemonSet's pod: the next one is there so much later. */
+/** The time until a DaemonSet replaces a pod. */
 const AWAY_MS = 500
 const NEXT_POD_MS = 3_000
 const LONGER_PERMIT_MS = 5_000
@@ -51,7 +51,7 @@ async function updateAndGoBack(controls: Controls): Promise<void> {
   if (controls.fenced().size > 0) controls.wrong('a node was fenced although only its agent was updated')
 }
 
-/** The version before cannot read what is agreed. The node's kernel still mirrors, so nobody takes it for dead: all there waits for the right version. */
+/** The older version cannot read the state. DRBD stays connected, so the node is not fenced, and waits for the right version. */
 async function goBackTooLate(controls: Controls): Promise<void> {
   const before = controls.instances()
   const running = controls.writing()

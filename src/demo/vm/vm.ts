@@ -120,7 +120,7 @@ function run(options: VmOptions): void {
   }
 
   process.on('SIGTERM', () => process.exit(0))
-  // The node's supervisor holds the other end; without it nobody could stop this machine.
+  // Exit with the supervisor, which holds the other end.
   process.stdin.on('end', () => process.exit(0)).resume()
   void start()
 }

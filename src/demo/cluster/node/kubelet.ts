@@ -1,4 +1,4 @@
-/** Stand-in of a kubelet (with virt-handler): one per node host. Without power or the API it does nothing, and what ran goes on running. */
+/** A stand-in for the kubelet and virt-handler of one node. Without the API server it does nothing, and its pods keep running. */
 import type { Node, Pod, VirtualMachineInstance } from '../objects.ts'
 import { readAll } from '../objects.ts'
 import { type Change, createWorkQueue, every, stopAll, textOf } from '../work-queue.ts'
@@ -39,7 +39,7 @@ function learn({ locals, lookAgain }: PodWorker, { metadata: { uid, namespace = 
 function resync(worker: PodWorker): void {
   const { context, host, locals, lookAgain } = worker
   for (const pod of readAll(context.api, 'pods')) if (pod.spec.nodeName === host.name) learn(worker, pod)
-  // A process without an object: its pod was deleted while nobody could tell this node.
+  // Its pod was deleted while this node was disconnected.
   for (const uid of host.runningPods()) if (!locals.has(uid)) locals.set(uid, { ...newLocal('', ''), hasRun: true })
   for (const uid of locals.keys()) lookAgain(uid, 0)
 }
@@ -86,7 +86,7 @@ function createHostFollower(worker: PodWorker, reporter: NodeReporter, virtHandl
     const wasConnected = isConnected
     isConnected = hasApi()
     if (isConnected && !wasConnected) connecting = connect()
-    // What runs and should not, or should and does not: a process may have ended by itself.
+    // Reconcile all pods, because a process may have exited.
     if (isConnected && wasConnected)
       for (const [uid, { hasRun, activity, failures }] of locals)
         if (activity === 'none' && failures === 0 && hasRun !== host.runningPods().has(uid)) lookAgain(uid, 0)

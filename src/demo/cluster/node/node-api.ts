@@ -13,7 +13,7 @@ export interface Target {
   readonly uid?: string | undefined
 }
 
-/** What is read is a copy and may be a moment old. What is written is checked against the newest. */
+/** Reads return a copy that may be slightly old. Writes are checked against the newest version. */
 export interface NodeApi extends View {
   /** Shows all that exists of these kinds, then every change. */
   watch(plurals: readonly Plural[], listener: (change: Change) => void): Stop

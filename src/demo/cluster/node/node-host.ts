@@ -1,2 +1,2 @@
-/** What a kubelet stand-in needs of the machine it stands on, as the demo's nodes give it; tests have hosts of their own (test/support/cluster-testbed.ts, test/cluster/nodes). */
+/** The interface between a stand-in kubelet and its host. */
 export type { NodeHost } from '../../nodes/node.ts'

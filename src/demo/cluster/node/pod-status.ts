@@ -1,4 +1,4 @@
-/** What a kubelet writes of a pod that runs, and of one that has ended. */
+/** The status that a kubelet writes for running and finished pods. */
 import { type Condition, type Container, type Pod, withCondition } from '../objects.ts'
 
 type PodStatus = NonNullable<Pod['status']>

@@ -1,4 +1,4 @@
-/** What a kubelet does about one pod: start it, report it, stop it, until what runs here is what the API has. */
+/** Starts, reports and stops one pod, until the node matches the API. */
 import { eventOf } from '../events.ts'
 import { isLauncher, vmiUidOf } from '../instances.ts'
 import {
@@ -26,7 +26,7 @@ const UNKNOWN_CLAIM_MS = 100
 const FIRST_CRASH_BACKOFF_MS = 10_000
 const LONGEST_CRASH_BACKOFF_MS = 300_000
 
-/** What is known of a local pod: where the API has it, and what is under way with it here. */
+/** A local pod, and the operation that is running for it. */
 export interface LocalPod {
   readonly namespace: string
   readonly name: string
@@ -34,7 +34,7 @@ export interface LocalPod {
   volumes: readonly string[]
   activity: 'none' | 'starting' | 'stopping'
   hasRun: boolean
-  /** Its object was taken away. A copy of it may be seen for a moment. */
+  /** Its object was deleted. A cached copy may remain briefly. */
   isRemoved: boolean
   failures: number
   isStartDue: boolean

@@ -33,7 +33,7 @@ const change = async ({ context }: Handler, vmi: VirtualMachineInstance, how: (v
 
 const CAPABILITIES = ['LiveMigratable', 'StorageLiveMigratable']
 
-/** What virt-handler writes of a guest that runs, as far as anybody here reads it. */
+/** The status fields of a running guest that the demo needs. */
 function becomeRunning(vmi: VirtualMachineInstance, podIP: string | undefined, now: string): void {
   if (vmi.status?.phase !== 'Scheduled') return
   enterPhase(vmi, 'Running', now)
