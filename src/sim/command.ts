@@ -1,4 +1,4 @@
-/** `npm run simulate`: many seeds on one core or more, one seed with its whole story, or a named scenario (docs/simulation.md). */
+/** `npm run simulate`: a sweep, one traced seed, or a named scenario (docs/simulation.md). */
 import { execFileSync } from 'node:child_process'
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { InvalidArgumentError } from 'commander'
@@ -27,7 +27,7 @@ export interface SimulateCommand {
 }
 
 const CHUNK = 50
-/** What the simulator runs: another commit that changed none of it is the same code. */
+/** The code under simulation. A sweep can resume across commits that leave it unchanged. */
 const simulated = [
   'src/protocol',
   'src/sim',
@@ -56,10 +56,10 @@ const print = (text: string): void => void process.stdout.write(`${text}\n`)
 const wrongFile = (option: string, path: string, error: unknown): InvalidArgumentError =>
   new InvalidArgumentError(`${option} ${path}: ${error instanceof Error ? error.message : String(error)}`)
 
-/** The one place where the simulator looks at a real clock for more than its own speed: to begin where no run began before. */
+/** Uses the real clock, so that each sweep starts with new seeds. */
 const freshSeed = (): number => 1_000_000 + (Math.floor(Date.now() / 1000) % 1_000_000_000)
 
-/** The last commit that changed what the simulator runs, `-dirty` when its files are others now. */
+/** The last commit that changed the simulated code, with `-dirty` if there are local changes. */
 function commitOf(): string {
   const root = new URL('../..', import.meta.url)
   const git = (...words: string[]): string =>

@@ -1,10 +1,10 @@
-/** Faults of links: cut, degraded, filtered, flapping, and as good as new again. */
+/** Link faults: cuts, degradation, filters, flapping and healing. */
 import type { FaultOf } from '../schedule/schedule.ts'
 import { freshLink } from '../world/network.ts'
 import type { SimNode, World } from '../world/world.ts'
 import { eachPair } from './targets.ts'
 
-/** @param at where the moment was, when an adversary strikes. */
+/** @param at the node on which a strike was triggered */
 export function changeLinks(world: World, fault: FaultOf<'cut' | 'degrade' | 'filter' | 'flap' | 'heal'>, at: SimNode | undefined): void {
   const { network } = world
   switch (fault.kind) {

@@ -22,7 +22,7 @@ function changeMesh(world: World, mesh: Mesh, index: number, how: Exclude<FaultO
   mesh.changes += 1
   switch (how) {
     case 'disk-fails':
-      // Nobody gets data back that were on one disk alone.
+      // Never destroy the only copy of some data.
       if (linkedPeers(mesh, side).some(({ disk, head }) => disk === 'UpToDate' && head === side.head)) failDisk(mesh, index)
       return
     case 'adjust':
@@ -33,7 +33,7 @@ function changeMesh(world: World, mesh: Mesh, index: number, how: Exclude<FaultO
       for (const end of side.ends) end.isLocked = false
       return
     case 'evict':
-      // After an hour: whoever is away for so long was fenced, or has no power.
+      // LINSTOR evicts after an hour, by which time the node is fenced or off.
       if ((!node.isPowered || (!reachesApi(world, node) && isFencedInTruth(world, index))) && hasOtherReplica(mesh, index))
         evict(mesh, index)
       return
@@ -42,10 +42,10 @@ function changeMesh(world: World, mesh: Mesh, index: number, how: Exclude<FaultO
   }
 }
 
-/** LINSTOR gives up no node without which DRBD has nothing that is UpToDate. */
+/** LINSTOR does not evict the last UpToDate replica. */
 const hasOtherReplica = ({ sides }: Mesh, index: number): boolean => sides.some(({ node, disk }) => node !== index && disk === 'UpToDate')
 
-/** DRBD has skipped it: a connected peer has more, and neither says so. */
+/** DRBD skipped this replica: a connected peer has more data, and neither reports it. */
 const isBehindUnseen = (mesh: Mesh, side: MeshSide): boolean =>
   side.disk === 'UpToDate' &&
   !side.isPrimary &&

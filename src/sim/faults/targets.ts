@@ -1,4 +1,4 @@
-/** What a fault's target names: sites and nodes (src/sim/schedule/schedule.ts has the list). */
+/** Resolves a fault's target to sites and nodes. */
 import type { SimNode, World } from '../world/world.ts'
 
 /** Sites that a target names. */

@@ -1,4 +1,4 @@
-/** The virtual agent: the same step() as the real one, fed with what happens, and held to its promises after each step. */
+/** The simulated agent. It runs the shipped step(), and the observer checks each result. */
 import type { Input } from '../../protocol/state.ts'
 import { step } from '../../protocol/step.ts'
 import { noteAccepted, noteLearned } from '../observer/epochs.ts'
@@ -36,7 +36,7 @@ function run(world: World, node: SimNode, input: Input): void {
   checkRelease(world, node, result.effects)
   const { broken } = node.state.process
   if (broken && !wasBroken) violate(world, 'invariant', `${node.name}: ${broken.invariant}: ${broken.text}`)
-  // A program that is too old for what the others use contains its node, and is fenced for it.
+  // An agent that is too old for the cluster's format contains its node and is fenced.
   if (!node.state.epoch.isUnderstood) node.wellSinceMs = Infinity
   if (!isInstalled && node.state.epoch.isInstalled) world.strike('installed', node)
   if (node.life !== life) return

@@ -1,4 +1,4 @@
-/** The BMCs of a world that has them: each answers when it pleases, and does what it was asked later still. */
+/** Simulated BMCs, which answer late and execute orders later still. */
 import { memberOf } from '../../protocol/membership.ts'
 import { hasPermit } from '../../protocol/running.ts'
 import type { Effect } from '../../protocol/state.ts'
@@ -10,7 +10,7 @@ type BmcWorld = NonNullable<World['options']['bmcs']>
 
 const READ_EVERY_MS = 1_000
 
-/** Every agent asks the BMC of each other node, fenced or not, as the shipped agent does not: more of what was read before a fence is on its way. */
+/** Unlike the shipped agent, every agent polls every BMC, so that more stale answers are in flight at a fence. */
 export function startBmcs(world: World): void {
   const { bmcs } = world.options
   if (!bmcs) return
@@ -45,7 +45,7 @@ export function switchOff(world: World, node: SimNode, { node: name, number }: E
   const target = nodeByName.get(name)
   if (!target || !options.bmcs || !node.state) return
   const end = (): void => world.feed(node, { kind: 'power-ordered', node: name, number })
-  // The last look before it is sent.
+  // Check again just before sending.
   const { membership } = node.state.durable
   if (!hasPermit(node.state, localMs(world, node)) || (membership && memberOf(membership, name)?.standing) !== 'fenced') return end()
   world.count('orders to switch off')

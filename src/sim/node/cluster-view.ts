@@ -1,4 +1,4 @@
-/** The virtual API server as the planner of the failover reads it: nodes, launcher pods, instances and volumes of the virtual machines. */
+/** Builds the failover planner's snapshot from the simulated API server. */
 import { emptyFenceStatus } from '../../failover/fence/fence.ts'
 import { fenceId, UNFENCED_EPOCH_ANNOTATION } from '../../failover/fence/names.ts'
 import { fencedTaint, outOfServiceTaint } from '../../failover/fence/taints.ts'
@@ -11,14 +11,13 @@ import type { SimNode, World } from '../world/world.ts'
 import { shippedFailover } from './failover-config.ts'
 
 type Pod = Snapshot['pods'][number]
-/** What a collection of the snapshot has of each object. */
 type ViewIn<Collection extends 'nodes' | 'volumes' | 'vms' | 'vmis'> =
   Snapshot[Collection] extends ReadonlyMap<string, infer View> ? View : never
 
 const NAMESPACE = 'sim'
 const NO_TIME = ''
 
-/** Each pod of a VM belongs to an instance of its own, which is there before the pod is bound. */
+/** Each pod has its own instance, which exists before the pod is bound. */
 const instanceUid = ({ api }: World, vm: number): string => `vmi${vm}-${(api.pods[vm] ?? 0) + (api.placement[vm] === undefined ? 1 : 0)}`
 export const podUid = (world: World, vm: number): string => `pod of ${instanceUid(world, vm)}`
 
@@ -59,7 +58,7 @@ function podOf(world: World, vm: number, nodeName: string): Pod {
   }
 }
 
-/** The fence of an epoch, of those of its nodes that are still fenced by it. */
+/** The fence of an epoch, with the nodes that it still fences. */
 export function committedFenceOf({ members, clusterId }: Membership, epoch: number, carriedOutBy: SimNode): PlanInput['committed'] {
   const fenced = members.filter(({ standing, lastFence }) => standing === 'fenced' && lastFence === epoch)
   return {

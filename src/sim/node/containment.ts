@@ -1,4 +1,4 @@
-/** A node's containment: pauses, kills or thaws what runs there, one workload after the other. */
+/** Simulated containment. */
 import { hasPermit } from '../../protocol/running.ts'
 import type { ContainmentLevel } from '../../protocol/process.ts'
 import { noteKillDone } from '../observer/kills.ts'
@@ -10,7 +10,7 @@ import { localMs, whenAwake } from './process.ts'
 import { distrustReplicas } from './replicas.ts'
 import { kill, setCopy } from './workloads.ts'
 
-/** Pauses, kills or thaws one workload after the other, verified at the end; the agent may be stopped or die at any point between. */
+/** Handles one workload at a time and verifies at the end. The agent may stall or crash between any two. */
 export function containNode(world: World, node: SimNode, level: ContainmentLevel): void {
   const { life, boot, timings } = { ...node, timings: world.options.timings }
   const plan = ++node.containment
@@ -23,7 +23,7 @@ export function containNode(world: World, node: SimNode, level: ContainmentLevel
           if (!isStale()) act()
         })
     })
-  // The permit may be away for a moment, unseen by the protocol's ticks, which then asks for nothing more: the release stays due.
+  // The permit may lapse between two ticks, unseen by the protocol, so a refused resume must be retried.
   const isRefused = (): boolean => {
     node.isReleaseDue = level === 'none' && (!node.state || !hasPermit(node.state, localMs(world, node)))
     return node.isReleaseDue
@@ -42,7 +42,7 @@ export function containNode(world: World, node: SimNode, level: ContainmentLevel
     }
     if (level === 'kill') kill(world, copy, 'contained')
     else if (level === 'pause') pauseOne(world, node, copy)
-    // The agent may be stopped between its look at the permit and the thaw.
+    // The agent may stall between checking the permit and resuming.
     else
       return later(0, 5, () => {
         setCopy(world, copy, 'running', 'permit')
@@ -68,7 +68,7 @@ function needs(copy: Copy, level: ContainmentLevel): boolean {
 }
 
 function demoteAll(world: World, node: SimNode): void {
-  // Part of the kill, before it is said: what this node remembers of its replicas says nothing any more.
+  // The replicas are distrusted before the kill is stated.
   distrustReplicas(node)
   for (const volume of world.volumes)
     if (isOpenOn(volume, node.index) && !world.copies.some((copy) => copy.vm === volume.vm && copy.node === node.index && isLive(copy)))

@@ -24,18 +24,18 @@ import { isFollowed, isInstanceUp } from '../world/links.ts'
 import type { SimNode, World } from '../world/world.ts'
 import { isDeaf, localMs, whenAwake } from './process.ts'
 
-/** Of the present look and those right after it: one for each thing that is written down. */
+/** The most decisions in a row: one for each fact that must be saved first. */
 const MOST_LOOKS = 4
 
-/** No agent says so much in one life: another life of it says nothing of the same sequence. */
+/** Larger than any process's sequence count, so sequences never repeat across restarts. */
 const LONGEST_LIFE = 1e6
 
-/** As often as the shipped agent looks, by the times of the world: five times in the time of a watchdog that is to be petted meanwhile. */
+/** Five times per watchdog period, like the shipped agent. */
 const lookEveryMs = ({ options }: World): number => Math.min(2 * options.timings.heartbeatMs, (options.watchdogMs ?? Infinity) / 5)
-/** After so long every process of an instance goes by a changed setting. */
+/** The time until every process of an instance has applied a changed setting. */
 const settledMs = ({ options }: World): number => 10 * options.timings.heartbeatMs
 
-/** Asked at each tick. */
+/** Called at each tick. */
 export function tendDatastore(world: World, node: SimNode): void {
   const { datastore } = world
   const instance = datastore?.instances.find((one) => one.node === node.index)
@@ -72,11 +72,11 @@ function agentOf(node: SimNode, instance: SimInstance, { epoch }: Membership): D
   return agent
 }
 
-/** Until when nothing but containment keeps a node without a permit from petting its watchdog. */
+/** Until when the datastore allows a node without a permit to pet its watchdog. */
 export function instanceSecuredUntilMs(world: World, node: SimNode): number {
   const { index, life, disk, state } = node
   const { datastore } = world
-  // It knows nothing yet, and its instance has been paused since its boot.
+  // Without a membership, the instance has been paused since the boot.
   if (!disk.synced?.membership) return Infinity
   const instance = datastore?.instances.find((one) => one.node === index)
   if (!datastore || !instance || datastore.mayGiveUpMs === 0) return Infinity
@@ -193,7 +193,7 @@ function sendStatement(world: World, { node }: Place, peer: SimNode, statement: 
   })
 }
 
-/** An operator lets the primary of these nodes take writes without the other instance, and ends that. */
+/** An operator releases the primary on these nodes for a limited time. */
 export function askRelease(world: World, nodes: readonly SimNode[], forMs: number): void {
   for (const instance of world.datastore?.instances ?? []) {
     const node = nodes.find(({ index }) => index === instance.node)
@@ -209,7 +209,7 @@ export function askRelease(world: World, nodes: readonly SimNode[], forMs: numbe
 
 type Act = Extract<TakeoverStep, { readonly kind: 'act' }>
 
-/** The way there takes a while, and the agent looks once more right before it tells the instance. */
+/** The command is delayed, and the agent checks again just before it sends it. */
 function actLater(
   world: World,
   datastore: SimDatastore,
@@ -219,7 +219,7 @@ function actLater(
   const { releaseAskedIn } = agent.kept
   const mayGoOn = (): boolean =>
     node.life === agent.life &&
-    // The shipped agent says nothing while it acts, so what is ended meanwhile is over before the next statement.
+    // The shipped agent sends no statement while a command runs, so a release that ends meanwhile is over before the next one.
     agent.kept.releaseAskedIn === releaseAskedIn &&
     node.state !== undefined &&
     node.state.process.broken === undefined &&

@@ -1,4 +1,4 @@
-/** What drbdsetup shows on a node of the volumes that several nodes have. */
+/** What drbdsetup shows on a simulated node. */
 import type { KnownDrbd, DrbdSnapshot } from '../../storage/drbd/drbdsetup.ts'
 import type { Connection, PeerVolume, Resource } from '../../storage/drbd/model.ts'
 import type { ShownResource } from '../../storage/drbd/show.ts'
@@ -6,10 +6,10 @@ import { hasQuorum, linkedPeer, type Mesh, type MeshEnd, type MeshSide, meshSide
 import { resourceName } from '../world/volumes.ts'
 import type { SimNode, World } from '../world/world.ts'
 
-/** Options are read less often than the rest, and so both may be torn from one another. */
+/** Options are read less often than the status, so the two may disagree. */
 const SHOW_EVERY_MS = 2_000
 
-/** @param before what was read last: its options are still good for a while. */
+/** @param before the previous reading, whose options are reused for a while */
 export function readDrbd(world: World, node: SimNode, before: DrbdSnapshot, nowMs: number): DrbdSnapshot {
   const up = world.volumes.flatMap((mesh) => {
     const side = meshSideOn(mesh, node.index)

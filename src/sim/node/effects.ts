@@ -1,4 +1,4 @@
-/** What a step asked for is executed, with await points that can fail between any two effects. */
+/** Executes the effects of a step. */
 import type { Effect } from '../../protocol/state.ts'
 import { noteRemembered } from '../observer/epochs.ts'
 import { checkPause } from '../observer/outage.ts'
@@ -21,7 +21,7 @@ export function execute(world: World, node: SimNode, effects: readonly Effect[],
     if (node.life !== life) return
     if (node.stoppedUntilMs > world.timeline.nowMs) {
       const rest = i
-      // Before whatever arrived meanwhile: an agent is one thread.
+      // The remaining effects precede any input that arrived meanwhile, because the agent is single-threaded.
       node.hasRest = true
       node.backlog.unshift(() => {
         node.hasRest = false

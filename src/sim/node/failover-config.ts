@@ -1,4 +1,4 @@
-/** The failover's settings: the defaults of src/config, to which a test holds them, and smaller waves where a schedule has them. */
+/** The simulator's failover settings. A test keeps them equal to the defaults in src/config. */
 import type { FailoverConfig } from '../../failover/plan/config.ts'
 import type { World } from '../world/world.ts'
 
@@ -26,7 +26,7 @@ export const shippedFailover = {
 /** A gate that waits for about one start. */
 const WAVE_READY_MS = 1_000
 
-/** At most so long do the VMs of the last wave wait for those before them. */
+/** The longest that the last wave waits for the earlier ones. */
 export const wavesMs = ({ waveSize, vms }: World['options']): number =>
   waveSize === undefined ? 0 : (Math.ceil(vms / waveSize) - 1) * 2 * WAVE_READY_MS
 

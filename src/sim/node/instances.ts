@@ -1,4 +1,4 @@
-/** The datastore's instances by themselves: clients write, the standby follows, and operators do what the agents' status asks them for. */
+/** Simulated datastore instances: clients write, the standby follows, and operators follow the agents' advice. */
 import { memberOf } from '../../protocol/membership.ts'
 import { giveUpWrites, noteAcknowledged } from '../observer/datastore.ts'
 import { append, isWaiting, makeAnew, otherInstance, type SimDatastore, type SimInstance } from '../world/datastore.ts'
@@ -6,9 +6,9 @@ import { isFollowed, isInstanceUp } from '../world/links.ts'
 import type { World } from '../world/world.ts'
 
 const TURN_MS = 250
-/** Clients that give a write up after their time: it stays where it is, and nobody was told that it holds. */
+/** The share of clients that time out. Their write stays in the log, unacknowledged. */
 const CANCELLED = 0.1
-/** How often an operator sees to it, a turn: soon once everything else is repaired. */
+/** The chance per turn that an operator acts. */
 const SEEN_TO = { duringFaults: 0.02, afterwards: 0.5 } as const
 
 export function startDatastore(world: World): void {
@@ -37,7 +37,7 @@ function start(world: World, datastore: SimDatastore, instance: SimInstance): vo
   if (instance.role === 'primary' && isFound) Object.assign(instance, { isClosed: true, isPaused: false })
 }
 
-/** One that is secured starts paused. */
+/** A secured instance starts paused. */
 function end({ mayGiveUpMs }: SimDatastore, instance: SimInstance): void {
   instance.waiting.clear()
   if (mayGiveUpMs > 0) {
@@ -57,7 +57,7 @@ function replicate(world: World, datastore: SimDatastore, primary: SimInstance):
   const standby = otherInstance(datastore, primary)
   if (!isFollowed(world, primary, standby)) return
   const { log } = standby
-  // Whoever was away for long has much to fetch, and does so quickly.
+  // A standby that is far behind catches up faster.
   const most = 7 + (primary.log.length - log.length) / 8
   for (const write of primary.log.slice(log.length, log.length + world.random.integer(0, Math.floor(most)))) append(standby, write)
   if (primary === datastore.current && log.length === primary.log.length)
@@ -69,7 +69,7 @@ function replicate(world: World, datastore: SimDatastore, primary: SimInstance):
   }
 }
 
-/** By what `roomfence status` says: an old instance is made anew, and one that waits goes on as it is where the other node is known to be off. */
+/** Follows `roomfence status`: rebuilds an old instance, and approves a waiting one if the other node is off. */
 function seeTo(world: World, datastore: SimDatastore, instance: SimInstance): void {
   const node = world.nodes[instance.node]
   const other = otherInstance(datastore, instance)

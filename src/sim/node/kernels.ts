@@ -1,4 +1,4 @@
-/** The kernels of all nodes: DRBD's own timers, and one write of each running VM a turn. */
+/** Simulated kernels: DRBD's timers, and one write per running VM and turn. */
 import { checkStalls } from '../observer/stalls.ts'
 import { violate } from '../observer/violations.ts'
 import { checkWriters, isFencedInTruth } from '../observer/writers.ts'
@@ -13,7 +13,6 @@ const KERNEL_TURN_MS = 250
 /** DRBD with ping-int 1: a lost peer is noticed well within the detection. */
 const PING_TIMEOUT_SHARE = 0.57
 
-/** The kernels' own timers, and one write of each running VM. */
 export function startKernels(world: World): void {
   const { timeline, options } = world
   const events = {
@@ -28,7 +27,7 @@ export function startKernels(world: World): void {
     },
     erased: (volume: Mesh, side: { readonly node: number }) => {
       const copy = liveCopy(world, volume.vm, side.node)
-      // Who is paused is not told; killed in that state, it never was.
+      // A paused guest never sees the acknowledgement unless it resumes.
       if (copy?.state === 'paused') copy.hasErased = true
       else if (copy) events.lost(volume, side)
     },
@@ -57,5 +56,5 @@ export function startKernels(world: World): void {
   timeline.in(KERNEL_TURN_MS, turn)
 }
 
-/** A fenced node's writes bind nobody, though a later epoch fences its peer as well. */
+/** A fenced node's writes are not binding, even if a later epoch fences its peer too. */
 const isSurvivorOf = (world: World, node: number, peer: number): boolean => isFencedInTruth(world, peer) && !isFencedInTruth(world, node)

@@ -41,13 +41,10 @@ function schedulePods(world: World): void {
   }
 }
 
-/** Kubernetes gives up the pods of a node whose kubelet is away for five minutes, and as much longer as the detection of a single node is. */
+/** Kubernetes' five-minute eviction, scaled like the detection time. */
 const evictedAfterMs = ({ options }: World): number => 15 * options.timings.detectNodeMs
 
-/**
- * Kubernetes' own eviction, of which the failover makes immune what must not start elsewhere. Nothing of it ends before its kubelet, or podgc on a node
- * out of service, has ended it.
- */
+/** Kubernetes' own eviction. An evicted pod ends through its kubelet, or through podgc once its node is out of service. */
 function evictPods(world: World): void {
   const { api, nodes, timeline } = world
   for (const node of nodes) {
@@ -74,7 +71,7 @@ function evictPods(world: World): void {
   }
 }
 
-/** What the others have left behind still says that its pods belong there. */
+/** An API server on an outdated datastore instance still shows the old placement. */
 function syncByOldApi(world: World, node: SimNode): void {
   const placement = isAwake(world, node) && !node.isShuttingDown ? placementSeenBy(world, node) : undefined
   if (placement) syncKubelet(world, node, placement)
@@ -93,7 +90,7 @@ function syncKubelet(world: World, node: SimNode, placement: readonly (number | 
   }
 }
 
-/** A pod's start: contained like the rest of its node, and only where DRBD lets the volume be opened. */
+/** Starts a pod if DRBD lets it open the volume. It is contained like the rest of its node. */
 function startCopy(world: World, volume: Mesh, index: number): void {
   const node = world.nodes[index]
   if (!node || node.guard === 'kill') return
@@ -107,7 +104,7 @@ function startCopy(world: World, volume: Mesh, index: number): void {
   world.count('starts')
   if (world.log && world.timeline.nowMs > 0) world.note(`vm${copy.vm} starts on ${node.name}, ${copy.state}`)
   const isOrdered = world.ordered.delete(copy.vm)
-  // On a node that is contained its processes are frozen before one of them has opened the volume.
+  // On a contained node, the pod is frozen before it opens the volume.
   if (copy.state === 'running') checkStart(world, volume, index, isOrdered)
   else copy.opensAs = isOrdered ? 'ordered' : 'other'
   checkWriters(world, copy.vm)

@@ -1,4 +1,4 @@
-/** The lives of a virtual agent: its start, its crash, the reset of its node and the loss of its disk. */
+/** Starts and crashes of a simulated agent, resets of its node, and the loss of its disk. */
 import { bootId } from '../../protocol/ids.ts'
 import { memberOf } from '../../protocol/membership.ts'
 import { hasPermit } from '../../protocol/running.ts'
@@ -105,7 +105,7 @@ export function resetNode(world: World, node: SimNode, reason: string): void {
   })
 }
 
-/** The state directory is gone: what comes back is another incarnation, on an empty disk. */
+/** The node returns with an empty state directory, as a new incarnation. */
 export function loseDisk(world: World, node: SimNode): void {
   world.note(`${node.name} loses its disk`)
   resetNode(world, node, 'disk lost')

@@ -8,7 +8,7 @@ import { contains } from '../world/writes.ts'
 import { reachesApi } from '../world/links.ts'
 import type { World } from '../world/world.ts'
 
-/** So seldom does DRBD lose that race where it was seen. */
+/** How often DRBD lost this race in recordings. */
 const RACE_SHARE = 1 / 12
 const INVALIDATED_AFTER_MS = 10_000
 const DECIDED_AFTER_MS = 20_000
@@ -36,19 +36,16 @@ export function turnMeshes(world: World, known: Omit<MeshEvents, 'isRaceLost' | 
     turnMesh(mesh, events)
     decideSplits(world, mesh, events)
     invalidateSkipped(mesh, events)
-    // One that was given up, and is back.
+    // An evicted node that has returned.
     const given = mesh.sides.find((side) => isGivenUp(mesh, side))
     const node = given && world.nodes[given.node]
     if (given?.isUp && node && reachesApi(world, node)) replaceEvicted(mesh, given.node, events.nowMs + events.resyncMs())
   }
 }
 
-/**
- * Without freeze mode both may have been written. An administrator keeps what is in use, and else what a room that went on has written. Both in use:
- * see below.
- */
+/** Resolves a split brain as an administrator would: keep the replica in use, or else that of the surviving room. */
 function loserOf(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): MeshSide | 'neither' {
-  // A writer that has lost both still says whose data its guest goes on from.
+  // A disconnected writer still determines which data its guest depends on.
   const isInUse = (side: MeshSide): boolean =>
     mesh.sides.some((one) => one.isPrimary && (one === side || one.claim === side.claim || linkedPeers(mesh, side).includes(one)))
   const [isAInUse, isBInUse] = [isInUse(a), isInUse(b)]
@@ -62,7 +59,7 @@ function loserOf(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): Mesh
   return loser
 }
 
-/** One writer is connected to both: the one that it does not read from is copied anew. Where two write, one of them has to be closed first. */
+/** With one writer connected to both, resync the replica that it does not read. With two writers, one must close first. */
 function unreadOf(mesh: Mesh, a: MeshSide, b: MeshSide, { nowMs, resyncMs }: MeshEvents): MeshSide | 'neither' {
   const writers = mesh.sides.filter(({ isPrimary }) => isPrimary)
   const [writer] = writers
@@ -73,7 +70,7 @@ function unreadOf(mesh: Mesh, a: MeshSide, b: MeshSide, { nowMs, resyncMs }: Mes
   return loser
 }
 
-/** What no agent decides: who was written where nobody is fenced, or has had its un-fence meanwhile. */
+/** Resolves the split brains that agents leave alone, because neither side is fenced. */
 function decideSplits(world: World, mesh: Mesh, events: MeshEvents): void {
   const { nowMs, passes } = events
   for (const [i, a] of mesh.sides.entries())
@@ -103,7 +100,7 @@ function invalidateSkipped(mesh: Mesh, { nowMs, resyncMs }: MeshEvents): void {
         copyAnew(mesh, end.peer, nowMs + resyncMs())
 }
 
-/** Long after the boot, and one volume after the other. */
+/** Volumes come up one by one, some time after the boot. */
 function bringUp(world: World, mesh: Mesh, side: MeshSide): void {
   const node = world.nodes[side.node]
   if (!node?.isPowered || !node.hasBooted) return

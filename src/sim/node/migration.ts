@@ -7,7 +7,7 @@ import { isReadyToMove, migrationTarget } from '../world/volumes.ts'
 import type { World } from '../world/world.ts'
 import { forget, kill, setCopy } from './workloads.ts'
 
-/** Dropped when either end, the link or the API does not hold out. */
+/** The migration is aborted if either node, the link or the API server fails. */
 export function migrate(world: World, vm: number): void {
   const volume = world.volumes[vm]
   const from = world.api.placement[vm]

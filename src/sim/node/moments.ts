@@ -1,4 +1,4 @@
-/** Gives the adversary the protocol's moments that an effect stands for. */
+/** Maps effects to the moments at which the adversary can strike. */
 import type { Effect } from '../../protocol/state.ts'
 import type { SimNode, World } from '../world/world.ts'
 

@@ -1,4 +1,4 @@
-/** The agent's pet of its watchdog: the same mayPetUntilMs() as the real one, and an adversary that starves the process around it. */
+/** Pets the watchdog by the shipped mayPetUntilMs(), while an adversary starves the process. */
 import { mayPetUntilMs, mayRunUntilMs } from '../../protocol/running.ts'
 import type { SimNode, World } from '../world/world.ts'
 import { instanceSecuredUntilMs } from './datastore.ts'
@@ -9,7 +9,7 @@ const PETS_A_PERIOD = 5
 
 export const petEveryMs = ({ options }: World, watchdogMs: number): number => watchdogMs / (options.petsAPeriod ?? PETS_A_PERIOD)
 
-/** The agent may be stopped before its look at the permit, and between that and the write to the device. */
+/** The agent may stall before it checks the permit, and between the check and the write. */
 export function pet(world: World, node: SimNode, life: number, watchdogMs: number): void {
   if (node.life !== life || !node.state) return
   const { target, level } = node.state.process.containment
@@ -21,7 +21,7 @@ export function pet(world: World, node: SimNode, life: number, watchdogMs: numbe
   const nowMs = localMs(world, node)
   node.isPetDue = mayPetUntilMs(node.state, nowMs, instanceSecuredUntilMs(world, node)) <= nowMs
   if (node.isPetDue) return
-  // Nearly always nobody waits for this pet, and then nobody needs to know how much of the permit is left.
+  // Compute the remaining permit only if a strike depends on it.
   const isWaitedFor = node.starveLeft > 0 || world.moments.has('petting') || world.moments.has('last-pet')
   const leftMs = isWaitedFor ? mayRunUntilMs(node.state) - localMs(world, node) : Infinity
   if (isWaitedFor) {
@@ -39,7 +39,7 @@ export function pet(world: World, node: SimNode, life: number, watchdogMs: numbe
     if (node.life !== life) return
     const isNew = !node.hasOpenWatchdog
     petWatchdog(world, node, watchdogMs)
-    // As the shipped agent: opened when it may be petted first, and stated only then.
+    // Like the shipped agent, state the watchdog at its first pet.
     if (isNew) world.feed(node, { kind: 'watchdog', timeoutMs: watchdogMs })
   })
 }

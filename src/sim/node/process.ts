@@ -1,19 +1,19 @@
-/** The agent's process on a virtual node: awake, or asleep while what reaches it waits in its backlog. */
+/** The simulated agent's process. While it is stalled, its inputs wait in a backlog. */
 import { readClock } from '../world/clock.ts'
 import type { SimNode, World } from '../world/world.ts'
 
 const BACKLOG_LIMIT = 2_000
 
-/** So close before its watchdog fires does an adversary let a process run. */
+/** A starved process runs this long before its watchdog would fire. */
 const BRINK_MS = 2
 
 export const localMs = (world: World, node: SimNode): number => readClock(node.clock, world.timeline.nowMs)
 
-/** Runs `act` in this life of the agent: now, or when it is running again. Order is kept. */
+/** Runs `act` now, or in order once the process runs again. */
 export function whenAwake(world: World, node: SimNode, act: () => void, isFirst = false): void {
   if (node.stoppedUntilMs <= world.timeline.nowMs && node.backlog.length === 0) return act()
   if (node.backlog.length >= BACKLOG_LIMIT) return
-  // Timers that are due run in any order, but not before what the process was in the middle of.
+  // Due timers may overtake inputs, but not interrupted work.
   if (isFirst) node.backlog.splice(node.hasRest ? 1 : 0, 0, act)
   else node.backlog.push(act)
 }
@@ -24,7 +24,7 @@ export function stopToBrink(world: World, node: SimNode): void {
   stopAgent(world, node, leftMs === Infinity ? 1_000 : Math.max(leftMs, 2 * BRINK_MS))
 }
 
-/** Notes since when a node has been as it should: power, agent, disk and timers. */
+/** Records since when the node's power, agent, disk and timers have been healthy. */
 export function noteWell(world: World, node: SimNode): void {
   const { nowMs } = world.timeline
   const isWell =

@@ -1,7 +1,4 @@
-/**
- * What an agent does for volumes that several nodes have. It concludes what the shipped one does, by the same functions; only the reading of DRBD, its
- * commands and the way of the reports are virtual.
- */
+/** Runs the shipped DRBD planners. Only readings, commands and the transport of reports are simulated. */
 import { type DrbdCommand, isFree } from '../../storage/drbd/commands.ts'
 import type { KnownDrbd } from '../../storage/drbd/drbdsetup.ts'
 import { planLeaver } from '../../storage/drbd/leaving.ts'
@@ -35,12 +32,12 @@ import { isDeaf, localMs, whenAwake } from './process.ts'
 import { believedTwin, isTaken } from './twin.ts'
 import type { PlanFacts } from '../../storage/drbd/replicas/views.ts'
 
-/** As the shipped one reviews its plans; what DRBD announces is looked at before. */
+/** The shipped agent's review interval. DRBD events trigger an earlier review. */
 const REVIEW_EVERY_MS = 300
 const REPORT_EVERY_MS = 2_000
 const AT_REST_AFTER_MS = 2_500
 
-/** The agent of a node at one of its looks at the storage. */
+/** The context of one storage review. */
 interface Look {
   readonly world: World
   readonly node: SimNode
@@ -175,7 +172,7 @@ export function storageEvidence(
   }
 }
 
-/** One command a look and resource: the state is read again after each. */
+/** Runs one command per resource, because the state must be read again after each. */
 function plan(look: Look): void {
   const { world, node, storage, state, nowMs } = look
   const { snapshot } = storage
@@ -226,7 +223,7 @@ function run({ world, node, storage, nowMs }: Look, command: DrbdCommand, why: s
   storage.snapshot = readDrbd(world, node, { kind: 'unknown', reason: 'changed' }, nowMs)
 }
 
-/** The last act of a node whose host stops: nobody freezes for it then. */
+/** A host that shuts down disconnects in order, so that no peer freezes. */
 function leaveVolumes(look: Look): void {
   for (const step of leaverSteps(look)) if (step.kind === 'run') run(look, step.command, step.why)
 }
@@ -287,12 +284,12 @@ function deliverReport(world: World, from: SimNode, receiver: SimNode, page: Sto
   world.network.travel(from.index, receiver.index, 'heartbeat', arrive, world.storageRandom)
 }
 
-/** Part of a kill, before it is stated: others write on. */
+/** Runs before a kill is stated, because the survivors keep writing. */
 export function distrustReplicas({ storage }: SimNode): void {
   if (storage) storage.kept = distrustAll(storage.kept)
 }
 
-/** An operator says that what is here is to be used. */
+/** An operator runs `use-replica`. */
 export function useReplicas(world: World, node: SimNode, by: string): void {
   const look = lookOf(world, node)
   for (const resource of look ? resourcesOf(look.storage) : []) {
@@ -305,7 +302,7 @@ export function useReplicas(world: World, node: SimNode, by: string): void {
     const mesh = world.volumes[vmOfResource(resource.name)]
     const head = mesh && meshSideOn(mesh, node.index)?.head
     if (!mesh) continue
-    // What it lacks is given up.
+    // The writes that it lacks are abandoned.
     mesh.binding = head
     mesh.acknowledged = head
     mesh.shared = head

@@ -1,4 +1,4 @@
-/** A second agent under a node's name, on a copy of its state directory: beside another node, without workloads, storage and API server. */
+/** A second agent that runs on a copy of a node's state directory, without workloads, storage or API access. */
 import { GOES_ON_MS } from '../../evidence/life-watch.ts'
 import { bootId } from '../../protocol/ids.ts'
 import type { Message, WitnessRequest } from '../../protocol/messages.ts'
@@ -61,7 +61,7 @@ export function feedTwin(world: World, twin: Twin, input: Input): void {
   for (const effect of effects) execute(world, twin, effect)
 }
 
-/** What it is asked to contain is not there, and its disk never fails. */
+/** It has nothing to contain, and its disk never fails. */
 function execute(world: World, twin: Twin, effect: Effect): void {
   const answer = (input: Input): void => world.timeline.in(ANSWER_MS, () => feedTwin(world, twin, input))
   if (effect.kind === 'persist') answer({ kind: 'persisted', version: effect.version })
@@ -92,7 +92,7 @@ function askWitness(world: World, twin: Twin, request: WitnessRequest): void {
   })
 }
 
-/** Whom a node takes for the other one: what it sends reaches no one else. */
+/** The copy that a node currently talks to instead of the original. */
 export const believedTwin = (world: World, at: SimNode, name: string): Twin | undefined => {
   const twin = world.twins.get(name)
   return twin && world.believed.get(keyOf(at, twin.node))?.life === twin.life ? twin : undefined
@@ -100,7 +100,7 @@ export const believedTwin = (world: World, at: SimNode, name: string): Twin | un
 
 const keyOf = (receiver: SimNode, sender: SimNode): string => `${receiver.index} ${receiver.life} ${sender.name}`
 
-/** As the shipped transport: of two lives the one that began last is heard, and two that go on are found. */
+/** Like the shipped transport: the newer process is believed, and two concurrent ones are detected. */
 export function isTaken(world: World, receiver: SimNode, sender: SimNode, life: string): boolean {
   const key = keyOf(receiver, sender)
   const { nowMs } = world.timeline
@@ -108,7 +108,7 @@ export function isTaken(world: World, receiver: SimNode, sender: SimNode, life: 
   if (known?.life === life) return true
   const sinceMs = known?.replaced.get(life)
   const isTwin = world.twins.get(sender.name)?.life === life
-  // A process that has ended cannot answer, as whoever is to be heard must. Its last packets are under way for less than GOES_ON_MS in a real network.
+  // An ended process cannot complete the handshake. Real networks deliver its last packets within GOES_ON_MS.
   if (known && !isTwin && String(sender.life) !== life) return false
   if (sinceMs !== undefined) {
     if (sinceMs === Infinity) known?.replaced.set(life, nowMs)

@@ -1,4 +1,4 @@
-/** The watchdog of a node: armed by the first pet, and a reset where none follows. */
+/** A simulated watchdog. The first pet arms it. */
 import type { SimNode, World } from '../world/world.ts'
 
 export function petWatchdog(world: World, node: SimNode, watchdogMs: number): void {

@@ -1,4 +1,4 @@
-/** Virtual machines where they really are: copies that run, are paused or dead, and what ends them. */
+/** The true state of each VM's copies. */
 import { checkKilled } from '../observer/kills.ts'
 import { violate } from '../observer/violations.ts'
 import { checkStart, checkWriters } from '../observer/writers.ts'
@@ -44,7 +44,7 @@ export function killCopiesAtReset(world: World, node: SimNode): void {
   for (const copy of world.copies.slice()) {
     if (copy.node !== node.index || copy.state === 'draining') continue
     const volume = world.volumes[copy.vm]
-    // In freeze mode what is still on its way reaches this node's own disk, unacknowledged, and nobody else's.
+    // In freeze mode, writes in flight reach only the local disk, unacknowledged.
     const isFreezing = volume !== undefined && hasFreezeModeOn(volume, node.index)
     if (copy.state === 'running' && !isFreezing) {
       setCopy(world, copy, 'draining', 'reset')

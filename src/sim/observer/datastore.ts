@@ -1,4 +1,4 @@
-/** P1 and P4 for the API server's datastore: whoever acknowledges a write has all that were acknowledged before, wherever that was. */
+/** P1 and P4 for the datastore: an instance that acknowledges a write has every write that was acknowledged before. */
 import { otherInstance, type SimDatastore, type SimInstance } from '../world/datastore.ts'
 import { isApiServing, isFollowed } from '../world/links.ts'
 import type { World } from '../world/world.ts'
@@ -20,7 +20,7 @@ export function noteAcknowledged(world: World, datastore: SimDatastore, instance
   datastore.acknowledged.push(write)
 }
 
-/** Why the loss of a room would not be survived by itself; undefined: it would, or there is no such datastore. */
+/** Why the datastore would not survive the loss of a room; undefined if it would. */
 export function datastoreUnrest(world: World): string | undefined {
   const { datastore } = world
   if (!datastore) return undefined
@@ -36,10 +36,10 @@ export function datastoreUnrest(world: World): string | undefined {
 export const isDatastoreStuck = (world: World): boolean =>
   world.datastore?.instances.some(({ agent }) => agent?.step.kind === 'wait') === true && !isApiServing(world)
 
-/** What was written after a cut, until the last of it was paused, comes on top of what the configuration allows. */
+/** Writes between a cut and the pause may be lost in addition to the configured allowance. */
 const AFTER_THE_CUT_MS = 15_000
 
-/** By what the configuration allows, and no more. */
+/** Abandons writes within the configured allowance. */
 export function giveUpLittle(world: World, datastore: SimDatastore, instance: SimInstance): void {
   const lost = missingAcknowledged(datastore, instance).map((write) => datastore.writtenAtMs[write] ?? 0)
   const ms = Math.max(...lost) - Math.min(...lost)
@@ -48,7 +48,7 @@ export function giveUpLittle(world: World, datastore: SimDatastore, instance: Si
   giveUpWrites(datastore, instance)
 }
 
-/** An operator said so. */
+/** Abandons writes on an operator's decision. */
 export function giveUpWrites(datastore: SimDatastore, instance: SimInstance): void {
   const missing = new Set(missingAcknowledged(datastore, instance))
   if (missing.size > 0) instance.isBehind = true

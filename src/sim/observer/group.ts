@@ -1,4 +1,4 @@
-/** Who is in contact with whom, and with how many votes: by what is true of nodes and links, not by what agents think. */
+/** Which nodes are in contact, by the true state of nodes and links. */
 import { memberOf, type Membership, nodeVoter, witnessVoter } from '../../protocol/membership.ts'
 import type { SimNode, World } from '../world/world.ts'
 import { isRegisterRemembered } from './lost.ts'
@@ -9,10 +9,8 @@ export interface Group {
 }
 
 /**
- * The nodes that are well and in contact with this one, itself among them.
- *
- * @param isSettled whether what has been so since then, ms, has been so for long enough.
- * @returns undefined where they are not all in contact with each other.
+ * The healthy nodes in contact with this one, itself included; undefined unless they all reach each other. `isSettled` says whether a state
+ * has lasted long enough.
  */
 export function groupAround(
   world: World,
@@ -29,7 +27,7 @@ export function groupAround(
   for (const node of nodes) if (memberOf(membership, node.name)?.standing !== 'fenced') voters.add(nodeVoter(node.name, node.incarnation))
   const isWitnessGood =
     witness.isUp &&
-    // Where somebody has seen a newer version it grants nothing until it has lost its vote and got it back.
+    // A restored witness grants nothing until it has been voted out and in again.
     isRegisterRemembered(world) &&
     isSettled(witness.goodSinceMs) &&
     nodes.every((node) => isSettled(network.contactSinceMs(node.index, witnessSite)))

@@ -1,4 +1,4 @@
-/** What the observer holds agents to between the outcomes: proofs that are true, promises and ballots that never go back, doors that stay closed. */
+/** Invariants of single agents: proofs are true, ballots never decrease, and closed doors stay closed. */
 import { compareBallots } from '../../protocol/acceptor.ts'
 import { fencedNodes, memberOf, type Membership } from '../../protocol/membership.ts'
 import type { Register } from '../../protocol/messages.ts'
@@ -9,7 +9,7 @@ import { canWrite, isLive } from '../world/copies.ts'
 import type { SimNode, World } from '../world/world.ts'
 import { violate } from './violations.ts'
 
-/** A proof says that everything on a node has stopped: it is false while a copy there can write, whether anybody acts on it or not. */
+/** A proof is false while a copy on the node can write, even if no agent acts on it. */
 export function checkProofs(world: World, node: SimNode): void {
   const { state } = node
   const membership = state?.durable.membership
@@ -19,7 +19,7 @@ export function checkProofs(world: World, node: SimNode): void {
     const holder = world.nodes[copy.node]
     const member = holder && memberOf(membership, holder.name)
     if (member?.standing !== 'fenced') continue
-    // What an agent knows of a fence that is over is nobody's proof.
+    // Ignore outdated views of a fence that has ended.
     const now = memberOf(latest, member.node)
     if (now?.standing !== 'fenced' || now.lastFence !== member.lastFence || !canWrite(world, copy)) continue
     const proof = nodeProof(state, member.node, readClock(node.clock, world.timeline.nowMs))
@@ -32,14 +32,14 @@ export function checkProofs(world: World, node: SimNode): void {
   }
 }
 
-/** A voter that promised answers nothing lower any more. */
+/** A voter never promises a lower ballot. */
 export function checkPromise(world: World, node: SimNode, before: Durable, after: Durable): void {
   if (before.promised === after.promised || before.membership !== after.membership) return
   if (before.promised && after.promised && compareBallots(after.promised, before.promised) < 0)
     violate(world, 'P2 single survivor', `${node.name} promised a lower ballot after a higher one`)
 }
 
-/** Nor does the register, which stands for one. */
+/** The register never accepts a lower ballot. */
 export function checkRegister(world: World, before: Register, after: Register): void {
   if (before.incarnation !== after.incarnation || !before.accepted || !after.accepted) return
   if (before.accepted.membership.epoch !== after.accepted.membership.epoch) return
@@ -51,7 +51,7 @@ export function checkRegister(world: World, before: Register, after: Register): 
     )
 }
 
-/** Asked after a step that took in a message: what waited for the disk was decided before. */
+/** Call only after a message: effects that a save releases were decided earlier. */
 export function checkAcks(world: World, node: SimNode, effects: readonly Effect[]): void {
   const accepted = node.state?.durable.accepted
   if (!accepted) return

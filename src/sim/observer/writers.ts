@@ -1,4 +1,4 @@
-/** P1 and P4: a virtual machine can be written by one copy alone, and starts from a replica that has what was acknowledged. */
+/** P1 and P4: only one copy of a VM can write, and it starts with every acknowledged write. */
 import { memberOf } from '../../protocol/membership.ts'
 import { hasPermit } from '../../protocol/running.ts'
 import type { Effect } from '../../protocol/state.ts'
@@ -31,10 +31,10 @@ export function checkStart(world: World, volume: Mesh, index: number, isOrdered:
   // A start from an outdated API server has no excuse either.
   const isOurs = isOrdered || world.api.placement[volume.vm] !== index
   const { head, state, fault } = readOn(volume, index, isOurs, (node) => isFencedInTruth(world, node))
-  // Not by what DRBD says of the replica, which it says wrongly of one that was left behind: by what is in it.
+  // Judge by the content, because DRBD's disk state can be wrong.
   const { acknowledged, binding } = volume
   const missed = world.options.isFreezeMode && !contains(head, acknowledged) ? acknowledged : binding
-  // Who waits for a disk reads nothing yet.
+  // Without a disk it has read nothing yet.
   if (state === 'none' || contains(head, missed)) return
   if (fault !== undefined) {
     world.count(`stale start: ${fault}`)
@@ -47,7 +47,7 @@ export function checkStart(world: World, volume: Mesh, index: number, isOrdered:
     )
 }
 
-/** Asked of the effects of a step: what is contained is let go with a permit alone. */
+/** Workloads may be resumed only with a permit. */
 export function checkRelease(world: World, node: SimNode, effects: readonly Effect[]): void {
   for (const effect of effects)
     if (

@@ -1,9 +1,9 @@
-/** Whether a scenario's expectation holds in the virtual world: who is fenced, which VMs run where, and whether they are the copies of the beginning. */
+/** Checks a scenario's expectations: which nodes are fenced, where VMs run, and whether they were restarted. */
 import { type Expectation, nodesOf, type ScenarioFile } from '../../scenario/file.ts'
 import { isLive, isWriting } from '../world/copies.ts'
 import type { World } from '../world/world.ts'
 
-/** Something to look at when its time has come: what is wrong then, undefined: nothing. */
+/** Expectations that are checked at a given time. */
 export interface Checkpoint {
   readonly atMs: number
   readonly unmet: (world: World) => readonly string[]

@@ -1,4 +1,4 @@
-/** Makes the virtual world: it puts the parts together, wires the calls by which they reach one another, and starts every node. */
+/** Assembles the simulated world and starts every node. */
 import { SPOKEN } from '../../protocol/formats.ts'
 import { clusterId, incarnation, nodeId, room } from '../../protocol/ids.ts'
 import { genesis } from '../../protocol/genesis.ts'
@@ -90,7 +90,7 @@ export function createWorld(schedule: Schedule, isTracing: boolean): World {
   return world
 }
 
-/** From the beginning on. */
+/** Whether nodes are cut apart from the start. */
 const isCutBetweenNodes = ({ atMs, fault }: Planned): boolean =>
   atMs === 0 && fault.kind === 'cut' && [fault.from, fault.to].every((end) => end !== 'witness' && end !== 'api')
 
@@ -109,7 +109,7 @@ const createApi = (): SimApi => ({
   backup: undefined,
 })
 
-/** One and the same string for one text, as those are that name fields. A run compares names all the time, and such strings without a look at their letters. */
+/** Interns a string, so that the frequent comparisons of names are by pointer. */
 const sameText = (text: string): string => Object.keys({ [text]: undefined })[0] ?? text
 
 function createNodes(options: WorldOptions, random: Random): SimNode[] {

@@ -1,4 +1,4 @@
-/** A scenario file as a schedule of the simulator, with what must hold when. */
+/** Converts a scenario file to a schedule and its checkpoints. */
 import { defaultTimings } from '../../protocol/timings.ts'
 import { nodesOf, readScenario, type ScenarioFile, scenarioNames } from '../../scenario/file.ts'
 import { type Fault, ORDINARY_WATCHDOG_MS, type Schedule, shippedBrakes, shippedRejoin } from '../schedule/schedule.ts'

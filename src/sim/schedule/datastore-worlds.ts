@@ -1,14 +1,14 @@
-/** Worlds whose API server stands on a datastore with an instance in each of two rooms. */
+/** Schedules with a datastore instance in each of two rooms. */
 import { type Random, randomFrom } from './random.ts'
 import type { DatastoreWorld, Planned, Schedule } from './schedule.ts'
 import { LAST_WITHOUT } from './storage-worlds.ts'
 
 const SHARE = 0.12
 
-/** No seed until then has a primary that an operator releases. */
+/** Seeds up to this one have no release of the primary. */
 const LAST_UNRELEASED = 850_299_999
 
-/** Drawn apart, so that every schedule without one stays as it is. */
+/** Uses its own random stream, so other schedules stay unchanged. */
 export function datastoreOf(seed: number): DatastoreWorld | undefined {
   const random = randomFrom(Math.imul(seed, 15_487_469) + 53)
   if (seed <= LAST_WITHOUT || !random.chance(SHARE)) return undefined
@@ -17,13 +17,13 @@ export function datastoreOf(seed: number): DatastoreWorld | undefined {
   return { nodes, isSynchronous, ...(!isSynchronous && random.chance(0.6) && { mayGiveUpMs: random.integer(1_000, 10_000) }) }
 }
 
-/** It ends before the finale, which wants a datastore that goes on by itself. */
+/** The release ends before the finale, which needs an automatic takeover. */
 const release = ({ nodes }: DatastoreWorld, random: Random, untilMs: number): Planned => {
   const atMs = Math.round(random.between(2_000, untilMs / 2))
   return { atMs, fault: { kind: 'release-datastore', target: random.pick(nodes), forMs: random.integer(500, untilMs / 3) } }
 }
 
-/** An instance ends now and then, and is started again. Whatever replicates asynchronously needs an operator after the loss of a room. */
+/** Adds restarts of instances. With asynchronous replication, the loss of a room needs an operator. */
 export function withDatastore(schedule: Schedule, datastore: DatastoreWorld): Schedule {
   const { options, planned, untilMs, finale } = schedule
   const random = randomFrom(Math.imul(options.seed, 32_452_843) + 59)

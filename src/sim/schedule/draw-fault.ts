@@ -1,9 +1,9 @@
-/** Draws one fault: where it is, and which of all that may go wrong. */
+/** Draws one fault and its target. */
 import { stallOf } from './episodes.ts'
 import { type Random, rateOf } from './random.ts'
 import type { Fault, Profile, WorldOptions } from './schedule.ts'
 
-/** Where a fault may be: drawn for every fault before its kind, whatever that needs of it. */
+/** Candidate targets, which are drawn before the kind of fault. */
 interface Place {
   readonly random: Random
   readonly options: WorldOptions
@@ -14,7 +14,7 @@ interface Place {
   readonly anywhere: string
   /** Draws a node, a room, the witness or the API server. */
   readonly anySite: () => string
-  /** Another site than the room. */
+  /** A site other than the room. */
   readonly other: string
   readonly path?: number | undefined
 }
@@ -116,7 +116,7 @@ const witnessUpOrDown = ({ random }: Place): Fault => ({ kind: 'witness', how: r
 const api = ({ random }: Place): Fault => ({ kind: 'api', how: random.pick(['down', 'up', 'up', 'rollback']) })
 const unfence = ({ random, rooms }: Place): Fault => ({ kind: 'unfence', target: random.pick(rooms) })
 
-/** Without a draw of its own, so that every other fault of a seed stays. */
+/** Uses no draw, so the seed's other faults stay unchanged. */
 const leaveOrShutdown = (target: string, backMs: number): Fault => ({ kind: backMs % 2 === 0 ? 'leave' : 'shutdown', target, backMs })
 
 const requestedByOperators = ({ random, room, node, anywhere }: Place): Fault =>
@@ -130,7 +130,7 @@ const requestedByOperators = ({ random, room, node, anywhere }: Place): Fault =>
 
 type Draw = (place: Place) => Fault
 
-/** Each as often as its number says. Another order gives every seed another schedule. */
+/** Weighted draws. Reordering them changes every seed's schedule. */
 const shares: readonly (readonly [number, Draw])[] = [
   [3, cutRoom],
   [2, cutRoomOneWay],

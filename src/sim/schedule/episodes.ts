@@ -1,4 +1,4 @@
-/** Troubles of several faults that belong together, as real systems have them, and what the adversary does at a moment of the protocol. */
+/** Sequences of related faults, and the adversary's strikes. */
 import type { Random } from './random.ts'
 import type { Fault, Moment, Planned, Strike, WorldOptions } from './schedule.ts'
 
@@ -31,7 +31,7 @@ export function addEpisodes(draft: Draft): number {
   return untilMs
 }
 
-/** Takes out most of what would end an episode before its time. */
+/** Removes most faults that would end an episode early. */
 function clear(random: Random, planned: Planned[], fromMs: number, toMs: number, kinds: readonly Fault['kind'][], share: number): void {
   for (let i = planned.length - 1; i >= 0; i--) {
     const one = planned[i]
@@ -44,7 +44,7 @@ const brinkOf = (random: Random, target: string): Fault => ({ kind: 'brink', tar
 const beginOf = ({ random, startMs, untilMs }: Draft, lengthMs: number): number =>
   Math.round(random.between(startMs, Math.max(startMs, untilMs - lengthMs)))
 
-/** Rooms cut from each other that all reach a witness, over links so slow that one reads what the other is about to write. */
+/** Partitioned rooms race for the witness over slow links. */
 function duel(draft: Draft): number {
   const { random, options, rooms, planned, strikes } = draft
   const forMs = random.integer(5_000, 12_000)
@@ -77,10 +77,10 @@ function duel(draft: Draft): number {
           duplicate: 0,
         },
       })
-    // Who reaches no API server waits longer before it asks the witness.
+    // A node without API access waits longer before it asks the witness.
     if (random.chance(0.35)) planned.push({ atMs: atMs - 1, fault: { kind: 'cut', from: room, to: 'api', isOneWay: false } })
   }
-  // The one that has just been served goes away.
+  // The node that the witness has just answered fails.
   for (let left = random.integer(0, 2); left > 0; left--)
     strikes.push({
       moment: random.pick<Moment>(['swap', 'swapped', 'swapped', 'accept', 'accepted', 'decided', 'decided']),
@@ -101,7 +101,7 @@ function duel(draft: Draft): number {
   return Math.max(draft.untilMs, atMs + forMs + 500)
 }
 
-/** Buffers full of packets: one direction of a link is seconds late, and before they have arrived the link is cut. */
+/** One direction of a link is delayed by seconds, and is cut with packets in flight. */
 function late(draft: Draft): number {
   const { random, options, rooms, nodes, planned } = draft
   const forMs = random.integer(4_000, 12_000)
@@ -140,7 +140,7 @@ function late(draft: Draft): number {
   return Math.max(draft.untilMs, atMs + forMs)
 }
 
-/** A room is fenced, comes back with its votes, and as soon as it has them the one that had fenced it is lost in turn. */
+/** A room is fenced and returns. As soon as it votes again, the other room is lost. */
 function turnabout(draft: Draft): number {
   const { random, rooms, planned, strikes } = draft
   const first = random.pick(rooms)
@@ -170,7 +170,7 @@ function turnabout(draft: Draft): number {
   planned.push({ atMs: atMs + backAfterMs, fault: { kind: 'heal' } })
   for (const afterMs of [-1_000, 100, 1_200, 3_000])
     if (random.chance(0.7)) planned.push({ atMs: atMs + backAfterMs + afterMs, fault: { kind: 'unfence', target: first } })
-  // Just as an epoch of the return is decided, its first learner is alone with it.
+  // The first node to learn an epoch of the return is cut off.
   if (random.chance(0.6)) {
     const when = { moment: 'decided' as const, nth: random.integer(1, 3), fromMs: atMs + backAfterMs }
     const isOneWay = random.chance(0.2)
@@ -187,7 +187,7 @@ function turnabout(draft: Draft): number {
   return Math.max(draft.untilMs, atMs + forMs + 500)
 }
 
-/** A room or node that is cut off for so long that it may be fenced and replaced while it lives: nothing is healed meanwhile. */
+/** A live room or node is isolated for long enough to be fenced and replaced. */
 function isolate({ random, options, rooms, nodes, planned, startMs, untilMs }: Draft): number {
   const target = random.pick(random.chance(0.7) ? rooms : nodes)
   const atMs = Math.round(random.between(startMs, Math.max(startMs, untilMs - 8_000)))
@@ -205,7 +205,7 @@ function isolate({ random, options, rooms, nodes, planned, startMs, untilMs }: D
   if (random.chance(0.5)) cut('api', false)
   if (random.chance(0.4)) planned.push({ atMs: atMs + random.integer(0, 3_000), fault: stallOf(random, options, target) })
   if (random.chance(0.5)) planned.push({ atMs: atMs + random.integer(0, 1_500), fault: brinkOf(random, target) })
-  // Heard again, or hearing again, but not both.
+  // The link heals in one direction only.
   if (random.chance(0.35)) {
     const halfMs = atMs + random.integer(2_500, 7_000)
     const isHeard = random.chance(0.7)
@@ -217,13 +217,13 @@ function isolate({ random, options, rooms, nodes, planned, startMs, untilMs }: D
         )
     if (random.chance(0.7)) planned.push({ atMs: halfMs - random.integer(-1_500, 1_000), fault: { kind: 'unfence', target } })
   }
-  // An operator who is too early: the node is still cut off, and knows nothing.
+  // An operator un-fences the node while it is still isolated.
   if (random.chance(0.4)) planned.push({ atMs: atMs + random.integer(2_000, 7_000), fault: { kind: 'unfence', target } })
   if (random.chance(0.5)) planned.push({ atMs: Math.round(atMs + forMs), fault: { kind: 'heal' } })
   return untilMs
 }
 
-/** Everything is well for long, and then a room's hosts stand still for about as long as it takes to be given up, and go on. */
+/** After a quiet period, a room's hosts stall for about the detection time. */
 function doze(draft: Draft): number {
   const { random, options, rooms, nodes, planned } = draft
   const atMs = Math.round(draft.startMs + random.between(9_500, 13_000))
@@ -252,7 +252,7 @@ function doze(draft: Draft): number {
   return Math.max(draft.untilMs, atMs + 4_000)
 }
 
-/** Two stops in a row, about as long as a watchdog lets a process stop. */
+/** Two consecutive stalls of almost a watchdog period each. */
 export function stallOf(random: Random, options: WorldOptions, target: string): Fault {
   const most = options.watchdogMs ?? 2_000
   return {

@@ -1,9 +1,9 @@
-/** Members and versions that change while things go wrong: nodes that are moved, replaced, taken out or copied, and updates that go forth and back. */
+/** Membership and version changes during faults: moved, replaced, removed and copied nodes, upgrades and rollbacks. */
 import { randomFrom } from './random.ts'
 import type { Fault, Planned, Schedule, WorldOptions } from './schedule.ts'
 import { LAST_WITHOUT } from './storage-worlds.ts'
 
-/** Up to here members stay in worlds whose volumes are no pairs, so that those schedules are what they were. */
+/** Seeds up to this one do not combine membership changes with drawn storage layouts. */
 const LAST_STEADY_STORAGE = 801_010_000
 
 /** Whether members may change, or be copied, beside such volumes. */
@@ -13,7 +13,7 @@ const BACK_MS = 100
 
 const roomOf = (node: string): string => node.slice(0, 1)
 
-/** In every fifth schedule an operator works on a node that does not come back as it was. Drawn apart, so that all else stays as it is. */
+/** A fifth of the schedules move, replace or remove a node. The draws have their own random stream. */
 export function memberChangesOf(seed: number, nodes: readonly string[], fromMs: number, untilMs: number): readonly Planned[] {
   const random = randomFrom(Math.imul(seed, 122_949_823) + 43)
   if (seed <= LAST_WITHOUT || !random.chance(0.2)) return []
@@ -42,11 +42,11 @@ export function memberChangesOf(seed: number, nodes: readonly string[], fromMs: 
   })
 }
 
-/** In every tenth world all programs are of the version before at first. */
+/** A tenth of the schedules start in format 1. */
 export const versionOf = (seed: number): Pick<WorldOptions, 'newestFormat'> =>
   seed > LAST_WITHOUT && randomFrom(Math.imul(seed, 141_650_939) + 47).chance(0.1) ? { newestFormat: 1 } : {}
 
-/** Node by node they get the present one. Some go back, also when it is too late, and an operator asks for the newer format at any time. */
+/** Upgrades node by node, with some rollbacks and with requests to raise the format. */
 export function updatesOf(seed: number, nodes: readonly string[], fromMs: number, untilMs: number): readonly Planned[] {
   const random = randomFrom(Math.imul(seed, 86_028_121) + 37)
   const install = (target: string, newestFormat: number, atMs: number): Planned => ({
@@ -62,12 +62,12 @@ export function updatesOf(seed: number, nodes: readonly string[], fromMs: number
 }
 
 const COPIED_AT_MS = 2_500
-/** Until both agents are found, and an operator has switched the copy off and let the node begin anew. */
+/** The time to detect the copy and for an operator to remove it. */
 const COPIED_FOR_MS = 9_000
 
 /**
- * Some schedules begin with a copy of a state directory, which runs while the node itself is away for a moment. All else waits until that is over: a copy that
- * nobody hears beside the node cannot be found, and one that is a majority with the witness asks nobody (docs/limits.md).
+ * Some schedules begin with a copied state directory. Other faults wait until it is removed, because an unheard copy cannot be detected
+ * (docs/limits.md).
  */
 export function withCopy(seed: number, nodes: readonly string[], schedule: Schedule): Schedule {
   const random = randomFrom(Math.imul(seed, 104_395_301) + 41)

@@ -38,5 +38,5 @@ export function randomFrom(seed: number): Random {
   }
 }
 
-/** The rate of a clock: as often at the edge of what is allowed as somewhere between. */
+/** Half of the clocks run at the limit of the allowed error. */
 export const rateOf = (random: Random, error: number): number => 1 + Math.max(-1, Math.min(1, random.between(-2, 2))) * error

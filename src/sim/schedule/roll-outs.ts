@@ -1,13 +1,13 @@
-/** What changes in an ordinary year while things go wrong: times in the configuration, node by node, and addresses. */
+/** Rollouts of new timings and addresses during faults. */
 import type { Timings } from '../../protocol/timings.ts'
 import { randomFrom } from './random.ts'
 import type { Planned } from './schedule.ts'
 
-/** Up to here the schedules are kept as they were: the mutations name seeds of them. */
+/** Seeds up to this one stay unchanged, because mutations refer to them. */
 const LAST_WITHOUT = 2_000
 const BACK_MS = 100
 
-/** In every fifth schedule. Drawn apart, so that all else in it stays as it is. */
+/** Applies to a fifth of the schedules, with its own random stream. */
 export function rollOutsOf(seed: number, nodes: readonly string[], timings: Timings, fromMs: number, untilMs: number): readonly Planned[] {
   const random = randomFrom(Math.imul(seed, 32_452_843) + 17)
   if (seed <= LAST_WITHOUT || !random.chance(0.2)) return []

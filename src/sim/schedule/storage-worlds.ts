@@ -1,14 +1,14 @@
-/** Worlds whose volumes have one to three replicas, users without a disk, tie-breakers and DRBD's own quorum, and what befalls them there. */
+/** Draws storage layouts and their faults: up to three replicas, diskless users, tie-breakers and quorum. */
 import { type Random, randomFrom } from './random.ts'
 import type { FaultOf, Planned, StorageWorld, VolumePlan, WorldOptions } from './schedule.ts'
 
-/** Up to here the schedules are kept as they were: the mutations name seeds of them. */
+/** Seeds up to this one stay unchanged, because mutations refer to them. */
 export const LAST_WITHOUT = 2_000
 const MIXED_SHARE = 0.25
 /** Of the other worlds. The rest have pairs. */
 const LINSTOR_SHARE = 0.6
 
-/** Drawn apart, so that all else in a schedule stays as it is. */
+/** A separate random stream keeps the rest of the schedule unchanged. */
 const randomOf = (seed: number): Random => randomFrom(Math.imul(seed, 49_979_687) + 23)
 
 export function storageWorldOf(seed: number, nodes: readonly string[], options: WorldOptions): StorageWorld | undefined {
@@ -93,7 +93,7 @@ export function storageFaultsOf(
   return planned
 }
 
-/** Of the storage network alone: heartbeats go on over the other one. */
+/** Cuts only the storage network. Heartbeats continue on the other path. */
 function pathsOneByOne(random: Random, nodes: readonly string[], path: number, fromMs: number, untilMs: number): readonly Planned[] {
   const pairs = nodes.flatMap((from) => nodes.filter((to) => !isSameRoom(to, from) && to > from).map((to) => [from, to] as const))
   let atMs = random.between(fromMs, untilMs)

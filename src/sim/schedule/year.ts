@@ -1,4 +1,4 @@
-/** What each site has in an ordinary year: rooms that die in stages, blackouts, work that is done in order, half broken networks, and what never comes back. */
+/** Episodes that a site sees in an ordinary year: staged failures, blackouts, planned work and partly broken networks. */
 import type { Draft } from './episodes.ts'
 import type { Random } from './random.ts'
 import type { Fault, Planned } from './schedule.ts'
@@ -14,11 +14,11 @@ function shuffled<Item>(random: Random, items: readonly Item[]): readonly Item[]
 
 const nodesIn = ({ nodes }: Draft, room: string): readonly string[] => nodes.filter((node) => node.startsWith(room))
 
-/** When an episode begins that needs so long. */
+/** Draws the start of an episode of the given length. */
 const beginOf = ({ random, startMs, untilMs }: Draft, lengthMs: number): number =>
   Math.round(random.between(startMs, Math.max(startMs, untilMs - lengthMs)))
 
-/** Nothing else happens meanwhile: what is to be seen needs its time. */
+/** Removes all other faults during the episode. */
 function clearAll({ planned }: Draft, fromMs: number, toMs: number): void {
   for (let i = planned.length - 1; i >= 0; i--) {
     const atMs = planned[i]?.atMs ?? 0
@@ -26,7 +26,7 @@ function clearAll({ planned }: Draft, fromMs: number, toMs: number): void {
   }
 }
 
-/** One node of a room dies, and the others about when it is given up. */
+/** One node of a room dies, and the others follow at about the time of its fence. */
 const stages: Episode = (draft) => {
   const { random, options, rooms, planned } = draft
   const { detectNodeMs } = options.timings
@@ -50,7 +50,7 @@ const blackout: Episode = (draft) => {
   return Math.max(draft.untilMs, Math.round(atMs + spreadMs + options.rebootMs[0]))
 }
 
-/** A room or node dies and never comes back: the others live on without it, and with what that has left them. */
+/** A room or node dies for good. */
 const goneForEver: Episode = (draft) => {
   const { random, options, rooms, nodes, planned } = draft
   const target = random.pick(random.chance(0.7) ? rooms : nodes)
@@ -117,7 +117,7 @@ const leakyCut: Episode = (draft) => {
   return Math.max(draft.untilMs, atMs + 8_000)
 }
 
-/** Every link loses as many packets. */
+/** Every link loses the same share of packets. */
 const lossEverywhere: Episode = (draft) => {
   const { random, options, rooms, planned } = draft
   const loss = random.between(0.02, 0.6)
@@ -129,7 +129,7 @@ const lossEverywhere: Episode = (draft) => {
   return Math.max(draft.untilMs, atMs + 8_000)
 }
 
-/** Disks die when they will: also right after a restore of the witness, or beside one another. */
+/** Disks die at any time, also together or just after a witness restore. */
 const lostDisks: Episode = (draft) => {
   const { random, options, nodes, planned } = draft
   const atMs = beginOf(draft, 3_000)
@@ -139,7 +139,7 @@ const lostDisks: Episode = (draft) => {
   return draft.untilMs
 }
 
-/** Each by its name, as often as its number says. */
+/** Weighted episodes. */
 const episodes: readonly (readonly [name: string, share: number, episode: Episode])[] = [
   ['death in stages', 2, stages],
   ['blackout', 1, blackout],
@@ -153,7 +153,7 @@ const episodes: readonly (readonly [name: string, share: number, episode: Episod
 ]
 const drawn = episodes.flatMap((one) => Array.from({ length: one[1] }, () => one))
 
-/** @returns which it is, and when the faults end, ms: it may need longer. */
+/** Returns the episode's name and the new end of the faults. */
 export function addOrdinaryTrouble(draft: Draft): { readonly trouble: string; readonly untilMs: number } {
   const [trouble, , episode] = draft.random.pick(drawn)
   return { trouble, untilMs: episode(draft) }

@@ -51,7 +51,7 @@ export function readParts(text: string): readonly Part[] {
 
 export const writeParts = (parts: readonly Part[]): string => `${JSON.stringify({ parts })}\n`
 
-/** The parts before, and the one to go on with: of this commit and profile, or a new one with seeds that no part before has run. */
+/** Continues the part of this commit and profile, or starts one with unused seeds. */
 export function resumeParts(
   parts: readonly Part[],
   commit: string,
@@ -69,7 +69,7 @@ export function resumeParts(
 const count = ({ counts }: Sweep, what: string): number => counts[what] ?? 0
 const thousands = (value: number): string => value.toString().replaceAll(/\B(?=(?:\d{3})+$)/g, ',')
 
-/** One line of all that was counted under a heading; none where nothing was. */
+/** One line with the counts under a heading, if there are any. */
 function countedAs({ counts }: Sweep, heading: string, text: string): readonly string[] {
   const under = Object.entries(counts).filter(([what]) => what.startsWith(heading))
   const described = under.map(([what, times]) => `${what.slice(heading.length)} ${thousands(times)}`)

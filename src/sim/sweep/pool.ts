@@ -34,7 +34,7 @@ export interface PoolOptions extends WorkerSetup {
   readonly firstSeed: number
   readonly seeds: number
   readonly chunkSeeds: number
-  /** At once, in whatever order seeds fail. */
+  /** Called as soon as a seed fails. */
   readonly onFailed: (lines: readonly string[]) => void
   /** In the order of the seeds, without gaps. */
   readonly onDone: (part: Sweep, coverage: Coverage | undefined) => void
@@ -48,7 +48,7 @@ export function chunksOf(firstSeed: number, seeds: number, chunkSeeds: number): 
   return chunks
 }
 
-/** Takes results in any order and gives them on in the order of their index. */
+/** Passes results on in index order. */
 export function inOrder<Result extends { readonly index: number }>(give: (result: Result) => void): (result: Result) => void {
   const waiting = new Map<number, Result>()
   let next = 0
@@ -72,7 +72,7 @@ export async function runPool(options: PoolOptions): Promise<void> {
     new Promise((resolve, reject) => {
       const worker = new Worker(new URL(import.meta.url.endsWith('.ts') ? './sweep-worker.ts' : './sweep-worker.mjs', import.meta.url), {
         workerData: setup,
-        // Of what a step makes nothing lives long: the more room it has, the less of it is copied.
+        // A step's objects are short-lived, so a larger young generation saves copying.
         resourceLimits: { maxYoungGenerationSizeMb: 192 },
       })
       let chunk: Chunk | undefined

@@ -1,4 +1,4 @@
-/** How far a sweep is, printed every few seconds on standard error: how many, how fast, how long it will take still. */
+/** Prints a sweep's progress, rate and remaining time to standard error. */
 
 const REPORT_EVERY_MS = 5_000
 

@@ -1,4 +1,4 @@
-/** One core of a sweep: a thread that runs the chunks of seeds that it is given and sends back what happened in them. */
+/** A worker thread that runs chunks of seeds. */
 import { parentPort, workerData } from 'node:worker_threads'
 import { startCoverage } from './coverage.ts'
 import type { ChunkDone, ChunkFailed, Chunk, WorkerSetup } from './pool.ts'

@@ -11,7 +11,7 @@ import { type Boot, type KeptReplicas, NO_REPLICAS, parseKeptReplicas, replicasA
 
 export interface AgentStorage {
   kept: KeptReplicas
-  /** In which it was written: times say less in another one. */
+  /** The boot in which it was saved. Monotonic times are valid only there. */
   readonly boot: Boot
   /** The resources that the agent knew when it started. */
   readonly remembered: readonly string[]
@@ -43,7 +43,7 @@ export function startStorage(
   membership: Membership | undefined,
   nowMs: number,
 ): AgentStorage {
-  // The virtual clock of a node goes on over a boot.
+  // A simulated clock continues across boots.
   const boot = { id: bootId, zeroMs: 0 }
   const kept = before ? parseKeptReplicas(JSON.parse(JSON.stringify(replicasAsJson(before.kept, before.boot))), boot) : NO_REPLICAS
   return {

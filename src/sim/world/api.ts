@@ -1,4 +1,4 @@
-/** A write to the API server that may be under way for as long as a call may take, whatever becomes of the agent that sent it. */
+/** API writes, which may take effect up to one call timeout later, even after their sender has died. */
 import type { ApiState } from './datastore.ts'
 import { isApiServing } from './links.ts'
 import type { SimNode, World } from './world.ts'
@@ -9,10 +9,10 @@ export interface ApiWrite {
   readonly apply: () => void
 }
 
-/** As the agent of the node limits it. */
+/** The node's call timeout. */
 export const longestCallMs = ({ options }: World, { state }: SimNode): number => (state ?? options).timings.apiCallMs
 
-/** At once where the server is quick; else one of this agent is under way, and nothing recalls it. */
+/** Applies the write at once, or later if the server is slow. It cannot be cancelled. */
 export function writeToApi(world: World, node: SimNode, write: ApiWrite): void {
   const { api, random, timeline } = world
   if (!api.isSlow) return write.apply()
@@ -26,7 +26,7 @@ export function writeToApi(world: World, node: SimNode, write: ApiWrite): void {
   })
 }
 
-/** To what a backup, or an instance of the datastore that was left behind, had. Placements stay: a kubelet that knows newer pods of its own is outside of this model (docs/simulation.md). */
+/** Restores taints and Fences from a backup or an outdated instance. Placements stay (docs/simulation.md). */
 export function rollBack(world: World, { taints, fences }: Pick<ApiState, 'taints' | 'fences'>): void {
   const { api } = world
   api.taints.clear()
@@ -37,13 +37,13 @@ export function rollBack(world: World, { taints, fences }: Pick<ApiState, 'taint
   for (const [epoch, status] of fences) api.fences.set(epoch, status)
 }
 
-/** The Node object as it is now: any write to it counts its version up. */
+/** A precondition on the Node's resource version. */
 export function nodeAsRead(world: World, index: number): () => boolean {
   const version = world.api.nodeVersions[index]
   return () => world.api.nodeVersions[index] === version
 }
 
-/** The pod of a VM as it is now: another one has another uid. */
+/** A precondition on the pod's uid. */
 export function podAsRead(world: World, vm: number): () => boolean {
   const node = world.api.placement[vm]
   const pod = world.api.pods[vm]

@@ -4,7 +4,7 @@ import type { Copy, SimNode, World } from './world.ts'
 
 export const isLive = (copy: Copy): boolean => copy.state === 'running' || copy.state === 'paused' || copy.state === 'incoming'
 
-/** Kernels let each running VM write once a turn: who missed two of them stands still. */
+/** A VM that misses two turns counts as stalled. */
 const WRITES_EVERY_MS = 500
 
 export const newCopy = (vm: number, node: number, state: Copy['state'], nowMs: number): Copy => ({
@@ -19,7 +19,7 @@ export const newCopy = (vm: number, node: number, state: Copy['state'], nowMs: n
   excuse: undefined,
 })
 
-/** A frozen VM is a process that runs, and serves nobody. */
+/** A VM whose I/O is suspended runs, but does not count as writing. */
 export const isWriting = (copy: Copy, nowMs: number): boolean => copy.state === 'running' && nowMs - copy.wroteAtMs <= WRITES_EVERY_MS
 
 export function liveCopy(world: World, vm: number, node: number): Copy | undefined {

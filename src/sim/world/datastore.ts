@@ -1,7 +1,4 @@
-/**
- * The API server's datastore in two rooms: a log of writes on each of two nodes, and the one replicated to the other (docs/protocol/datastore.md). What an
- * instance does by itself; when it is told to is decided by the agents.
- */
+/** The simulated datastore: a write log on each of two nodes, one replicated to the other (docs/protocol/datastore.md). */
 import type { Action, InstanceReading } from '../../datastore/instance.ts'
 import type { OtherStatement, Sent } from '../../datastore/other-statement.ts'
 import type { KeptDatastore, TakeoverFacts, TakeoverStep } from '../../datastore/takeover.ts'
@@ -10,7 +7,7 @@ import type { FenceStatus } from '../../failover/fence/fence.ts'
 import type { Incarnation } from '../../protocol/ids.ts'
 import type { DatastoreWorld } from '../schedule/schedule.ts'
 
-/** What the API server shows of itself where an instance stands behind it that others have left behind. */
+/** The objects that an API server on an outdated instance shows. */
 export interface ApiState {
   readonly placement: readonly (number | undefined)[]
   readonly taints: readonly (readonly [number, number])[]
@@ -22,14 +19,14 @@ export interface DatastoreAgent {
   /** On the disk of this incarnation. */
   readonly incarnation: Incarnation
   kept: KeptDatastore
-  /** In this life of the process. */
+  /** The process that the following fields belong to. */
   readonly life: number
   since: LockedSince
   heard: OtherStatement | undefined
   sequence: number
   readonly sent: Sent
   followedAtMs: number
-  /** When nobody wrote to the instance with whom the other node does not count. */
+  /** When the instance was last seen to accept no writes that the other node does not expect. */
   securedAtMs: number
   looksAtMs: number
   /** As it was at the last look; undefined: it did not answer. */
@@ -42,13 +39,13 @@ export interface DatastoreAgent {
 export interface SimInstance {
   /** The index of its node. */
   readonly node: number
-  /** Its process ended, and is started again then; true ms. */
+  /** When its process restarts. */
   downUntilMs: number
-  /** An operator keeps it from starting until it is made anew. */
+  /** An operator keeps it stopped until it is rebuilt. */
   isHeld: boolean
   role: 'primary' | 'standby'
   log: number[]
-  /** The same, to be looked up. */
+  /** The log as a set. */
   has: Set<number>
   /** Written here, and not acknowledged yet. */
   readonly waiting: Set<number>
@@ -57,12 +54,12 @@ export interface SimInstance {
   /** Until its next start. */
   isPaused: boolean
   isStarted: boolean
-  /** When it was told last to wait for the other one, and how long some of its processes took to hear that. */
+  /** When it was last set to synchronous replication, and how long its processes took to apply that. */
   lockedAtMs: number
   lockTakesMs: number
-  /** What was acknowledged was given up for it: the API server goes back in time when it is promoted. */
+  /** Acknowledged writes were abandoned in its favour, so its promotion rolls the API server back. */
   isBehind: boolean
-  /** So many of what was acknowledged are known to be here. */
+  /** The number of acknowledged writes that are known to be here. */
   checked: number
   api: ApiState
   agent: DatastoreAgent | undefined
@@ -72,12 +69,12 @@ export interface SimDatastore {
   readonly isSynchronous: boolean
   readonly mayGiveUpMs: number
   readonly instances: readonly [SimInstance, SimInstance]
-  /** What the API server is: the instance that was promoted last. */
+  /** The instance that was promoted last. */
   current: SimInstance
   writes: number
   /** By write, in true time. */
   readonly writtenAtMs: number[]
-  /** Of all instances, without what an operator gave up. */
+  /** All acknowledged writes, except those that an operator abandoned. */
   acknowledged: number[]
 }
 
@@ -118,7 +115,7 @@ export const otherInstance = ({ instances: [a, b] }: SimDatastore, instance: Sim
 export const isWaiting = ({ isSynchronous }: SimDatastore, { isReleased, lockedAtMs, lockTakesMs }: SimInstance, nowMs: number): boolean =>
   isSynchronous && !isReleased && nowMs >= lockedAtMs + lockTakesMs
 
-/** Two whose logs have parted replicate nothing. */
+/** Diverged logs cannot replicate. */
 export const mayFollow = (standby: SimInstance, primary: SimInstance): boolean =>
   primary.role === 'primary' &&
   standby.role === 'standby' &&
@@ -158,7 +155,7 @@ export function readingOf(
   }
 }
 
-/** As its settings say; whoever waits for a write when everybody is sent away hears nothing of it. */
+/** Applies a command. Clients that are disconnected get no acknowledgement. */
 export function perform(instance: SimInstance, action: Action, nowMs: number, lockTakesMs: number): void {
   switch (action) {
     case 'promote':
@@ -180,7 +177,7 @@ export function perform(instance: SimInstance, action: Action, nowMs: number, lo
   }
 }
 
-/** An operator makes it anew, as a standby of the other one: its settings are copies of that one's. */
+/** An operator rebuilds it as a standby, with the other instance's settings. */
 export function makeAnew(instance: SimInstance, { log, isReleased, isClosed, isPaused, api }: SimInstance): void {
   Object.assign(instance, {
     isHeld: false,

@@ -1,4 +1,4 @@
-/** Which links pass: of the storage between two nodes, and to the API server with what stands behind it. */
+/** Whether nodes reach each other's storage and the API server. */
 import { isWaiting, mayFollow, otherInstance, type SimDatastore, type SimInstance } from './datastore.ts'
 import type { SimNode, World } from './world.ts'
 
@@ -30,7 +30,7 @@ const takesWrites = (world: World, instance: SimInstance): boolean =>
 const reaches = (world: World, from: number, to: number): boolean =>
   isAwake(world, world.nodes[to]) && (from === to || world.network.passes(from, to, 0))
 
-/** A node uses the API server of its own room first, then that of the other one, and each of these its own instance first. One that is closed is none. */
+/** A node prefers its own room's API server, which prefers its own instance. Closed instances are skipped. */
 function instanceBehind(world: World, datastore: SimDatastore, node: SimNode): SimInstance | undefined {
   const [a, b] = datastore.instances
   const servers = world.nodes[b.node]?.room === node.room ? [b, a] : [a, b]
@@ -42,7 +42,7 @@ function instanceBehind(world: World, datastore: SimDatastore, node: SimNode): S
   return undefined
 }
 
-/** By VM, the node to which its pod is bound, as the API server says that this node uses: one with an old instance behind it says what was. */
+/** Each VM's node according to this node's API server, which may be outdated. */
 export function placementSeenBy(world: World, node: SimNode): readonly (number | undefined)[] | undefined {
   const { api, datastore } = world
   if (!datastore) return reachesApi(world, node) ? api.placement : undefined

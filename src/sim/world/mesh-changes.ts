@@ -1,4 +1,4 @@
-/** What changes a volume on several nodes from outside: drbdsetup's commands, reboots, dead disks, and LINSTOR, which makes and takes away its sides. */
+/** External changes to a DRBD volume: commands, reboots, disk failures and LINSTOR. */
 import type { DrbdCommand } from '../../storage/drbd/commands.ts'
 import {
   closeMesh,
@@ -40,7 +40,7 @@ export function runMeshCommand(mesh: Mesh, side: MeshSide, command: DrbdCommand,
       if (side.withoutNetworkUntilMs !== undefined) return false
       if (end?.connection === 'StandAlone') {
         end.connection = 'Connecting'
-        // What it was told once it does at its next meeting, after a disconnect as well.
+        // Discarding stays in effect until the next connection, even across a disconnect.
         if (command.isGivingUp === true) end.isGivenUpBy = 'its agent'
       }
       return end !== undefined
@@ -67,7 +67,7 @@ export function runMeshCommand(mesh: Mesh, side: MeshSide, command: DrbdCommand,
   }
 }
 
-/** The plain disconnect: beside a Primary it outdates who leaves, and the others know it. */
+/** A plain disconnect from a Primary outdates the leaving replica, and the peers know it. */
 function leaveMesh(mesh: Mesh, side: MeshSide, peer: number): boolean {
   const other = linkedPeers(mesh, side).find(({ node }) => node === peer)
   const own = endTo(side, peer)
@@ -81,7 +81,7 @@ function leaveMesh(mesh: Mesh, side: MeshSide, peer: number): boolean {
   return true
 }
 
-/** What a reset leaves: options as configured, and in freeze mode a disk of which DRBD does not know any more whether it is the newest. */
+/** A reset restores the configured options. In freeze mode, DRBD no longer knows whether the disk is current. */
 export function rebootMesh(mesh: Mesh, node: number): boolean {
   const side = meshSideOn(mesh, node)
   if (!side) return false
@@ -90,7 +90,7 @@ export function rebootMesh(mesh: Mesh, node: number): boolean {
   if (side.disk === 'UpToDate' && !isSure) side.disk = 'Consistent'
   for (const end of side.ends) {
     const peer = meshSideOn(mesh, end.peer)
-    // Who crashed as the writer marks what was under way: that is copied at the next connect.
+    // A crashed writer resyncs its activity log at the next connection.
     if (end.isSkipped && peer) peer.claim = generationAt(peer.claim, peer.head?.depth ?? 0)
     end.isSkipped = false
     end.isBlocked = false
@@ -103,7 +103,7 @@ export function rebootMesh(mesh: Mesh, node: number): boolean {
   return true
 }
 
-/** Where it stopped, as DRBD counts: what it holds may have a gap from before. */
+/** DRBD's view of where the replica stopped. Its data may have an earlier gap. */
 function generationAt(claim: Write | undefined, depth: number): Write | undefined {
   let at = claim
   while (at !== undefined && at.depth > depth) at = at.before
@@ -115,7 +115,7 @@ function setAsConfigured(mesh: Mesh, side: MeshSide): void {
   side.hasQuorumOption = mesh.hasQuorum
 }
 
-/** `drbdadm adjust`, as LINSTOR runs it when it will: connections and options are as configured, whoever changed them. */
+/** `drbdadm adjust`, which LINSTOR may run at any time. It restores the configured connections and options. */
 export function adjustMesh(mesh: Mesh, node: number): void {
   const side = meshSideOn(mesh, node)
   if (!side?.isUp || side.withoutNetworkUntilMs !== undefined) return
@@ -141,7 +141,7 @@ export function failDisk(mesh: Mesh, node: number): void {
   side.head = undefined
 }
 
-/** A new disk in its place, and also what `drbdsetup invalidate` does: all is copied anew. */
+/** A full resync, after a disk replacement or `drbdsetup invalidate`. */
 export function copyAnew(mesh: Mesh, node: number, untilMs: number): void {
   const side = meshSideOn(mesh, node)
   if (side?.part !== 'replica') return
@@ -178,7 +178,7 @@ export function detachUser(mesh: Mesh, node: number): void {
   if (side?.part === 'user' && !side.isPrimary) removeSide(mesh, node)
 }
 
-/** LINSTOR gives up a node that stays away: nobody is configured with it any more. What is on that node stays there until it is back. */
+/** LINSTOR evicts an absent node from its peers' configuration. The node keeps its data. */
 export function evict(mesh: Mesh, node: number): void {
   for (const other of mesh.sides) if (other.node !== node) other.ends = other.ends.filter(({ peer }) => peer !== node)
 }
@@ -196,7 +196,7 @@ export function replaceEvicted(mesh: Mesh, node: number, untilMs: number): void 
       if (other !== side && !endTo(other, node)) other.ends = [...other.ends, newEnd(mesh, other.node, node, 'Connecting')]
     return
   }
-  // What is in use is not taken away.
+  // A replica in use is not removed.
   if (side.isPrimary) return
   removeSide(mesh, node)
   const made = newMeshSide(node, part, part === 'replica' ? 'Inconsistent' : 'Diskless', mesh.hasQuorum)
@@ -204,10 +204,7 @@ export function replaceEvicted(mesh: Mesh, node: number, untilMs: number): void 
   addSide(mesh, made)
 }
 
-/**
- * The replica here falls behind for a moment, and the writer, frozen meanwhile, then takes it for Outdated though it is connected. Seen where it had met
- * another replica first.
- */
+/** A recorded DRBD race: after the replica has met another one first, the frozen writer considers it Outdated although it is connected. */
 export function loseRace(mesh: Mesh, node: number): void {
   const side = meshSideOn(mesh, node)
   const writer = side && linkedPeers(mesh, side).find(({ isPrimary }) => isPrimary)

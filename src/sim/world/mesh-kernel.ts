@@ -1,4 +1,4 @@
-/** DRBD's kernels of one volume on several nodes: peers that are lost and met again, resyncs, and what each makes of its own disk. */
+/** Simulated DRBD kernels: lost and restored connections, resyncs and disk states. */
 import { endTo, feedOf, isReadByWriter, linkedPeer, linkedPeers, type Mesh, type MeshEnd, type MeshSide, meshSideOn } from './mesh.ts'
 import { contains } from './writes.ts'
 
@@ -12,7 +12,7 @@ export interface MeshEvents {
   readonly isRaceLost: () => boolean
   /** Both were written, so DRBD closes their connection. */
   readonly split: (mesh: Mesh) => void
-  /** What an agent had a side give up is copied from the other one. */
+  /** A replica discards its data on its agent's command. */
   readonly givenUp: (mesh: Mesh, loser: MeshSide, kept: MeshSide) => void
   readonly lost: (mesh: Mesh, side: MeshSide) => void
   /** A write that hung on this side was acknowledged there, and then overwritten. */
@@ -33,7 +33,7 @@ export function turnMesh(mesh: Mesh, events: MeshEvents): void {
     }
     const isWhole = side.ends.every((end) => end.connection === 'Connected' || !end.isLocked || end.isPeerOutdated)
     if (isWhole) side.isThawedAlone = false
-    // Seen: it goes on alone on the disk of a peer.
+    // As recorded, it continues alone on a peer's disk.
     const isThawed = isWhole || (side.isFrozenInVain && feedOf(mesh, side) !== undefined)
     if (!side.isFrozen || !isThawed) continue
     side.isFrozen = false
@@ -52,7 +52,7 @@ function watch(mesh: Mesh, side: MeshSide, end: MeshEnd, events: MeshEvents): vo
     return
   }
   if (end.silentSinceMs === Infinity) end.silentSinceMs = events.nowMs
-  // Where the path is whole, the other kernel says that it has closed the connection.
+  // If the path works, the peer's kernel reports the disconnect.
   if (isPassing) return loseEnd(mesh, side, end, events)
   // Connections time out one by one. The worst order is simulated: the writer's first.
   const isFirst = end.isPeerPrimary && !side.isPrimary && side.ends.some((other) => other !== end && isSilent(other))
@@ -69,7 +69,7 @@ export function loseEnd(mesh: Mesh, side: MeshSide, end: MeshEnd, events: Pick<M
   mesh.changes += 1
   if (!side.isPrimary || !end.isLocked || end.isPeerOutdated || side.isFrozen) return
   side.isFrozen = true
-  // DRBD looks at its own disk then, and never again: one that fails while I/O stands still changes nothing.
+  // DRBD checks its own disk only at this moment.
   side.isFrozenInVain = side.part === 'replica' && side.disk !== 'UpToDate'
   events.frozen(mesh, side)
 }
@@ -105,12 +105,12 @@ function meet(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): void {
   }
 }
 
-/** A user that writes was answered by somebody: a replica that is not as new is refused until it has the rest. */
+/** A diskless writer refuses a replica that is older than its last write. */
 function fits(mesh: Mesh, user: MeshSide, replica: MeshSide): boolean {
   if (user.disk !== 'Diskless' || !user.isPrimary || replica.disk === 'Diskless' || replica.disk === 'Inconsistent') return true
   if (replica.claim === user.claim) return true
   if (!mesh.isFreezeMode && contains(replica.claim, user.claim) && feedOf(mesh, user) === undefined) {
-    // Its guest had errors for as long, and starts anew.
+    // Its guest has had I/O errors meanwhile, and restarts.
     user.claim = replica.claim
     return true
   }
@@ -137,11 +137,11 @@ function joinDisks(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): bo
 }
 
 function targetOf(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): MeshSide | 'neither' | undefined {
-  // Half a resync is no history of its own: it goes on in the same direction.
+  // An interrupted resync continues in the same direction.
   if (a.disk === 'Inconsistent' || b.disk === 'Inconsistent') return a.disk === b.disk ? undefined : a.disk === 'Inconsistent' ? a : b
   if (a.claim === b.claim) return undefined
   const [atA, atB] = [endTo(a, b.node), endTo(b, a.node)]
-  // It does so whichever is newer.
+  // Discarding applies regardless of which side is newer.
   if ((atA?.isGivenUpBy === undefined) !== (atB?.isGivenUpBy === undefined)) {
     const [loser, kept] = atA?.isGivenUpBy ? [a, b] : [b, a]
     if ((atA?.isGivenUpBy ?? atB?.isGivenUpBy) === 'its agent') events.givenUp(mesh, loser, kept)
@@ -168,7 +168,7 @@ function isOutOfReach(mesh: Mesh, side: MeshSide): boolean {
   return near.some((peer) => linkedPeers(mesh, peer).some(isMissed))
 }
 
-/** Everybody is here, and nobody has more: DRBD, or an administrator, goes on from it. */
+/** All replicas are present and none is newer, so this one is used. */
 function isNewestOfAll(mesh: Mesh, side: MeshSide): boolean {
   const peers = linkedPeers(mesh, side)
   return (
@@ -191,16 +191,16 @@ function changeDisk(mesh: Mesh, side: MeshSide, events: MeshEvents): void {
     side.resyncs += 1
     side.head = source.head
     side.claim = source.claim
-    // What a source lacks it lacks unseen, and so does its copy.
+    // A hidden gap is copied along.
     side.isGapHidden = source.isGapHidden || !contains(source.head, source.claim)
     side.disk = 'UpToDate'
-    // What it has now is another history than that of a peer from which it was not copied: they have to meet anew.
+    // Its history now differs from that of its other peers, so they must reconnect.
     for (const peer of linkedPeers(mesh, side)) {
       const ends = [endTo(side, peer.node), endTo(peer, side.node)]
       if (ends[1]) ends[1].peerResyncs += 1
       if (peer.disk === 'UpToDate' && peer.claim !== side.claim) for (const end of ends) if (end) end.connection = 'Connecting'
     }
-    // A gap that DRBD has hidden is nobody's to find (docs/limits.md).
+    // A hidden gap cannot be detected (docs/limits.md).
     if (!side.isGapHidden && !mesh.sides.some(({ head }) => contains(head, mesh.acknowledged))) events.lost(mesh, side)
   }
   const isWeak = isOutOfReach(mesh, side)

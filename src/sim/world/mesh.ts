@@ -21,11 +21,11 @@ export interface MeshEnd {
   /** DRBD takes the peer for Outdated although it is connected: it is sent none of the writes. */
   isSkipped: boolean
   skippedAtMs: number
-  /** Since when DRBD does not connect the two, for both were written; Infinity: it does. */
+  /** Since when a split brain keeps the two apart; otherwise Infinity. */
   splitAtMs: number
-  /** Who has it give up what was written here alone, at the next connect. */
+  /** Who ordered it to discard its data at the next connection. */
   isGivenUpBy: 'its agent' | 'an administrator' | undefined
-  /** Since when nothing came from the peer, Infinity: it does. */
+  /** Since when the peer has been silent; otherwise Infinity. */
   silentSinceMs: number
   /** As events2 counts them. */
   losses: number
@@ -40,7 +40,7 @@ export interface MeshSide {
   head: Write | undefined
   /** The write up to which DRBD takes this side for complete. It is `head`, unless DRBD is wrong. */
   claim: Write | undefined
-  /** DRBD was wrong, and has met the writer anew since: nobody can see any more that writes are missing here. */
+  /** It lacks writes and has reconnected since, so the gap is invisible. */
   isGapHidden: boolean
   isPrimary: boolean
   isFrozen: boolean
@@ -58,7 +58,7 @@ export interface MeshSide {
   resyncs: number
   syncedAtMs: number
   hasQuorumOption: boolean
-  /** True ms; Infinity: its node has not come so far since its boot. */
+  /** When DRBD comes up; Infinity while the node boots. */
   upAtMs: number
   isUp: boolean
   ends: MeshEnd[]
@@ -70,7 +70,7 @@ export interface Mesh extends WriteHistory {
   readonly home: number
   /** All nodes of the cluster: each may use the volume. */
   readonly nodes: readonly number[]
-  /** What the configuration says, and every adjustment brings back. */
+  /** As configured. Every adjustment restores it. */
   readonly isFreezeMode: boolean
   /** Whether the connection between two nodes is configured with freeze mode. */
   readonly hasFencing: (a: number, b: number) => boolean
@@ -79,7 +79,7 @@ export interface Mesh extends WriteHistory {
   isMigrating: boolean
   /** What LINSTOR last applied. */
   adjusted: Pick<Mesh, 'sides' | 'isMigrating'>
-  /** Counts what DRBD announces: agents read it anew then. */
+  /** Counts DRBD events, on which agents read again. */
   changes: number
   /** DRBD itself let a writer go on alone, or begin from old data: others may have written as well. */
   hasWrittenAlone: boolean
@@ -179,7 +179,7 @@ export function linkedPeer(mesh: Mesh, side: MeshSide, end: MeshEnd): MeshSide |
 export const linkedPeers = (mesh: Mesh, side: MeshSide): readonly MeshSide[] =>
   side.ends.flatMap((end) => linkedPeer(mesh, side, end) ?? [])
 
-/** Whoever has no disk and writes reads from it: other data cannot be put in its place. */
+/** A diskless writer reads from it, so its data cannot be replaced. */
 export const isReadByWriter = (mesh: Mesh, side: MeshSide): boolean =>
   side.disk === 'UpToDate' && !side.isPrimary && linkedPeers(mesh, side).some(({ isPrimary, disk }) => isPrimary && disk === 'Diskless')
 
@@ -193,7 +193,7 @@ export function feedOf(mesh: Mesh, side: MeshSide): MeshSide | undefined {
   return undefined
 }
 
-/** DRBD counts replicas, and where exactly half of them are there, those without a disk. */
+/** Counts replicas. Diskless nodes break an exact tie. */
 export function hasQuorum(mesh: Mesh, side: MeshSide): boolean {
   if (!side.hasQuorumOption || side.ends.every(({ connection }) => connection === 'Connected')) return true
   const isHere = ({ node }: MeshSide): boolean => node === side.node || endTo(side, node)?.connection === 'Connected'
@@ -220,7 +220,7 @@ function isPrimaryInReach(mesh: Mesh, side: MeshSide): boolean {
   return near.some((peer) => peer.isPrimary || linkedPeers(mesh, peer).some((far) => far !== side && far.isPrimary))
 }
 
-/** Whether an opener may write here; DRBD's own refusals. */
+/** Whether DRBD allows opening the volume for writing. */
 export function mayOpenMesh(mesh: Mesh, node: number): boolean {
   const side = meshSideOn(mesh, node)
   if (!side?.isUp || side.isAsking || !hasQuorum(mesh, side)) return false
@@ -247,7 +247,7 @@ export function closeMesh(mesh: Mesh, node: number): void {
   side.isHanging = false
 }
 
-/** Whether a write would be acknowledged now without anybody else's doing. */
+/** Whether a write would be acknowledged now. */
 export function isMeshWritable(mesh: Mesh, node: number): boolean {
   const side = meshSideOn(mesh, node)
   if (!side?.isPrimary || side.isFrozen || !hasQuorum(mesh, side) || !feedOf(mesh, side)) return false
@@ -279,17 +279,17 @@ export function writeToMesh(mesh: Mesh, node: number, { passes, isLostFor, nowMs
   const base = side.disk === 'UpToDate' ? side : mirrors[0]
   if (!base) return false
   const before = base.head
-  // Deeper than what any of them has: who lacks writes counts on behind the others.
+  // The new write is deeper than every replica's head.
   const depth = 1 + [base, ...mirrors].reduce((most, { head, claim }) => Math.max(most, head?.depth ?? 0, claim?.depth ?? 0), 0)
   const written: Write = { depth, before }
-  // DRBD's generations follow each other, also where it is wrong about what is in them.
+  // Generations advance even when a replica's content has a gap.
   const claim: Write = base.head === base.claim ? written : { depth: written.depth, before: base.claim, of: written }
   for (const target of base === side ? [side, ...mirrors] : mirrors) {
-    // Who lacks an earlier write lacks it still.
+    // An earlier gap remains.
     target.head = target.head === before ? written : { depth: written.depth, before: target.head, of: written }
     target.claim = claim
   }
-  // DRBD tells them of the new generation, and they take it for their own.
+  // Skipped replicas adopt the new generation without its data.
   for (const target of skipped) target.claim = claim
   side.claim = claim
   side.isHanging = false

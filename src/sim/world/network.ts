@@ -9,9 +9,9 @@ export interface Link {
   delayMs: number
   jitterMs: number
   duplicate: number
-  /** By kind of message: how much later it comes, Infinity: never. */
+  /** The delay by kind of message. Infinity drops it. */
   filters: ReadonlyMap<Traffic, number>
-  /** Since when it has been as good as new, Infinity: it is not. */
+  /** Since when the link has been healthy; otherwise Infinity. */
   goodSinceMs: number
 }
 
@@ -22,7 +22,7 @@ export interface Network {
   heal(): void
   /** `arrive` runs once for each copy that gets through, over every path. `stream` replaces the network's own random numbers. */
   travel(from: number, to: number, traffic: Traffic, arrive: () => void, stream?: Random): void
-  /** Since when messages have been passing both ways on at least one path, Infinity: they do not. */
+  /** Since when messages have passed both ways on some path; otherwise Infinity. */
   contactSinceMs(a: number, b: number): number
   /** Whether a stream (storage, API) passes now on the given path. */
   passes(a: number, b: number, path: number): boolean

@@ -30,7 +30,7 @@ export function contains(newer: Write | undefined, older: Write | undefined): bo
   return at === older || (at !== undefined && (at.of ?? older.of) !== undefined && hasEach(at, older))
 }
 
-/** Of two histories that run side by side since one of them got a gap. */
+/** Compares two histories that diverged at a gap. */
 function hasEach(newer: Write, older: Write): boolean {
   const own = new Set<Write>()
   for (let at: Write | undefined = newer; at !== undefined; at = at.before) own.add(at.of ?? at)
