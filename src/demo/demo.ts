@@ -28,6 +28,8 @@ export interface DemoCommand {
   readonly watchdog: boolean
   readonly freeze: boolean
   readonly ipv6?: boolean
+  readonly storage?: string
+  readonly timeFactor?: number
   readonly break?: BrokenRule
   /** How roomfence is run, without its arguments: by default as the program that runs the demo. */
   readonly program?: readonly string[]
@@ -60,7 +62,7 @@ export async function runDemo(command: DemoCommand, prints: Prints): Promise<Dem
   const directory = mkdtempSync(join(tmpdir(), 'rf-'))
   const endings = createEndings()
   const over = new AbortController()
-  const pace = createPace()
+  const pace = createPace(command.timeFactor)
   void measure(pace, over.signal)
   const lines: string[] = []
   const log = (line: string): void => {
@@ -158,6 +160,10 @@ function setupOptions(played: Played, command: DemoCommand, directory: string) {
     hasDiskless: played.hasDiskless,
     isDirect: played.isDirect,
     hasDatastore: played.hasDatastore,
+    // DRBD's quorum would stop some of the writers that a broken rule is meant to let through.
+    layout: broken ? ('pairs' as const) : played.layout,
+    storage: command.storage,
+    timeFactor: command.timeFactor,
     broken,
     program: command.program ?? agentProgram(process.argv[1]),
   }

@@ -1,5 +1,7 @@
 /** What a node's supervisor and the demo's main process send to each other. */
 import type { KernelConfig } from '../storage/kernel.ts'
+import type { StorageDriver } from '../storage/driver.ts'
+import type { Programs } from './programs.ts'
 
 export interface Pod {
   readonly uid: string
@@ -14,7 +16,8 @@ export interface Pod {
 export interface SupervisorConfig {
   readonly name: string
   readonly directory: string
-  readonly programs: { readonly kernel: string; readonly events2: string; readonly vm: string }
+  readonly programs: Programs
+  readonly driver?: StorageDriver | undefined
   /** The agent's command line; none for a node without an agent. */
   readonly agentCommand?: readonly string[]
   readonly agentEnvironment: Readonly<Record<string, string>>

@@ -8,6 +8,7 @@ import { belongsToNode, killGroup } from './groups.ts'
 import type { NodeEvent, NodeCommand, CommandMessage, Pod, Report, SupervisorConfig } from './messages.ts'
 import { type NodePaths, nodePaths } from './paths.ts'
 import type { Programs } from './programs.ts'
+import type { StorageDriver } from '../storage/driver.ts'
 
 export type { NodeEvent, Pod } from './messages.ts'
 
@@ -55,6 +56,7 @@ export interface NodeOptions {
   readonly room: string
   readonly directory: string
   readonly programs: Programs
+  readonly driver?: StorageDriver | undefined
   readonly network: Network
   readonly resources: readonly ResourceConfig[]
   readonly observerLog: string
@@ -70,13 +72,13 @@ export interface NodeOptions {
 }
 
 function supervisorConfig(options: NodeOptions, paths: NodePaths): SupervisorConfig {
-  const { kernel, events2, vm } = options.programs
   const timeout = options.watchdogTimeoutSeconds ?? 5
   const agentCommand = typeof options.agentCommand === 'function' ? options.agentCommand(paths) : options.agentCommand
   return {
     name: options.name,
     directory: options.directory,
-    programs: { kernel, events2, vm },
+    programs: options.programs,
+    driver: options.driver,
     ...(agentCommand === undefined ? {} : { agentCommand }),
     agentEnvironment: options.agentEnvironment ?? {},
     agentRestartMs: options.agentRestartMs ?? 1000,

@@ -13,6 +13,8 @@ export interface NodePaths {
   readonly kubelet: string
   /** Executable with drbdsetup's command line. */
   readonly drbdsetup: string
+  /** Executable with nft's command line, if a storage driver is used. */
+  readonly nft: string
   /** Stands for /var/lock, where drbdsetup keeps a file for each minor. */
   readonly locks: string
   /** Stands for /proc/drbd: there as long as the kernel stand-in runs. */
@@ -40,6 +42,7 @@ export function nodePaths(directory: string): NodePaths {
     watchdogTimeout: join(directory, 'watchdog-timeout'),
     kubelet: join(directory, 'kubelet'),
     drbdsetup: join(directory, 'drbdsetup'),
+    nft: join(directory, 'nft'),
     locks: join(directory, 'lock'),
     procDrbd: join(directory, 'proc-drbd'),
     usermodeHelper: join(directory, 'usermode_helper'),

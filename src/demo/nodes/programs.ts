@@ -13,6 +13,7 @@ const folders = ['storage', 'vm', 'nodes']
 export interface Programs {
   readonly supervisor: string
   readonly kernel: string
+  readonly drivenKernel: string
   readonly events2: string
   readonly vm: string
 }
@@ -21,6 +22,7 @@ function programsIn(directory: string): Programs {
   return {
     supervisor: join(directory, 'nodes', 'supervisor.mjs'),
     kernel: join(directory, 'storage', 'kernel.mjs'),
+    drivenKernel: join(directory, 'storage', 'driven-kernel.mjs'),
     events2: join(directory, 'storage', 'events2.mjs'),
     vm: join(directory, 'vm', 'vm.mjs'),
   }

@@ -7,6 +7,7 @@ import type { ResourceConfig } from '../storage/state.ts'
 import { createNode, type DemoNode, type NodeOptions } from './node.ts'
 import { type NodePaths, nodePaths } from './paths.ts'
 import { preparePrograms } from './programs.ts'
+import { followLinks, readRecords, type StorageDriver } from '../storage/driver.ts'
 
 /** The site at which the API server stands in the network. */
 export const API_SITE = 'api'
@@ -24,7 +25,11 @@ export interface RoomsOptions {
     readonly nodes: readonly [string, string]
     /** A third node, which uses it without a disk. */
     readonly diskless?: string | undefined
+    /** A third node, which only votes. Ignored if there is a diskless user. */
+    readonly tieBreaker?: string | undefined
   }[]
+  /** A storage driver, in place of the stand-in for DRBD. */
+  readonly driver?: string | undefined
   /** Freeze mode for all volumes. */
   readonly freeze: boolean
   readonly agentCommand?: (node: { readonly name: string; readonly room: string; readonly paths: NodePaths }) => readonly string[]
@@ -44,10 +49,35 @@ export interface Rooms {
   stop(): Promise<void>
 }
 
+const FIRST_MINOR = 1000
+
+function driverOf({
+  driver,
+  volumes,
+  freeze,
+  storage: { pingIntMs = 1000, pingTimeoutMs = 500 } = {},
+}: RoomsOptions): StorageDriver | undefined {
+  const fencing = freeze ? 'resource-and-stonith' : 'dont-care'
+  const pings = [Math.ceil(pingIntMs / 1000), Math.ceil(pingTimeoutMs / 100)]
+  const lines = volumes.map(({ resource, nodes, diskless, tieBreaker }, index) =>
+    [
+      resource,
+      FIRST_MINOR + index,
+      fencing,
+      tieBreaker === undefined ? 'off' : 'majority',
+      ...pings,
+      ...nodes,
+      diskless ?? tieBreaker,
+    ].join(' '),
+  )
+  return driver === undefined ? undefined : { program: driver, layout: `${lines.join('\n')}\n` }
+}
+
 /** Makes all nodes, without power. */
 export async function createRooms(options: RoomsOptions): Promise<Rooms> {
   const { directory, network } = options
   const programs = await preparePrograms(join(directory, 'programs'))
+  const driver = driverOf(options)
   const log = join(directory, 'observer.log')
   const places = Object.entries(options.rooms).flatMap(([room, names]) =>
     names.map((name) => ({ room, name, paths: nodePaths(join(directory, name)) })),
@@ -59,25 +89,27 @@ export async function createRooms(options: RoomsOptions): Promise<Rooms> {
   }
   const resources = new Map<string, ResourceConfig[]>(places.map(({ name }) => [name, []]))
   const volumes: Volume[] = []
-  for (const [index, { resource, writer, nodes, diskless }] of options.volumes.entries()) {
+  for (const [index, { resource, writer, nodes, diskless, tieBreaker }] of options.volumes.entries()) {
+    const third = diskless ?? tieBreaker
     const [first, second] = [placeOf(nodes[0]), placeOf(nodes[1])]
     const end = ({ room, name, paths }: typeof first) => ({ room, node: name, peerSocket: paths.kernelPeerSocket })
     const pair = await pairReplicas(network, {
       name: resource,
-      minor: 1000 + index,
+      minor: FIRST_MINOR + index,
       first: end(first),
       second: end(second),
-      ...(diskless === undefined ? {} : { diskless: end(placeOf(diskless)) }),
+      ...(third === undefined ? {} : { diskless: end(placeOf(third)), isTieBreaker: diskless === undefined }),
       freeze: options.freeze,
       ...options.storage,
     })
     resources.get(first.name)?.push(pair.first)
     resources.get(second.name)?.push(pair.second)
-    if (diskless !== undefined && pair.diskless !== undefined) resources.get(diskless)?.push(pair.diskless)
+    if (third !== undefined && pair.diskless !== undefined) resources.get(third)?.push(pair.diskless)
     volumes.push({
       vm: writer,
       resource,
       disklessNode: diskless,
+      read: driver && ((node) => readRecords(driver, node, resource)),
       replicas: [first, second].map(({ name, paths }) => ({ node: name, directory: paths.replicas })),
     })
   }
@@ -89,6 +121,7 @@ export async function createRooms(options: RoomsOptions): Promise<Rooms> {
       room,
       directory: paths.directory,
       programs,
+      driver,
       network,
       resources: resources.get(name) ?? [],
       observerLog: log,
@@ -98,12 +131,14 @@ export async function createRooms(options: RoomsOptions): Promise<Rooms> {
     })
     nodes.set(name, node)
   }
+  const stopLinks = driver && followLinks(driver, network, [...nodes.values()])
   return {
     nodes,
     volumes,
     observer: createObserver({ log, volumes: () => volumes }),
     nodesOf: (room) => [...nodes.values()].filter((node) => room === undefined || node.room === room),
     async stop() {
+      stopLinks?.()
       await Promise.all([...nodes.values()].map((node) => node.stop()))
     },
   }

@@ -6,11 +6,10 @@ import { execFileSync } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import { appendFileSync, closeSync, existsSync, mkdirSync, openSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { installDrbd, showModule } from './drbd-files.ts'
+import { createNodeStorage } from './node-storage.ts'
 import { killGroup, startGroup } from './groups.ts'
 import type { NodeEvent, NodeCommand, CommandMessage, Pod, Report, SupervisorConfig } from './messages.ts'
 import { AGENT_POD_UID, nodePaths, podDirectory } from './paths.ts'
-import { commandPortFile } from '../storage/drbdsetup.ts'
 import { monotonicMs } from '../storage/replica.ts'
 import type { VmEvent } from '../vm/vm.ts'
 import { startWatchdog } from './watchdog.ts'
@@ -56,9 +55,9 @@ const ended = (child: Child): Promise<void> =>
 async function cutPower(): Promise<void> {
   isPowered = false
   cycle++
-  // The port may be anybody's when the kernel is gone.
-  rmSync(commandPortFile(paths.kernelSocket), { force: true })
   const dying = [...groups]
+  for (const child of dying) if (child.pid !== undefined) killGroup(child.pid, 'SIGSTOP')
+  await storage.powerOff().catch((error: unknown) => process.stderr.write(`${String(error)}\n`))
   for (const child of dying) if (child.pid !== undefined) killGroup(child.pid)
   await Promise.all(dying.map(ended))
   // The board's watchdog has no power either: left armed, it would fire into the next boot.
@@ -95,7 +94,7 @@ function startAgent(): void {
 
 async function startKernelProcess(): Promise<void> {
   const startedIn = cycle
-  const child = startNodeGroup([process.execPath, config.programs.kernel, paths.kernelConfig], 'pipe')
+  const child = startNodeGroup(storage.command, 'pipe')
   let errors = ''
   child.stderr?.on('data', (chunk) => (errors += String(chunk)))
   await new Promise<void>((resolve, reject) => {
@@ -106,7 +105,7 @@ async function startKernelProcess(): Promise<void> {
   child.once('exit', () => {
     if (cycle === startedIn) reset('panic')
   })
-  showModule(paths)
+  await storage.powerOn()
 }
 
 async function boot(): Promise<void> {
@@ -137,7 +136,7 @@ const writerName = (pod: Pod): string => pod.vm?.name ?? `${pod.namespace}/${pod
 function writtenVolume(pod: Pod): string | undefined {
   if (pod.vm !== undefined) return pod.volumes[0]
   if (pod.name.startsWith('virt-launcher-')) return undefined
-  return pod.volumes.find((volume) => config.kernel.resources.some(({ name }) => name === volume))
+  return pod.volumes.find((volume) => config.kernel.resources.some(({ name, third }) => name === volume && third?.part !== 'diskless'))
 }
 
 function podCommand(pod: Pod): readonly string[] {
@@ -241,8 +240,7 @@ function reset(cause: 'watchdog' | 'panic'): void {
 }
 
 mkdirSync(paths.directory, { recursive: true })
-writeFileSync(paths.kernelConfig, JSON.stringify(config.kernel))
-installDrbd(paths, config.programs.events2)
+const storage = createNodeStorage(config, paths)
 if (config.watchdogTimeoutSeconds !== undefined) {
   writeFileSync(paths.watchdogTimeout, `${config.watchdogTimeoutSeconds}\n`)
   if (!existsSync(paths.watchdog)) execFileSync('mkfifo', [paths.watchdog])

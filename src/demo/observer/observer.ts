@@ -9,6 +9,8 @@ export interface Volume {
   readonly vm: string
   readonly resource: string
   readonly replicas: readonly { readonly node: string; readonly directory: string }[]
+  /** Reads a replica's records from real storage, which keeps no journal. */
+  readonly read?: ((node: string) => string) | undefined
   /** It uses it without a disk, by either of the replicas. */
   readonly disklessNode?: string | undefined
 }
@@ -127,7 +129,7 @@ export function createObserver(options: { readonly log: string; readonly volumes
         replicas.push(...ofVolume)
         const isRelayed = home !== undefined && home === volume.disklessNode
         const survivor = isRelayed ? lastWritten(ofVolume) : ofVolume.find(({ node }) => node === home)
-        if (survivor) survivors.set(volume.vm, survivor)
+        if (survivor) survivors.set(volume.vm, volume.read ? { ...survivor, content: volume.read(survivor.node).split('\n') } : survivor)
       }
       return judge({ events, replicas, survivors, healthyNodes })
     },

@@ -9,7 +9,7 @@ import { AGENT_POD_UID, type NodePaths, nodePaths, podDirectory } from '../nodes
 import { API_SITE } from '../nodes/rooms.ts'
 import type { Timings } from '../../protocol/timings.ts'
 import { layOutDatastore } from './datastore-stand-in.ts'
-import type { SetupOptions } from './setup-options.ts'
+import { type SetupOptions, stretch, stretchAll } from './setup-options.ts'
 import type { WitnessAccess } from './witness-host.ts'
 
 export const WITNESS_SITE = 'witness'
@@ -129,14 +129,14 @@ async function configurationOf(node: PlacedNode, nodes: readonly PlacedNode[], l
     paths: PATHS.map((path) => ({ name: path, listenHost: host, listenPort: listening.get(name)?.get(path)?.port })),
     ...(options.isDirect ? {} : { peerAddresses: await linksToPeers(node, nodes, listening, network) }),
     keys: { file: keyFile },
-    timings: options.hasShippedTimes === true ? {} : demoTimings,
+    timings: options.hasShippedTimes === true ? {} : stretchAll(options, demoTimings),
     witness: options.hasWitness
       ? {
           kind: 'http',
           url: `https://${inUrl(witnessAddress)}`,
           caFile: witness.caFile,
           tokenFile: witness.tokenFile,
-          timeoutMs: 1_000,
+          timeoutMs: stretch(options, 1_000),
         }
       : { kind: 'none' },
     stateDirectory: paths.agentState,
@@ -148,10 +148,15 @@ async function configurationOf(node: PlacedNode, nodes: readonly PlacedNode[], l
       podUid: AGENT_POD_UID,
       rebootMethod: 'none',
     },
-    drbd: { program: paths.drbdsetup, procDrbd: paths.procDrbd, usermodeHelperFile: paths.usermodeHelper },
+    drbd: {
+      program: paths.drbdsetup,
+      procDrbd: paths.procDrbd,
+      usermodeHelperFile: paths.usermodeHelper,
+      ...(options.storage !== undefined && { nft: paths.nft, readEveryMs: Math.min(3_000, stretch(options, 1_000)) }),
+    },
     ...(options.hasDatastore === true ? { datastore: layOutDatastore(directory, name) } : {}),
     bootIdFile: paths.bootId,
-    failover: { ...demoFailover, rejoinAfterMs: options.rejoinAfterMs },
+    failover: stretchAll(options, { ...demoFailover, rejoinAfterMs: options.rejoinAfterMs }),
     observe: { host, port: await freeTcpPort(host) },
   }
 }

@@ -6,6 +6,7 @@ import { fenceId, UNFENCE_ANNOTATION } from '../../failover/fence/names.ts'
 import { monotonicMs } from '../storage/replica.ts'
 import { type AgentStatus, type Progress, writingNow } from './progress.ts'
 import type { Demo } from './setup.ts'
+import { stretch } from './setup-options.ts'
 
 export interface Controls {
   readonly demo: Demo
@@ -43,6 +44,7 @@ export interface Scenario {
   readonly leastVms?: number
   /** Its agents begin as the version before, which speaks the first format alone. */
   readonly hasVersionBefore?: boolean
+  readonly layout?: 'linstor' | 'pairs'
   /** Two of its VMs run on nodes without a replica of their disks. */
   readonly hasDiskless?: boolean
   /** Heartbeats go to the addresses that are agreed, and not through the links that can be cut. */
@@ -104,12 +106,12 @@ export function createControls(demo: Demo, progress: Progress): Controls {
     wrongs,
     moments,
     show: progress.show,
-    sleep: (ms) => sleep(ms),
+    sleep: (ms) => sleep(stretch(demo.options, ms)),
     until: async (what, condition, withinMs) => {
-      const untilMs = monotonicMs() + withinMs
+      const untilMs = monotonicMs() + stretch(demo.options, withinMs)
       while (!condition()) {
         if (monotonicMs() > untilMs) {
-          controls.wrong(`waited ${Math.round(withinMs / 1000)} s in vain for ${what}`)
+          controls.wrong(`waited ${stretch(demo.options, withinMs / 1000)} s in vain for ${what}`)
           return false
         }
         await sleep(100)

@@ -13,18 +13,18 @@ export interface Pace {
   readonly problem: () => string | undefined
 }
 
-export function createPace(): Pace {
+export function createPace(timeFactor = 1): Pace {
   let [count, late, worstMs] = [0, 0, 0]
   return {
     add: (lateMs) => {
       count++
-      if (lateMs > LATE_MS) late++
+      if (lateMs > LATE_MS * timeFactor) late++
       worstMs = Math.max(worstMs, lateMs)
     },
     problem: () => {
-      if (worstMs <= TOO_LATE_MS && late <= count * MOST_LATE_SHARE) return undefined
+      if (worstMs <= TOO_LATE_MS * timeFactor && late <= count * MOST_LATE_SHARE) return undefined
       const percent = Math.round((100 * late) / count)
-      return `of timers that were set to ${PLANNED_MS} ms, ${percent} % came more than ${LATE_MS} ms too late, the worst after ${((PLANNED_MS + worstMs) / 1000).toFixed(1)} s`
+      return `of timers that were set to ${PLANNED_MS} ms, ${percent} % came more than ${LATE_MS * timeFactor} ms too late, the worst after ${((PLANNED_MS + worstMs) / 1000).toFixed(1)} s`
     },
   }
 }

@@ -9,6 +9,8 @@ import { safeToUnfence } from './outcomes.ts'
 import { installVersion } from './program.ts'
 import { type Controls, type Scenario, switchHosts } from './controls.ts'
 import { type Act, commandLine, type NodeExpectation, type TimedAct, translate } from './translate.ts'
+import { stretch } from './setup-options.ts'
+import { setTimeout as sleep } from 'node:timers/promises'
 
 /** An expectation may come so much later than in the simulator: these are forty processes on a shared machine. Later steps wait for it. */
 const PATIENCE_MS = 60_000
@@ -20,7 +22,7 @@ export function playable(file: ScenarioFile): Scenario {
   // Where a node changes its address no link in between knows it.
   const isDirect = acts.some(({ act }) => act.kind === 'renumber')
   const hasVersionBefore = file.newestFormat === 1
-  return { description: file.title, isDirect, hasVersionBefore, run: (controls) => play(controls, acts) }
+  return { description: file.title, layout: file.layout, isDirect, hasVersionBefore, run: (controls) => play(controls, acts) }
 }
 
 async function play(controls: Controls, acts: readonly TimedAct[]): Promise<void> {
@@ -35,9 +37,12 @@ async function play(controls: Controls, acts: readonly TimedAct[]): Promise<void
   const wasWrong = controls.wrongs.length
   // What an expectation took longer than its time moves all that comes after it.
   let zeroMs = monotonicMs()
-  for (const { atMs, act, text } of acts) {
+  const { options } = controls.demo
+  for (const { text, ...step } of acts) {
+    const atMs = stretch(options, step.atMs)
+    const act = 'forMs' in step.act ? { ...step.act, forMs: stretch(options, step.act.forMs) } : step.act
     const waitMs = zeroMs + atMs - monotonicMs()
-    if (waitMs > 0) await controls.sleep(waitMs)
+    if (waitMs > 0) await sleep(waitMs)
     if (act.kind !== 'expect') {
       controls.show(`*** ${text}`)
       if (act.kind === 'cut' && isReplicationCut(act) && !controls.moments.has(PARTED_MOMENT))
@@ -71,7 +76,7 @@ const homesOf = ({ demo }: Controls): ReadonlyMap<string, string> =>
   new Map([...demo.rooms.observer.progress().values()].map(({ vm, node }) => [vm, node]))
 
 async function isSteady(controls: Controls, text: string, unmet: () => readonly string[]): Promise<boolean> {
-  const untilMs = monotonicMs() + PATIENCE_MS
+  const untilMs = monotonicMs() + stretch(controls.demo.options, PATIENCE_MS)
   for (let sinceMs: number | undefined; ; ) {
     const wrong = unmet()
     const nowMs = monotonicMs()
@@ -144,7 +149,7 @@ async function restartAgent(
   node: string,
   act: Extract<Act, { readonly kind: 'install' | 'renumber' | 'crash' | 'leave' }>,
 ): Promise<void> {
-  if (act.kind === 'install' && act.permitMs !== undefined) setPermit(demo, node, act.permitMs)
+  if (act.kind === 'install' && act.permitMs !== undefined) setPermit(demo, node, stretch(demo.options, act.permitMs))
   if (act.kind === 'install' && act.version !== undefined) installVersion(demo.options, node, act.version)
   if (act.kind === 'renumber') await moveNode(demo, node)
   await demo.rooms.nodes.get(node)?.endAgent(act.kind === 'crash' ? 'SIGKILL' : 'SIGTERM', act.forMs)

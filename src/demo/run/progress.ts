@@ -4,6 +4,7 @@ import { readStatus } from '../../agent/requests/client.ts'
 import { monotonicMs } from '../storage/replica.ts'
 import type { Demo } from './setup.ts'
 import { atTime, createStory, type Story } from './story.ts'
+import { stretch } from './setup-options.ts'
 
 export interface AgentStatus {
   readonly node: string
@@ -67,11 +68,11 @@ interface Showing {
 const STILL_MS = 1_000
 
 /** VMs of which a record was acknowledged a moment ago. */
-export function writingNow({ rooms }: Demo): ReadonlySet<string> {
+export function writingNow({ rooms, options }: Demo): ReadonlySet<string> {
   const nowMs = monotonicMs()
   return new Set(
     [...rooms.observer.progress().values()]
-      .filter(({ acknowledgedAtMs }) => acknowledgedAtMs !== undefined && nowMs - acknowledgedAtMs < STILL_MS)
+      .filter(({ acknowledgedAtMs }) => acknowledgedAtMs !== undefined && nowMs - acknowledgedAtMs < stretch(options, STILL_MS))
       .map(({ vm }) => vm),
   )
 }

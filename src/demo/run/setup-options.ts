@@ -21,8 +21,20 @@ export interface SetupOptions {
   readonly hasDatastore?: boolean | undefined
   /** The times that roomfence ships, in place of the demo's short ones. */
   readonly hasShippedTimes?: boolean | undefined
+  /** The default is LINSTOR's: two replicas, a tie-breaker and quorum. */
+  readonly layout?: 'linstor' | 'pairs' | undefined
+  /** A storage driver, in place of the stand-in for DRBD. */
+  readonly storage?: string | undefined
+  /** Multiplies all timings. The default is 1. */
+  readonly timeFactor?: number | undefined
   readonly broken: BrokenRule | undefined
   /** How the agent is run, without its arguments. */
   readonly program: readonly string[]
   readonly print: (line: string) => void
 }
+
+export const stretch = ({ timeFactor = 1 }: Pick<SetupOptions, 'timeFactor'>, time: number): number => Math.round(time * timeFactor)
+
+/** Stretches every field whose name ends in Ms. */
+export const stretchAll = <T extends Readonly<Record<string, number>>>(options: SetupOptions, times: T): T =>
+  Object.fromEntries(Object.entries(times).map(([name, value]) => [name, name.endsWith('Ms') ? stretch(options, value) : value])) as T

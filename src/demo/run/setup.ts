@@ -19,7 +19,7 @@ import { isContained } from './contained.ts'
 import { makeGenesis } from './first-membership.ts'
 import { agentCommand, installVersion } from './program.ts'
 import { createEndings, type Endings } from './endings.ts'
-import type { SetupOptions } from './setup-options.ts'
+import { type SetupOptions, stretch, stretchAll } from './setup-options.ts'
 import { createWitnessHost } from './witness-host.ts'
 
 export interface Demo {
@@ -88,7 +88,7 @@ async function start(options: SetupOptions, endings: Endings): Promise<Demo> {
   const nodeRooms = await startRooms(options, network, rooms, vms)
   endings.add(async () => nodeRooms.stop())
   const hosts = nodeRooms.nodesOf().map((node) => withFrozenPods(node, async () => isContained(node)))
-  const cluster = startCluster({ store, hosts, timeFactor: CLUSTER_TIME_FACTOR })
+  const cluster = startCluster({ store, hosts, timeFactor: CLUSTER_TIME_FACTOR * (options.timeFactor ?? 1) })
   endings.add(async () => cluster.stop())
   await Promise.all(nodeRooms.nodesOf().map((node) => node.powerOn()))
   for (const node of nodeRooms.nodesOf()) cluster.hostChanged(node.name)
@@ -138,15 +138,26 @@ async function startRooms(options: SetupOptions, network: Network, rooms: NodesB
   const databases = [0, 1].flatMap((ordinal) =>
     volumeOf(`database-database-${ordinal}`, `${DEMO_NAMESPACE}/database-${ordinal}`, firstOfEach),
   )
+  const withTieBreaker = (volume: (typeof databases)[number], index: number) => {
+    // In either room, as LINSTOR places it.
+    const free = Object.values(rooms)
+      .flat()
+      .filter((node) => !volume.nodes.includes(node))
+    return options.layout === 'pairs' ? volume : { ...volume, tieBreaker: free.at(-1 - (index % free.length)) }
+  }
   return createRooms({
     directory,
     network,
     rooms,
-    volumes: [...vms.flatMap((vm) => volumeOf(vm.name, vm.name, vm.replicaNodes, vm.disklessNode)), ...databases],
+    volumes: [...vms.flatMap((vm) => volumeOf(vm.name, vm.name, vm.replicaNodes, vm.disklessNode)), ...databases].map(withTieBreaker),
+    driver: options.storage,
     freeze: options.freeze,
     agentCommand: ({ name }) => agentCommand(options, name),
-    node: { watchdogTimeoutSeconds: hasWatchdog ? watchdogSeconds : 'none', agentRestartMs: 500, bootDelayMs: 2_000, vmIntervalMs: 100 },
-    storage: { pingIntMs: 500, pingTimeoutMs: 300, connectIntMs: 500 },
+    node: {
+      watchdogTimeoutSeconds: hasWatchdog ? stretch(options, watchdogSeconds) : 'none',
+      ...stretchAll(options, { agentRestartMs: 500, bootDelayMs: 2_000, vmIntervalMs: 100 }),
+    },
+    storage: stretchAll(options, { pingIntMs: 500, pingTimeoutMs: 300, connectIntMs: 500 }),
   })
 }
 

@@ -60,6 +60,10 @@ export async function runCommand(resources: ReadonlyMap<string, Resource>, argv:
   }
   const resource = resources.get(name)
   if (resource === undefined) return { code: 10, stdout: '', stderr: `${name}: Failure: (158) Unknown resource\n` }
+  if (command === 'resource-options') {
+    resource.setQuorum(options.includes('--quorum=off') ? 'off' : 'majority')
+    return ok
+  }
   if (command === 'primary') return outcome(resource, await resource.promote(options.includes('--force')))
   if (command === 'secondary') return outcome(resource, resource.demote(options.includes('--force')))
   if (command === 'connect' || command === 'disconnect' || command === 'net-options') {
@@ -68,6 +72,8 @@ export async function runCommand(resources: ReadonlyMap<string, Resource>, argv:
     if (command === 'net-options' && fencing !== 'dont-care' && fencing !== 'resource-and-stonith')
       return usage('net-options: the stand-in knows --fencing=dont-care|resource-and-stonith only')
     if (peerNodeId === String(resource.config.third?.nodeId)) {
+      if (command === 'connect' && resource.state().third?.connection === 'Connected')
+        return refused(resource, { code: 125, text: 'Device has a net-config (use disconnect first)' })
       if (command === 'net-options') resource.setThird({ fencing: fencing as Fencing })
       else resource.setThird({ connection: command === 'connect' ? 'Connecting' : 'StandAlone', disk: 'DUnknown', isWriter: false })
       return ok

@@ -13,6 +13,8 @@ export interface Opener {
 export interface Resource {
   readonly config: ResourceConfig
   readonly connection: Pick<PeerConnection, 'accept' | 'stop'>
+  /** The second connection, if the volume has a tie-breaker. */
+  readonly tieBreaker?: Pick<PeerConnection, 'accept' | 'stop'> | undefined
   state(): ResourceState
   openers(): readonly Opener[]
   /** Opens the device for writing, promoting it if need be. Resolves to what forbids it, if anything does. */
@@ -25,6 +27,7 @@ export interface Resource {
   demote(force: boolean): Refusal | undefined
   resumeIo(): void
   outdate(): Refusal | undefined
+  setQuorum(quorum: ResourceState['quorum']): void
   setFencing(fencing: Fencing): void
   connect(discardMyData: boolean): Refusal | undefined
   disconnect(force: boolean): Promise<void>

@@ -3,7 +3,7 @@ import { connect, type Socket } from 'node:net'
 import type { Opener, Resource, WriteResult } from './device.ts'
 import { type LineReader, readLines } from './peer-connection.ts'
 import { thirdAtBoot } from './resource.ts'
-import type { Refusal, ResourceConfig, ResourceState, ThirdEnd } from './state.ts'
+import { quorumAtBoot, type Refusal, type ResourceConfig, type ResourceState, type ThirdEnd } from './state.ts'
 
 type Request =
   | { readonly type: 'ping' }
@@ -84,10 +84,11 @@ export function serveDiskless(socket: Socket, reader: LineReader, resource: Reso
   return review
 }
 
-const stateAtBoot = (config: ResourceConfig): ResourceState => ({
+export const disklessAtBoot = (config: ResourceConfig): ResourceState => ({
   role: 'Secondary',
   disk: 'Diskless',
   suspendedFencing: false,
+  ...quorumAtBoot(config),
   forceIoFailures: false,
   connection: 'StandAlone',
   peerRole: 'Unknown',
@@ -274,7 +275,7 @@ export function bringUpDiskless(config: ResourceConfig, changed: Device['changed
     changed,
     openers: new Set(),
     writes: new Map(),
-    state: stateAtBoot(config),
+    state: disklessAtBoot(config),
     socket: undefined,
     relay: undefined,
     isByThird: false,
@@ -296,6 +297,7 @@ export function bringUpDiskless(config: ResourceConfig, changed: Device['changed
     openers: () => [...device.openers],
     ...ioOf(device),
     outdate: () => ({ code: -2, text: 'Need access to UpToDate data' }),
+    setQuorum: (quorum) => change(device, { quorum }),
     setFencing: (fencing) => change(device, { fencing }),
     setThird(end) {
       change(device, { third: { ...(device.state.third ?? thirdAtBoot(config)), ...end } })

@@ -12,6 +12,7 @@ import { openReplica, type Replica } from './replica.ts'
 import { bringUp } from './resource.ts'
 import { type Message, readLines } from './peer-connection.ts'
 import type { ResourceConfig, ResourceState } from './state.ts'
+import { bringUpTieBreaker } from './tie-breaker-device.ts'
 
 export interface KernelConfig {
   /** Where the replicas' files lie. */
@@ -24,7 +25,7 @@ export interface KernelConfig {
 }
 
 /** What a local process asks for, one JSON object a line. */
-type LocalRequest =
+export type LocalRequest =
   | { readonly type: 'open'; readonly resource: string; readonly command: string; readonly pid: number }
   | { readonly type: 'read' }
   | { readonly type: 'write'; readonly line: string }
@@ -108,7 +109,8 @@ export async function startKernel(config: KernelConfig): Promise<Kernel> {
       replicas.push(replica)
       return bringUp(resourceConfig, replica, changed)
     }
-    const resource: Resource = resourceConfig.third?.part === 'diskless' ? bringUpDiskless(resourceConfig, changed) : up()
+    const withoutDisk = resourceConfig.third?.isTieBreaker === true ? bringUpTieBreaker : bringUpDiskless
+    const resource: Resource = resourceConfig.third?.part === 'diskless' ? withoutDisk(resourceConfig, changed) : up()
     resources.set(resourceConfig.name, resource)
   }
   const peers = await listenAtPath(config.peerSocket, (socket) => {
@@ -123,6 +125,7 @@ export async function startKernel(config: KernelConfig): Promise<Kernel> {
         listeners.add(listener)
         socket.on('close', () => listeners.delete(listener))
       } else if (resource === undefined || message.type !== 'hello') socket.destroy()
+      else if (message.nodeId === resource.config.third?.nodeId) resource.tieBreaker?.accept(socket, message.side, reader)
       else resource.connection.accept(socket, message.side, reader)
     })
   })
@@ -133,7 +136,7 @@ export async function startKernel(config: KernelConfig): Promise<Kernel> {
     resources,
     async close() {
       for (const replica of replicas) replica.halt()
-      for (const resource of resources.values()) resource.connection.stop()
+      for (const { connection, tieBreaker } of resources.values()) for (const one of [connection, tieBreaker]) one?.stop()
       for (const { server, sockets } of [peers, locals, commands]) {
         for (const socket of sockets) socket.destroy()
         await new Promise((resolve) => server.close(resolve))

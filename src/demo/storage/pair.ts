@@ -16,6 +16,8 @@ export interface PairOptions {
   readonly second: ReplicaPlace
   /** A third node, without a disk: the replica in its room is its relay at first. */
   readonly diskless?: Pick<ReplicaPlace, 'room' | 'node'>
+  /** That node is only a tie-breaker. */
+  readonly isTieBreaker?: boolean
   readonly freeze: boolean
   readonly allowTwoPrimaries?: boolean
   readonly onSuspendedPrimaryOutdated?: ResourceConfig['onSuspendedPrimaryOutdated']
@@ -38,7 +40,7 @@ const STORAGE_PATH = 'storage'
 
 /** Lays the link of a resource through the network; node ids are 0 for the first replica and 1 for the second. */
 export async function pairReplicas(network: Network, options: PairOptions): Promise<Pair> {
-  const { first, second, diskless } = options
+  const { first, second, diskless, isTieBreaker = false } = options
   const dial = await network.tcp({
     from: { site: first.room, node: first.node, path: STORAGE_PATH },
     to: { site: second.room, node: second.node, path: STORAGE_PATH },
@@ -64,7 +66,7 @@ export async function pairReplicas(network: Network, options: PairOptions): Prom
   if (diskless === undefined) return pair
   const isByFirst = diskless.room === first.room
   const [relay, other] = isByFirst ? ends : [ends[1], ends[0]]
-  const third = { nodeId: 2, name: diskless.node, part: 'replica' } as const
+  const third = { nodeId: 2, name: diskless.node, part: 'replica', isTieBreaker } as const
   const linkTo = (place: ReplicaPlace) =>
     network.tcp({
       from: { site: diskless.room, node: diskless.node, path: STORAGE_PATH },
@@ -75,6 +77,6 @@ export async function pairReplicas(network: Network, options: PairOptions): Prom
   return {
     first: { ...pair.first, third },
     second: { ...pair.second, third },
-    diskless: { ...both, nodeId: 2, peer: relay, third: { ...other, part: 'diskless' }, ...links },
+    diskless: { ...both, nodeId: 2, peer: relay, third: { ...other, part: 'diskless', isTieBreaker }, ...links },
   }
 }

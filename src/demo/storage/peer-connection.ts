@@ -8,6 +8,7 @@ export type PeerMessage =
   | { readonly type: 'written'; readonly sequence: number }
   | { readonly type: 'state'; readonly role: HandshakeSide['role']; readonly disk: HandshakeSide['disk']; readonly third?: ThirdEnd }
   | { readonly type: 'content'; readonly text: string; readonly generation: HandshakeSide['generation'] }
+  | { readonly type: 'vote'; readonly role: HandshakeSide['role']; readonly disk: HandshakeSide['disk']; readonly hasQuorum: boolean }
   | { readonly type: 'synced' }
   | { readonly type: 'promote' }
   | { readonly type: 'promoteAnswer'; readonly isAllowed: boolean }
@@ -17,7 +18,7 @@ export type PeerMessage =
 /** Everything on the wire, one JSON object a line. */
 export type Message =
   | PeerMessage
-  | { readonly type: 'hello'; readonly resource: string; readonly side: HandshakeSide }
+  | { readonly type: 'hello'; readonly resource: string; readonly nodeId: number; readonly side: HandshakeSide }
   | { readonly type: 'diskless'; readonly resource: string }
   | { readonly type: 'helloReply'; readonly side: HandshakeSide }
   | { readonly type: 'joined' }
@@ -152,7 +153,7 @@ function dial(own: OwnEnd): void {
   )
   near.on('close', () => clearTimeout(limit))
   const mine = own.events.side()
-  write(near, { type: 'hello', resource: own.config.name, side: mine })
+  write(near, { type: 'hello', resource: own.config.name, nodeId: own.config.nodeId, side: mine })
   const reader = readLines(near, (line) => {
     if (own.socket !== near || line === '') return
     const reply = JSON.parse(line) as Message

@@ -7,7 +7,8 @@ import {
   failHanging,
   type RunningResource,
   save,
-  startNewGeneration,
+  continueWrites,
+  missesTieBreaker,
   submitHanging,
   sendState,
 } from './running-resource.ts'
@@ -17,7 +18,7 @@ export const side = (resource: RunningResource): HandshakeSide => ({
   generation: resource.generation,
   role: resource.state.role,
   disk: resource.state.disk,
-  suspended: resource.state.suspendedFencing,
+  suspended: resource.state.suspendedFencing || !resource.state.hasQuorum,
   crashedPrimary: resource.wasPrimaryAtCrash,
   outOfSyncWrites: resource.state.outOfSyncWrites,
   ...resource.replica.digest(),
@@ -25,8 +26,8 @@ export const side = (resource: RunningResource): HandshakeSide => ({
 })
 
 /** The node without a disk is as far away as its relay. */
-const thirdWithout = ({ state: { third } }: RunningResource): Pick<ResourceState, 'third'> =>
-  third?.isServed === false && third.connection === 'Connected'
+const thirdWithout = ({ state: { third }, tieBreaker }: RunningResource): Pick<ResourceState, 'third'> =>
+  !tieBreaker && third?.isServed === false && third.connection === 'Connected'
     ? { third: { ...third, connection: 'Connecting', disk: 'DUnknown', isWriter: false } }
     : {}
 
@@ -51,18 +52,16 @@ export const losePeer = (
     ...(freezes ? { suspendedFencing: true } : {}),
     ...(dips ? { disk: 'Consistent' as const } : {}),
   })
-  if (dips) change(resource, { disk: 'UpToDate' })
+  resource.isAsking = dips && resource.tieBreaker?.isJoined() === true
+  if (resource.isAsking) resource.tieBreaker?.send({ type: 'promote' })
+  else if (dips) change(resource, { disk: 'UpToDate' })
   resource.promotion.answer(false)
   resource.bye.answer(false)
-  if (resource.state.role === 'Primary' && !freezes && resource.writes.size() > 0) {
-    startNewGeneration(resource)
-    completeUnconfirmed(resource, 'ok')
-  }
   if (connection !== 'StandAlone') {
     change(resource, { connection: 'Unconnected' })
     change(resource, { connection: 'Connecting' })
   }
-  if (!freezes && resource.state.role === 'Primary') submitHanging(resource)
+  continueWrites(resource)
 }
 
 const standAlone = (resource: RunningResource): void => {
@@ -112,7 +111,7 @@ export const joined = (resource: RunningResource, peer: HandshakeSide): void => 
       : resource.state.disk === 'Consistent' || resource.state.disk === 'Outdated'
         ? 'UpToDate'
         : resource.state.disk
-  const thaws = resource.state.suspendedFencing
+  const thaws = resource.state.suspendedFencing && !(resource.state.role === 'Primary' && missesTieBreaker(resource))
   change(resource, {
     connection: 'Connected',
     pathEstablished: true,
@@ -135,7 +134,7 @@ export const joined = (resource: RunningResource, peer: HandshakeSide): void => 
     confirmUpTo(resource, resource.writes.lastSequence())
   }
   if (resource.state.third?.isServed === true) sendState(resource)
-  if (thaws && sync !== 'target') submitHanging(resource)
+  if (sync !== 'target') submitHanging(resource)
 }
 
 /** Both disks hold the same: nothing is out of sync, and the older generation is history. */
@@ -202,7 +201,9 @@ export const receive = (resource: RunningResource, message: PeerMessage): void =
       resource.connection.send({ type: 'byeAnswer' })
       if (message.outdateYourself && resource.state.role === 'Secondary') change(resource, { disk: 'Outdated' })
       change(resource, { connection: 'TearDown' })
-      resource.isLeaving = resource.state.role === 'Primary' ? 'peerOutdated' : 'peerGone'
+      resource.isLeaving = resource.state.role === 'Primary' && resource.state.fencing !== 'dont-care' ? 'peerOutdated' : 'peerGone'
+      break
+    case 'vote':
       break
     case 'byeAnswer':
       resource.bye.answer(true)

@@ -35,6 +35,8 @@ const isRelaying = ({ third }: ResourceState): boolean => third?.isServed === tr
 
 const roleOf = (state: ResourceState): string => (isRelaying(state) ? 'Secondary' : state.role)
 const isFrozen = (state: ResourceState): boolean => state.suspendedFencing && !isRelaying(state)
+const suspendedOf = (state: ResourceState): string =>
+  [!state.hasQuorum && 'quorum', isFrozen(state) && 'fencing'].filter(Boolean).join() || 'no'
 
 function endsOf({ config: { peer, third } }: Resource, state: ResourceState): readonly ShownEnd[] {
   const end: ShownEnd = {
@@ -104,7 +106,7 @@ function eventObjects(resource: Resource, state: ResourceState): readonly EventO
       identity: { name },
       fields: {
         role: roleOf(state),
-        suspended: isFrozen(state) ? 'fencing' : 'no',
+        suspended: suspendedOf(state),
         'force-io-failures': yesNo(state.forceIoFailures),
       },
       statistics: { 'write-ordering': 'flush', may_promote: yesNo(claimsMayPromote(state)), promotion_score: promotionScore(state) },
@@ -113,7 +115,12 @@ function eventObjects(resource: Resource, state: ResourceState): readonly EventO
     {
       kind: 'device',
       identity: { name, volume: 0, minor },
-      fields: { backing_dev: backingOf(resource), disk: state.disk, client: yesNo(state.disk === 'Diskless'), quorum: 'yes' },
+      fields: {
+        backing_dev: backingOf(resource),
+        disk: state.disk,
+        client: yesNo(state.disk === 'Diskless'),
+        quorum: yesNo(state.hasQuorum),
+      },
       statistics: {
         size: SIZE_KIB,
         read: 0,
@@ -180,11 +187,11 @@ export function statusObject(resource: Resource): unknown {
     name,
     'node-id': nodeId,
     role: roleOf(state),
-    suspended: isFrozen(state),
+    suspended: suspendedOf(state) !== 'no',
     'suspended-user': false,
     'suspended-no-data': false,
     'suspended-fencing': isFrozen(state),
-    'suspended-quorum': false,
+    'suspended-quorum': !state.hasQuorum,
     'force-io-failures': state.forceIoFailures,
     'write-ordering': 'flush',
     devices: [
@@ -194,7 +201,7 @@ export function statusObject(resource: Resource): unknown {
         'disk-state': state.disk,
         client: state.disk === 'Diskless',
         open: state.openers > 0,
-        quorum: true,
+        quorum: state.hasQuorum,
         size: SIZE_KIB,
         read: 0,
         written: (state.writtenWrites + state.receivedWrites) * BLOCK_KIB,
@@ -247,9 +254,9 @@ export function statusText(resource: Resource): string {
   const state = resource.state()
   const { name, minor, nodeId } = resource.config
   return [
-    `${name} node-id:${nodeId} role:${roleOf(state)} suspended:${isFrozen(state) ? 'fencing' : 'no'}`,
+    `${name} node-id:${nodeId} role:${roleOf(state)} suspended:${suspendedOf(state)}`,
     `    force-io-failures:${yesNo(state.forceIoFailures)}`,
-    `  volume:0 minor:${minor} disk:${state.disk} backing_dev:${backingOf(resource)} quorum:yes`,
+    `  volume:0 minor:${minor} disk:${state.disk} backing_dev:${backingOf(resource)} quorum:${yesNo(state.hasQuorum)}`,
     ...endsOf(resource, state).flatMap((end) => [
       `  ${end.name} node-id:${end.nodeId} connection:${end.connection} role:${end.role} congested:no`,
       `    volume:0 replication:${end.replication} peer-disk:${end.disk} resync-suspended:no`,
@@ -267,7 +274,7 @@ export function showObject(resource: Resource): unknown {
     options: {
       'on-no-data-accessible': 'io-error',
       'auto-promote': true,
-      quorum: 'off',
+      quorum: resource.state().quorum,
       'on-suspended-primary-outdated': config.onSuspendedPrimaryOutdated,
     },
     _this_host: { 'node-id': nodeId, volumes: [{ volume_nr: 0, device_minor: minor, disk: backingOf(resource) }] },

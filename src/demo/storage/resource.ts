@@ -11,10 +11,12 @@ import {
   save,
   startNewGeneration,
   submit,
-  submitHanging,
+  continueWrites,
+  missesTieBreaker,
 } from './running-resource.ts'
-import { promotionRefusal, type Refusal, type ResourceConfig, type ResourceState, type ThirdEnd } from './state.ts'
+import { promotionRefusal, quorumAtBoot, type Refusal, type ResourceConfig, type ResourceState, type ThirdEnd } from './state.ts'
 import { createPendingWrites, createQuestion } from './writes.ts'
+import { awaitTieBreaker, setTieBreaker } from './tie-breaker-link.ts'
 
 /** In freeze mode a replica does not claim to be UpToDate before it has met its peer, unless it was unlocked when the power went. */
 function stateAtBoot(config: ResourceConfig, booted: ReturnType<Replica['metadata']>): ResourceState {
@@ -22,6 +24,7 @@ function stateAtBoot(config: ResourceConfig, booted: ReturnType<Replica['metadat
     role: 'Secondary',
     disk: config.freeze && booted.disk === 'UpToDate' && !booted.peerOutdated && !booted.isUnlocked ? 'Consistent' : booted.disk,
     suspendedFencing: false,
+    ...quorumAtBoot(config),
     forceIoFailures: false,
     connection: 'StandAlone',
     peerRole: 'Unknown',
@@ -52,13 +55,14 @@ const promote = async (resource: RunningResource, force: boolean): Promise<Refus
   const isForced = force && resource.state.disk !== 'UpToDate'
   const refusal = promotionRefusal(resource.state, resource.config.allowTwoPrimaries)
   if (refusal !== undefined && !isForced) return refusal
+  if (missesTieBreaker(resource) && !isForced) return { code: -7, text: 'Refusing to be Primary while peer is not outdated' }
   if (resource.connection.isJoined() && !(await resource.promotion.ask(() => resource.connection.send({ type: 'promote' })))) {
     if (resource.connection.isJoined()) return { code: -1, text: 'Multiple primaries not allowed by config' }
     const later = promotionRefusal(resource.state, resource.config.allowTwoPrimaries)
     if (later !== undefined) return later
   }
   resource.isNewGenerationDue = !resource.connection.isJoined()
-  change(resource, { role: 'Primary', disk: 'UpToDate' })
+  change(resource, { role: 'Primary', disk: 'UpToDate', ...(isForced && !resource.connection.isJoined() && { peerDisk: 'Outdated' }) })
   if (isForced) startNewGeneration(resource)
   return undefined
 }
@@ -100,28 +104,34 @@ const deviceOf = (resource: RunningResource): Pick<Resource, 'open' | 'close' | 
   },
   resumeIo() {
     // As recorded: without effect on a Secondary; a Primary without its peer starts a new generation even when it was not frozen.
-    if (resource.state.role !== 'Primary' || resource.connection.isJoined()) return
-    startNewGeneration(resource)
+    if (resource.state.role !== 'Primary') return
+    if (!resource.connection.isJoined()) startNewGeneration(resource)
     change(resource, { suspendedFencing: false })
-    completeUnconfirmed(resource, 'ok')
-    submitHanging(resource)
+    continueWrites(resource)
   },
 })
 
 /** The disk's claim and the connection. */
-const connectionOf = (resource: RunningResource): Pick<Resource, 'outdate' | 'setFencing' | 'connect' | 'disconnect' | 'setThird'> => ({
+const connectionOf = (
+  resource: RunningResource,
+): Pick<Resource, 'outdate' | 'setQuorum' | 'setFencing' | 'connect' | 'disconnect' | 'setThird'> => ({
   outdate() {
     if (resource.state.role === 'Primary' || resource.connection.isJoined())
       return { code: -10, text: 'State change was refused by peer node' }
     change(resource, { disk: 'Outdated' })
     return undefined
   },
+  setQuorum(quorum) {
+    change(resource, { quorum })
+    continueWrites(resource)
+  },
   setFencing(fencing) {
     change(resource, { fencing })
   },
   setThird(end) {
     const { third } = resource.state
-    if (third !== undefined) change(resource, { third: { ...third, ...end } })
+    if (resource.tieBreaker && end.connection !== undefined) setTieBreaker(resource, end.connection)
+    else if (third !== undefined) change(resource, { third: { ...third, ...end } })
   },
   connect(discard) {
     if (resource.state.connection !== 'StandAlone') return { code: 125, text: 'Device has a net-config (use disconnect first)' }
@@ -174,7 +184,8 @@ export function bringUp(
     changed,
     writes: createPendingWrites(),
     openers: new Set(),
-    promotion: createQuestion(config.pingTimeoutMs),
+    // A silent peer is lost before this ends.
+    promotion: createQuestion(config.pingIntMs + 2 * config.pingTimeoutMs),
     bye: createQuestion(config.pingTimeoutMs),
     state: stateAtBoot(config, booted),
     generation: booted.generation,
@@ -187,9 +198,11 @@ export function bringUp(
   }
   // The next loss of power is judged by the options that are in force now.
   if (booted.isUnlocked) save(resource)
+  if (config.third?.isTieBreaker === true) resource.tieBreaker = awaitTieBreaker(resource)
   return {
     config,
     connection,
+    tieBreaker: resource.tieBreaker,
     state: () => resource.state,
     openers: () => [...resource.openers],
     ...deviceOf(resource),

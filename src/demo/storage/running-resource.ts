@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto'
 import type { Opener, WriteResult } from './device.ts'
 import type { PeerConnection } from './peer-connection.ts'
 import type { Replica } from './replica.ts'
-import type { Generation, ResourceConfig, ResourceState } from './state.ts'
+import { type Generation, isQuorate, type ResourceConfig, type ResourceState } from './state.ts'
 import type { createPendingWrites, createQuestion, PendingWrite } from './writes.ts'
 
 export interface RunningResource {
@@ -15,6 +15,9 @@ export interface RunningResource {
   readonly promotion: ReturnType<typeof createQuestion>
   readonly bye: ReturnType<typeof createQuestion>
   readonly changed: (before: ResourceState, after: ResourceState) => void
+  tieBreaker?: PeerConnection
+  /** It lost the Primary, and stays Consistent until the tie-breaker answers or times out. */
+  isAsking?: boolean
   state: ResourceState
   generation: Generation
   wasPrimaryAtCrash: boolean
@@ -48,6 +51,11 @@ export const sendState = ({ connection, state: { role, disk, third } }: RunningR
 export const change = (resource: RunningResource, next: Partial<ResourceState>): void => {
   const before = resource.state
   resource.state = { ...resource.state, ...next, openers: resource.openers.size, pendingWrites: resource.writes.size() }
+  const { role, disk } = resource.state
+  const hasQuorum = isQuorate(resource.state)
+  if (hasQuorum !== before.hasQuorum) resource.state = { ...resource.state, hasQuorum }
+  if (role !== before.role || disk !== before.disk || hasQuorum !== before.hasQuorum || next.third)
+    resource.tieBreaker?.send({ type: 'vote', role, disk, hasQuorum })
   if (
     before.role !== resource.state.role ||
     before.disk !== resource.state.disk ||
@@ -81,6 +89,19 @@ export const completeUnconfirmed = (resource: RunningResource, result: WriteResu
 export const submitHanging = (resource: RunningResource): void => {
   for (const write of resource.writes.takeHanging()) submit(resource, write)
 }
+/** Completes the writes that waited, unless I/O is still suspended. */
+export function continueWrites(resource: RunningResource): void {
+  const { role, suspendedFencing, hasQuorum } = resource.state
+  if (role !== 'Primary' || suspendedFencing || !hasQuorum) return
+  if (!resource.connection.isJoined() && resource.writes.size() > 0) {
+    if (resource.isNewGenerationDue) startNewGeneration(resource)
+    completeUnconfirmed(resource, 'ok')
+  }
+  submitHanging(resource)
+}
+/** In freeze mode DRBD waits for an absent tie-breaker as it does for a replica. */
+export const missesTieBreaker = ({ tieBreaker, state: { third } }: RunningResource): boolean =>
+  tieBreaker !== undefined && third?.connection !== 'Connected' && third?.fencing === 'resource-and-stonith'
 export const failHanging = (resource: RunningResource): void => {
   for (const write of resource.writes.takeHanging()) write.answer('EIO')
 }
@@ -94,7 +115,7 @@ export function submit(resource: RunningResource, pending: PendingWrite): void {
     pending.answer('EIO')
     return
   }
-  if (resource.state.suspendedFencing || resource.state.replication === 'SyncTarget') {
+  if (resource.state.suspendedFencing || !resource.state.hasQuorum || resource.state.replication === 'SyncTarget') {
     resource.writes.hold(pending)
     change(resource, {})
     return

@@ -24,6 +24,8 @@ export interface ThirdNode {
   readonly name: string
   /** What this node is to it: the one without a disk, or a replica. */
   readonly part: 'diskless' | 'replica'
+  /** The diskless node only votes. It connects to both replicas, and the volume has `quorum majority`. */
+  readonly isTieBreaker?: boolean
 }
 
 /** The connection to the third node, as this node shows it. For the node without a disk that is the replica that is not its relay. */
@@ -71,6 +73,9 @@ export interface ResourceState {
   readonly role: Role
   readonly disk: DiskState
   readonly suspendedFencing: boolean
+  readonly quorum: 'off' | 'majority'
+  /** I/O is suspended without it. */
+  readonly hasQuorum: boolean
   readonly forceIoFailures: boolean
   readonly connection: ConnectionState
   readonly peerRole: Role | 'Unknown'
@@ -175,6 +180,7 @@ export function promotionRefusal(state: ResourceState, allowTwoPrimaries: boolea
   }
   if (state.forceIoFailures) return { code: -12, text: 'Device is held open by someone' }
   if (state.disk === 'Inconsistent' || state.disk === 'Outdated') return { code: -2, text: 'Need access to UpToDate data' }
+  if (!state.hasQuorum) return { code: -25, text: 'No quorum' }
   if (state.connection !== 'Connected') {
     const peerIsHarmless = state.peerDisk === 'Outdated' || state.peerDisk === 'Inconsistent'
     if (state.fencing === 'resource-and-stonith' && !peerIsHarmless) {
@@ -186,7 +192,7 @@ export function promotionRefusal(state: ResourceState, allowTwoPrimaries: boolea
 
 /** What events2 claims. It knows nothing of freeze mode, so it says yes where an open is refused (recorded; readers must not believe it). */
 export function claimsMayPromote(state: ResourceState): boolean {
-  return state.role === 'Secondary' && state.disk === 'UpToDate' && state.peerRole !== 'Primary'
+  return state.role === 'Secondary' && state.hasQuorum && state.disk === 'UpToDate' && state.peerRole !== 'Primary'
 }
 
 export function promotionScore(state: ResourceState): number {
@@ -194,3 +200,10 @@ export function promotionScore(state: ResourceState): number {
   if (state.disk === 'Inconsistent') return state.peerDisk === 'UpToDate' ? 10_001 : 0
   return state.peerDisk === 'UpToDate' ? 1 : 0
 }
+
+/** A tie-breaker lets a replica keep its quorum, but never regain it. A peer that is known to be Outdated does not vote. */
+export const isQuorate = ({ quorum, connection, peerDisk, third, hasQuorum }: ResourceState): boolean =>
+  quorum === 'off' || connection === 'Connected' || peerDisk !== 'DUnknown' || (hasQuorum && third?.connection === 'Connected')
+
+export const quorumAtBoot = ({ third }: ResourceConfig): Pick<ResourceState, 'quorum' | 'hasQuorum'> =>
+  third?.isTieBreaker === true ? { quorum: 'majority', hasQuorum: false } : { quorum: 'off', hasQuorum: true }
