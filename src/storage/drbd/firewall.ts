@@ -6,7 +6,7 @@ import { isIPv6 } from 'node:net'
 import { type ProgramLimits, runProgram } from '../../exec/program.ts'
 import type { Endpoint, Path } from './show.ts'
 
-const TABLE = 'inet roomfence'
+const TABLE = 'inet roomfence_drbd'
 const LIMITS: ProgramLimits = { timeoutMs: 5_000, outputLimitBytes: 4 * 1024 * 1024 }
 /** Another program may flush the ruleset, and a failure may be temporary. */
 const APPLY_AGAIN_MS = 10_000
