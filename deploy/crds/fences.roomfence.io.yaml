@@ -225,6 +225,7 @@ spec:
                       volume: { type: string }
                       name: { type: string }
                       node: { type: string }
+                      dataId: { type: string, description: 'Its disk and directory, which a migration keeps.' }
                       lack: { type: string, description: 'Why it is no place to start from; empty: it was current.' }
                 powerOrders:
                   type: object

@@ -15,6 +15,11 @@ rules:
   - apiGroups: [csiaddons.openshift.io]
     resources: [networkfences]
     verbs: [list, create, patch, delete]
+  # Whether ceph-csi writes from another network namespace, whose addresses a network fence would miss.
+  - apiGroups: ['']
+    resources: [configmaps]
+    resourceNames: [ceph-csi-config, rook-ceph-csi-config]
+    verbs: [list]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

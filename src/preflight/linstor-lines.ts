@@ -16,6 +16,12 @@ export interface DrbdResource {
   readonly group: string
   /** Labels of nodes in which the replicas of new volumes of its group differ. */
   readonly spreadBy: readonly string[]
+  /** How many replicas its group asks for. */
+  readonly placeCount: number
+  /** LINSTOR's balance task deletes replicas beyond that count. */
+  readonly isBalanced: boolean
+  /** Otherwise LINSTOR turns quorum on as soon as a third node attaches. */
+  readonly isQuorumFixed: boolean
   readonly replicas: readonly Replica[]
   /** The option in force: of the resource, its group, or the cluster. */
   readonly optionOf: (name: string) => string | undefined
@@ -36,6 +42,8 @@ export interface Linstor {
   readonly problem: string | undefined
   readonly resources: readonly DrbdResource[]
   readonly nodes: readonly LinstorNode[]
+  /** The controller sets freeze mode, also for volumes that do not exist yet. */
+  readonly isFreezing?: boolean
   /** Satellites outside the hosts' network: DRBD's connections end with their pods. */
   readonly podNetwork: readonly string[]
 }
@@ -49,14 +57,13 @@ export interface Stored {
 }
 
 const NAMED = 3
-const FREEZE_PAGE = 'docs/linstor.md'
 
 interface Problem {
   readonly resource: string
   readonly finding: CheckFinding
 }
 
-/** Resources that have the same to say are named together. */
+/** Resources with the same finding are named together. */
 const together = (problems: readonly Problem[]): readonly CheckFinding[] =>
   [...Map.groupBy(problems, ({ finding }) => `${finding.reason}\n${finding.next}`).values()].flatMap((ones) => {
     const [first] = ones
@@ -65,14 +72,16 @@ const together = (problems: readonly Problem[]): readonly CheckFinding[] =>
     return [{ ...first.finding, reason: `${firstNames(names, NAMED)}: ${first.finding.reason}` }]
   })
 
-type Judge = (resource: DrbdResource, rooms: Stored['rooms']) => readonly CheckFinding[]
+type Judge = (resource: DrbdResource, rooms: Stored['rooms'], roomLabel: string) => readonly CheckFinding[]
 
 const line = (claim: string, judge: Judge): CheckLine<Stored> => ({
   group: 'storage',
   claim,
-  findings: ({ linstor, rooms }) =>
+  findings: ({ linstor, rooms, roomLabel }) =>
     together(
-      (linstor?.resources ?? []).flatMap((resource) => judge(resource, rooms).map((finding) => ({ resource: resource.name, finding }))),
+      (linstor?.resources ?? []).flatMap((resource) =>
+        judge(resource, rooms, roomLabel).map((finding) => ({ resource: resource.name, finding })),
+      ),
     ),
 })
 
@@ -93,13 +102,44 @@ const nodeFindings = ({ name, isGivenUp, options }: LinstorNode): readonly Check
     ),
 ]
 
-const withData = ({ replicas }: DrbdResource): readonly string[] => replicas.filter(({ hasData }) => hasData).map(({ node }) => node)
+const withData = ({ replicas }: Pick<DrbdResource, 'replicas'>): readonly string[] =>
+  replicas.filter(({ hasData }) => hasData).map(({ node }) => node)
 
-/** Pairs of replicas in different rooms: each has a connection that must freeze. */
-function pairsAcross(resource: DrbdResource, rooms: Stored['rooms']): readonly (readonly [string, string])[] {
-  const nodes = withData(resource)
-  return nodes.flatMap((a, index) => nodes.slice(index + 1).flatMap((b) => (rooms.get(a) === rooms.get(b) ? [] : [[a, b] as const])))
+const spreadCommand = ({ group }: Pick<DrbdResource, 'group'>, roomLabel: string): string =>
+  `linstor resource-group modify ${group} --place-count 2 --replicas-on-different topology/${roomLabel}`
+
+type Pair = readonly [string, string]
+
+/** A VM may attach without a disk on any node, so each replica can get a connection to each node. */
+function pairsOf(resource: DrbdResource, rooms: Stored['rooms'], isAcross: boolean): readonly Pair[] {
+  const pairs = withData(resource).flatMap((a) => [...rooms.keys()].map((b): Pair => [a, b]))
+  return pairs.filter(([a, b]) => a !== b && (rooms.get(a) !== rooms.get(b)) === isAcross)
 }
+
+const DEFAULTS: Readonly<Record<string, string>> = { fencing: 'dont-care', protocol: 'C' }
+
+/** The first value of a network option on these connections that is not `wanted`. */
+const otherValue = ({ connectionOptionOf }: DrbdResource, pairs: readonly Pair[], option: string, wanted: string): string | undefined =>
+  pairs.map((pair) => connectionOptionOf(`Net/${option}`, pair) ?? DEFAULTS[option] ?? 'not set').find((value) => value !== wanted)
+
+const FREEZING = 'resource-and-stonith'
+
+const setOnController = (option: string, value: string): string =>
+  `set DrbdOptions/${option}=${value} on the controller, and remove other values from groups, definitions and node connections: docs/linstor.md`
+
+const wrongOptions = (
+  resource: DrbdResource,
+  pairs: readonly Pair[],
+  wanted: Readonly<Record<string, string>>,
+  verb: string,
+): readonly CheckFinding[] =>
+  Object.entries(wanted).flatMap(([option, value]) => {
+    const found = otherValue(resource, pairs, option, value)
+    return when(found !== undefined, () => warn(`${option} is ${found}, ${verb} ${value}`, setOnController(`Net/${option}`, value)))
+  })
+
+const usesFreezeMode = (resource: DrbdResource, rooms: Stored['rooms']): boolean =>
+  pairsOf(resource, rooms, true).some((pair) => resource.connectionOptionOf('Net/fencing', pair) === FREEZING)
 
 export const linstorLines: readonly CheckLine<Stored>[] = [
   {
@@ -112,12 +152,12 @@ export const linstorLines: readonly CheckLine<Stored>[] = [
     const unknown = resource.replicas.map(({ node }) => node).filter((node) => !rooms.has(node))
     return when(unknown.length > 0, () => fail(`${unknown.join(', ')} is no Node with a room`, 'write its name into drbd.peerNames'))
   }),
-  line('every volume has a replica in each room', (resource, rooms) => {
+  line('every volume has a replica in each room', (resource, rooms, roomLabel) => {
     const inRooms = new Set(withData(resource).flatMap((node) => rooms.get(node) ?? []))
     return when(inRooms.size < new Set(rooms.values()).size, () =>
       warn(
         `replicas in ${[...inRooms].join(', ') || 'no room'} alone`,
-        'replicasOnDifferent: topology.kubernetes.io/zone in its StorageClass; then a second replica: linstor resource create',
+        `first ${spreadCommand(resource, roomLabel)}, or LINSTOR deletes the new replica; then linstor resource create NODE VOLUME`,
       ),
     )
   }),
@@ -128,14 +168,16 @@ export const linstorLines: readonly CheckLine<Stored>[] = [
       // Replicas differ anywhere in a label that no node has.
       const isSpreading = (label: string): boolean =>
         label.endsWith(roomLabel) && linstor?.nodes.some(({ options }) => options[label] !== undefined) === true
-      const careless = (linstor?.resources ?? []).filter(({ spreadBy }) => !spreadBy.some(isSpreading))
+      const careless = (linstor?.resources ?? []).filter(({ spreadBy, placeCount }) => placeCount < 2 || !spreadBy.some(isSpreading))
       const groups = [...new Set(careless.map(({ group }) => group))]
-      return when(groups.length > 0, () =>
-        warn(
-          `${firstNames(groups, NAMED)}: this resource group may put all replicas of a new volume into one room`,
-          `replicasOnDifferent: ${roomLabel} in its StorageClass; linstor resource-group modify ${groups[0]} --replicas-on-different topology/${roomLabel}`,
-        ),
-      )
+      return careless
+        .slice(0, 1)
+        .map((first) =>
+          warn(
+            `${firstNames(groups, NAMED)}: this resource group may put all replicas of a new volume into one room`,
+            `set placementCount: "2" and replicasOnDifferent: ${roomLabel} in its StorageClass; ${spreadCommand(first, roomLabel)}`,
+          ),
+        )
     },
   },
   line('every replica is UpToDate', ({ replicas }) =>
@@ -148,7 +190,13 @@ export const linstorLines: readonly CheckLine<Stored>[] = [
         ),
       ),
   ),
-  line('LINSTOR neither adds nor gives up replicas by itself', ({ optionOf }) => [
+  line('LINSTOR neither adds nor gives up replicas by itself', ({ optionOf, ...resource }, _, roomLabel) => [
+    ...when(resource.isBalanced && withData(resource).length > resource.placeCount, () =>
+      warn(
+        `the balance task deletes replicas beyond the place count of ${resource.placeCount}, possibly a room's only one`,
+        `${spreadCommand(resource, roomLabel)}, or linstor controller set-property BalanceResourcesEnabled false`,
+      ),
+    ),
     ...when(optionOf('AutoEvictAllowEviction')?.toLowerCase() === 'true', () =>
       warn(
         'it gives up replicas of a lost room after a time (AutoEvictAllowEviction)',
@@ -164,41 +212,42 @@ export const linstorLines: readonly CheckLine<Stored>[] = [
     claim: 'LINSTOR has given up no node, and may not',
     findings: ({ linstor }) => (linstor?.nodes ?? []).flatMap(nodeFindings),
   },
-  line('every volume has freeze mode between the rooms', (resource, rooms) => {
-    const wrong = pairsAcross(resource, rooms).map((pair) => resource.connectionOptionOf('Net/fencing', pair) ?? 'dont-care')
-    const found = wrong.find((value) => value !== 'resource-and-stonith')
-    return when(found !== undefined, () => warn(`fencing is ${found}, must be resource-and-stonith`, FREEZE_PAGE))
-  }),
-  line("DRBD's quorum is off", ({ group, replicas, optionOf }, rooms) => {
+  line('every volume has freeze mode between the rooms', (resource, rooms) =>
+    wrongOptions(resource, pairsOf(resource, rooms, true), { fencing: FREEZING, protocol: 'C' }, 'must be'),
+  ),
+  line('freeze mode also covers connections inside a room', (resource, rooms) =>
+    when(usesFreezeMode(resource, rooms) && otherValue(resource, pairsOf(resource, rooms, false), 'fencing', FREEZING) !== undefined, () =>
+      warn('a VM on a node without a replica can leave the replica in its own room behind', setOnController('Net/fencing', FREEZING)),
+    ),
+  ),
+  line("DRBD's quorum is off", ({ replicas, optionOf, isQuorumFixed }, rooms) => {
     const quorum = optionOf('Resource/quorum') ?? 'off'
     const breaker = replicas.find(({ isTieBreaker }) => isTieBreaker)
     const where = breaker ? `, with the tie-breaker in ${rooms.get(breaker.node) ?? 'no room'}` : ''
-    return when(quorum !== 'off', () =>
-      warn(
-        `quorum is ${quorum}${where}: without that room the writers of the other one stand still until the fence`,
-        `linstor resource-group drbd-options --quorum off ${group}`,
-      ),
-    )
+    const next = 'set DrbdOptions/Resource/quorum=off on the controller. LINSTOR up to 1.30 needs more: docs/linstor.md, "Older versions"'
+    if (quorum !== 'off') return [warn(`quorum is ${quorum}${where}: without that room, the other room's writers wait for the fence`, next)]
+    return when(!isQuorumFixed, () => warn('quorum is automatic: LINSTOR turns it on at the next diskless attach', next))
   }),
-  line('DRBD notices a lost peer within a second, and reconnects by itself', ({ optionOf }) => {
-    const wanted = { 'Net/ping-int': '1', 'Net/rr-conflict': 'retry-connect', 'Resource/on-suspended-primary-outdated': 'force-secondary' }
-    return Object.entries(wanted).flatMap(([name, value]) =>
-      when(optionOf(name) !== value, () =>
-        warn(`${name.replace(/.*\//, '')} is ${optionOf(name) ?? 'not set'}, better ${value}`, FREEZE_PAGE),
+  line('DRBD notices a lost peer within a second, and reconnects by itself', (resource, rooms) => {
+    const option = 'Resource/on-suspended-primary-outdated'
+    const found = resource.optionOf(option) ?? 'not set'
+    return [
+      ...wrongOptions(resource, pairsOf(resource, rooms, true), { 'ping-int': '1', 'rr-conflict': 'retry-connect' }, 'better'),
+      ...when(found !== 'force-secondary', () =>
+        warn(`on-suspended-primary-outdated is ${found}, better force-secondary`, setOnController(option, 'force-secondary')),
       ),
-    )
+    ]
   }),
   {
     group: 'storage',
     claim: "DRBD uses the hosts' network",
-    findings: ({ linstor }) => {
-      const satellites = linstor?.podNetwork ?? []
-      return when(satellites.length > 0, () =>
-        warn(
-          `${satellites.slice(0, NAMED).join(', ')} uses the pod network: DRBD's connections end with that pod`,
-          'LinstorSatelliteConfiguration: spec.podTemplate.spec.hostNetwork: true',
-        ),
-      )
+    findings: ({ linstor, rooms }) => {
+      if (linstor === undefined || linstor.podNetwork.length === 0) return []
+      const reason = `${firstNames(linstor.podNetwork, NAMED)} uses the pod network`
+      const next = 'set spec.podTemplate.spec.hostNetwork: true in a LinstorSatelliteConfiguration: docs/linstor.md'
+      return linstor.isFreezing === true || linstor.resources.some((resource) => usesFreezeMode(resource, rooms))
+        ? [fail(`${reason} in freeze mode: every satellite restart freezes the writers`, next)]
+        : [warn(`${reason}: replication stops at every satellite restart`, next)]
     },
   },
 ]

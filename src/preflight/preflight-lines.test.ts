@@ -24,6 +24,9 @@ function volume(change: Readonly<Record<string, string>> = {}, nodes: readonly s
   return {
     name: 'pvc-1',
     group: 'replicated',
+    placeCount: 2,
+    isBalanced: true,
+    isQuorumFixed: true,
     spreadBy: [`Aux/topology/${ROOM}`],
     replicas: [
       ...nodes.map((name) => ({ node: name, hasData: true, isTieBreaker: false, disk: 'UpToDate' })),
@@ -152,6 +155,13 @@ const spoiled: Readonly<Record<string, readonly [level: 'warn' | 'fail', change:
     'warn',
     { linstor: linstor(volume({ 'Net/fencing': 'dont-care' })) },
     'pvc-1: fencing is dont-care',
+  ],
+  'freeze mode also covers connections inside a room': [
+    'warn',
+    {
+      linstor: linstor({ ...volume(), connectionOptionOf: (name, nodes) => (nodes.includes('b1') ? volume().optionOf(name) : undefined) }),
+    },
+    'the replica in its own room',
   ],
   'every replica is UpToDate': [
     'warn',

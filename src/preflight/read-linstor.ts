@@ -1,6 +1,6 @@
 /** How LINSTOR is configured, by its REST API: behind the API server, or at an address of its own. With GET alone. Adapter shell. */
 import type { KubeClient } from '../kubernetes/client.ts'
-import { listAt, mapAt, textAt, texts } from '../kubernetes/reading.ts'
+import { at, listAt, mapAt, textAt, texts } from '../kubernetes/reading.ts'
 import type { AskLinstor } from '../storage/linstor/rest.ts'
 import type { DrbdResource, Linstor, Replica } from './linstor-lines.ts'
 import type { NeighbourPod } from './neighbour-lines.ts'
@@ -51,7 +51,8 @@ export async function readLinstor(client: KubeClient, pods: readonly NeighbourPo
     )
     const answers = { view, definitions, groups, cluster, connections, nodes }
     requireLists(answers)
-    return { problem: undefined, podNetwork, resources: resourcesOf(answers), nodes: listAt(answers, 'nodes').map(nodeOf) }
+    const isFreezing = textAt(cluster, `${PREFIX}Net/fencing`) === 'resource-and-stonith'
+    return { problem: undefined, podNetwork, isFreezing, resources: resourcesOf(answers), nodes: listAt(answers, 'nodes').map(nodeOf) }
   } catch (error) {
     const reason = error instanceof Error ? error.message : String(error)
     return { problem: `LINSTOR does not answer${direct ? '' : ' through the API server'}: ${reason}`, podNetwork, resources: [], nodes: [] }
@@ -66,7 +67,7 @@ async function throughApiServer(client: KubeClient): Promise<AskLinstor | undefi
   return async (path) => client.get(`/api/v1/namespaces/${namespace}/services/${SERVICE}:${PORT}/proxy/v1/${path}`)
 }
 
-/** Else an answer that says something else would read as a LINSTOR without volumes, with which all is well. */
+/** Any other answer would read as a LINSTOR without volumes, and pass every check. */
 function requireLists({ cluster, ...lists }: Answers): void {
   const wrong = Object.entries(lists).find(([, answer]) => !Array.isArray(answer))?.[0]
   if (wrong !== undefined || typeof cluster !== 'object' || cluster === null)
@@ -88,27 +89,30 @@ const spreadOf = (group: unknown): readonly string[] => [
   ...Object.keys(mapAt(group, 'select_filter', 'x_replicas_on_different_map')),
 ]
 
-/** What is nearer to the connection counts: its nodes, the resource, its group, the cluster. */
+/** LINSTOR takes a connection's option from the resource definition, the node connection, the group or the controller, in this order. */
 function resourcesOf({ view, definitions, groups, cluster, connections }: Answers): readonly DrbdResource[] {
   const replicas = Map.groupBy(listAt({ view }, 'view'), (resource) => textAt(resource, 'name'))
-  const groupOf = new Map(
-    listAt({ groups }, 'groups').map((group) => [textAt(group, 'name'), { options: optionsIn(group), spreadBy: spreadOf(group) }]),
-  )
+  const groupOf = new Map(listAt({ groups }, 'groups').map((group) => [textAt(group, 'name'), group]))
   const between = new Map(
     listAt({ connections }, 'connections').map((one) => [pairKey([textAt(one, 'node_a'), textAt(one, 'node_b')]), optionsIn(one)]),
   )
   return listAt({ definitions }, 'definitions').map((definition) => {
     const [name, group] = [textAt(definition, 'name'), textAt(definition, 'resource_group_name')]
-    const levels: readonly Options[] = [optionsIn(definition), groupOf.get(group)?.options ?? {}, optionsIn({ props: cluster })]
-    const optionOf = (option: string): string | undefined =>
-      levels.map((level) => level[`${PREFIX}${option}`]).find((value) => value !== undefined)
+    const levels: readonly Options[] = [optionsIn(definition), optionsIn(groupOf.get(group)), optionsIn({ props: cluster })]
+    const propertyOf = (key: string): string | undefined => levels.map((level) => level[key]).find((value) => value !== undefined)
+    const optionOf = (option: string): string | undefined => propertyOf(`${PREFIX}${option}`)
     return {
       name,
       group,
-      spreadBy: groupOf.get(group)?.spreadBy ?? [],
+      spreadBy: spreadOf(groupOf.get(group)),
+      placeCount: Number(at(groupOf.get(group), 'select_filter', 'place_count') ?? 2),
+      isBalanced: propertyOf('BalanceResourcesEnabled')?.toLowerCase() !== 'false',
+      // The second is how LINSTOR said it up to 1.30.
+      isQuorumFixed: propertyOf('Internal/Drbd/QuorumSetBy') === 'user' || optionOf('auto-quorum') === 'disabled',
       replicas: (replicas.get(name) ?? []).map(replicaOf),
       optionOf,
-      connectionOptionOf: (option, nodes) => between.get(pairKey(nodes))?.[`${PREFIX}${option}`] ?? optionOf(option),
+      connectionOptionOf: (option, nodes) =>
+        levels[0]?.[`${PREFIX}${option}`] ?? between.get(pairKey(nodes))?.[`${PREFIX}${option}`] ?? optionOf(option),
     }
   })
 }

@@ -11,7 +11,9 @@ export async function lackingRights(
   signal: AbortSignal,
   more: readonly RbacRule[] = [],
 ): Promise<readonly string[] | undefined> {
-  const asked = [...rbacRules, ...more].flatMap(({ apiGroups, resources, verbs }) =>
+  // Only some installations need the rules for named objects, and those report a refusal where it happens.
+  const general = [...rbacRules, ...more].filter(({ resourceNames }) => resourceNames === undefined)
+  const asked = general.flatMap(({ apiGroups, resources, verbs }) =>
     apiGroups.flatMap((group) => resources.flatMap((resource) => verbs.map((verb) => ({ group, resource, verb })))),
   )
   const isAllowed = async ({ group, resource: path, verb }: (typeof asked)[number]): Promise<boolean> => {

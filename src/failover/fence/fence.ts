@@ -118,6 +118,7 @@ export interface RecordedReplica {
   readonly volume: string
   readonly name: string
   readonly node: string
+  readonly dataId?: string
   /** Why it is not usable. Empty if it was current. */
   readonly lack: string
 }

@@ -4,8 +4,12 @@ import type { KubeError } from '../../kubernetes/errors.ts'
 export interface RbacRule {
   readonly apiGroups: readonly string[]
   readonly resources: readonly string[]
+  readonly resourceNames?: readonly string[]
   readonly verbs: readonly string[]
 }
+
+/** The ConfigMaps of ceph-csi, as its charts, its operator and Rook name them. */
+export const CEPH_CSI_CONFIGS = ['ceph-csi-config', 'rook-ceph-csi-config']
 
 export const rbacRules: readonly RbacRule[] = [
   { apiGroups: [''], resources: ['nodes'], verbs: ['get', 'list', 'watch', 'patch'] },
@@ -36,6 +40,7 @@ export const rbacRules: readonly RbacRule[] = [
 export const networkFenceRules: readonly RbacRule[] = [
   { apiGroups: ['csiaddons.openshift.io'], resources: ['csiaddonsnodes', 'networkfenceclasses'], verbs: ['list'] },
   { apiGroups: ['csiaddons.openshift.io'], resources: ['networkfences'], verbs: ['list', 'create', 'patch', 'delete'] },
+  { apiGroups: [''], resources: ['configmaps'], resourceNames: CEPH_CSI_CONFIGS, verbs: ['list'] },
 ]
 
 const verbOf: { readonly [method: string]: string } = {

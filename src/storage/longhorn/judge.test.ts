@@ -77,3 +77,26 @@ describe('what an engine says counts', () => {
     expect(seen.size).toBe(0)
   })
 })
+
+describe('a live migration, which renames every replica,', () => {
+  const original = replica('a1', { dataId: 'disk-1/vol-7f' })
+  const clone = { ...original, name: 'clone' }
+  const target = engine({ node: 'b2', modes: { clone: 'RW' } })
+  const seenWith = (...engines: readonly LonghornEngine[]): SeenModes => {
+    const seen: SeenModes = new Map()
+    noteModes(seen, engines, () => true, [original, clone].slice(0, engines.length))
+    return seen
+  }
+
+  it('keeps the volume usable, whenever it was read', () => {
+    expect(judged([clone], seenWith(engine())).data).toBe('usable')
+    expect(judged([original], seenWith(engine(), target)).data).toBe('usable')
+    expect(judged([original], seenWith(engine()), [clone]).data).toBe('usable')
+  })
+
+  it('makes no replica current that one engine reports as failed, or that has other data', () => {
+    const failed = engine({ modes: { 'vol-r-a1': 'ERR' } })
+    for (const seen of [seenWith(failed, target), seenWith(target, failed)]) expect(judged([clone], seen).data).toBe('stale')
+    expect(judged([{ ...clone, dataId: 'disk-1/vol-80' }], seenWith(engine())).data).toBe('stale')
+  })
+})

@@ -1,11 +1,10 @@
-/**
- * Whether survivors have the newest data of a Longhorn volume. Most of what its objects say of a dead node is old: modes of replicas count as they were when
- * the engine's node lived, and all of it as it was before anything of a fence was done (docs/longhorn.md). Pure.
- */
+/** Whether a survivor has the newest data of a Longhorn volume, by the replica modes that were seen while its engines were alive (docs/longhorn.md). Pure. */
 import type { DataAnswer } from '../../plugins/plugin.ts'
 
 export interface LonghornReplica {
   readonly name: string
+  /** Its disk and directory. A live migration clones each replica under a new name, and the clone keeps these. */
+  readonly dataId?: string | undefined
   readonly volume: string
   readonly node: string
   readonly isActive: boolean
@@ -23,42 +22,58 @@ export interface LonghornEngine {
   readonly modes: Readonly<Record<string, string>>
 }
 
-/** By volume, as seen last while the node of its engine lived. */
+/** By volume, and by each replica's `dataId` or else its name. */
 export type SeenModes = Map<string, Readonly<Record<string, string>>>
 
-/** A survivor's replica, as it was when the fence began: it is written into the Fence, for whoever goes on with it. */
+/** A survivor's replica, as it was when the fence began. It is stored in the Fence for the next coordinator. */
 export interface ReplicaAtFence {
   readonly volume: string
   readonly name: string
+  readonly dataId?: string
   readonly node: string
-  /** Why it is no place to start from; empty: it was current. */
+  /** Why it may be stale. Empty if it was current. */
   readonly lack: string
 }
 
-export function noteModes(seen: SeenModes, engines: readonly LonghornEngine[], isAlive: (node: string) => boolean): void {
-  const volumes = new Set(engines.map(({ volume }) => volume))
-  for (const volume of seen.keys()) if (!volumes.has(volume)) seen.delete(volume)
-  for (const { volume, node, isRunning, modes } of engines)
-    if (isRunning && isAlive(node) && Object.keys(modes).length > 0) seen.set(volume, modes)
+/** A volume has two engines during a migration. A replica is current only if neither reports another mode than RW. */
+export function noteModes(
+  seen: SeenModes,
+  engines: readonly LonghornEngine[],
+  isAlive: (node: string) => boolean,
+  replicas: readonly LonghornReplica[] = [],
+): void {
+  const byVolume = Map.groupBy(engines, ({ volume }) => volume)
+  const dataIds = new Map(replicas.map(({ name, dataId }) => [name, dataId]))
+  for (const volume of seen.keys()) if (!byVolume.has(volume)) seen.delete(volume)
+  for (const [volume, all] of byVolume) {
+    const running = all.filter(({ isRunning }) => isRunning)
+    const modes = running.flatMap((engine) =>
+      Object.entries(engine.modes).map(([name, mode]) => [dataIds.get(name) ?? name, mode] as const),
+    )
+    if (modes.length > 0 && running.every(({ node }) => isAlive(node)))
+      seen.set(volume, Object.fromEntries([...modes, ...modes.filter(([, mode]) => mode !== 'RW')]))
+  }
 }
 
-function lackOf({ name, failedAt, healthyAt }: LonghornReplica, modes: Readonly<Record<string, string>>): string {
+function lackOf({ name, dataId = name, failedAt, healthyAt }: LonghornReplica, modes: Readonly<Record<string, string>>): string {
   if (failedAt !== '') return `failed at ${failedAt}`
   if (healthyAt === '') return 'was never complete'
-  const mode = modes[name]
+  const mode = modes[dataId] ?? modes[name]
   return mode === 'RW' ? '' : mode === undefined ? 'was not in use' : `was in mode ${mode}`
 }
 
-/** Of volumes that nobody saw in use nothing is known. */
+/** Leaves out volumes that were never seen in use. */
 export const replicasAtFence = (
   replicas: readonly LonghornReplica[],
   seen: SeenModes,
   isLost: (node: string) => boolean,
 ): readonly ReplicaAtFence[] =>
   replicas.flatMap((replica) => {
-    const { volume, name, node, isActive } = replica
+    const { volume, name, dataId, node, isActive } = replica
     const modes = seen.get(volume)
-    return modes && isActive && !isLost(node) ? [{ volume, name, node, lack: lackOf(replica, modes) }] : []
+    return modes && isActive && !isLost(node)
+      ? [{ volume, name, ...(dataId !== undefined && { dataId }), node, lack: lackOf(replica, modes) }]
+      : []
   })
 
 /** @param replicas as they are now: one that was current may have failed or gone since */
@@ -78,8 +93,9 @@ export function judgeVolume(
   const known = atFence.filter((replica) => replica.volume === volume)
   if (known.length === 0)
     return { data: 'unknown', reason: 'no agent saw it in use before the fence, so nobody knows which replica was current' }
-  const lacks = left.map(({ name, node, failedAt }) => {
-    const lack = failedAt === '' ? known.find((replica) => replica.name === name)?.lack : `failed at ${failedAt}`
+  const lacks = left.map(({ name, dataId = name, node, failedAt }) => {
+    const lack =
+      failedAt === '' ? known.find((replica) => replica.name === name || replica.dataId === dataId)?.lack : `failed at ${failedAt}`
     return { node, lack: lack ?? 'was made since' }
   })
   const current = lacks.find(({ lack }) => lack === '')

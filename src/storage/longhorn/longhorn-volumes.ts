@@ -64,8 +64,14 @@ const engineOf = (object: unknown): LonghornEngine => ({
   modes: mapAt(object, 'status', 'replicaModeMap'),
 })
 
+function dataIdOf(replica: unknown): string | undefined {
+  const parts = [textAt(replica, 'spec', 'diskID'), textAt(replica, 'spec', 'dataDirectoryName')]
+  return parts.includes('') ? undefined : parts.join('/')
+}
+
 const replicaOf = (object: unknown): LonghornReplica => ({
   name: textAt(object, 'metadata', 'name'),
+  dataId: dataIdOf(object),
   volume: textAt(object, 'spec', 'volumeName'),
   node: textAt(object, 'spec', 'nodeID'),
   isActive: at(object, 'spec', 'active') !== false,
@@ -97,7 +103,8 @@ export function createLonghornVolumes({ client, state, nowMs, log }: LonghornOpt
   }
   const read = async (): Promise<void> => {
     const { items } = await client.list(ENGINES, { project: engineOf })
-    noteModes(seen, items, (node) => node !== '' && isAlive(node))
+    const listed = await client.list(REPLICAS, { project: replicaOf })
+    noteModes(seen, items, (node) => node !== '' && isAlive(node), listed.items)
   }
   const onError = (error: unknown): number => {
     if (isKubeError(error, 'not-found')) return ABSENT_FOR_MS

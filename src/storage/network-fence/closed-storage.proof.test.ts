@@ -11,7 +11,7 @@ import { nodeId } from '../../protocol/ids.ts'
 import { defaultTimings } from '../../protocol/timings.ts'
 import { createClosedStorage } from './closed-storage.ts'
 
-const DRIVER = 'rbd.csi.example.com'
+const DRIVER = 'rbd.csi.ceph.com'
 const b1 = nodeId('b1')
 const cidrs = ['192.0.2.11/32']
 
@@ -22,11 +22,14 @@ interface Stored {
 }
 
 /** Each NetworkFence succeeds at once. */
-function createBed(volumeAttributes: object = { clusterID: 'one' }) {
+function createBed(volumeAttributes: object = { clusterID: 'one' }, netNamespaceFilePath = '') {
+  const data = { 'config.json': JSON.stringify([{ clusterID: 'one', rbd: { netNamespaceFilePath } }]) }
+  const config = { metadata: { name: 'ceph-csi-config' }, spec: {}, data }
   const membership = fencing(first, 'b1')
   const committed = { ...exampleFence, epoch: membership.epoch, clusterId: membership.clusterId, nodes: [b1] }
   const lists = new Map<string, Stored[]>([
     [NETWORK_FENCES, []],
+    ['/api/v1/configmaps', [config]],
     [NETWORK_FENCE_CLASSES, [{ metadata: { name: 'rbd' }, spec: { parameters: { clusterID: 'one', secret: 'x' } } }]],
     [paths.persistentVolumes, [{ metadata: { name: 'pv-1' }, spec: { csi: { driver: DRIVER, volumeHandle: 'v', volumeAttributes } } }]],
     [
@@ -116,7 +119,7 @@ it('a late un-fence from an earlier fence does not open the storage to a node th
 
 it('a driver with a volume on another storage than that of its class proves nothing', async () => {
   const { fences, answer, unnamed } = createBed({ clusterID: 'two' })
-  expect(await unnamed()).toEqual([expect.stringContaining('does not close all of rbd.csi.example.com: pv-1')])
+  expect(await unnamed()).toEqual([expect.stringContaining('does not close all of rbd.csi.ceph.com: pv-1')])
   expect(await answer()).toMatchObject({
     isProved: false,
     reason: expect.stringContaining('pv-1 has clusterID two, and not one') as string,
@@ -126,4 +129,10 @@ it('a driver with a volume on another storage than that of its class proves noth
 
 it('what is under way while the storage closes gets its time', async () => {
   expect(await createBed().residueMs()).toBe(defaultTimings.ioResidueMs)
+})
+
+it('ceph-csi in another network namespace proves nothing, and check says why', async () => {
+  const { answer, unnamed } = createBed(undefined, '/var/lib/kubelet/plugins/rbd/net')
+  expect(await unnamed()).toEqual([expect.stringContaining('sets netNamespaceFilePath')])
+  expect((await answer()).isProved).toBe(false)
 })

@@ -3,6 +3,7 @@ import { type FenceClasses, NETWORK_FENCE_CLASSES, otherStorage } from '../../fa
 import type { KubeClient } from '../../kubernetes/client.ts'
 import { mapAt, textAt } from '../../kubernetes/reading.ts'
 import { paths } from '../../kubernetes/resources.ts'
+import { cephNamespaceProblem, isCephDriver } from './ceph-namespaces.ts'
 
 /** @returns by driver, why closing it proves nothing. Rejects with `KubeError`. */
 export async function volumesElsewhere(client: KubeClient, classes: FenceClasses): Promise<ReadonlyMap<string, string>> {
@@ -29,5 +30,8 @@ export async function volumesElsewhere(client: KubeClient, classes: FenceClasses
       return undefined
     },
   })
+  const ceph = Object.keys(classes).filter(isCephDriver)
+  const problem = ceph.length > 0 ? await cephNamespaceProblem(client) : undefined
+  if (problem !== undefined) for (const driver of ceph) reasons.set(driver, problem)
   return reasons
 }
