@@ -10,7 +10,7 @@ type States = Readonly<Record<string, string>>
 
 interface Recording {
   readonly name: string
-  readonly freeze: boolean
+  readonly isFreezeMode: boolean
   readonly tieBreaker?: string
   readonly rrConflict?: 'disconnect'
   readonly steps: readonly (string | { readonly real: States; readonly standIn?: States; readonly because?: string })[]
@@ -33,9 +33,14 @@ const stateOf = (end: End): string =>
     .filter(Boolean)
     .join(' ')
 
-async function startReplay({ freeze, tieBreaker, rrConflict }: Recording) {
+async function startReplay({ isFreezeMode, tieBreaker, rrConflict }: Recording) {
   const third = tieBreaker === undefined ? {} : { diskless: { node: tieBreaker, room: `room-${tieBreaker[0]}` }, isTieBreaker: true }
-  const { network, a, b, diskless, reboot } = await pair({ freeze, pingTimeoutMs: 600, ...third, ...(rrConflict && { rrConflict }) })
+  const { network, a, b, diskless, reboot } = await pair({
+    freeze: isFreezeMode,
+    pingTimeoutMs: 600,
+    ...third,
+    ...(rrConflict && { rrConflict }),
+  })
   const endOf = (node: string): End => ({ a1: a, b1: b })[node] ?? diskless ?? a
   const waitUntil = (holds: () => boolean) => vi.waitUntil(holds, { timeout: 20_000, interval: 5 })
   await waitUntil(() => [a, b].every((end) => !stateOf(end).includes('Connecting')))

@@ -1,7 +1,7 @@
 # What DRBD 9.2.18 showed after each step of a recording: role, disk, flags, and PEER:connection/role/disk for each peer.
 # `standIn` lists where the stand-in differs, and `because` says why. kernel.replay.test.ts replays the steps.
 - name: cut-primary-writing-freezes
-  freeze: true
+  isFreezeMode: true
   steps:
     - open a1
     - real:
@@ -21,7 +21,7 @@
         a1: Primary UpToDate b1:Connected/Secondary/UpToDate
         b1: Secondary UpToDate a1:Connected/Primary/UpToDate
 - name: takeover-autopromote
-  freeze: true
+  isFreezeMode: true
   steps:
     - open a1
     - cut
@@ -41,7 +41,7 @@
         a1: Primary UpToDate b1:Connected/Secondary/UpToDate
         b1: Secondary UpToDate a1:Connected/Primary/UpToDate
 - name: takeover-netoptions-default-policies
-  freeze: true
+  isFreezeMode: true
   rrConflict: disconnect
   steps:
     - open a1
@@ -70,7 +70,7 @@
         a1: Secondary UpToDate b1:Connected/Secondary/UpToDate
         b1: Secondary UpToDate a1:Connected/Secondary/UpToDate
 - name: takeover-helper7-force-secondary
-  freeze: true
+  isFreezeMode: true
   steps:
     - open a1
     - cut
@@ -90,7 +90,7 @@
         a1: Secondary UpToDate io-fails b1:Connected/Primary/UpToDate
         b1: Primary UpToDate a1:Connected/Secondary/UpToDate
 - name: takeover-loser-demoted-before-heal
-  freeze: true
+  isFreezeMode: true
   steps:
     - open a1
     - cut
@@ -111,7 +111,7 @@
         a1: Secondary UpToDate b1:Connected/Primary/UpToDate
         b1: Primary UpToDate a1:Connected/Secondary/UpToDate
 - name: blackholed-b1-disconnect-force
-  freeze: true
+  isFreezeMode: true
   steps:
     - open a1
     - cut
@@ -120,7 +120,7 @@
         a1: Primary UpToDate frozen b1:Connecting/Unknown/DUnknown
         b1: Secondary UpToDate a1:StandAlone/Unknown/DUnknown
 - name: healthy-b1-disconnect-plain
-  freeze: true
+  isFreezeMode: true
   steps:
     - open a1
     - b1 disconnect pvc-1 0
@@ -134,7 +134,7 @@
         a1: Secondary UpToDate b1:Connected/Secondary/UpToDate
         b1: Secondary UpToDate a1:Connected/Secondary/UpToDate
 - name: healthy-b1-disconnect-force
-  freeze: true
+  isFreezeMode: true
   steps:
     - open a1
     - b1 disconnect pvc-1 0 --force
@@ -142,7 +142,7 @@
         a1: Primary UpToDate frozen b1:Connecting/Unknown/DUnknown
         b1: Secondary UpToDate a1:StandAlone/Unknown/DUnknown
 - name: power-off-peer-thaw-0
-  freeze: true
+  isFreezeMode: true
   steps:
     - open a1
     - isolate b1
@@ -151,7 +151,7 @@
     - real:
         a1: Primary UpToDate b1:Connecting/Unknown/DUnknown
 - name: interplay-quorum
-  freeze: true
+  isFreezeMode: true
   tieBreaker: a2
   steps:
     - open a1
@@ -161,7 +161,7 @@
         a2: Secondary Diskless a1:Connected/Primary/UpToDate b1:Connecting/Unknown/DUnknown
         b1: Secondary UpToDate no-quorum a1:Connecting/Unknown/DUnknown a2:Connecting/Unknown/DUnknown
 - name: interplay-quorum
-  freeze: true
+  isFreezeMode: true
   tieBreaker: b2
   steps:
     - open a1
@@ -171,7 +171,7 @@
         b1: Secondary UpToDate a1:Connecting/Unknown/DUnknown b2:Connected/Secondary/Diskless
         b2: Secondary Diskless a1:Connecting/Unknown/DUnknown b1:Connected/Secondary/UpToDate
 - name: interplay-quorum
-  freeze: true
+  isFreezeMode: true
   tieBreaker: a2
   steps:
     - open a1
@@ -181,7 +181,7 @@
         a2: Secondary Diskless no-quorum a1:Connecting/Unknown/DUnknown b1:Connecting/Unknown/DUnknown
         b1: Secondary UpToDate a1:Connected/Primary/UpToDate a2:Connecting/Unknown/DUnknown
 - name: reboot-of-frozen-loser
-  freeze: true
+  isFreezeMode: true
   steps:
     - open a1
     - cut
@@ -197,7 +197,7 @@
         a1: Primary UpToDate b1:Connecting/Unknown/Outdated
         b1: Primary UpToDate a1:Connecting/Unknown/DUnknown
 - name: power-off-peer-idle
-  freeze: false
+  isFreezeMode: false
   tieBreaker: a2
   steps:
     - isolate b1
@@ -211,7 +211,7 @@
         a2: Secondary Diskless a1:Connected/Secondary/UpToDate b1:Connected/Secondary/UpToDate
         b1: Secondary UpToDate a1:Connected/Secondary/UpToDate a2:Connected/Secondary/Diskless
 - name: power-off-peer-under-writes
-  freeze: false
+  isFreezeMode: false
   tieBreaker: b2
   steps:
     - open a1
@@ -227,7 +227,7 @@
         b1: Secondary UpToDate a1:Connected/Primary/UpToDate b2:Connected/Secondary/Diskless
         b2: Secondary Diskless a1:Connected/Primary/UpToDate b1:Connected/Secondary/UpToDate
 - name: cut-idle-heal
-  freeze: false
+  isFreezeMode: false
   tieBreaker: a2
   steps:
     - cut
@@ -241,7 +241,7 @@
         a2: Secondary Diskless a1:Connected/Secondary/UpToDate b1:Connected/Secondary/UpToDate
         b1: Secondary UpToDate a1:Connected/Secondary/UpToDate a2:Connected/Secondary/Diskless
 - name: cut-under-writes-heal-resync
-  freeze: false
+  isFreezeMode: false
   tieBreaker: a2
   steps:
     - open a1
@@ -255,7 +255,7 @@
         a2: Secondary Diskless a1:Connected/Primary/UpToDate b1:Connecting/Unknown/DUnknown
         b1: Secondary UpToDate no-quorum a1:Connecting/Unknown/DUnknown a2:Connecting/Unknown/DUnknown
 - name: split-brain
-  freeze: false
+  isFreezeMode: false
   steps:
     - cut
     - open a1
@@ -278,7 +278,7 @@
         a1: Secondary UpToDate b1:Connected/Secondary/UpToDate
         b1: Secondary UpToDate a1:Connected/Secondary/UpToDate
 - name: graceful-down
-  freeze: false
+  isFreezeMode: false
   steps:
     - open a1
     - b1 disconnect pvc-1 0
@@ -286,7 +286,7 @@
         a1: Primary UpToDate b1:Connecting/Unknown/DUnknown
         b1: Secondary Outdated a1:StandAlone/Unknown/DUnknown
 - name: quorum-loss-suspend-io-and-io-error
-  freeze: false
+  isFreezeMode: false
   tieBreaker: a2
   steps:
     - open b1
@@ -301,7 +301,7 @@
         a2: Secondary Diskless a1:Connected/Secondary/UpToDate b1:Connected/Primary/UpToDate
         b1: Primary UpToDate a1:Connected/Secondary/UpToDate a2:Connected/Secondary/Diskless
 - name: secondary-force
-  freeze: false
+  isFreezeMode: false
   tieBreaker: a2
   steps:
     - open b1
@@ -330,7 +330,7 @@
         a2: Secondary Diskless a1:Connected/Primary/UpToDate b1:Connected/Secondary/UpToDate
         b1: Secondary UpToDate a1:Connected/Primary/UpToDate a2:Connected/Secondary/Diskless
 - name: detach-local-disk
-  freeze: false
+  isFreezeMode: false
   steps:
     - open a1
     - a1 detach 1000
@@ -342,7 +342,7 @@
         b1: Secondary UpToDate a1:Connected/Primary/UpToDate
       because: disks fail only in the simulator
 - name: writer-and-tie-breaker-lost
-  freeze: true
+  isFreezeMode: true
   tieBreaker: b2
   steps:
     - a1 resource-options pvc-1 --quorum=off
@@ -356,7 +356,7 @@
     - real:
         a1: Secondary UpToDate b1:Connecting/Unknown/DUnknown b2:Connecting/Unknown/DUnknown
 - name: skipped-replica
-  freeze: true
+  isFreezeMode: true
   steps:
     - a1 outdate 1000
     - open b1
