@@ -63,7 +63,7 @@ describe('a key ring', () => {
     expect(ring.accepted().length).toBe(1)
   })
 
-  test('believes a replaced key a little longer, and not for ever', () => {
+  test('accepts a replaced key until shortly after all members have used the new one', () => {
     let nowMs = 0
     ring = openKeyRing(
       { file: put('k', OLD) },
@@ -75,7 +75,13 @@ describe('a key ring', () => {
     ring.reload()
     expect(ring.current().id).not.toBe(old)
     expect(ring.accepted().map(({ id }) => id)).toContain(old)
-    nowMs = 31_000
+    expect(ring.settle(['b1'])).toEqual(['b1'])
+    nowMs = 600_000
+    expect(ring.current('b1').id).toBe(old)
+    ring.onUsed('b1', ring.current().id)
+    expect(ring.settle(['b1'])).toEqual([])
+    expect(ring.accepted().map(({ id }) => id)).toContain(old)
+    nowMs = 631_000
     expect(ring.accepted().map(({ id }) => id)).not.toContain(old)
   })
 

@@ -1,5 +1,8 @@
-/** Heartbeat keys from files: the present one signs, the one before is still believed; both are read again when they change. */
-import { readFileSync, statSync } from 'node:fs'
+/**
+ * The heartbeat keys. Their files are read again when they change. A changed Secret reaches the nodes up to 75 s apart, so packets to a peer are signed with
+ * the new key only once that peer has used it, and the old key is retired only when all unfenced members have.
+ */
+import { readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { type Key, keyOf } from './wire.ts'
 
 const LEAST_BYTES = 32
@@ -49,11 +52,17 @@ export function readKey(file: string): Key {
 }
 
 export interface KeyRing {
-  /** Signs what is sent. */
-  current(): Key
-  /** All that are believed, the present one first. */
+  /** The key that signs packets to `peer`. Without a peer, the newest key. */
+  current(peer?: string): Key
+  /** All keys that verify a packet, the newest first. */
   accepted(): readonly Key[]
-  /** Reads the files again; what cannot be read leaves the keys as they are and is reported. */
+  /** Records that an authentic packet of `peer` was signed with this key. */
+  onUsed(peer: string, keyId: number): void
+  /** Retires the old keys if all these members have used the newest one. Returns those that have not. */
+  settle(members: readonly string[]): readonly string[]
+  /** Leaves the key that all members know to the next agent, which may start with a Secret that they do not have yet. */
+  handOver(): void
+  /** Reads the files again. A file that cannot be read is reported, and changes nothing. */
   reload(): void
   stop(): void
 }
@@ -61,69 +70,86 @@ export interface KeyRing {
 export interface KeyFiles {
   readonly file: string
   readonly previousFile?: string
+  /** Exists only between an agent's exit and its successor's start. */
+  readonly handOverFile?: string
 }
 
-/** A key that was just replaced is believed for this long: two files are never exchanged in one moment, on all nodes at once. */
+type OnProblem = (problem: string) => void
+
+/** A retired key is still accepted for this long, until every peer has noticed that this node uses the new one. */
 const GRACE_MS = 30_000
-/** What is believed, for as long as no key of it runs out. */
-const NONE_YET: { readonly keys: readonly Key[]; readonly untilMs: number } = { keys: [], untilMs: -Infinity }
+
+function attempt<Result>(action: () => Result, fallback: Result, onProblem: OnProblem): Result {
+  try {
+    return action()
+  } catch (error) {
+    onProblem(error instanceof Error ? error.message : String(error))
+    return fallback
+  }
+}
+
+/** A file that is missing or empty holds no key. */
+const optionalKey = (file: string | undefined): readonly Key[] =>
+  file === undefined || (statSync(file, { throwIfNoEntry: false })?.size ?? 0) === 0 ? [] : [readKey(file)]
+
+function takeOver({ handOverFile }: KeyFiles): readonly Key[] {
+  try {
+    return optionalKey(handOverFile)
+  } finally {
+    if (handOverFile !== undefined) rmSync(handOverFile, { force: true })
+  }
+}
 
 /**
- * @param onProblem a rotation that went wrong, in words without the key.
- * @throws KeyError when the present key cannot be had at start.
+ * @param onProblem is told why a key file cannot be used; the text never contains a key.
+ * @throws KeyError if the current key cannot be read at start.
  */
-export function openKeyRing(files: KeyFiles, onProblem: (problem: string) => void, clock: () => number = () => performance.now()): KeyRing {
-  let current = readKey(files.file)
-  let previous = previousKey(undefined)
-  let replaced: { readonly key: Key; readonly untilMs: number }[] = []
+export function openKeyRing(files: KeyFiles, onProblem: OnProblem, clock: () => number = () => performance.now()): KeyRing {
+  let newest = readKey(files.file)
+  let previous = attempt(() => optionalKey(files.previousFile), [], onProblem)
+  /** Keys that some member may still need, the oldest first. */
+  let old = attempt(() => takeOver(files), [], onProblem).filter(({ id }) => id !== newest.id)
+  let retired: readonly { readonly key: Key; readonly untilMs: number }[] = []
   let stamp = stampOf(files)
-  let believed = NONE_YET
-
-  /** A previous key that is not there or empty (not yet, or no longer) is nothing wrong. */
-  function previousKey(before: Key | undefined): Key | undefined {
-    const { previousFile } = files
-    if (previousFile === undefined || (statSync(previousFile, { throwIfNoEntry: false })?.size ?? 0) === 0) return undefined
-    try {
-      return readKey(previousFile)
-    } catch (error) {
-      onProblem(error instanceof Error ? error.message : String(error))
-      return before
-    }
+  const usedBy = new Map<string, number>()
+  const retire = (keys: readonly Key[]): void => {
+    retired = [...retired.filter(({ untilMs }) => untilMs > clock()), ...keys.map((key) => ({ key, untilMs: clock() + GRACE_MS }))]
   }
-
-  function accepted(): readonly Key[] {
-    const nowMs = clock()
-    // Asked for each packet.
-    if (nowMs >= believed.untilMs) {
-      const still = replaced.filter(({ untilMs }) => untilMs > nowMs)
-      const all = [current, ...(previous ? [previous] : []), ...still.map(({ key }) => key)]
-      const keys = all.filter(({ id }, index) => all.findIndex((key) => key.id === id) === index)
-      believed = { keys, untilMs: Math.min(...still.map(({ untilMs }) => untilMs)) }
-    }
-    return believed.keys
-  }
-
-  function reload(): void {
-    const before = previous ? [current, previous] : [current]
+  const reload = (): void => {
+    const before = { newest, previous }
     stamp = stampOf(files)
-    try {
-      current = readKey(files.file)
-    } catch (error) {
-      onProblem(error instanceof Error ? error.message : String(error))
-    }
-    previous = previousKey(previous)
-    const nowMs = clock()
-    const gone = before.filter(({ id }) => id !== current.id && id !== previous?.id)
-    replaced = [...replaced.filter(({ untilMs }) => untilMs > nowMs), ...gone.map((key) => ({ key, untilMs: nowMs + GRACE_MS }))]
-    believed = NONE_YET
+    newest = attempt(() => readKey(files.file), newest, onProblem)
+    previous = attempt(() => optionalKey(files.previousFile), previous, onProblem)
+    old = [...old, before.newest].filter(({ id }) => id !== newest.id)
+    retire(before.previous.filter(({ id }) => id !== previous[0]?.id))
   }
-
   const timer = setInterval(() => {
     if (stampOf(files) !== stamp) reload()
   }, POLL_MS)
   timer.unref()
-
-  return { current: () => current, accepted, reload, stop: () => clearInterval(timer) }
+  return {
+    current(peer) {
+      const used = peer === undefined ? newest.id : usedBy.get(peer)
+      return used === newest.id ? newest : (old.find(({ id }) => id === used) ?? old[0] ?? newest)
+    },
+    accepted: () => [newest, ...previous, ...old, ...retired.flatMap(({ key, untilMs }) => (untilMs > clock() ? [key] : []))],
+    onUsed(peer, keyId) {
+      if (usedBy.get(peer) !== newest.id) usedBy.set(peer, keyId)
+    },
+    settle(members) {
+      if (old.length === 0) return []
+      const behind = members.filter((member) => usedBy.get(member) !== newest.id)
+      if (behind.length === 0) retire(old.splice(0))
+      return behind
+    },
+    handOver() {
+      const { handOverFile } = files
+      if (handOverFile !== undefined)
+        attempt(() => writeFileSync(handOverFile, (old[0] ?? newest).secret.export(), { mode: 0o600 }), undefined, onProblem)
+    },
+    reload,
+    stop: () => clearInterval(timer),
+  }
 }
 
 /** Changes when a file is written, replaced, made or removed. */

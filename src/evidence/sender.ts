@@ -8,7 +8,7 @@ import { TYPE_OF, type WireMessage } from './message-codec.ts'
 import type { PeerAddresses } from './peer-addresses.ts'
 import { cut } from './pieces.ts'
 import { addressFor } from './sockets.ts'
-import { encodePacket, LARGEST_PAYLOAD, NONCE_BYTES, type Nonce, payloadOf, pieceBytesOf } from './wire.ts'
+import { encodePacket, type Key, LARGEST_PAYLOAD, type Nonce, NONCE_BYTES, payloadOf, pieceBytesOf } from './wire.ts'
 
 /** `no-address`: a name that was not found yet. */
 export type UnsentReason = 'no-peer' | 'no-path' | 'no-address' | 'too-large' | 'not-encodable' | 'system'
@@ -24,7 +24,7 @@ export interface SenderOptions {
 
 export interface Sender {
   /** On every path of that peer where none is named. */
-  send(to: NodeId, message: WireMessage, path: string | undefined, receiverNonce: Nonce): void
+  send(to: NodeId, message: WireMessage, path: string | undefined, receiverNonce: Nonce, key?: Key): void
   /** Teaches a peer our nonce; `echo` is the one it just showed, so that this very packet counts for it. */
   sendHello(to: NodeId, path: string, echo: Nonce): void
   ownNonce(): Nonce
@@ -61,7 +61,7 @@ export function createSender(options: SenderOptions, sockets: ReadonlyMap<string
     options.onUnsent?.(reason, to, cause)
   }
 
-  function transmit(to: NodeId, address: Address, { message, payload }: Part, receiverNonce: Nonce): void {
+  function transmit(to: NodeId, address: Address, { message, payload }: Part, receiverNonce: Nonce, key: Key): void {
     const socket = sockets.get(address.path)
     if (!socket) return leaveUnsent('no-path', to)
     const host = peers.numberOf(address.host)
@@ -71,7 +71,7 @@ export function createSender(options: SenderOptions, sockets: ReadonlyMap<string
     const encoded = encodePacket(
       { sender: node, incarnation, senderNonce: ownNonce, receiverNonce, counter, path: address.path, message },
       to,
-      keys.current(),
+      key,
       payload,
     )
     if (!encoded.isWhole) return leaveUnsent(encoded.reason, to)
@@ -85,14 +85,14 @@ export function createSender(options: SenderOptions, sockets: ReadonlyMap<string
     }
   }
 
-  function send(to: NodeId, message: WireMessage, path: string | undefined, receiverNonce: Nonce): void {
+  function send(to: NodeId, message: WireMessage, path: string | undefined, receiverNonce: Nonce, key = keys.current(to)): void {
     if (isStopped) return
     const known = peers.of(to)
     if (!known) return leaveUnsent('no-peer', to)
     const addresses = path === undefined ? known : known.filter((address) => address.path === path)
     if (addresses.length === 0) return leaveUnsent('no-path', to)
     const parts = partsOf(message)
-    for (const address of addresses) for (const part of parts) transmit(to, address, part, receiverNonce)
+    for (const address of addresses) for (const part of parts) transmit(to, address, part, receiverNonce, key)
   }
 
   return {

@@ -19,7 +19,7 @@ import { boundAll, createDropCount, type ListenPath, plainAddress } from './sock
 import type { DatastoreStatement } from './datastore-statement.ts'
 import type { StorageNotes } from './storage-notes.ts'
 import type { StorageReport } from './storage-report.ts'
-import { decodePacket, NO_NONCE, type Nonce, type Packet, type PacketRefusal, probePaddingOf } from './wire.ts'
+import { decodePacket, keyIdOf, NO_NONCE, type Nonce, type Packet, type PacketRefusal, probePaddingOf } from './wire.ts'
 
 export type { Peer } from './peer-addresses.ts'
 
@@ -63,7 +63,7 @@ export interface TransportOptions {
   readonly node: NodeId
   readonly incarnation: Incarnation
   readonly paths: readonly ListenPath[]
-  readonly keys: Pick<KeyRing, 'current' | 'accepted'>
+  readonly keys: Pick<KeyRing, 'current' | 'accepted'> & Partial<Pick<KeyRing, 'onUsed'>>
   /** Monotonic ms. */
   readonly clock: () => number
   /** Keeps the numbers of peers whose addresses are names. */
@@ -88,6 +88,8 @@ export interface Transport {
   send(to: NodeId, message: AgentMessage, path?: string): void
   /** A packet as large as one gets, on every path of that peer: `onEcho` says that it came back. */
   probe(to: NodeId): void
+  /** Shows a peer that this node has the newest key, in a packet that may be lost without harm. */
+  offerKey(to: NodeId): void
   /** Replaces the peers before; replay protection outlives a peer's removal. */
   setPeers(peers: readonly Peer[]): void
   onMessage(listener: (received: Received) => void): void
@@ -122,8 +124,9 @@ export async function createTransport(options: TransportOptions): Promise<Transp
       const atMs = clock()
       if (!isWorthALook(bytes, address, atMs)) return refuse('over-budget', undefined, path)
       const decoded = decodePacket(bytes, node, keys.accepted())
-      if (decoded.isTaken) receiver.take(decoded.packet, { path, atMs, address })
-      else refuse(decoded.reason, undefined, path)
+      if (!decoded.isTaken) return refuse(decoded.reason, undefined, path)
+      if (peers.of(decoded.packet.sender)) keys.onUsed?.(decoded.packet.sender, keyIdOf(bytes))
+      receiver.take(decoded.packet, { path, atMs, address })
     })
     socket.on('error', (error) => sender.leaveUnsent('system', node, error))
   }
@@ -137,6 +140,7 @@ export async function createTransport(options: TransportOptions): Promise<Transp
       const padding = probePaddingOf(node, options.incarnation)
       sender.send(to, { kind: 'probe', isEcho: false, atMs: clock(), askedAtMs: 0, padding }, undefined, receiver.nonceOf(to))
     },
+    offerKey: (to) => sender.send(to, { kind: 'hello' }, undefined, receiver.nonceOf(to), keys.current()),
     setPeers: peers.set,
     onMessage: (listener) => receiver.onMessage(listener),
     stats: () => ({

@@ -143,6 +143,8 @@ function macOf(key: Key, receiver: NodeId, signed: Buffer): Buffer {
   return createHmac('sha256', key.secret).update(before).update(signed).digest()
 }
 
+export const keyIdOf = (packet: Buffer): number => packet.readUInt32BE(4)
+
 /** Total: any bytes at all are a packet for `receiver` or a reason. Nothing of the payload is read before the HMAC holds. */
 export function decodePacket(bytes: Buffer, receiver: NodeId, keys: readonly Key[]): Decoded {
   const refuse = (refusal: PacketRefusal): Decoded => ({ isTaken: false, reason: refusal })
@@ -153,7 +155,7 @@ export function decodePacket(bytes: Buffer, receiver: NodeId, keys: readonly Key
   const payloadLength = bytes.readUInt16BE(34)
   const end = nameLengths.reduce((at, length) => at + length, HEADER) + payloadLength
   if (end + MAC !== bytes.length || payloadLength > LARGEST_PAYLOAD || nameLengths.includes(0)) return refuse('length')
-  const keyId = bytes.readUInt32BE(4)
+  const keyId = keyIdOf(bytes)
   const key = keys.find(({ id }) => id === keyId)
   if (!key) return refuse('key')
   if (!timingSafeEqual(macOf(key, receiver, bytes.subarray(0, end)), bytes.subarray(end))) return refuse('authentication')
