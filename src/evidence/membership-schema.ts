@@ -46,7 +46,7 @@ const causeSchema = z.discriminatedUnion('kind', [
   z.looseObject({ kind: z.literal('no-op') }),
   z.looseObject({ kind: z.enum(['pause-fencing', 'resume-fencing']), by: text }),
   z.looseObject({ kind: z.literal('maintenance'), nodes: names, isOn: z.boolean(), by: text }),
-  z.looseObject({ kind: z.literal('forced'), nodes: names, by: text }),
+  z.looseObject({ kind: z.literal('forced'), nodes: names, by: text, overrules: z.optional(count) }),
   z.looseObject({ kind: z.enum(['format', 'times']), by: text }),
 ])
 const laterCause = z.looseObject({

@@ -8,11 +8,12 @@ import { count, entry, power, text } from '../../test/support/wire-arbitraries.t
 import { bootId, clusterId, epoch, incarnation, nodeId, room } from '../protocol/ids.ts'
 import { JSON_NULL } from '../protocol/json.ts'
 import { genesis } from '../protocol/genesis.ts'
-import { digestOf, forcedEpoch, type Membership, nextEpoch, withStanding } from '../protocol/membership.ts'
+import { digestOf, type Membership, nextEpoch, withStanding } from '../protocol/membership.ts'
 import type { Accepted, Ballot, DoorStatement, Statement } from '../protocol/messages.ts'
 import { agreedOf, defaultTimings } from '../protocol/timings.ts'
 import { TYPE_OF, type WireKind, type WireMessage } from './message-codec.ts'
 import { decodePacket, encodePacket, keyOf, LARGEST_PAYLOAD, type Nonce, type Packet, type PacketRefusal } from './wire.ts'
+import { forcedEpoch } from '../protocol/forced.ts'
 
 const key = keyOf(Buffer.from('0123456789abcdef0123456789abcdef'))
 const oldKey = keyOf(Buffer.from('fedcba9876543210fedcba9876543210'))

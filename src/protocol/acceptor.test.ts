@@ -1,10 +1,11 @@
 import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { agent, type AgentOptions, ballot, fencing, first, heartbeat, sent } from '../../test/support/protocol-states.ts'
-import { forcedEpoch, type Membership, nextEpoch } from './membership.ts'
+import { type Membership, nextEpoch } from './membership.ts'
 import { compareBallots, doorStatements, isDoorOpen } from './acceptor.ts'
 import { nodeId } from './ids.ts'
 import { propose } from './proposer.ts'
+import { forcedEpoch } from './forced.ts'
 
 const fence = fencing(first, 'b1', 'b2')
 const noOp = nextEpoch(first, { cause: { kind: 'no-op' } })

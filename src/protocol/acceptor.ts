@@ -1,7 +1,7 @@
 /** The voter's half of choosing an epoch: promises and accepted values, on disk before they are answered (docs/protocol/choosing.md). Pure. */
 import { isUnderstood } from './formats.ts'
 import type { NodeId } from './ids.ts'
-import { fencedNodes, isForced, isSuccessor, memberOf, type Membership, nodeVoter, votesOf } from './membership.ts'
+import { fencedNodes, memberOf, type Membership, nodeVoter, votesOf } from './membership.ts'
 import type { Accept, Ballot, DoorStatement, Prepare, RefusalReason } from './messages.ts'
 import { agreesTo } from './consent.ts'
 import { contactOf } from './contact.ts'
@@ -12,6 +12,8 @@ import { openOrder } from './power-orders.ts'
 import type { State } from './state.ts'
 import { vetoOf } from './veto.ts'
 import { JSON_NULL } from './json.ts'
+import { behindForcedVeto, isSuccessor } from './forced.ts'
+import { patience } from './slow-saves.ts'
 
 export function compareBallots(a: Ballot, b: Ballot): number {
   if (a.round !== b.round) return a.round - b.round
@@ -42,23 +44,14 @@ function membershipBefore(state: State, out: Outbox, from: NodeId, next: Members
   return membership
 }
 
-const FORCED_FIRST = 'a forced epoch was accepted here and comes first'
-
-/** A forced value may have been chosen without the votes that another value would be chosen with: it is never exchanged for a lower one. */
-const isBehindForced = ({ durable }: State, value: Membership): boolean =>
-  durable.accepted !== undefined && isForced(durable.accepted.membership) && value.epoch < durable.accepted.membership.epoch
-
 export function onPrepare(state: State, out: Outbox, from: NodeId, { ballot, proposal, isFinishing }: Prepare, nowMs: number): void {
   const membership = membershipBefore(state, out, from, proposal, nowMs)
   if (!membership || !mayVote(state, membership, proposal)) return
   const refuse = (reason: RefusalReason): void => send(state, out, from, { kind: 'refusal', ballot, epoch: proposal.epoch, reason })
   const { promised } = state.durable
   if (promised && compareBallots(ballot, promised) < 0) return refuse({ code: 'ballot', promised })
-  const veto = isBehindForced(state, proposal)
-    ? FORCED_FIRST
-    : isFinishing && !state.brakes.isDryRun
-      ? undefined
-      : vetoOf(state, membership, proposal, nowMs)
+  const veto =
+    behindForcedVeto(state, proposal) ?? (isFinishing && !state.brakes.isDryRun ? undefined : vetoOf(state, membership, proposal, nowMs))
   if (veto !== undefined) {
     if (from !== state.self.node) note(out, 'veto', veto)
     // Its proposer has promised it to itself: who has nothing but vetoes would outbid for ever what nobody objects to.
@@ -67,7 +60,8 @@ export function onPrepare(state: State, out: Outbox, from: NodeId, { ballot, pro
   }
   changeDurable(state, out, { promised: ballot, round: Math.max(state.durable.round, ballot.round) })
   // Room for the one that was first: rivals that outbid each other delayed a fence for seven seconds.
-  if (from !== state.self.node) state.process.nextAttemptAtMs = Math.max(state.process.nextAttemptAtMs, nowMs + state.timings.attemptMs)
+  if (from !== state.self.node)
+    state.process.nextAttemptAtMs = Math.max(state.process.nextAttemptAtMs, nowMs + patience(state) * state.timings.attemptMs)
   send(state, out, from, { kind: 'promise', ballot, epoch: proposal.epoch, accepted: state.durable.accepted ?? JSON_NULL })
 }
 
@@ -78,11 +72,9 @@ export function onAccept(state: State, out: Outbox, from: NodeId, { ballot, memb
   if (state.brakes.isDryRun || !agreesTo(state, value)) return
   const { promised } = state.durable
   // Asked once more: an order may have come since the promise, and whoever made it counts on this voter.
-  const open = openOrder(state, value)
+  const open = openOrder(state, value) ?? behindForcedVeto(state, value)
   if (open !== undefined)
     return send(state, out, from, { kind: 'refusal', ballot, epoch: value.epoch, reason: { code: 'veto', text: open } })
-  if (isBehindForced(state, value))
-    return send(state, out, from, { kind: 'refusal', ballot, epoch: value.epoch, reason: { code: 'veto', text: FORCED_FIRST } })
   if (promised && compareBallots(ballot, promised) < 0)
     return send(state, out, from, { kind: 'refusal', ballot, epoch: value.epoch, reason: { code: 'ballot', promised } })
   changeDurable(state, out, {

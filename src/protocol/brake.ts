@@ -2,6 +2,8 @@
 import type { Suspects } from './contact.ts'
 import type { NodeId, Room } from './ids.ts'
 import { consentedNodes, type Member, type Membership, memberOf } from './membership.ts'
+import { formatOf } from './formats.ts'
+import { lostWithRooms } from './rejoin.ts'
 
 export interface Braked {
   readonly room: Room
@@ -48,6 +50,18 @@ export function withinBrake(
     return fenced + place + 1 <= share * members.length
   }
   return { nodes: silent.filter(isWithin), leftOut: silent.filter((node) => !isWithin(node)) }
+}
+
+/** From format 3 on, a node beyond the brake may be fenced so that other nodes' volumes thaw. The brake then holds its workloads instead. */
+export const holdsWorkloads = (membership: Membership): boolean => formatOf(membership) >= 3
+
+/** Whether the node was fenced for silence after its room's share was used up. */
+export function isBeyondBrake(membership: Membership, node: NodeId, share: number): boolean {
+  const member = memberOf(membership, node)
+  if (!member || !holdsWorkloads(membership) || lostWithRooms(membership).has(node)) return false
+  const members = countedIn(membership, member.room)
+  const fenced = members.filter(({ standing }) => standing === 'fenced').toSorted((one, other) => one.lastFence - other.lastFence)
+  return fenced.indexOf(member) + 1 > share * members.length
 }
 
 export const brakeText = ({ room, fenced, members, share, nodes }: Braked): string =>

@@ -1,15 +1,19 @@
 /** What is known of the others: who was heard, over what, and who is silent (docs/protocol/choosing.md, "Suspicion"). Pure. */
 import { isLeaving } from './consent.ts'
 import type { NodeId, Room } from './ids.ts'
-import { type Member, type Membership, memberOf } from './membership.ts'
+import { isMajority, type Member, memberOf, type Membership, nodeVoter, votesOf } from './membership.ts'
 import type { Contact } from './process.ts'
 import type { State } from './state.ts'
+import { hasExited, isAgentless, isRestarting } from './agentless.ts'
 
 export function contactOf(state: State, node: NodeId): Contact {
   const known = state.process.contacts.get(node)
   if (known) return known
   const fresh: Contact = {
     heardAtMs: -Infinity,
+    aliveAtMs: -Infinity,
+    unforcedAtMs: -Infinity,
+    absence: undefined,
     storageAtMs: -Infinity,
     ackedAtMs: -Infinity,
     statement: undefined,
@@ -41,32 +45,46 @@ export function hasStatedVersion(state: State, { node, incarnation }: Member): b
   return node === state.self.node || contact.versionStatedAs.has(incarnation)
 }
 
-/** Last sign of life on any path: a heartbeat or a DRBD connection that is up. */
-export const lastLifeMs = (contact: Contact): number => Math.max(contact.heardAtMs, contact.storageAtMs)
+/** The last sign of life on any path: a message, or a DRBD connection that is up. */
+export const lastLifeMs = (contact: Contact): number => Math.max(contact.heardAtMs, contact.aliveAtMs, contact.storageAtMs)
 
 /**
- * Heard, but for `strandedMs` no majority acks it, as it states itself, while one acks this node: too few hear it, or nothing that is sent to it arrives. It
- * runs nothing, and would stay so for ever.
+ * Since when the node has been unheard, if it cannot have a permit: all unheard nodes and the witness together are no majority. Its disk may be full, or a
+ * firewall may drop its packets, while its kernel keeps DRBD connected. A node whose agent has exited needs no permit, so it is exempt.
  */
-function isStranded({ durable, process, timings }: State, node: NodeId, nowMs: number): boolean {
-  const sinceMs = process.contacts.get(node)?.unackedSinceMs ?? Infinity
-  // Nearly always one does.
+function unheardSinceMs(state: State, node: NodeId, nowMs: number): number {
+  const { membership } = state.durable
+  const contact = contactOf(state, node)
+  if (!membership || nowMs - contact.heardAtMs < state.timings.strandedMs || hasExited(contact)) return Infinity
+  const heard = new Set(
+    membership.members.filter((member) => isHeard(state, member.node, nowMs)).map((member) => nodeVoter(member.node, member.incarnation)),
+  )
+  return isMajority(votesOf(membership), (voter) => !heard.has(voter)) ? Infinity : contact.heardAtMs
+}
+
+/**
+ * For `strandedMs` the node has had no majority, while this node has had one. It either states that itself, or is unheard. It runs nothing, and would stay so for
+ * ever, so its signs of life do not protect it.
+ */
+function isStranded(state: State, node: NodeId, nowMs: number): boolean {
+  const { durable, process, timings } = state
+  const sinceMs = Math.min(contactOf(state, node).unackedSinceMs, unheardSinceMs(state, node, nowMs))
   if (nowMs - sinceMs < timings.strandedMs || nowMs - Math.max(process.majoritySinceMs, process.awakeSinceMs) < timings.strandedMs)
     return false
   const member = durable.membership && memberOf(durable.membership, node)
   return member !== undefined && member.standing !== 'fenced'
 }
 
-/** A sign of life that is younger than the detection: positive evidence, which always vetoes. Undefined: none. */
-export function signOfLife(
-  state: State,
-  node: NodeId,
-  nowMs: number,
-): { readonly agoMs: number; readonly over: 'heartbeats' | 'storage' } | undefined {
+/** A recent sign of life as a sentence, or undefined. It vetoes the node's fence. */
+export function signOfLife(state: State, node: NodeId, nowMs: number): string | undefined {
+  if (isAgentless(state, node, nowMs)) return `${node} has no agent, but its kubelet renews its Lease`
   if (isStranded(state, node, nowMs)) return undefined
   const contact = contactOf(state, node)
   const agoMs = Math.round(nowMs - lastLifeMs(contact))
-  return agoMs < state.timings.detectMs ? { agoMs, over: contact.heardAtMs >= contact.storageAtMs ? 'heartbeats' : 'storage' } : undefined
+  if (agoMs >= state.timings.detectMs) return undefined
+  return Math.max(contact.heardAtMs, contact.aliveAtMs) >= contact.storageAtMs
+    ? `${state.self.node} heard ${node} ${agoMs} ms ago`
+    : `${state.self.node} has a DRBD connection to ${node} that is up`
 }
 
 /**
@@ -92,9 +110,6 @@ function hearsOthers(state: State, node: NodeId, nowMs: number): boolean {
 
 const hasStatedLeaving = (state: State, node: NodeId): boolean => contactOf(state, node).statement?.isLeaving === true
 
-/** Its agent stated that it ends, and may be back in a moment: after that its silence counts as anybody's. */
-const isRestarting = (state: State, node: NodeId, nowMs: number): boolean =>
-  contactOf(state, node).statement?.isRestarting === true && nowMs - contactOf(state, node).heardAtMs < state.timings.restartMs
 /** Not heard since this node booted, and that is not long ago: it may be booting as well. */
 export const isAwaited = (state: State, node: NodeId, nowMs: number): boolean =>
   nowMs - state.process.bootedAtMs < state.timings.bootGraceMs && lastLifeMs(contactOf(state, node)) === -Infinity
@@ -132,7 +147,7 @@ export function suspects(state: State, membership: Membership, nowMs: number): S
   const nodes: NodeId[] = []
   const rooms: Room[] = []
   for (const [room, members] of running) {
-    if (members.some((member) => member.node === state.self.node)) continue
+    if (members.some(({ node }) => node === state.self.node || isAgentless(state, node, nowMs))) continue
     if (!isRoomSilent(state, members, nowMs) || members.every((member) => isRestarting(state, member.node, nowMs))) continue
     rooms.push(room)
     nodes.push(...members.map((member) => member.node))
@@ -143,6 +158,7 @@ export function suspects(state: State, membership: Membership, nowMs: number): S
         node !== state.self.node &&
         !rooms.includes(room) &&
         !isRestarting(state, node, nowMs) &&
+        !isAgentless(state, node, nowMs) &&
         !isAwaited(state, node, nowMs) &&
         silentForMs(state, node, nowMs) >= detectNodeMs
       )

@@ -94,6 +94,10 @@ export interface EpochState {
   readonly fences: ReadonlyMap<NodeId, FenceView>
   attempt: Attempt | undefined
   failedAttempts: number
+  /** How many of them failed while a disk was slow. */
+  slowAttempts: number
+  /** The latest forced epoch that this node has rejected, and will overrule. */
+  rejected: Membership | undefined
   /** This process had the epoch chosen, and the register accepted it by its swap. */
   hasWitnessVote: boolean
   /** Since when a value for the next epoch is accepted here, and seen in the witness; Infinity: none. */
@@ -134,6 +138,8 @@ export function newEpoch({ nowMs, self, membership, isInstalled, hasAccepted, ..
     grantedUntilMs: undefined,
     attempt: undefined,
     failedAttempts: 0,
+    slowAttempts: 0,
+    rejected: undefined,
     hasWitnessVote: false,
     acceptedSinceMs: hasAccepted ? nowMs : Infinity,
     // Counted anew in each epoch, or no-op follows no-op.

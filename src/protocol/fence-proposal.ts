@@ -1,5 +1,5 @@
 /** Which fence this agent would have chosen, and why silent nodes are in none (docs/protocol/choosing.md, "What a fence waits for"). Pure. */
-import { whereOff, withinBrake } from './brake.ts'
+import { holdsWorkloads, whereOff, withinBrake } from './brake.ts'
 import { isWaitingForRooms, unheardRooms } from './cold-start.ts'
 import { isConsenting } from './consent.ts'
 import { contactOf, isAwaited, isHeard, lastLifeMs, signOfLife, type Suspects, suspects } from './contact.ts'
@@ -8,6 +8,7 @@ import { type Confirmation, type Member, type Membership, nextEpoch, withStandin
 import { hasMajority } from './running.ts'
 import { isFresh, type State } from './state.ts'
 import { fenceWithinMs } from './timings.ts'
+import { patience } from './slow-saves.ts'
 
 /** Those who consented and those who are lost, in one epoch: the votes of the first may be missed for the second. */
 export function fenceProposal(state: State, now: Membership, silent: Suspects, nowMs: number): Membership | undefined {
@@ -38,19 +39,25 @@ function lostNodes(state: State, now: Membership, silent: Suspects, nowMs: numbe
   if (silent.nodes.length === 0 && state.requests.confirmedDead.size === 0) return undefined
   const requested = confirmedDead(state, now, nowMs)
   // An operator who is wrong about one of them has not looked: it fences none.
-  const confirmed = requested?.nodes.some((node) => signOfLife(state, node, nowMs)) ? undefined : requested
+  const confirmed = requested?.nodes.some((node) => signOfLife(state, node, nowMs) !== undefined) ? undefined : requested
   const isSuspended = now.fencingPausedBy !== null
   // A room that is lost whole goes first: then a confirmation for one node of it holds up none of the others.
   const isForSilence = !isSuspended && (silent.rooms.length > 0 || !confirmed)
-  const nodes = isForSilence ? withinBrake(now, silent, state.brakes.maxFencedShareOfRoom).nodes : (confirmed?.nodes ?? [])
+  const nodes = isForSilence ? fenceable(state, now, silent) : (confirmed?.nodes ?? [])
   if (nodes.length === 0) return undefined
   const named = confirmed?.nodes.filter((node) => nodes.includes(node)) ?? []
   const who = isForSilence && silent.rooms.length > 0 ? `room ${silent.rooms.join(', ')}` : nodes.join(', ')
   return {
     nodes,
     reason: isForSilence ? `${who} silent on every path` : `${who} dead, as ${confirmed?.by} confirmed`,
-    confirmed: confirmed && named.length > 0 ? { by: confirmed.by, nodes: named } : undefined,
+    confirmed: confirmed && named.length > 0 ? { by: confirmed.by, nodes: named, hasMajority: true } : undefined,
   }
+}
+
+/** The silent nodes within the brake. Once those are fenced, also the nodes beyond it that stall a volume here. */
+function fenceable({ brakes, process }: State, now: Membership, silent: Suspects): readonly NodeId[] {
+  const { nodes, leftOut } = withinBrake(now, silent, brakes.maxFencedShareOfRoom)
+  return nodes.length > 0 || !holdsWorkloads(now) ? nodes : leftOut.filter((node) => process.stalledBy.includes(node))
 }
 
 /** Whom an operator confirmed dead a moment ago; `isForcing`: only in want of votes. */
@@ -88,9 +95,11 @@ export const halfChosenSinceMs = ({ durable, epoch }: State): number =>
 function whyStuck(state: State, nowMs: number): string | undefined {
   const { epoch, timings, durable } = state
   const now = durable.membership?.epoch ?? 0
+  // A slow disk is about to answer.
+  if (nowMs - state.process.slowSaveAtMs < timings.detectMs) return undefined
   if (!epoch.isInstalled && nowMs - epoch.learnedAtMs >= timings.detectMs)
     return `too few are known to have learned epoch ${now}, and none may follow it before`
-  return nowMs - halfChosenSinceMs(state) >= timings.lingerMs + fenceWithinMs(timings)
+  return nowMs - halfChosenSinceMs(state) >= patience(state) * timings.lingerMs + fenceWithinMs(timings)
     ? `epoch ${now + 1} was begun with them, and can be neither chosen nor ruled out without them`
     : undefined
 }

@@ -5,10 +5,12 @@
 import { compareBallots } from './acceptor.ts'
 import type { EpochState } from './epoch.ts'
 import type { NodeId } from './ids.ts'
-import { fencedNodes, isSuccessor, type Membership, memberOf, votesOf } from './membership.ts'
+import { fencedNodes, type Membership, memberOf, votesOf } from './membership.ts'
 import type { Message } from './messages.ts'
 import type { BrokenInvariant, ContainmentLevel, InvariantName } from './process.ts'
 import type { Durable, Effect, Input, State } from './state.ts'
+import { isSuccessor } from './forced.ts'
+import { isBareSign } from './slow-saves.ts'
 
 /** What a step may not change, or only in one direction. */
 export interface Before {
@@ -147,6 +149,8 @@ function brokenEffects(before: Before, state: State, input: Input, effects: read
       version = effect.version
       given = effect.durable
     } else if (kind === 'contain') level = effect.level
+    // It states nothing, so it need not wait for the disk.
+    else if (kind === 'send' && isBareSign(effect.message)) continue
     else if (kind === 'send' || kind === 'witness' || kind === 'learned' || kind === 'switch-off' || kind === 'look-power') {
       if (releasable > 0) releasable -= 1
       else if (version > disk.persistedVersion)

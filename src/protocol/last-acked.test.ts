@@ -2,8 +2,9 @@ import { expect, test } from 'vitest'
 import { agent, type Agent, fencing, first, lifeOf } from '../../test/support/protocol-states.ts'
 import { nodeId } from './ids.ts'
 import { lastAck } from './last-acked.ts'
-import { forcedEpoch, nodeVoter } from './membership.ts'
+import { nodeVoter } from './membership.ts'
 import { addDoors } from './proof.ts'
+import { forcedEpoch } from './forced.ts'
 
 const b1 = nodeId('b1')
 const NOW = 100_000

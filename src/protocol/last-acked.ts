@@ -1,8 +1,9 @@
 /** When a fenced node was acked last: until then it may have written (docs/protocol/freeze-mode.md). Pure; monotonic ms. */
 import type { NodeId } from './ids.ts'
-import { confirmationIn, memberOf, nodeVoter, weightsOf } from './membership.ts'
+import { memberOf, nodeVoter, weightsOf } from './membership.ts'
 import { permitUntilMs } from './permit.ts'
 import type { State } from './state.ts'
+import { forcedConfirmation, isFencedByRecovery } from './forced.ts'
 
 export interface LastAck {
   /** At the latest, as the voters state it. No error of clocks is added: it is compared with seconds, and grows with the time since. */
@@ -17,14 +18,16 @@ export interface LastAck {
  *
  * @returns undefined where the node is not fenced
  */
-export function lastAck({ durable: { membership }, epoch }: State, node: NodeId): LastAck | undefined {
+export function lastAck(state: State, node: NodeId): LastAck | undefined {
+  const { membership } = state.durable
+  const { epoch } = state
   const fence = epoch.fences.get(node)
   const lastFence = membership && memberOf(membership, node)?.lastFence
   const votes = membership?.fenceVotes.find((one) => one.epoch === lastFence)?.votes
   if (!membership || !fence) return undefined
-  const confirmation = confirmationIn(membership, lastFence ?? 0)
-  // There is nobody to ask for the votes that are missing: who forces an epoch vouches that the survivors have the newest data.
-  if (confirmation && confirmation.hasMajority !== true) return { atMs: Number.MIN_SAFE_INTEGER, isWhole: true }
+  if (isFencedByRecovery(membership, node)) return { atMs: lastSeenMs(state, node) ?? fence.learnedAtMs, isWhole: true }
+  // The missing voters cannot be asked. The operator who forces an epoch vouches that the survivors have the newest data.
+  if (forcedConfirmation(membership, node)) return { atMs: Number.MIN_SAFE_INTEGER, isWhole: true }
   const unknown: LastAck = { atMs: fence.learnedAtMs, isWhole: false }
   if (!votes) return unknown
   const weights = weightsOf(votes)
@@ -38,4 +41,11 @@ export function lastAck({ durable: { membership }, epoch }: State, node: NodeId)
   }
   const atMs = permitUntilMs(weights, acked)
   return atMs === Infinity ? unknown : { atMs: Math.min(atMs, fence.learnedAtMs), isWhole: true }
+}
+
+/** When this agent or the witness last saw the node running; undefined if neither remembers it. */
+export function lastSeenMs({ process: { contacts, witness } }: State, node: NodeId): number | undefined {
+  const acks = witness.memory?.acks.filter((ack) => ack.node === node) ?? []
+  const atMs = Math.max(contacts.get(node)?.heardAtMs ?? -Infinity, ...acks.map(({ agoMs }) => witness.answeredAtMs - agoMs))
+  return atMs === -Infinity ? undefined : atMs
 }

@@ -1,20 +1,7 @@
 /** Learning an epoch, and knowing that it is installed (docs/protocol/membership.md, "Learning", "Installed"). Pure. */
 import { isUnderstood, whyNotUnderstood } from './formats.ts'
 import type { NodeId } from './ids.ts'
-import {
-  digestOf,
-  epochBeforeFence,
-  isForced,
-  isMajority,
-  isSameVotes,
-  type Membership,
-  memberOf,
-  nodeVoter,
-  type Votes,
-  votesBeforeOf,
-  votesOf,
-  witnessVoter,
-} from './membership.ts'
+import { digestOf, isSameVotes, type Membership, memberOf, nodeVoter, votesBeforeOf, votesOf, witnessVoter } from './membership.ts'
 import { contactOf } from './contact.ts'
 import { type FenceView, type FormerVotes, newEpoch, newFence } from './epoch.ts'
 import { lostWatchdogs } from './lost-watchdogs.ts'
@@ -22,9 +9,10 @@ import { changeDurable, emitLearned, note, type Outbox, send } from './outbox.ts
 import type { ProcessState } from './process.ts'
 import { standingOrders } from './power-orders.ts'
 import { standingDeaths } from './proof.ts'
-import { grantSelf, mayRunUntilMs, reviewContainment } from './running.ts'
+import { grantSelf, hasPermit, mayRunUntilMs, reviewContainment } from './running.ts'
 import type { Requests, State } from './state.ts'
 import { timesInForce } from './timings.ts'
+import { epochBeforeFence, isInstalledBy, isRefuted } from './forced.ts'
 
 /** Takes over a higher epoch, to disk first; with it all doors. A lower one is ignored for ever. */
 export function learn(state: State, out: Outbox, membership: Membership, nowMs: number): void {
@@ -37,6 +25,8 @@ export function learn(state: State, out: Outbox, membership: Membership, nowMs: 
     if (membership.epoch === before.epoch && digestOf(membership) !== digestOf(before)) declareConflict(state, out, membership)
     return
   }
+  if (before && isRefuted(state, before, membership, hasPermit(state, nowMs) ? state.process.majoritySinceMs : Infinity))
+    return reject(state, out, membership)
   state.timings = timesInForce(state.configured, membership)
   const fences = fencesOf(state, before, membership, nowMs)
   const next = newEpoch({
@@ -69,6 +59,16 @@ export function learn(state: State, out: Outbox, membership: Membership, nowMs: 
   emitLearned(state, out, { kind: 'learned', membership, before })
   reviewContainment(state, out, nowMs)
   noteInstalled(state, out, nowMs)
+}
+
+function reject({ epoch }: State, out: Outbox, forced: Membership): void {
+  if (forced.epoch <= (epoch.rejected?.epoch ?? -1)) return
+  epoch.rejected = forced
+  note(
+    out,
+    'forced-rejected',
+    `epoch ${forced.epoch} declares this node dead, but it has run without a gap: the nodes that forced it will be fenced`,
+  )
 }
 
 const isOwnGenesis = ({ self }: State, membership: Membership): boolean =>
@@ -149,17 +149,12 @@ export function declareConflict(state: State, out: Outbox, other: Membership): v
 }
 
 /** Who is known to have learned the present epoch, or a higher one. */
-function hasLearned(state: State, membership: Membership, voters: Votes): (voter: string) => boolean {
+function hasLearned(state: State, membership: Membership): (voter: string) => boolean {
   const learned = new Set<string>([nodeVoter(state.self.node, state.self.incarnation)])
   for (const [node, contact] of state.process.contacts)
     if (contact.incarnation !== undefined && contact.epoch >= membership.epoch) learned.add(nodeVoter(node, contact.incarnation))
   const { register } = state.process.witness
-  if (
-    register &&
-    !state.process.witness.isStale &&
-    register.membership.epoch >= membership.epoch &&
-    voters.has(witnessVoter(register.incarnation))
-  )
+  if (register && !state.process.witness.isStale && register.membership.epoch >= membership.epoch)
     learned.add(witnessVoter(register.incarnation))
   return (voter) => learned.has(voter)
 }
@@ -168,11 +163,7 @@ function hasLearned(state: State, membership: Membership, voters: Votes): (voter
 export function noteInstalled(state: State, out: Outbox, nowMs: number): void {
   const membership = state.durable.membership
   if (!membership || state.epoch.isInstalled || state.disk.persistedVersion < state.disk.version) return
-  const before = votesBeforeOf(membership)
-  const now = votesOf(membership)
-  if (!isMajority(now, hasLearned(state, membership, now))) return
-  // Who was declared dead will not say that it learned a forced epoch.
-  if (!isForced(membership) && !isMajority(before, hasLearned(state, membership, before))) return
+  if (!isInstalledBy(membership, hasLearned(state, membership))) return
   state.epoch.isInstalled = true
   state.epoch.installedAtMs = nowMs
   changeDurable(state, out, { installedEpoch: membership.epoch })

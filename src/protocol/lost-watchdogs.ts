@@ -1,8 +1,9 @@
 /** What this voter knows of the watchdogs of fenced nodes, also after its own restart (docs/protocol/proofs.md, "What voters state"). Pure. */
 import type { FenceView } from './epoch.ts'
 import type { NodeId } from './ids.ts'
-import { epochBeforeFence, type Member, memberOf, type Membership } from './membership.ts'
+import { type Member, memberOf, type Membership } from './membership.ts'
 import type { LostWatchdog, State } from './state.ts'
+import { epochBeforeFence } from './forced.ts'
 
 interface Known {
   /** Undefined: none that this voter may vouch for. */

@@ -59,7 +59,8 @@ export type Cause =
   | { readonly kind: 'no-op' }
   | { readonly kind: 'pause-fencing' | 'resume-fencing'; readonly by: string }
   | { readonly kind: 'maintenance'; readonly nodes: readonly NodeId[]; readonly isOn: boolean; readonly by: string }
-  | { readonly kind: 'forced'; readonly nodes: readonly NodeId[]; readonly by: string }
+  /** `overrules`: the forced epoch that this one answers, which declared live nodes dead. From format 3 on. */
+  | { readonly kind: 'forced'; readonly nodes: readonly NodeId[]; readonly by: string; readonly overrules?: Epoch }
   | { readonly kind: 'format' | 'times'; readonly by: string }
 
 /** Whose death an operator confirmed for this fence: that is their proof, and lifts the brakes for them. */
@@ -200,13 +201,6 @@ export function roomsWithoutVote({ members }: Membership): readonly Room[] {
   return [...new Set(members.map(({ room }) => room))].filter((room) => has(room, 'observing') && !has(room, 'voting'))
 }
 
-/** The epoch whose votes fenced the node last; a forced fence is numbered far ahead of the one that it follows. */
-export function epochBeforeFence(membership: Membership, node: NodeId): number {
-  const epoch = memberOf(membership, node)?.lastFence ?? 0
-  const confirmed = confirmationIn(membership, epoch)
-  return epoch - (confirmed !== undefined && confirmed.hasMajority !== true ? FORCED_STEP : 1)
-}
-
 /** Whose death an operator confirmed for the fence of this epoch; undefined: nobody's, or nobody is fenced by it any more. */
 export const confirmationIn = (membership: Membership, epoch: number): Confirmation | undefined =>
   membership.fenceVotes.find((fence) => fence.epoch === epoch)?.confirmed
@@ -313,18 +307,6 @@ export function canonical(membership: Membership): Membership {
 
 const seatInOrder = ({ incarnation, isVoting, ...more }: WitnessSeat): WitnessSeat => ({ incarnation, isVoting, ...more })
 
-/** A forced epoch is numbered so far ahead that it outranks whatever the nodes that were declared dead may have chosen. */
-export const FORCED_STEP = 2 ** 20
-
-export const isForced = ({ cause }: Membership): boolean => cause.kind === 'forced'
-
-/** Whether `next` is what may be chosen after `now`: the next number, or the forced one. */
-export const isSuccessor = (now: Membership, next: Membership): boolean => next.epoch === now.epoch + (isForced(next) ? FORCED_STEP : 1)
-
-/** Whether those who agree may choose `next`: majorities of the votes before and after it, in a forced epoch of its own votes alone. */
-export const isDecidedBy = (now: Membership, next: Membership, has: (voter: VoterKey) => boolean): boolean =>
-  (isForced(next) || isMajority(votesOf(now), has)) && isMajority(votesOf(next), has)
-
 /** What the next epoch changes. Everything else stays. */
 export interface Change {
   readonly members?: readonly Member[]
@@ -332,22 +314,19 @@ export interface Change {
   readonly fencingPausedBy?: OrNull<string>
   /** Those of the nodes that it fences who have consented. */
   readonly consented?: readonly NodeId[]
-  /** Of the nodes that it fences, those that an operator confirmed dead; a forced epoch names them in its cause. */
-  readonly confirmed?: Omit<Confirmation, 'hasMajority'> | undefined
+  /** Those of the nodes that it fences whose death an operator confirmed. */
+  readonly confirmed?: Confirmation | undefined
   readonly format?: number
   readonly times?: AgreedTimes
   readonly proofTimes?: AgreedTimes
   readonly cause: Cause
 }
 
-/** The epoch after `now`, with `change` made; a forced one is `FORCED_STEP` ahead. */
-export function nextEpoch(now: Membership, change: Change): Membership {
-  const { cause } = change
-  const epoch = (now.epoch + (cause.kind === 'forced' ? FORCED_STEP : 1)) as Epoch
+/** The epoch after `now`, with `change` made. */
+export function nextEpoch(now: Membership, change: Change, epoch = (now.epoch + 1) as Epoch): Membership {
+  const { cause, confirmed } = change
   const members = change.members ?? now.members
   const votesBefore = [...votesOf(now)]
-  const confirmed: Confirmation | undefined =
-    cause.kind === 'forced' ? { by: cause.by, nodes: cause.nodes } : change.confirmed && { ...change.confirmed, hasMajority: true }
   const { consented = [] } = change
   const fence: FenceVotes = {
     epoch,
@@ -381,19 +360,6 @@ export function withStanding(now: Membership, nodes: readonly NodeId[], standing
   return now.members.map((member) =>
     changed.has(member.node) ? { ...member, standing, lastFence: standing === 'fenced' ? epoch : member.lastFence } : member,
   )
-}
-
-/**
- * The epoch in which an operator confirmation stands in for missing votes: it fences those who were named. `now` may be older than what the dead chose, so
- * whoever is fenced in it is fenced anew: it may have been un-fenced since, and an old kill must prove nothing.
- */
-export function forcedEpoch(now: Membership, nodes: readonly NodeId[], by: string): Membership {
-  const named = new Set(nodes)
-  const lastFence = (now.epoch + FORCED_STEP) as Epoch
-  const members = now.members.map(
-    (member): Member => (named.has(member.node) || member.standing === 'fenced' ? { ...member, standing: 'fenced', lastFence } : member),
-  )
-  return nextEpoch(now, { members, cause: { kind: 'forced', nodes, by } })
 }
 
 /** `now` with `nodes` in maintenance, or out of it. */

@@ -224,6 +224,7 @@ export interface Register {
 
 export type WitnessRequest =
   | { readonly kind: 'read'; readonly id: number; readonly epoch: Epoch; readonly digest: string }
+  /** Version 0 is that of an empty witness. */
   | { readonly kind: 'swap'; readonly id: number; readonly expectedVersion: number; readonly register: Omit<Register, 'version'> }
 
 /** When the witness last counted a read of a node as an ack. */
@@ -255,4 +256,5 @@ export type WitnessAnswer =
     }
   | { readonly kind: 'swapped'; readonly id: number; readonly version: number }
   | { readonly kind: 'conflict'; readonly id: number; readonly register: Register }
-  | { readonly kind: 'failed'; readonly id: number; readonly reason: string }
+  /** `isEmpty`: the witness answered, but has no register. */
+  | { readonly kind: 'failed'; readonly id: number; readonly reason: string; readonly isEmpty?: true }

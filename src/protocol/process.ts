@@ -5,9 +5,23 @@ import type { PowerOrder, Register, Setup, Statement, WitnessMemory } from './me
 
 export type ContainmentLevel = 'none' | 'pause' | 'kill'
 
+interface Absence {
+  readonly hasExited: boolean
+  readonly firstReadAtMs: number
+  readonly renewTime: string
+  /** When `renewTime` was last seen to change. */
+  readonly renewedAtMs: number
+}
+
 /** What is known of one peer. Times: this node's clock, -Infinity for never. */
 export interface Contact {
   heardAtMs: number
+  /** When it last sent a bare sign of life. */
+  aliveAtMs: number
+  /** When its last heartbeat arrived that did not follow a forced epoch unknown to this node. */
+  unforcedAtMs: number
+  /** What the API server has shown since its last heartbeat; undefined: it was not asked. */
+  absence: Absence | undefined
   /** Last time that a DRBD connection to it was seen up. */
   storageAtMs: number
   /** Last time this node acked it: from then on it may run for a permit's length. */
@@ -32,6 +46,7 @@ export interface Contact {
 
 /** The witness as this agent sees it. */
 export interface WitnessView {
+  readonly isConfigured: boolean
   register: Register | undefined
   /** Send time of the last read that the witness counted as an ack, and of the last that it answered at all. */
   ackedAtMs: number
@@ -135,6 +150,8 @@ export interface ProcessState {
   awakeSinceMs: number
   /** When this node last dropped packets that it had received; -Infinity: never. */
   droppedAtMs: number
+  /** When this node, a peer or the witness was last seen waiting for its disk. */
+  slowSaveAtMs: number
   readonly contacts: Map<NodeId, Contact>
   readonly joins: Map<NodeId, Candidate>
   readonly witness: WitnessView
@@ -179,6 +196,8 @@ export interface ProcessState {
   isInSync: boolean
   /** A replica here could be written without its peers: it lacks freeze mode, or nobody knows yet. */
   mayDiverge: boolean
+  /** See the input `storage`. */
+  stalledBy: readonly NodeId[]
 }
 
 /** How this node's workloads should be, since when, and how the shell last found them. */
@@ -201,6 +220,7 @@ export const newContainment = (target: ContainmentLevel, nowMs: number): Contain
 })
 
 export interface ProcessStart {
+  readonly hasWitness: boolean
   readonly nowMs: number
   readonly bootedAtMs: number
   readonly isDiskEmpty: boolean
@@ -209,7 +229,7 @@ export interface ProcessStart {
   readonly seed: number
 }
 
-export function newProcess({ nowMs, bootedAtMs, isFreshBoot, isDiskEmpty, seed }: ProcessStart): ProcessState {
+export function newProcess({ hasWitness, nowMs, bootedAtMs, isFreshBoot, isDiskEmpty, seed }: ProcessStart): ProcessState {
   return {
     startedAtMs: nowMs,
     bootedAtMs,
@@ -220,9 +240,10 @@ export function newProcess({ nowMs, bootedAtMs, isFreshBoot, isDiskEmpty, seed }
     lastTickMs: nowMs,
     awakeSinceMs: nowMs,
     droppedAtMs: -Infinity,
+    slowSaveAtMs: -Infinity,
     contacts: new Map(),
     joins: new Map(),
-    witness: newWitnessView(),
+    witness: newWitnessView(hasWitness),
     doorsAskedAtMs: -Infinity,
     power: {
       bmcs: undefined,
@@ -259,10 +280,12 @@ export function newProcess({ nowMs, bootedAtMs, isFreshBoot, isDiskEmpty, seed }
     watchdogMs: undefined,
     isInSync: false,
     mayDiverge: true,
+    stalledBy: [],
   }
 }
 
-const newWitnessView = (): WitnessView => ({
+const newWitnessView = (isConfigured: boolean): WitnessView => ({
+  isConfigured,
   register: undefined,
   ackedAtMs: -Infinity,
   answeredAtMs: -Infinity,

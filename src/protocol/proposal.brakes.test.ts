@@ -3,10 +3,11 @@ import { describe, expect, it } from 'vitest'
 import { agent, ballot, fencing, heartbeat, lifeOf, sent } from '../../test/support/protocol-states.ts'
 import { clusterId, nodeId, room } from './ids.ts'
 import { genesis } from './genesis.ts'
-import { confirmationIn, forcedEpoch, isDecidedBy, nextEpoch } from './membership.ts'
+import { confirmationIn, nextEpoch } from './membership.ts'
 import { nodeProof } from './proof.ts'
 import type { Effect } from './state.ts'
 import { vetoOf } from './veto.ts'
+import { forcedEpoch, isDecidedBy } from './forced.ts'
 
 const names = ['a1', 'a2', 'b1', 'b2', 'b3', 'b4', 'b5']
 const wide = genesis(

@@ -1,9 +1,6 @@
 /** What this agent would have the next epoch change, if anything (docs/protocol/README.md, "A fence, step by step", docs/protocol/membership.md, "Vote shift"). Pure. */
 import type { NodeId } from './ids.ts'
 import {
-  forcedEpoch,
-  isForced,
-  isSuccessor,
   maySpeakForRoom,
   type Member,
   type Membership,
@@ -25,6 +22,8 @@ import { isFresh, type State } from './state.ts'
 import { vetoOf } from './veto.ts'
 import { hearsEveryRoom, isWitnessInReach } from './witness-view.ts'
 import { JSON_NULL } from './json.ts'
+import { confirmedEpoch, overrulingEpoch, unfinishedForced } from './forced.ts'
+import { patience } from './slow-saves.ts'
 
 /**
  * Agents of a higher rank wait this many heartbeats a rank longer, so that one proposes and the others need not. After the first few it is less: in a large
@@ -40,19 +39,17 @@ export function proposeNext(state: State, out: Outbox, nowMs: number): void {
   if (!membership || state.epoch.attempt || nowMs < state.process.nextAttemptAtMs) return
   if (state.epoch.hasConflict || !state.epoch.isUnderstood) return
   const { own } = state.epoch
-  if (own?.standing === 'fenced' || own?.incarnation !== state.self.incarnation) return
+  if (own?.incarnation !== state.self.incarnation) return
   // Who wants to go leaves it to those who stay.
   if (isLeaving(state) && hearsOtherVoter(state, membership, nowMs)) return
-  const accepted = [state.durable.accepted, state.process.witness.register?.accepted].find(
-    (one) => one && isForced(one.membership) && isSuccessor(membership, one.membership),
-  )
-  if (accepted && memberOf(accepted.membership, state.self.node)?.standing !== 'fenced') {
-    if (lingering(state, nowMs) && isTurn(state, membership, 'finish', nowMs))
-      propose(state, out, membership, accepted.membership, true, nowMs)
+  const unfinished = unfinishedForced(state, membership)
+  if (unfinished) {
+    if (lingering(state, nowMs) && isTurn(state, membership, 'finish', nowMs)) propose(state, out, membership, unfinished, true, nowMs)
     return
   }
   const forced = forcedProposal(state, membership, nowMs)
   if (forced) return proposeOnce(state, out, membership, forced, nowMs)
+  if (own.standing === 'fenced') return
   const silent = hasMajority(state, nowMs) ? suspects(state, membership, nowMs) : undefined
   if (silent) noteWaiting(state, out, membership, silent, nowMs)
   if (!state.epoch.isInstalled) return
@@ -96,7 +93,7 @@ function proposeOnce(state: State, out: Outbox, membership: Membership, proposal
 }
 
 /** An accepted value, here or in the witness, that nobody learned for a while. */
-const lingering = (state: State, nowMs: number): boolean => nowMs - halfChosenSinceMs(state) > state.timings.lingerMs
+const lingering = (state: State, nowMs: number): boolean => nowMs - halfChosenSinceMs(state) > patience(state) * state.timings.lingerMs
 
 function isTurn(state: State, membership: Membership, key: string, nowMs: number): boolean {
   if (state.process.proposalKey !== key) {
@@ -137,13 +134,11 @@ const stayProposal = (state: State, now: Membership): Membership | undefined =>
     ? nextEpoch(now, { cause: { kind: 'no-op' } })
     : undefined
 
-/**
- * The epoch in which an operator confirmation takes the place of missing votes. Only for who cannot fence as always: without a permit, or where the present
- * epoch is not installed. Neither need it be, nor the other votes of before agree.
- */
+/** A forced epoch needs neither a permit nor an installed epoch. An operator's confirmation forces one only if no ordinary fence is possible. */
 function forcedProposal(state: State, now: Membership, nowMs: number): Membership | undefined {
+  if (state.epoch.rejected && hasMajority(state, nowMs)) return overrulingEpoch(now, state.epoch.rejected)
   const confirmed = confirmedDead(state, now, nowMs, true)
-  return confirmed && lacksVotes(state, nowMs) ? forcedEpoch(now, confirmed.nodes, confirmed.by) : undefined
+  return confirmed && lacksVotes(state, nowMs) ? confirmedEpoch(state, now, confirmed, nowMs) : undefined
 }
 
 function suspensionProposal(state: State, now: Membership, nowMs: number): Membership | undefined {
@@ -192,10 +187,9 @@ function unfenceProposal(state: State, now: Membership, nowMs: number): Membersh
 
 function witnessProposal(state: State, now: Membership, nowMs: number): Membership | undefined {
   const seat = now.witness
-  if (!seat) return undefined
   const { witnessShiftMs, witnessReturnMs } = state.timings
   const view = state.process.witness
-  if (seat.isVoting) {
+  if (seat?.isVoting) {
     const lostForMs = nowMs - Math.max(view.ackedAtMs, state.process.awakeSinceMs, state.epoch.learnedAtMs)
     // A register of the seat's incarnation before this one is about to be written anew: not lost again.
     const isRestored = view.isStale && (view.register?.incarnation === seat.incarnation || isSeatSeen(state))
@@ -203,10 +197,12 @@ function witnessProposal(state: State, now: Membership, nowMs: number): Membersh
     if (!isLost || !hearsEveryRoom(state, now, nowMs)) return undefined
     return nextEpoch(now, { witness: { ...seat, isVoting: false }, cause: { kind: 'vote-shift', witness: 'out' } })
   }
-  const isCurrent = view.register !== undefined && (view.isStale || view.register.membership.epoch === now.epoch)
+  // A witness that was added later gets a new incarnation, like one that was restored.
+  const isNew = !seat || view.isStale
+  const isCurrent = view.register !== undefined && (isNew || view.register.membership.epoch === now.epoch)
   if (!isCurrent || !isWitnessInReach(state, nowMs) || nowMs - view.currentSinceMs < witnessReturnMs || !hearsEveryRoom(state, now, nowMs))
     return undefined
-  const incarnation = view.isStale ? `w${now.epoch + 1}` : seat.incarnation
+  const incarnation = isNew ? `w${now.epoch + 1}` : seat.incarnation
   return nextEpoch(now, { witness: { incarnation, isVoting: true }, cause: { kind: 'vote-shift', witness: 'in' } })
 }
 

@@ -3,12 +3,13 @@ import { describe, expect, it } from 'vitest'
 import { agent, ballot, fencing, first, heartbeat, lifeOf, sent, unfencing } from '../../test/support/protocol-states.ts'
 import { nodeId } from './ids.ts'
 import { JSON_NULL } from './json.ts'
-import { digestOf, FORCED_STEP, forcedEpoch, isDecidedBy, memberOf, nextEpoch, nodeVoter, type VoterKey } from './membership.ts'
+import { digestOf, memberOf, nextEpoch, nodeVoter, type VoterKey } from './membership.ts'
 import { nodeProof } from './proof.ts'
 import { onWitnessAnswer } from './proposer.ts'
 import { hasPermit } from './running.ts'
-import { isForced } from './membership.ts'
+import {} from './membership.ts'
 import type { Effect } from './state.ts'
+import { FORCED_STEP, forcedEpoch, isDecidedBy, isForced } from './forced.ts'
 
 const roomA = ['a1', 'a2'].map(nodeId)
 const forced = forcedEpoch(first, roomA, 'ada')
@@ -89,7 +90,7 @@ describe('a forced epoch', () => {
 
   it('is not proposed for an old confirmation, nor by a node that has a permit', () => {
     const old = listening('b1')
-    old.state.requests.confirmedDead.set(nodeId('a1'), { by: 'ada', requestedAtMs: LATER - 60_000, mayForce: true })
+    old.state.requests.confirmedDead.set(nodeId('a1'), { by: 'ada', requestedAtMs: LATER - 60_000, mayForce: true, isRecovery: false })
     expect(sent(ticking(old, LATER + 100, LATER + 5_000), 'prepare')).toEqual([])
     const able = listening('b1')
     able.state.epoch.isInstalled = true
@@ -135,10 +136,14 @@ describe('a forced epoch that was proposed', () => {
   })
 
   it('fences nobody whom no operator named', () => {
-    const more = nextEpoch(first, {
-      members: forced.members,
-      cause: { kind: 'forced', nodes: [nodeId('a1')], by: 'ada' },
-    })
+    const more = nextEpoch(
+      first,
+      {
+        members: forced.members,
+        cause: { kind: 'forced', nodes: [nodeId('a1')], by: 'ada' },
+      },
+      forced.epoch,
+    )
     const made = listening('b2')
     const [refusal] = sent(
       made.hear('b1', { kind: 'prepare', ballot: ballot(5, 'b1'), proposal: more, isFinishing: false }, LATER),

@@ -3,7 +3,6 @@ import type { NodeId } from './ids.ts'
 import {
   consentedNodes,
   digestOf,
-  isDecidedBy,
   isMajority,
   memberOf,
   type Membership,
@@ -20,6 +19,8 @@ import type { Attempt } from './epoch.ts'
 import { learn } from './learning.ts'
 import { askWitness, changeDurable, note, type Outbox, send } from './outbox.ts'
 import type { State } from './state.ts'
+import { patience } from './slow-saves.ts'
+import { isDecidedBy } from './forced.ts'
 
 /** How long a proposer waits for promises before it concludes that the witness's vote is needed, in heartbeats. */
 const PROMISE_WAIT_HEARTBEATS = 0.6
@@ -102,8 +103,13 @@ function end(state: State, out: Outbox, attempt: Attempt, reason: string, nowMs:
   state.epoch.attempt = undefined
   // Rivals that raise each other's ballots part by waiting longer each time, each by another chance.
   state.epoch.failedAttempts += 1
+  const isSlow = state.process.slowSaveAtMs > attempt.startedAtMs
+  if (isSlow) state.epoch.slowAttempts += 1
+  // A rival that outbid this attempt is just as slow, and needs time to finish.
+  const isOutbid = state.durable.promised !== undefined && compareBallots(state.durable.promised, attempt.ballot) > 0
+  const yieldMs = isSlow && isOutbid ? patience(state) * state.timings.attemptMs : 0
   const factor = 2 ** Math.min(state.epoch.failedAttempts - 1, MAX_BACKOFF_DOUBLINGS)
-  state.process.nextAttemptAtMs = nowMs + state.timings.heartbeatMs * (0.5 + 2 * random(state) * factor) + extraMs
+  state.process.nextAttemptAtMs = nowMs + state.timings.heartbeatMs * (0.5 + 2 * random(state) * factor) + extraMs + yieldMs
   note(out, 'attempt-ended', `epoch ${attempt.proposal.epoch}: ${reason}`)
 }
 
@@ -151,7 +157,7 @@ export function advance(state: State, out: Outbox, nowMs: number): void {
   const { attempt } = state.epoch
   const now = state.durable.membership
   if (!attempt || !now) return
-  const allowedMs = state.timings.attemptMs + (attempt.phase === 'prepare' ? arbitrationDelayMs(state, now, attempt) : 0)
+  const allowedMs = patience(state) * state.timings.attemptMs + (attempt.phase === 'prepare' ? arbitrationDelayMs(state, now, attempt) : 0)
   if (nowMs - attempt.phaseAtMs > allowedMs) return end(state, out, attempt, `no answer in phase ${attempt.phase}`, nowMs)
   if (attempt.phase === 'prepare') advancePrepare(state, out, now, attempt, nowMs)
   else if (attempt.phase === 'accept') advanceAccept(state, out, now, attempt, nowMs)
@@ -265,19 +271,31 @@ export function onWitnessAnswer(state: State, out: Outbox, answer: WitnessAnswer
   const { attempt } = state.epoch
   const now = state.durable.membership
   if (!attempt || !now || answer.id !== attempt.witnessRequestId) return
+  // The witness may still complete the swap: `onRegisterRead` finds out.
+  if (answer.kind === 'failed' && attempt.phase === 'witness-swap') return
   if (answer.kind === 'failed') return end(state, out, attempt, `the witness: ${answer.reason}`, nowMs)
   if (answer.kind === 'conflict') {
     if (answer.register.accepted) raiseRound(state, out, answer.register.accepted.ballot.round)
     return end(state, out, attempt, 'another proposer wrote to the witness first', nowMs)
   }
-  if (answer.kind === 'swapped') {
-    if (attempt.phase !== 'witness-swap') return
-    const seat = now.witness
-    if (seat) attempt.accepts.add(witnessVoter(seat.incarnation))
-    attempt.swappedAtMs = nowMs
-    return toAccept(state, out, now, attempt, nowMs)
-  }
+  if (answer.kind === 'swapped') return onSwapped(state, out, now, attempt, nowMs)
   if (attempt.phase === 'witness-read') swap(state, out, now, attempt, answer.register, nowMs)
+}
+
+function onSwapped(state: State, out: Outbox, now: Membership, attempt: Attempt, nowMs: number): void {
+  if (attempt.phase !== 'witness-swap') return
+  if (now.witness) attempt.accepts.add(witnessVoter(now.witness.incarnation))
+  attempt.swappedAtMs = nowMs
+  toAccept(state, out, now, attempt, nowMs)
+}
+
+/** After an unanswered swap, this attempt's ballot in the register is the answer. A witness that answers reads without it is still writing. */
+export function onRegisterRead(state: State, out: Outbox, { accepted }: Register, nowMs: number): void {
+  const { attempt } = state.epoch
+  const now = state.durable.membership
+  if (attempt?.phase !== 'witness-swap' || !now || state.process.witness.pending.has(attempt.witnessRequestId)) return
+  if (accepted && compareBallots(accepted.ballot, attempt.ballot) === 0) onSwapped(state, out, now, attempt, nowMs)
+  else state.process.slowSaveAtMs = nowMs
 }
 
 /**

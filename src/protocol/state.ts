@@ -83,6 +83,8 @@ export interface UnfenceRequest {
 export interface ConfirmationRequest extends RequestOrigin {
   /** Votes were missing when it was given: then it may stand in for them. Never else, whatever is lost later. */
   readonly mayForce: boolean
+  /** The operator accepts that nodes without a vote take over (forced.ts). */
+  readonly isRecovery: boolean
 }
 
 /** What of `durable` is on disk, and what waits for it. */
@@ -90,6 +92,8 @@ export interface DiskWrites {
   /** Counts changes of `durable`; effects wait until `persistedVersion` has caught up. */
   version: number
   persistedVersion: number
+  /** Since when no save has completed after this version, although one is pending. */
+  waitingAfter?: { readonly version: number; readonly sinceMs: number } | undefined
   failure: string | undefined
   readonly unsent: { readonly version: number; readonly effect: Effect }[]
 }
@@ -127,6 +131,13 @@ export interface State {
   readonly requests: Requests
 }
 
+export interface NodeReading {
+  /** Whether its last agent exited and left the workloads running. Undefined: that version does not record it. */
+  readonly hasExited: boolean | undefined
+  /** The `renewTime` of its kubelet's Lease. It is only compared with an earlier value, never with a clock. */
+  readonly renewTime: string
+}
+
 export type Input =
   | { readonly kind: 'tick' }
   | { readonly kind: 'message'; readonly from: NodeId; readonly incarnation: Incarnation; readonly message: Message }
@@ -140,8 +151,12 @@ export type Input =
       readonly isInSync: boolean
       /** A replica here could be written while another room writes its own: it lacks freeze mode. Absent: nobody knows. */
       readonly mayDiverge?: boolean
+      /** Disconnected peers without whose fence a volume here cannot be written. */
+      readonly stalledBy?: readonly NodeId[]
     }
   | { readonly kind: 'api'; readonly isReachable: boolean }
+  /** What the API server shows of a node whose agent is silent (agentless.ts). */
+  | ({ readonly kind: 'node-read'; readonly node: NodeId } & NodeReading)
   /** Two agents were found to run as that node. */
   | { readonly kind: 'copied'; readonly node: NodeId; readonly incarnation: Incarnation }
   /** Where the label of this node says that it is, while it may be moved. */
@@ -157,7 +172,7 @@ export type Input =
   | { readonly kind: 'bound'; readonly lastFence: number }
   | { readonly kind: 'unfence'; readonly nodes: readonly NodeId[]; readonly by: string }
   /** An operator confirmation: proof for those that are fenced; for others, where votes are missing, the request for a forced epoch. */
-  | { readonly kind: 'confirm-dead'; readonly nodes: readonly NodeId[]; readonly by: string }
+  | { readonly kind: 'confirm-dead'; readonly nodes: readonly NodeId[]; readonly by: string; readonly isRecovery?: boolean }
   | { readonly kind: 'suspend-fencing'; readonly isSuspended: boolean; readonly by: string }
   | { readonly kind: 'maintenance'; readonly nodes: readonly NodeId[]; readonly isOn: boolean; readonly by: string }
   | { readonly kind: 'raise-format'; readonly by: string }
@@ -187,6 +202,7 @@ export type NoteCode =
   | 'quarantine'
   | 'own-fence'
   | 'conflict'
+  | 'forced-rejected'
   | 'late'
   | 'would-propose'
   | 'witness-stale'
@@ -236,6 +252,8 @@ export interface StartOptions {
   readonly nowMs: number
   /** When this node booted, on the same clock; absent: long ago. */
   readonly bootedAtMs?: number
+  /** A witness is configured here, whether or not the membership has a seat for it. */
+  readonly hasWitness?: boolean
   /** Spreads the agents' moments; any number. */
   readonly seed: number
 }
@@ -258,7 +276,17 @@ export const newDurable = (boot: BootId): Durable => ({
   isWatchdogWithdrawn: false,
 })
 
-export function start({ self, formats = SPOKEN, timings, brakes, durable, nowMs, bootedAtMs = -Infinity, seed }: StartOptions): State {
+export function start({
+  self,
+  formats = SPOKEN,
+  timings,
+  brakes,
+  durable,
+  nowMs,
+  bootedAtMs = -Infinity,
+  hasWitness = false,
+  seed,
+}: StartOptions): State {
   const isFreshBoot = durable !== undefined && durable.bootId !== self.bootId
   return {
     self,
@@ -268,7 +296,14 @@ export function start({ self, formats = SPOKEN, timings, brakes, durable, nowMs,
     brakes,
     durable: durable ?? newDurable(self.bootId),
     disk: { version: 0, persistedVersion: 0, failure: undefined, unsent: [] },
-    process: newProcess({ nowMs, bootedAtMs: isFreshBoot ? nowMs : bootedAtMs, isFreshBoot, isDiskEmpty: durable === undefined, seed }),
+    process: newProcess({
+      hasWitness,
+      nowMs,
+      bootedAtMs: isFreshBoot ? nowMs : bootedAtMs,
+      isFreshBoot,
+      isDiskEmpty: durable === undefined,
+      seed,
+    }),
     epoch: epochOnDisk(self, durable, formats, nowMs),
     requests: { unfence: new Map(), confirmedDead: new Map(), suspension: undefined, maintenance: new Map(), format: undefined },
   }

@@ -26,6 +26,7 @@ const writers: Readonly<Record<string, Readonly<Record<string, readonly string[]
   disk: {
     version: ['outbox'],
     persistedVersion: ['outbox'],
+    waitingAfter: ['slow-saves'],
     failure: ['outbox'],
     unsent: ['outbox'],
   },
@@ -35,6 +36,8 @@ const writers: Readonly<Record<string, Readonly<Record<string, readonly string[]
     lastTickMs: ['step'],
     awakeSinceMs: ['learning', 'step', 'wake'],
     droppedAtMs: ['step'],
+    slowSaveAtMs: ['proposer', 'slow-saves'],
+    stalledBy: ['step'],
     contacts: ['contact'],
     joins: ['learning', 'step'],
     doorsAskedAtMs: ['step'],
@@ -66,6 +69,9 @@ const writers: Readonly<Record<string, Readonly<Record<string, readonly string[]
   },
   contact: {
     heardAtMs: ['step'],
+    aliveAtMs: ['slow-saves'],
+    unforcedAtMs: ['step'],
+    absence: ['agentless', 'step'],
     storageAtMs: ['step'],
     ackedAtMs: ['step'],
     statement: ['step'],
@@ -103,6 +109,8 @@ const writers: Readonly<Record<string, Readonly<Record<string, readonly string[]
     carriedUntilMs: ['wake'],
     attempt: ['proposer'],
     failedAttempts: ['proposer'],
+    slowAttempts: ['proposer'],
+    rejected: ['learning'],
     hasWitnessVote: ['proposer'],
     acceptedSinceMs: ['acceptor'],
     registerAcceptedSinceMs: ['witness-view'],
@@ -186,7 +194,7 @@ it.each([
   const [, body = ''] =
     new RegExp(`export interface ${type} \\{\n(.*?)\n\\}`, 's').exec(sources.find(({ name }) => name === file)?.text ?? '') ?? []
   // What is readonly may change only inside: a map or a set, and what is on disk is exchanged as a whole.
-  const fields = [...body.matchAll(/^ {2}(readonly )?(\w+): ?(.*)$/gm)]
+  const fields = [...body.matchAll(/^ {2}(readonly )?(\w+)\??: ?(.*)$/gm)]
     .filter(([, isReadonly, , what = '']) => owner === 'durable' || !isReadonly || /^(Map|Set)<|\[\]$/.test(what) || what === '')
     .map(([, , name = '']) => name)
   expect(fields.length).toBeGreaterThan(0)

@@ -3,10 +3,11 @@ import { describe, expect, it } from 'vitest'
 import { suspects } from './contact.ts'
 import { agent, ballot, fencing, first, heartbeat, sent } from '../../test/support/protocol-states.ts'
 import { type NodeId, nodeId } from './ids.ts'
-import { forcedEpoch, memberOf, type Membership, nextEpoch, withMaintenance, withStanding } from './membership.ts'
+import { memberOf, type Membership, nextEpoch, withMaintenance, withStanding } from './membership.ts'
 import type { Effect, Input } from './state.ts'
 import { JSON_NULL } from './json.ts'
 import { vetoOf } from './veto.ts'
+import { forcedEpoch } from './forced.ts'
 
 const LATER = 10_000
 const [a2, b1] = [nodeId('a2'), nodeId('b1')]

@@ -21,6 +21,9 @@ import type { Input, State, StepResult } from './state.ts'
 import { hearWitnessVersion, onWitness, pollWitness, teachWitness } from './witness-view.ts'
 import { reviewTerms } from './self-reset.ts'
 import { dropGrants } from './wake.ts'
+import { isBareSign, onBareSign, signalSlowSave } from './slow-saves.ts'
+import { onNodeRead } from './agentless.ts'
+import { forcedStepsTo } from './forced.ts'
 
 /**
  * One step. The given state is used up: the same object is changed and returned, because the simulator takes millions of steps.
@@ -53,10 +56,9 @@ function take(state: State, out: Outbox, input: Input, nowMs: number): void {
       persistFailed(state, input.reason)
       break
     case 'storage':
-      for (const node of input.connected) contactOf(state, node).storageAtMs = nowMs
-      state.process.isInSync = input.isInSync
-      state.process.mayDiverge = input.mayDiverge ?? true
-      break
+      return onStorage(state, input, nowMs)
+    case 'node-read':
+      return onNodeRead(contactOf(state, input.node), input, nowMs)
     case 'api':
       state.process.isApiReachable = input.isReachable
       break
@@ -107,6 +109,13 @@ function take(state: State, out: Outbox, input: Input, nowMs: number): void {
   }
 }
 
+function onStorage(state: State, input: Extract<Input, { kind: 'storage' }>, nowMs: number): void {
+  for (const node of input.connected) contactOf(state, node).storageAtMs = nowMs
+  state.process.isInSync = input.isInSync
+  state.process.mayDiverge = input.mayDiverge ?? true
+  state.process.stalledBy = input.stalledBy ?? []
+}
+
 type RequestInput = Extract<Input, { readonly by: string }>
 
 /** What operators ask for: acted on for a while. */
@@ -122,7 +131,8 @@ function takeRequest(state: State, out: Outbox, input: RequestInput, nowMs: numb
       keepDeaths(state, out, fenced, by)
       const mayForce = lacksVotes(state, nowMs)
       for (const node of input.nodes)
-        if (!fenced.includes(node)) state.requests.confirmedDead.set(node, { by, requestedAtMs: nowMs, mayForce })
+        if (!fenced.includes(node))
+          state.requests.confirmedDead.set(node, { by, requestedAtMs: nowMs, mayForce, isRecovery: input.isRecovery === true })
       return
     }
     case 'suspend-fencing':
@@ -192,6 +202,7 @@ function sendHeartbeats(state: State, out: Outbox, nowMs: number): void {
   const { membership } = state.durable
   state.process.heartbeatAtMs = nowMs
   if (!membership) return
+  signalSlowSave(state, out, nowMs)
   state.process.sequence += 1
   state.process.sentAtMs.set(state.process.sequence, nowMs)
   for (const sequence of state.process.sentAtMs.keys()) {
@@ -254,6 +265,7 @@ function onCopied(state: State, out: Outbox, node: NodeId, incarnation: Incarnat
 function onMessage(state: State, out: Outbox, from: NodeId, incarnation: Incarnation, message: Message, nowMs: number): void {
   if (isCopied(state, from, incarnation)) return
   const contact = contactOf(state, from)
+  if (isBareSign(message)) return onBareSign(state, contact, nowMs)
   if (from !== state.self.node) {
     if (contact.incarnation !== incarnation) {
       contact.incarnation = incarnation
@@ -315,6 +327,7 @@ function onMessage(state: State, out: Outbox, from: NodeId, incarnation: Incarna
 function onHeartbeat(state: State, out: Outbox, from: NodeId, incarnation: Incarnation, heartbeat: Heartbeat, nowMs: number): void {
   const contact = contactOf(state, from)
   contact.statement = heartbeat.statement
+  contact.absence = undefined
   contact.epoch = heartbeat.epoch
   contact.digest = heartbeat.digest
   if (!heartbeat.statement.isInSync) contact.inSyncSinceMs = Infinity
@@ -323,9 +336,12 @@ function onHeartbeat(state: State, out: Outbox, from: NodeId, incarnation: Incar
   else if (contact.unackedSinceMs === Infinity) contact.unackedSinceMs = nowMs
   const { membership } = state.durable
   if (!membership) return send(state, out, from, { kind: 'want', epoch: -1 as Heartbeat['epoch'] })
+  if (forcedStepsTo(membership, heartbeat.epoch) <= 0) contact.unforcedAtMs = nowMs
   if (heartbeat.epoch > membership.epoch) return send(state, out, from, { kind: 'want', epoch: membership.epoch })
   if (heartbeat.epoch < membership.epoch) return teach(state, out, from, nowMs)
-  if (heartbeat.digest !== digestOf(membership)) return conflictWith(state, out, membership)
+  // A state directory of another cluster may have the same epoch number. That is no reason to stop this one.
+  if (heartbeat.digest !== digestOf(membership))
+    return isMember(membership, from, incarnation) ? declareConflict(state, out, membership) : undefined
   // In the same epoch alone: another one may have another register, and its versions say nothing of this one's.
   hearWitnessVersion(state, out, heartbeat.statement.witnessVersion, nowMs)
   contact.versionStatedAs.add(incarnation)
@@ -334,8 +350,6 @@ function onHeartbeat(state: State, out: Outbox, from: NodeId, incarnation: Incar
   contact.ackedAtMs = nowMs
   send(state, out, from, { kind: 'ack', sequence: heartbeat.sequence, epoch: membership.epoch, digest: heartbeat.digest })
 }
-
-const conflictWith = (state: State, out: Outbox, membership: Membership): void => declareConflict(state, out, membership)
 
 /** Only who votes acks, only members in their present incarnation, and only through an open door. */
 function mayAck(state: State, membership: Membership, node: NodeId, incarnation: string): boolean {

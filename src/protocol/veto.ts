@@ -11,26 +11,28 @@ import {
   votesOf,
 } from './membership.ts'
 import { formatVeto, isTooOld } from './agreement.ts'
-import { brakedBy, brakeText } from './brake.ts'
+import { brakedBy, brakeText, holdsWorkloads } from './brake.ts'
 import { agreesTo } from './consent.ts'
 import { contactOf, lastLifeMs, signOfLife } from './contact.ts'
 import { formatOf } from './formats.ts'
 import { openOrder, orderJustOver } from './power-orders.ts'
 import type { State } from './state.ts'
 import { fenceWithinMs } from './timings.ts'
+import { forcedVeto, isForced } from './forced.ts'
 
 /** @returns why this voter refuses, or undefined. Positive evidence of life always vetoes; unknown is never read as dead. */
 export function vetoOf(state: State, now: Membership, next: Membership, nowMs: number): string | undefined {
   if (state.brakes.isDryRun) return `${state.self.node} is in dry run: it decides and records, and votes for nothing`
   if (next.clusterId !== now.clusterId) return 'another cluster'
   const fenced = newlyFenced(now, next)
+  const againstFence = fenced.length > 0 ? fenceVeto(state, now, next, fenced, nowMs) : undefined
+  if (isForced(next)) return forcedVeto(state, now, next, againstFence) ?? emptyVeto(next) ?? openOrder(state, next)
   const reasons = [
-    fenced.length > 0 ? fenceVeto(state, now, next, fenced, nowMs) : undefined,
+    againstFence,
     unfenceVeto(state, now, next, nowMs),
     roomVoteVeto(now, next),
     witnessVeto(state, now, next, nowMs),
     joinVeto(state, now, next, nowMs),
-    forcedVeto(now, next, fenced),
     emptyVeto(next),
     stagedVeto(state, now, next, nowMs),
     formatVeto(state, now, next, nowMs),
@@ -50,17 +52,10 @@ function fenceVeto(state: State, now: Membership, next: Membership, fenced: read
   const silent = lost.filter((node) => !isConfirmed(node))
   if (now.fencingPausedBy !== null && silent.length > 0) return `fencing is suspended by ${now.fencingPausedBy}: roomfence resume`
   const braked = brakedBy(next, silent, state.brakes.maxFencedShareOfRoom)
-  if (braked) return brakeText(braked)
+  if (braked && !holdsWorkloads(now)) return brakeText(braked)
   if (nowMs - state.process.awakeSinceMs < detectMs)
     return `${state.self.node} has not listened for ${detectMs} ms yet (started or was late)`
-  for (const node of lost) {
-    const life = signOfLife(state, node, nowMs)
-    if (life)
-      return life.over === 'heartbeats'
-        ? `${state.self.node} heard ${node} ${life.agoMs} ms ago`
-        : `${state.self.node} has a DRBD connection to ${node} that is up`
-  }
-  return undefined
+  return lost.map((node) => signOfLife(state, node, nowMs)).find((life) => life !== undefined)
 }
 
 /** Of the nodes that `next` fences, those whose death an operator confirmed. */
@@ -75,7 +70,7 @@ function confirmedBy(next: Membership): (node: NodeId) => boolean {
  * fenced holds up nothing.
  */
 function stagedVeto(state: State, now: Membership, next: Membership, nowMs: number): string | undefined {
-  if (next.cause.kind === 'forced' || isSameVotes(votesOf(now), votesOf(next))) return undefined
+  if (isSameVotes(votesOf(now), votesOf(next))) return undefined
   const { timings, process } = state
   const rooms = Map.groupBy(
     now.members.filter(({ standing, isInMaintenance }) => standing !== 'fenced' && !isInMaintenance),
@@ -146,15 +141,6 @@ function emptyVeto({ members, cause }: Membership): string | undefined {
   // Who is in maintenance is out as soon as it has consented.
   const isOut = (member: Membership['members'][number]): boolean => member.isInMaintenance && cause.kind === 'maintenance' && cause.isOn
   return members.some((member) => member.standing === 'voting' && !isOut(member)) ? undefined : 'nobody would be left to vote'
-}
-
-/** An operator confirmation fences those whom it names and changes nothing else. */
-function forcedVeto(now: Membership, next: Membership, fenced: readonly NodeId[]): string | undefined {
-  if (next.cause.kind !== 'forced') return undefined
-  const named = new Set(next.cause.nodes)
-  const isNamed = fenced.length === named.size && fenced.every((node) => named.has(node))
-  const isElseSame = now.members.every(({ node, standing }) => named.has(node) || memberOf(next, node)?.standing === standing)
-  return isNamed && isElseSame ? undefined : 'a forced epoch fences the nodes that an operator named, and changes nothing else'
 }
 
 function joinVeto(state: State, now: Membership, next: Membership, nowMs: number): string | undefined {

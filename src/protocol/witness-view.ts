@@ -1,14 +1,17 @@
 /** The witness as a voter: acks by counted reads, teaching it what was learned, and recognising an old register (docs/protocol/choosing.md, "The witness"). Pure. */
-import { digestOf, isSuccessor, type Member, type Membership, memberOf, nodeVoter, votesOf, weightsOf, witnessVoter } from './membership.ts'
+import { digestOf, type Member, type Membership, memberOf, nodeVoter, votesOf, weightsOf, witnessVoter } from './membership.ts'
 import type { Register, WitnessAnswer, WitnessMemory } from './messages.ts'
 import { hasStatedVersion, isHeard, isMember, rankOf } from './contact.ts'
 import { declareConflict, learn } from './learning.ts'
 import { askWitness, changeDurable, note, type Outbox } from './outbox.ts'
 import { addGrant } from './permit.ts'
-import { isOlderThanSeen, isSeatSeen, onWitnessAnswer, requestId } from './proposer.ts'
+import { isOlderThanSeen, isSeatSeen, onRegisterRead, onWitnessAnswer, requestId } from './proposer.ts'
 import { proofTimesOf, type State } from './state.ts'
 import { certainlyByMs } from './timings.ts'
 import { JSON_NULL } from './json.ts'
+import { isSuccessor } from './forced.ts'
+import { hasMajority } from './running.ts'
+import type { NodeId } from './ids.ts'
 
 /** A request that is not answered within this many read periods is forgotten. */
 const FORGET_PERIODS = 8
@@ -16,7 +19,7 @@ const FORGET_PERIODS = 8
 export function pollWitness(state: State, out: Outbox, nowMs: number): void {
   const { witness } = state.process
   const membership = state.durable.membership
-  if (!membership?.witness) return
+  if (!membership || !(membership.witness || witness.isConfigured)) return
   const everyMs = state.timings.witnessReadMs
   if (nowMs - witness.askedAtMs < everyMs) return
   witness.askedAtMs = nowMs
@@ -32,6 +35,7 @@ export function onWitness(state: State, out: Outbox, answer: WitnessAnswer, nowM
   if (answer.kind === 'failed') {
     witness.failure = answer.reason
     witness.currentSinceMs = Infinity
+    if (answer.isEmpty) createRegister(state, out, nowMs)
   } else {
     witness.failure = undefined
     witness.answeredAtMs = Math.max(witness.answeredAtMs, request.sentAtMs)
@@ -49,6 +53,20 @@ export function onWitness(state: State, out: Outbox, answer: WitnessAnswer, nowM
     }
   } else if (answer.kind === 'swapped') rememberVersion(state, out, witness.register?.incarnation ?? '', answer.version, nowMs)
   if (request.purpose === 'attempt') onWitnessAnswer(state, out, answer, nowMs)
+  else if (answer.kind === 'register') onRegisterRead(state, out, answer.register, nowMs)
+}
+
+/** No seat ever has this incarnation. */
+const UNSEATED = 'unseated'
+
+/**
+ * Gives an empty witness a register without a vote, because it has forgotten whatever its predecessor accepted. It then gets a vote like a restored witness: by
+ * an epoch that the nodes choose without it. The next read shows the result.
+ */
+function createRegister(state: State, out: Outbox, nowMs: number): void {
+  const { membership } = state.durable
+  if (!membership || !hasMajority(state, nowMs)) return
+  askWitness(state, out, { kind: 'swap', id: 0, expectedVersion: 0, register: { incarnation: UNSEATED, membership, accepted: JSON_NULL } })
 }
 
 /**
@@ -209,6 +227,12 @@ export function teachWitness(state: State, out: Outbox, nowMs: number): void {
 
 export const isWitnessInReach = (state: State, nowMs: number): boolean =>
   nowMs - state.process.witness.answeredAtMs <= 3 * state.timings.witnessReadMs
+
+/** Those of the nodes that the witness has acked within the last seconds. */
+export function seenByWitness(state: State, nodes: readonly NodeId[], nowMs: number): readonly NodeId[] {
+  const acks = isWitnessInReach(state, nowMs) ? (state.process.witness.memory?.acks ?? []) : []
+  return nodes.filter((name) => acks.some(({ node, agoMs }) => node === name && agoMs < state.timings.detectMs))
+}
 
 /** Rooms that still vote and that this agent hears: the witness may lose its vote only while all of them are in contact. */
 export function hearsEveryRoom(state: State, membership: Membership, nowMs: number): boolean {

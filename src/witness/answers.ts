@@ -77,7 +77,7 @@ function isAuthorized(request: IncomingMessage, isToken: Served['isToken']): boo
 
 function read({ register, metrics }: Served, request: IncomingMessage, response: ServerResponse): void {
   const current = register.current()
-  if (!current) return refuse(response, 404, 'there is no register yet: roomfence init makes it')
+  if (!current) return refuse(response, 404, 'there is no register yet')
   const query = new URL(request.url ?? '/', 'https://witness').searchParams
   const reader = { node: nodeId(query.get('node') ?? ''), incarnation: incarnationOf(query.get('incarnation') ?? '') }
   const isCounted = register.countRead(current, reader, epochOf(Number(query.get('epoch') ?? NaN)), query.get('digest') ?? '')
@@ -107,7 +107,7 @@ async function write({ register, metrics, log }: Served, request: IncomingMessag
       answer(response, 412, { register: result.register }, etagOf(result.register.version))
       break
     case 'none':
-      refuse(response, 404, 'there is no register yet: roomfence init makes it')
+      refuse(response, 404, 'there is no register yet')
       break
     case 'refused':
       log.warn({ reason: result.reason }, 'a write was refused')

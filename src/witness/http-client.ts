@@ -33,7 +33,7 @@ class UnexpectedStatus extends Error {
 
 const NEXT_STEP: { readonly [status: number]: string } = {
   401: 'the token is not the one in the witness’s tokenFile',
-  404: 'the witness has no register yet: run roomfence init',
+  404: 'it has no register yet; in a running cluster, an agent with a permit creates one',
   409: 'it serves another cluster, or a later epoch',
   503: 'the witness is overloaded or its disk failed: see its log',
   507: 'the witness’s disk is full',
@@ -108,16 +108,18 @@ export function createHttpWitness({ url, caFile, tokenFile, timeoutMs, reader }:
       digest: request.digest,
     }).toString()
     const { response, body } = await call(target, { method: 'GET' }, signal)
+    if (response.status === 404) return { kind: 'failed', id: request.id, reason: unexpected(response).message, isEmpty: true }
     if (response.status !== 200) throw unexpected(response)
     const formats = formatsFrom(response.header(FORMATS_HEADER))
     return { kind: 'register', id: request.id, ...parseReadBody(body()), ...(formats && { formats }) }
   }
 
   async function swap(request: Extract<WitnessRequest, { kind: 'swap' }>, signal?: AbortSignal): Promise<WitnessAnswer> {
-    const headers = { 'if-match': etagOf(request.expectedVersion) }
+    const isFirst = request.expectedVersion === 0
+    const headers = isFirst ? { 'if-none-match': '*' } : { 'if-match': etagOf(request.expectedVersion) }
     const { response, body } = await call(address, { method: 'PUT', headers, body: JSON.stringify(request.register) }, signal)
     if (response.status === 412) return { kind: 'conflict', id: request.id, ...parseConflictBody(body()) }
-    if (response.status !== 200) throw unexpected(response)
+    if (response.status !== (isFirst ? 201 : 200)) throw unexpected(response)
     return { kind: 'swapped', id: request.id, ...parseSwapBody(body()) }
   }
 

@@ -8,11 +8,11 @@ import { loadConfiguration } from '../../src/config/load.ts'
 import { freeUdpPort } from '../../src/demo/link/ports.ts'
 import { clusterId, incarnation, nodeId, room } from '../../src/protocol/ids.ts'
 import { genesis } from '../../src/protocol/genesis.ts'
-import { FORCED_STEP } from '../../src/protocol/membership.ts'
 import { createFailoverBed } from '../support/failover-bed.ts'
 import { storePolicies } from '../support/stored-policies.ts'
 import { until } from '../support/timing.ts'
 import { createNodeOnDisk } from './node-on-disk.ts'
+import { FORCED_STEP } from '../../src/protocol/forced.ts'
 
 const endings: (() => void | Promise<void>)[] = []
 afterEach(async () => {

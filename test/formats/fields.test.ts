@@ -9,8 +9,9 @@ import { encodeMessage, type WireKind } from '../../src/evidence/message-codec.t
 import { SPOKEN } from '../../src/protocol/formats.ts'
 import { genesis } from '../../src/protocol/genesis.ts'
 import { clusterId, incarnation, nodeId, room } from '../../src/protocol/ids.ts'
-import { forcedEpoch, type Membership, nextEpoch, withStanding } from '../../src/protocol/membership.ts'
+import { type Membership, nextEpoch, withStanding } from '../../src/protocol/membership.ts'
 import { causes, files, membership, messages, refusals } from './examples.ts'
+import { forcedEpoch } from '../../src/protocol/forced.ts'
 
 interface Known {
   /** Programs that speak it are installed somewhere: nothing is added to it, or to one before, any more. */

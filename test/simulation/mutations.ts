@@ -94,7 +94,7 @@ export const mutations: readonly Mutation[] = [
   },
   {
     name: 'evidence of life is no veto',
-    edits: [edit('protocol/veto.ts', '    if (life)\n', '    if (life && nowMs < 0)\n')],
+    edits: [edit('protocol/veto.ts', '(life) => life !== undefined', '() => false')],
     caughtBy: 'P3 no self-made outage',
     firstSeed: 51,
   },

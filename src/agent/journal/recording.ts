@@ -7,6 +7,7 @@ import { fencedNodes, type Membership } from '../../protocol/membership.ts'
 import { type Input, type NoteCode, start, type State } from '../../protocol/state.ts'
 import { step } from '../../protocol/step.ts'
 import { defaultTimings } from '../../protocol/timings.ts'
+import { contactOf } from '../../protocol/contact.ts'
 
 export interface RecordedVerdict {
   readonly epoch: number
@@ -92,6 +93,7 @@ export function replay(text: string): Replayed {
 function withNewFields(recorded: State): State {
   const configured = { ...defaultTimings, ...recorded.configured }
   const initial = start({ ...recorded, timings: configured, durable: undefined, nowMs: recorded.process.startedAtMs, seed: 0 })
+  const contacts = new Map([...recorded.process.contacts].map(([node, contact]) => [node, { ...contactOf(initial, node), ...contact }]))
   return {
     ...recorded,
     configured,
@@ -99,7 +101,7 @@ function withNewFields(recorded: State): State {
     durable: { ...initial.durable, ...recorded.durable },
     disk: { ...initial.disk, ...recorded.disk },
     epoch: { ...initial.epoch, ...recorded.epoch },
-    process: { ...initial.process, ...recorded.process, power: { ...initial.process.power, ...recorded.process.power } },
+    process: { ...initial.process, ...recorded.process, contacts, power: { ...initial.process.power, ...recorded.process.power } },
   }
 }
 

@@ -37,13 +37,13 @@ describe("an operator's confirmation of a room", () => {
     [
       'one of them was heard',
       (made: ReturnType<typeof agent>) => void made.hear('a2', heartbeat(first), LATER - 200),
-      'a2 was heard 200 ms ago: rejected; switch it off first',
+      'b1 heard a2 200 ms ago: rejected; switch it off first',
     ],
     [
       'a DRBD connection is up',
       (made: ReturnType<typeof agent>) =>
         void made.give({ kind: 'storage', connected: [...first.members].slice(0, 1).map(({ node }) => node), isInSync: false }, LATER),
-      'a DRBD connection to a1 is up: rejected; switch it off first',
+      'b1 has a DRBD connection to a1 that is up: rejected; switch it off first',
     ],
   ])('is rejected while %s', (_, prepare, reason) => {
     const made = agent('b1')

@@ -193,11 +193,7 @@ export function replyToConfirmation(state: State, { rooms, nodes, by }: Named, n
 
 /** @returns a sentence with the evidence, or undefined. */
 export function evidenceOfLife(state: State, nodes: readonly NodeId[], nowMs: number): string | undefined {
-  for (const node of nodes) {
-    const life = signOfLife(state, node, nowMs)
-    if (life) return life.over === 'heartbeats' ? `${node} was heard ${life.agoMs} ms ago` : `a DRBD connection to ${node} is up`
-  }
-  return undefined
+  return nodes.map((node) => signOfLife(state, node, nowMs)).find((life) => life !== undefined)
 }
 
 function namedNodes(membership: Membership, rooms: readonly string[], nodes: readonly string[]): readonly NodeId[] | string {

@@ -20,7 +20,7 @@ describe('the confirmation on a Fence', () => {
     made.hear('b1', heartbeat(first), LATER - 200)
     expect(replyOnFence(made.state, { spec }, confirmation, now)).toEqual({
       isAccepted: false,
-      reason: 'b1 was heard 200 ms ago: switch it off, then write a new confirmation',
+      reason: 'a1 heard b1 200 ms ago: switch it off, then write a new confirmation',
     })
   })
 

@@ -102,7 +102,7 @@ test('a rejected one never acts, whatever becomes of the node; the next one is a
   timers.add(stayAlive)
   await writeFence({ nodes: ['b1'], by: 'ada', at })
   await eventually('it is answered', () => replyOnFence() !== undefined)
-  expect(replyOnFence()).toMatchObject({ reply: 'Rejected', text: expect.stringContaining('b1 was heard') })
+  expect(replyOnFence()).toMatchObject({ reply: 'Rejected', text: expect.stringContaining('heard b1') })
   clearInterval(stayAlive)
   const silentFromMs = clock.nowMs
   await eventually('it was silent for long', () => clock.nowMs > silentFromMs + 30_000)
@@ -234,7 +234,7 @@ test('confirm-dead annotations for the current epoch are combined into one reque
 test.each([
   { when: 'without admission policies', hasPolicies: false, isAlive: false, value: 'fence-1,ada', reason: 'not in force' },
   { when: 'for another fence', hasPolicies: true, isAlive: false, value: 'fence-9,ada', reason: 'does not name "fence-1"' },
-  { when: 'for a node that is heard', hasPolicies: true, isAlive: true, value: 'fence-1,ada', reason: 'b1 was heard' },
+  { when: 'for a node that is heard', hasPolicies: true, isAlive: true, value: 'fence-1,ada', reason: 'heard b1' },
 ])('the confirm-dead annotation is rejected $when', async ({ hasPolicies, isAlive, value, reason }) => {
   if (hasPolicies) storePolicies(bed.store)
   const { confirmed, made, clock } = await watchingReader()

@@ -1,5 +1,5 @@
 /** What operators ask for, also at a bad moment: un-fences, pauses of all fencing, maintenance, and confirmations that nodes are dead. */
-import { FORCED_STEP, memberOf } from '../../protocol/membership.ts'
+import { memberOf } from '../../protocol/membership.ts'
 import { hasPermit } from '../../protocol/running.ts'
 import { localMs } from '../node/process.ts'
 import { durableOf } from '../observer/lost.ts'
@@ -8,6 +8,7 @@ import { isLive } from '../world/copies.ts'
 import { isApiServing } from '../world/links.ts'
 import type { SimNode, World } from '../world/world.ts'
 import { targetNodes } from './targets.ts'
+import { FORCED_STEP } from '../../protocol/forced.ts'
 
 /** @param at where the moment was, when an adversary strikes. */
 export function actAsOperator(

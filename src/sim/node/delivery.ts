@@ -1,11 +1,12 @@
 /** What agents say to one another and to the witness, over the network of the virtual world. */
-import type { Message, Setup, WitnessRequest } from '../../protocol/messages.ts'
+import type { Message, WitnessRequest } from '../../protocol/messages.ts'
 import { noteRegister } from '../observer/epochs.ts'
 import { knowsAddress } from '../world/addresses.ts'
 import { answerRequest } from '../world/witness.ts'
 import type { SimNode, World } from '../world/world.ts'
 import { isDeaf } from './process.ts'
 import { believedTwin, feedTwin, isTaken } from './twin.ts'
+import { isBareSign } from '../../protocol/slow-saves.ts'
 
 const SETUP_DELAY_MS = 1
 
@@ -31,7 +32,7 @@ export function deliver(world: World, from: SimNode, to: string, message: Messag
       feedTwin(world, twin, { kind: 'message', from: name, incarnation, message }),
     )
   if (!knowsAddress(from, receiver)) return
-  if (message.kind === 'setup') return deliverSetup(world, from, receiver, message)
+  if (message.kind === 'setup' || isBareSign(message)) return deliverAside(world, from, receiver, message)
   world.network.travel(from.index, receiver.index, message.kind, () => {
     const latest = receiver.heardOf.get(from.index)
     const isOvertaken = latest !== undefined && (senderLife < latest.life || (senderLife === latest.life && order < latest.order))
@@ -50,7 +51,7 @@ export function deliver(world: World, from: SimNode, to: string, message: Messag
 }
 
 /** Without a draw of chance and without a place in a backlog: the kept schedules are of worlds without it, and every other message keeps its fate. */
-function deliverSetup(world: World, from: SimNode, receiver: SimNode, message: Setup): void {
+function deliverAside(world: World, from: SimNode, receiver: SimNode, message: Message): void {
   let path = 0
   while (path < world.options.paths && !world.network.passes(from.index, receiver.index, path)) path += 1
   if (path === world.options.paths) return
@@ -66,7 +67,7 @@ function deliverSetup(world: World, from: SimNode, receiver: SimNode, message: S
 export function askWitness(world: World, node: SimNode, request: WitnessRequest): void {
   const { life } = node
   const { network, witness, witnessSite } = world
-  network.travel(node.index, witnessSite, request.kind, () => {
+  const serve = (): void => {
     if (!witness.isUp) return
     const before = witness.register
     const answer = answerRequest(witness, node.name, request, world.timeline.nowMs)
@@ -80,6 +81,11 @@ export function askWitness(world: World, node: SimNode, request: WitnessRequest)
       })
     if (witness.isSlow) world.timeline.in(world.random.between(100, 2_500), send)
     else send()
+  }
+  network.travel(node.index, witnessSite, request.kind, () => {
+    if (request.kind === 'swap' && witness.saveMs > 0 && request.expectedVersion === witness.register.version)
+      world.timeline.in(witness.saveMs, serve)
+    else serve()
   })
   world.timeline.in(world.options.timings.witnessReadMs, () => {
     if (node.life === life) world.feed(node, { kind: 'witness', answer: { kind: 'failed', id: request.id, reason: 'no answer' } })

@@ -24,6 +24,7 @@ import { committedFenceOf, podUid, snapshotFor } from './cluster-view.ts'
 import { failoverConfig, shippedFailover } from './failover-config.ts'
 import { localMs, whenAwake } from './process.ts'
 import { storageFacts } from './replicas.ts'
+import { withBrake } from '../../storage/drbd/replicas/brake.ts'
 
 /** A plan that names nothing to do now is made anew after so long: the shipped agent is woken by its watches. */
 const LOOK_EVERY_MS = 250
@@ -88,10 +89,14 @@ function planNow(world: World, node: SimNode, state: State, committed: PlanInput
   const plan = planFailover({
     committed,
     snapshot: snapshotFor(world, committed),
-    proofs: {
-      node: ofNode,
-      workload: (name, resources) => proofOfWorkload(ofNode(name), facts, resources),
-    },
+    proofs: withBrake(
+      {
+        node: ofNode,
+        workload: (name, resources) => proofOfWorkload(ofNode(name), facts, resources),
+      },
+      () => state,
+      () => nowMs,
+    ),
     dataGate: (volumes) => gateOf(facts, volumes, shippedFailover.drbdDrivers),
     frozenVolumes: (lost) => (facts ? frozenVolumes(facts, lost) : []),
     config: failoverConfig(world.options),

@@ -7,6 +7,7 @@ import { crashAgent } from './life.ts'
 import { localMs } from './process.ts'
 import { hasLeftVolumes } from './replicas.ts'
 import { kill } from './workloads.ts'
+import { recordExit } from './absence.ts'
 
 const ASK_EVERY_MS = 50
 
@@ -18,6 +19,7 @@ export function leave(world: World, node: SimNode, backMs: number): void {
   whenAllowed(world, node, { isHostStopping: false, withinMs: backMs }, (isInOrder) => {
     crashAgent(world, node, isInOrder ? backMs * AWAY_FACTOR : 100)
     if (isInOrder) node.hasConsented = true
+    if (isInOrder) recordExit(world, node)
   })
 }
 

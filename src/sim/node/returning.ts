@@ -4,7 +4,7 @@ import { fencedNodes } from '../../protocol/membership.ts'
 import { reviewReturns } from '../../protocol/rejoin.ts'
 import { hasPermit, isReliable } from '../../protocol/running.ts'
 import { reachesApi } from '../world/links.ts'
-import { mayOpenElsewhere } from '../world/volumes.ts'
+import { type Mesh, mayOpenMesh } from '../world/mesh.ts'
 import type { SimNode, World } from '../world/world.ts'
 import { localMs } from './process.ts'
 
@@ -30,5 +30,9 @@ export function letReturn(world: World, node: SimNode): void {
 /** Ready, and without a pod that another node can take. */
 function isWell(world: World, node: SimNode): boolean {
   if (!node.isPowered || !node.hasBooted || !reachesApi(world, node)) return false
-  return world.volumes.every((volume) => world.api.placement[volume.vm] !== node.index || !mayOpenElsewhere(volume, node.index))
+  return world.volumes.every((volume) => world.api.placement[volume.vm] !== node.index || !mayOpenElsewhere(world, volume, node.index))
 }
+
+/** A replica on another fenced node is no place for the pod: the real failover holds it, and a held pod does not block the un-fence. */
+const mayOpenElsewhere = ({ api }: World, volume: Mesh, node: number): boolean =>
+  volume.sides.some((side) => side.node !== node && !api.taints.has(side.node) && mayOpenMesh(volume, side.node))

@@ -11,7 +11,9 @@ import { executeFences } from './failover.ts'
 import { pet, petEveryMs } from './petting.ts'
 import { localMs, whenAwake } from './process.ts'
 import { letReturn } from './returning.ts'
-import { storageEvidence, tendReplicas } from './replicas.ts'
+import { storageEvidence, storageFacts, tendReplicas } from './replicas.ts'
+import { readAbsentPeers } from './absence.ts'
+import { stalledBy } from '../../storage/drbd/replicas/brake.ts'
 
 const STORAGE_READ_MS = 500
 
@@ -68,11 +70,13 @@ function tickOf(world: World, node: SimNode): () => void {
     if (node.life !== life || !node.state) return
     if (timeline.nowMs - storageReadAtMs >= STORAGE_READ_MS) {
       storageReadAtMs = timeline.nowMs
+      const stalling = stalledBy(node.state, () => storageFacts(world, node), localMs(world, node))
       lookUpAddresses(world, node)
       followLabel(world, node)
+      readAbsentPeers(world, node)
       world.feed(node, { kind: 'api', isReachable: reachesApi(world, node) })
       const evidence = storageEvidence(world, node)
-      world.feed(node, { kind: 'storage', ...evidence, isInSync: evidence.isInSync && mayVote(world, node) })
+      world.feed(node, { kind: 'storage', ...evidence, stalledBy: stalling, isInSync: evidence.isInSync && mayVote(world, node) })
     }
     if (node.hasDropped) {
       node.hasDropped = false

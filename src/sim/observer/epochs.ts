@@ -1,11 +1,8 @@
 /** Epochs as they are accepted and learned: chosen by majorities, one after the other, and never two of one number. */
 import {
   digestOf,
-  FORCED_STEP,
   consentedNodes,
   fencedNodes,
-  isDecidedBy,
-  isForced,
   memberOf,
   type Membership,
   newlyFenced,
@@ -21,6 +18,7 @@ import { giveUpWrites } from './datastore.ts'
 import { checkRegister, checkUnfenced } from './invariants.ts'
 import { checkOutage } from './outage.ts'
 import { violate } from './violations.ts'
+import { isDecidedBy, isForced, isSuccessor } from '../../protocol/forced.ts'
 
 export function noteLearned(world: World, node: SimNode, membership: Membership): void {
   const { chosen, chosenAtMs } = world.observer
@@ -36,7 +34,7 @@ export function noteLearned(world: World, node: SimNode, membership: Membership)
   checkUnfenced(world, membership)
   world.count(`epochs ${membership.cause.kind}`)
   world.note(`epoch ${membership.epoch} chosen: ${describeCause(membership)}`)
-  const before = chosen.get(membership.epoch - (isForced(membership) ? FORCED_STEP : 1))
+  const before = [...chosen.values()].find((one) => isSuccessor(one, membership))
   if (before) checkChosen(world, before, membership)
   if (before && !isForced(membership)) checkSuccession(world, before, membership)
   if (!isForced(membership)) return noteRemembered(world, membership)

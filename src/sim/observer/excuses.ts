@@ -11,6 +11,7 @@ import { readClock } from '../world/clock.ts'
 import { placementSeenBy } from '../world/links.ts'
 import type { SimNode, World } from '../world/world.ts'
 import { isUndecidable } from './lost.ts'
+import { isAgentless, isRestarting } from '../../protocol/agentless.ts'
 
 interface OwnExcuse {
   readonly name: string
@@ -71,10 +72,11 @@ const excuses: readonly Excuse[] = [
   },
   {
     name: 'an agent said that it ends, and is believed for a while',
-    holds: (_, { process, timings }, { name }) => {
-      const contact = process.contacts.get(name)
-      return contact?.statement?.isRestarting === true && process.lastTickMs - contact.heardAtMs < timings.restartMs
-    },
+    holds: (_, state, { name }) => isRestarting(state, name, state.process.lastTickMs),
+  },
+  {
+    name: 'its peer is alive without an agent, and an alert says so',
+    holds: (world, _, { name }) => world.nodes.some(({ state }) => state && isAgentless(state, name, state.process.lastTickMs)),
   },
   {
     name: 'only an operator can say that its peer has stopped',

@@ -2,9 +2,7 @@
 import { compareBallots } from '../../protocol/acceptor.ts'
 import { isHalfOfNodes } from '../../protocol/witness-view.ts'
 import {
-  isDecidedBy,
   isMajority,
-  isSuccessor,
   type Member,
   memberOf,
   type Membership,
@@ -15,6 +13,7 @@ import {
 } from '../../protocol/membership.ts'
 import type { Durable } from '../../protocol/state.ts'
 import type { SimNode, World } from '../world/world.ts'
+import { isDecidedBy, isSuccessor } from '../../protocol/forced.ts'
 
 export const durableOf = ({ state, disk }: SimNode): Durable | undefined => state?.durable ?? disk.synced
 

@@ -1,6 +1,5 @@
 /** P3, no self-made outage: nothing happens to a node that has long been in contact with more than half of the votes. */
 import {
-  isDecidedBy,
   isMajority,
   memberOf,
   type Membership,
@@ -15,6 +14,7 @@ import type { SimNode, World } from '../world/world.ts'
 import { groupAround } from './group.ts'
 import { checkKilledByReset } from './kills.ts'
 import { violate } from './violations.ts'
+import { isDecidedBy } from '../../protocol/forced.ts'
 
 /** In contact for so long: nothing of what happened before can still take effect (permits, retries, votes that shift). */
 const settledMs = (world: World): number => {

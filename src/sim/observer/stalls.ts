@@ -12,6 +12,8 @@ import { groupAround } from './group.ts'
 import { isBlocked } from './outage.ts'
 import { violate } from './violations.ts'
 import { isFencedInTruth } from './writers.ts'
+import { hasPermit } from '../../protocol/running.ts'
+import { isUndecidable } from './lost.ts'
 
 /** DRBD's commands, one after the other, each after a reading. */
 const STORAGE_MS = 3_000
@@ -35,7 +37,7 @@ export const provedAfterMs = ({ observer, genesis, options }: World, watchdogMs:
 export function checkStalls(world: World): void {
   const { nowMs } = world.timeline
   for (const copy of world.copies) {
-    if (isWriting(copy, nowMs) || !mustWrite(world, copy)) copy.stalledSinceMs = Infinity
+    if (isWriting(copy, nowMs) || !(mustWrite(world, copy) || mustMove(world, copy))) copy.stalledSinceMs = Infinity
     else if (copy.stalledSinceMs === Infinity) copy.stalledSinceMs = nowMs
     else if (nowMs - copy.stalledSinceMs > longestStallMs(world)) {
       const seconds = ((nowMs - copy.stalledSinceMs) / 1000).toFixed(1)
@@ -43,10 +45,26 @@ export function checkStalls(world: World): void {
       violate(
         world,
         'P7 no stall',
-        `vm${copy.vm} has not written for ${seconds} s on ${world.nodes[copy.node]?.name}, which is well and in a majority`,
+        `vm${copy.vm} has not written for ${seconds} s on ${world.nodes[copy.node]?.name}, ${mustMove(world, copy) ? 'which cannot run it and is not fenced' : 'which is well and in a majority'}`,
       )
     }
   }
+}
+
+/** It is paused on a node whose agent is missing or cannot save, and the healthy nodes have a majority without the witness to fence that node. */
+function mustMove(world: World, copy: Copy): boolean {
+  const node = world.nodes[copy.node]
+  if (copy.state !== 'paused' || !node || (node.state && !(node.disk.how === 'full' && node.state.disk.unsent.length > 0))) return false
+  if (isFencedInTruth(world, copy.node) || isUndecidable(world)) return false
+  const latest = world.observer.latest ?? world.genesis
+  const { nowMs } = world.timeline
+  return world.nodes.some((other) => {
+    const { state } = other
+    if (!state || other.wellSinceMs > nowMs || !hasPermit(state, state.process.lastTickMs)) return false
+    const voters = groupAround(world, other, latest, (sinceMs) => sinceMs <= nowMs)?.voters
+    const isAble = isMajority(votesOf(latest), (voter) => !voter.startsWith('witness/') && voters?.has(voter) === true)
+    return isAble && (excuseFor(world, state, node, undefined) ?? ownExcuse(world, state)) === undefined
+  })
 }
 
 function mustWrite(world: World, copy: Copy): boolean {

@@ -1,5 +1,5 @@
 /** Runs one schedule: the faults, the repair, and then what must follow from it (docs/simulation.md, "Liveness"). */
-import { FORCED_STEP, fencedNodes, type Member, memberOf } from '../../protocol/membership.ts'
+import { fencedNodes, type Member, memberOf } from '../../protocol/membership.ts'
 import { quarantineMs } from '../../protocol/timings.ts'
 import { wavesMs } from '../node/failover-config.ts'
 import { areConfirmed } from '../node/replicas.ts'
@@ -19,6 +19,7 @@ import { outOfStep, replicaNodesOf } from '../world/volumes.ts'
 import type { World } from '../world/world.ts'
 import type { Checkpoint } from './expectation.ts'
 import { createWorld } from './make-world.ts'
+import { FORCED_STEP } from '../../protocol/forced.ts'
 
 export interface Outcome {
   readonly violations: readonly Violation[]

@@ -17,6 +17,8 @@ export interface SimDisk {
   /** The newest of those that came since. It stands for them. */
   waiting: Write | undefined
   how: 'good' | 'slow' | 'full'
+  /** About how long a slow save takes; undefined: less than a second. */
+  saveMs?: number | undefined
 }
 
 export const createDisk = (): SimDisk => ({ synced: undefined, inFlight: undefined, waiting: undefined, how: 'good' })
@@ -32,7 +34,8 @@ export function writeDisk(disk: SimDisk, write: Write, timeline: Timeline, rando
     return
   }
   disk.inFlight = write.durable
-  timeline.in(disk.how === 'slow' ? random.between(20, 900) : random.between(0.5, 8), () => {
+  const [lowMs, highMs] = disk.saveMs === undefined ? [20, 900] : [0.8 * disk.saveMs, disk.saveMs]
+  timeline.in(disk.how === 'slow' ? random.between(lowMs, highMs) : random.between(0.5, 8), () => {
     // Whoever crashed meanwhile has begun anew.
     if (disk.inFlight !== write.durable) return
     disk.inFlight = undefined

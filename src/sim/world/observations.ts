@@ -22,6 +22,8 @@ export interface Violation {
 
 export interface Observations {
   readonly violations: Violation[]
+  /** An operator has confirmed the death of a node that had power. */
+  isOperatorMistaken?: true
   /** Every epoch that anyone ever learned. */
   readonly chosen: Map<number, Membership>
   latest: Membership | undefined

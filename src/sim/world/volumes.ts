@@ -9,9 +9,6 @@ export const vmOfResource = (name: string): number => Number(name.slice(resource
 export const replicaNodesOf = (volume: Mesh): readonly number[] =>
   volume.sides.flatMap(({ node, part }) => (part === 'replica' ? [node] : []))
 
-export const mayOpenElsewhere = (volume: Mesh, node: number): boolean =>
-  volume.sides.some((side) => side.node !== node && mayOpenMesh(volume, side.node))
-
 export const isOpenOn = (volume: Mesh, node: number): boolean => meshSideOn(volume, node)?.isPrimary === true
 
 export const hasFreezeModeOn = (volume: Mesh, node: number): boolean =>

@@ -8,6 +8,10 @@ import { JSON_NULL } from '../../protocol/json.ts'
 export interface SimWitness {
   isUp: boolean
   isSlow: boolean
+  /** How long a write takes. Reads stay quick. */
+  saveMs: number
+  /** It has lost its disk, and `register` is only what it had. */
+  isEmpty: boolean
   register: Register
   readonly backups: Register[]
   /** Since when it has answered as it should, Infinity: it does not. */
@@ -22,6 +26,8 @@ const BACKUPS = 8
 export const createWitness = (first: Membership): SimWitness => ({
   isUp: true,
   isSlow: false,
+  saveMs: 0,
+  isEmpty: false,
   register: { incarnation: first.witness?.incarnation ?? 'none', version: 1, membership: first, accepted: JSON_NULL },
   backups: [],
   goodSinceMs: 0,
@@ -38,6 +44,13 @@ export function restartWitness(witness: SimWitness, nowMs: number): void {
 /** What the register does with a request, atomically. A read counts as an ack only under the same epoch and through an open door. */
 export function answerRequest(witness: SimWitness, reader: NodeId, request: WitnessRequest, nowMs: number): WitnessAnswer {
   const { register } = witness
+  if (witness.isEmpty) {
+    if (request.kind === 'read' || request.expectedVersion !== 0)
+      return { kind: 'failed', id: request.id, reason: 'no register', isEmpty: true }
+    witness.isEmpty = false
+    witness.register = { ...request.register, version: 1 }
+    return { kind: 'swapped', id: request.id, version: 1 }
+  }
   if (request.kind === 'read') {
     const isSame = register.membership.epoch === request.epoch && digestOf(register.membership) === request.digest
     const isOpen =

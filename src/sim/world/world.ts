@@ -83,6 +83,8 @@ export interface SimNode {
   containment: number
   /** Its agent closed the watchdog and ended in good order, and is not back yet. */
   hasConsented: boolean
+  /** The boot in which, according to its Node, its agent exited and left the workloads running. */
+  exitedInBoot?: number | undefined
   /** Heartbeats and consents sent so far, and the latest of each other node that came: what comes after a later one says nothing (docs/wire-format.md). */
   sentCount: number
   readonly heardOf: Map<number, { readonly life: number; readonly order: number }>

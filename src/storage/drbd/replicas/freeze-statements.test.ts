@@ -6,9 +6,10 @@ import { remembered, wellRemembered } from '../../../../test/support/survivor-vi
 import type { PeerMemory } from '../memory.ts'
 import type { CompleteReport, StorageEntry } from '../../../evidence/storage-report.ts'
 import { bootId, epoch, nodeId } from '../../../protocol/ids.ts'
-import { FORCED_STEP, forcedEpoch, type Membership, nextEpoch } from '../../../protocol/membership.ts'
+import { type Membership, nextEpoch } from '../../../protocol/membership.ts'
 import { type EpochsOfPeers, type KeptReplicas, parseKeptReplicas, replicasAsJson } from './kept-replicas.ts'
 import { isCurrent, keepStatements, statedPeers } from './freeze-statements.ts'
+import { FORCED_STEP, forcedEpoch } from '../../../protocol/forced.ts'
 
 const noStatements: EpochsOfPeers = new Map()
 const self = nodeId('a2')

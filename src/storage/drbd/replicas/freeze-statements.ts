@@ -2,8 +2,9 @@
 import type { PeerMemory } from '../memory.ts'
 import type { CompleteReport } from '../../../evidence/storage-report.ts'
 import type { NodeId } from '../../../protocol/ids.ts'
-import { epochBeforeFence, fencedNodes, type Member, memberOf, type Membership } from '../../../protocol/membership.ts'
+import { fencedNodes, type Member, memberOf, type Membership } from '../../../protocol/membership.ts'
 import type { EpochsOfPeers } from './kept-replicas.ts'
+import { epochBeforeFence } from '../../../protocol/forced.ts'
 
 /** A peer that said nothing for so long before the connection was lost may have been changed in that time. */
 const OLDEST_STATEMENT_MS = 10_000

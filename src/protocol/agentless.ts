@@ -1,0 +1,54 @@
+/**
+ * Nodes that are alive although their agent has exited (docs/protocol/choosing.md, "A node without an agent"). Pure.
+ *
+ * The kubelet's Lease is a sign of life only after an announced exit. If it counted for every node, neither room could fence the other in a link cut that leaves
+ * both connected to the API server.
+ */
+import type { NodeId } from './ids.ts'
+import type { Contact } from './process.ts'
+import type { NodeReading, State } from './state.ts'
+
+/** Kubernetes' default duration of a node's Lease, which the kubelet renews every 10 s. */
+const LEASE_MS = 40_000
+
+/** Whether its agent announced its exit, and no successor is known to have started since. */
+export const hasExited = ({ absence, statement }: Contact): boolean => absence?.hasExited ?? statement?.isRestarting === true
+
+/** Whether its agent announced its exit less than `restartMs` ago. An agent that started later counts from when it read the announcement on the Node. */
+export function isRestarting({ process, timings }: State, node: NodeId, nowMs: number): boolean {
+  const contact = process.contacts.get(node)
+  if (contact?.statement) return contact.statement.isRestarting && nowMs - contact.heardAtMs < timings.restartMs
+  return contact?.absence?.hasExited === true && nowMs - contact.absence.firstReadAtMs < timings.restartMs
+}
+
+/** Whether its agent has exited, and its kubelet still renews the Lease. */
+export function isAgentless({ process }: State, node: NodeId, nowMs: number): boolean {
+  const absence = process.contacts.get(node)?.absence
+  return absence?.hasExited === true && nowMs - absence.renewedAtMs < LEASE_MS
+}
+
+export function onNodeRead(contact: Contact, reading: NodeReading, nowMs: number): void {
+  const { absence, statement } = contact
+  // A successor's heartbeat overtook the API server's answer.
+  if (statement && !statement.isRestarting) return
+  contact.absence = {
+    hasExited: reading.hasExited ?? statement !== undefined,
+    firstReadAtMs: absence?.firstReadAtMs ?? nowMs,
+    renewTime: reading.renewTime,
+    renewedAtMs: absence && absence.renewTime !== reading.renewTime ? nowMs : (absence?.renewedAtMs ?? -Infinity),
+  }
+}
+
+/**
+ * The members whose Node and Lease the shell should read: those that announced their exit, and those that may have done so before this agent started. An ordinary
+ * restart ends before the first read, and an ordinary failure causes none.
+ */
+export function nodesToRead({ durable, process, self, timings }: State, nowMs: number): readonly NodeId[] {
+  const isDue = (contact: Contact | undefined): boolean =>
+    contact?.statement
+      ? contact.statement.isRestarting && nowMs - contact.heardAtMs >= timings.restartMs / 4
+      : nowMs - process.startedAtMs >= timings.detectMs / 2
+  return (durable.membership?.members ?? [])
+    .filter(({ node, standing }) => node !== self.node && standing !== 'fenced' && isDue(process.contacts.get(node)))
+    .map(({ node }) => node)
+}

@@ -1,0 +1,36 @@
+/** What the brake for single nodes means for volumes and workloads (docs/protocol/choosing.md, "The brake for single nodes"). Pure. */
+import type { ProofAnswer, Proofs } from '../../../failover/fence/proofs.ts'
+import { isBeyondBrake } from '../../../protocol/brake.ts'
+import { isHeard } from '../../../protocol/contact.ts'
+import type { NodeId } from '../../../protocol/ids.ts'
+import { nodeProof } from '../../../protocol/proof.ts'
+import type { State } from '../../../protocol/state.ts'
+import type { StorageFacts } from './storage-proof.ts'
+
+/** The silent nodes without whose fence a volume here can be neither written nor opened. */
+export function stalledBy(state: State, facts: () => StorageFacts | undefined, nowMs: number): readonly NodeId[] {
+  const silent =
+    state.durable.membership?.members.filter(({ node, standing }) => standing !== 'fenced' && !isHeard(state, node, nowMs)) ?? []
+  if (silent.length === 0) return []
+  const ends = facts()?.own?.filter(({ isConnected, isFrozen, hasFreezeMode }) => !isConnected && (isFrozen || hasFreezeMode)) ?? []
+  return silent.map(({ node }) => node).filter((node) => ends.some(({ peer }) => peer === node))
+}
+
+/** Whether the node's workloads stay where they are: it was fenced beyond the brake, and neither an operator, its BMC nor its agent has said that it stopped. */
+export function isHeldByBrake(state: State, node: NodeId, nowMs: number): boolean {
+  const { membership } = state.durable
+  if (!membership || !isBeyondBrake(membership, node, state.brakes.maxFencedShareOfRoom)) return false
+  const proof = nodeProof(state, node, nowMs)
+  return !proof.isProved || proof.kind === 'timed'
+}
+
+const HELD: ProofAnswer = {
+  isProved: false,
+  reason: 'more nodes of its room are lost than failover.maxFencedShareOfRoom allows to fail over',
+}
+
+export const withBrake = (proofs: Proofs, state: () => State, nowMs: () => number): Proofs => ({
+  ...proofs,
+  node: (node) => (isHeldByBrake(state(), node, nowMs()) ? HELD : proofs.node(node)),
+  workload: (node, ...volumes) => (isHeldByBrake(state(), node, nowMs()) ? HELD : proofs.workload(node, ...volumes)),
+})
