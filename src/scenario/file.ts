@@ -46,10 +46,13 @@ const fault = z.discriminatedUnion('kind', [
   z.strictObject({ kind: z.literal('clock'), target, rate: duration }),
   z.strictObject({ kind: z.literal('disk'), target, how: z.enum(['slow', 'full', 'good', 'dead']) }),
   z.strictObject({ kind: z.literal('stuck'), target, forMs: duration }),
-  z.strictObject({ kind: z.literal('witness'), how: z.enum(['down', 'up', 'slow', 'quick', 'restore']) }),
+  z.strictObject({ kind: z.literal('witness'), how: z.enum(['down', 'up', 'slow', 'quick', 'restore', 'empty']) }),
   z.strictObject({ kind: z.literal('api'), how: z.enum(['down', 'up', 'rollback']) }),
   z.strictObject({ kind: z.literal('unfence'), target }),
   z.strictObject({ kind: z.literal('confirm-dead'), target }),
+  z.strictObject({ kind: z.literal('type-confirm-dead'), target, at: target }),
+  z.strictObject({ kind: z.literal('slow-saves'), target, saveMs: duration }),
+  z.strictObject({ kind: z.literal('inert'), target }),
   z.strictObject({ kind: z.literal('suspension'), isSuspended: z.boolean() }),
   // Its name in the first release.
   z.pipe(

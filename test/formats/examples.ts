@@ -43,7 +43,7 @@ export const causes: Readonly<Record<Cause['kind'], Full<Cause>>> = {
   'pause-fencing': { kind: 'pause-fencing', by: 'ada' },
   'resume-fencing': { kind: 'resume-fencing', by: 'ada' },
   maintenance: { kind: 'maintenance', nodes: [a1], isOn: true, by: 'ada' },
-  forced: { kind: 'forced', nodes: [a1], by: 'ada' },
+  forced: { kind: 'forced', nodes: [a1], by: 'ada', overrules: epoch(1_048_576) },
   format: { kind: 'format', by: 'ada' },
   times: { kind: 'times', by: 'a1' },
 }

@@ -171,6 +171,9 @@ function actsOf(file: ScenarioFile, fault: ScenarioFault, scale: number): readon
       if (fault.how === 'dead') return now({ kind: 'lose-state', nodes: nodesOf(file, [fault.target]) })
       break
     case 'stall':
+    case 'inert':
+    case 'slow-saves':
+    case 'type-confirm-dead':
     case 'clock':
     case 'stuck':
     case 'migrate':

@@ -5,7 +5,7 @@ import { migrate } from '../node/migration.ts'
 import type { Fault, Moment, Strike } from '../schedule/schedule.ts'
 import type { SimNode, World } from '../world/world.ts'
 import { changeLinks } from './links.ts'
-import { changeNode } from './nodes.ts'
+import { changeNode, slowSaves } from './nodes.ts'
 import { actAsOperator } from './operators.ts'
 import { repair } from './repair.ts'
 import { apiFault, witnessFault } from './services.ts'
@@ -55,6 +55,7 @@ export function applyFault(world: World, fault: Fault, at: SimNode | undefined):
     case 'disk':
     case 'stuck':
     case 'overrun':
+    case 'inert':
       for (const node of targetNodes(world, fault.target, at)) changeNode(world, node, fault)
       return
     case 'copy': {
@@ -74,6 +75,8 @@ export function applyFault(world: World, fault: Fault, at: SimNode | undefined):
       return
     case 'release-datastore':
       return askRelease(world, targetNodes(world, fault.target, at), fault.forMs)
+    case 'slow-saves':
+      return slowSaves(world, fault, at)
     case 'witness':
       return witnessFault(world, fault.how)
     case 'api':
@@ -83,6 +86,7 @@ export function applyFault(world: World, fault: Fault, at: SimNode | undefined):
     case 'raise-format':
     case 'maintenance':
     case 'confirm-dead':
+    case 'type-confirm-dead':
       return actAsOperator(world, fault, at)
     case 'migrate':
       return migrate(world, fault.vm)

@@ -9,6 +9,8 @@ import { armWatchdog } from '../node/watchdog.ts'
 import type { FaultOf } from '../schedule/schedule.ts'
 import { changeRate } from '../world/clock.ts'
 import type { SimNode, World } from '../world/world.ts'
+import { startInertAgent } from '../node/absence.ts'
+import { targetNodes } from './targets.ts'
 
 type NodeFault = FaultOf<
   | 'power-off'
@@ -26,6 +28,7 @@ type NodeFault = FaultOf<
   | 'move'
   | 'shutdown'
   | 'overrun'
+  | 'inert'
 >
 
 export function changeNode(world: World, node: SimNode, fault: NodeFault): void {
@@ -40,6 +43,8 @@ export function changeNode(world: World, node: SimNode, fault: NodeFault): void 
       return crashAgent(world, node, fault.backMs)
     case 'leave':
       return leave(world, node, fault.backMs)
+    case 'inert':
+      return startInertAgent(world, node)
     case 'install':
       node.newestFormat = fault.newestFormat ?? node.newestFormat
       if (fault.timings) node.timings = { ...world.options.timings, ...fault.timings }
@@ -106,6 +111,14 @@ function carry(world: World, node: SimNode, fault: FaultOf<'move'>): void {
   world.timeline.in(fault.backMs, () => {
     if (node.boot === boot) powerOn(world, node)
   })
+}
+
+export function slowSaves(world: World, { target, saveMs }: FaultOf<'slow-saves'>, at: SimNode | undefined): void {
+  if (target === 'witness') world.witness.saveMs = saveMs
+  for (const node of targetNodes(world, target, at)) {
+    node.disk.saveMs = saveMs
+    changeDisk(world, node, 'slow')
+  }
 }
 
 function changeDisk(world: World, node: SimNode, how: FaultOf<'disk'>['how']): void {

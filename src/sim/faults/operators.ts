@@ -13,7 +13,7 @@ import { FORCED_STEP } from '../../protocol/forced.ts'
 /** @param at where the moment was, when an adversary strikes. */
 export function actAsOperator(
   world: World,
-  fault: FaultOf<'unfence' | 'suspension' | 'raise-format' | 'maintenance' | 'confirm-dead'>,
+  fault: FaultOf<'unfence' | 'suspension' | 'raise-format' | 'maintenance' | 'confirm-dead' | 'type-confirm-dead'>,
   at: SimNode | undefined,
 ): void {
   switch (fault.kind) {
@@ -47,7 +47,14 @@ export function actAsOperator(
       return
     case 'confirm-dead':
       return confirmDead(world, fault.target, at)
+    case 'type-confirm-dead':
+      return typeConfirmation(world, targetNodes(world, fault.target, at), targetNodes(world, fault.at, at))
   }
+}
+
+function typeConfirmation(world: World, named: readonly SimNode[], at: readonly SimNode[]): void {
+  if (named.some(({ isPowered }) => isPowered)) world.observer.isOperatorMistaken = true
+  for (const node of at) world.feed(node, { kind: 'confirm-dead', nodes: named.map(({ name }) => name), by: 'operator', isRecovery: true })
 }
 
 /** Who moved a node looks where all see it, before the maintenance ends (docs/operations.md). */

@@ -25,6 +25,7 @@ export function repair(world: World): void {
   const { witness, api, timeline } = world
   witness.isUp = world.options.hasWitness
   witness.isSlow = false
+  witness.saveMs = 0
   witness.goodSinceMs = timeline.nowMs
   api.isUp = true
   api.isSlow = false

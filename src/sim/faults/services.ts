@@ -33,6 +33,11 @@ export function witnessFault(world: World, how: FaultOf<'witness'>['how']): void
     witness.goodSinceMs = Infinity
     return
   }
+  if (how === 'empty') {
+    witness.isEmpty = true
+    witness.goodSinceMs = Infinity
+    return restartWitness(witness, world.timeline.nowMs)
+  }
   if (how === 'up' && !witness.isUp) restartWitness(witness, world.timeline.nowMs)
   if (how === 'down' || how === 'up') witness.isUp = how === 'up'
   else witness.isSlow = how === 'slow'

@@ -21,6 +21,7 @@ import {
   type Strike,
   type WorldOptions,
 } from './schedule.ts'
+import { absencesOf } from './absences.ts'
 
 type Drawn = Exclude<Profile, 'steady' | 'linstor'>
 
@@ -100,6 +101,7 @@ function draw(seed: number, profile: Drawn, isSteady: boolean, storageOf = stora
   const isChanging = !isSteady && mayChangeMembers(seed, options)
   if (isChanging) planned.push(...memberChangesOf(seed, nodes, startMs, untilMs))
   planned.push(...storageFaultsOf(seed, nodes, options, startMs, untilMs))
+  if (profile === 'ordinary') planned.push(...absencesOf(seed, [...rooms, ...nodes], startMs, untilMs))
   planned.sort((a, b) => a.atMs - b.atMs)
   const schedule: Schedule = {
     options,

@@ -136,10 +136,16 @@ export type Fault =
   | { readonly kind: 'clock'; readonly target: string; readonly rate: number }
   | { readonly kind: 'disk'; readonly target: string; readonly how: 'slow' | 'full' | 'good' | 'dead' }
   | { readonly kind: 'stuck'; readonly target: string; readonly forMs: number }
-  | { readonly kind: 'witness'; readonly how: 'down' | 'up' | 'slow' | 'quick' | 'restore' | 'restore-earlier' }
+  | { readonly kind: 'witness'; readonly how: 'down' | 'up' | 'slow' | 'quick' | 'restore' | 'restore-earlier' | 'empty' }
   | { readonly kind: 'api'; readonly how: 'down' | 'up' | 'slow' | 'quick' | 'rollback' }
   | { readonly kind: 'unfence'; readonly target: string }
   | { readonly kind: 'confirm-dead'; readonly target: string }
+  /** An operator types `confirm-dead` on the node `at` and answers yes to all questions, whether that is true or not. */
+  | { readonly kind: 'type-confirm-dead'; readonly target: string; readonly at: string }
+  /** Each save of these nodes, or of the witness, takes about this long. */
+  | { readonly kind: 'slow-saves'; readonly target: string; readonly saveMs: number }
+  /** Where the agent has exited, a successor starts that cannot read its configuration, and pauses the node. */
+  | { readonly kind: 'inert'; readonly target: string }
   /** All fencing is suspended by an operator, or resumed. `at`: only the agents named hear of it. */
   | { readonly kind: 'suspension'; readonly isSuspended: boolean; readonly at?: string }
   | { readonly kind: 'maintenance'; readonly target: string; readonly isOn: boolean }

@@ -1,0 +1,16 @@
+rooms: [3, 3]
+volumes:
+  - { home: a1, replicas: [a1, b1] }
+  - { home: b1, replicas: [b1, a1] }
+  - { home: b2, replicas: [b2, a2] }
+steps:
+  - { atMs: 10000, fault: { kind: cut, from: a, to: b } }
+  - { atMs: 10000, fault: { kind: cut, from: b, to: witness } }
+  - { atMs: 50000, fault: { kind: power-off, target: a } }
+  - { atMs: 55000, fault: { kind: witness, how: empty } }
+  - { atMs: 60000, fault: { kind: heal } }
+expect:
+  - { atMs: 100000, fenced: [b], run: [] }
+untilMs: 100000
+repair: false
+demo: no, because its volumes have other replicas
