@@ -7,7 +7,6 @@ import { digestOf, memberOf, nextEpoch, nodeVoter, type VoterKey } from './membe
 import { nodeProof } from './proof.ts'
 import { onWitnessAnswer } from './proposer.ts'
 import { hasPermit } from './running.ts'
-import {} from './membership.ts'
 import type { Effect } from './state.ts'
 import { FORCED_STEP, forcedEpoch, isDecidedBy, isForced } from './forced.ts'
 
