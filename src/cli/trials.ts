@@ -84,7 +84,7 @@ function addSimulator(program: Command): void {
         '--profile <name>',
         'hostile: short margins, tens of faults in minutes; steady: these without changes of members, versions and replicas; ordinary: default times; linstor: hostile, always on LINSTOR’s default layout',
       )
-        .choices(['hostile', 'steady', 'ordinary', 'linstor'] as const)
+        .choices(['hostile', 'steady', 'array', 'ordinary', 'linstor'] as const)
         .default('hostile'),
     )
     .option('--workers <number>', 'run on so many cores (default: all); the result is the same', wholeNumber(1, 64))

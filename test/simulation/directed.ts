@@ -40,6 +40,7 @@ import { directedShared } from './directed-shared.ts'
 import type { DirectedMutation } from './mutant.ts'
 import { editsOf, noWaitAfterUnfence } from './mutations.ts'
 import { powerMutations } from './power-mutations.ts'
+import { arrayMutations } from './array-mutations.ts'
 
 const noKillBeforeUnfence: readonly Edit[] = [
   edit(
@@ -59,6 +60,7 @@ const oldStatementOfWatchdog: readonly Edit[] = [
 export const directed: readonly DirectedMutation[] = [
   ...directedShared,
   ...powerMutations,
+  ...arrayMutations,
   ...datastoreMutations,
   ...keptMutations,
   {

@@ -1,4 +1,4 @@
-/** What can go wrong, done to the world: each fault of a schedule, and the adversary's strikes at the protocol's own moments. */
+/** Applies a schedule's faults, and the adversary's strikes at critical moments of the protocol. */
 import { askRelease } from '../node/datastore.ts'
 import { startTwin } from '../node/twin.ts'
 import { migrate } from '../node/migration.ts'
@@ -11,6 +11,7 @@ import { repair } from './repair.ts'
 import { apiFault, witnessFault } from './services.ts'
 import { changeStorage } from './storage.ts'
 import { targetNodes } from './targets.ts'
+import { changeHost } from './hosts.ts'
 
 export function strikeAt(world: World, moment: Moment, nth: number, at: SimNode): void {
   for (const strike of world.schedule.strikes)
@@ -63,6 +64,9 @@ export function applyFault(world: World, fault: Fault, at: SimNode | undefined):
       for (const node of targetNodes(world, fault.target, at)) if (host) startTwin(world, node, host, fault.forMs)
       return
     }
+    case 'host':
+      for (const node of targetNodes(world, fault.target, at)) changeHost(world, node, fault)
+      return
     case 'storage':
       for (const node of targetNodes(world, fault.target, at)) changeStorage(world, node, fault)
       return

@@ -50,7 +50,7 @@ export function changeNode(world: World, node: SimNode, fault: NodeFault): void 
       if (fault.timings) node.timings = { ...world.options.timings, ...fault.timings }
       return leave(world, node, fault.backMs)
     case 'renumber':
-      // Instances follow each other by address, and so do those who use their API servers: these are given for good.
+      // Datastore nodes have fixed addresses, because replication and API clients depend on them.
       if (world.datastore?.instances.some((instance) => instance.node === node.index)) return
       node.address += 1
       return leave(world, node, fault.backMs)
@@ -89,7 +89,7 @@ export function changeNode(world: World, node: SimNode, fault: NodeFault): void 
   }
 }
 
-/** As its hypervisor does it, for a snapshot or a move: to the guest no time passes. */
+/** A hypervisor pause, as for a snapshot: no time passes in the guest. */
 function pauseGuest(world: World, node: SimNode, forMs: number): void {
   node.pausedUntilMs = world.timeline.nowMs + forMs
   node.clock.sinceMs += forMs
@@ -130,7 +130,7 @@ function changeDisk(world: World, node: SimNode, how: FaultOf<'disk'>['how']): v
   noteWell(world, node)
 }
 
-/** Whoever was declared dead is switched on last: when somebody is up again who knows what was chosen without it. */
+/** A node that was declared dead is switched on only when a running node knows the latest epoch. */
 export function powerOnLast(world: World, node: SimNode): void {
   const epoch = (world.observer.latest ?? world.genesis).epoch
   const others = world.nodes.filter((other) => !other.isDeclaredDead)

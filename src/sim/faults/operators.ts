@@ -1,4 +1,4 @@
-/** What operators ask for, also at a bad moment: un-fences, pauses of all fencing, maintenance, and confirmations that nodes are dead. */
+/** Operator requests: un-fence, suspension, maintenance and confirm-dead. */
 import { memberOf } from '../../protocol/membership.ts'
 import { hasPermit } from '../../protocol/running.ts'
 import { localMs } from '../node/process.ts'
@@ -10,7 +10,7 @@ import type { SimNode, World } from '../world/world.ts'
 import { targetNodes } from './targets.ts'
 import { FORCED_STEP } from '../../protocol/forced.ts'
 
-/** @param at where the moment was, when an adversary strikes. */
+/** @param at the node on which a strike was triggered */
 export function actAsOperator(
   world: World,
   fault: FaultOf<'unfence' | 'suspension' | 'raise-format' | 'maintenance' | 'confirm-dead' | 'type-confirm-dead'>,
@@ -18,7 +18,7 @@ export function actAsOperator(
 ): void {
   switch (fault.kind) {
     case 'unfence':
-      // It is written on the Node, and checked there.
+      // The request is an annotation, so it needs the API server.
       if (world.datastore && !isApiServing(world) && world.timeline.nowMs <= world.schedule.untilMs) return
       for (const node of world.nodes)
         world.feed(node, { kind: 'unfence', nodes: targetNodes(world, fault.target, at).map(({ name }) => name), by: 'operator' })
@@ -57,16 +57,16 @@ function typeConfirmation(world: World, named: readonly SimNode[], at: readonly 
   for (const node of at) world.feed(node, { kind: 'confirm-dead', nodes: named.map(({ name }) => name), by: 'operator', isRecovery: true })
 }
 
-/** Who moved a node looks where all see it, before the maintenance ends (docs/operations.md). */
+/** The operator ends a moved node's maintenance only when the membership shows its new room. */
 const isAtItsPlace = ({ observer, genesis }: World, { name, room }: SimNode): boolean =>
   memberOf(observer.latest ?? genesis, name)?.room === room
 
-/** How many forced epochs are in what this node knows. */
+/** The number of forced epochs that this node knows. */
 const forcedTimes = (node: SimNode): number => Math.floor((durableOf(node)?.membership?.epoch ?? 0) / FORCED_STEP)
 
 /**
- * An operator presses it at a bad moment, but is not wrong: nothing runs on those nodes, they have no power, and they had fenced nobody. They
- * get no power again before the rooms see each other (docs/protocol/operator.md).
+ * The operator's timing may be bad, but the confirmation is true: the nodes are off and have fenced nobody. They stay off until the rooms
+ * are connected.
  */
 function confirmDead(world: World, target: string, at: SimNode | undefined): void {
   const dead = targetNodes(world, target, at).filter(
@@ -74,12 +74,12 @@ function confirmDead(world: World, target: string, at: SimNode | undefined): voi
   )
   if (dead.length === 0) return
   const names = new Set(dead.map(({ name }) => name))
-  // Who went on by a forced epoch that nobody else knows has taken over.
+  // A node that alone knows a forced epoch has taken over.
   const others = world.nodes.filter((node) => !dead.includes(node))
   if (Math.max(...dead.map(forcedTimes)) > Math.max(0, ...others.map(forcedTimes))) return
   const { members } = world.observer.latest ?? world.genesis
   const permitted = others.filter((node) => node.state && hasPermit(node.state, localMs(world, node)))
-  // Where votes are missing nobody else may be fenced: the dead may have un-fenced it.
+  // If votes are missing, no other node may be fenced, because the dead nodes may have un-fenced it.
   const isOthersFenced = members.some(({ node, standing }) => standing === 'fenced' && !names.has(node))
   if (members.some(({ node, standing }) => standing !== 'fenced' && names.has(node))) {
     if (isOthersFenced && permitted.length === 0) return
@@ -89,7 +89,7 @@ function confirmDead(world: World, target: string, at: SimNode | undefined): voi
   world.count('operator confirmations')
   for (const node of !isForcing ? world.nodes : isOthersFenced ? permitted : sideOf(world, dead)) {
     const known = node.state?.durable.membership
-    // The confirmation of a fence names it: who knows of no such fence ignores it.
+    // A confirmation names its fence. An agent that does not know the fence ignores it.
     const nodes = dead.filter(({ name }) => isForcing || (known && memberOf(known, name)?.standing === 'fenced')).map(({ name }) => name)
     if (nodes.length === 0) continue
     if (isForcing) node.isInformed = true
@@ -97,9 +97,7 @@ function confirmDead(world: World, target: string, at: SimNode | undefined): voi
   }
 }
 
-/**
- * Who is given a confirmation that stands in for votes: those who hear one another, and later the same ones. Given on two sides of a cut, both would go on; and who does not know of an epoch that was forced already has been overtaken by it.
- */
+/** A forcing confirmation goes to one connected, up-to-date group, and always the same one. Otherwise both sides of a cut would continue. */
 function sideOf(world: World, dead: readonly SimNode[]): readonly SimNode[] {
   const latest = world.observer.latest ?? world.genesis
   const most = Math.max(...world.nodes.map(forcedTimes))

@@ -8,14 +8,14 @@ import type { SimNode, Twin, World } from '../world/world.ts'
 import { powerOn, powerOnLast } from './nodes.ts'
 import { repairStorage } from './storage.ts'
 
-/** Nobody believes that incarnation any more: the node begins anew. */
+/** The copied incarnation is distrusted for good, so the node gets an empty state directory. */
 function endCopied(world: World, { node, incarnation }: Pick<Twin, 'node' | 'incarnation'>): void {
   if (node.incarnation !== incarnation) return
   world.disksLost += 1
   loseDisk(world, node)
 }
 
-/** Also where the copy has ended by itself: who found it still waits for another incarnation. */
+/** True even after the copy has ended: peers that detected it wait for a new incarnation. */
 const isFoundOut = ({ nodes }: World, { name, incarnation }: SimNode): boolean =>
   nodes.some(({ state }) => state !== undefined && isCopied(state, name, incarnation))
 
@@ -34,7 +34,7 @@ export function repair(world: World): void {
     endCopied(world, twin)
   }
   for (const node of world.nodes) if (isFoundOut(world, node)) endCopied(world, { node, incarnation: node.incarnation })
-  // Also one that was only begun with: a version that does not know it can neither finish it nor rule it out.
+  // Include accepted values: an older version can neither finish them nor rule them out.
   const begun = [witness.register.accepted, ...world.nodes.map(({ disk }) => disk.synced?.accepted)]
   const newestFormat = Math.max(
     formatOf(world.observer.latest ?? world.genesis),
@@ -51,7 +51,7 @@ export function repair(world: World): void {
     node.overrunUntilMs = -Infinity
     node.disk.how = 'good'
     noteWell(world, node)
-    // Whoever has an earlier program gets that of the others.
+    // Upgrade the nodes that are behind.
     const isEarlier = node.newestFormat < newestFormat
     node.newestFormat = newestFormat
     if (isEarlier) crashAgent(world, node, 100)

@@ -1,11 +1,11 @@
-/** Faults of what all nodes share: the witness and the API server. */
+/** Faults of the witness and the API server. */
 import { durableOf } from '../observer/lost.ts'
 import type { FaultOf } from '../schedule/schedule.ts'
 import { rollBack } from '../world/api.ts'
 import { restartWitness, restoreBackup } from '../world/witness.ts'
 import type { World } from '../world/world.ts'
 
-/** A witness restored while somebody had an accepted value, which may then be neither finished nor replaced: a case for an operator (docs/simulation.md). */
+/** The witness was restored while a value was accepted. That may need an operator (docs/simulation.md). */
 export const LOST_AMID_CHOICE = 'memory lost amid a choice'
 
 export function witnessFault(world: World, how: FaultOf<'witness'>['how']): void {

@@ -8,6 +8,7 @@ import { violate } from '../observer/violations.ts'
 import type { SimNode, World } from '../world/world.ts'
 import { execute } from './effects.ts'
 import { localMs, whenAwake } from './process.ts'
+import { throughGuard } from './array-guard.ts'
 
 export function feed(world: World, node: SimNode, input: Input): void {
   if (!node.state) return
@@ -20,8 +21,9 @@ export function feed(world: World, node: SimNode, input: Input): void {
   run(world, node, input)
 }
 
-function run(world: World, node: SimNode, input: Input): void {
-  if (!node.state) return
+function run(world: World, node: SimNode, given: Input): void {
+  const input = throughGuard(world, node, given)
+  if (!node.state || !input) return
   const { durable } = node.state
   const { isInstalled } = node.state.epoch
   const { life } = node

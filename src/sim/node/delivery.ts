@@ -1,4 +1,4 @@
-/** What agents say to one another and to the witness, over the network of the virtual world. */
+/** Delivers messages between agents and to the witness over the simulated network. */
 import type { Message, WitnessRequest } from '../../protocol/messages.ts'
 import { noteRegister } from '../observer/epochs.ts'
 import { knowsAddress } from '../world/addresses.ts'
@@ -7,17 +7,19 @@ import type { SimNode, World } from '../world/world.ts'
 import { isDeaf } from './process.ts'
 import { believedTwin, feedTwin, isTaken } from './twin.ts'
 import { isBareSign } from '../../protocol/slow-saves.ts'
+import { inVersionOf } from './array-guard.ts'
 
 const SETUP_DELAY_MS = 1
 
-export function deliver(world: World, from: SimNode, to: string, message: Message): void {
+export function deliver(world: World, from: SimNode, to: string, given: Message): void {
+  const message = inVersionOf(from, given)
   const receiver = world.nodeByName.get(to)
   if (!receiver) return
   const { incarnation, name, life: senderLife } = from
   const isStatement = message.kind === 'heartbeat' || message.kind === 'consent'
   if (isStatement) from.sentCount += 1
   const order = from.sentCount
-  // Each packet says for which life of the receiver it was made (docs/wire-format.md, "Replay").
+  // A packet is valid for only one process of the receiver (docs/wire-format.md, "Replay").
   const receiverLife = receiver.life
   if (receiver === from) {
     const { life } = from
@@ -41,7 +43,7 @@ export function deliver(world: World, from: SimNode, to: string, message: Messag
       receiver.hasDropped = true
       return
     }
-    // Without our answer nothing that it sends counts, but it may say where to send that.
+    // A peer at an unknown address can only introduce itself.
     if (message.kind === 'join') receiver.introduced.set(from.index, from.address)
     if (!knowsAddress(receiver, from)) return
     if (world.believed.size + world.twins.size > 0 && !isTaken(world, receiver, from, String(senderLife))) return
@@ -50,7 +52,7 @@ export function deliver(world: World, from: SimNode, to: string, message: Messag
   })
 }
 
-/** Without a draw of chance and without a place in a backlog: the kept schedules are of worlds without it, and every other message keeps its fate. */
+/** Uses no random draw and no backlog slot, so that kept schedules replay unchanged. */
 function deliverAside(world: World, from: SimNode, receiver: SimNode, message: Message): void {
   let path = 0
   while (path < world.options.paths && !world.network.passes(from.index, receiver.index, path)) path += 1

@@ -1,8 +1,5 @@
-/**
- * The failover: the shipped planner decides on what the virtual API server shows, and one call to that a tick does the first of what it names, so that
- * everything else may happen between two. Any agent may do it, two at once too.
- */
-import { gateOf, proofOfWorkload } from '../../storage/drbd/replicas/proofs.ts'
+/** Runs the shipped failover planner against the simulated API server. It executes one step per tick, so that faults can strike between any two. */
+import { gateOf, proofOfNode, proofOfWorkload } from '../../storage/drbd/replicas/proofs.ts'
 import { frozenVolumes } from '../../storage/drbd/replicas/storage-proof.ts'
 import { FENCED_TAINT_KEY } from '../../failover/fence/names.ts'
 import type { ProofAnswer } from '../../failover/fence/proofs.ts'
@@ -12,7 +9,7 @@ import type { Step } from '../../failover/plan/steps.ts'
 import { coordinator } from '../../protocol/contact.ts'
 import type { NodeId } from '../../protocol/ids.ts'
 import { fencedNodes, type Member } from '../../protocol/membership.ts'
-import { nodeProof } from '../../protocol/proof.ts'
+import type { ProofScope } from '../../protocol/proof.ts'
 import { hasPermit, isReliable, mustKill } from '../../protocol/running.ts'
 import type { State } from '../../protocol/state.ts'
 import { checkOrdered } from '../observer/kills.ts'
@@ -25,8 +22,10 @@ import { failoverConfig, shippedFailover } from './failover-config.ts'
 import { localMs, whenAwake } from './process.ts'
 import { storageFacts } from './replicas.ts'
 import { withBrake } from '../../storage/drbd/replicas/brake.ts'
+import { runsRelease } from '../observer/array.ts'
+import { executeOnArray, withArrayObjects } from './array-failover.ts'
 
-/** A plan that names nothing to do now is made anew after so long: the shipped agent is woken by its watches. */
+/** Polling stands in for the shipped agent's watches. */
 const LOOK_EVERY_MS = 250
 
 export function executeFences(world: World, node: SimNode): void {
@@ -41,7 +40,7 @@ function executeNext(world: World, node: SimNode): boolean {
   if (!state || !membership || !isReliable(state) || mustKill(state)) return false
   if (world.api.taints.size === 0 && fencedNodes(membership).length === 0) return false
   const nowMs = localMs(world, node)
-  // Who has no permit may have been fenced itself, and what it knows of others undone.
+  // Without a permit, this node may be fenced and its view outdated.
   if (!hasPermit(state, nowMs)) return false
   if (node.isCalling || !reachesApi(world, node) || coordinator(state, nowMs) !== node.name) return false
   const fenced = membership.members.filter((member) => member.standing === 'fenced')
@@ -53,7 +52,7 @@ function executeNext(world: World, node: SimNode): boolean {
     const plan = planNow(world, node, state, committed)
     const recorded = world.api.fences.get(epoch)
     const step = plan.stages.flatMap(({ steps }) => steps).find(({ kind }) => kind !== 'vm')
-    // What is known of the workloads must be written before any of them is touched.
+    // Workloads are recorded before any of them is touched.
     if (step && JSON.stringify(recorded?.workloads) !== JSON.stringify(plan.status.workloads)) {
       writeToApi(world, node, {
         isAsRead: () => world.api.fences.get(epoch) === recorded,
@@ -62,33 +61,29 @@ function executeNext(world: World, node: SimNode): boolean {
       return true
     }
     if (!step) continue
-    execute(world, node, committed, step)
+    if (!executeOnArray(world, node, step)) execute(world, node, committed, step)
     return true
   }
   node.looksAgainAtMs = nowMs + (world.options.isFailoverQuick === true ? 0 : LOOK_EVERY_MS)
   return false
 }
 
-/** Everything that the planner could name has been done: a rollback of the API server, or a pod that is bound there, begins anew. */
-const isExecuted = ({ api, nodeByName }: World, { nodes, epoch }: PlanInput['committed']): boolean =>
+/** No step is left. An API rollback or a newly bound pod starts the fence again. */
+const isExecuted = ({ api, array, nodeByName }: World, { nodes, epoch }: PlanInput['committed']): boolean =>
   nodes.every((name) => {
     const index = nodeByName.get(name)?.index ?? -1
+    if (array?.volumes.some(({ node }) => node === index) || (array?.leader?.node === index && !array.leader.isReleased)) return false
     return api.taints.get(index) === epoch && api.outOfService.has(index) && !api.placement.includes(index)
   })
 
 function planNow(world: World, node: SimNode, state: State, committed: PlanInput['committed']): Plan {
   const nowMs = localMs(world, node)
-  const ofNode = (name: NodeId): ProofAnswer => {
-    const proof = nodeProof(state, name, nowMs)
-    if (proof.isProved) return { isProved: true, proof: { kind: 'killed' } }
-    const { reason, readyAtMs } = proof
-    return { isProved: false, reason, ...(readyAtMs === undefined ? {} : { readyInMs: Math.max(0, readyAtMs - nowMs) }) }
-  }
+  const ofNode = (name: NodeId, scope?: ProofScope): ProofAnswer => proofOfNode(state, name, nowMs, runsRelease(node) ? 'workloads' : scope)
   const facts = storageFacts(world, node)
   const waiting = node.waitingSinceMs.get(committed.epoch) ?? new Map<string, number>()
   const plan = planFailover({
     committed,
-    snapshot: snapshotFor(world, committed),
+    snapshot: withArrayObjects(world, snapshotFor(world, committed)),
     proofs: withBrake(
       {
         node: ofNode,
@@ -174,10 +169,7 @@ function deletePod(world: World, node: SimNode, uid: string): void {
   })
 }
 
-/**
- * Between its look at permit and state and the call itself the agent may be stopped, and then the write is late, or die. Who was stopped for longer than a
- * call may take has given it up when it goes on.
- */
+/** The agent may stall or crash between its check and the call. After a stall longer than the call's timeout, it drops the call. */
 function decideToWrite(world: World, node: SimNode, moment: 'tainting' | 'ordering', write: ApiWrite): void {
   const { life } = node
   const lookedAtMs = localMs(world, node)
@@ -191,7 +183,7 @@ function decideToWrite(world: World, node: SimNode, moment: 'tainting' | 'orderi
   })
 }
 
-/** Only taints of epochs that this agent has learned, of nodes that are fenced no more. */
+/** Removes the taint of an un-fenced node, if this agent has learned the taint's epoch. */
 function untaintOne(world: World, node: SimNode, epoch: number, fenced: readonly Member[]): boolean {
   for (const [index, taint] of world.api.taints) {
     const name = world.nodes[index]?.name

@@ -1,4 +1,4 @@
-/** A planned end of the agent, alone or with its host, in the order of the shipped one (src/agent/agent.ts, src/agent/guard/petting.ts). */
+/** An orderly exit of the agent, with or without its host. It follows src/agent/agent.ts. */
 import { isOut, mayCloseWatchdog } from '../../protocol/running.ts'
 import { statementOf } from '../../protocol/step.ts'
 import type { SimNode, World } from '../world/world.ts'
@@ -11,10 +11,10 @@ import { recordExit } from './absence.ts'
 
 const ASK_EVERY_MS = 50
 
-/** Who could take its leave is away so much longer than one whose time ran out. */
+/** After an orderly exit, the agent stays away this many times longer. */
 export const AWAY_FACTOR = 8
 
-/** Its workloads run on, without a permit and without a watchdog; whose withdrawal nobody acked within `backMs` ends with the watchdog armed. */
+/** The workloads keep running. The watchdog stays armed unless its withdrawal is acked within `backMs`. */
 export function leave(world: World, node: SimNode, backMs: number): void {
   whenAllowed(world, node, { isHostStopping: false, withinMs: backMs }, (isInOrder) => {
     crashAgent(world, node, isInOrder ? backMs * AWAY_FACTOR : 100)
@@ -23,7 +23,7 @@ export function leave(world: World, node: SimNode, backMs: number): void {
   })
 }
 
-/** Its host is shut down: it kills, consents to its fence, and goes when it is fenced, or when its time is over. */
+/** The node kills and consents. It powers off when it is fenced or its time runs out. */
 export function shutDown(world: World, node: SimNode, powerOff: () => void): void {
   const withinMs = world.options.timings.permitMs * 2
   whenAllowed(world, node, { isHostStopping: true, withinMs }, powerOff)
@@ -50,7 +50,7 @@ function whenAllowed(world: World, node: SimNode, { isHostStopping, withinMs }: 
     if (node.life !== life || !state) return
     const isLate = world.timeline.nowMs >= untilMs
     const isAwake = node.stoppedUntilMs <= world.timeline.nowMs && !node.hasRest
-    // Fenced first, if that can be had: the vote of this node may be missed for it.
+    // Wait for the fence, which may need this node's vote.
     const isDone = !isHostStopping || (isOut(state) && hasLeftVolumes(world, node)) || isLate
     if (isAwake && mayCloseWatchdog(state) && isDone) {
       world.note(`${node.name} closes its watchdog and leaves`)

@@ -1,4 +1,4 @@
-/** Fenced nodes that come back by themselves: the agent's own rule, and of the un-fence's checks those that the virtual cluster can answer. */
+/** Automatic un-fencing by the shipped rule, with the checks that the simulator can answer. */
 import { coordinator } from '../../protocol/contact.ts'
 import { fencedNodes } from '../../protocol/membership.ts'
 import { reviewReturns } from '../../protocol/rejoin.ts'

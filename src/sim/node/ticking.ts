@@ -42,7 +42,7 @@ export function startTimers(world: World, node: SimNode): void {
   )
 }
 
-/** Again and again in this life of the agent. A stopped process finds each of its timers due once, however long it was stopped. */
+/** Repeats `act` while this process lives. After a stall, each timer fires once. */
 function whenDue(world: World, node: SimNode, firstInMs: number, everyMs: () => number, act: () => void, isFirst: () => boolean): void {
   const { life } = node
   let isWaiting = false

@@ -3,6 +3,7 @@ import type { SimNode, World } from '../world/world.ts'
 
 export function petWatchdog(world: World, node: SimNode, watchdogMs: number): void {
   node.hasOpenWatchdog = true
+  if (world.options.array?.watchdogs?.[node.name] === 'dead') return
   armWatchdog(world, node, world.timeline.nowMs + watchdogMs / node.watchdogRate)
 }
 

@@ -1,4 +1,4 @@
-/** Epochs as they are accepted and learned: chosen by majorities, one after the other, and never two of one number. */
+/** Checks that epochs are chosen by majorities, in sequence, and once per number. */
 import {
   digestOf,
   consentedNodes,
@@ -38,17 +38,14 @@ export function noteLearned(world: World, node: SimNode, membership: Membership)
   if (before) checkChosen(world, before, membership)
   if (before && !isForced(membership)) checkSuccession(world, before, membership)
   if (!isForced(membership)) return noteRemembered(world, membership)
-  // It fences anew whoever was fenced.
+  // It also fences the already fenced nodes again.
   const lost = fencedNodes(membership).map((name) => world.nodeByName.get(name)?.index)
   for (const volume of world.volumes) if (volume.sides.some(({ node: index }) => lost.includes(index))) giveUp(volume)
   const { datastore } = world
   if (datastore && lost.includes(datastore.current.node)) giveUpWrites(datastore, otherInstance(datastore, datastore.current))
 }
 
-/**
- * On a disk. A forced epoch counts as the last one only from then on: it was chosen by the few that were left, and where they died before they learned
- * it, an ordinary one takes its place, and nothing has come of it.
- */
+/** A forced epoch counts as the latest only once it is on a disk. If its few voters die before that, it has had no effect. */
 export function noteRemembered({ observer }: World, membership: Membership): void {
   if (membership.epoch > (observer.latest?.epoch ?? -1)) observer.latest = membership
 }
@@ -67,7 +64,7 @@ export function noteRegister(world: World, before: Register): void {
   checkRegister(world, before, register)
   if (register.accepted) {
     const digest = digestOf(register.accepted.membership)
-    // The witness accepts first: from then on the value may be finished, whoever lives by then.
+    // The witness accepts first. From then on any node may finish the value.
     if (!acceptedAtMs.has(digest)) acceptedAtMs.set(digest, world.timeline.nowMs)
     noteVote(world, digest, register.accepted.ballot, witnessVoter(register.incarnation))
   }
@@ -99,7 +96,7 @@ function checkChosen(world: World, before: Membership, after: Membership): void 
   violate(world, 'P2 single survivor', `epoch ${after.epoch} (${describeCause(after)}) is learned, but was never chosen`)
 }
 
-/** No node agrees to its own fence against its will, and none closes its door to others before the witness has taken the value, where its vote is needed. */
+/** A node accepts its own fence only by consent. Where the witness's vote is needed, it accepts before any node does. */
 function checkDoor(world: World, node: SimNode, value: Membership): void {
   const consented = consentedNodes(value)
   if (memberOf(value, node.name)?.standing === 'fenced' && !consented.has(node.name))
@@ -119,7 +116,7 @@ function checkDoor(world: World, node: SimNode, value: Membership): void {
   )
 }
 
-/** Who speaks for a room stops the other one when it is lost: half of its nodes are too few to begin with. */
+/** Fewer nodes must not carry a room's whole vote, because their loss would stop the other room. */
 function checkRoomVotes(world: World, before: Membership, after: Membership): void {
   for (const [room, members] of Map.groupBy(after.members, (member) => member.room)) {
     const voters = members.filter(({ standing }) => standing === 'voting')
@@ -134,7 +131,7 @@ function checkRoomVotes(world: World, before: Membership, after: Membership): vo
   }
 }
 
-/** Each epoch is made of the one before it: its votes, and its fenced nodes unless the change un-fences them. */
+/** An epoch inherits the previous votes, and the fenced nodes that it does not un-fence. */
 function checkSuccession(world: World, before: Membership, after: Membership): void {
   if (JSON.stringify([...votesOf(before)]) !== JSON.stringify(after.votesBefore))
     violate(world, 'P2 single survivor', `epoch ${after.epoch} was made from another epoch ${before.epoch} than the one chosen`)
@@ -146,11 +143,11 @@ function checkSuccession(world: World, before: Membership, after: Membership): v
         `${node} is fenced in epoch ${before.epoch} and no more in ${after.epoch} (${after.cause.kind})`,
       )
   checkRoomVotes(world, before, after)
-  // An old value that may have been chosen is finished whoever lives by then; only its making is judged.
+  // A value that may have been chosen must be finished, so judge it at the time of its first acceptance.
   const acceptedAtMs = world.observer.acceptedAtMs.get(digestOf(after)) ?? world.timeline.nowMs
   if (world.timeline.nowMs - acceptedAtMs > 2 * world.options.timings.attemptMs) return
   for (const name of newlyFenced(before, after)) {
-    // By its own will: nobody else made that outage.
+    // A consented fence is not an outage.
     if (consentedNodes(after).has(name)) continue
     const node = world.nodeByName.get(name)
     if (node) checkOutage(world, node, 'fenced', before)

@@ -1,4 +1,4 @@
-/** Why a virtual machine may stand still although its node is well: each by its name, and only while the agents say so themselves. */
+/** The accepted reasons for a stalled VM on a healthy node. Each holds only while the agents report it. */
 import { isWaitingForRooms } from '../../protocol/cold-start.ts'
 import { lacksVotes, waitingFences } from '../../protocol/fence-proposal.ts'
 import type { NodeId } from '../../protocol/ids.ts'
@@ -31,13 +31,13 @@ const mayRun = (world: World, { state, clock }: SimNode): boolean =>
 const isFenced = ({ durable }: State, { name }: SimNode): boolean =>
   durable.membership !== undefined && memberOf(durable.membership, name)?.standing === 'fenced'
 
-/** Who is not fenced for want of an operator, as `/status` says it. */
+/** The nodes whose fence waits for an operator, according to `status`. */
 const waiting = (state: State): readonly NodeId[] => {
   const { membership } = state.durable
   return membership ? waitingFences(state, membership, state.process.lastTickMs).flatMap(({ nodes }) => nodes) : []
 }
 
-/** One agent that says so is enough: another may hear less, and take its whole room for lost. */
+/** One agent's report is enough, because others may hear fewer nodes. */
 const isWaitedFor = (world: World, { name }: SimNode): boolean =>
   world.nodes.some((node) => node.state !== undefined && mayRun(world, node) && waiting(node.state).includes(name))
 

@@ -1,4 +1,4 @@
-/** What dead disks and a restored witness took with them that nobody can know again: cases for an operator (docs/simulation.md, "Liveness"). */
+/** Detects state that dead disks or a restored witness have lost for good (docs/simulation.md, "Liveness"). */
 import { compareBallots } from '../../protocol/acceptor.ts'
 import { isHalfOfNodes } from '../../protocol/witness-view.ts'
 import {
@@ -17,7 +17,7 @@ import { isDecidedBy, isSuccessor } from '../../protocol/forced.ts'
 
 export const durableOf = ({ state, disk }: SimNode): Durable | undefined => state?.durable ?? disk.synced
 
-/** Whether no node remembers a newer register: by what is true, since nodes that are down have not read it yet. */
+/** Whether no node, running or not, remembers a newer register. */
 export function isRegisterRemembered(world: World): boolean {
   const { register } = world.witness
   return world.nodes.every((node) => {
@@ -32,19 +32,18 @@ function survivingVoters(world: World): ReadonlySet<string> {
   return voters
 }
 
-/** A witness that missed the last epoch is told by nobody before the nodes with half of their votes have said what they know of it. */
+/** Updating a witness that missed the last epoch takes nodes with half of the votes. */
 function isWitnessTeachable(world: World, latest: Membership): boolean {
   const isLeft = ({ node, incarnation }: Member): boolean => world.nodeByName.get(node)?.incarnation === incarnation
   return world.witness.register.membership.epoch >= latest.epoch || isHalfOfNodes(latest, isLeft)
 }
 
-/** Whether the voters of the last epoch still are what they were: dead disks and a restore may have taken too many. */
+/** Whether a majority of the last epoch's voters still have their state. */
 export function hasMajority(world: World): boolean {
   const latest = world.observer.latest ?? world.genesis
   const voters = new Set(survivingVoters(world))
   if (!isWitnessTeachable(world, latest)) voters.delete(witnessVoter(world.witness.register.incarnation))
-  // Who is fenced has no vote; before the epoch is known to be installed the votes before it count as well.
-  // That knowledge is no one's to give: who knows it and is fenced proposes nothing.
+  // The previous votes count until an unfenced node knows that the epoch is installed.
   const isInstalled = world.nodes.some(
     (node) => durableOf(node)?.installedEpoch === latest.epoch && memberOf(latest, node.name)?.standing !== 'fenced',
   )
@@ -52,16 +51,13 @@ export function hasMajority(world: World): boolean {
   return isMajority(votesOf(latest), (voter) => voters.has(voter)) && (isInstalled || isMajority(ofBefore, (voter) => voters.has(voter)))
 }
 
-/** The last epoch that anybody still knows, which is not the last one chosen where its only learner lost its disk. */
+/** The last epoch that is still remembered. A later one may have been lost with a disk. */
 function lastKnown(world: World): Membership {
   const known = [world.witness.register.membership, ...world.nodes.flatMap((node) => durableOf(node)?.membership ?? [])]
   return known.reduce((last, membership) => (membership.epoch > last.epoch ? membership : last))
 }
 
-/**
- * Whether a value that is half accepted can neither be finished nor ruled out: those who are left cannot choose it, and those of them that accepted
- * nothing are too few to have kept a majority from it, since whose disk is gone may have accepted or even learned it, as far as anybody can know.
- */
+/** Whether the remaining voters can neither finish an accepted value nor rule it out, because lost disks may have accepted it. */
 export function isUndecidable(world: World): boolean {
   if (world.disksLost === 0) return false
   const { register } = world.witness
@@ -79,7 +75,7 @@ export function isUndecidable(world: World): boolean {
   if (!highest) return false
   const value = highest.membership
   const left = new Set(survivingVoters(world))
-  // Of a witness without a seat in what is known nobody asks a vote for what follows.
+  // A witness without a seat is not asked.
   if (known.witness?.isVoting !== true) left.delete(witnessVoter(register.incarnation))
   const unbound = new Set(left)
   for (const { voter } of acceptors) unbound.delete(voter)

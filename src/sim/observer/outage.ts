@@ -15,14 +15,16 @@ import { groupAround } from './group.ts'
 import { checkKilledByReset } from './kills.ts'
 import { violate } from './violations.ts'
 import { isDecidedBy } from '../../protocol/forced.ts'
+import { isResetForVolumes } from './array.ts'
 
-/** In contact for so long: nothing of what happened before can still take effect (permits, retries, votes that shift). */
+/** After this long in contact, no earlier permit, retry or vote shift can still take effect. */
 const settledMs = (world: World): number => {
   const { permitMs, detectMs, lingerMs, attemptMs } = world.options.timings
   return permitMs + detectMs + 3 * (lingerMs + attemptMs)
 }
 
 export function checkReset(world: World, node: SimNode, reason: string, hasHadPermit: boolean): void {
+  if (isResetForVolumes(world, node)) return
   checkKilledByReset(world, node, reason, hasHadPermit)
   const isAwake = world.timeline.nowMs - node.wellSinceMs > settledMs(world)
   if (reason !== 'watchdog' && !reason.includes('not verified')) return
@@ -34,7 +36,7 @@ export const checkPause = (world: World, node: SimNode): void => checkOutage(wor
 /** P3: nothing happens to a node that has long been in contact with more than half of the votes, itself among them. */
 export function checkOutage(world: World, victim: SimNode, what: string, epoch?: Membership): void {
   const membership = epoch ?? victim.state?.durable.membership ?? world.genesis
-  // Who has not learned yet that it is fenced may well be paused first.
+  // A node may pause before it learns of its fence.
   if (world.observer.latest && memberOf(world.observer.latest, victim.name)?.standing === 'fenced' && what !== 'fenced') return
   const member = memberOf(membership, victim.name)
   if (!member || member.standing === 'fenced' || member.incarnation !== victim.incarnation) return
@@ -57,10 +59,10 @@ export function checkOutage(world: World, victim: SimNode, what: string, epoch?:
   const { state } = victim
   const isFresh = state !== undefined && readClock(victim.clock, nowMs) - state.epoch.learnedAtMs < 2 * world.options.timings.permitMs
   if (isFresh && !isMajority(votesBeforeOf(membership), (voter) => voters.has(voter))) return
-  // Its proposer died before it sent the epoch: the others learned of the epoch from the register, a read later, and one more read is the witness's first ack in it.
+  // If the proposer died, the others need one read to learn the epoch, and another for the witness's first ack.
   const justLearnedMs = world.options.timings.permitMs / 4
   if (what === 'paused' && state !== undefined && readClock(victim.clock, nowMs) - state.epoch.learnedAtMs < justLearnedMs) return
-  // Whoever is fenced is judged by when that was made, above: the very value that fences it excuses nothing.
+  // A fence cannot excuse itself.
   if (what !== 'fenced' && isBlocked(world, membership, victim, group, voters)) return
   if (isMajority(votesOf(membership), (voter) => voters.has(voter)))
     violate(
@@ -70,10 +72,7 @@ export function checkOutage(world: World, victim: SimNode, what: string, epoch?:
     )
 }
 
-/**
- * One of the group, or the register, accepted a fence of the victim that those who are out of reach may have chosen: nobody may rule it out, and the
- * group without the victim is too few to finish it (docs/simulation.md, "Limits of the model").
- */
+/** Whether a fence of the victim was accepted that the group can neither finish nor rule out (docs/simulation.md, "Limits of the model"). */
 export function isBlocked(
   world: World,
   membership: Membership,

@@ -1,6 +1,6 @@
-/** P7, no stall: a virtual machine on a node that has long been well, in a majority, with a good replica in it, writes. Judged during the faults. */
+/** P7, no stall: a VM writes if its node has long been healthy and in a majority that has a good replica. */
 import { isMajority, memberOf, votesOf } from '../../protocol/membership.ts'
-import { silentAfterMs } from '../../protocol/timings.ts'
+import { graceLastsMs, silentAfterMs } from '../../protocol/timings.ts'
 import { isLive, isWriting } from '../world/copies.ts'
 import type { Mesh } from '../world/mesh.ts'
 import { hasNewestOn, missedOn, replicaNodesOf } from '../world/volumes.ts'
@@ -15,13 +15,10 @@ import { isFencedInTruth } from './writers.ts'
 import { hasPermit } from '../../protocol/running.ts'
 import { isUndecidable } from './lost.ts'
 
-/** DRBD's commands, one after the other, each after a reading. */
+/** The time for a sequence of DRBD commands. */
 const STORAGE_MS = 3_000
 
-/**
- * How long a VM may stand still for the loss of its other replica: a single node's detection, up to three attempts with their arbitration, or the time
- * after which that node has certainly stopped, and then the storage. One that is heard, but has no permit, is suspected later.
- */
+/** The longest allowed stall after a replica is lost: the time to strand, fence or prove its node, plus the DRBD commands. */
 function longestStallMs(world: World): number {
   const { timings, watchdogMs } = world.options
   const { clockRateError, detectNodeMs, attemptMs, heartbeatMs, arbitrationDelayMs, strandedMs } = timings
@@ -29,11 +26,12 @@ function longestStallMs(world: World): number {
   return Math.max(fencedMs, watchdogMs === undefined ? 0 : provedAfterMs(world, watchdogMs)) + strandedMs + STORAGE_MS
 }
 
-/** From the last ack of a node to the proof of its end, by the times that all agreed on last. */
+/** The time from a node's last ack to its timed proof. */
 export const provedAfterMs = ({ observer, genesis, options }: World, watchdogMs: number): number =>
-  silentAfterMs((observer.latest ?? genesis).proofTimes ?? options.timings, watchdogMs)
+  silentAfterMs((observer.latest ?? genesis).proofTimes ?? options.timings, watchdogMs) +
+  (options.array ? graceLastsMs(options.timings, options.timings.unmountGraceMs) : 0)
 
-/** Asked again and again; who writes needs no look at its surroundings. */
+/** Called at each turn. */
 export function checkStalls(world: World): void {
   const { nowMs } = world.timeline
   for (const copy of world.copies) {
@@ -78,10 +76,10 @@ function mustWrite(world: World, copy: Copy): boolean {
   const latest = world.observer.latest ?? world.genesis
   const member = memberOf(latest, node.name)
   if (!member || member.standing === 'fenced' || member.isInMaintenance || member.incarnation !== node.incarnation) return false
-  // In quarantine, and it says so.
+  // It is in quarantine.
   if (member.lastFence > 0 && member.lastFence > state.durable.freedEpoch) return false
   const group = groupAround(world, node, latest, (sinceMs) => sinceMs <= nowMs)
-  // Who has not learned the last epoch needs the votes of the one that it knows.
+  // A node that has not learned the last epoch also needs a majority of the one that it knows.
   if (!group || ![known, latest].every((membership) => isMajority(votesOf(membership), (voter) => group.voters.has(voter)))) return false
   const survivors = group.nodes.filter(({ name }) => memberOf(latest, name)?.standing !== 'fenced')
   if (!hasNewestOn(volume, new Set(survivors.map(({ index }) => index)))) return false
@@ -99,7 +97,7 @@ function excuseOf(world: World, state: State, volume: Mesh, index: number): stri
     .find((reason) => reason !== undefined)
   for (const other of missedOn(volume, index)) {
     const peer = world.nodes[other]
-    // Nobody waits for who has no disk, unless it is fenced: then it must have stopped.
+    // A diskless peer is waited for only when it is fenced.
     if (!replicaNodesOf(volume).includes(other) && !isFencedInTruth(world, other)) continue
     const excuse = peer && excuseFor(world, state, peer, blockedBy)
     if (excuse !== undefined) return excuse

@@ -1,4 +1,4 @@
-/** Where a broken property is written down. */
+/** Records property violations. */
 import type { Property } from '../world/observations.ts'
 import type { World } from '../world/world.ts'
 

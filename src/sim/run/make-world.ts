@@ -21,6 +21,8 @@ import { createWitness } from '../world/witness.ts'
 import type { SimApi, SimNode, World } from '../world/world.ts'
 import { pairsOn } from '../schedule/storage-worlds.ts'
 import { confirmReplicas } from '../node/replicas.ts'
+import { startArrayHosts } from '../node/array-hosts.ts'
+import { createArray } from '../world/array.ts'
 
 export function createWorld(schedule: Schedule, isTracing: boolean): World {
   const { options } = schedule
@@ -55,6 +57,7 @@ export function createWorld(schedule: Schedule, isTracing: boolean): World {
     datastore: datastoreOf(options, nodes),
     volumes: createMeshes(options, nodes),
     copies: [],
+    array: createArray(options, sites),
     ordered: new Set(),
     twins: new Map(),
     believed: new Map(),
@@ -86,6 +89,7 @@ export function createWorld(schedule: Schedule, isTracing: boolean): World {
   startKernels(world)
   startKubelets(world)
   startBmcs(world)
+  startArrayHosts(world)
   startDatastore(world)
   return world
 }

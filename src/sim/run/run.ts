@@ -20,13 +20,14 @@ import type { World } from '../world/world.ts'
 import type { Checkpoint } from './expectation.ts'
 import { createWorld } from './make-world.ts'
 import { FORCED_STEP } from '../../protocol/forced.ts'
+import { idleOnArray } from '../observer/array.ts'
 
 export interface Outcome {
   readonly violations: readonly Violation[]
   readonly counts: ReadonlyMap<string, number>
   readonly log: readonly string[]
   readonly virtualMs: number
-  /** From a room's loss at the end to its last VM's start elsewhere, ms; 0: none was lost. */
+  /** From the final loss of a room until its last VM runs elsewhere; 0 if no room was lost. */
   readonly stallMs: number
   /** What a scenario expected and did not get. */
   readonly unmet: readonly string[]
@@ -53,7 +54,7 @@ export function runSchedule(schedule: Schedule, isTracing = false, checkpoints: 
   }
 }
 
-/** Waits until `holds` gives undefined, and says how long that took; after `withinMs` what it gives is a violation, of P6 where no other property is named. */
+/** Runs until `holds` returns undefined, and returns the time taken. A timeout violates `property`. */
 function await_(
   world: World,
   withinMs: number,
@@ -79,7 +80,7 @@ function await_(
 function afterwards(world: World): number {
   const { timings, watchdogMs, rebootMs, hasWitness } = world.options
   applyFault(world, { kind: 'repair' }, undefined)
-  // Whoever was stopped does now what it had in hand: also send its consent.
+  // Let stalled agents finish their pending work.
   world.timeline.runUntil(world.timeline.nowMs + POLL_MS)
   if (!hasMajority(world)) {
     world.count('majority lost with its disks')
@@ -90,7 +91,7 @@ function afterwards(world: World): number {
     return down.length > 0 ? `${down.map(({ name }) => name).join(', ')} is not up` : undefined
   })
   if (isUp === undefined) return 0
-  // An operator gave it up, and the other one was lost before it went on: nobody but an operator can say which is used.
+  // An operator abandoned one instance and the other was then lost, so only an operator can choose.
   if (world.datastore?.current.isHeld === true) {
     world.count('datastore left to an operator')
     return 0
@@ -113,7 +114,7 @@ function afterwards(world: World): number {
   )
     return 0
   if (isUndecidable(world)) {
-    // What is left to an operator must be safe all the same.
+    // The cluster must stay safe while it waits for an operator.
     world.timeline.runUntil(world.timeline.nowMs + calmMs)
     world.count('left to an operator')
     return 0
@@ -122,18 +123,18 @@ function afterwards(world: World): number {
   const isExecuted = await_(world, proofMs + 20_000, 'every fence is executed', () => unexecuted(world), undefined, 'P5 nothing forgotten')
   if (isExecuted === undefined) return 0
   const unfence = (): void => applyUnfence(world)
-  // Once in any case: it takes back requests that are still fresh, such as a suspension.
+  // Always run it once, to cancel recent requests such as a suspension.
   unfence()
-  // Again, until it stays so: a fence that was proposed before the repair may be chosen after it, where disks are slow.
+  // Repeat until stable: with slow disks, an earlier fence may be chosen after the repair.
   do {
     if (await_(world, 60_000 + 2 * timings.witnessShiftMs, 'every node is back', () => notBack(world), unfence) === undefined) return 0
-    // Whoever has just started must have heard the others once: a watchdog that nobody knows of is no protection.
+    // Restarted agents must hear each other's watchdog statements first.
     world.timeline.runUntil(world.timeline.nowMs + 4 * timings.heartbeatMs)
   } while (notBack(world) !== undefined)
   return world.schedule.finale === undefined ? 0 : loseRoom(world, world.schedule.finale, hasWitness)
 }
 
-/** After the repair only what the run itself does still happens. It is none of the faults that are counted: those are planned or struck. */
+/** Applies a fault after the repair, without counting it. */
 function applyAfterRepair(world: World, fault: Fault): void {
   const counted = `fault ${fault.kind}`
   const before = world.counts.get(counted)
@@ -144,7 +145,7 @@ function applyAfterRepair(world: World, fault: Fault): void {
   else world.counts.set(counted, before)
 }
 
-/** Pressed again and again, as an impatient operator does. */
+/** Repeated often, as by an impatient operator. */
 function applyUnfence(world: World): void {
   applyAfterRepair(world, { kind: 'suspension', isSuspended: false })
   for (const target of new Set(world.nodes.map(({ room }) => room))) {
@@ -153,13 +154,13 @@ function applyUnfence(world: World): void {
   }
 }
 
-/** Nothing may run there. Where nobody is left to fence it, a node in maintenance has killed all the same. */
+/** A node in maintenance has killed, even if no node is left to fence it. */
 const isOut = (member: Member | undefined): boolean => member?.standing === 'fenced' || member?.isInMaintenance === true
 
 function unrest(world: World): string | undefined {
   const latest = world.observer.latest ?? world.genesis
   const { register } = world.witness
-  // Who wants to go clears nothing: that waits until an operator ends the maintenance.
+  // Nodes in maintenance do not finish accepted values.
   const isAnyoneIn = latest.members.some((member) => member.standing === 'voting' && !isOut(member))
   if (isAnyoneIn && world.options.hasWitness && register.accepted && register.accepted.membership.epoch > register.membership.epoch)
     return `the witness has an accepted value for epoch ${register.accepted.membership.epoch}`
@@ -187,12 +188,13 @@ function unexecuted(world: World): string | undefined {
     return undefined
   }
   const latest = world.observer.latest ?? world.genesis
-  // Nobody is left who may write: it goes on when an operator ends the maintenance.
+  // No node may execute the fence until a maintenance ends.
   if (latest.members.every(isOut)) return undefined
   for (const { node, standing } of latest.members) {
     if (standing !== 'fenced') continue
     const index = world.nodeByName.get(node)?.index ?? -1
     if (!world.api.taints.has(index)) return `${node} has no taint`
+    if (world.array?.volumes.some((volume) => volume.node === index)) return `a pod on the array is still bound to ${node}`
     for (const volume of world.volumes) {
       if (world.api.placement[volume.vm] !== index) continue
       if (isFreeElsewhere(world, volume, index)) return `vm${volume.vm} is still ordered to run on ${node}`
@@ -214,7 +216,7 @@ const isFreeElsewhere = ({ api, nodes }: World, volume: Mesh, index: number): bo
 
 function notBack(world: World): string | undefined {
   const latest = world.observer.latest ?? world.genesis
-  // A consent that was sent before the repair: whoever dies after one is not missed.
+  // The loss of a node that has announced its exit is detected later.
   for (const { name, state } of world.nodes) if (state?.process.isLeaving === true) return `${name} is leaving`
   for (const { name, state } of world.nodes)
     if (state?.epoch.isInstalled !== true) return `${name} does not know epoch ${latest.epoch} to be installed`
@@ -242,23 +244,23 @@ function notBack(world: World): string | undefined {
     if (reason !== undefined) return `vm${volume.vm} is not in sync: ${reason}`
   }
   for (const node of world.nodes) if (!areConfirmed(node)) return `a replica on ${node.name} is not confirmed by its peers`
-  return datastoreUnrest(world) ?? unrest(world)
+  return idleOnArray(world) ?? datastoreUnrest(world) ?? unrest(world)
 }
 
-/** All its links fail at once; its nodes run on, as long as they possibly can. */
+/** Cuts all of a room's links, and keeps its nodes running for as long as possible. */
 function cutOff(world: World, room: string): void {
   applyAfterRepair(world, { kind: 'brink', target: room, times: 3 })
   for (const to of [...new Set(world.nodes.map((node) => node.room as string)), 'witness', 'api'])
     if (to !== room) applyAfterRepair(world, { kind: 'cut', from: room, to, isOneWay: false })
 }
 
-/** From a healthy cluster either room may be lost: without a witness the preferred one of two with an operator confirmation. */
+/** A healthy cluster must survive the loss of either room. Without a witness, the preferred room needs a confirmation. */
 function loseRoom(world: World, room: string, hasWitness: boolean): number {
   const { timings, watchdogMs } = world.options
   const lost = world.nodes.filter((node) => node.room === room)
   const startMs = world.timeline.nowMs
   const needsOperator = !hasWitness && world.options.nodesOfRooms.length === 2 && room === world.genesis.preferredRoom
-  // An operator vouches for rooms without power only.
+  // An operator confirms only a room that is off.
   if (world.schedule.finaleHow === 'cut' && !needsOperator) cutOff(world, room)
   else applyAfterRepair(world, { kind: 'power-off', target: room })
   const r = 1 + timings.clockRateError
@@ -277,7 +279,7 @@ function loseRoom(world: World, room: string, hasWitness: boolean): number {
     for (const { vm } of world.volumes.filter((volume) => replicaNodesOf(volume).some((node) => world.nodes[node]?.room !== room)))
       if (!world.copies.some((copy) => copy.vm === vm && isWriting(copy, world.timeline.nowMs) && world.nodes[copy.node]?.room !== room))
         return `vm${vm} does not write outside of room ${room}`
-    return undefined
+    return idleOnArray(world, room)
   })
   return moved === undefined ? 0 : world.timeline.nowMs - startMs
 }

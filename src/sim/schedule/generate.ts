@@ -22,10 +22,11 @@ import {
   type WorldOptions,
 } from './schedule.ts'
 import { absencesOf } from './absences.ts'
+import { withArray } from './array-worlds.ts'
 
-type Drawn = Exclude<Profile, 'steady' | 'linstor'>
+type Drawn = Exclude<Profile, 'array' | 'steady' | 'linstor'>
 
-/** Moments with how often they come: a strike picks one of so many first times. */
+/** Each moment with its usual number of occurrences, from which a strike picks one. */
 const moments: readonly (readonly [Moment, number])[] = [
   ['proposing', 6],
   ['finishing', 4],
@@ -55,6 +56,7 @@ const moments: readonly (readonly [Moment, number])[] = [
 ]
 
 export function generate(seed: number, profile: Profile): Schedule {
+  if (profile === 'array') return withArray(generate(seed, 'steady'))
   if (profile === 'steady') return draw(seed, 'hostile', true)
   if (profile === 'linstor') return draw(seed, 'hostile', false, linstorWorldOf)
   const datastore = datastoreOf(seed)
@@ -72,7 +74,7 @@ function draw(seed: number, profile: Drawn, isSteady: boolean, storageOf = stora
   const options = storage ? { ...drawn, storage } : drawn
   const startMs = random.between(2_000, 5_000)
   let untilMs = startMs + (profile === 'hostile' ? random.between(12_000, 50_000) : random.between(60_000, 240_000))
-  // Without long quiet times nobody is ever well for long: some wrongs show only there.
+  // Some bugs show only after a long healthy period.
   const isCalm = profile === 'hostile' && random.chance(0.15)
   const planned: Planned[] = []
   let atMs = startMs
@@ -94,7 +96,7 @@ function draw(seed: number, profile: Drawn, isSteady: boolean, storageOf = stora
   untilMs = ordinary?.untilMs ?? untilMs
   if (random.chance(0.2)) declareDead(random, rooms, planned, startMs, untilMs)
   if (profile === 'hostile' && random.chance(0.25)) slowApi(random, planned, startMs, untilMs)
-  // In the first format each node goes by its own times: there they must be the same.
+  // In format 1 all nodes must be configured with the same timings.
   const rollOuts =
     options.newestFormat === 1 ? updatesOf(seed, nodes, startMs, untilMs) : rollOutsOf(seed, nodes, options.timings, startMs, untilMs)
   planned.push(...rollOuts)
@@ -115,7 +117,7 @@ function draw(seed: number, profile: Drawn, isSteady: boolean, storageOf = stora
   return isChanging ? withCopy(seed, nodes, schedule) : schedule
 }
 
-/** Spells in which each write to the API server is under way for a while, often around an un-fence. */
+/** Adds periods of slow API writes, often around an un-fence. */
 function slowApi(random: Random, planned: Planned[], startMs: number, untilMs: number): void {
   const unfences = planned.filter(({ fault }) => fault.kind === 'unfence')
   for (let left = random.integer(1, 3); left > 0; left--) {
@@ -151,7 +153,7 @@ function worldOf(seed: number, profile: Drawn, random: Random): WorldOptions {
   }
 }
 
-/** In some worlds nodes come back by themselves, in some whole rooms. Drawn apart, as above. */
+/** Draws the policy for automatic returns from its own random stream. */
 function rejoinOf(seed: number, isHostile: boolean): Pick<WorldOptions, 'rejoin'> {
   const random = randomFrom(Math.imul(seed, 15_485_863) + 11)
   if (random.chance(0.4)) return {}
@@ -159,7 +161,7 @@ function rejoinOf(seed: number, isHostile: boolean): Pick<WorldOptions, 'rejoin'
   return { rejoin: { ...shippedRejoin, rooms: random.chance(0.4) ? 'automatic' : 'manual', rejoinAfterMs } }
 }
 
-/** Margins so short that slack hides nothing; which of them is the shortest differs. */
+/** Uses tight and varying margins, so that no slack hides a mistake. */
 function hostileWorld(random: Random): Pick<WorldOptions, 'timings' | 'watchdogMs' | 'rebootMs' | 'petsAPeriod' | 'areClocksAtEdge'> {
   const killMs = random.pick([500, 500, 150])
   const ioResidueMs = random.pick([400, 400, 800])
@@ -172,13 +174,13 @@ function hostileWorld(random: Random): Pick<WorldOptions, 'timings' | 'watchdogM
   }
 }
 
-/** Early ones more often than late ones: they are sure to come. */
+/** Prefers early occurrences, which are sure to happen. */
 const nthOf = (random: Random, times: number): number => 1 + Math.floor(times * random.next() ** 2)
 
 /** A room that is lost in the end. */
 const finaleOf = (random: Random, rooms: readonly string[]): string | undefined => (random.chance(0.6) ? random.pick(rooms) : undefined)
 
-/** A room loses power, with or without the votes for its fence, and an operator says so, more than once. */
+/** A room loses power, and an operator confirms it dead several times. */
 function declareDead(random: Random, rooms: readonly string[], planned: Planned[], startMs: number, untilMs: number): void {
   const target = random.pick(rooms)
   let atMs = Math.round(random.between(startMs, untilMs))

@@ -4,8 +4,8 @@ import type { ReturnPolicy } from '../../protocol/rejoin.ts'
 import type { Brakes } from '../../protocol/state.ts'
 import { defaultTimings, type Timings } from '../../protocol/timings.ts'
 
-/** `steady`: the hostile schedules, but members, versions and the two replicas of each volume stay as they are. `linstor`: hostile, always on LINSTOR's default layout. */
-export type Profile = 'ordinary' | 'hostile' | 'steady' | 'linstor'
+/** `array`: hostile schedules with a storage array and faulty hosts. `steady`: the hostile schedules, but members, versions and the two replicas of each volume stay as they are. `linstor`: hostile, always on LINSTOR's default layout. */
+export type Profile = 'array' | 'ordinary' | 'hostile' | 'steady' | 'linstor'
 
 export interface WorldOptions {
   readonly seed: number
@@ -23,38 +23,40 @@ export interface WorldOptions {
   readonly tickMs: number
   /** Shortest and longest time from reset to the agent's start. */
   readonly rebootMs: readonly [number, number]
-  /** Room `a` where it is not said. */
+  /** Default: `a`. */
   readonly preferredRoom?: string
-  /** How often in one watchdog timeout the agent pets, 5 where it is not said. */
+  /** Pets per watchdog period. Default: 5. */
   readonly petsAPeriod?: number
-  /** Half of the clocks are as wrong as they may be. */
+  /** Half of the clocks run at the limit of the allowed error. */
   readonly areClocksAtEdge?: boolean
-  /** So many VMs are cleared at once, and the next ones when those run; all at once where it is not said. */
+  /** VMs per wave. Default: all at once. */
   readonly waveSize?: number
   /** `shippedBrakes`, or those of a schedule that says so. */
   readonly brakes: Brakes
-  /** Absent: nobody comes back without an operator. */
+  /** Default: no automatic return. */
   readonly rejoin?: ReturnPolicy
-  /** The newest format of all programs at first, and of genesis; absent: that of this program. */
+  /** The format of genesis and of all agents at the start. Default: the current one. */
   readonly newestFormat?: number
   /** Volumes of more than a pair of replicas; absent: each has two, in different rooms. */
   readonly storage?: StorageWorld
-  /** Every node has one, and all agents know it; absent: none has. */
+  /** If set, every node has a BMC. */
   readonly bmcs?: BmcWorld
-  /** Absent: nothing here takes the API server's objects away. */
+  /** Volumes on a storage array, by the node on which each pod starts. A `late` watchdog takes twice its driver's timeout, and a `dead` one never fires. */
+  readonly array?: { readonly homes: readonly string[]; readonly watchdogs?: Readonly<Record<string, 'late' | 'dead'>> }
+  /** If absent, the API server never loses its datastore. */
   readonly datastore?: DatastoreWorld
-  /** What the configuration of single rooms or nodes says instead of `timings` at first. */
+  /** Initial overrides of `timings`, by room or node. */
   readonly timingsOf?: Readonly<Record<string, Partial<Timings>>>
-  /** So long after it was lost does DRBD notice a peer; absent: a share of the detection. */
+  /** The time that DRBD takes to notice a lost peer. Default: a share of `detectMs`. */
   readonly pingMs?: number
-  /** At each tick the failover does all that it may; absent: one call, so that everything else may happen between two. */
+  /** Execute all possible failover steps at each tick, instead of one. */
   readonly isFailoverQuick?: boolean
 }
 
 export interface BmcWorld {
   /** Shortest and longest time from a question to its answer. */
   readonly answerMs: readonly [number, number]
-  /** From an order until the power is off: as long as the BMC pleases. */
+  /** From an order until the power is off. */
   readonly executeMs: readonly [number, number]
   /** Until somebody presses the button of a node that was switched off. */
   readonly backMs: readonly [number, number]
@@ -65,7 +67,7 @@ export interface DatastoreWorld {
   /** The nodes with its primary and its standby at first. */
   readonly nodes: readonly [string, string]
   readonly isSynchronous: boolean
-  /** As the configuration has it; left out: 0. */
+  /** As in the configuration. Default: 0. */
   readonly mayGiveUpMs?: number
 }
 
@@ -78,7 +80,7 @@ export interface VolumePlan {
 }
 
 export interface StorageWorld {
-  /** One of each VM. */
+  /** One per VM. */
   readonly volumes: readonly VolumePlan[]
   /** DRBD's own quorum, as LINSTOR sets it. */
   readonly hasQuorum: boolean
@@ -88,13 +90,13 @@ export interface StorageWorld {
   readonly hasPodNetwork?: boolean
   /** How long after the agent's start DRBD is up on a node that has booted. */
   readonly upMs: readonly [number, number]
-  /** Nodes whose DRBD module was not told to do without a helper: freeze mode is not believed there. */
+  /** Nodes on which DRBD's usermode helper is enabled, so that freeze mode is not trusted. */
   readonly withHelper?: readonly string[] | undefined
   /** Nodes that DRBD knows by another name. */
   readonly peerNames?: Readonly<Record<string, string>> | undefined
 }
 
-/** What a message on a link is, for a filter: between agents, to the witness, and its answers. */
+/** The kinds of message that a filter can match. */
 export type Traffic = Message['kind'] | WitnessRequest['kind'] | 'answer' | 'datastore'
 
 /**
@@ -113,25 +115,22 @@ export type Fault =
       readonly jitterMs: number
       readonly duplicate: number
     }
-  /** Messages of one kind on a link are late by so much, or 'lost'; 0: no longer. */
+  /** Delays or drops one kind of message on a link. 0 ends the filter. */
   | { readonly kind: 'filter'; readonly from: string; readonly to: string; readonly message: Traffic; readonly lateMs: number | 'lost' }
   | { readonly kind: 'flap'; readonly from: string; readonly to: string; readonly everyMs: number; readonly times: number }
-  /** All links are as good as new, or those between two targets. */
+  /** Heals all links, or those between two targets. */
   | { readonly kind: 'heal'; readonly between?: readonly [string, string] }
   | { readonly kind: 'power-off'; readonly target: string }
-  /** `isOverruled`: also what an operator declared dead; nobody should, before the rooms see each other. */
+  /** `isOverruled` also switches on nodes that were declared dead. */
   | { readonly kind: 'power-on'; readonly target: string; readonly isOverruled?: boolean }
   | { readonly kind: 'crash'; readonly target: string; readonly backMs: number }
   /** `isDeaf`: the whole host stands still, and what is sent to it meanwhile is lost. `isGuest`: it is a guest that is paused, with its clock and its watchdog. */
   | { readonly kind: 'stop'; readonly target: string; readonly forMs: number; readonly isDeaf?: boolean; readonly isGuest?: boolean }
   /** Its kernel drops what other nodes send it: the receive queue of its heartbeats is full. */
   | { readonly kind: 'overrun'; readonly target: string; readonly forMs: number }
-  /** Stopped, let go for a moment, in which one thing that it was about to do is done, and stopped again. */
+  /** The agent stalls, does one pending thing, and stalls again. */
   | { readonly kind: 'stall'; readonly target: string; readonly forMs: number; readonly thenMs: number }
-  /**
-   * A process that is starved by an adversary: stopped at its next pet that may be its last (or is due while a pause is under way), it gets to run
-   * only right before its watchdog would fire, does one thing each time, the pet first where it is due, and is gone again; `times` over.
-   */
+  /** From its next critical pet on, the agent runs only just before its watchdog would fire. It does one thing each time, `times` times. */
   | { readonly kind: 'brink'; readonly target: string; readonly times: number }
   | { readonly kind: 'clock'; readonly target: string; readonly rate: number }
   | { readonly kind: 'disk'; readonly target: string; readonly how: 'slow' | 'full' | 'good' | 'dead' }
@@ -151,7 +150,7 @@ export type Fault =
   | { readonly kind: 'maintenance'; readonly target: string; readonly isOn: boolean }
   /** The agent ends in order, and its node runs on. */
   | { readonly kind: 'leave'; readonly target: string; readonly backMs: number }
-  /** The agent ends in order, and one starts in its place that speaks up to another format, or whose configuration says other times. */
+  /** Replaces the agent with one of another version or with other timings. */
   | {
       readonly kind: 'install'
       readonly target: string
@@ -159,16 +158,18 @@ export type Fault =
       readonly timings?: Partial<Timings> | undefined
       readonly backMs: number
     }
-  /** The node has another address, which nobody else knows, and its agent starts anew. */
+  /** The agent restarts with an address that its peers do not know. */
   | { readonly kind: 'renumber'; readonly target: string; readonly backMs: number }
   /** A copy of its state directory is started beside another node, under its name. */
   | { readonly kind: 'copy'; readonly target: string; readonly at: string; readonly forMs: number }
-  /** Carried to another room, and labelled so. Only what is out of service: nobody does it with another one. */
+  /** Moves and relabels a node that is out of service. */
   | { readonly kind: 'move'; readonly target: string; readonly room: string; readonly backMs: number }
-  /** An operator lets the newest format be used that all speak. */
+  /** An operator requests the newest format that all agents speak. */
   | { readonly kind: 'raise-format' }
-  /** The host is shut down in order, and has its power back so long after that. `isGraceful`: its kubelet ends the pods first. */
+  /** An orderly shutdown, with power back after `backMs`. With `isGraceful`, the kubelet ends the pods first. */
   | { readonly kind: 'shutdown'; readonly target: string; readonly backMs: number; readonly isGraceful?: boolean }
+  /** In worlds with an `array`. */
+  | { readonly kind: 'host'; readonly target: string; readonly how: 'lose-array' | 'suspend' | 'soft-reboot'; readonly forMs: number }
   | { readonly kind: 'migrate'; readonly vm: number }
   /**
    * Of all volumes of a node: its disk fails; LINSTOR adjusts connections and options to what is configured; somebody takes freeze
@@ -180,14 +181,13 @@ export type Fault =
       readonly how: 'disk-fails' | 'adjust' | 'dont-care' | 'evict' | 'skip' | 'hang' | 'use'
       readonly forMs?: number | undefined
     }
-  /** The instance of the datastore on a node ends, and is started again so long after that. */
+  /** Stops the node's datastore instance for `forMs`. */
   | { readonly kind: 'datastore'; readonly target: string; readonly forMs: number }
-  /** An operator lets its primary take writes without the other instance for so long. */
+  /** An operator releases the primary for `forMs`. */
   | { readonly kind: 'release-datastore'; readonly target: string; readonly forMs: number }
   /** Everything works again: links, power, witness, API, disks, agents, brakes. */
   | { readonly kind: 'repair' }
 
-/** The faults of some kinds alone. */
 export type FaultOf<Kind extends Fault['kind']> = Extract<Fault, { readonly kind: Kind }>
 
 /** A moment of the protocol, counted over the whole run: the `nth` time that it comes, the fault strikes before anything else happens. */
@@ -238,15 +238,15 @@ export interface Schedule {
   readonly options: WorldOptions
   readonly planned: readonly Planned[]
   readonly strikes: readonly Strike[]
-  /** What of an ordinary year is in it, for the summary (year.ts). */
+  /** The name of its episode from year.ts, for the summary. */
   readonly trouble?: string
   /** When the faults end; then comes repair and what must follow it. */
   readonly untilMs: number
   /** Which room is lost after all has settled, undefined: none. */
   readonly finale: string | undefined
-  /** How it is lost: its power, or all its links while its nodes run on; power where it is not said. */
+  /** Default: `power`. */
   readonly finaleHow?: 'power' | 'cut'
-  /** A scenario that ends as it is. */
+  /** Skips the repair and the liveness checks. */
   readonly isLeftUnrepaired?: boolean
 }
 
@@ -280,7 +280,7 @@ export const HOSTILE_WATCHDOG_MS = 1_200
 
 export const ORDINARY_WATCHDOG_MS = 5_000
 
-/** The defaults of src/config, to which a test holds them. */
+/** A test keeps these equal to the defaults in src/config. */
 export const shippedBrakes: Brakes = { isDryRun: false, maxFencedShareOfRoom: 0.5 }
 
 /** As `shippedBrakes`. */

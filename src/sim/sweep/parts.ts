@@ -15,7 +15,7 @@ export interface Part {
 const part = z.strictObject({
   commit: z.string(),
   total: z.strictObject({
-    profile: z.enum(['ordinary', 'hostile', 'steady', 'linstor']),
+    profile: z.enum(['ordinary', 'hostile', 'steady', 'array', 'linstor']),
     firstSeed: z.int(),
     seeds: z.int().check(z.minimum(0)),
     virtualMs: z.number(),

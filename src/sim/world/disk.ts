@@ -1,4 +1,4 @@
-/** An agent's state directory: writes are in flight for a while, a power loss loses those, a process crash may not; it fills up, slows down and dies. */
+/** A simulated state directory. It can fill up, slow down or die, and a power loss drops writes in flight. */
 import type { Durable } from '../../protocol/state.ts'
 import type { Random } from '../schedule/random.ts'
 import type { Timeline } from './timeline.ts'
@@ -12,9 +12,9 @@ interface Write {
 export interface SimDisk {
   /** What a read after a power loss gives: the last write that was fsynced. A torn one after it is recognised by its checksum. */
   synced: Durable | undefined
-  /** The write under way, which a crash of the process alone may leave whole. */
+  /** The write in flight, which may survive a process crash. */
   inFlight: Durable | undefined
-  /** The newest of those that came since. It stands for them. */
+  /** The newest queued write, which replaces earlier ones. */
   waiting: Write | undefined
   how: 'good' | 'slow' | 'full'
   /** About how long a slow save takes; undefined: less than a second. */
@@ -36,7 +36,7 @@ export function writeDisk(disk: SimDisk, write: Write, timeline: Timeline, rando
   disk.inFlight = write.durable
   const [lowMs, highMs] = disk.saveMs === undefined ? [20, 900] : [0.8 * disk.saveMs, disk.saveMs]
   timeline.in(disk.how === 'slow' ? random.between(lowMs, highMs) : random.between(0.5, 8), () => {
-    // Whoever crashed meanwhile has begun anew.
+    // The agent has crashed meanwhile.
     if (disk.inFlight !== write.durable) return
     disk.inFlight = undefined
     const next = disk.waiting

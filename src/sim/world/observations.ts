@@ -35,7 +35,7 @@ export interface Observations {
   readonly acceptedAtMs: Map<string, number>
   /** Who accepted a value under a ballot, by digest and ballot. */
   readonly acceptedBy: Map<string, Map<string, Set<string>>>
-  /** The last fence for which a node, in one of its lives on a disk, has killed. */
+  /** The last fence for which each incarnation has killed. */
   readonly killedFor: Map<string, number>
 }
 

@@ -19,7 +19,7 @@ export function findPlace(volume: Mesh, isUsable: (node: number) => boolean): nu
   const near = volume.sides.filter(({ node }) => mayOpenMesh(volume, node)).map(({ node }) => node)
   if (near.length === 0) return undefined
   const far = (): number | undefined => volume.nodes.find((node) => isUsable(node) && meshSideOn(volume, node) === undefined)
-  // Whoever ran where no replica was is as welcome there again.
+  // A VM that started diskless prefers diskless nodes.
   const isReplicaAtHome = meshSideOn(volume, volume.home)?.part === 'replica'
   return isReplicaAtHome ? (near.find(isUsable) ?? far()) : (far() ?? near.find(isUsable))
 }
@@ -27,7 +27,7 @@ export function findPlace(volume: Mesh, isUsable: (node: number) => boolean): nu
 interface Content {
   readonly head: Write | undefined
   readonly state: string
-  /** Why DRBD itself, and nobody else, is to blame for what is missing (docs/limits.md). */
+  /** The DRBD limit that explains the missing writes (docs/limits.md). */
   readonly fault?: string | undefined
 }
 
@@ -39,15 +39,15 @@ interface Content {
 export function readOn(volume: Mesh, node: number, isOrdered: boolean, isFenced: (node: number) => boolean): Content {
   const side = meshSideOn(volume, node)
   const feed = side && feedOf(volume, side)
-  // Who has no disk reads from whatever is connected.
+  // A diskless node reads from any connected replica.
   const isAwaited = ({ head, node: other, isUp }: Mesh['sides'][number]): boolean =>
     !contains(feed?.head, head) && (feed !== side || (!isUp && !isFenced(other) && contains(head, feed?.head)))
   const isFirst = !isOrdered && side !== undefined && !linkedPeers(volume, side).some(({ head }) => contains(head, volume.binding))
   const isEarly = !volume.isFreezeMode && (isFirst || volume.sides.some(isAwaited))
-  // Nobody is lost, so nobody is asked: the alarm is all that there is.
+  // No node is lost, so no data gate applies.
   const isOpenWithGap = feed !== undefined && !contains(feed.head, feed.claim) && feed.ends.every((end) => linkedPeer(volume, feed, end))
   const hasGap = feed?.isGapHidden === true || isOpenWithGap
-  // DRBD waits for no peer that nobody is configured with: `roomfence check --pre` refuses a LINSTOR that evicts.
+  // DRBD does not wait for an evicted peer.
   const isGivenUp = ({ node: other }: Mesh['sides'][number]): boolean => !volume.sides.some((one) => endTo(one, other))
   const isWithoutNewer = volume.sides.some((one) => isGivenUp(one) && !contains(feed?.head, one.head))
   const excuses = [
@@ -64,7 +64,7 @@ export function giveUp(volume: Mesh): void {
   volume.aloneWrites = []
 }
 
-/** What keeps its replicas from being in sync; undefined: they are. */
+/** Why its replicas are not in sync; undefined if they are. */
 export function outOfStep(volume: Mesh): string | undefined {
   for (const side of volume.sides) {
     if (!side.isUp) return 'DRBD is not up everywhere'
@@ -88,7 +88,7 @@ export function hasNewestOn(mesh: Mesh, nodes: ReadonlySet<number>): boolean {
   return mesh.sides.some(({ node, disk, head }) => nodes.has(node) && disk === 'UpToDate' && contains(head, newest))
 }
 
-/** Whose absence may keep a writer on this node still. */
+/** The peers whose absence may stall a writer on this node. */
 export function missedOn(volume: Mesh, node: number): readonly number[] {
   const side = meshSideOn(volume, node)
   return volume.sides.flatMap((one) => (one === side || (side && endTo(side, one.node)?.connection === 'Connected') ? [] : [one.node]))

@@ -14,7 +14,7 @@ export interface SimWitness {
   isEmpty: boolean
   register: Register
   readonly backups: Register[]
-  /** Since when it has answered as it should, Infinity: it does not. */
+  /** Since when it has been healthy; otherwise Infinity. */
   goodSinceMs: number
   /** When it last counted a read of each node: in the memory of its process. */
   readonly ackedAtMs: Map<NodeId, number>
@@ -35,7 +35,7 @@ export const createWitness = (first: Membership): SimWitness => ({
   startedAtMs: 0,
 })
 
-/** Its process begins anew. */
+/** Restarts its process. */
 export function restartWitness(witness: SimWitness, nowMs: number): void {
   witness.ackedAtMs.clear()
   witness.startedAtMs = nowMs

@@ -1,4 +1,4 @@
-/** The virtual world around the shipped decision code, as types: what there is, and the few calls by which its parts reach one another. */
+/** The types of the simulated world. */
 import type { Incarnation, NodeId, Room } from '../../protocol/ids.ts'
 import type { FenceStatus } from '../../failover/fence/fence.ts'
 import type { Snapshot } from '../../failover/plan/snapshot.ts'
@@ -18,34 +18,35 @@ import type { SimDatastore } from './datastore.ts'
 import type { Mesh } from './mesh.ts'
 import type { Timeline } from './timeline.ts'
 import type { SimWitness } from './witness.ts'
+import type { SimArray } from './array.ts'
 
 type Tolerations = Snapshot['pods'][number]['tolerations']
 
 export interface SimNode {
   readonly index: number
   readonly name: NodeId
-  /** Where it stands, and what its label says. */
+  /** Its physical room and label. */
   room: Room
   incarnation: Incarnation
   lives: number
-  /** What the program speaks that starts next. */
+  /** The newest format of the agent that starts next. */
   newestFormat: number
-  /** What its configuration says. */
+  /** Its configured timings. */
   timings: Timings
-  /** Counts its addresses. */
+  /** Incremented when its address changes. */
   address: number
-  /** The one that its Node says. */
+  /** The address on its Node object. */
   publishedAddress: number
-  /** Addresses of others that told this process of theirs, by index. */
+  /** The addresses that peers have announced to this process, by index. */
   readonly introduced: Map<number, number>
   disk: SimDisk
   boot: number
-  /** Counts agent processes: what was meant for an earlier one is not for this one. */
+  /** Counts agent processes, so that events for an earlier one are dropped. */
   life: number
   isPowered: boolean
   /** An operator confirmed its death: it gets no power before everything is repaired. */
   isDeclaredDead: boolean
-  /** The boot has come as far as the agent once: before that nothing is started on this node. */
+  /** The agent has started in this boot. No pod starts before that. */
   hasBooted: boolean
   /** Its host shuts down in order. */
   isShuttingDown: boolean
@@ -55,14 +56,14 @@ export interface SimNode {
   /** Stopped (SIGSTOP, swap, a slow hypervisor) until then, true ms. What reaches it meanwhile waits in `backlog`. */
   stoppedUntilMs: number
   backlog: (() => void)[]
-  /** The whole host stands still until then: what is sent to it is lost. */
+  /** Until then the host is stalled and loses incoming packets. */
   deafUntilMs: number
   /** Until when its kernel drops packets, and whether it has since the agent looked last. */
   overrunUntilMs: number
   hasDropped: boolean
   /** Its hypervisor has paused it until then, its kernel and its VMs too, true ms. */
   pausedUntilMs: number
-  /** After the next thing that it does, stopped again for so long. */
+  /** The length of a second stall after its next action. */
   stallAgainMs: number
   /** How many more times an adversary starves this process to the brink of its watchdog, and whether that has begun. */
   starveLeft: number
@@ -85,26 +86,26 @@ export interface SimNode {
   hasConsented: boolean
   /** The boot in which, according to its Node, its agent exited and left the workloads running. */
   exitedInBoot?: number | undefined
-  /** Heartbeats and consents sent so far, and the latest of each other node that came: what comes after a later one says nothing (docs/wire-format.md). */
+  /** Orders statements, so that an overtaken one is ignored (docs/wire-format.md). */
   sentCount: number
   readonly heardOf: Map<number, { readonly life: number; readonly order: number }>
-  /** An operator who confirmed a death without which these would have no majority. */
+  /** It belongs to the group that received a forcing confirmation. */
   isInformed: boolean
-  /** A write of its to the API server is under way. */
+  /** One of its API writes is in flight. */
   isCalling: boolean
-  /** What its failovers saw waiting since when, by epoch and subject, and when it looks at the cluster again: its own clock. */
+  /** The failovers' waiting times by epoch and subject, on the node's clock. */
   readonly waitingSinceMs: Map<number, ReadonlyMap<string, number>>
   looksAgainAtMs: number
-  /** Since when its kubelet has been away, true ms; Infinity: it is there. */
+  /** Since when its kubelet has been unreachable; otherwise Infinity. */
   unreadySinceMs: number
-  /** What it has contained was not let go, or not wholly, and is asked again. */
+  /** A resume was incomplete and must be retried. */
   isReleaseDue: boolean
   /** A task in uninterruptible sleep: no pause and no kill is verified until then. */
   stuckUntilMs: number
-  /** Since when power, agent, disk and timers have been as they should, Infinity: they are not. */
+  /** Since when its power, agent, disk and timers have been healthy; otherwise Infinity. */
   wellSinceMs: number
   startedAtMs: number
-  /** What its agent knows of those who may come back by themselves. */
+  /** The agent's view of automatic returns. */
   returns: readonly NodeReturn[]
   permitWarnedMs: number
   /** Undefined until the first agent starts on this disk. */
@@ -118,7 +119,7 @@ export interface Twin {
   readonly node: SimNode
   readonly incarnation: Incarnation
   readonly life: string
-  /** Beside this node. */
+  /** The node whose network position it shares. */
   readonly site: number
   readonly state: State
 }
@@ -126,7 +127,7 @@ export interface Twin {
 /** Which of two agents under one name a node hears. */
 export interface Believed {
   readonly life: string
-  /** Lives that were replaced, and since when each has been heard all the same; Infinity: it was not. */
+  /** Replaced processes, and since when each was heard again; otherwise Infinity. */
   readonly replaced: Map<string, number>
 }
 
@@ -137,15 +138,15 @@ export interface Copy {
   state: 'running' | 'paused' | 'incoming' | 'draining' | 'dead'
   /** When it was started, true ms. */
   readonly sinceMs: number
-  /** It was started on a contained node, and opens its volume when that lets it go; undefined: it has. */
+  /** Set while it is frozen since its start, and has not opened its volume. */
   opensAs: 'ordered' | 'other' | undefined
-  /** A write that its kernel has acknowledged is gone, and it was paused since before: it does not know yet. */
+  /** An acknowledged write was erased while it was paused. */
   hasErased: boolean
   /** When a write was last acknowledged to it, true ms. */
   wroteAtMs: number
-  /** Since when it should write and does not, Infinity: it does, or need not. */
+  /** Since when it has been stalled without an excuse; otherwise Infinity. */
   stalledSinceMs: number
-  /** The last reason for which it need not. */
+  /** The last excuse for a stall. */
   excuse: string | undefined
 }
 
@@ -165,7 +166,7 @@ export interface SimApi {
   readonly outOfService: Set<number>
   /** The status of each Fence object, by epoch. */
   readonly fences: Map<number, FenceStatus>
-  /** Of pods that differ from what each is given, by uid. */
+  /** Changed tolerations by pod uid. */
   readonly tolerations: Map<string, Tolerations>
   /** Uids of pods that Kubernetes evicted: they go once their kubelet, or podgc on a node out of service, has ended them. */
   readonly terminating: Set<string>
@@ -194,11 +195,12 @@ export interface World {
   readonly witnessSite: number
   readonly apiSite: number
   readonly api: SimApi
-  /** Undefined: nothing here takes the API server's objects away. */
+  /** If undefined, the API server never loses its datastore. */
   readonly datastore: SimDatastore | undefined
   /** By VM. */
   readonly volumes: readonly Mesh[]
   readonly copies: Copy[]
+  readonly array: SimArray | undefined
   /** VMs that a failover has ordered elsewhere, and that have not started since. */
   readonly ordered: Set<number>
   readonly twins: Map<string, Twin>
@@ -206,7 +208,7 @@ export interface World {
   readonly believed: Map<string, Believed>
   readonly observer: Observations
   readonly genesis: Membership
-  /** By node index: orders to switch it off that its BMC has still to obey. */
+  /** Pending BMC orders by node index. */
   readonly powerOrders: Map<number, number>
   /** `roomfence init` makes genesis only where every node hears every other. */
   readonly isGenesisMade: boolean
@@ -217,7 +219,7 @@ export interface World {
   /** Faults are over: nothing strikes any more. */
   isRepaired: boolean
   readonly moments: Map<Moment, number>
-  /** Of the strikes that count from a time on. */
+  /** Counts for the strikes that have `fromMs`. */
   readonly strikeCounts: Map<Strike, number>
   note(text: string): void
   count(what: string): void

@@ -20,7 +20,7 @@ export interface Loss {
   readonly nodesOfRooms: readonly [number, number]
   /** A room, or one node of it. All VMs run there. */
   readonly lost: string
-  /** None: DRBD says nothing either, and what counts as ordered is a proof of all that was lost. */
+  /** 0: the lost nodes use a storage array instead of DRBD, and the time ends with their proof. */
   readonly vms: number
   /** The nodes' watchdogs, without DRBD in freeze mode; undefined: in freeze mode. */
   readonly timedByMs?: number
@@ -161,6 +161,7 @@ function scheduleOf({
       ...(vms > 0 && {
         storage: { volumes: withTieBreakers(volumes, rooms.flat(), seed), hasQuorum: rooms.flat().length > 2, upMs: [0, 0] },
       }),
+      ...(vms === 0 && { array: { homes: lostHomes } }),
       pingMs: PING_MS,
       isFailoverQuick: true,
       ...(hasBmcs && { bmcs: { answerMs: [50, 500], executeMs: [100, 2_000], backMs: [LONGEST_MS, LONGEST_MS] } }),

@@ -22,6 +22,13 @@ const rooms: Kinds = {
   'the same, watchdog 3 s, clockRateError 0.001': { nodesOfRooms: [3, 3], lost: 'a', vms: VMS, timedByMs: 3_000, clockRateError: 0.001 },
 }
 
+const ON_ARRAY = { nodesOfRooms: [3, 3], lost: 'a', vms: 0 } as const
+const arrays: Kinds = {
+  'no DRBD, watchdog 5 s': { ...ON_ARRAY, timedByMs: 5_000 },
+  'no DRBD, watchdog 10 s': { ...ON_ARRAY, timedByMs: 10_000 },
+  'no DRBD, BMCs that answer': { ...ON_ARRAY, timedByMs: 5_000, hasBmcs: true },
+}
+
 const NODES = { nodesOfRooms: [20, 2], lost: 'a20' } as const
 const single: Kinds = {
   'DRBD in freeze mode': { ...NODES, vms: 6 },
@@ -89,7 +96,7 @@ function playAll(kinds: Kinds, runs: number, print: (line: string) => void): voi
 
 export function benchRecovery({ runs }: RecoveryOptions, print: (line: string) => void): void {
   print(`Seconds from the power loss of a room with ${VMS} VMs:`)
-  playAll(rooms, runs, print)
+  playAll({ ...rooms, ...arrays }, runs, print)
 }
 
 export function benchLostNode({ runs }: RecoveryOptions, print: (line: string) => void): void {
