@@ -5,11 +5,12 @@ import { commandLine } from '../../src/storage/drbd/commands.ts'
 import type { KnownDrbd } from '../../src/storage/drbd/drbdsetup.ts'
 import { remember, type ReplicaMemory } from '../../src/storage/drbd/memory.ts'
 import type { Resource } from '../../src/storage/drbd/model.ts'
-import { type KeptReplicas, NO_REPLICAS } from '../../src/storage/drbd/replicas/kept-replicas.ts'
+import { type KeptReplicas, NO_REPLICAS, parseKeptReplicas, replicasAsJson } from '../../src/storage/drbd/replicas/kept-replicas.ts'
 import { nextStep } from '../../src/storage/drbd/replicas/next-step.ts'
 import type { PlanFacts } from '../../src/storage/drbd/replicas/views.ts'
 import { agent, heartbeat } from './protocol-states.ts'
 import { readingOf } from './survivor-views.ts'
+import { bootId } from '../../src/protocol/ids.ts'
 
 /** @param unlocked peers towards which freeze mode is off. */
 export function snapshotOf(resource: Resource, ...unlocked: readonly string[]): KnownDrbd {
@@ -48,3 +49,6 @@ export function planned(facts: PlanFacts, resource: Resource, ...unlocked: reado
   const step = nextStep(facts, snapshotOf(resource, ...unlocked), resource)
   return step.kind === 'run' ? commandLine(step.command).join(' ') : step.kind
 }
+
+export const rebooted = (kept: KeptReplicas): KeptReplicas =>
+  parseKeptReplicas(JSON.parse(JSON.stringify(replicasAsJson(kept, { id: bootId('1'), zeroMs: 0 }))), { id: bootId('2'), zeroMs: 0 })

@@ -1,7 +1,7 @@
 /** Storage states that an operator must know about at once (docs/protocol/freeze-mode.md). Pure. */
 import type { ReplicaMemory } from './memory.ts'
 import { isDisklessPeer, isSkippedPeer, type Resource } from './model.ts'
-import { lacksWrites, repairAdvice } from './skipped.ts'
+import { hasOwnGap, repairAdvice } from './skipped.ts'
 
 export interface Alarm {
   /**
@@ -30,11 +30,16 @@ export function alarmsOf(resource: Resource, living: ReadonlySet<string>, memory
       )
     if (known?.gap === 'peer' || (isWriter && isSkippedPeer(connection)))
       raise('replica-skipped', `the replica of ${name} on ${peer} lacks writes because DRBD skipped it: ${repairAdvice(peer)}`)
-    else if (lacksWrites(known))
-      raise(
-        'replica-skipped',
-        `this node's replica of ${name} lacks writes that ${peer} has because DRBD skipped it: ${repairAdvice('this node')}`,
-      )
+  }
+  // Includes peers whose connection was deleted.
+  for (const [peer, known] of memory ?? []) {
+    if (!hasOwnGap(known)) continue
+    const text =
+      known.hasDiverged || !resource.connections.some((one) => one.peer === peer)
+        ? `${name} lacks writes that DRBD skipped between this node and ${peer}, and cannot be repaired automatically (docs/runbook.md#roomfencereplicaskipped)`
+        : `this node's replica of ${name} lacks writes that ${peer} has because DRBD skipped it: ${repairAdvice('this node')}`
+    if (!alarms.some((one) => one.kind === 'replica-skipped' && one.peer === peer))
+      alarms.push({ kind: 'replica-skipped', resource: name, peer, text })
   }
   return alarms
 }

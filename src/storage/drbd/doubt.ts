@@ -1,9 +1,8 @@
 /** P4, no stale start: what speaks against this replica's being the newest there is (docs/protocol/freeze-mode.md). Pure. */
 import type { NextStep } from './commands.ts'
-import { type Connection, isConnectedUpToDate, isDisklessPeer, type Volume } from './model.ts'
+import { isConnectedUpToDate, isDisklessPeer, type Volume } from './model.ts'
 import type { SurvivorView } from './survivor-view.ts'
 import { skippedBy } from './skipped.ts'
-import { optionsOf } from './freeze-mode.ts'
 
 /** Without freeze mode the lost end may have written alone for so long, and what it wrote is lost with it (docs/limits.md). */
 const MOST_LOST_MS = 10_000
@@ -70,15 +69,8 @@ function isEveryReplicaHere(view: SurvivorView): boolean {
 }
 
 /** A peer's freeze mode covers only its own writes. A diskless node without freeze mode towards this one may have written through that peer. */
-function wasFrozen({ statedFreezeMode, resource, shown, memory, fenced, unlocked }: SurvivorView, peer: string): boolean {
-  const lostAtMs = memory.get(peer)?.lostAtMs ?? Infinity
-  const mayHaveWritten = (other: Connection): boolean => {
-    if (!isDisklessPeer(other) || fenced.has(other.peer) || unlocked.has(other.peer) || optionsOf(shown, other)?.fencing !== 'dont-care')
-      return false
-    return other.connectionState !== 'Connected' || (memory.get(other.peer)?.connectedAtMs ?? Infinity) > lostAtMs
-  }
-  return statedFreezeMode.has(peer) && !resource.connections.some(mayHaveWritten)
-}
+const wasFrozen = ({ statedFreezeMode, memory, fenced, unlocked }: SurvivorView, peer: string): boolean =>
+  statedFreezeMode.has(peer) && (memory.get(peer)?.absentClients ?? []).every((client) => fenced.has(client) || unlocked.has(client))
 
 /** How long the peer may have written alone; not finite: nobody here knows. */
 const aloneMs = ({ lastAcks, memory }: SurvivorView, peer: string): number =>

@@ -4,7 +4,8 @@ import { quietView, readingOf, recordedStatus } from '../../../test/support/surv
 import { doubtAboutData } from './doubt.ts'
 import { remember, type ReplicaMemory } from './memory.ts'
 import type { Resource } from './model.ts'
-import { snapshotOf } from '../../../test/support/drbd-node.ts'
+import { rebooted, snapshotOf } from '../../../test/support/drbd-node.ts'
+import { NO_REPLICAS } from './replicas/kept-replicas.ts'
 
 const healthy = recordedStatus('tie-breaker-1-healthy')
 const asking = recordedStatus('tie-breaker-2-writer-lost-tie-breaker-not-yet')
@@ -31,7 +32,17 @@ test('Consistent carries nothing over to a new connection', () => {
 test('a diskless peer without freeze mode may have written through the lost replica', () => {
   const b1 = new Set(['b1'])
   const fence = { fenced: b1, statedFreezeMode: b1, lastAcks: new Map([['b1', { atMs: 60_000, isWhole: true }]]) }
-  const doubt = (...unlocked: readonly string[]) =>
-    doubtAboutData({ ...quietView(alone, snapshotOf(alone, ...unlocked).shown[0]), ...fence }, ['b1'])?.kind
-  expect([doubt(), doubt('b2')]).toEqual([undefined, 'blocked'])
+  const deleted = { ...alone, connections: alone.connections.filter(({ peer }) => peer === 'b1') }
+  const doubt = (unlocked: readonly string[], ...readings: readonly Resource[]) => {
+    const known = readings.reduce<ReplicaMemory>(
+      (before, one, i) => remember(before, { ...readingOf(one, 10_000 * i), shown: snapshotOf(one, ...unlocked).shown[0] }),
+      new Map(),
+    )
+    const memory = rebooted({ ...NO_REPLICAS, memory: new Map([['vm-03', known]]) }).memory.get('vm-03') ?? new Map()
+    return doubtAboutData({ ...quietView(deleted, undefined), ...fence, memory }, ['b1'])?.kind
+  }
+  expect(doubt([], healthy, alone)).toBeUndefined()
+  // The doubt outlasts that peer's connection and a reboot, and ends when the replicas meet.
+  expect(doubt(['b2'], healthy, alone, deleted)).toBe('blocked')
+  expect(doubt(['b2'], healthy, alone, healthy, healthy, deleted)).toBeUndefined()
 })

@@ -1,6 +1,8 @@
 /** What must be remembered of a replica from before a cut: DRBD forgets its peer's state the moment the connection drops. Pure. */
 import { isDisklessPeer, type Resource } from './model.ts'
-import { type GapMemory, rememberGap } from './skipped.ts'
+import { type GapMemory, hasOwnGap, rememberGap } from './skipped.ts'
+import { optionsOf } from './freeze-mode.ts'
+import type { ShownResource } from './show.ts'
 
 export interface PeerMemory extends GapMemory {
   /** At the last reading that saw the peer connected, every volume's own disk was UpToDate. */
@@ -20,6 +22,8 @@ export interface PeerMemory extends GapMemory {
   readonly isClient: boolean
   /** As of the connection, when it was last read; undefined: not by this process. */
   readonly losses?: number | undefined
+  /** Diskless peers without freeze mode that were away at the same time as this peer. They may have written through it. */
+  readonly absentClients?: readonly string[]
 }
 
 /**
@@ -40,6 +44,7 @@ export interface PeerStatement {
 
 export interface Reading {
   readonly resource: Resource
+  readonly shown?: ShownResource | undefined
   readonly readAtMs: number
   /**
    * This node votes. Who is fenced, or is back and has no vote yet, may read "connected" of a peer that has cut it off and written on, until its
@@ -80,8 +85,21 @@ export function remember(memory: ReplicaMemory, reading: Reading): ReplicaMemory
     next.set(peer, Object.assign({}, end, gap))
   }
   for (const [peer, known] of memory)
-    if (!next.has(peer) && !hasGivenUp(peer, known.isClient)) next.set(peer, whileAway(known, peer, reading))
+    if (!next.has(peer) && (hasOwnGap(known) || !hasGivenUp(peer, known.isClient))) next.set(peer, whileAway(known, peer, reading))
+  for (const [peer, known] of next) if (known.lostAtMs !== undefined) next.set(peer, withAbsentClients(known, next, reading))
   return next
+}
+
+function withAbsentClients(known: PeerMemory, memory: ReplicaMemory, { resource, shown }: Reading): PeerMemory {
+  const { absentClients = [], lostAtMs = Infinity } = known
+  const added = resource.connections.filter(
+    (one) =>
+      isDisklessPeer(one) &&
+      !absentClients.includes(one.peer) &&
+      optionsOf(shown, one)?.fencing === 'dont-care' &&
+      (one.connectionState !== 'Connected' || (memory.get(one.peer)?.connectedAtMs ?? Infinity) >= lostAtMs),
+  )
+  return added.length === 0 ? known : { ...known, absentClients: [...absentClients, ...added.map(({ peer }) => peer)] }
 }
 
 function whileConnected(known: PeerMemory, peer: string, { resource, readAtMs, mayTrust, statementOf }: Reading): PeerMemory {
@@ -134,6 +152,8 @@ export const isSameMemory = (a: ReplicaMemory, b: ReplicaMemory): boolean =>
       after?.wasUpToDate === before.wasUpToDate &&
       after.isVouched === before.isVouched &&
       after.gap === before.gap &&
+      after.hasDiverged === before.hasDiverged &&
+      after.absentClients?.length === before.absentClients?.length &&
       after.isClient === before.isClient &&
       after.lostAtMs === before.lostAtMs
     )

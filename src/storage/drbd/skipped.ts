@@ -13,6 +13,8 @@ export const gaps = ['peer', 'here', 'hidden'] as const
 
 export interface GapMemory {
   readonly gap?: (typeof gaps)[number] | undefined
+  /** The stale end was written alone. Neither replica is complete, so only an operator can decide. */
+  readonly hasDiverged?: true | undefined
   /** When this process last saw the gap begin, or a resync. Not persisted. */
   readonly gapChangedAtMs?: number | undefined
   /** The counters of the previous reading. Not persisted. */
@@ -26,6 +28,9 @@ const REPAIR_AFTER_MS = 2_000
 const OLDEST_REPORT_MS = 5_000
 
 export const lacksWrites = (known: GapMemory | undefined): boolean => known?.gap === 'here' || known?.gap === 'hidden'
+
+/** Ends only with a full resync of this replica, or with `use-replica`. */
+export const hasOwnGap = (known: GapMemory): boolean => lacksWrites(known) || known.hasDiverged === true
 
 /** Peers that have writes which DRBD did not send to this replica. */
 export const skippedBy = (memory: ReadonlyMap<string, GapMemory> | undefined): readonly string[] =>
@@ -42,13 +47,14 @@ export function rememberGap(known: GapMemory, resource: Resource, connection: Co
     peerResyncs !== (known.peerResyncs ?? peerResyncs) ||
     (connection.connectionState === 'Connected' && connection.volumes.some(({ peerDiskState }) => peerDiskState === 'Inconsistent'))
   const isResyncing = isTarget || isPeerTarget
-  let { gap } = known
+  let { gap, hasDiverged } = known
+  if (gap === 'peer' ? isTarget && !isPeerTarget : gap !== undefined && isWrittenWithout(resource, connection)) hasDiverged = true
   if (gap === 'peer' ? isResyncing : (gap === 'here' && isTarget) || isWrittenWithout(resource, connection)) gap = undefined
   const isReportCurrent = isReported && nowMs - (known.gapChangedAtMs ?? -Infinity) >= OLDEST_REPORT_MS
   if (!isResyncing) gap ??= observedGap(resource, connection, isReportCurrent)
   if (gap === 'here' && hasDisk(resource, 'UpToDate')) gap = 'hidden'
   const isChanged = isResyncing || (gap !== undefined && known.gap === undefined)
-  return { gap, gapChangedAtMs: isChanged ? nowMs : known.gapChangedAtMs, ownResyncs, peerResyncs }
+  return { gap, hasDiverged, gapChangedAtMs: isChanged ? nowMs : known.gapChangedAtMs, ownResyncs, peerResyncs }
 }
 
 /** This replica now has writes that the peer lacks, so it must not be called the older one. */
@@ -56,7 +62,8 @@ const isWrittenWithout = (resource: Resource, { connectionState }: Connection): 
   resource.role === 'Primary' && connectionState !== 'Connected' && !Object.values(resource.suspended).includes(true)
 
 function observedGap(resource: Resource, connection: Connection, isReported: boolean): GapMemory['gap'] {
-  if (isReported && isConnectedUpToDate(connection)) return 'here'
+  // The peer's agent may have missed a repair. That must not freeze a running workload, so a Primary ignores the report.
+  if (isReported && resource.role !== 'Primary' && isConnectedUpToDate(connection)) return 'here'
   if (!connection.volumes.some(({ outOfSyncKib = 0 }) => outOfSyncKib > 0)) return undefined
   // A replica that cannot reach the Primary is Outdated too, but DRBD resyncs that one.
   const isIdle = resource.connections.every(({ peerRole }) => peerRole === 'Secondary')

@@ -14,6 +14,8 @@ export interface SurvivorView extends ConnectionView {
   readonly unlocked: ReadonlySet<string>
   /** Nodes that are shutting down and have killed their workloads. */
   readonly leaving: ReadonlySet<string>
+  /** The last command for this resource failed. */
+  readonly hasFailed?: boolean | undefined
   readonly memory: ReplicaMemory
   /** When a fenced node was acked last, at the latest; monotonic ms of this node. Until then it may have written. `isWhole`: nobody can say more. */
   readonly lastAcks: ReadonlyMap<string, { readonly atMs: number; readonly isWhole: boolean }>

@@ -206,12 +206,18 @@ describe('a survivor', () => {
       confirmedSecondary: peers,
       lastAcks: new Map([['node-a1', { atMs: 0, isWhole: true }]]),
     }
-    const plan = (connectionState: Connection['connectionState'], tried: ReadonlySet<string>) =>
+    const plan = (connectionState: Connection['connectionState'], tried: ReadonlySet<string>, hasFailed = false) =>
       planSurvivor(
-        viewOf(withConnections(survivorSecondary, { connectionState }), { ...back, tried, shown: shownAs(survivorSecondary, 'dont-care') }),
+        viewOf(withConnections(survivorSecondary, { connectionState }), {
+          ...back,
+          tried,
+          hasFailed,
+          shown: shownAs(survivorSecondary, 'dont-care'),
+        }),
       )
     expect(plan('StandAlone', new Set())).toMatchObject({ command: { kind: 'connect' }, isFree: false })
     expect(plan('Connecting', peers).kind).toBe('wait')
+    expect(plan('StandAlone', new Set(), true)).toMatchObject({ command: { kind: 'connect' }, isFree: true })
     // The attempt timed out, or DRBD refused it.
     expect([plan('Connecting', new Set()).kind, plan('StandAlone', peers).kind]).toEqual(['done', 'done'])
   })

@@ -53,7 +53,7 @@ function planCut(view: SurvivorView): NextStep | undefined {
  * the volume is opened here, which would discard them.
  */
 function awaitLastWrites(view: SurvivorView, lost: readonly Connection[]): NextStep | undefined {
-  if (view.resource.role === 'Primary' || isDiskless(view.resource) || view.approvedBy !== undefined) return undefined
+  if (view.resource.role === 'Primary' || isDiskless(view.resource) || view.approvedBy !== undefined || view.hasFailed) return undefined
   const source = lost.find((connection) => {
     const { peer, connectionState } = connection
     if (targetState(view, peer) !== 'connected' || view.statedFreezeMode.has(peer) || view.settled.has(peer)) return false

@@ -122,6 +122,8 @@ function peerMemoryOf(wasUpToDate: boolean, end: unknown, zeroMs: number | undef
     hasPeerNoticed: false,
     isClient: fields?.['isClient'] === true,
     gap: gaps.find((gap) => gap === fields?.['gap']),
+    ...(fields?.['hasDiverged'] === true && { hasDiverged: true }),
+    ...(Array.isArray(fields?.['absentClients']) && { absentClients: fields['absentClients'].map(String) }),
   }
 }
 
@@ -167,11 +169,13 @@ export function replicasAsJson(
     memory: objectOf(memory, (peers) => objectOf(peers, ({ wasUpToDate }) => wasUpToDate)),
     // JSON has no Infinity: it writes null.
     ends: objectOf(memory, (peers) =>
-      objectOf(peers, ({ isVouched, lostAtMs, isClient, gap }) => ({
+      objectOf(peers, ({ isVouched, lostAtMs, isClient, gap, hasDiverged, absentClients }) => ({
         isVouched,
         lostAtMs: lostAtMs === undefined ? undefined : lostAtMs + boot.zeroMs,
         ...(isClient ? { isClient } : {}),
         ...(gap && { gap }),
+        ...(hasDiverged && { hasDiverged }),
+        ...(absentClients && { absentClients }),
       })),
     ),
     touched: objectOf(touched, (peers) => [...peers]),

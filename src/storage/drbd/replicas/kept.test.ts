@@ -7,7 +7,7 @@ import { NO_REPLICAS, parseKeptReplicas, replicasAsJson } from './kept-replicas.
 import { afterReading, marksAfter, marksBefore, withoutLostDisks } from './kept.ts'
 
 const memory = new Map([['pvc-1', remembered(['b1'])]])
-const nothing = { kind: 'known', readAtMs: 0, resources: [] } as unknown as KnownDrbd
+const nothing = { kind: 'known', readAtMs: 0, shown: [], resources: [] } as unknown as KnownDrbd
 const reading = () => ({ mayTrust: true, statementOf: () => undefined, hasGivenUp: () => false })
 
 test('what is known of a replica outlives that DRBD does not show it yet, and ends when it is taken away', () => {

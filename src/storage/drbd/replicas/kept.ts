@@ -71,13 +71,14 @@ function withoutOwnGaps(memory: KeptReplicas['memory'], resource: string): KeptR
   const peers = [...(memory.get(resource) ?? [])]
   return new Map(memory).set(
     resource,
-    new Map(peers.map(([peer, known]) => [peer, lacksWrites(known) ? { ...known, gap: undefined } : known])),
+    new Map(peers.map(([peer, known]) => [peer, { ...known, gap: lacksWrites(known) ? undefined : known.gap, hasDiverged: undefined }])),
   )
 }
 
 /** An operator accepts the replica as it is, including the writes that DRBD skipped. */
 export const marksOfApproval = ({ approved, memory }: KeptReplicas, resource: string, approval: Approval): Partial<KeptReplicas> => ({
-  approved: new Map(approved).set(resource, approval),
+  // An approval ends with its fences, so one without any must not be stored.
+  approved: approval.fences.size === 0 ? approved : new Map(approved).set(resource, approval),
   memory: withoutOwnGaps(memory, resource),
 })
 
@@ -102,12 +103,14 @@ export function afterReading(
 ): { readonly memory: KeptReplicas['memory']; readonly isWriteRequired: boolean } {
   const isGone = (name: string): boolean => seen.has(name) && !snapshot.resources.some((resource) => resource.name === name)
   const next = new Map([...memory].filter(([name]) => !isGone(name)))
+  const shownByName = new Map(snapshot.shown.map((one) => [one.name, one]))
   let isWriteRequired = next.size !== memory.size
   for (const resource of snapshot.resources) {
     const before = memory.get(resource.name) ?? new Map()
-    const after = remember(before, { resource, readAtMs: snapshot.readAtMs, ...readingOf(resource) })
+    const shown = shownByName.get(resource.name)
+    const after = remember(before, { resource, shown, readAtMs: snapshot.readAtMs, ...readingOf(resource) })
     next.set(resource.name, after)
     isWriteRequired ||= !isSameMemory(before, after)
   }
-  return { memory: next, isWriteRequired: isWriteRequired }
+  return { memory: next, isWriteRequired }
 }

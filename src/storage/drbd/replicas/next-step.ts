@@ -9,7 +9,7 @@ import { planStayer } from '../leaving.ts'
 import { planLoser } from '../loser.ts'
 import { type Connection, isDiskless, type Resource } from '../model.ts'
 import type { ShownResource } from '../show.ts'
-import { planRepair } from '../skipped.ts'
+import { planRepair, skippedBy } from '../skipped.ts'
 import type { SurvivorView } from '../survivor-view.ts'
 import { planSurvivor } from '../survivor.ts'
 import { planThawWithoutTieBreaker, planTieBreakerLeaving, planUnlockWithoutTieBreaker } from '../tie-breaker.ts'
@@ -37,7 +37,9 @@ function planUnfenced(facts: PlanFacts, membership: Membership, resource: Resour
   const leaving = leavingNodes(state, facts.nowMs)
   const isTaken = kept.taken.has(resource.name) && !facts.isInUse(resource)
   const help = planTieBreakerLeaving(resource, shown, leaving) ?? planStayer({ resource, self: state.self.node, leaving, isTaken })
-  if (help !== undefined) return help
+  // A stale replica must not outdate the good one.
+  const isStale = help?.kind === 'run' && help.command.kind === 'take' && skippedBy(kept.memory.get(resource.name)).length > 0
+  if (help !== undefined && !isStale) return help
   if (isHealthy(facts, membership, resource)) return { kind: 'done', outcome: 'nothing is fenced' }
   // A device that was only promoted for a leaving node has not been written, so its role says nothing about its data.
   const view = survivorView(facts, membership, isTaken ? { ...resource, role: 'Secondary' } : resource, shown)

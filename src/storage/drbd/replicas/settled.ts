@@ -7,6 +7,7 @@ import { fencedNodes, type Membership, memberOf } from '../../../protocol/member
 import type { State } from '../../../protocol/state.ts'
 import type { YesOrNo } from '../../../protocol/yes-or-no.ts'
 import type { Approval, KeptReplicas } from './kept-replicas.ts'
+import { hasOwnGap } from '../skipped.ts'
 
 /** Which fence a node is in now; undefined: none. */
 const presentFence = (membership: Membership, node: string): number | undefined => {
@@ -115,7 +116,8 @@ export function approve(
   const lost = lostPeers(resource, memory, membership)
   const isOfOutsider = lost.size === 0 && isOutsiderAway(resource, memory, membership)
   const fences = isOfOutsider ? new Map(fencedNodes(membership).map((node) => [node, presentFence(membership, node) ?? -1])) : lost
-  if (fences.size === 0) return refuse('no fenced node has a replica of it: there is nothing to decide')
+  if (fences.size === 0 && ![...(memory?.values() ?? [])].some(hasOwnGap))
+    return refuse('no fenced node has a replica of it: there is nothing to decide')
   const bad = resource.volumes.find(({ diskState }) => diskState !== 'UpToDate' && diskState !== 'Consistent')
   if (bad !== undefined)
     return refuse(

@@ -29,6 +29,8 @@ export interface PlanFacts {
   /** See `ConnectionView`. */
   readonly tried: (resource: string) => ReadonlySet<string>
   readonly ordered: Connects['ordered']
+  /** Whether the last command for a resource failed. */
+  readonly hasFailed?: (resource: string) => boolean
   /** When the present membership was learned. */
   readonly learnedAtMs: number
   readonly staleReads: 'wait' | 'allow'
@@ -136,6 +138,7 @@ export function survivorView(facts: PlanFacts, membership: Membership, resource:
       fencedNodes(membership).filter((node) => !statedFreezeMode.has(node) && nodeProof(state, node, nowMs).isProved),
     ),
     unlocked: kept.unlocked.get(name) ?? NOBODY,
+    hasFailed: facts.hasFailed?.(name),
     leaving: leavingNodes(state, nowMs),
     memory: kept.memory.get(name) ?? new Map(),
     lastAcks: lastAcks(kept.acked, state, membership),

@@ -27,6 +27,7 @@ export interface Plans {
   readonly runPlan: () => void
   /** Whether nothing is left to do for a resource. */
   readonly isDone: (resource: string) => boolean
+  readonly hasFailed: (resource: string) => boolean
   readonly isInUse: Releases['isInUse']
   /** Peers that DRBD was told to connect a moment ago. */
   readonly tried: (resource: string) => ReadonlySet<string>
@@ -145,6 +146,7 @@ export function createPlans(options: PlansOptions): Plans {
       }
     },
     isDone: (resource) => isFree(steps.get(resource)),
+    hasFailed: (resource) => failures.of(resource) !== undefined,
     isInUse,
     tried,
     ordered,

@@ -1,23 +1,22 @@
 /** A real DRBD skips the replica on a1 while b1 writes, and calls it UpToDate after the next reconnect. */
 import { expect, test } from 'vitest'
-import { keptAfter, planFactsOf, planned, snapshotOf } from '../../../../test/support/drbd-node.ts'
+import { keptAfter, planFactsOf, planned, rebooted, snapshotOf } from '../../../../test/support/drbd-node.ts'
 import { fencing, first } from '../../../../test/support/protocol-states.ts'
-import { recordedStatus } from '../../../../test/support/survivor-views.ts'
-import { bootId } from '../../../protocol/ids.ts'
+import { readingOf, recordedStatus } from '../../../../test/support/survivor-views.ts'
 import { alarmsOf } from '../alarms.ts'
 import type { Resource } from '../model.ts'
-import { type KeptReplicas, parseKeptReplicas, replicasAsJson } from '../replicas/kept-replicas.ts'
+import type { KeptReplicas } from '../replicas/kept-replicas.ts'
 import { marksAfter, marksOfApproval } from '../replicas/kept.ts'
-import { skippedBy } from '../skipped.ts'
+import { rememberGap, skippedBy } from '../skipped.ts'
 import { storageStatus } from './storage-status.ts'
+import { remember } from '../memory.ts'
+import { approve } from '../replicas/settled.ts'
 
 const story = (node: string) =>
   ['1-writer-writes', '2-writer-closed', '3-after-reconnect'].map((step) => recordedStatus(`skipped-${step}.${node}`))
 const outdated = recordedStatus('skipped-1-writer-writes.a1')
 const hidden = recordedStatus('skipped-3-after-reconnect.a1')
 const alone: Resource = { ...hidden, connections: hidden.connections.map((one) => ({ ...one, connectionState: 'StandAlone' })) }
-const rebooted = (kept: KeptReplicas) =>
-  parseKeptReplicas(JSON.parse(JSON.stringify(replicasAsJson(kept, { id: bootId('1'), zeroMs: 0 }))), { id: bootId('2'), zeroMs: 0 })
 const stale = rebooted(keptAfter(...story('a1')))
 const sources = (kept: Partial<KeptReplicas> | undefined) => skippedBy({ ...stale, ...kept }.memory.get('vm-05'))
 
@@ -52,4 +51,32 @@ test('the mark ends with a resync, an operator’s approval, or writes that the 
 
 test('a partial resync does not end it once DRBD has cleared its bitmap', () => {
   expect(sources(keptAfter(outdated, hidden, { ...hidden, resyncs: 1 }))).toEqual(['b1'])
+})
+
+const removed = { ...hidden, connections: [] }
+const withoutSource = remember(stale.memory.get('vm-05') ?? new Map(), { ...readingOf(removed, 0), hasGivenUp: () => true })
+const good = recordedStatus('skipped-3-after-reconnect.b1')
+
+test.each([
+  ['the stale replica was written alone', hidden, keptAfter(outdated, { ...alone, role: 'Primary' }, hidden)],
+  ['the good replica was resynced from the stale one', good, keptAfter(...story('b1'), { ...good, resyncs: 1 })],
+  ['the good replica was deleted', removed, { ...stale, memory: new Map([['vm-05', withoutSource]]) }],
+])('only an operator ends the alarm after %s', (_, resource, before) => {
+  const kept = rebooted(before)
+  const memory = kept.memory.get('vm-05')
+  expect(alarmsOf(resource, new Set(), memory)).toMatchObject([{ text: expect.stringContaining('cannot be repaired') }])
+  expect(planned(planFactsOf(first, kept), resource)).toBe('done')
+  const answer = approve(resource, memory, first, 'operator')
+  const after = { ...kept, ...(answer.isApproved && marksOfApproval(kept, 'vm-05', answer.approval)) }
+  expect([alarmsOf(resource, new Set(), after.memory.get('vm-05')), after.approved.size]).toEqual([[], 0])
+})
+
+test('it is not promoted for a peer that shuts down', () => {
+  const plan = (kept: KeptReplicas) => planned(planFactsOf(first, kept, 'b1'), hidden)
+  expect([plan(stale), plan(keptAfter(hidden))]).toEqual(['invalidate 1004 --sync-from-peer-node-id=1', 'primary vm-05'])
+})
+
+test('the peer’s report marks a Secondary, but not a running workload', () => {
+  const gaps = (role: Resource['role']) => hidden.connections.map((one) => rememberGap({}, { ...hidden, role }, one, true, 0).gap)
+  expect([gaps('Secondary'), gaps('Primary')]).toEqual([['hidden'], [undefined]])
 })

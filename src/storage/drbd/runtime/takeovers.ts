@@ -43,7 +43,8 @@ export function createTakeovers({ self, membership, resources, memory, isDone, o
       if (!answer.isApproved) return { isAccepted: false, reason: answer.reason }
       void memory.change(marksOfApproval(memory.current(), name, answer.approval)).then(onDecision)
       const lost = [...answer.approval.fences.keys()].join(', ')
-      const text = `${name} is used as it is on ${self}, by ${by}: what ${lost} wrote since they were connected last is given up`
+      const missing = lost === '' ? 'DRBD skipped' : `${lost} wrote since they were connected last`
+      const text = `${name} is used as it is on ${self}, by ${by}: what ${missing} is given up`
       return { isAccepted: true, nodes: [], text }
     },
   }
