@@ -4,10 +4,7 @@ import { isDisklessPeer, isSkippedPeer, type Resource } from './model.ts'
 import { hasOwnGap, repairAdvice } from './skipped.ts'
 
 export interface Alarm {
-  /**
-   * - `path-cut`: the writer here stands still for the loss of a peer that lives. Nobody is fenced for that.
-   * - `replica-skipped`: DRBD sends a connected peer none of the writes, and would take it for UpToDate after the next connect.
-   */
+  /** `path-cut`: the writer is frozen because it lost a live peer, which is not fenced for that. `replica-skipped`: see skipped.ts. */
   readonly kind: 'path-cut' | 'replica-skipped'
   readonly resource: string
   readonly peer: string

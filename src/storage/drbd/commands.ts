@@ -29,7 +29,7 @@ export type DrbdCommand =
   | { readonly kind: 'quorum-off' | 'quorum-back'; readonly resource: string; readonly former: string }
   | { readonly kind: 'secondary-force'; readonly resource: string }
 
-/** What comes after the program's name. */
+/** The arguments of drbdsetup. */
 export function commandLine(command: DrbdCommand): readonly string[] {
   switch (command.kind) {
     case 'disconnect-force':
@@ -70,12 +70,12 @@ export type NextStep<Command extends DrbdCommand = DrbdCommand> =
       readonly kind: 'run'
       readonly command: Command
       readonly why: string
-      /** It only lets a peer back in: whoever opens the volume here may write meanwhile. */
+      /** The command only reconnects a peer, so the volume may be written meanwhile. */
       readonly isFree?: boolean
     }
   /** Nothing to do now; plan again when something changes, or at `untilMs`. */
   | { readonly kind: 'wait'; readonly reason: string; readonly untilMs?: number }
-  /** Will not become right by itself. */
+  /** Needs an operator. */
   | { readonly kind: 'blocked'; readonly reason: string; readonly nextStep: string }
   | { readonly kind: 'done'; readonly outcome: string }
 

@@ -1,10 +1,10 @@
-/** P4, no stale start: what speaks against this replica's being the newest there is (docs/protocol/freeze-mode.md). Pure. */
+/** P4, no stale start: reasons to doubt that this replica has the newest data (docs/protocol/freeze-mode.md). Pure. */
 import type { NextStep } from './commands.ts'
 import { isConnectedUpToDate, isDisklessPeer, type Volume } from './model.ts'
 import type { SurvivorView } from './survivor-view.ts'
 import { skippedBy } from './skipped.ts'
 
-/** Without freeze mode the lost end may have written alone for so long, and what it wrote is lost with it (docs/limits.md). */
+/** Without freeze mode, a takeover accepts the loss of this much time of writes (docs/limits.md). */
 const MOST_LOST_MS = 10_000
 
 /** @param lost fenced peers that have, or had, a connection. @returns undefined when the data here is the newest there is. */
@@ -50,13 +50,13 @@ function reasonAgainst(view: SurvivorView, peer: string): string | undefined {
   return reasonOfTime(view, peer)
 }
 
-/** When it was last connected, and since: LINSTOR gives a disk to who writes without one for long. */
+/** Checks both then and now, because LINSTOR can add a disk to a diskless writer. */
 function isWithoutDisk({ resource, memory }: SurvivorView, peer: string): boolean {
   const connection = resource.connections.find((one) => one.peer === peer)
   return memory.get(peer)?.isClient === true && (connection === undefined || isDisklessPeer(connection))
 }
 
-/** All that was ever acknowledged is on one of them, and they hold the same. A peer that nobody remembers may be one more. */
+/** Every acknowledged write is on some replica, so it is here if all are in sync. An unknown peer may be another replica. */
 function isEveryReplicaHere(view: SurvivorView): boolean {
   const { connections } = view.resource
   return (
@@ -72,15 +72,15 @@ function isEveryReplicaHere(view: SurvivorView): boolean {
 const wasFrozen = ({ statedFreezeMode, memory, fenced, unlocked }: SurvivorView, peer: string): boolean =>
   statedFreezeMode.has(peer) && (memory.get(peer)?.absentClients ?? []).every((client) => fenced.has(client) || unlocked.has(client))
 
-/** How long the peer may have written alone; not finite: nobody here knows. */
+/** How long the peer may have written alone. Not finite if unknown. */
 const aloneMs = ({ lastAcks, memory }: SurvivorView, peer: string): number =>
   (lastAcks.get(peer)?.atMs ?? Infinity) - (memory.get(peer)?.lostAtMs ?? Infinity)
 
-/** More voters may still say that it stopped earlier than is known, and it matters. */
+/** Outstanding answers from voters could still shorten that time enough. */
 const isAsked = (view: SurvivorView, peer: string): boolean =>
   view.lastAcks.get(peer)?.isWhole !== true && aloneMs(view, peer) > MOST_LOST_MS
 
-/** What a peer with freeze mode acknowledges is here, however long ago it was connected. Any other goes on alone. */
+/** A peer in freeze mode cannot have written alone, however long it was away. */
 function reasonOfTime(view: SurvivorView, peer: string): string | undefined {
   const forMs = aloneMs(view, peer)
   if (wasFrozen(view, peer) || isAsked(view, peer) || !(forMs > MOST_LOST_MS)) return undefined
@@ -88,10 +88,7 @@ function reasonOfTime(view: SurvivorView, peer: string): string | undefined {
   return `${peer} ran on ${since} after its connection to this replica was lost, without freeze mode: it may have written alone`
 }
 
-/**
- * What was found out of a peer holds for as long as its fence, whatever DRBD and this node's memory say of it since: a survivor that restarts comes back
- * Consistent, and who is fenced follows again and is lost again. But whoever may have written since must be connected.
- */
+/** A completed takeover stays valid for its fence, even after a restart, provided that every node that may have written since is connected. */
 function areOthersThere({ resource, fenced, memory }: SurvivorView): boolean {
   const isThere = (peer: string): boolean => resource.connections.some((one) => one.peer === peer)
   return (

@@ -1,4 +1,4 @@
-/** DRBD on this node, read and commanded through drbdsetup. Adapter: it knows how old its knowledge is, and decides nothing. */
+/** Reads and controls the local DRBD through drbdsetup. Adapter. */
 import { access, readFile } from 'node:fs/promises'
 import type { DrbdCommand } from './commands.ts'
 import { type FollowerOptions, followEvents, withoutStatistics } from './follower.ts'
@@ -13,7 +13,7 @@ import { createNamespaces } from './namespaces.ts'
 export interface DrbdConfiguration {
   /** Name or absolute path of drbdsetup. */
   readonly program: string
-  /** `/proc/drbd`: it exists exactly while the module is loaded, in a container, too. Asked before each run, for drbdsetup would call modprobe. */
+  /** `/proc/drbd`, which exists while the module is loaded. Checked before each run, because drbdsetup would call modprobe. */
   readonly procDrbd: string
   /** `/sys/module/drbd/parameters/usermode_helper` */
   readonly usermodeHelperFile: string
@@ -21,7 +21,7 @@ export interface DrbdConfiguration {
   readonly hostProc?: string
   /** Node names of peers that DRBD knows by another name. */
   readonly peerNames?: Readonly<Record<string, string>>
-  /** The state is read this often although nothing was announced: silence is not trusted. */
+  /** The polling interval, in case an event is missed. */
   readonly readEveryMs: number
   /** Limit of one run of drbdsetup; default 5 s. */
   readonly timeoutMs?: number
@@ -29,7 +29,7 @@ export interface DrbdConfiguration {
 
 export interface KnownDrbd {
   readonly kind: 'known'
-  /** When the reading began: true at that time or later. The caller says how old is too old. */
+  /** When the reading began. */
   readonly readAtMs: number
   readonly resources: readonly Resource[]
   /** When the reading of `shown` and `usermodeHelper` began. They are read less often than the rest. */
@@ -49,7 +49,7 @@ export type DrbdSnapshot =
   | { readonly kind: 'absent'; readonly readAtMs: number }
   | { readonly kind: 'unknown'; readonly reason: string }
 
-/** What a command came to. Judge by `snapshot`, which was read after it, never by the exit code. */
+/** The result of a command. Judge it by `snapshot`, which was read afterwards, and not by the exit code. */
 export interface Executed {
   /** Undefined where drbdsetup did not run or did not end; `message` says why. */
   readonly exitCode: number | undefined
@@ -59,13 +59,13 @@ export interface Executed {
 
 export interface Drbd {
   readonly snapshot: () => DrbdSnapshot
-  /** Why changes are not announced at the moment (events2 does not run): they are then seen by the periodic reading only. For operators. */
+  /** Why events2 is not running. Changes are then found only by polling. */
   readonly followerProblem: () => string | undefined
   /** Reads everything now. Never rejects: what fails is in the snapshot. */
   readonly refresh: () => Promise<DrbdSnapshot>
-  /** Called after a reading that differs from the one before in more than statistics. @returns what takes the listener away */
+  /** The listener is called when more than statistics changed. Returns a function that removes it. */
   readonly onChange: (listener: (snapshot: DrbdSnapshot) => void) => () => void
-  /** One at a time per resource, please: each is to be planned on what was read after the one before. Never rejects. */
+  /** Run one command at a time per resource, and plan the next from its result. Never rejects. */
   readonly execute: (command: DrbdCommand) => Promise<Executed>
   readonly stop: () => void
 }
@@ -133,7 +133,7 @@ export function createDrbd(configuration: DrbdConfiguration, clock: { readonly n
   }
 }
 
-/** A reading that has begun may have missed what it is asked for now: one more follows it, and serves all who asked meanwhile. */
+/** A reading in progress may predate the request. One more follows it, shared by all callers that arrived meanwhile. */
 function oneAtATime<T>(readNow: () => Promise<T>): () => Promise<T> {
   let running: Promise<T> | undefined
   let next: Promise<T> | undefined
@@ -152,7 +152,7 @@ function oneAtATime<T>(readNow: () => Promise<T>): () => Promise<T> {
 }
 
 interface Following {
-  /** Follows while the module is known to be there, and ends when it is known to be gone. */
+  /** Runs events2 while the module is loaded. */
   readonly whileThere: (kind: DrbdSnapshot['kind']) => void
   readonly problem: () => string | undefined
   readonly stop: () => void
@@ -185,7 +185,7 @@ interface KnownBefore {
   readonly counters: Counters
 }
 
-/** Options change rarely and each reading is a process: they are read again when the state is another, after a command, and every so often. */
+/** Options rarely change, so they are read only after a state change or a command, and at this interval. */
 const SHOWN_EVERY_READINGS = 5
 
 async function read(
@@ -230,7 +230,7 @@ interface Named {
   readonly connections: readonly { readonly peer: string }[]
 }
 
-/** DRBD's names of peers are those of a configuration file, and need not be those of Nodes. */
+/** DRBD's peer names may differ from the Node names. */
 const withNodeNames = <T extends Named>(resource: T, names: Readonly<Record<string, string>>): T => ({
   ...resource,
   connections: resource.connections.map((connection) => ({ ...connection, peer: names[connection.peer] ?? connection.peer })),
@@ -248,7 +248,7 @@ const comparable = (snapshot: DrbdSnapshot): string => {
   return withoutStatistics(resources) + JSON.stringify([shown, usermodeHelper])
 }
 
-/** Any other failure than "there is none" must not read as absent. */
+/** Only a missing file counts as absent. */
 const exists = (path: string): Promise<boolean> =>
   access(path).then(
     () => true,

@@ -26,7 +26,7 @@ export interface Event {
   readonly line: string
 }
 
-/** What the lines so far amount to. */
+/** The state built from the lines so far. */
 export interface EventsState {
   readonly resources: ReadonlyMap<string, Resource>
   /** The initial dump has ended (`exists -`). */
@@ -37,7 +37,7 @@ export interface EventsState {
 
 export const noEvents: EventsState = { resources: new Map(), isComplete: false, hasSkipped: false }
 
-/** @throws DrbdInputError where the line is not one of events2's. An empty line is none either. */
+/** @throws DrbdInputError for an empty or unrecognised line. */
 export function parseEvent(line: string): Event {
   if (line.length > MAXIMUM_LINE_LENGTH) throw refused(line, `${line.length} characters`, `at most ${MAXIMUM_LINE_LENGTH} characters`)
   const words = line.split(' ').filter((word) => word !== '')

@@ -1,4 +1,4 @@
-/** `drbdsetup events2`, kept running: it says at once *that* something changed; what is true, `status` is asked for. Adapter. */
+/** Keeps `drbdsetup events2` running. Its events trigger a new reading of `status`. Adapter. */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { applyEvent, type EventsState, noEvents, parseEvent } from './events2.ts'
 import type { Resource } from './model.ts'
@@ -9,7 +9,7 @@ export interface FollowerOptions {
   /** The first pause before a restart; doubled up to `restartAtMostMs` while events2 does not get through its initial dump. */
   readonly restartAfterMs: number
   readonly restartAtMostMs: number
-  /** The state changed, was announced whole, or may have changed unseen (skipped lines, an exit): read it again. */
+  /** The state changed, or may have changed unnoticed. */
   readonly onChange: () => void
   /** Something happened that the next reading may no longer show. */
   readonly onCount: (counter: string) => void
@@ -17,7 +17,7 @@ export interface FollowerOptions {
   readonly onProblem: (reason: string | undefined) => void
 }
 
-/** @returns what ends it for good. */
+/** Returns a function that stops it. */
 export function followEvents(options: FollowerOptions): () => void {
   let isStopped = false
   let restartInMs = options.restartAfterMs
@@ -91,6 +91,6 @@ const isOtherState = (before: EventsState, after: EventsState): boolean =>
     return known !== resource && (known === undefined || withoutStatistics(known) !== withoutStatistics(resource))
   })
 
-/** The state as one text, to compare. Statistics move with every write. */
+/** A comparable form of the state. Statistics change with every write. */
 export const withoutStatistics = (state: Resource | readonly Resource[]): string =>
   JSON.stringify(state, (key, value: unknown) => (key === 'upperPending' || key === 'outOfSyncKib' ? undefined : value))

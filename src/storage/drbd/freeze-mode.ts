@@ -15,16 +15,13 @@ export interface FreezeJudgementInput {
 
 export interface FreezeJudgement {
   readonly resource: string
-  /**
-   * This is the statement that is made to the other end, in the present epoch: whoever is Primary *here* is frozen in the same moment in which
-   * it loses any replica across the rooms. It is the other end's proof (`storage`), never one's own.
-   */
+  /** A Primary here freezes as soon as it loses a replica in another room. The peer uses this statement for its `storage` proof. */
   readonly isOn: boolean
-  /** The options are in force: whatever its disk is, nobody writes here alone. */
+  /** The options are in force, whatever the disk state. */
   readonly isConfigured: boolean
-  /** Why it does not hold; each names what was seen and what is needed. Empty when it holds. */
+  /** Why freeze mode is off. */
   readonly reasons: readonly string[]
-  /** What does not endanger the data but costs time or needs an operator on the way back. */
+  /** Settings that are safe, but slow down recovery or need an operator. */
   readonly warnings: readonly string[]
 }
 
@@ -43,7 +40,7 @@ export function judgeFreezeMode({ resource, shown, ownRoom, peerRoom, usermodeHe
   }
   for (const connection of replicas) reasons.push(...reasonsOf(connection, optionsOf(shown, connection)))
   for (const { peer } of shown?.connections ?? []) {
-    // Status and show were read one after the other; a connection in only one of them is in the making.
+    // Status and show are read separately, so a new connection may be in only one of them.
     if (!resource.connections.some((one) => one.peer === peer))
       reasons.push(`the connection to ${peer} is configured but not in the status`)
   }

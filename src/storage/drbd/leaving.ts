@@ -1,7 +1,4 @@
-/**
- * A node that goes on purpose leaves its replicas Outdated, and the others know it: nothing freezes, and nothing needs to be unlocked
- * (docs/protocol/freeze-mode.md, "Leaving in order"). Pure.
- */
+/** A node that shuts down leaves its replicas Outdated, so that no writer freezes (docs/protocol/freeze-mode.md, "Leaving in order"). Pure. */
 import type { DrbdCommand, NextStep } from './commands.ts'
 import { isConnectedUpToDate, isDisklessPeer, isKnownBehind, isSkippedPeer, type Resource } from './model.ts'
 import { repairAdvice } from './skipped.ts'
@@ -22,7 +19,7 @@ export function planLeaver({ resource, staying }: LeaverView): NextStep<Extract<
   if (role === 'Primary') return { kind: 'wait', reason: `${name} is still in use here` }
   const stayers = connections.filter(({ peer, connectionState }) => connectionState === 'Connected' && staying.has(peer))
   if (stayers.length === 0) return { kind: 'done', outcome: 'nobody who stays is connected' }
-  // Told that this replica is Outdated, the skipped one would be the newest that is left.
+  // Outdating this replica would make the skipped one count as the newest.
   const skipped = stayers.find(isSkippedPeer)
   if (skipped !== undefined)
     return {
@@ -46,16 +43,13 @@ export function planLeaver({ resource, staying }: LeaverView): NextStep<Extract<
 export interface StayerView {
   readonly resource: Resource
   readonly self: string
-  /** Nodes that have killed what they ran, and are about to go. */
+  /** Nodes that are shutting down and have killed their workloads. */
   readonly leaving: ReadonlySet<string>
-  /** This agent made the device Primary for somebody who left. */
+  /** This agent promoted the device for a leaving node. */
   readonly isTaken: boolean
 }
 
-/**
- * Where nobody has the device open, DRBD outdates no leaver. So one node that stays is Primary meanwhile, and writes nothing. Undefined where that is not
- * this node's business.
- */
+/** DRBD outdates a leaving replica only if there is a Primary, so one remaining node promotes an idle device meanwhile. */
 export function planStayer({ resource, self, leaving, isTaken }: StayerView): NextStep | undefined {
   const { name, role, volumes, connections } = resource
   const connected = connections.filter(({ connectionState }) => connectionState === 'Connected')

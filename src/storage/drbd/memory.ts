@@ -1,4 +1,4 @@
-/** What must be remembered of a replica from before a cut: DRBD forgets its peer's state the moment the connection drops. Pure. */
+/** Remembers the state of each connection, because DRBD forgets it when the connection drops. Pure. */
 import { isDisklessPeer, type Resource } from './model.ts'
 import { type GapMemory, hasOwnGap, rememberGap } from './skipped.ts'
 import { optionsOf } from './freeze-mode.ts'
@@ -8,31 +8,28 @@ export interface PeerMemory extends GapMemory {
   /** At the last reading that saw the peer connected, every volume's own disk was UpToDate. */
   readonly wasUpToDate: boolean
   /**
-   * Since the connection came up last, the peer's own end said the same of this replica. An end that calls itself UpToDate may have been skipped by
-   * every write since a race in its handshake (seen on DRBD 9.2.18): the writer's end alone knows.
+   * The peer confirmed that on the latest connection. After a handshake race (seen on DRBD 9.2.18), only the writer knows that a replica is
+   * skipped.
    */
   readonly isVouched: boolean
-  /** When our end was first read without the peer; monotonic ms of this boot, and -Infinity in another boot. Undefined while it is connected. */
+  /** When the loss was first read, in monotonic ms. -Infinity if that is unknown, and undefined while connected. */
   readonly lostAtMs: number | undefined
-  /** When our end was first read with it, since it was lost. Undefined: not by this process, so nobody knows when it may have been lost meanwhile. */
+  /** When the latest connection was first read. Undefined if this process has not seen it. */
   readonly connectedAtMs: number | undefined
-  /** Since our end lost the peer, the peer's end said that it lost us: what it says of a connection after that is of the next one. */
+  /** The peer has reported the loss too, so its later reports are about a new connection. */
   readonly hasPeerNoticed: boolean
-  /** It had no disk when it was last connected: what it wrote is on the replicas. */
+  /** The peer was diskless when it was last connected. */
   readonly isClient: boolean
-  /** As of the connection, when it was last read; undefined: not by this process. */
+  /** The connection's loss counter at this process's last reading. */
   readonly losses?: number | undefined
   /** Diskless peers without freeze mode that were away at the same time as this peer. They may have written through it. */
   readonly absentClients?: readonly string[]
 }
 
-/**
- * Per peer's node name, also of peers whose connection was taken away (LINSTOR does so with a node that stays away): their writes are not here
- * because nobody lists them any more. To outlive a restart of the agent it belongs on disk before it is needed; `isSameMemory` says when.
- */
+/** By peer name. Includes peers whose connection LINSTOR has deleted, because they may still have newer data. */
 export type ReplicaMemory = ReadonlyMap<string, PeerMemory>
 
-/** What a peer's own end says of its connection to this node. */
+/** A peer's report about its connection to this node. */
 export interface PeerStatement {
   readonly isConnected: boolean
   /** `peer-disk UpToDate`, `Established`: our replica, as the peer's kernel knows it. */
@@ -46,21 +43,14 @@ export interface Reading {
   readonly resource: Resource
   readonly shown?: ShownResource | undefined
   readonly readAtMs: number
-  /**
-   * This node votes. Who is fenced, or is back and has no vote yet, may read "connected" of a peer that has cut it off and written on, until its
-   * kernel's ping timeout: what it distrusts stays distrusted until it votes.
-   */
+  /** This node votes. Before that, it may still see a connection that the peer has already cut, so it must not regain trust in its replica. */
   readonly mayTrust: boolean
   readonly statementOf: (peer: string) => PeerStatement | undefined
-  /**
-   * An unfenced peer that says itself that it has nothing of the resource any more: its replica was taken away on purpose.
-   *
-   * @param isClient it had no disk when it was last connected.
-   */
+  /** Whether the peer reports that it no longer has the resource, which means that it was removed deliberately. */
   readonly hasGivenUp: (peer: string, isClient: boolean) => boolean
 }
 
-/** A report rests on a reading that may be so old. */
+/** The maximum age of the reading behind a report. */
 const OLDEST_STATEMENT_MS = 5_000
 
 const NOTHING_KNOWN: PeerMemory = {
@@ -72,7 +62,7 @@ const NOTHING_KNOWN: PeerMemory = {
   isClient: false,
 }
 
-/** The memory after one more reading. A connection that is away keeps what was last seen of it; one that came back worse (a resync's target) is worse. */
+/** The memory after one more reading. A lost connection keeps its last known state. */
 export function remember(memory: ReplicaMemory, reading: Reading): ReplicaMemory {
   const { resource, hasGivenUp } = reading
   const next = new Map<string, PeerMemory>()
@@ -109,7 +99,7 @@ function whileConnected(known: PeerMemory, peer: string, { resource, readAtMs, m
   // Down and up again between two readings.
   const hasFlapped = known.losses !== undefined && losses !== known.losses
   const isNew = known.lostAtMs !== undefined || hasFlapped
-  // What was said of the connection before is not said of this one.
+  // Reports about the previous connection do not apply to this one.
   const hasPeerNoticed = known.hasPeerNoticed && !(hasFlapped && known.lostAtMs === undefined)
   const connectedAtMs = isNew ? readAtMs : (known.connectedAtMs ?? -Infinity)
   // A Secondary that loses its Primary is Consistent until the other peers answer or time out. That says nothing new about this connection.
@@ -143,7 +133,7 @@ function whileAway(known: PeerMemory, peer: string, { readAtMs, statementOf }: R
   return notices && !known.hasPeerNoticed ? { ...known, hasPeerNoticed: true } : known
 }
 
-/** Whether nothing changed that must be written. */
+/** Compares the persisted fields. */
 export const isSameMemory = (a: ReplicaMemory, b: ReplicaMemory): boolean =>
   a.size === b.size &&
   [...a].every(([peer, before]) => {
@@ -159,6 +149,6 @@ export const isSameMemory = (a: ReplicaMemory, b: ReplicaMemory): boolean =>
     )
   })
 
-/** For a node that learns its own fence: others have written since, so nothing it remembers says that its replicas are the newest. */
+/** For a node that learns of its own fence: others may have written since. */
 export const distrust = (memory: ReplicaMemory): ReplicaMemory =>
   new Map([...memory].map(([peer, known]) => [peer, { ...known, wasUpToDate: false, isVouched: false }]))

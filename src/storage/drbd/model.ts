@@ -88,10 +88,7 @@ export interface Connection {
   readonly connectionState: ConnectionState
   readonly peerRole: Role
   readonly volumes: readonly PeerVolume[]
-  /**
-   * How often events2 said that it is down, in this life of the agent. Two readings that both see it up may have a loss between them. Left out: never, or
-   * nobody listened.
-   */
+  /** How many disconnects events2 has shown to this process. Reveals a loss between two readings. */
   readonly losses?: number
   /** How often events2 reported the peer's disk as Inconsistent. A short resync fits between two readings. */
   readonly resyncs?: number
@@ -148,7 +145,7 @@ const mirrors: ReadonlySet<ReplicationState> = new Set(['Established', 'VerifyS'
 /** The peer has no disk for any volume, on purpose: a tie-breaker or a diskless user, never a replica. */
 export const isDisklessPeer = ({ volumes }: Connection): boolean => volumes.length > 0 && volumes.every(({ isPeerClient }) => isPeerClient)
 
-/** DRBD knows here that the peer's replica is older, and lets it connect only to be brought up to date. */
+/** DRBD knows that the peer's replica is older, and resyncs it when it connects. */
 export const isKnownBehind = ({ volumes }: Connection): boolean =>
   volumes.length > 0 && volumes.every(({ peerDiskState }) => peerDiskState === 'Outdated' || peerDiskState === 'Inconsistent')
 

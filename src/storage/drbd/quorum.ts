@@ -1,13 +1,10 @@
-/** DRBD's own quorum, where it is on: taken off for a takeover, and put back when all are there again (docs/protocol/freeze-mode.md). Pure. */
+/** Turns DRBD's own quorum off for a takeover, and restores it when all peers are back (docs/protocol/freeze-mode.md). Pure. */
 import type { NextStep } from './commands.ts'
 import { isGivenUp } from './connections.ts'
 import { isConnectedUpToDate, isDisklessPeer } from './model.ts'
 import type { SurvivorView } from './survivor-view.ts'
 
-/**
- * A survivor without quorum is not free to be written: DRBD refuses to promote it, or fails its writes. It has to be off before I/O is resumed, or the
- * guest gets errors. Undefined where quorum is no matter.
- */
+/** Without quorum, DRBD refuses a promotion or fails writes. The option must be off before I/O resumes, or the guest gets errors. */
 export function planWithoutQuorum(view: SurvivorView): NextStep | undefined {
   const { resource, shown, fenced } = view
   const { name, volumes, suspended, connections } = resource
@@ -27,7 +24,7 @@ export function planWithoutQuorum(view: SurvivorView): NextStep | undefined {
   return { kind: 'run', command, why: 'every voter that is missing is fenced: roomfence arbitrates here' }
 }
 
-/** Last of all, or a voter that is still on its way would count as missing. Undefined where there is nothing to put back, or not yet. */
+/** The last step, because a peer that is still connecting would count as missing. */
 export function planQuorumBack({ resource, formerQuorum }: SurvivorView): NextStep | undefined {
   const isWhole = resource.connections.every((one) =>
     isDisklessPeer(one) ? one.connectionState === 'Connected' : isConnectedUpToDate(one),

@@ -18,7 +18,7 @@ export interface JsonReader {
   readonly object: (key: string) => JsonReader
   /** Missing reads as empty. */
   readonly objects: (key: string) => readonly JsonReader[]
-  /** For what is always printed: an answer without it was cut short, and says nothing. */
+  /** For keys that are always printed. A missing one means truncated output. */
   readonly allObjects: (key: string) => readonly JsonReader[]
   readonly path: string
 }
@@ -86,7 +86,7 @@ function reader(source: DrbdInputSource, value: unknown, path: string): JsonRead
   }
 }
 
-/** Refuses a second thing of one identity: two resources of one name would make every answer ambiguous. */
+/** Rejects duplicates, which would make lookups ambiguous. */
 export function refuseTwins<T>(
   source: DrbdInputSource,
   where: string,

@@ -17,13 +17,13 @@ export interface SurvivorView extends ConnectionView {
   /** The last command for this resource failed. */
   readonly hasFailed?: boolean | undefined
   readonly memory: ReplicaMemory
-  /** When a fenced node was acked last, at the latest; monotonic ms of this node. Until then it may have written. `isWhole`: nobody can say more. */
+  /** An upper bound on each fenced node's last ack, in monotonic ms. `isWhole`: no further answer can lower it. */
   readonly lastAcks: ReadonlyMap<string, { readonly atMs: number; readonly isWhole: boolean }>
-  /** Fenced nodes for whose present fence this replica was found to be the newest before: that outlives a restart of this node. */
+  /** Peers for whose present fence this replica was already found to be the newest. */
   readonly settled: ReadonlySet<string>
-  /** The quorum option that this agent took away, as it was; undefined: none. */
+  /** The original quorum option, if this agent turned it off. */
   readonly formerQuorum: string | undefined
-  /** Unfenced nodes whose replica a start would be let begin from (the data gate): a diskless survivor depends on them. */
+  /** Unfenced nodes whose replica opens the data gate. A diskless survivor depends on them. */
   readonly goodReplicas: ReadonlySet<string>
   /** Until then a lost Primary may still answer reads (its ping-int + ping-timeout since the cut); undefined: stale reads don't matter. */
   readonly staleReadsUntilMs: number | undefined

@@ -90,7 +90,7 @@ function planTakeover(view: SurvivorView, connections: readonly Connection[], lo
   return planWithoutQuorum(view) ?? (resource.role === 'Primary' ? planThaw(resource) : planUnlock(view, connections))
 }
 
-/** A fence names nodes, DRBD names peers. One that is away and bears no node's name may be a fenced node, or one that writes on. */
+/** An absent peer whose name matches no node may still be writing. */
 function outsiderAway({ resource, memory, members, approvedBy }: SurvivorView): NextStep | undefined {
   if (approvedBy !== undefined) return undefined
   const away = resource.connections.filter((connection) => connection.connectionState !== 'Connected' && !isDisklessPeer(connection))
@@ -107,7 +107,7 @@ function outsiderAway({ resource, memory, members, approvedBy }: SurvivorView): 
 function planThaw(resource: Resource): NextStep {
   const [volume] = resource.volumes
   if (resource.suspended.fencing && volume !== undefined) {
-    // One minor thaws the whole resource; the state read afterwards says so.
+    // One minor thaws the whole resource.
     const command: DrbdCommand = { kind: 'resume-io', resource: resource.name, minor: volume.minor }
     return { kind: 'run', command, why: 'Primary here, frozen for the loss of a fenced peer' }
   }
@@ -135,7 +135,7 @@ function planUnlock(view: SurvivorView, lost: readonly Connection[]): NextStep {
   return { kind: 'done', outcome: 'free to be promoted by whoever opens it' }
 }
 
-/** A replica in freeze mode that is away without being fenced: resuming without it would make its UpToDate a lie. */
+/** An absent, unfenced replica in freeze mode would still count as UpToDate after writes without it. */
 function isMissingReplica(view: SurvivorView, connection: Connection): boolean {
   if (view.fenced.has(connection.peer) || isGivenUp(view, connection.peer)) return false
   if (connection.connectionState === 'Connected' || isDisklessPeer(connection)) return false

@@ -22,11 +22,8 @@ export function planTieBreakerLeaving(
 }
 
 /**
- * A Primary that froze because a *diskless* peer went away (a tie-breaker of a resource whose fencing is set on every connection): it may go on when
- * every replica is connected, for then each of its writes reaches them all, or they know that they lack it. Undefined where that is not the case. No
- * fence and no proof is needed: nothing is unlocked towards any replica.
- *
- * @param memory a peer in it that is listed no more may have been a replica, and the one that is missed.
+ * Thaws a Primary that lost only diskless peers. This needs no proof, because every replica is connected. @param memory reveals deleted
+ * connections, which may have been replicas.
  */
 export function planThawWithoutTieBreaker(
   resource: Resource,
@@ -56,10 +53,8 @@ export function planThawWithoutTieBreaker(
 }
 
 /**
- * DRBD opens nothing while a peer is away that is not known to be behind, also one without a disk. Where such peers alone are in the way, freeze mode is
- * taken off towards them until they are back: they have nothing that could be missed, and cannot write without a replica. Undefined where that is not so.
- *
- * @param isIdle whether a peer said a moment ago that it has not opened the volume.
+ * DRBD refuses a promotion while a diskless peer is away. Such a peer cannot write without a replica, so freeze mode is turned off towards
+ * it until it returns. @param isIdle whether a peer recently reported that it is not Primary.
  */
 export function planUnlockWithoutTieBreaker(
   resource: Resource,
@@ -79,7 +74,7 @@ export function planUnlockWithoutTieBreaker(
     : undefined
 }
 
-/** Not one that DRBD skips: that is Outdated, and takes itself for UpToDate after the next connect. */
+/** Excludes Outdated: a skipped replica calls itself UpToDate after the next connect. */
 const isAwareOfWrites = ({ volumes }: Connection): boolean =>
   volumes.length > 0 && volumes.every(({ peerDiskState }) => awareOfWrites.has(peerDiskState))
 

@@ -1,4 +1,4 @@
-/** Asks a storage hook: a program that gets the question as its argument, or an address that gets it by POST. Adapter. */
+/** Calls a storage hook: a program with the question as its argument, or a URL by POST. Adapter. */
 import type { DataAnswer } from '../../plugins/plugin.ts'
 import { readFileSync } from 'node:fs'
 import { runProgram } from '../../exec/program.ts'

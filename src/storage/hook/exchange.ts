@@ -17,7 +17,7 @@ export const questionSchema = z.strictObject({
 export type StorageQuestion = z.output<typeof questionSchema>
 
 export const answerSchema = z.looseObject({
-  /** Whether the survivors have what was written last. */
+  /** Whether the survivors have the latest writes. */
   data: z.enum(['usable', 'stale', 'unknown']),
   reason: z.string().check(z.maxLength(500)),
 })

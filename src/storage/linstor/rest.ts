@@ -1,4 +1,4 @@
-/** LINSTOR's REST API: GET alone, with a client certificate where it wants one, and through no redirect. Adapter. */
+/** A read-only client for LINSTOR's REST API. It follows no redirects. Adapter. */
 import { createConnections, type Tls } from '../../http/connections.ts'
 import { request } from '../../http/request.ts'
 
@@ -7,7 +7,7 @@ export type AskLinstor = (path: string) => Promise<unknown>
 
 export interface LinstorApi {
   readonly url: string
-  /** A Secret of Kubernetes as JSON, with `ca.crt`, `tls.crt` and `tls.key`: who has none is asked without. */
+  /** A Kubernetes Secret as JSON, with `ca.crt`, `tls.crt` and `tls.key`. */
   readonly secret?: string | undefined
   readonly timeoutMs?: number
 }
@@ -24,7 +24,7 @@ function dataOf(secret: string): Readonly<Record<string, string>> {
     const { data } = JSON.parse(secret) as { readonly data?: Readonly<Record<string, string>> }
     if (data) return data
   } catch {
-    // As YAML, most often.
+    // Usually the Secret was given as YAML.
   }
   throw new Error('the Secret for LINSTOR is none as JSON: kubectl get secret NAME -o json')
 }

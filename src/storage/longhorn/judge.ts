@@ -13,7 +13,7 @@ export interface LonghornReplica {
   readonly healthyAt: string
 }
 
-/** Of a volume that is attached. */
+/** Exists while a volume is attached. */
 export interface LonghornEngine {
   readonly volume: string
   readonly node: string

@@ -1,7 +1,4 @@
-/**
- * What Longhorn's objects say of its volumes, read in quiet times: after a loss the modes of replicas are old. Two agents of each room read them, and none where
- * there is no Longhorn. Adapter shell.
- */
+/** Reads Longhorn's objects periodically, because replica modes are outdated after a loss. Two agents per room do this. Adapter shell. */
 import type { DataAnswer, Plugin } from '../../plugins/plugin.ts'
 import { cachedFor, createPoll } from '../../time/poll.ts'
 import type { CommittedFence } from '../../failover/fence/committed-fence.ts'
@@ -36,14 +33,13 @@ export interface LonghornOptions {
 }
 
 export interface LonghornVolumes {
-  /** Asked often. */
   readonly review: () => void
   /** @param client writes only while this agent may */
   readonly forFence: (committed: CommittedFence, client: KubeClient) => VolumesOfFence
 }
 
 interface VolumesOfFence {
-  /** As soon as there is a Fence: what is known goes into it before a pod is touched. */
+  /** Stores what is known in the Fence, before any pod is touched. */
   readonly keep: () => void
   /** For the data gate. */
   readonly judge: (volume: string) => Promise<DataAnswer>
@@ -53,7 +49,7 @@ const LONGHORN_DRIVER = 'driver.longhorn.io'
 const ENGINES = '/apis/longhorn.io/v1beta2/engines'
 const REPLICAS = '/apis/longhorn.io/v1beta2/replicas'
 const READ_EVERY_MS = 60_000
-/** Whether it was installed meanwhile. */
+/** How often to check whether Longhorn was installed. */
 const ABSENT_FOR_MS = 600_000
 const FRESH_MS = 5_000
 
@@ -121,7 +117,7 @@ export function createLonghornVolumes({ client, state, nowMs, log }: LonghornOpt
     const keep = createKeeping(id, guarded, async () => replicasAtFence(await replicas(), seen, isLost))
     return {
       keep: () => {
-        // Where nobody uses Longhorn nothing is asked.
+        // No requests are made without Longhorn volumes.
         if (seen.size > 0) keep().catch((error: unknown) => log.debug({ error }, "Longhorn's replicas are not in the Fence yet"))
       },
       judge: async (volume) => {
@@ -142,11 +138,7 @@ export function createLonghornVolumes({ client, state, nowMs, log }: LonghornOpt
   }
 }
 
-/**
- * What the Fence has of a volume stands, whoever wrote it: an agent that was started since has seen nothing, and Longhorn's objects change with what a fence does.
- *
- * @returns what reads or writes it, once
- */
+/** A record in the Fence is final: a restarted agent has seen nothing, and the failover itself changes Longhorn's objects. */
 function createKeeping(
   fence: string,
   client: KubeClient,
@@ -157,7 +149,7 @@ function createKeeping(
     if (!found) throw new Error(`${fence} is not written yet`)
     const { longhorn: written = [] } = found.status
     const volumes = new Set(written.map(({ volume }) => volume))
-    // Whoever wrote it may have been started just before. Nothing was done to a volume of which it knew nothing.
+    // The writer may have just started. Volumes that it did not know are still untouched.
     const more = (await look()).filter(({ volume }) => !volumes.has(volume))
     if (more.length === 0) return written
     const longhorn = [...written, ...more]

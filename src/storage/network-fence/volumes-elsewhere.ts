@@ -1,4 +1,4 @@
-/** Volumes that stay open when their driver's storage is closed: they are on another one than its NetworkFenceClass. Adapter shell. */
+/** Volumes that a network fence does not close, because they are on another storage system than their NetworkFenceClass. Adapter shell. */
 import { type FenceClasses, NETWORK_FENCE_CLASSES, otherStorage } from '../../failover/fence/network-fence.ts'
 import type { KubeClient } from '../../kubernetes/client.ts'
 import { mapAt, textAt } from '../../kubernetes/reading.ts'

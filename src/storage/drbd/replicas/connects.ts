@@ -1,13 +1,13 @@
-/** When this agent last told DRBD to connect a resource to whom. Of this life of the agent: nobody else depends on it. */
+/** The `connect` commands that this process has run. */
 import type { DrbdCommand } from '../commands.ts'
 
 const CONNECT_AGAIN_MS = 5_000
 
 export interface Connects {
   readonly note: (command: DrbdCommand, nowMs: number) => void
-  /** The peers of a resource that it was told to connect so lately that another try would be in vain. */
+  /** Peers that were connected too recently for another attempt. */
   readonly tried: (resource: string, nowMs: number) => ReadonlySet<string>
-  /** Peers of a resource that it was told to connect, and not to disconnect since. Where such an end is StandAlone, DRBD has met the peer and closed it. */
+  /** Peers that were connected and not disconnected since. If such a connection is StandAlone, DRBD has refused it. */
   readonly ordered: (resource: string) => ReadonlySet<string>
 }
 

@@ -1,4 +1,4 @@
-/** Whether a replica here could be written while a room of which nothing is known writes its own (docs/protocol/choosing.md, "Cold start"). Pure. */
+/** Whether a local replica could be written while an unreachable room writes its own (docs/protocol/choosing.md, "Cold start"). Pure. */
 import type { DrbdSnapshot } from '../drbdsetup.ts'
 import type { FreezeJudgement } from '../freeze-mode.ts'
 import type { NodeId } from '../../../protocol/ids.ts'
@@ -10,11 +10,7 @@ interface Known {
   readonly judgements: () => readonly FreezeJudgement[]
 }
 
-/**
- * What is not known counts as "it could".
- *
- * @param remembered names of the resources that this node had when its agent started: after a boot it takes a while until they are up.
- */
+/** True if unknown. @param remembered the resources on record at the agent's start, which may not be up yet. */
 export function mayDiverge(knowledge: Known, remembered: readonly string[], { self, durable: { membership } }: State): boolean {
   const snapshot = knowledge.snapshot()
   if (snapshot.kind === 'unknown') return true

@@ -5,18 +5,14 @@ import type { NodeId } from '../../../protocol/ids.ts'
 import type { Member, Membership } from '../../../protocol/membership.ts'
 
 export interface InSyncFacts {
-  /** Read a moment ago. */
   readonly snapshot: DrbdSnapshot
   readonly membership: Membership | undefined
   readonly self: NodeId
-  /** What a node says of its ends in the present epoch; undefined: nothing yet. */
+  /** A node's report in the present epoch, if any. */
   readonly reported: (node: NodeId) => readonly StorageEntry[] | undefined
 }
 
-/**
- * The voters' ends say so: for each volume that one of them shares with this node, Connected, and UpToDate here. This node's own list says nothing of what
- * it lost: after a boot its module, a resource or a device may not be there yet.
- */
+/** Uses the voters' reports, because after a boot this node may not list all of its resources yet. */
 export function isInSync({ snapshot, membership, self, reported }: InSyncFacts): boolean {
   if (snapshot.kind === 'unknown' || membership === undefined) return false
   const resources = snapshot.kind === 'known' ? snapshot.resources : []

@@ -1,4 +1,4 @@
-/** Whether this end of a resource has freeze mode, by what was read of it here. Pure. */
+/** Whether a local resource is in freeze mode. Pure. */
 import type { DrbdSnapshot } from '../drbdsetup.ts'
 import { type FreezeJudgement, judgeFreezeMode } from '../freeze-mode.ts'
 import type { Resource } from '../model.ts'
@@ -7,7 +7,6 @@ import { type Membership, memberOf } from '../../../protocol/membership.ts'
 
 type KnownSnapshot = Extract<DrbdSnapshot, { readonly kind: 'known' }>
 
-/** With the reasons and the warnings. */
 export const judgementOf = (
   snapshot: KnownSnapshot,
   resource: Resource,

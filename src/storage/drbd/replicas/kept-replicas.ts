@@ -1,4 +1,4 @@
-/** What this agent keeps on disk of its replicas, checked when it is read. A field that an earlier version did not write is read as its absence says. */
+/** The persisted state of this node's replicas. Fields that earlier versions did not write have defaults. */
 import type { PeerMemory, ReplicaMemory } from '../memory.ts'
 import type { BootId } from '../../../protocol/ids.ts'
 import { fieldsOf, textField, wholeField } from '../../../disk/fields.ts'
@@ -7,7 +7,7 @@ import { gaps } from '../skipped.ts'
 /** By resource and peer: the number of an epoch. */
 export type EpochsOfPeers = ReadonlyMap<string, ReadonlyMap<string, number>>
 
-/** On which clock times are kept. */
+/** The clock of the persisted times. */
 export interface Boot {
   readonly id: BootId
   /** When this process's clock read 0, on the monotonic clock of the boot. */
@@ -20,18 +20,17 @@ export interface KeptAck {
   readonly atMs: number
 }
 
-/** An operator's approval to use a replica as it is. It is good for these fences of these peers. */
+/** An operator's approval to use a replica as it is, valid for these fences. */
 export interface Approval {
   readonly by: string
   readonly fences: ReadonlyMap<string, number>
 }
 
-/** What must be known of replicas after a restart of the agent. */
 export interface KeptReplicas {
   readonly memory: ReadonlyMap<string, ReplicaMemory>
   /** Peers that this agent has disconnected or unlocked, by resource. */
   readonly touched: ReadonlyMap<string, ReadonlySet<string>>
-  /** Those of them whose freeze mode it took off. */
+  /** The peers among them whose freeze mode it turned off. */
   readonly unlocked: ReadonlyMap<string, ReadonlySet<string>>
   /** The epoch until which the freeze mode of a fenced peer is known. */
   readonly stated: EpochsOfPeers
@@ -42,9 +41,9 @@ export interface KeptReplicas {
   readonly acked: ReadonlyMap<string, KeptAck>
   /** DRBD's quorum option by resource, as it was before this agent set it off. */
   readonly quorum: ReadonlyMap<string, string>
-  /** Resources that this agent made Primary for somebody who left. */
+  /** Resources that this agent promoted for a leaving node. */
   readonly taken: ReadonlySet<string>
-  /** Peers from which this node went in order since its boot, by resource. */
+  /** Peers that this node disconnected for a shutdown in this boot, by resource. */
   readonly left: ReadonlyMap<string, ReadonlySet<string>>
 }
 
@@ -75,7 +74,7 @@ function epochsOf(value: unknown, what: string): ReadonlyMap<string, number> {
   return new Map(Object.keys(epochs).map((peer) => [peer, wholeField(epochs, peer)]))
 }
 
-/** An earlier version kept the names alone: nobody knows when those were said. */
+/** An earlier version stored names without epochs. They are ignored. */
 const epochsOfPeers = (value: unknown, what: string): EpochsOfPeers =>
   new Map(
     Object.entries(fieldsOf(value ?? {}, what)).map(([resource, peers]) => [
@@ -107,10 +106,7 @@ function quorumOf(value: unknown): ReadonlyMap<string, string> {
   return new Map(Object.keys(fields).map((resource) => [resource, textField(fields, resource)]))
 }
 
-/**
- * @param end what is kept of the connection beside `wasUpToDate`; an earlier version trusted the own end alone, and what it had found good stays so.
- * @param zeroMs undefined: monotonic times of another boot say only that it was before this one.
- */
+/** @param end missing in files of an earlier version, whose verdict is kept. @param zeroMs undefined if the file is from another boot. */
 function peerMemoryOf(wasUpToDate: boolean, end: unknown, zeroMs: number | undefined): PeerMemory {
   const fields = end === undefined ? undefined : fieldsOf(end, 'ends')
   const lostAtMs = fields?.['lostAtMs']
@@ -130,7 +126,7 @@ function peerMemoryOf(wasUpToDate: boolean, end: unknown, zeroMs: number | undef
 /** @throws Error naming the field. */
 export function parseKeptReplicas(value: unknown, boot: Boot): KeptReplicas {
   const fields = fieldsOf(value, 'replicas')
-  // A file without one was written by an earlier version, and that is updated without a reboot.
+  // Earlier versions wrote no boot ID. An upgrade needs no reboot, so this boot is assumed.
   const zeroMs = fields['bootId'] === undefined || fields['bootId'] === boot.id ? boot.zeroMs : undefined
   const ends = fieldsOf(fields['ends'] ?? {}, 'ends')
   const memory = new Map<string, ReplicaMemory>()
@@ -142,7 +138,7 @@ export function parseKeptReplicas(value: unknown, boot: Boot): KeptReplicas {
   return {
     memory,
     touched: setsOf(fields['touched'], 'touched'),
-    // An earlier version locked everyone whom it had touched.
+    // An earlier version relocked every touched peer.
     unlocked: setsOf(fields['unlocked'] ?? fields['touched'], 'unlocked'),
     stated: epochsOfPeers(fields['stated'], 'stated'),
     settled: epochsOfPeers(fields['settled'], 'settled'),
@@ -151,7 +147,7 @@ export function parseKeptReplicas(value: unknown, boot: Boot): KeptReplicas {
     quorum: quorumOf(fields['quorum']),
     // A reboot demotes every device.
     taken: new Set(zeroMs !== undefined && Array.isArray(fields['taken']) ? fields['taken'].map(String) : []),
-    // A boot connects everything anew.
+    // A reboot reconnects everything.
     left: zeroMs === undefined ? new Map() : setsOf(fields['left'] ?? {}, 'left'),
   }
 }

@@ -1,4 +1,4 @@
-/** What is kept of replicas, and how a command or a reading changes it. Pure. */
+/** How commands and readings change the persisted state of replicas. Pure. */
 import type { DrbdCommand } from '../commands.ts'
 import type { KnownDrbd } from '../drbdsetup.ts'
 import { distrust, isSameMemory, type Reading, remember } from '../memory.ts'
@@ -6,24 +6,18 @@ import { isDetached, type Resource } from '../model.ts'
 import type { Approval, KeptReplicas } from './kept-replicas.ts'
 import { lacksWrites } from '../skipped.ts'
 
-/**
- * For a node that kills for its fence: others write on. What it had found out under fences that stand longer still holds, where all who may have written
- * since are connected.
- */
+/** For a node that kills its workloads for a fence. Its completed takeovers stay valid: see `areOthersThere`. */
 export const distrustAll = (kept: KeptReplicas): KeptReplicas => ({
   ...kept,
   memory: new Map([...kept.memory].map(([name, peers]) => [name, distrust(peers)])),
   approved: new Map(),
 })
 
-/** One that was attached: while DRBD brings a resource up, it has no disk and no connection for a moment. */
+/** Excludes a resource that is just coming up, which briefly has neither disk nor connection. */
 const hasLostDisk = (resource: Resource): boolean =>
   isDetached(resource) && resource.connections.some(({ connectionState }) => connectionState !== 'StandAlone')
 
-/**
- * A disk that fails takes with it all that was known of the replica on it: what is copied to the next disk may come from a peer that is behind. The very same
- * object where nothing was known.
- */
+/** Forgets a replica whose disk failed, because its replacement may be synced from a stale peer. Returns `kept` itself if nothing changes. */
 export function withoutLostDisks(kept: KeptReplicas, resources: readonly Resource[]): KeptReplicas {
   const isKnown = (name: string): boolean =>
     kept.settled.has(name) || kept.approved.has(name) || [...(kept.memory.get(name)?.values() ?? [])].some(({ wasUpToDate }) => wasUpToDate)
@@ -90,11 +84,7 @@ const withPeer = (peers: Peers, resource: string, peer: string): Peers =>
 const withoutPeer = (peers: Peers, resource: string, peer: string): Peers =>
   new Map(peers).set(resource, new Set([...(peers.get(resource) ?? [])].filter((one) => one !== peer)))
 
-/**
- * The memory after one more reading, and whether anything changed in it that must be written.
- *
- * @param seen resources that this process has read before: one of them that is gone was taken away on purpose.
- */
+/** The memory after one more reading. @param seen resources that this process has read before. If one is gone, it was deleted deliberately. */
 export function afterReading(
   memory: KeptReplicas['memory'],
   snapshot: KnownDrbd,

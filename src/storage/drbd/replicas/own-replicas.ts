@@ -1,4 +1,4 @@
-/** What this node says of its own replicas: to the others, and to its protocol as evidence. Pure. */
+/** This node's report about its replicas, and the evidence that they give to the protocol. Pure. */
 import type { DrbdSnapshot, KnownDrbd } from '../drbdsetup.ts'
 import { isConnectedUpToDate, isDetached, isDiskless, type Resource } from '../model.ts'
 import type { StorageEntry } from '../../../evidence/storage-report.ts'
@@ -12,34 +12,28 @@ import { isFreezing } from '../freeze-mode.ts'
 import { skippedBy } from '../skipped.ts'
 import { formatOf } from '../../../protocol/formats.ts'
 
-/** What was read too long ago is as unknown as what was never read. */
+/** An old reading counts as unknown. */
 export function freshSnapshot(snapshot: DrbdSnapshot, readEveryMs: number, nowMs: number): DrbdSnapshot {
   if (snapshot.kind !== 'known' || nowMs - snapshot.readAtMs < 3 * readEveryMs + 1_000) return snapshot
   return { kind: 'unknown', reason: `read ${nowMs - snapshot.readAtMs} ms ago` }
 }
 
 export interface OwnReplicas {
-  /** Read a moment ago. */
   readonly snapshot: DrbdSnapshot
   readonly membership: Membership | undefined
   readonly ownRoom: Room
   readonly kept: KeptReplicas
-  /** Of `awaitedResources`. */
+  /** See `awaitedResources`. */
   readonly awaited: readonly string[]
-  /** Whether the plan of a resource has come to its end: then it is free to be written. */
+  /** Whether the resource's plan is complete, so that it may be written. */
   readonly isDone: (resource: string) => boolean
 }
 
-/** Resources of which this node had a good replica: who has no disk is never UpToDate, and LINSTOR may have taken such a user away while the node was off. */
+/** Resources with a good local replica. Diskless ones are left out, because LINSTOR may have removed them while the node was off. */
 export const replicasIn = (memory: KeptReplicas['memory']): readonly string[] =>
   [...memory].flatMap(([name, peers]) => ([...peers.values()].some(({ wasUpToDate }) => wasUpToDate) ? [name] : []))
 
-/**
- * Resources of before this boot that DRBD does not show yet: LINSTOR may bring them up minutes after the agent. What has not come in `bootGraceMs` is gone.
- *
- * @param remembered `replicasIn` what was kept when this process began.
- * @param seen what it has read since.
- */
+/** Remembered resources that DRBD has not shown yet. LINSTOR may bring them up minutes after the agent, so they get `bootGraceMs`. */
 export const awaitedResources = (
   remembered: readonly string[],
   seen: ReadonlySet<string>,
@@ -47,7 +41,7 @@ export const awaitedResources = (
   nowMs: number,
 ): readonly string[] => (nowMs - process.bootedAtMs < timings.bootGraceMs ? remembered.filter((name) => !seen.has(name)) : [])
 
-/** Undefined while nobody knows: an empty report would say that there is no replica here. */
+/** Undefined while the state is unknown, because an empty report means that there are no replicas. */
 export function ownEntries(own: OwnReplicas): readonly StorageEntry[] | undefined {
   const { snapshot, membership, awaited, kept } = own
   const notUp = awaited.flatMap((resource) => [...(kept.memory.get(resource)?.keys() ?? [])].map((peer) => ({ ...NOT_UP, resource, peer })))
@@ -119,7 +113,7 @@ function shownEntries({ ownRoom, kept, isDone }: OwnReplicas, snapshot: KnownDrb
 const isUpToDate = ({ volumes }: Resource, isFree: boolean): boolean =>
   volumes.length > 0 && volumes.every(({ diskState }) => diskState === 'UpToDate' || (isFree && diskState === 'Consistent'))
 
-/** To whom some DRBD connection is up: evidence that they live. */
+/** A DRBD connection is evidence that its peer is alive. */
 export function connectedNodes(snapshot: DrbdSnapshot): readonly NodeId[] {
   if (snapshot.kind !== 'known') return []
   const connections = snapshot.resources.flatMap((resource) => resource.connections)

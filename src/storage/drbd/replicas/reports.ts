@@ -1,14 +1,14 @@
-/** What the others said of their replicas a moment ago. Pure. */
+/** Queries on the peers' storage reports. Pure. */
 import type { Reading } from '../memory.ts'
 import { type CompleteReport, reportOf, type StorageEntry, type StorageReports } from '../../../evidence/storage-report.ts'
 import type { NodeId } from '../../../protocol/ids.ts'
 import { type Member, type Membership, memberOf } from '../../../protocol/membership.ts'
 import type { State } from '../../../protocol/state.ts'
 
-/** A report that is older says nothing. */
+/** Older reports are ignored. */
 export const REPORT_AGE_MS = 10_000
 
-/** What a node says of its resources, in its present incarnation and epoch; undefined where it says nothing, or said it too long ago. */
+/** A node's recent report in its present incarnation and epoch, if any. */
 export function reportedBy(
   reports: StorageReports,
   membership: Membership,
@@ -19,7 +19,7 @@ export function reportedBy(
   return member && reportOf(reports, node, member.incarnation, membership.epoch, nowMs, REPORT_AGE_MS)?.entries
 }
 
-/** Whether a node's complete report became another one than it was. */
+/** Whether a node's complete report changed. */
 export function isNewReport(before: StorageReports, after: StorageReports, node: NodeId): boolean {
   const was = before.complete.get(node)
   const is = after.complete.get(node)
@@ -50,7 +50,7 @@ type StatementsOfPeers = Pick<Reading, 'statementOf' | 'hasGivenUp'>
 
 export const NO_STATEMENTS = (): StatementsOfPeers => ({ statementOf: () => undefined, hasGivenUp: () => false })
 
-/** What the peers' own ends say of this node's replica of a resource, by the last report of each. */
+/** The peers' latest reports about their connections to this node. */
 export function peerStatements(
   lastReports: ReadonlyMap<NodeId, CompleteReport>,
   membership: Membership,
@@ -62,15 +62,15 @@ export function peerStatements(
     const isPresent = report !== undefined && report.incarnation === memberOf(membership, peer as NodeId)?.incarnation
     return isPresent && nowMs - report.receivedAtMs <= REPORT_AGE_MS ? report : undefined
   }
-  /** Of each peer that is asked about, its ends towards this node by resource: there may be thousands of volumes. */
+  /** Indexed by peer and resource, because there may be thousands of volumes. */
   const ends = new Map<string, ReadonlyMap<string, StorageEntry>>()
   const endsOf = (peer: string, { entries }: CompleteReport): ReadonlyMap<string, StorageEntry> => {
     const known = ends.get(peer) ?? new Map(entries.filter((entry) => entry.peer === self).map((entry) => [entry.resource, entry]))
     ends.set(peer, known)
     return known
   }
-  // Before a node votes, its DRBD may not be up yet, and a replica not shown. Who had no disk has nothing that could come up with writes of its own.
-  // One that is fenced may have used a volume after its last report, unless it knew of its fence by then.
+  // A node that does not vote yet may not show its replicas, which is harmless if it is diskless. A fenced node may have used a volume
+  // after its last report, unless it knew of its fence by then.
   const isBelieved = (peer: string, isClient: boolean, { epoch }: CompleteReport): boolean => {
     const standing = memberOf(membership, peer as NodeId)?.standing
     return standing === 'voting' || (isClient && standing !== undefined && (standing !== 'fenced' || epoch === membership.epoch))

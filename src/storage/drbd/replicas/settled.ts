@@ -1,4 +1,4 @@
-/** What was found out, or decided by an operator, about replicas under fences that still stand. It outlives a restart of the node. Pure. */
+/** Completed takeovers and operator approvals. They are persisted, and valid for as long as their fences. Pure. */
 import type { Resource } from '../model.ts'
 import type { ReplicaMemory } from '../memory.ts'
 import type { NodeId } from '../../../protocol/ids.ts'
@@ -9,13 +9,13 @@ import type { YesOrNo } from '../../../protocol/yes-or-no.ts'
 import type { Approval, KeptReplicas } from './kept-replicas.ts'
 import { hasOwnGap } from '../skipped.ts'
 
-/** Which fence a node is in now; undefined: none. */
+/** The epoch of a node's present fence, if any. */
 const presentFence = (membership: Membership, node: string): number | undefined => {
   const member = memberOf(membership, node as NodeId)
   return member?.standing === 'fenced' ? member.lastFence : undefined
 }
 
-/** A peer that is away, and whose name no node bears: an operator's word about it holds for as long as all present fences. */
+/** Whether an absent peer is not a member. An approval then depends on all present fences. */
 const isOutsiderAway = (resource: Resource, memory: ReplicaMemory | undefined, membership: Membership): boolean =>
   [...(memory?.keys() ?? []), ...resource.connections.map(({ peer }) => peer)].some(
     (peer) =>
@@ -23,7 +23,7 @@ const isOutsiderAway = (resource: Resource, memory: ReplicaMemory | undefined, m
       !resource.connections.some((one) => one.peer === peer && one.connectionState === 'Connected'),
   )
 
-/** The fenced peers of a resource, those among them whose connection was taken away, each with its fence. */
+/** The fence of each fenced peer, including peers whose connection was deleted. */
 function lostPeers(resource: Resource, memory: ReplicaMemory | undefined, membership: Membership): ReadonlyMap<string, number> {
   const peers = new Set([...resource.connections.map(({ peer }) => peer), ...(memory?.keys() ?? [])])
   return new Map(
@@ -38,7 +38,7 @@ function lostPeers(resource: Resource, memory: ReplicaMemory | undefined, member
 export const settledPeers = (settled: ReadonlyMap<string, number> | undefined, membership: Membership): ReadonlySet<string> =>
   new Set([...(settled ?? [])].filter(([peer, fence]) => presentFence(membership, peer) === fence).map(([peer]) => peer))
 
-/** When fenced nodes were acked last, as far as that is certain; the very same object where nothing new is known. */
+/** Records when fenced nodes were last acked, once that is certain. Returns `acked` itself if nothing changes. */
 export function afterAcks(acked: KeptReplicas['acked'], state: State): KeptReplicas['acked'] {
   const { membership } = state.durable
   if (!membership) return acked
@@ -53,7 +53,7 @@ export function afterAcks(acked: KeptReplicas['acked'], state: State): KeptRepli
   return isOther ? next : acked
 }
 
-/** What was certain first stays so: the doors are closed. A voter that restarted since only knows that it was before its start. */
+/** Prefers the recorded time, because a voter that restarts can give only a later bound. */
 export function lastAcks(acked: KeptReplicas['acked'], state: State, membership: Membership): ReadonlyMap<string, LastAck> {
   return new Map(
     fencedNodes(membership).flatMap((node): readonly (readonly [string, LastAck])[] => {
@@ -71,12 +71,7 @@ export const approvedBy = (approval: Approval | undefined, membership: Membershi
     ? approval.by
     : undefined
 
-/**
- * What is remembered of resources whose takeover has come to its end; the very same object where that says nothing new.
- *
- * @param self who is fenced itself has found out nothing: its plans end with another aim.
- * @param isDone whether the plan of a resource has nothing left to do under `membership`.
- */
+/** Records completed takeovers, unless this node is fenced. Returns the same object if nothing changes. */
 export function afterTakeovers(
   { settled, memory }: Pick<KeptReplicas, 'settled' | 'memory'>,
   resources: readonly Resource[],
@@ -88,7 +83,7 @@ export function afterTakeovers(
   let next = settled
   for (const resource of resources) {
     const { name, volumes } = resource
-    // Who has no disk here has found out nothing about one.
+    // A diskless node has no replica to record.
     if (!isDone(name) || volumes.every(({ isClient }) => isClient)) continue
     const lost = lostPeers(resource, memory.get(name), membership)
     const known = settled.get(name)
@@ -104,7 +99,7 @@ export function afterTakeovers(
 const isSame = (a: ReadonlyMap<string, number> | undefined, b: ReadonlyMap<string, number>): boolean =>
   a?.size === b.size && [...b].every(([peer, fence]) => a.get(peer) === fence)
 
-/** Whether an operator can choose this replica: there must be something that it decides, and a disk that DRBD lets anybody open. */
+/** An approval needs an open decision, and a disk state that DRBD can promote. */
 export function approve(
   resource: Resource | undefined,
   memory: ReplicaMemory | undefined,

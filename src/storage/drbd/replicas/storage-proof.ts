@@ -8,15 +8,15 @@ import type { YesOrNo } from '../../../protocol/yes-or-no.ts'
 export interface StorageFacts {
   readonly membership: Membership
   readonly self: NodeId
-  /** This node's own report, made a moment ago; undefined while its DRBD is not known: then it is as silent as another that does not report. */
+  /** This node's own report. Undefined while its DRBD state is unknown. */
   readonly own: readonly StorageEntry[] | undefined
   readonly reports: StorageReports
-  /** What each node says in words, this one included: for operators alone. */
+  /** Every node's explanations for operators. */
   readonly notes: NotesByNode
-  /** A fenced node of which another proof holds: nobody need be cut off from it. */
+  /** Whether another proof holds for a fenced node, so that it need not be disconnected. */
   readonly isStopped: (node: NodeId) => boolean
   readonly nowMs: number
-  /** A report that is older says nothing. */
+  /** Older reports are ignored. */
   readonly maxAgeMs: number
 }
 
@@ -67,8 +67,8 @@ export function storageProof(facts: StorageFacts, resources: readonly string[]):
 }
 
 /**
- * Whether a survivor holds the newest data of these resources, free to be written (P4). Each node's statement is about its replica as a whole: one that is
- * connected to another survivor is no newer for that than the fenced peer that it still doubts.
+ * Whether a survivor has the newest data of these resources and may write them (P4). A connection to another survivor removes no doubt
+ * about a fenced peer.
  */
 export function dataGate(facts: StorageFacts, resources: readonly string[]): StorageAnswer {
   for (const resource of resources) {
@@ -80,7 +80,7 @@ export function dataGate(facts: StorageFacts, resources: readonly string[]): Sto
   return { isProved: true }
 }
 
-/** Of which resource no survivor has an UpToDate replica; undefined: of none. */
+/** A resource of which no survivor has an UpToDate replica, if any. */
 export function missingReplica(facts: StorageFacts, resources: readonly string[]): string | undefined {
   for (const resource of resources) {
     const { replicas, upToDate } = replicasOf(facts, resource)
@@ -92,7 +92,7 @@ export function missingReplica(facts: StorageFacts, resources: readonly string[]
 
 interface Replica {
   readonly node: NodeId
-  /** Its ends; of at least one. */
+  /** Never empty. */
   readonly ends: readonly StorageEntry[]
 }
 
@@ -100,14 +100,11 @@ interface Replicas {
   readonly replicas: readonly Replica[]
   readonly upToDate: readonly Replica[]
   readonly good: readonly Replica[]
-  /** Peers without which the survivors go on. */
+  /** Peers that the survivors continue without. */
   readonly lost: ReadonlySet<string>
 }
 
-/**
- * The survivors' replicas of a resource. Good is one that is free of doubt towards every lost peer that any survivor knows of: a replica that LINSTOR made
- * since has never met those, and is as old as the one that it was made from.
- */
+/** A replica is good if it has no doubt about any lost peer that any survivor knows. One that LINSTOR created later is only as new as its source. */
 function replicasOf(facts: StorageFacts, resource: string): Replicas {
   const { membership } = facts
   const isLost = (peer: string): boolean => peer !== '' && (memberOf(membership, peer as NodeId)?.standing ?? 'fenced') === 'fenced'
@@ -127,7 +124,7 @@ export function goodReplicas(facts: StorageFacts, resource: string): ReadonlySet
   return new Set<string>(good.length === 0 ? [] : upToDate.filter((one) => good.includes(one) || isNew(one)).map(({ node }) => node))
 }
 
-/** What the survivors say that a resource waits for, to be put behind a sentence. */
+/** What a resource waits for on the survivors, as a suffix for a message. */
 function notesOn({ membership, notes }: StorageFacts, resource: string): string {
   const texts = membership.members.flatMap(({ node, incarnation, standing }) => {
     const report = notes.get(node)
@@ -137,10 +134,7 @@ function notesOn({ membership, notes }: StorageFacts, resource: string): string 
   return texts.length === 0 ? '' : ` (${texts.join('; ')})`
 }
 
-/**
- * What keeps survivors' writers still for the loss of these nodes: their fence is not over before. Who does not say how its volumes are may have one
- * that stands still.
- */
+/** Writers that are still frozen for these nodes, which keeps their fence open. A survivor without a report may have one. */
 export function frozenVolumes(facts: StorageFacts, lost: readonly NodeId[]): readonly string[] {
   if (lost.length === 0) return []
   const { entriesOf, silent } = survey(facts)

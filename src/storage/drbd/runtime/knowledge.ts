@@ -43,17 +43,17 @@ export interface Knowledge {
   readonly reports: () => StorageReports
   readonly notes: () => NotesByNode
   readonly planFacts: () => Omit<PlanFacts, 'goodReplicas' | 'isProvedByStorage' | 'isInUse' | 'tried' | 'ordered'>
-  /** @returns whether it says something new. */
+  /** Returns whether the report changed. */
   readonly takeReport: (received: Received, report: StorageReport) => boolean
-  /** @returns whether they are others than before. */
+  /** Returns whether the notes changed. */
   readonly takeNotes: (received: Received, notes: StorageNotes) => boolean
-  /** Keeps what was stated before a membership that was learned now. */
+  /** Persists the freeze statements from before this membership. */
   readonly takeMembership: (membership: Membership, before: Membership | undefined) => void
   readonly rememberReading: () => void
   readonly reported: (node: NodeId) => readonly StorageEntry[] | undefined
   /** Resources that may still come up after a boot. */
   readonly awaited: () => readonly string[]
-  /** Of each resource here, by what was read last; empty while nothing is known. */
+  /** Empty while the DRBD state is unknown. */
   readonly judgements: () => readonly FreezeJudgement[]
 }
 
@@ -67,7 +67,7 @@ export function createKnowledge({ drbd: configuration, nowMs, state, store, kept
   const notes = new Map<NodeId, NotesOfNode>()
   const remembered = replicasIn(kept.memory)
   const seen = new Set<string>()
-  /** Whatever was learned since: an epoch takes back nothing that was said of a connection. */
+  /** Kept across epochs, which do not change the state of a connection. */
   const lastReports = new Map<NodeId, CompleteReport>()
   let learnedAtMs = nowMs()
   const membership = (): Membership | undefined => state().durable.membership

@@ -1,4 +1,4 @@
-/** The last act of a node that goes on purpose: it leaves each DRBD resource so that nobody freezes for it. Adapter shell. */
+/** Disconnects each DRBD resource at shutdown, so that no writer freezes. Adapter shell. */
 import type { Drbd } from '../drbdsetup.ts'
 import { planLeaver } from '../leaving.ts'
 import type { Resource } from '../model.ts'
@@ -7,9 +7,9 @@ import type { Memory } from './memory.ts'
 
 export interface LeaveOptions {
   readonly drbd: Pick<Drbd, 'execute' | 'refresh'>
-  /** The host may stay after all: then the next agent must know what was left. */
+  /** Records each disconnect, in case the shutdown is cancelled. */
   readonly beforeCommand: Memory['beforeCommand']
-  /** Nodes that stay. Asked again at each look, for others may decide to go, too. */
+  /** Read at each attempt, because other nodes may shut down too. */
   readonly staying: () => ReadonlySet<string>
   readonly nowMs: () => number
   readonly sleep: (ms: number) => Promise<void>

@@ -1,4 +1,4 @@
-/** What this agent remembers of its replicas: held here, and on disk before it is needed. Adapter shell. */
+/** Holds the state of the replicas, and persists it. Adapter shell. */
 import type { DurableStore } from '../../../disk/durable-store.ts'
 import type { DrbdCommand } from '../commands.ts'
 import type { Log } from '../../../observe/log.ts'
@@ -7,13 +7,13 @@ import type { KeptReplicas } from '../replicas/kept-replicas.ts'
 
 export interface Memory {
   readonly current: () => KeptReplicas
-  /** Of what was read of replicas only some must outlive this process. */
+  /** Only some changes need a write. */
   readonly remember: (memory: KeptReplicas['memory'], isWriteRequired: boolean) => void
-  /** Resolves when it is written, or was tried: a failure is logged and no more. */
+  /** A failed write is logged, and does not reject. */
   readonly change: (change: Partial<KeptReplicas>) => Promise<void>
-  /** What a command is about to change is on disk before it does. */
+  /** Persists what is needed to undo the command. */
   readonly beforeCommand: (command: DrbdCommand) => Promise<void>
-  /** It was done. */
+  /** Called after a command succeeded. */
   readonly afterCommand: (command: DrbdCommand) => Promise<void>
   /** Rejects when it cannot be written. */
   readonly distrustAll: () => Promise<void>

@@ -1,4 +1,4 @@
-/** Goes on with the plan of each resource: one command at a time, for the state is read again after each. Adapter shell. */
+/** Runs each resource's plan one command at a time, and reads the state after each. Adapter shell. */
 import { type DrbdCommand, isFree, type NextStep } from '../commands.ts'
 import type { Drbd, Executed, KnownDrbd } from '../drbdsetup.ts'
 import type { Resource } from '../model.ts'
@@ -10,11 +10,11 @@ import { createReleases, type Releases } from '../replicas/releases.ts'
 
 export interface PlansOptions {
   readonly drbd: Pick<Drbd, 'execute'>
-  /** Read a moment ago; undefined while nobody knows. */
+  /** A recent reading, if there is one. */
   readonly known: () => KnownDrbd | undefined
   readonly nextStep: (snapshot: KnownDrbd, resource: Resource) => NextStep
   readonly memory: Pick<Memory, 'beforeCommand' | 'afterCommand'>
-  /** A plan came to another kind of step. */
+  /** The kind of a resource's step changed. */
   readonly onChange: () => void
   readonly onFailure: (command: DrbdCommand['kind']) => void
   readonly isDryRun: boolean
@@ -23,7 +23,7 @@ export interface PlansOptions {
 }
 
 export interface Plans {
-  /** Those that are under way go on by themselves. */
+  /** Skips resources whose plan is already running. */
   readonly runPlan: () => void
   /** Whether nothing is left to do for a resource. */
   readonly isDone: (resource: string) => boolean
@@ -32,11 +32,11 @@ export interface Plans {
   /** Peers that DRBD was told to connect a moment ago. */
   readonly tried: (resource: string) => ReadonlySet<string>
   readonly ordered: Connects['ordered']
-  /** What each resource waits for, with a command that failed. */
+  /** What each resource waits for, or why its command failed. */
   readonly notes: () => readonly StorageNote[]
-  /** Another membership: what was planned under the one before says nothing any more. */
+  /** Discards the steps of the previous membership. */
   readonly forget: () => void
-  /** This node leaves: no command is run any more. */
+  /** Runs no more commands. */
   readonly end: () => void
 }
 
@@ -55,7 +55,7 @@ function createFailures({ onFailure, log }: PlansOptions): Failures {
   return {
     add: ({ kind, resource }, why, { exitCode, message }) => {
       const failure = `drbdsetup ${kind} failed (${exitCode ?? 'no exit code'}): ${message}`
-      // It is tried again until it works: the log has each reason once, and the metric each try.
+      // Commands are retried, so each reason is logged once. The metric counts every attempt.
       if (failures.get(resource) !== failure)
         log.error({ resource, command: kind, exitCode }, `${resource}: ${failure}; it was to be done because: ${why}`)
       failures.set(resource, failure)
@@ -85,7 +85,7 @@ function createExecution({ drbd, memory, nowMs, log }: PlansOptions, failures: F
       failures.add(command, why, executed)
       return { mayGoOn: false }
     }
-    // A command that failed says nothing of what DRBD makes of the connection.
+    // A failed command does not show that DRBD refuses the peer.
     connects.note(command, nowMs())
     failures.end(name)
     log.info(

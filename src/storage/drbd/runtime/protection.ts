@@ -2,7 +2,7 @@
 import type { FreezeJudgement } from '../freeze-mode.ts'
 import type { Log } from '../../../observe/log.ts'
 
-/** @returns what logs the reasons when they are others than before: once for all resources that share them, for the module's option concerns each. */
+/** Returns a function that logs changed reasons, grouped by the resources that share them. */
 export function createProtectionLog(log: Log): (judgements: readonly FreezeJudgement[]) => void {
   let logged = ''
   return (judgements) => {

@@ -3,12 +3,12 @@ import type { Alarm } from '../alarms.ts'
 import type { Log } from '../../../observe/log.ts'
 
 export interface RaisedAlarms {
-  /** @param now all that hold at the moment. */
+  /** @param now the alarms that apply at present. */
   readonly review: (now: readonly Alarm[], nowMs: number) => void
   readonly raised: () => readonly Alarm[]
 }
 
-/** While peers connect, both are true for some milliseconds. */
+/** Both kinds appear for a few milliseconds while peers connect. */
 const LASTS_MS = 1_000
 
 export function createRaisedAlarms(log: Log, onRaised: (alarm: Alarm) => void): RaisedAlarms {

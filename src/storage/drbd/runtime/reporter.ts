@@ -1,4 +1,4 @@
-/** Sends this node's report to the others: when it changed, and now and then. Adapter shell. */
+/** Sends this node's storage report on each change, and periodically. Adapter shell. */
 import { notesMessage, type StorageNote, type StorageNotes } from '../../../evidence/storage-notes.ts'
 import { pagesOf, type StorageEntry, type StorageReport } from '../../../evidence/storage-report.ts'
 import type { NodeId } from '../../../protocol/ids.ts'
@@ -8,7 +8,6 @@ export interface ReporterOptions {
   readonly self: NodeId
   readonly nowMs: () => number
   readonly send: (to: NodeId, message: StorageReport | StorageNotes) => void
-  /** The report became another one. */
   readonly onChange: () => void
 }
 
@@ -16,14 +15,14 @@ export interface Reporter {
   readonly report: (membership: Membership, entries: readonly StorageEntry[], notes: readonly StorageNote[]) => void
 }
 
-/** A report goes out when it changed, and this often anyway: reports are lost like all datagrams. */
+/** Datagrams can be lost. */
 const REPORT_EVERY_MS = 2_000
 
 export function createReporter({ self, nowMs, send, onChange }: ReporterOptions): Reporter {
   let sequence = 0
   let reported = ''
   let reportedAtMs = -Infinity
-  /** Once something waited, the others hear as well that nothing does. */
+  /** After the first note, an empty list is sent too. */
   let hasNoted = false
   return {
     report: ({ epoch, members }, entries, notes) => {

@@ -1,4 +1,4 @@
-/** What the status page and the gauges say of this node's volumes. Pure. */
+/** This node's volumes for the status page and the metrics. Pure. */
 import type { Alarm } from '../alarms.ts'
 import type { DrbdSnapshot } from '../drbdsetup.ts'
 import type { FreezeJudgement } from '../freeze-mode.ts'
@@ -13,15 +13,14 @@ import type { HostFacts } from './host.ts'
 export interface VolumeStatus {
   readonly resource: string
   readonly role: string
-  /** I/O stands still here. */
   readonly isFrozen: boolean
   readonly hasFreezeMode: boolean
   /** Why it has no freeze mode. */
   readonly reasons: readonly string[]
   readonly warnings: readonly string[]
-  /** Connected peers without which this replica could not take over: their ends have not said yet that it has all their writes. */
+  /** Peers that have not confirmed that this replica has all their writes. It could not take over from them. */
   readonly unconfirmedBy: readonly string[]
-  /** Connected peers that have each write of this one. */
+  /** Connected peers that have all writes of this replica. */
   readonly currentPeers?: readonly string[]
   /** DRBD skipped a peer's replica, so this one has writes that the peer lacks. */
   readonly hasSkippedPeer?: boolean
@@ -30,7 +29,7 @@ export interface VolumeStatus {
 }
 
 export interface StorageStatus extends HostFacts {
-  /** Why nothing is known of DRBD here; null: all is known, or its module is not loaded. */
+  /** Why the DRBD state is unknown. Null if it is known, or if the module is not loaded. */
   readonly problem: OrNull<string>
   readonly volumes: readonly VolumeStatus[]
   /** What needs an operator now. */

@@ -33,7 +33,7 @@ export interface StorageOptions extends KnowledgeOptions {
   readonly hasPod: (resource: string) => boolean
   readonly send: (to: NodeId, message: StorageReport | StorageNotes) => void
   readonly onEvidence: (connected: readonly NodeId[], isInSync: boolean, mayDiverge: boolean) => void
-  /** Reports of others or the own replicas changed: proofs may hold now. */
+  /** A report or a local replica changed, so a proof may hold now. */
   readonly onChange: () => void
   /** A command of drbdsetup failed. */
   readonly onFailure: (command: DrbdCommand['kind']) => void
@@ -45,23 +45,19 @@ export interface StorageOptions extends KnowledgeOptions {
 export interface Storage {
   readonly drbd: Drbd
   readonly onReport: (received: Received, message: StorageReport | StorageNotes) => void
-  /** A membership was learned: what was stated before it is kept, and it is sent to the others at once. */
+  /** Persists the earlier freeze statements, and reports in the new epoch at once. */
   readonly onLearned: (membership: Membership, before: Membership | undefined) => void
-  /** Asked often: reads nothing, reports what changed, and carries on with the plans. */
+  /** Reports changes and advances the plans. Cheap, because it reads nothing. */
   readonly review: () => void
-  /** Resolves when it is on disk that no replica here counts as the newest. Rejects when it cannot be written: then no kill is reported. */
+  /** Persists that no local replica counts as the newest. If that fails it rejects, and the kill is not reported. */
   readonly distrustReplicas: () => Promise<void>
   readonly facts: () => StorageFacts | undefined
-  /** What a node says of its resources, in its present incarnation and epoch; undefined where it says nothing, or said it too long ago. */
+  /** See `reportedBy`. */
   readonly reported: (node: NodeId) => readonly StorageEntry[] | undefined
   readonly status: () => StorageStatus
-  /** An operator says that the replica here is to be used as it is, while the present fences stand. */
+  /** See `Takeovers`. */
   readonly useReplica: (resource: string, by: string) => ApprovalReply
-  /**
-   * The last act of a node that goes on purpose: call it when the kill of its workloads is verified, before the heartbeats end. Nobody freezes for it then.
-   *
-   * @returns why, for each resource that was not left in order within `withinMs`.
-   */
+  /** See `leaveInOrder`. */
   readonly leave: (withinMs: number) => Promise<readonly string[]>
   readonly stop: () => Promise<void>
 }
@@ -77,15 +73,14 @@ interface Acting {
   readonly plans: Plans
   readonly planFacts: () => PlanFacts
   readonly takeovers: Takeovers
-  /** What this node says of its replicas; undefined while it does not know. */
+  /** This node's report. Undefined while the DRBD state is unknown. */
   readonly own: () => readonly StorageEntry[] | undefined
-  /** What all say together. */
+  /** The reports of all nodes. */
   readonly facts: () => StorageFacts | undefined
-  /** As read a moment ago; empty while nobody knows. */
+  /** Empty while the DRBD state is unknown. */
   readonly resources: () => readonly Resource[]
 }
 
-/** Plans, and what follows from where they stand. */
 function createActing(options: StorageOptions, knowledge: Knowledge, onDecision: () => void): Acting {
   const { state, nowMs } = options
   const { drbd, memory } = knowledge

@@ -1,4 +1,4 @@
-/** Keeps on disk what was found out, or decided by an operator, about the replicas here while fences stand. Adapter shell. */
+/** Persists completed takeovers and operator approvals. Adapter shell. */
 import type { Resource } from '../model.ts'
 import type { NodeId } from '../../../protocol/ids.ts'
 import type { Membership } from '../../../protocol/membership.ts'
@@ -10,20 +10,19 @@ import { marksOfApproval } from '../replicas/kept.ts'
 export interface TakeoversOptions {
   readonly self: NodeId
   readonly membership: () => Membership | undefined
-  /** As read a moment ago; empty while nobody knows. */
+  /** Empty while the DRBD state is unknown. */
   readonly resources: () => readonly Resource[]
   readonly memory: Pick<Memory, 'current' | 'change'>
   readonly isDone: (resource: string) => boolean
-  /** An operator decided something: the plans may go on. */
+  /** Called after an approval, so that the plans continue. */
   readonly onDecision: () => void
 }
 
-/** In the form of every reply to an operator. */
 export type ApprovalReply = YesOrNo<'isAccepted', { readonly nodes: readonly NodeId[]; readonly text: string }>
 
 export interface Takeovers {
   readonly remember: (now: Membership) => void
-  /** An operator says that the replica here is to be used as it is, while the present fences stand. */
+  /** An operator accepts the local replica as it is, for the present fences. */
   readonly useReplica: (resource: string, by: string) => ApprovalReply
 }
 
