@@ -133,7 +133,7 @@ describe.skipIf(isClusterSkipped())('using the chart', () => {
     expect(JSON.stringify(podOf(all))).toContain(`/roomfence:${textAt(spec, ...version)}"`)
   })
 
-  test('the kubelet directory is detected, and an upgrade keeps it', async () => {
+  test('the kubelet directory is detected and kept, and an upgrade needs the Secret of a new witness', async () => {
     const bed = await createFailoverBed()
     onTestFinished(() => bed.close())
     bed.cluster.stop()
@@ -148,7 +148,7 @@ describe.skipIf(isClusterSkipped())('using the chart', () => {
       '--kube-ca-file',
       join(folder, 'ca'),
     ]
-    const detected = async () => {
+    const detected = async (...more: readonly string[]) => {
       const words = [
         'template',
         'roomfence',
@@ -160,7 +160,7 @@ describe.skipIf(isClusterSkipped())('using the chart', () => {
         '--disable-openapi-validation',
         ...connection,
       ]
-      const { stdout } = await promisify(execFile)(program, words, { env: { HOME: folder } })
+      const { stdout } = await promisify(execFile)(program, [...words, ...more], { env: { HOME: folder } })
       return configurationOf(objectsIn(stdout)).containment.kubeletDirectory
     }
     const addDaemonSet = async (name: string, path: string): Promise<void> => {
@@ -174,5 +174,7 @@ describe.skipIf(isClusterSkipped())('using the chart', () => {
     expect(await detected()).toBe('/var/lib/k0s/kubelet')
     await addDaemonSet('roomfence', '/srv/kubelet')
     expect(await detected()).toBe('/srv/kubelet')
+    bed.store.create('configmaps', { metadata: { name: 'roomfence', namespace: 'vms' } })
+    await expect(detected('--set', 'witness.url=https://witness:9811')).rejects.toThrow('roomfence-witness-client does not exist')
   })
 })

@@ -12,6 +12,11 @@ Completes .Values in place. Every template calls it first.
 {{- if and (eq .Values.witness.kind "http") (not .Values.witness.url) }}
 {{- fail "witness.kind is http, so witness.url is required" }}
 {{- end }}
+{{- /* A missing Secret would leave the first restarted node without an agent. The ConfigMap shows that this is an upgrade with a cluster to look at. */}}
+{{- $secret := include "roomfence.text" .Values.witness.secretName }}
+{{- if and (eq .Values.witness.kind "http") (lookup "v1" "ConfigMap" .Release.Namespace "roomfence") (not (lookup "v1" "Secret" .Release.Namespace $secret)) }}
+{{- fail (printf "witness.url is set, but Secret %s/%s does not exist. Run the kubectl line that `roomfence witness --install` printed." .Release.Namespace $secret) }}
+{{- end }}
 {{- if kindIs "bool" .Values.init.preferredRoom }}
 {{- fail "YAML read init.preferredRoom as true or false. Put the name in quotes, or use --set-string." }}
 {{- end }}
