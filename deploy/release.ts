@@ -1,34 +1,82 @@
-/** `npm run release`: builds the image of this version on a base that stays what it is. A tag of today is another image tomorrow, and is refused. */
+/** `npm run release`: builds everything that an installation needs into one folder (docs/install.md). */
 import { spawnSync } from 'node:child_process'
-import { readFileSync } from 'node:fs'
-import { fileURLToPath } from 'node:url'
+import { mkdirSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
 import { InvalidArgumentError } from 'commander'
 import { createProgram } from '../src/cli/options.ts'
+import { version } from '../src/config/version.ts'
+import { exportImage } from '../test/pod/image/build.ts'
+import { root } from '../test/pod/image/inputs.ts'
+import { isInstalled } from '../test/pod/image/run.ts'
+import { writeChecksums, writeReleaseFiles } from './release-folder.ts'
 
 interface ReleaseOptions {
-  readonly base: string
+  readonly base?: string
+  readonly nodeImage?: string
   readonly image: string
-  readonly builder: string
+  readonly builder?: string
+  readonly imageOnly?: true
 }
 
-function byDigest(base: string): string {
-  if (/^[^@\s]+@sha256:[0-9a-f]{64}$/.test(base)) return base
-  throw new InvalidArgumentError('Allowed: an image with its digest, NAME@sha256:...; what a tag names changes.')
+const print = (line: string): void => void process.stderr.write(`release: ${line}\n`)
+
+function byDigest(image: string): string {
+  if (/^[^@\s]+@sha256:[0-9a-f]{64}$/.test(image)) return image
+  throw new InvalidArgumentError('Allowed: an image with its digest, NAME@sha256:... A tag can change.')
 }
 
-const root = fileURLToPath(new URL('..', import.meta.url))
-const { version } = JSON.parse(readFileSync(`${root}package.json`, 'utf8')) as { version: string }
+function buildWithEngine(
+  { base, nodeImage, image, builder = 'docker' }: ReleaseOptions,
+  folder: string | undefined,
+  archive: string,
+): void {
+  const engine = (...parameters: readonly string[]): void => {
+    const { error, status } = spawnSync(builder, parameters, { stdio: 'inherit' })
+    if (error) throw new Error(`cannot run ${builder}. Install it, or run this as root with buildah installed.`)
+    if (status !== 0) throw new Error(`${builder} ${parameters[0]} failed`)
+  }
+  const tag = `${image}:${version()}`
+  const pins = [
+    ...(base === undefined ? [] : ['--build-arg', `BASE_IMAGE=${base}`, '--label', `org.opencontainers.image.base.name=${base}`]),
+    ...(nodeImage === undefined ? [] : ['--build-arg', `NODE_IMAGE=${nodeImage}`]),
+  ]
+  engine('build', ...pins, '--platform', 'linux/amd64', '--tag', tag, root)
+  if (folder === undefined) return
+  // Docker 25 and newer write an OCI layout by default.
+  engine('save', ...(builder.endsWith('podman') ? ['--format', 'oci-archive'] : []), '--output', join(folder, archive), tag)
+  const container = `roomfence-release-${process.pid}`
+  engine('create', '--name', container, tag)
+  engine('cp', `${container}:/app/sbom.cdx.json`, join(folder, 'sbom-image.cdx.json'))
+  engine('rm', container)
+}
+
+async function release(options: ReleaseOptions): Promise<void> {
+  const archive = `roomfence-${version()}.oci.tar`
+  if (options.imageOnly === true) return buildWithEngine(options, undefined, archive)
+  const folder = join(root, 'dist/release')
+  rmSync(folder, { recursive: true, force: true })
+  mkdirSync(folder, { recursive: true })
+  print('building the chart, the manifests and the npm package')
+  await writeReleaseFiles(folder, process.env['HELM'] || 'helm')
+  print('building the image; the first build takes several minutes')
+  const isEngineWanted = (options.builder ?? options.base ?? options.nodeImage) !== undefined
+  const isBuildahUsable = process.arch === 'x64' && process.getuid?.() === 0 && isInstalled('buildah')
+  if (isEngineWanted || !isBuildahUsable) buildWithEngine(options, folder, archive)
+  else await exportImage(`${join(folder, archive)}:${options.image}:${version()}`, join(folder, 'sbom-image.cdx.json'), print)
+  writeChecksums(folder)
+  process.stdout.write(`${folder}\n`)
+}
 
 await createProgram('release')
-  .description(`build the image of version ${version}`)
-  .requiredOption('--base <image>', 'the base image, by its digest', byDigest)
-  .requiredOption('--image <name>', 'how the image is called, without a tag')
-  .option('--builder <program>', 'docker, or one that is called like it', 'docker')
-  .action(({ base, image, builder }: ReleaseOptions) => {
-    const label = `org.opencontainers.image.base.name=${base}`
-    const parameters = ['build', '--build-arg', `BASE_IMAGE=${base}`, '--label', label, '--tag', `${image}:${version}`, root]
-    const { error, status } = spawnSync(builder, parameters, { stdio: 'inherit' })
-    if (error) process.stderr.write(`${builder}: ${error.message}\n`)
-    process.exitCode = status ?? 1
-  })
+  .description(`build version ${version()} into dist/release: image, chart, manifests, npm package, kubectl plugin, SBOMs and checksums`)
+  .option('--image <name>', 'the name of the image, without a tag', 'roomfence')
+  .option('--builder <program>', 'docker or podman (default: buildah for root on x86-64 Linux, otherwise docker)')
+  .option('--base <image>', 'pin the Debian base image by digest; builds with --builder', byDigest)
+  .option('--node-image <image>', 'pin the Node.js image by digest; builds with --builder', byDigest)
+  .option('--image-only', 'only build the image with --builder, and write no folder')
+  .action(release)
   .parseAsync()
+  .catch((error: unknown) => {
+    print(error instanceof Error ? error.message : String(error))
+    process.exitCode = 1
+  })

@@ -1,11 +1,13 @@
-/** The base image of a release is named by its digest. The builder is played by `echo`. */
+/** The base image of a release is named by its digest. `echo` stands in for the builder. */
 import { spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
 
 const program = fileURLToPath(new URL('../../deploy/release.ts', import.meta.url))
 const release = (base: string) =>
-  spawnSync(process.execPath, [program, '--builder', 'echo', '--image', 'registry.example/roomfence', '--base', base], { encoding: 'utf8' })
+  spawnSync(process.execPath, [program, '--image-only', '--builder', 'echo', '--image', 'registry.example/roomfence', '--base', base], {
+    encoding: 'utf8',
+  })
 
 test.each(['debian:bookworm-slim', 'debian', 'debian@sha256:12ab'])('a release is not built on %s', (base) => {
   const { status, stdout, stderr } = release(base)

@@ -1,7 +1,8 @@
 /** Builds the image with buildah, as `docker build` would, and unpacks it. */
-import { existsSync, mkdirSync, readdirSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { copyFileSync, existsSync, mkdirSync, readdirSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
-import { dockerfileBase, ensureBase, suiteOf } from './base.ts'
+import { debianImage, dockerfileDefault, nodeImage, suiteOf } from './base.ts'
+import { imageFolder, podImage } from './image.ts'
 import { root } from './inputs.ts'
 import { machineSources } from './machine.ts'
 import { type Buildah, buildahIn, run, type Print } from './run.ts'
@@ -45,11 +46,28 @@ export async function buildImage(folder: string, print: Print): Promise<void> {
   const startedMs = performance.now()
   const cache = dirname(folder)
   const buildah = buildahIn(cache)
-  const base = dockerfileBase(join(root, 'Dockerfile'))
+  const base = dockerfileDefault(join(root, 'Dockerfile'), 'BASE_IMAGE')
   const { debian, buildArguments, caFile } = machineSources(suiteOf(base))
-  await ensureBase(buildah, base, debian, cache, print)
-  const args = ['bud', '--layers', '--pull-never', '--isolation', 'chroot', '--network', 'host', '--format', 'oci', '--tag', tagOf(folder)]
-  const given = Object.entries(buildArguments).flatMap(([name, value]) => ['--build-arg', `${name}=${value}`])
+  const context = { buildah, archive: debian, folder: cache, print }
+  const BASE_IMAGE = await debianImage(context, base)
+  const NODE_IMAGE = await nodeImage(context, dockerfileDefault(join(root, 'Dockerfile'), 'NODE_IMAGE'), BASE_IMAGE)
+  const args = [
+    'bud',
+    '--layers',
+    ...([BASE_IMAGE, NODE_IMAGE].every((image) => image.startsWith('localhost/')) ? ['--pull-never'] : []),
+    '--isolation',
+    'chroot',
+    '--network',
+    'host',
+    '--format',
+    'oci',
+    '--tag',
+    tagOf(folder),
+  ]
+  const given = Object.entries({ ...buildArguments, BASE_IMAGE, NODE_IMAGE }).flatMap(([name, value]) => [
+    '--build-arg',
+    `${name}=${value}`,
+  ])
   const secret = caFile === undefined ? [] : ['--secret', `id=ca,src=${caFile}`]
   const onLine = (line: string): void => {
     if (/^(?:\[\d+\/\d+\] )?STEP /.test(line)) print(line.slice(0, 140))
@@ -59,4 +77,12 @@ export async function buildImage(folder: string, print: Print): Promise<void> {
   await prune(buildah, cache)
   const bytes = Number((await run('du', ['-sbx', join(folder, 'rootfs')])).split('\t')[0])
   print(`built in ${Math.round((performance.now() - startedMs) / 1000)} s, ${Math.round(bytes / 1e6)} MB: ${folder}`)
+}
+
+/** @param archive `FILE:NAME:TAG` */
+export async function exportImage(archive: string, sbomFile: string, print: Print): Promise<void> {
+  const { rootfs } = await podImage()
+  copyFileSync(join(rootfs, 'app/sbom.cdx.json'), sbomFile)
+  print('writing the image archive')
+  await buildahIn(imageFolder())(['push', '--quiet', tagOf(dirname(rootfs)), `oci-archive:${archive}`])
 }

@@ -1,15 +1,14 @@
 /** Builds the image before the tests, and says where it lies: `node test/pod/image/image.main.ts`. */
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
-import { needed } from '../needed.ts'
 import { buildImage } from './build.ts'
 import { imageFolder } from './image.ts'
 import { imageHash } from './inputs.ts'
+import { isInstalled } from './run.ts'
 
 const print = (line: string): void => void process.stderr.write(`image: ${line}\n`)
 try {
-  const missing = needed()
-  if (missing !== undefined) throw new Error(missing)
+  if (process.getuid?.() !== 0 || !isInstalled('buildah')) throw new Error('building the image needs root and buildah')
   mkdirSync(imageFolder(), { recursive: true })
   const folder = join(imageFolder(), imageHash())
   await buildImage(folder, print)

@@ -15,7 +15,6 @@ test('the archive of a suite is found among the sources of apt', () => {
 test.each([
   ['http://mirror.example.com/debian', 'http://mirror.example.com'],
   ['https://example.com/mirrors/debian', 'https://example.com/mirrors'],
-  ['http://deb.debian.org/debian', ''],
   ['http://example.com/bookworm', ''],
 ])('the archive %s is given to the Dockerfile as "%s"', (archive, argument) => {
   expect(mirrorArgument(archive)).toBe(argument)

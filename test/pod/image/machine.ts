@@ -1,9 +1,9 @@
-/** What this machine is set up with for fetching packages, to be handed to a build: read from its own tools, never written down. */
+/** Reads this machine's package mirrors, proxies and certificates from apt and npm, and passes them to the build. */
 import { spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 
 export interface MachineSources {
-  /** Has `dists/<suite>`, for debootstrap. */
+  /** The Debian archive in apt's configuration. Empty if there is none. */
   readonly debian: string
   /** Of the Dockerfile. */
   readonly buildArguments: Readonly<Record<string, string>>
@@ -11,7 +11,6 @@ export interface MachineSources {
   readonly caFile: string | undefined
 }
 
-const USUAL = 'http://deb.debian.org'
 const proxies = ['http_proxy', 'https_proxy', 'no_proxy'] as const
 
 const printed = (program: string, ...args: readonly string[]): string => {
@@ -33,10 +32,10 @@ export const archiveOf = (targets: string, suite: string): string | undefined =>
     .find(([, release, component]) => release === suite && component === 'main')?.[0]
     ?.replace(/\/+$/, '')
 
-/** `''` from a mirror that is the usual one, or that does not lie as the usual one does. */
+/** Empty if the mirror does not have the usual layout. */
 export const mirrorArgument = (archive: string): string => {
   const root = archive.replace(/\/debian$/, '')
-  return root === archive || root === USUAL ? '' : root
+  return root === archive ? '' : root
 }
 
 const proxyOf = (name: (typeof proxies)[number]): string | undefined => {
@@ -47,8 +46,15 @@ const proxyOf = (name: (typeof proxies)[number]): string | undefined => {
 }
 
 export function machineSources(suite: string): MachineSources {
-  const targets = printed('apt-get', 'indextargets', '--format', '$(REPO_URI) $(RELEASE) $(COMPONENT)', 'Created-By: Packages')
-  const debian = archiveOf(targets, suite) ?? `${USUAL}/debian`
+  const targets = printed(
+    'apt-get',
+    'indextargets',
+    '--no-release-info',
+    '--format',
+    '$(REPO_URI) $(RELEASE) $(COMPONENT)',
+    'Created-By: Packages',
+  )
+  const debian = archiveOf(targets, suite) ?? /^(\S+\/debian)\/? /m.exec(targets)?.[1] ?? ''
   const given = [
     ['DEBIAN_MIRROR', mirrorArgument(debian)],
     ['NPM_CONFIG_REGISTRY', npmSetting('registry')],

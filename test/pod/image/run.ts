@@ -1,5 +1,5 @@
 /** Programs of a build: their output line by line, and what they said last where they fail. */
-import { spawn } from 'node:child_process'
+import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
@@ -44,3 +44,5 @@ export const buildahIn =
   (folder: string): Buildah =>
   (args, options) =>
     run('buildah', ['--root', join(folder, 'storage'), '--runroot', join(folder, 'run'), '--storage-driver', 'overlay', ...args], options)
+
+export const isInstalled = (program: string): boolean => spawnSync(program, ['--version']).error === undefined
