@@ -4,16 +4,16 @@
  * a refusal. Pure.
  */
 import { deflateRawSync, inflateRawSync } from 'node:zlib'
-import * as z from 'zod/mini'
 import { type BootId, type Epoch, epoch, incarnation, nodeId } from '../protocol/ids.ts'
 import type { Ballot, DoorStatement, Message, Statement } from '../protocol/messages.ts'
 import { decodedUtf8, MalformedBytes, type ByteReader, reader, type ByteWriter, writer } from './bytes.ts'
 import type { Confirmations } from './confirmations.ts'
 import type { DatastoreStatement } from './datastore-statement.ts'
-import { acceptedSchema, addressSchema, ballotSchema, check, membershipSchema, timesSchema } from './membership-schema.ts'
+import { jsonSchemas } from './json-messages.ts'
+import { check } from './membership-schema.ts'
 import { MOST_PIECES, type Piece } from './pieces.ts'
 import type { Probe } from './probe.ts'
-import { LONGEST_NOTE, MOST_NOTES, type StorageNotes } from './storage-notes.ts'
+import type { StorageNotes } from './storage-notes.ts'
 import { MOST_PAGES, type StorageEntry, type StorageReport } from './storage-report.ts'
 
 /** Says nothing but the header's nonces: two peers learn each other's before anything counts. */
@@ -58,9 +58,6 @@ export const kindOf = (type: number): WireKind | undefined => KIND_OF.get(type)
 const NO_WATCHDOG = -1
 const NO_GRACE = -1
 const MOST_DOORS = 2000
-const MOST_DEATHS = 2000
-const MOST_ORDERS = 4000
-const nodeName = z.string().check(z.minLength(1), z.maxLength(253))
 /** Two memberships of two thousand nodes; what inflates to more is refused while it inflates. */
 const LARGEST_JSON = 2_000_000
 
@@ -78,12 +75,13 @@ function atLeast(value: number, least: number): number {
   return value
 }
 
-function writeStatement(out: ByteWriter, statement: Statement): void {
+function writeStatement(out: ByteWriter, statement: Statement, isFirstRelease: boolean): void {
   out.text(statement.bootId)
   out.count(statement.watchdogMs ?? NO_WATCHDOG)
   out.count(statement.killedEpoch)
   out.count(statement.witnessVersion)
   const { isInSync, isLeaving, isApiReachable, isDryRun, isInformed, isAcked, isRestarting } = statement
+  if (isFirstRelease) return out.byte(flagsOf(isInSync, isLeaving, isApiReachable, isDryRun))
   out.byte(flagsOf(isInSync, isLeaving, isApiReachable, isDryRun, isInformed, isAcked, isRestarting))
   out.count(statement.graceMs ?? NO_GRACE)
 }
@@ -130,7 +128,7 @@ const readBallot = (from: ByteReader): Ballot => ({
   incarnation: incarnation(from.text()),
 })
 
-function writeDoors(out: ByteWriter, doors: readonly DoorStatement[]): void {
+function writeDoors(out: ByteWriter, doors: readonly DoorStatement[], isFirstRelease: boolean): void {
   if (doors.length > MOST_DOORS) throw new MalformedBytes(`${doors.length} doors`)
   out.short(doors.length)
   for (const door of doors) {
@@ -138,21 +136,23 @@ function writeDoors(out: ByteWriter, doors: readonly DoorStatement[]): void {
     // Infinity would be no statement at all, and less than nothing is only rounding.
     out.real(Math.max(0, door.ackedAgoMs))
     out.real(Math.max(0, door.installedAgoMs))
-    out.count(door.watchdogMs ?? NO_WATCHDOG)
-    out.byte(flagsOf(door.isOfFormerVotes))
+    // The first release would count a conditional watchdog unconditionally.
+    out.count(isFirstRelease && door.isOfFormerVotes ? NO_WATCHDOG : (door.watchdogMs ?? NO_WATCHDOG))
+    if (!isFirstRelease) out.byte(flagsOf(door.isOfFormerVotes))
   }
-  for (const door of doors) out.count(door.graceMs ?? NO_GRACE)
+  if (!isFirstRelease) for (const door of doors) out.count(door.graceMs ?? NO_GRACE)
 }
 
-function readDoors(from: ByteReader): readonly DoorStatement[] {
+function readDoors(from: ByteReader, isFirstRelease: boolean): readonly DoorStatement[] {
   const doors = Array.from({ length: from.short() }, () => {
     const node = nodeId(from.text())
     const ackedAgoMs = atLeast(from.real(), 0)
     const installedAgoMs = atLeast(from.real(), 0)
     const watchdogMs = atLeast(from.count(), NO_WATCHDOG)
-    const isOfFormerVotes = flagsFrom(from.byte())(0)
+    const isOfFormerVotes = !isFirstRelease && flagsFrom(from.byte())(0)
     return { node, ackedAgoMs, installedAgoMs, watchdogMs: watchdogMs === NO_WATCHDOG ? undefined : watchdogMs, isOfFormerVotes }
   })
+  if (isFirstRelease && !from.isAtEnd()) throw new MalformedBytes('bytes left over')
   return doors.map((door) => ({ ...door, ...readGrace(from) }))
 }
 
@@ -195,88 +195,19 @@ function readReport(from: ByteReader): StorageReport {
   return { kind: 'storage-report', epoch: reportEpoch, sequence, page, pages, entries }
 }
 
-const count = z.int().check(z.nonnegative(), z.maximum(2 ** 47 - 1))
-
-const format = z.int().check(z.minimum(1), z.maximum(9_999))
-
-/** Bytes of a log that is never begun anew: more than a counter has. */
-const logPosition = z.number().check(z.nonnegative())
-
-const jsonSchemas = {
-  learn: z.looseObject({ kind: z.literal('learn'), membership: membershipSchema }),
-  prepare: z.looseObject({ kind: z.literal('prepare'), ballot: ballotSchema, proposal: membershipSchema, isFinishing: z.boolean() }),
-  promise: z.looseObject({ kind: z.literal('promise'), ballot: ballotSchema, epoch: count, accepted: z.nullable(acceptedSchema) }),
-  accept: z.looseObject({ kind: z.literal('accept'), ballot: ballotSchema, membership: membershipSchema }),
-  refusal: z.looseObject({
-    kind: z.literal('refusal'),
-    ballot: ballotSchema,
-    epoch: z.int().check(z.minimum(-1)),
-    reason: z.discriminatedUnion('code', [
-      z.looseObject({ code: z.literal('ballot'), promised: ballotSchema }),
-      z.looseObject({ code: z.literal('veto'), text: z.string().check(z.maxLength(2000)) }),
-      z.looseObject({ code: z.literal('epoch'), epoch: z.int().check(z.minimum(-1)) }),
-    ]),
-  }),
-  join: z.looseObject({
-    kind: z.literal('join'),
-    room: z.string().check(z.minLength(1), z.maxLength(253)),
-    addresses: z.array(addressSchema).check(z.maxLength(8)),
-  }),
-  setup: z.looseObject({ kind: z.literal('setup'), formats: z.looseObject({ least: format, most: format }), times: timesSchema }),
-  confirmations: z.looseObject({
-    kind: z.literal('confirmations'),
-    deaths: z
-      .array(
-        z.looseObject({ node: z.string().check(z.minLength(1), z.maxLength(253)), epoch: count, by: z.string().check(z.maxLength(253)) }),
-      )
-      .check(z.maxLength(MOST_DEATHS)),
-  }),
-  power: z.looseObject({
-    kind: z.literal('power'),
-    orders: z
-      .array(z.looseObject({ node: nodeName, fence: count, by: nodeName, number: count, isOver: z.boolean() }))
-      .check(z.maxLength(MOST_ORDERS)),
-    off: z.array(z.looseObject({ node: nodeName, fence: count })).check(z.maxLength(MOST_ORDERS)),
-  }),
-  datastore: z.looseObject({
-    kind: z.literal('datastore'),
-    sequence: count,
-    epoch: z.int().check(z.minimum(-1)),
-    role: z.enum(['primary', 'standby', 'unknown']),
-    vouchesFor: z.nullable(z.string().check(z.minLength(1), z.maxLength(253))),
-    position: logPosition,
-    confirmed: logPosition,
-    wentOnFor: z.nullable(count),
-    isLast: z.boolean(),
-    isOpen: z.boolean(),
-    isSecured: z.boolean(),
-    answers: count,
-    limits: z.optional(z.array(count)),
-    oldestPosition: z.optional(logPosition),
-    unmet: z.optional(z.array(z.string())),
-  }),
-  'storage-notes': z.looseObject({
-    kind: z.literal('storage-notes'),
-    epoch: z.int().check(z.minimum(-1)),
-    notes: z
-      .array(z.looseObject({ resource: z.string().check(z.maxLength(253)), text: z.string().check(z.maxLength(LONGEST_NOTE)) }))
-      .check(z.maxLength(MOST_NOTES)),
-  }),
-} as const
-
 type JsonKind = keyof typeof jsonSchemas
 
 const isJson = (kind: WireKind): kind is JsonKind => Object.hasOwn(jsonSchemas, kind)
 
 /** @throws MalformedBytes when the message holds what the wire cannot carry. */
-export function encodeMessage(message: WireMessage): Buffer {
+export function encodeMessage(message: WireMessage, isFirstRelease = false): Buffer {
   const out = writer()
   switch (message.kind) {
     case 'heartbeat':
       out.count(message.sequence)
       out.count(message.epoch)
       out.text(message.digest)
-      writeStatement(out, message.statement)
+      writeStatement(out, message.statement, isFirstRelease)
       break
     case 'ack':
       out.count(message.sequence)
@@ -288,11 +219,11 @@ export function encodeMessage(message: WireMessage): Buffer {
       out.count(message.epoch)
       break
     case 'consent':
-      writeStatement(out, message.statement)
+      writeStatement(out, message.statement, isFirstRelease)
       break
     case 'doors':
       out.count(message.epoch)
-      writeDoors(out, message.doors)
+      writeDoors(out, message.doors, isFirstRelease)
       break
     case 'accepted':
       writeBallot(out, message.ballot)
@@ -338,7 +269,7 @@ export function encodeMessage(message: WireMessage): Buffer {
   return out.bytes()
 }
 
-function decodeBinary(kind: Exclude<WireKind, JsonKind>, from: ByteReader): WireMessage {
+function decodeBinary(kind: Exclude<WireKind, JsonKind>, from: ByteReader, isFirstRelease: boolean): WireMessage {
   switch (kind) {
     case 'heartbeat':
       return { kind, sequence: atLeast(from.count(), 0), epoch: readEpoch(from), digest: from.text(), statement: readStatement(from) }
@@ -350,7 +281,7 @@ function decodeBinary(kind: Exclude<WireKind, JsonKind>, from: ByteReader): Wire
     case 'consent':
       return { kind, statement: readStatement(from) }
     case 'doors':
-      return { kind, epoch: readEpoch(from), doors: readDoors(from) }
+      return { kind, epoch: readEpoch(from), doors: readDoors(from, isFirstRelease) }
     case 'accepted':
       return { kind, ballot: readBallot(from), epoch: readEpoch(from) }
     case 'storage-report':
@@ -376,7 +307,7 @@ function readPiece(from: ByteReader): Piece {
 }
 
 /** @throws MalformedBytes, or an Error that names the wrong field. */
-export function decodeMessage(kind: WireKind, payload: Buffer): WireMessage {
+export function decodeMessage(kind: WireKind, payload: Buffer, isFirstRelease = false): WireMessage {
   if (isJson(kind)) {
     const text = decodedUtf8(inflateRawSync(payload, { maxOutputLength: LARGEST_JSON }))
     // The one field that no version may have.
@@ -386,5 +317,5 @@ export function decodeMessage(kind: WireKind, payload: Buffer): WireMessage {
     return value as WireMessage
   }
   // What a later version has put after it is left.
-  return decodeBinary(kind, reader(payload))
+  return decodeBinary(kind, reader(payload), isFirstRelease)
 }

@@ -3,6 +3,7 @@ import { randomBytes } from 'node:crypto'
 import type { Socket } from 'node:dgram'
 import type { Incarnation, NodeId } from '../protocol/ids.ts'
 import type { Address } from '../protocol/membership.ts'
+import { isKnownToFirstRelease, type PeerVersions } from './first-release.ts'
 import type { KeyRing } from './keys.ts'
 import { TYPE_OF, type WireMessage } from './message-codec.ts'
 import type { PeerAddresses } from './peer-addresses.ts'
@@ -17,6 +18,7 @@ export interface SenderOptions {
   readonly node: NodeId
   readonly incarnation: Incarnation
   readonly keys: Pick<KeyRing, 'current'>
+  readonly versions: PeerVersions
   /** Monotonic ms. */
   readonly clock: () => number
   readonly onUnsent?: (reason: UnsentReason, to: NodeId, cause?: unknown) => void
@@ -44,10 +46,14 @@ interface Part {
 /** At most one hello to a peer in this time: the answer to a flood of replays is a trickle. */
 const HELLO_EVERY_MS = 100
 
+/** The first release knows no pieces. */
+const forFirstRelease = (message: WireMessage): readonly Part[] =>
+  isKnownToFirstRelease(message) ? [{ message, payload: payloadOf(message, true) }] : []
+
 const freshNonce = (): Nonce => randomBytes(NONCE_BYTES).toString('hex') as Nonce
 
 export function createSender(options: SenderOptions, sockets: ReadonlyMap<string, Socket>, peers: PeerAddresses): Sender {
-  const { node, incarnation, keys, clock } = options
+  const { node, incarnation, keys, clock, versions } = options
   let ownNonce = freshNonce()
   const counters = new Map<NodeId, number>()
   const helloAtMs = new Map<NodeId, number>()
@@ -91,7 +97,7 @@ export function createSender(options: SenderOptions, sockets: ReadonlyMap<string
     if (!known) return leaveUnsent('no-peer', to)
     const addresses = path === undefined ? known : known.filter((address) => address.path === path)
     if (addresses.length === 0) return leaveUnsent('no-path', to)
-    const parts = partsOf(message)
+    const parts = versions.isFirstRelease(receiverNonce) ? forFirstRelease(message) : partsOf(message)
     for (const address of addresses) for (const part of parts) transmit(to, address, part, receiverNonce, key)
   }
 

@@ -7,6 +7,7 @@ import type { Address } from '../protocol/membership.ts'
 import type { Join, Message } from '../protocol/messages.ts'
 import { createBudget } from './budget.ts'
 import type { Confirmations } from './confirmations.ts'
+import { createPeerVersions } from './first-release.ts'
 import type { KeyRing } from './keys.ts'
 import { decodeMessage, kindOf, type OfTransport, type WireMessage } from './message-codec.ts'
 import { createLifeWatch } from './life-watch.ts'
@@ -114,7 +115,8 @@ export async function createTransport(options: TransportOptions): Promise<Transp
     options.onRefused?.(reason, from, path)
   }
   const peers = createPeerAddresses(node, clock, options.namesFile)
-  const sender = createSender(options, sockets, peers)
+  const versions = createPeerVersions()
+  const sender = createSender({ ...options, versions }, sockets, peers)
   const receiver = createReceiver(options, { sender, peers, refuse })
   const budgets = { member: createBudget(OF_MEMBERS_A_SECOND), stranger: createBudget(OF_STRANGERS_A_SECOND) }
   const isWorthALook = (bytes: Buffer, from: string, atMs: number): boolean =>
@@ -123,7 +125,7 @@ export async function createTransport(options: TransportOptions): Promise<Transp
     socket.on('message', (bytes, { address }) => {
       const atMs = clock()
       if (!isWorthALook(bytes, address, atMs)) return refuse('over-budget', undefined, path)
-      const decoded = decodePacket(bytes, node, keys.accepted())
+      const decoded = decodePacket(bytes, node, keys.accepted(), versions)
       if (!decoded.isTaken) return refuse(decoded.reason, undefined, path)
       if (peers.of(decoded.packet.sender)) keys.onUsed?.(decoded.packet.sender, keyIdOf(bytes))
       receiver.take(decoded.packet, { path, atMs, address })

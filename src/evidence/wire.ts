@@ -24,6 +24,7 @@ import { createHash, createHmac, createSecretKey, type KeyObject, timingSafeEqua
 import { incarnation as incarnationOf, type Incarnation, type NodeId, nodeId } from '../protocol/ids.ts'
 import type { YesOrNo } from '../protocol/yes-or-no.ts'
 import { decodedUtf8 } from './bytes.ts'
+import type { PeerVersions } from './first-release.ts'
 import { LARGEST_PACKET } from './pieces.ts'
 import { decodeMessage, encodeMessage, kindOf, TYPE_OF, type WireMessage } from './message-codec.ts'
 
@@ -67,9 +68,9 @@ export type Decoded = YesOrNo<'isTaken', { readonly packet: Packet }, { readonly
 export type Encoded = YesOrNo<'isWhole', { readonly bytes: Buffer }, { readonly reason: 'too-large' | 'not-encodable' }>
 
 /** Undefined for what no packet can say. */
-export function payloadOf(message: WireMessage): Buffer | undefined {
+export function payloadOf(message: WireMessage, isFirstRelease = false): Buffer | undefined {
   try {
-    return encodeMessage(message)
+    return encodeMessage(message, isFirstRelease)
   } catch {
     return undefined
   }
@@ -146,7 +147,7 @@ function macOf(key: Key, receiver: NodeId, signed: Buffer): Buffer {
 export const keyIdOf = (packet: Buffer): number => packet.readUInt32BE(4)
 
 /** Total: any bytes at all are a packet for `receiver` or a reason. Nothing of the payload is read before the HMAC holds. */
-export function decodePacket(bytes: Buffer, receiver: NodeId, keys: readonly Key[]): Decoded {
+export function decodePacket(bytes: Buffer, receiver: NodeId, keys: readonly Key[], versions?: PeerVersions): Decoded {
   const refuse = (refusal: PacketRefusal): Decoded => ({ isTaken: false, reason: refusal })
   if (bytes.length < HEADER + MAC + 3) return refuse('short')
   if (bytes.toString('latin1', 0, 2) !== 'RF') return refuse('magic')
@@ -167,13 +168,15 @@ export function decodePacket(bytes: Buffer, receiver: NodeId, keys: readonly Key
       at += length
       return decodedUtf8(bytes.subarray(at - length, at))
     })
-    const message = decodeMessage(kind, bytes.subarray(at, end))
+    const senderNonce = bytes.toString('hex', 8, 16) as Nonce
+    const decoded = decodeMessage(kind, bytes.subarray(at, end), versions?.isFirstRelease(senderNonce))
+    const message = versions?.read(senderNonce, decoded) ?? decoded
     return {
       isTaken: true,
       packet: {
         sender: nodeId(sender),
         incarnation: incarnationOf(incarnation),
-        senderNonce: bytes.toString('hex', 8, 16) as Nonce,
+        senderNonce,
         receiverNonce: bytes.toString('hex', 16, 24) as Nonce,
         counter: bytes.readUIntBE(24, 6),
         path,

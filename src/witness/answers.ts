@@ -101,7 +101,8 @@ async function write({ register, metrics, log }: Served, request: IncomingMessag
   switch (result.kind) {
     case 'written':
       log.info({ version: result.version, epoch: proposed.membership.epoch, isAccepted: proposed.accepted !== null }, 'register written')
-      answer(response, isCreation ? 201 : 200, { version: result.version }, etagOf(result.version))
+      // Agents of the first release require `memory` here.
+      answer(response, isCreation ? 201 : 200, { version: result.version, memory: register.memory() }, etagOf(result.version))
       break
     case 'conflict':
       answer(response, 412, { register: result.register }, etagOf(result.register.version))

@@ -2,8 +2,8 @@
  * The bundled witness's API, shared by its client and its server (docs/wire-format.md, "The witness's API"). Pure.
  *
  *     GET /v1/register?node=&incarnation=&epoch=&digest=   200 {register, isCounted, memory}; 404 none yet
- *     PUT /v1/register   If-Match: "VERSION"               200 {version}; 412 {register}; 404 none yet
- *     PUT /v1/register   If-None-Match: *                  201 {version}; 412 {register}
+ *     PUT /v1/register   If-Match: "VERSION"               200 {version, memory}; 412 {register}; 404 none yet
+ *     PUT /v1/register   If-None-Match: *                  201 {version, memory}; 412 {register}
  *
  * All with `Authorization: Bearer TOKEN`; without either precondition a PUT is refused (428). `ETag` is the version in quotes.
  */

@@ -200,7 +200,9 @@ describe('the bundled witness', () => {
       { ...bearer, 'if-match': '"1"' },
       JSON.stringify({ ...proposedOf(FIRST), version: 9 }),
     )
-    expect(written).toMatchObject({ status: 200, text: '{"version":2}' })
+    expect(written.status).toBe(200)
+    // Agents of the first release accept exactly these fields.
+    expect(JSON.parse(written.text)).toEqual({ version: 2, memory: { acks: [], startedAgoMs: expect.any(Number) as number } })
   })
 
   test('serves its health and numbers', async () => {
