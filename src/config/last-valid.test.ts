@@ -39,3 +39,11 @@ test.each([
 test('on a workstation, a command that needs an agent points to the kubectl plugin', () => {
   expect(() => agentDirectory('/nonexistent', {})).toThrow('kubectl roomfence')
 })
+
+test('the copy replaces its own file if that is gone, but no other path', async () => {
+  const file = await spoiledBy('', 'ours')
+  const pod = { ...POD, ROOMFENCE_STATE_DIRECTORY: join(file, '..') }
+  rmSync(file)
+  expect(configurationInForce(file, pod).rejection?.message).toContain('ENOENT')
+  expect(() => configurationInForce(`${file}.other`, pod)).toThrow('ENOENT')
+})

@@ -12,13 +12,19 @@ import { leavesOf, valueAt } from './shape.ts'
 
 export interface InForce extends Checked {
   /** Why the configuration file is not used. Absent if it is. */
-  readonly rejection?: ConfigurationError
+  readonly rejection?: Error
   /** Saves the configuration as the last valid one of this cluster. Absent if it is that copy. */
   readonly save?: (clusterId: string) => Promise<void>
 }
 
 /** The text only names the files of secrets, and `${NAME}` is not expanded, so both are read again on every start. */
-const copySchema = z.object({ node: z.string(), clusterId: z.string(), text: z.string(), variables: z.record(z.string(), z.string()) })
+const copySchema = z.object({
+  node: z.string(),
+  clusterId: z.string(),
+  file: z.string(),
+  text: z.string(),
+  variables: z.record(z.string(), z.string()),
+})
 
 const copyIn = (stateDirectory: string): string => `${stateDirectory}/last-valid-configuration.json`
 
@@ -36,12 +42,18 @@ function storedClusterId(stateDirectory: string): unknown {
   return state.isSound ? valueAt(state.value, ['durable', 'membership', 'clusterId']) : undefined
 }
 
-function lastValid(invalidText: string, environment: Environment): Checked | undefined {
-  const { node, stateDirectory } = remainsOf(invalidText, environment)
+type Verify = (configuration: Checked['configuration']) => void
+
+/** @param invalidText undefined if the file cannot be read */
+function lastValid(file: string, invalidText: string | undefined, environment: Environment, verify: Verify): Checked | undefined {
+  const { node, stateDirectory } = remainsOf(invalidText ?? '', environment)
   try {
     const copy = copySchema.parse(JSON.parse(readFileSync(copyIn(stateDirectory), 'utf8')))
+    // A mistyped --config must not start an agent.
+    if (invalidText === undefined && copy.file !== file) return undefined
     const current = Object.entries(environment).filter(([name]) => !name.startsWith('ROOMFENCE_') || IDENTITY.has(name))
     const checked = checkConfiguration(copy.text, { ...Object.fromEntries(current), ...copy.variables })
+    verify(checked.configuration)
     const isSameNode = checked.configuration.node === copy.node && (node === copy.node || node === UNKNOWN_NODE)
     const isSameState = checked.configuration.stateDirectory === stateDirectory && copy.clusterId === storedClusterId(stateDirectory)
     return isSameNode && isSameState ? checked : undefined
@@ -52,22 +64,24 @@ function lastValid(invalidText: string, environment: Environment): Checked | und
 }
 
 /**
- * Loads the file or, if it is invalid, the last valid configuration of the same node and cluster.
+ * Loads the file or, if it is unusable, the last valid configuration of the same node and cluster.
  *
- * @throws ConfigurationError if there is neither
+ * @param verify throws if a file that the configuration names cannot be used
+ * @throws the error of the file if there is no usable copy
  */
-export function configurationInForce(file: string, environment: Environment): InForce {
-  const text = readConfigurationText(file)
+export function configurationInForce(file: string, environment: Environment, verify: Verify = () => undefined): InForce {
+  let text: string | undefined
   try {
+    text = readConfigurationText(file)
     const checked = checkConfiguration(text, environment, file)
+    verify(checked.configuration)
     const { node, stateDirectory } = checked.configuration
     const save = (clusterId: string): Promise<void> =>
-      replaceContent(copyIn(stateDirectory), JSON.stringify({ node, clusterId, text, variables: settingsIn(environment) }), 0o600)
+      replaceContent(copyIn(stateDirectory), JSON.stringify({ node, clusterId, file, text, variables: settingsIn(environment) }), 0o600)
     return { ...checked, save }
   } catch (error) {
-    if (!(error instanceof ConfigurationError)) throw error
-    const copy = lastValid(text, environment)
-    if (!copy) throw error
+    const copy = lastValid(file, text, environment, verify)
+    if (!copy || !(error instanceof Error)) throw error
     return { ...copy, rejection: error }
   }
 }

@@ -1,4 +1,4 @@
-/** Lines of `roomfence check --pre` about DRBD, resource by resource, as LINSTOR is configured: before any agent can ask the kernel. Pure. */
+/** The DRBD checks of `roomfence check --pre`, based on LINSTOR's configuration. Pure. */
 import { firstNames } from '../protocol/first-names.ts'
 import { type CheckFinding, type CheckLine, fail, warn, when } from '../conditions/check-line.ts'
 
@@ -7,14 +7,14 @@ export interface Replica {
   /** It holds data, or will soon. */
   readonly hasData: boolean
   readonly isTieBreaker: boolean
-  /** DRBD's words for its disk; undefined: its satellite does not say. */
+  /** DRBD's disk state, if the satellite reports one. */
   readonly disk?: string | undefined
 }
 
 export interface DrbdResource {
   readonly name: string
   readonly group: string
-  /** Labels of nodes in which the replicas of new volumes of its group differ. */
+  /** The node labels across which the resource group spreads new replicas. */
   readonly spreadBy: readonly string[]
   /** How many replicas its group asks for. */
   readonly placeCount: number
@@ -23,22 +23,22 @@ export interface DrbdResource {
   /** Otherwise LINSTOR turns quorum on as soon as a third node attaches. */
   readonly isQuorumFixed: boolean
   readonly replicas: readonly Replica[]
-  /** The option in force: of the resource, its group, or the cluster. */
+  /** The effective option, from the resource, its group or the cluster. */
   readonly optionOf: (name: string) => string | undefined
-  /** The same on the connection of two nodes. */
+  /** The effective option on the connection between two nodes. */
   readonly connectionOptionOf: (name: string, nodes: readonly [string, string]) => string | undefined
 }
 
 interface LinstorNode {
   readonly name: string
-  /** It lost its replicas for good, or is to lose them. */
+  /** Whether its replicas are being removed permanently. */
   readonly isGivenUp: boolean
   /** Set on the node itself, by their names without `DrbdOptions/`. */
   readonly options: Readonly<Record<string, string>>
 }
 
 export interface Linstor {
-  /** Why it says nothing; then there are no resources. */
+  /** Why LINSTOR could not be read. There are no resources in that case. */
   readonly problem: string | undefined
   readonly resources: readonly DrbdResource[]
   readonly nodes: readonly LinstorNode[]
@@ -50,9 +50,9 @@ export interface Linstor {
 
 export interface Stored {
   readonly roomLabel: string
-  /** By node. */
+  /** The room of each node. */
   readonly rooms: ReadonlyMap<string, string>
-  /** Undefined: there is no LINSTOR, or nobody asked it. */
+  /** Undefined if LINSTOR is absent or was not queried. */
   readonly linstor: Linstor | undefined
 }
 
@@ -165,7 +165,7 @@ export const linstorLines: readonly CheckLine<Stored>[] = [
     group: 'storage',
     claim: 'new volumes get a replica in each room',
     findings: ({ linstor, roomLabel }) => {
-      // Replicas differ anywhere in a label that no node has.
+      // A label that no node has does not constrain placement.
       const isSpreading = (label: string): boolean =>
         label.endsWith(roomLabel) && linstor?.nodes.some(({ options }) => options[label] !== undefined) === true
       const careless = (linstor?.resources ?? []).filter(({ spreadBy, placeCount }) => placeCount < 2 || !spreadBy.some(isSpreading))

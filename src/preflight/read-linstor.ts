@@ -1,4 +1,4 @@
-/** How LINSTOR is configured, by its REST API: behind the API server, or at an address of its own. With GET alone. Adapter shell. */
+/** Reads LINSTOR's configuration from its REST API, directly or through the API server. Adapter shell. */
 import type { KubeClient } from '../kubernetes/client.ts'
 import { at, listAt, mapAt, textAt, texts } from '../kubernetes/reading.ts'
 import type { AskLinstor } from '../storage/linstor/rest.ts'
@@ -26,7 +26,7 @@ const replicaOf = (resource: unknown): Replica => {
     node: textAt(resource, 'node_name'),
     hasData: !flags.some((flag) => WITHOUT_DATA.test(flag)),
     isTieBreaker: flags.includes('TIE_BREAKER'),
-    // The worst of its volumes; left out while its satellite is away.
+    // The worst state among its volumes. Absent while the satellite is offline.
     disk: worstOf(listAt(resource, 'volumes').map((volume) => textAt(volume, 'state', 'disk_state') || undefined)),
   }
 }
@@ -40,7 +40,7 @@ const nodeOf = (node: unknown): Linstor['nodes'][number] => ({
 const isSatellite = ({ name, images }: NeighbourPod): boolean =>
   /linstor-satellite/.test(name) || images.some((image) => image.includes('piraeus-server') && !name.includes('controller'))
 
-/** Undefined: the cluster has none. @param direct the way to it where it is not asked through the API server */
+/** Returns undefined if the cluster has no LINSTOR. `direct` bypasses the API server's proxy. */
 export async function readLinstor(client: KubeClient, pods: readonly NeighbourPod[], direct?: AskLinstor): Promise<Linstor | undefined> {
   const ask = direct ?? (await throughApiServer(client))
   if (!ask) return undefined

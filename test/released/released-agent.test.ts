@@ -101,15 +101,18 @@ test('/status has its first shape, and names the operator of `pause` only after 
     expect(shapeOf(text)).toEqual(shapeOf(releasedText(FIRST_RELEASE, 'status.json')))
 })
 
-test('with an invalid configuration, the agent keeps its permit, fails readiness and raises an alert', async () => {
-  const { file, state } = await singleNode()
-  const before = start(file)
-  await until('the copy is saved', WITHIN_MS, async () => existsSync(join(state, 'last-valid-configuration.json')) || undefined)
-  await before.end()
-  amend(file, { isDryRunn: true })
-  const agent = start(file, before.port)
-  await agent.shows('/metrics', /^roomfence_condition_alert\{id="ConfigurationInvalid"/m)
-  await agent.shows('/metrics', /^roomfence_permit_remaining_seconds\S* [1-9]/m)
-  expect((await agent.get('/readyz')).status).toBe(503)
-  expect(run('status', '--config', file).stdout).toContain('isDryRunn')
-})
+test.each([{ mistyped: true }, { keys: { file: '/mistyped' } }])(
+  'with %j, the agent keeps its permit, is not ready and alerts',
+  async (mistake) => {
+    const { file, state } = await singleNode()
+    const before = start(file)
+    await until('the copy is saved', WITHIN_MS, async () => existsSync(join(state, 'last-valid-configuration.json')) || undefined)
+    await before.end()
+    amend(file, mistake)
+    const agent = start(file, before.port)
+    await agent.shows('/metrics', /^roomfence_condition_alert\{id="ConfigurationInvalid"/m)
+    await agent.shows('/metrics', /^roomfence_permit_remaining_seconds\S* [1-9]/m)
+    expect((await agent.get('/readyz')).status).toBe(503)
+    expect(run('status', '--config', file).stdout).toContain('mistyped')
+  },
+)
