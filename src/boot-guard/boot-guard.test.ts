@@ -12,6 +12,8 @@ import { writeServing } from '../containment/serving-file.ts'
 import { encodeStateFile } from '../disk/state-file.ts'
 import { type AgentAnswer, type GuardEnd, releaseHeld, runBootGuard } from './boot-guard.ts'
 import type { BootGuardSettings } from './settings.ts'
+import { heldBootFile, isOfThisBoot } from './host-facts.ts'
+import { memberAddresses } from './membership.ts'
 
 let settings: BootGuardSettings
 let folder = ''
@@ -106,8 +108,20 @@ describe('the boot guard', () => {
     const peer = createSocket('udp4').bind(0, '127.0.0.1')
     await once(peer, 'listening')
     const addresses = [{ host: '127.0.0.1', port: peer.address().port }]
-    const keepAs = (standing: string) =>
-      keep({ incarnation: 'one', durable: { membership: { members: [{ incarnation: 'one', standing, addresses }] } } })
+    const keepAs = (standing: string, lastFence = 0, killedEpoch = -1) =>
+      keep({
+        incarnation: 'one',
+        durable: {
+          killedEpoch,
+          freedEpoch: -1,
+          membership: { epoch: 2, members: [{ incarnation: 'one', standing, lastFence, addresses }] },
+        },
+      })
+    keepAs('observing', 1)
+    expect(memberAddresses(settings.stateDirectory)).toEqual([])
+    keepAs('voting', 0, 3)
+    expect(memberAddresses(settings.stateDirectory)).toEqual([])
+    mkdirSync(join(settings.stateDirectory, 'boot-guard'), { recursive: true })
     keepAs('voting')
     const { promise: ready, resolve: onReady } = Promise.withResolvers<void>()
     const end = runBootGuard({ ...asking, settings, onReady, signal: stopping.signal, probeEveryMs: 20 })
@@ -119,7 +133,9 @@ describe('the boot guard', () => {
     peer.close()
     expect(await Promise.race([end, sleep(1_600, 'holding')])).toBe('holding')
     keepAs('voting')
+    expect(isOfThisBoot(heldBootFile(settings.stateDirectory))).toBe(true)
     expect(await end).toBe('abandoned')
+    expect(isOfThisBoot(heldBootFile(settings.stateDirectory))).toBe(false)
     expect(stateOf(held)).not.toBe('T')
   })
 

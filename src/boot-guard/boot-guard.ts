@@ -4,19 +4,17 @@
  * says that it has taken over. It needs no key and no API server. Adapter shell.
  */
 import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
-import { readdir, readFile, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { cgroupGrip } from '../containment/cgroup.ts'
-import { podParents } from '../containment/cgroup-tree.ts'
 import type { Grip } from '../containment/grip.ts'
 import { processGroupGrip } from '../containment/process-group.ts'
 import { readServing } from '../containment/serving-file.ts'
 import { type Workload, workloadFinder } from '../containment/workloads.ts'
 import { memberAddresses, membershipOf } from './membership.ts'
 import type { BootGuardSettings } from './settings.ts'
-import { watchFolders } from './watch-folders.ts'
-import { BOOT_ID_FILE, guardedBootFile } from './host-facts.ts'
+import { foldersOfPods, watchFolders } from '../containment/watch-folders.ts'
+import { endHold, guardedBootFile, heldBootFile, isOfThisBoot, noteThisBoot } from './host-facts.ts'
 import { isNoAgentRunning } from './peer-agents.ts'
 
 export interface AgentAnswer {
@@ -59,8 +57,8 @@ export async function runBootGuard({
   const { stateDirectory } = settings
   const program = join(stateDirectory, 'boot-guard')
   const howToRelease = `To let them run without it, at your own risk: ${program}/node ${program}/roomfence.mjs boot-guard --release`
-  // Only `check` reads it, so a full disk must not stop the guard.
-  await writeFile(guardedBootFile(stateDirectory), await readFile(BOOT_ID_FILE)).catch(() => undefined)
+  const isFirstStart = !isOfThisBoot(guardedBootFile(stateDirectory))
+  await noteThisBoot(guardedBootFile(stateDirectory))
   const membership = membershipOf(stateDirectory)
   if (membership === 'none') {
     print(`nothing to guard: ${stateDirectory} holds no membership`)
@@ -69,7 +67,7 @@ export async function runBootGuard({
   }
   // A release is valid for one boot.
   rmSync(releaseFile(stateDirectory), { force: true })
-  const pods = await heldPods(settings)
+  const pods = await heldPods(settings, isFirstStart)
   const watch = watchFolders()
   const asking = askOn(askAgent)
   let vainProbes = 0
@@ -134,14 +132,6 @@ function askOn(askAgent: BootGuardOptions['askAgent']): { readonly answer: () =>
   return { answer: () => answer, stop: () => stopping.abort() }
 }
 
-/** The directories that change before a pod gets its first process. */
-async function foldersOfPods({ form, kubeletDirectory, cgroupRoot }: BootGuardSettings): Promise<readonly string[]> {
-  const pods = join(kubeletDirectory, 'pods')
-  const uids = await readdir(pods).catch(() => [])
-  const ofKubelet = uids.flatMap((uid) => ['', 'volumes', 'volumeDevices'].map((folder) => join(pods, uid, folder)))
-  return [kubeletDirectory, pods, ...ofKubelet, ...(form === 'cgroup' ? await podParents(cgroupRoot) : [])]
-}
-
 interface HeldPods {
   /** Freezes all workloads, and returns the newly held ones. */
   readonly hold: () => Promise<readonly Workload[]>
@@ -152,7 +142,7 @@ interface HeldPods {
 const gripOf = ({ form, cgroupRoot }: BootGuardSettings): Grip => (form === 'cgroup' ? cgroupGrip(cgroupRoot) : processGroupGrip())
 
 /** Pods that already run are left alone: the guard was started on a running node, where the agent is responsible. */
-async function heldPods(settings: BootGuardSettings): Promise<HeldPods> {
+async function heldPods(settings: BootGuardSettings, isFirstStart: boolean): Promise<HeldPods> {
   const grip = gripOf(settings)
   const serving = new Set(await readServing(settings.stateDirectory))
   const find = workloadFinder({ ...settings, isServing: (podUid) => serving.has(podUid) })
@@ -162,6 +152,7 @@ async function heldPods(settings: BootGuardSettings): Promise<HeldPods> {
   await grip.survey()
   const running = new Set<string>()
   for (const workload of await workloads()) if ((await grip.whyNotGone(workload)) !== undefined) running.add(workload.podUid)
+  if (isFirstStart && running.size === 0) await noteThisBoot(heldBootFile(settings.stateDirectory))
   return {
     count: () => held.size,
     hold: async () => {
@@ -175,6 +166,7 @@ async function heldPods(settings: BootGuardSettings): Promise<HeldPods> {
       return begun
     },
     release: async () => {
+      await endHold(settings.stateDirectory)
       await grip.survey()
       for (const workload of held.values()) await grip.resume(workload)
     },

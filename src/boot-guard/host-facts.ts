@@ -1,5 +1,6 @@
-/** What `roomfence check` measures of the host's own safeguards. Adapter. */
+/** What the agent can find out about the host's own safeguards. Adapter. */
 import { existsSync, readFileSync } from 'node:fs'
+import { rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 
 export interface HostFacts {
@@ -16,7 +17,16 @@ export const sleepMaskedFile = (stateDirectory: string): string => join(stateDir
 
 /** Holds the id of the last boot in which the boot guard ran. */
 export const guardedBootFile = (stateDirectory: string): string => join(stateDirectory, 'boot-guard', 'guarded-boot')
-export const BOOT_ID_FILE = '/proc/sys/kernel/random/boot_id'
+/** Holds the id of this boot if the guard started before all pods, and none is known to have been released since. */
+export const heldBootFile = (stateDirectory: string): string => join(stateDirectory, 'boot-guard', 'held-boot')
+const BOOT_ID_FILE = '/proc/sys/kernel/random/boot_id'
+
+export const isOfThisBoot = (file: string): boolean => textOf(file) === (textOf(BOOT_ID_FILE) ?? '-')
+
+/** A full disk must not stop the guard. Without the note, the agent assumes that pods have run. */
+export const noteThisBoot = (file: string): Promise<void> => writeFile(file, textOf(BOOT_ID_FILE) ?? '').catch(() => undefined)
+
+export const endHold = (stateDirectory: string): Promise<void> => rm(heldBootFile(stateDirectory)).catch(() => undefined)
 
 function textOf(file: string): string | undefined {
   try {
@@ -31,7 +41,7 @@ export function readHostFacts(stateDirectory: string, root = '/'): HostFacts {
   const idle = existsSync(join(stateDirectory, 'boot-guard', 'node')) ? 'installed' : 'absent'
   return {
     maySleep: (textOf(join(root, 'sys/power/state')) ?? '') !== '' && !existsSync(sleepMaskedFile(stateDirectory)),
-    bootGuard: textOf(guardedBootFile(stateDirectory)) === textOf(BOOT_ID_FILE) ? 'ran' : idle,
+    bootGuard: isOfThisBoot(guardedBootFile(stateDirectory)) ? 'ran' : idle,
     hasLockupPanic: lockup === undefined ? undefined : lockup === '1',
   }
 }

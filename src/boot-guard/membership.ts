@@ -32,18 +32,24 @@ export type PeerAddress = z.output<typeof address>
 const membersSchema = z.object({
   incarnation: z.string(),
   durable: z.object({
-    membership: z.object({ members: z.array(z.object({ incarnation: z.string(), standing: z.string(), addresses: z.array(address) })) }),
+    killedEpoch: z.int(),
+    freedEpoch: z.int(),
+    membership: z.object({
+      epoch: z.int(),
+      members: z.array(z.object({ incarnation: z.string(), standing: z.string(), lastFence: z.int(), addresses: z.array(address) })),
+    }),
   }),
 })
 
-/** The heartbeat addresses of all members. Empty if they cannot be read, or if this node is fenced: its pods may run elsewhere then. */
+/** The heartbeat addresses of all members. Empty if they cannot be read, or if this node is fenced, has consented or is in quarantine. */
 export function memberAddresses(stateDirectory: string): readonly PeerAddress[] {
   try {
     const decoded = decodeStateFile(readFileSync(join(stateDirectory, 'protocol', 'protocol.state')))
     const { incarnation, durable } = membersSchema.parse(decoded.isSound ? decoded.value : undefined)
-    const { members } = durable.membership
-    const isUnfenced = members.some((member) => member.incarnation === incarnation && member.standing !== 'fenced')
-    return isUnfenced ? members.flatMap(({ addresses }) => addresses) : []
+    const { members, epoch } = durable.membership
+    const own = members.find((member) => member.incarnation === incarnation && member.standing !== 'fenced')
+    const isFree = own !== undefined && own.lastFence <= Math.max(0, durable.freedEpoch) && durable.killedEpoch <= epoch
+    return isFree ? members.flatMap(({ addresses }) => addresses) : []
   } catch {
     return []
   }

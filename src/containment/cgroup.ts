@@ -50,8 +50,8 @@ export function cgroupGrip(cgroupRoot: string): Grip {
       const usages = await Promise.all(
         cgroupsOf(workload).map(async (directory) => Number(/^usage_usec (\d+)$/m.exec((await read(directory, 'cpu.stat')) ?? '')?.[1])),
       )
-      // A missing cgroup or an unreadable counter counts as having run.
-      return usages.length === 0 || !usages.every((usage) => usage < LEAST_START_USEC)
+      // An unreadable counter counts as having run.
+      return usages.length === 0 ? undefined : !usages.every((usage) => usage < LEAST_START_USEC)
     },
     survey: async () => {
       surveyed = await podCgroups(cgroupRoot)

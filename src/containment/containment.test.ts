@@ -332,7 +332,7 @@ describe.skipIf(parentCgroup === undefined)('containment by cgroup v2', () => {
 
   test('of a pod on a mounted file system is verified where it was held from its first moment, not where it has run', async () => {
     const { container } = await startIn('systemd')
-    const mounted = { kernelFiles: mountNfs(folder, podDirectory(UID)), isFreshBoot: true }
+    const mounted = { kernelFiles: mountNfs(folder, podDirectory(UID)), isHeldSinceBoot: true }
     const containment = containmentOf(mounted, { form: 'cgroup', cgroupRoot: root })
     await until(() => expect(readFileSync(join(container, 'cpu.stat'), 'utf8')).toMatch(/usage_usec \d{5}/))
     expect((await containment.pause()).unverified).toContainEqual(expect.objectContaining({ podUid: UID, waitsFor: 'volume' }))

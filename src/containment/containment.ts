@@ -5,6 +5,7 @@ import { type Pods, type PodsOptions, podsInGrip } from './pods.ts'
 import { processGroupGrip } from './process-group.ts'
 import type { ContainmentConfiguration } from './sight.ts'
 import { type ContainmentResult, type Unverified, verified } from './verification.ts'
+import { foldersOfPods, watchFolders } from './watch-folders.ts'
 
 export interface ContainmentOptions extends PodsOptions {
   /** The deadline for verifying a pause or kill. */
@@ -42,7 +43,7 @@ export interface Containment {
 
 /** Repeated calls share a result. A pause never weakens a kill, and a kill supersedes a pending pause. No call rejects. */
 export function createContainment(configuration: ContainmentConfiguration, options: ContainmentOptions): Containment {
-  const { killWithinMs, lookEveryMs, nowMs, onBreach, onVerified } = options
+  const { killWithinMs, nowMs, onBreach, onVerified } = options
   const pods = podsOf(configuration, options)
   const turns = createTurns()
   let state: ContainmentState = 'free'
@@ -77,6 +78,7 @@ export function createContainment(configuration: ContainmentConfiguration, optio
     const mine = latest
     const before = state
     state = 'free'
+    looks.stopWatching()
     const { isResumed, failed } = await pods.thaw(() => latest === mine && mayResume())
     if (isResumed || latest !== mine) return { isResumed, failed, again: undefined }
     state = before === 'free' ? 'paused' : before
@@ -96,7 +98,7 @@ export function createContainment(configuration: ContainmentConfiguration, optio
     })
   }
   void pods.notice()
-  const timer = setInterval(lookAgain, lookEveryMs)
+  const looks = scheduleLooks(configuration, options, lookAgain)
 
   return {
     state: () => state,
@@ -108,7 +110,29 @@ export function createContainment(configuration: ContainmentConfiguration, optio
       const asked = latest
       return turns.take(() => resume(asked, mayResume))
     },
-    stop: () => clearInterval(timer),
+    stop: looks.stop,
+  }
+}
+
+/** After a boot, the agent must freeze new pods as quickly as the boot guard did: one that starts on a mounted volume costs a reset. */
+function scheduleLooks(configuration: ContainmentConfiguration, { lookEveryMs, isHeldSinceBoot }: ContainmentOptions, look: () => void) {
+  const timer = setInterval(look, lookEveryMs)
+  const watching = new AbortController()
+  const lookAtChanges = async (): Promise<void> => {
+    const watch = watchFolders()
+    while (!watching.signal.aborted) {
+      look()
+      await watch.next(await foldersOfPods(configuration).catch(() => []), lookEveryMs)
+    }
+    watch.stop()
+  }
+  if (isHeldSinceBoot === true) void lookAtChanges()
+  return {
+    stopWatching: () => watching.abort(),
+    stop: () => {
+      watching.abort()
+      clearInterval(timer)
+    },
   }
 }
 

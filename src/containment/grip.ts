@@ -8,8 +8,8 @@ export interface Grip {
   readonly resume: (workload: Workload) => Promise<void>
   readonly kill: (workload: Workload) => Promise<void>
   readonly whyNotGone: (workload: Workload) => Promise<string | undefined>
-  /** False only if the pod was frozen before any of its programs ran. */
-  readonly mayHaveRun: (workload: Workload) => Promise<boolean>
+  /** False only if the pod was frozen before any of its programs ran. Undefined if it has no cgroup. */
+  readonly mayHaveRun: (workload: Workload) => Promise<boolean | undefined>
   /** Locates the pods' processes; call it first in each check. Returns a reason if this form of containment cannot work here. */
   readonly survey: () => Promise<string | undefined>
 }

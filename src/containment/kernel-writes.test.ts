@@ -6,11 +6,11 @@ const staged = [{ name: 'pvc-1', podUid: undefined }]
 const pods = [{ podUid: 'one', directory: '', persistentVolumes: [], volumePaths: [] }]
 
 test.each([
-  { isFreshBoot: true, hasRun: false, pending: 0 },
-  { isFreshBoot: true, hasRun: true, pending: 1 },
-  { isFreshBoot: false, hasRun: false, pending: 1 },
-])('a mount is harmless only if nothing has run on it since the boot: %o', async ({ isFreshBoot, hasRun, pending }) => {
-  const writes = trackKernelWrites({ mayHaveRun: async () => hasRun }, isFreshBoot)
+  { isHeldSinceBoot: true, hasRun: false, pending: 0 },
+  { isHeldSinceBoot: true, hasRun: true, pending: 1 },
+  { isHeldSinceBoot: false, hasRun: false, pending: 1 },
+])('a mount is harmless only if nothing has run on it since the boot: %o', async ({ isHeldSinceBoot, hasRun, pending }) => {
+  const writes = trackKernelWrites({ mayHaveRun: async () => hasRun }, isHeldSinceBoot)
   await writes.noteUnstarted(pods)
   expect(writes.pending(ofPod)).toHaveLength(pending)
   expect(writes.pending(staged)).toHaveLength(pending)
@@ -23,4 +23,13 @@ test('a volume that is mounted for a held pod on an emptied node is harmless unt
   expect(writes.pending(ofPod)).toEqual([])
   writes.onResume()
   expect(writes.pending(staged)).toEqual(staged)
+})
+
+test('a pod without a cgroup has not started, but may do so later', async () => {
+  const answers = [undefined, true]
+  const writes = trackKernelWrites({ mayHaveRun: async () => answers.shift() }, true)
+  await writes.noteUnstarted(pods)
+  expect(writes.pending(ofPod)).toEqual([])
+  await writes.noteUnstarted(pods)
+  expect(writes.pending(ofPod)).toEqual(ofPod)
 })

@@ -14,15 +14,20 @@ export interface KernelWrites {
 /**
  * The kubelet also mounts volumes for pods that are held, after a boot or in quarantine. A reset would only make it mount them again.
  *
- * @param isFreshBoot the node has had no permit in this boot
+ * @param isHeldSinceBoot the boot guard held every pod, and the node has had no permit in this boot
  */
-export function trackKernelWrites({ mayHaveRun }: Pick<Grip, 'mayHaveRun'>, isFreshBoot: boolean): KernelWrites {
-  const unstarted = new Set<string>()
-  let isClean = isFreshBoot
+export function trackKernelWrites({ mayHaveRun }: Pick<Grip, 'mayHaveRun'>, isHeldSinceBoot: boolean): KernelWrites {
+  /** The kubelet may mount before it creates the cgroup. Such a pod is checked again at each look. */
+  const unstarted = new Map<string, 'frozen' | 'no-cgroup'>()
+  let isClean = isHeldSinceBoot
   return {
     noteUnstarted: async (workloads) => {
       if (!isClean) return
-      for (const workload of workloads) if (!unstarted.has(workload.podUid) && !(await mayHaveRun(workload))) unstarted.add(workload.podUid)
+      for (const workload of workloads.filter(({ podUid }) => unstarted.get(podUid) !== 'frozen')) {
+        const hasRun = await mayHaveRun(workload)
+        if (hasRun === true) unstarted.delete(workload.podUid)
+        else unstarted.set(workload.podUid, hasRun === false ? 'frozen' : 'no-cgroup')
+      }
     },
     pending: (open) => {
       isClean = open.length === 0 || (isClean && open.every(({ podUid }) => podUid === undefined || unstarted.has(podUid)))

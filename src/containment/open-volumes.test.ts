@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { openVolumeFinder } from './open-volumes.ts'
 import { workloadFinder } from './workloads.ts'
+import { createVolumeMemory } from './volume-memory.ts'
 
 const POD = 'pods/one/volumes/kubernetes.io~csi/pvc 1/mount'
 const STAGED = 'plugins/kubernetes.io/csi/array.example.com/9f/globalmount'
@@ -15,13 +16,15 @@ function createHost(propagation = 'master:1 ') {
   for (const path of [POD, STAGED, 'sys/dev/block', 'sys/sdb']) mkdirSync(at(path), { recursive: true })
   symlinkSync('../../sdb', at('sys/dev/block/8:16'))
   const pods = { kubeletDirectory: root, localDrivers: ['topolvm.io'] }
-  const find = openVolumeFinder(pods, { mountinfo: at('mountinfo'), sysfs: at('sys') })
+  const files = { mountinfo: at('mountinfo'), sysfs: at('sys') }
+  let find = openVolumeFinder(pods, files)
+  const startAgent = (bootId: string) => (find = openVolumeFinder(pods, files, createVolumeMemory(root, bootId)))
   const openWith = async (paths: readonly string[], device = '8:16', fileSystem = 'ext4 /dev/sdb rw') => {
     const lines = paths.map((path) => `91 90 ${device} / ${at(path).replaceAll(' ', '\\040')} ro - ${fileSystem}`)
     writeFileSync(at('mountinfo'), [`90 25 8:1 /kubelet ${root} ro ${propagation}- ext4 /dev/sda1 rw`, ...lines].join('\n'))
     return (await find(await workloadFinder(pods)())).map(({ name }) => name)
   }
-  return { at, openWith }
+  return { at, openWith, startAgent }
 }
 
 test('a volume is open until it is unstaged, its unmount has returned and no write is in flight', async () => {
@@ -54,4 +57,15 @@ test('a volume of a local driver does not count', async () => {
 
 test("without the host's mounts, every prepared volume counts", async () => {
   expect(await createHost('').openWith([])).toEqual(['pvc 1'])
+})
+
+test('a hanging unmount stays open across an agent restart, but not across a boot', async () => {
+  const { at, openWith, startAgent } = createHost()
+  startAgent('boot1')
+  await openWith([STAGED])
+  await expect.poll(() => createVolumeMemory(at(''), 'boot1').inherited, { timeout: 20_000 }).toHaveLength(1)
+  startAgent('boot1')
+  expect(await openWith([])).toEqual([STAGED])
+  startAgent('boot2')
+  expect(await openWith([])).toEqual([])
 })

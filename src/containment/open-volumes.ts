@@ -14,10 +14,15 @@ export interface OpenVolume {
   readonly podUid: string | undefined
 }
 
-interface Use extends OpenVolume {
+export interface VolumeUse extends OpenVolume {
   readonly path: string
   /** `major:minor` of the block device; undefined where it is unknown or holds other data too. */
   readonly device: string | undefined
+}
+
+export interface VolumeMemory {
+  readonly inherited: readonly VolumeUse[]
+  readonly save: (uses: readonly VolumeUse[]) => void
 }
 
 export interface KernelFiles {
@@ -33,25 +38,27 @@ const IN_MEMORY = new Set(['tmpfs', 'devtmpfs', 'ramfs'])
 export function openVolumeFinder(
   pods: NodePods,
   files: KernelFiles = kernelFiles,
+  memory?: VolumeMemory,
 ): (workloads: readonly Workload[]) => Promise<readonly OpenVolume[]> {
-  const known = new Map<string, Use>()
+  const known = new Map(memory?.inherited.map((use) => [use.path, use]))
   return async (workloads) => {
     const current = await currentUses(pods, workloads, parseMounts(await readFile(files.mountinfo, 'utf8')))
     for (const use of current) known.set(use.path, use)
     const paths = new Set(current.map(({ path }) => path))
     for (const use of [...known.values()].filter(({ path }) => !paths.has(path)))
       if (await isClosed(use, current, files.sysfs)) known.delete(use.path)
+    memory?.save([...known.values()])
     return [...known.values()].map(({ name, podUid }) => ({ name, podUid }))
   }
 }
 
-async function currentUses(pods: NodePods, workloads: readonly Workload[], all: readonly Mount[]): Promise<readonly Use[]> {
+async function currentUses(pods: NodePods, workloads: readonly Workload[], all: readonly Mount[]): Promise<readonly VolumeUse[]> {
   const root = await realpath(pods.kubeletDirectory)
   const isShown = showsMountsIn(root, all)
   const mounts = all.filter(({ path }) => path.startsWith(`${root}/`))
   const byPod = Map.groupBy(mounts, ({ path }) => path.slice(root.length).split('/')[2])
   const ofPods = workloads.flatMap(({ podUid, volumePaths }) =>
-    volumePaths.map(async (volumePath): Promise<readonly Use[]> => {
+    volumePaths.map(async (volumePath): Promise<readonly VolumeUse[]> => {
       const path = join(root, relative(pods.kubeletDirectory, volumePath))
       const volume = { name: basename(path), podUid }
       const isBlock = basename(dirname(dirname(path))) === 'volumeDevices'
@@ -69,7 +76,7 @@ async function currentUses(pods: NodePods, workloads: readonly Workload[], all: 
 }
 
 /** The kubelet mounts or maps a volume once for the node, and undoes that only after the pod's own mount. */
-async function stagedUse({ kubeletDirectory, localDrivers }: NodePods, mount: Mount, name: string): Promise<readonly Use[]> {
+async function stagedUse({ kubeletDirectory, localDrivers }: NodePods, mount: Mount, name: string): Promise<readonly VolumeUse[]> {
   if (!/^plugins\/kubernetes\.io\/(?!local-volume\/)/.test(name)) return []
   const block = /\/volumeDevices\/(?:publish\/|staging\/)?([^/]+)/.exec(name)?.[1]
   const volume = { name: block ?? name, podUid: undefined }
@@ -82,10 +89,10 @@ async function stagedUse({ kubeletDirectory, localDrivers }: NodePods, mount: Mo
   return localDrivers.includes(await driverIn(data)) ? [] : uses
 }
 
-const mountUse = (volume: OpenVolume, { path, device, isWhole, type, isReadOnly }: Mount): readonly Use[] =>
+const mountUse = (volume: OpenVolume, { path, device, isWhole, type, isReadOnly }: Mount): readonly VolumeUse[] =>
   isReadOnly || IN_MEMORY.has(type) || DRBD_DEVICE.test(device) ? [] : [{ ...volume, path, device: isWhole ? device : undefined }]
 
-async function deviceUse(volume: OpenVolume, path: string): Promise<readonly Use[]> {
+async function deviceUse(volume: OpenVolume, path: string): Promise<readonly VolumeUse[]> {
   const node = await ifPresent(stat(path, { bigint: true }), undefined)
   if (node?.isBlockDevice() !== true) return []
   const device = deviceNumber(node.rdev)
@@ -97,7 +104,7 @@ export const deviceNumber = (rdev: bigint): string =>
   `${((rdev >> 8n) & 0xfffn) | ((rdev >> 32n) & ~0xfffn)}:${(rdev & 0xffn) | ((rdev >> 12n) & 0xffffff00n)}`
 
 /** Never touches the volume itself, which may hang. */
-async function isClosed({ path, device }: Use, current: readonly Use[], sysfs: string): Promise<boolean> {
+async function isClosed({ path, device }: VolumeUse, current: readonly VolumeUse[], sysfs: string): Promise<boolean> {
   // The kubelet removes the mount point when the unmount has returned.
   if ((await namesIn(dirname(path))).includes(basename(path))) return false
   if (device === undefined || current.some((use) => use.device === device)) return true

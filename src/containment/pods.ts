@@ -3,7 +3,7 @@ import type { Drbd } from '../storage/drbd/drbdsetup.ts'
 import type { Grip } from './grip.ts'
 import { createDemotion, killAll } from './kill.ts'
 import { trackKernelWrites } from './kernel-writes.ts'
-import { type KernelFiles, type OpenVolume, openVolumeFinder } from './open-volumes.ts'
+import { type KernelFiles, type OpenVolume, openVolumeFinder, type VolumeMemory } from './open-volumes.ts'
 import { pauseAll, resumeAll } from './pause.ts'
 import { type ContainmentConfiguration, whyBlind } from './sight.ts'
 import type { Unverified } from './verification.ts'
@@ -16,9 +16,10 @@ export interface PodsOptions {
   readonly isServing?: (podUid: string) => boolean
   /** Demoted after a kill. */
   readonly drbd?: Drbd
-  /** The node has had no permit in this boot. */
-  readonly isFreshBoot?: boolean
+  /** The boot guard held every pod, and the node has had no permit in this boot. */
+  readonly isHeldSinceBoot?: boolean
   readonly kernelFiles?: KernelFiles | undefined
+  readonly volumeMemory?: VolumeMemory
 }
 
 export interface Pods {
@@ -36,12 +37,12 @@ export interface Pods {
 const NOTICE_EACH = 10
 
 export function podsInGrip(grip: Grip, configuration: ContainmentConfiguration, options: PodsOptions): Pods {
-  const { isExempt, isServing, drbd, isFreshBoot = false } = options
+  const { isExempt, isServing, drbd, isHeldSinceBoot = false } = options
   let asked = 0
   let demote = createDemotion(drbd)
   let open: readonly OpenVolume[] = []
-  const findVolumes = openVolumeFinder(configuration, options.kernelFiles)
-  const writes = trackKernelWrites(grip, isFreshBoot)
+  const findVolumes = openVolumeFinder(configuration, options.kernelFiles, options.volumeMemory)
+  const writes = trackKernelWrites(grip, isHeldSinceBoot)
   const find = workloadFinder({ ...configuration, isServing })
   const workloads = async () => (await find()).filter(({ podUid }) => podUid !== configuration.podUid && isExempt?.(podUid) !== true)
   /** A pod that serves storage mounts it in its own namespace, which ends with its last process. */

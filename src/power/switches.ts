@@ -104,7 +104,9 @@ function watch(one: WatchedSwitch, firstAtMs: number, { state, nowMs, feed, log 
     const { membership } = state().durable
     if (membership && memberOf(membership, node)?.standing === 'fenced') {
       quiet.makeDue()
-      if (one.isOrdered || (isAsker(state(), nowMs()) && !nodeProof(state(), node, nowMs()).isProved)) fenced.runIfDue(true)
+      // A node that is proved for DRBD only is never switched off. But once it is silent, it may be off, which proves the rest.
+      const scope = isHeard(state(), node, nowMs()) ? 'workloads' : 'kernel'
+      if (one.isOrdered || (isAsker(state(), nowMs()) && !nodeProof(state(), node, nowMs(), scope).isProved)) fenced.runIfDue(true)
     } else if (nowMs() >= firstAtMs) quiet.runIfDue(false)
   }
 }

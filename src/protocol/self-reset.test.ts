@@ -97,6 +97,10 @@ it.each([
   expect(statementOf(made.state, 200).killedEpoch).toBe(1)
 })
 
+it('a booting node has 20 s to verify its containment', () => {
+  expect(runAlone(nodeWith({}, { boot: 'boot2' }), false).resetMs).toBe(20_000)
+})
+
 describe('a blind node', () => {
   const rebooted = ({ state: { durable } }: Agent): Agent => nodeWith({ isBlind: true }, { boot: 'boot3', durable })
 

@@ -37,9 +37,14 @@ export function graceUntilMs({ process: { containment, terms, permitSeenAtMs } }
   return containment.isUnmounting && terms.isAcked ? permitSeenAtMs + terms.graceMs : -Infinity
 }
 
+/** A booting host is slow, and a reset would only repeat the boot. An open watchdog is not petted meanwhile, and fires on time. */
+const BOOT_PATIENCE_MS = 20_000
+
 /** The node is not reset before this time, although its containment is overdue. */
 export function resetDeferredUntilMs(state: State): number {
   const { process, durable, timings } = state
+  const isBooting = process.isFreshBoot && !process.hasHadPermit
+  if (isBooting && !process.workloads.isBlind && !process.containment.isUnmounting) return process.startedAtMs + BOOT_PATIENCE_MS
   if (process.watchdogMs !== undefined) return graceUntilMs(state)
   // From here on this process has stated no watchdog. One that an earlier process left armed is not petted, and fires on time.
   if (process.workloads.isBlind)

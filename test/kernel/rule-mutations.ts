@@ -16,11 +16,13 @@ export const ruleMutations = [
   }),
   ...caughtBy('src/containment/open-volumes', 'containment/open-volumes.ts', {
     "writes === '0'": 'true',
+    'memory?.save([...known.values()])': '',
     '.includes(basename(path))': '.includes("")',
   }),
   ...caughtBy('src/containment/kernel-writes', 'containment/kernel-writes.ts', {
-    'isClean = isFreshBoot': 'isClean = true',
+    'isClean = isHeldSinceBoot': 'isClean = true',
     'unstarted.has(podUid)': 'true',
+    "hasRun === false ? 'frozen' : 'no-cgroup'": "'frozen'",
   }),
   ...caughtBy('src/containment/containment', 'containment/kill.ts', {
     "({ role }: Resource) => role !== 'Secondary'": "(one: Resource) => one.role !== 'Secondary' || one.forceIoFailures",

@@ -10,6 +10,8 @@ import { hasPermit } from '../../protocol/running.ts'
 import type { ContainmentLevel } from '../../protocol/process.ts'
 import type { Input, State } from '../../protocol/state.ts'
 import type { ServingPods } from './serving-pods.ts'
+import { endHold, heldBootFile, isOfThisBoot } from '../../boot-guard/host-facts.ts'
+import { createVolumeMemory } from '../../containment/volume-memory.ts'
 
 export interface ContainingOptions {
   readonly configuration: Configuration
@@ -50,6 +52,7 @@ export function createContaining(options: WithServing): Containing {
   const feedContained = (level: Contained['level'], isVerified: boolean): void => feed({ kind: 'contained', level, isVerified })
   let verifiedAtMs = -Infinity
   const report = (level: ContainmentLevel, { isVerified, unverified }: ContainmentResult): void => {
+    if (isUnmounting(unverified) && !state().process.containment.isUnmounting) void endHold(configuration.stateDirectory)
     if (isVerified || isUnmounting(unverified)) verifiedAtMs = nowMs()
     feed({ kind: 'contained', level, isVerified, ...(isUnmounting(unverified) && { isUnmounting: true }) })
   }
@@ -58,7 +61,8 @@ export function createContaining(options: WithServing): Containing {
     killWithinMs: configuration.timings.killMs,
     lookEveryMs: LOOK_EVERY_MS,
     nowMs,
-    isFreshBoot: state().process.isFreshBoot,
+    isHeldSinceBoot: state().process.isFreshBoot && isOfThisBoot(heldBootFile(configuration.stateDirectory)),
+    volumeMemory: createVolumeMemory(configuration.stateDirectory, state().self.bootId),
     kernelFiles: options.kernelFiles,
     isServing: options.isServing,
     drbd,

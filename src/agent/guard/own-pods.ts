@@ -3,9 +3,12 @@ import type { OpenVolume } from '../../containment/open-volumes.ts'
 import { FENCED_TAINT_KEY, OPT_OUT_ANNOTATION } from '../../failover/fence/names.ts'
 import type { KubeClient } from '../../kubernetes/client.ts'
 import { mayServeStorage, nodeView, paths, type PodView, podView } from '../../kubernetes/resources.ts'
+import { skipReason } from '../../failover/plan/classify.ts'
 
 /** Not 0: the pod object must stay until the kubelet has unmounted its volumes. */
 const GRACE_SECONDS = 1
+
+const isOptedOut = ({ annotations }: PodView): boolean => (annotations[OPT_OUT_ANNOTATION] ?? 'false') !== 'false'
 
 /** Undefined until the node has the fenced taint: before that, the scheduler may add pods at any time. */
 async function podsOfTainted(client: KubeClient, node: string, signal: AbortSignal): Promise<readonly PodView[] | undefined> {
@@ -20,11 +23,11 @@ async function podsOfTainted(client: KubeClient, node: string, signal: AbortSign
  */
 export async function deleteHolders(client: KubeClient, node: string, open: readonly OpenVolume[], signal: AbortSignal): Promise<void> {
   const holders = ((await podsOfTainted(client, node, signal)) ?? []).filter(
-    ({ uid, owner, annotations, isTerminating }) =>
-      open.some(({ podUid }) => podUid === uid) &&
-      !isTerminating &&
-      owner?.kind !== 'VirtualMachineInstance' &&
-      (annotations[OPT_OUT_ANNOTATION] ?? 'false') === 'false',
+    (pod) =>
+      open.some(({ podUid }) => podUid === pod.uid) &&
+      !pod.isTerminating &&
+      pod.owner?.kind !== 'VirtualMachineInstance' &&
+      !isOptedOut(pod),
   )
   await Promise.all(
     holders.map(({ namespace, name, uid }) =>
@@ -33,11 +36,12 @@ export async function deleteHolders(client: KubeClient, node: string, open: read
   )
 }
 
-/** Whether the node is tainted and has no pod left that would have to be contained. */
+/** Whether the node is tainted and has no workload left that a failover would start elsewhere. */
 export async function isEmptied(client: KubeClient, node: string, signal: AbortSignal): Promise<boolean> {
   const isWorkload = (pod: PodView): boolean =>
     pod.volumes.some(({ isReadOnly }) => !isReadOnly) ||
     mayServeStorage(pod) ||
     ['VirtualMachineInstance', 'StatefulSet'].includes(pod.owner?.kind ?? '')
-  return (await podsOfTainted(client, node, signal))?.some(isWorkload) === false
+  const mayMove = (pod: PodView): boolean => !['Succeeded', 'Failed'].includes(pod.phase) && skipReason(pod, isOptedOut(pod)) === undefined
+  return (await podsOfTainted(client, node, signal))?.filter(mayMove).some(isWorkload) === false
 }

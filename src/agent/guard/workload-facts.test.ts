@@ -58,6 +58,8 @@ test('the workloads of a blind, fenced node count as held only when it is tainte
     review()
     expect(made.state.process.workloads).toMatchObject({ isBlind: true, areHeld: true })
   }, 20_000)
+  addPod('pinned', { annotations: { [OPT_OUT_ANNOTATION]: 'true' } })
+  expect(await isEmptied(client, 'b1', signal)).toBe(true)
   addPod('db')
   expect(await isEmptied(client, 'b1', signal)).toBe(false)
 })

@@ -23,7 +23,12 @@ export function watchWorkloads({ client, state, feed, nowMs, log, openVolumes, i
     if (!client || nowMs() < askAtMs) return
     askAtMs = Infinity
     void call(client, state().self.node, AbortSignal.timeout(state().timings.apiCallMs))
-      .catch((error: unknown) => log.warn({ error }, "cannot list or delete this node's pods; retrying"))
+      .catch((error: unknown) =>
+        log.warn(
+          { error },
+          "cannot list or delete this node's pods, retrying; if a policy refuses, apply this version's deploy/15-admission.yaml",
+        ),
+      )
       .finally(() => (askAtMs = nowMs() + ASK_EVERY_MS))
   }
   return () => {

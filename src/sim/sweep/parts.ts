@@ -102,6 +102,7 @@ export function summarise({ commit, total, measuredSeeds, coverage }: Part): rea
     `${count(total, 'failovers')} failovers, ${count(total, 'epochs fence')} fences, ${count(total, 'strikes')} strikes at protocol moments, longest stall after a room's loss ${(total.longestStallMs / 1000).toFixed(1)} s`,
     `faults: ${faultsOf(total)}`,
     ...countedAs(total, 'trouble: ', 'schedules with trouble of an ordinary year'),
+    ...countedAs(total, 'array: ', 'late writes to the array within documented limits'),
     ...countedAs(total, 'stands still: ', 'VMs of healthy nodes stood still while'),
     ...(measuredSeeds > 0
       ? [`branches of src/protocol: ${covered} of ${blocks} (${percent(covered, blocks)}), counted in ${measuredSeeds} of them`]

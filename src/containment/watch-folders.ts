@@ -1,5 +1,9 @@
 /** Wakes up when the kubelet prepares a pod: folders and cgroups come some hundred milliseconds before the pod's first process. Adapter. */
 import { type FSWatcher, watch } from 'node:fs'
+import { readdir } from 'node:fs/promises'
+import { join } from 'node:path'
+import { podParents } from './cgroup-tree.ts'
+import type { ContainmentConfiguration } from './sight.ts'
 
 export interface FolderWatch {
   /** Resolves soon after the next change, or after `atMostMs`. */
@@ -8,8 +12,9 @@ export interface FolderWatch {
 }
 
 /** Nested directories appear faster than they can be watched, so poll briefly after a change. */
-const QUICK_MS = 10
+const QUICK_MS = 50
 const QUICK_FOR_MS = 300
+const BURST_MS = 10
 
 export function watchFolders(): FolderWatch {
   const watches = new Map<string, FSWatcher>()
@@ -44,7 +49,7 @@ export function watchFolders(): FolderWatch {
         wake = () => {
           // Handle a burst of changes together.
           clearTimeout(timer)
-          setTimeout(resolve, Math.min(QUICK_MS, waitMs))
+          setTimeout(resolve, BURST_MS)
           wake = () => undefined
         }
       })
@@ -54,4 +59,16 @@ export function watchFolders(): FolderWatch {
       for (const folder of watches.keys()) forget(folder)
     },
   }
+}
+
+/** The directories that change before a pod gets its first process. */
+export async function foldersOfPods({
+  form,
+  kubeletDirectory,
+  cgroupRoot,
+}: Pick<ContainmentConfiguration, 'form' | 'kubeletDirectory' | 'cgroupRoot'>): Promise<readonly string[]> {
+  const pods = join(kubeletDirectory, 'pods')
+  const uids = await readdir(pods).catch(() => [])
+  const ofKubelet = uids.flatMap((uid) => ['', 'volumes', 'volumeDevices'].map((folder) => join(pods, uid, folder)))
+  return [kubeletDirectory, pods, ...ofKubelet, ...(form === 'cgroup' ? await podParents(cgroupRoot) : [])]
 }
