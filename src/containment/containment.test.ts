@@ -154,9 +154,9 @@ describe('containment by process group', () => {
     expect(containment.state()).toBe('paused')
   })
 
-  test('holds pods that are born later, and leaves exempt ones alone', async () => {
+  test.each([{ lookEveryMs: 20 }, { lookEveryMs: 600_000, isHeldSinceBoot: true }])('holds new pods unless exempt: %o', async (looks) => {
     const exempt = startPod('exempt')
-    const containment = containmentOf({ lookEveryMs: 20, isExempt: (podUid) => podUid === 'exempt' })
+    const containment = containmentOf({ ...looks, isExempt: (podUid) => podUid === 'exempt' })
     await containment.pause()
     const late = startPod('late')
     await until(() => expect(statesOf('late').every((state) => state === 'T' || state === 'Z')).toBe(true))

@@ -59,8 +59,7 @@ export function createContainment(configuration: ContainmentConfiguration, optio
     const wanted = state === 'killed' ? 'killed' : asked
     if (underWay?.wanted === wanted) return underWay.result
     state = wanted
-    latest += 1
-    const mine = latest
+    const mine = ++latest
     // The deadline includes the wait for earlier calls.
     const untilMs = nowMs() + killWithinMs
     const result = turns
@@ -74,8 +73,7 @@ export function createContainment(configuration: ContainmentConfiguration, optio
   const resume = async (asked: number, mayResume: () => boolean): Promise<Resumed> => {
     // A later call supersedes this one.
     if (latest !== asked || !mayResume()) return { isResumed: false, failed: [], again: undefined }
-    latest += 1
-    const mine = latest
+    const mine = ++latest
     const before = state
     state = 'free'
     looks.stopWatching()
@@ -99,7 +97,6 @@ export function createContainment(configuration: ContainmentConfiguration, optio
   }
   void pods.notice()
   const looks = scheduleLooks(configuration, options, lookAgain)
-
   return {
     state: () => state,
     pause: () => contain('paused'),
@@ -120,6 +117,7 @@ function scheduleLooks(configuration: ContainmentConfiguration, { lookEveryMs, i
   const watching = new AbortController()
   const lookAtChanges = async (): Promise<void> => {
     const watch = watchFolders()
+    watching.signal.addEventListener('abort', watch.stop)
     while (!watching.signal.aborted) {
       look()
       await watch.next(await foldersOfPods(configuration).catch(() => []), lookEveryMs)

@@ -56,6 +56,7 @@ export function watchFolders(): FolderWatch {
       wake = () => undefined
     },
     stop: () => {
+      wake()
       for (const folder of watches.keys()) forget(folder)
     },
   }
