@@ -421,7 +421,11 @@ spec:
     - name: is-an-agent
       expression: request.userInfo.username == 'system:serviceaccount:roomfence:roomfence'
   validations:
-    - expression: request.resource.resource != 'fences' || object.metadata.name == 'fence-' + string(object.spec.epoch)
+    # The start of the cluster id follows only if a Fence of an earlier installation has the plain name.
+    - expression: >-
+        request.resource.resource != 'fences' || object.metadata.name == 'fence-' + string(object.spec.epoch)
+        || (object.metadata.name.startsWith('fence-' + string(object.spec.epoch) + '-')
+        && ('fence-' + string(object.spec.epoch) + '-' + object.spec.clusterId).startsWith(object.metadata.name))
       reason: Forbidden
       message: a fence is named after its epoch
     - expression: >-

@@ -9,30 +9,27 @@ import { networkFenceRules } from '../failover/run/rbac.ts'
 import { createLog } from '../observe/log.ts'
 import { createMetrics, describeAgent } from '../observe/metrics.ts'
 import { startObserveServer } from '../observe/server.ts'
-import { setupOf } from '../protocol/agreement.ts'
 import type { BootId } from '../protocol/ids.ts'
 import { hasConsented } from '../protocol/consent.ts'
 import { isOut, isReliable } from '../protocol/running.ts'
 import { statementOf } from '../protocol/step.ts'
 import { apiServersFor } from './api-servers.ts'
-import { createAnswering } from './genesis/answer-roll-call.ts'
 import { isoTime, nowMs, sleep } from '../time/clock.ts'
 import type { Known } from '../conditions/known.ts'
 import type { Condition } from '../conditions/condition.ts'
-import { checkAll, failingHere } from '../conditions/report.ts'
+import { checkAll } from '../conditions/report.ts'
 import { createDeafness } from './peers/deafness.ts'
 import { drill } from './queries/drill.ts'
 import { explain } from './journal/explain.ts'
 import { createFencesRead } from './queries/fences-read.ts'
 import { createFindMoved } from './peers/find-moved.ts'
-import { runInert, type RunningAgent, UNEXPECTED } from './guard/inert.ts'
+import { type RunningAgent, UNEXPECTED } from './guard/inert.ts'
 import { createKeptLog } from './journal/kept-log.ts'
 import { createConditions, createKnownNow } from './known-now.ts'
 import { TICK_MS } from './loop.ts'
 import { createParts, type Parts } from './parts.ts'
 import { controlSocket, startControl } from './requests/control.ts'
 import { handleRequest } from './requests/handle.ts'
-import { awaitGenesis } from './state/await-genesis.ts'
 import { type ConfigurationSource, rejectionText, trackConfiguration } from './state/configuration-source.ts'
 import { httpStatus } from './queries/http-status.ts'
 import { createFollowLabel } from './state/own-room.ts'
@@ -45,6 +42,10 @@ import { reportReset } from './guard/report-reset.ts'
 import { supportReport } from './journal/support-report.ts'
 import { createClient, createSurroundings, readBootId, type Surroundings } from './surroundings.ts'
 import { lifeOnHost, takeState, takeStateOnHost } from './take-state.ts'
+import { announceExit, announceStart, runInertAgent } from './presence.ts'
+import { storedFindings } from './stored-findings.ts'
+import { watchAbsentAgents } from './peers/absent-agents.ts'
+import { withOwnFences } from '../failover/fence/own-fences.ts'
 
 const API_PROBE_EVERY_MS = 2_000
 /** A slow API server is not down. Handing the failover to another agent would only add load. */
@@ -73,16 +74,29 @@ export async function runAgent(
   const isOnHost = giveWay !== undefined
   const boot = isOnHost ? lifeOnHost(thisBoot) : thisBoot
   let place: Parameters<typeof apiServersFor>[1] = { room: undefined, membership: undefined }
-  const client = createClient(configuration, { metrics, isOnHost, servers: () => apiServersFor(configuration, place) })
+  const plainClient = createClient(configuration, { metrics, isOnHost, servers: () => apiServersFor(configuration, place) })
+  const client = withOwnFences(plainClient, () => place.membership?.clusterId)
   const opened = giveWay ? await takeStateOnHost(configuration, thisBoot, giveWay) : await openOrDamaged(configuration, boot)
-  if (opened instanceof DurableError) return runInert(configuration, opened, log, metrics)
+  if (opened instanceof DurableError) return runInertAgent(configuration, opened, log, metrics)
   log.info({ incarnation: opened.own, boot, epoch: opened.durable?.membership?.epoch }, 'agent starts')
   if (opened.forgotten)
     log.error(
       { error: opened.forgotten },
       'what was remembered of DRBD replicas cannot be read: each is in doubt until its peer was connected again',
     )
-  const surroundings = await createSurroundings({ configuration, source, isOnHost, opened, client, boot, log, keptLog, recorder, metrics })
+  const surroundings = await createSurroundings({
+    configuration,
+    source,
+    isOnHost,
+    opened,
+    client,
+    plainClient,
+    boot,
+    log,
+    keptLog,
+    recorder,
+    metrics,
+  })
   describeAgent(metrics, { ...description, room: surroundings.self.room })
   const parts = createParts(surroundings)
   const { loop } = parts
@@ -98,19 +112,19 @@ export async function runAgent(
   const { known, review } = createKnownNow(surroundings, parts, probe)
   const conditions = createConditions(surroundings, parts, known)
   const pulse = startPulse(surroundings, parts, review, conditions)
-  void introduce(surroundings, parts, known)
+  void announceStart(surroundings, loop, known)
   if (guard.lastReset !== undefined)
     void reportReset(guard.lastReset, { ...surroundings, node: configuration.node, isoTime, sleep, signal: surroundings.stopping.signal })
   const servers = await startServers(surroundings, parts, known, conditions)
   log.info({ port: servers.observePort, addresses: surroundings.self.addresses }, 'agent runs')
-  const stop = async (): Promise<void> => stopInOrder(surroundings, parts, { probe, pulse, servers })
+  const stop = async (isPaused = false): Promise<void> => stopInOrder(surroundings, parts, { probe, pulse, servers, isPaused })
   return {
     observePort: servers.observePort,
     stop,
     abandon: async (error) => {
       log.fatal({ error }, UNEXPECTED)
       if (!configuration.isDryRun) await guard.pauseAll()
-      await stop()
+      await stop(true)
     },
   }
 }
@@ -145,7 +159,7 @@ interface Pulse {
 
 /** Starts the periodic work. */
 function startPulse(
-  { configuration, source, self, client, network, log }: Surroundings,
+  { configuration, source, self, client, network, stopping, log }: Surroundings,
   { loop, storage, guard, fences, capacity, datastore, bmcs }: Parts,
   reviewKnown: () => void,
   reviewConditions: () => unknown,
@@ -156,6 +170,7 @@ function startPulse(
     { client, node: self.node, roomLabel: configuration.cluster.roomLabel, log },
     { state: loop.state, feed: loop.feed, nowMs },
   )
+  const readAbsent = watchAbsentAgents({ ...loop, client, nowMs, signal: stopping.signal, log })
   const deafness = createDeafness(() => network.transport.dropped(), loop.feed)
   const saveConfiguration = trackConfiguration(source, loop.state, log)
   const tick = setInterval(() => {
@@ -169,6 +184,7 @@ function startPulse(
     fences.review()
     capacity.review()
     findMoved()
+    readAbsent()
     followLabel()
     saveConfiguration()
     network.probe()
@@ -197,36 +213,6 @@ function numbersNow({ network, metrics }: Surroundings, { loop, storage, capacit
   return metrics.registry.metrics()
 }
 
-async function introduce(
-  { client, configuration, self, network, stopping, log }: Surroundings,
-  { loop }: Parts,
-  known: () => Known,
-): Promise<void> {
-  const { node, incarnation, addresses } = self
-  const { introduce: introducePeers, arrivedAtMs, transport } = network
-  const { formats, times } = setupOf(loop.state())
-  await awaitGenesis({
-    client,
-    node,
-    namespace: configuration.cluster.namespace,
-    identity: { incarnation, addresses, setup: { formats, times } },
-    isKnown: () => loop.state().durable.membership !== undefined,
-    onGenesis: (membership) => loop.feed({ kind: 'genesis', membership }),
-    answerRollCall: createAnswering({
-      self,
-      nowMs,
-      state: loop.state,
-      introduce: introducePeers,
-      arrivedAtMs,
-      send: (to, message) => transport.send(to, message),
-      failing: () => failingHere(known()),
-    }),
-    sleep,
-    signal: stopping.signal,
-    log,
-  })
-}
-
 interface Servers {
   readonly observePort: number
   readonly stop: () => Promise<unknown>
@@ -246,7 +232,7 @@ async function startServers(
 ): Promise<Servers> {
   const { configuration, client, stopping, log, keptLog, recorder, operatorWork } = surroundings
   const { loop, fences, storage, verdicts, datastore, guard } = parts
-  const { state, feed } = loop
+  const { state } = loop
   const { rejection } = surroundings.source
   const status = () =>
     statusOf(state(), nowMs(), {
@@ -268,28 +254,25 @@ async function startServers(
     checkAll({
       ...known(),
       lackingRights: await lackingRights(client, stopping.signal, moreRights),
+      storedMismatches: await storedFindings(surroundings, state),
       hasHostAgent: await hasHostAgent(configuration.stateDirectory),
     })
-  const { isDryRun } = configuration
   const handling = {
-    client,
+    open: fences.confirmations.open,
     nowMs,
     state,
-    feed,
-    onUnfenceWritten: fences.onRequestWritten,
-    unfenceReplies: new Map(),
     useReplica: storage.useReplica,
+    doubtedReplicas: () =>
+      storage.status().volumes.flatMap(({ resource, waitsFor }) => (waitsFor?.includes('use-replica') ? [resource] : [])),
     datastore,
     testWatchdog: guard.watchdog.test,
     reported: storage.reported,
-    isDryRun,
-    signal: stopping.signal,
     log,
   }
   const control = await startControl({
     path: controlSocket(configuration.stateDirectory),
     reads: {
-      '/status': status,
+      '/status': async () => fences.readReplies().then(status),
       '/check': check,
       '/watchdog-test': guard.watchdog.tested,
       '/events': keptLog.read,
@@ -326,16 +309,31 @@ async function leaveWithHost({ loop: { state }, storage, datastore, guard }: Par
 }
 
 async function stopInOrder(
-  { configuration, self, network: { transport }, opened, keyRing, witness, client, stopping, log, keptLog }: Surroundings,
+  surroundings: Surroundings,
   parts: Parts,
-  { probe, pulse, servers }: Running & { readonly servers: Servers },
+  { probe, pulse, servers, isPaused }: Running & { readonly isPaused: boolean; readonly servers: Servers },
 ): Promise<void> {
+  const {
+    configuration,
+    self,
+    network: { transport },
+    opened,
+    keyRing,
+    witness,
+    client,
+    stopping,
+    log,
+    keptLog,
+  } = surroundings
   const { loop, storage, guard, fences, capacity, datastore, bmcs } = parts
   const isWithHost = !configuration.isDryRun && (await guard.isHostStopping())
   log.info(isWithHost ? 'stopping with the host: what runs here is killed, and the others fence this node' : 'stopping: the node runs on')
   loop.feed({ kind: 'leaving', isHostStopping: isWithHost })
   if (isWithHost) await leaveWithHost(parts, log)
   const isLeft = await guard.leave(LEAVE_WITHIN_MS)
+  if (!isWithHost) keyRing.handOver()
+  if (isLeft && !isPaused && !isWithHost && !isOnHost && loop.state().process.containment.target === 'none')
+    await announceExit(surroundings, loop.state())
   const statement = statementOf(loop.state(), nowMs())
   if (isReliable(loop.state()))
     for (const { node } of loop.state().durable.membership?.members ?? [])

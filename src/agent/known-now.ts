@@ -14,6 +14,7 @@ import type { Parts } from './parts.ts'
 import { configuredFacts } from './queries/configured.ts'
 import type { Surroundings } from './surroundings.ts'
 import { type HostFacts, readHostFacts } from '../boot-guard/host-facts.ts'
+import { advanceRotation } from './peers/key-rotation.ts'
 
 export interface KnownNow {
   readonly known: () => Known
@@ -32,7 +33,11 @@ function watchHost({ isDryRun, containment, stateDirectory }: Surroundings['conf
   }
 }
 
-export function createKnownNow({ configuration, source, network, isOnHost }: Surroundings, parts: Parts, probe: ApiProbe): KnownNow {
+export function createKnownNow(
+  { configuration, source, network, keyRing, saves, isOnHost }: Surroundings,
+  parts: Parts,
+  probe: ApiProbe,
+): KnownNow {
   const { loop, guard, fences, storage, capacity, datastore, bmcs } = parts
   const paths = configuration.paths.map(({ name }) => name)
   const { byDriver, preferredRooms } = configuration.storageHooks
@@ -42,6 +47,7 @@ export function createKnownNow({ configuration, source, network, isOnHost }: Sur
   const host = watchHost(configuration)
   const clockSteps = createClockSteps()
   const witnessWay = createWitnessWay()
+  let withoutNewKey: readonly string[] = []
   return {
     known: () => ({
       state: loop.state(),
@@ -73,10 +79,14 @@ export function createKnownNow({ configuration, source, network, isOnHost }: Sur
       unansweredSinceMs: network.probes.unansweredSinceMs,
       clockRates: network.probes.clockRates,
       otherKeyAtMs: network.otherKeyAtMs(),
+      withoutNewKey,
+      lastSave: saves.last(),
     }),
     review: () => {
       clockSteps.review(wallMs(), nowMs())
       witnessWay.review(loop.state(), nowMs())
+      saves.probe(loop.state())
+      withoutNewKey = advanceRotation(keyRing, network.transport, loop.state().self.node, loop.state().durable.membership)
     },
   }
 }

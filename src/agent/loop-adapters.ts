@@ -76,23 +76,12 @@ export function loopAdapters(surroundings: Surroundings, reached: () => Reached)
 }
 
 const persistWith =
-  ({ opened: { store, own }, log, metrics }: Surroundings): LoopAdapters['persist'] =>
-  async (durable) => {
-    const end = metrics.persistSeconds.startTimer()
-    try {
-      await store.save({ incarnation: own, durable })
-    } catch (error) {
-      metrics.persistFailures.inc()
-      log.error(
-        { error },
-        'the state was not written to disk: this node sends nothing and does not vote until it is; is the disk full or read-only?',
-      )
+  ({ saves }: Surroundings): LoopAdapters['persist'] =>
+  async (durable) =>
+    saves.save(durable).catch(async (error: unknown) => {
       await sleep(PERSIST_AGAIN_MS)
       throw error
-    } finally {
-      end()
-    }
-  }
+    })
 
 async function isAllBound(alive: readonly string[], { client, self, stopping, log }: Surroundings): Promise<boolean> {
   const pods = await podsNotBound(client, self.node, alive, stopping.signal)
@@ -102,6 +91,7 @@ async function isAllBound(alive: readonly string[], { client, self, stopping, lo
 
 const warned: ReadonlySet<NoteCode> = new Set<NoteCode>([
   'conflict',
+  'forced-rejected',
   'own-fence',
   'permit-lost',
   'fence-chosen',

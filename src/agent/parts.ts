@@ -19,6 +19,7 @@ import { createStorage, type Storage, type StorageOptions } from '../storage/drb
 import type { Surroundings } from './surroundings.ts'
 import { createVerdicts, type Verdicts } from './journal/verdicts.ts'
 import { createPodVolumes } from '../storage/drbd/runtime/pod-volumes.ts'
+import { stalledBy } from '../storage/drbd/replicas/brake.ts'
 
 export interface Parts {
   readonly loop: Loop
@@ -54,7 +55,7 @@ export function createParts(surroundings: Surroundings): Parts {
   const paths = configuration.paths.map(({ name }) => name)
   const verdicts = createVerdicts({ state, heardOnMs: network.heardOnMs, paths, nowMs, isoTime, log })
   const datastore = datastoreOf(surroundings, state)
-  const storage = createStorage({
+  const storage: Storage = createStorage({
     drbd: configuration.drbd,
     hasPod: createPodVolumes(configuration.containment.kubeletDirectory),
     nowMs,
@@ -62,7 +63,7 @@ export function createParts(surroundings: Surroundings): Parts {
     store: opened.replicaStore,
     kept: opened.kept,
     send: (to, message) => transport.send(to, message),
-    onEvidence: evidenceOf(configuration, loop, datastore),
+    onEvidence: evidenceOf(configuration, loop, datastore, () => storage.facts()),
     onChange: () => fences.poke(),
     onAlarm: createAlarmEvents(surroundings),
     onFailure: (command) => metrics.drbdFailures.inc({ command }),
@@ -126,11 +127,12 @@ function evidenceOf(
   configuration: Surroundings['configuration'],
   { state, feed }: Loop,
   datastore: Datastore | undefined,
+  facts: Storage['facts'],
 ): StorageOptions['onEvidence'] {
   const instanceNodes = instanceNodesOf(configuration)
   return (connected, isCaughtUp, mayDiverge) => {
     const isInSync = isCaughtUp && mayVote(datastore?.voting, instanceNodes, state(), nowMs())
-    feed({ kind: 'storage', connected, isInSync, mayDiverge })
+    feed({ kind: 'storage', connected, isInSync, mayDiverge, stalledBy: stalledBy(state(), facts, nowMs()) })
   }
 }
 
@@ -149,6 +151,7 @@ function firstState({ configuration, self, opened }: Surroundings): State {
     durable: opened.durable,
     nowMs: nowMs(),
     bootedAtMs: -PROCESS_ZERO_MS,
+    hasWitness: configuration.witness.kind === 'http',
     seed: randomInt(1, 2 ** 31),
   })
 }

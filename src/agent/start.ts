@@ -7,12 +7,13 @@ import { KeyError } from '../evidence/keys.ts'
 import { CredentialsError } from '../kubernetes/credentials.ts'
 import { createLog } from '../observe/log.ts'
 import { createMetrics } from '../observe/metrics.ts'
-import { runInert, type RunningAgent } from './guard/inert.ts'
+import type { RunningAgent } from './guard/inert.ts'
+import { runInertAgent } from './presence.ts'
 
 /** Rethrows `error` unless a configuration exists and is invalid. */
 export async function startInert(file: string, environment: Environment, error: unknown): Promise<RunningAgent> {
   if (!(error instanceof ConfigurationError || error instanceof KeyError || error instanceof CredentialsError) || error.code === 'file')
     throw error
   const remains = remainsOf(readFileSync(file, 'utf8'), environment)
-  return runInert(remains, error, createLog(remains.log.level, remains.node), createMetrics())
+  return runInertAgent(remains, error, createLog(remains.log.level, remains.node), createMetrics())
 }

@@ -17,6 +17,8 @@ import type { ConfigurationSource } from './state/configuration-source.ts'
 import type { OpenState } from './state/kept-state.ts'
 import type { Recorder } from './journal/recorder.ts'
 import { learnOwnRoom } from './state/own-room.ts'
+import { createSaves, type Saves } from './state/saves.ts'
+import { nowMs } from '../time/clock.ts'
 
 export interface Surroundings {
   readonly configuration: Configuration
@@ -26,6 +28,9 @@ export interface Surroundings {
   readonly self: Self
   readonly opened: OpenState
   readonly client: KubeClient
+  /** Unlike `client`, it also shows the Fences of other installations. */
+  readonly plainClient: KubeClient
+  readonly saves: Saves
   readonly keyRing: KeyRing
   readonly network: Network
   /** Undefined if none is configured. */
@@ -56,13 +61,19 @@ export function createClient({ cluster, timings }: Configuration, { metrics, isO
 
 export const readBootId = ({ bootIdFile }: Configuration): Self['bootId'] => bootId(readFileSync(bootIdFile, 'utf8').trim())
 
-function openKeys({ keys: { file, previousFile } }: Configuration, log: Log): KeyRing {
-  return openKeyRing({ file, ...(previousFile === undefined ? {} : { previousFile }) }, (problem) => log.error(problem))
+function openKeys({ keys: { file, previousFile }, stateDirectory }: Configuration, log: Log): KeyRing {
+  return openKeyRing(
+    { file, handOverFile: `${stateDirectory}/key-handover`, ...(previousFile === undefined ? {} : { previousFile }) },
+    (problem) => log.error(problem),
+  )
 }
 
 /** Waits until this node's room is known. */
 export async function createSurroundings(
-  given: Pick<Surroundings, 'configuration' | 'source' | 'isOnHost' | 'opened' | 'client' | 'log' | 'keptLog' | 'recorder' | 'metrics'> & {
+  given: Pick<
+    Surroundings,
+    'configuration' | 'source' | 'isOnHost' | 'opened' | 'client' | 'plainClient' | 'log' | 'keptLog' | 'recorder' | 'metrics'
+  > & {
     readonly boot: Self['bootId']
   },
 ): Promise<Surroundings> {
@@ -76,5 +87,6 @@ export async function createSurroundings(
     configuration.witness.kind === 'http' ? createHttpWitness({ ...configuration.witness, reader: { node, incarnation } }) : undefined
   const self = { node, room, incarnation, bootId: boot, addresses: advertised(configuration) }
   const operatorWork = createOperatorWork(await given.keptLog.read())
-  return { ...given, self, keyRing, network, witness, operatorWork, stopping: new AbortController() }
+  const saves = createSaves({ write: async (durable) => opened.store.save({ incarnation, durable }), nowMs, log, metrics })
+  return { ...given, saves, self, keyRing, network, witness, operatorWork, stopping: new AbortController() }
 }

@@ -2,16 +2,16 @@
 /** The commands. Each loads its code only when it runs, which keeps the agent small. */
 import { type Command, CommanderError } from 'commander'
 import type { Homecoming } from '../agent/queries/rebalance.ts'
-import type { OperatorRequest } from '../agent/requests/request.ts'
 import { version } from '../config/version.ts'
 import type { InstallOptions } from './boot-guard.ts'
-import { aNumber, configOption, createProgram, names, outputOption, wholeNumber } from './options.ts'
+import { configOption, createProgram, names, outputOption, wholeNumber } from './options.ts'
 import type { PageOptions } from './page/run.ts'
 import type { PreflightArguments } from './preflight.ts'
 import type { AnswerOptions } from './read-agent.ts'
 import { addPowerTest } from './power-command.ts'
 import { addSetupCommands } from './setup-commands.ts'
 import { addTrials } from './trials.ts'
+import { addRequestCommands } from './requests.ts'
 
 interface Stoppable {
   stop(): Promise<void>
@@ -241,99 +241,12 @@ program
     )
   })
 
-interface RequestArguments {
-  readonly config: string
-  readonly by: string
-  /** Seconds. */
-  readonly wait: number
-  readonly room?: readonly string[]
-  readonly node?: readonly string[]
-  readonly force?: boolean
-  readonly resource?: string
-}
-
-/** A command that asks this node's agent for an epoch. */
-function requesting(
-  name: string,
-  description: string,
-  request: (given: RequestArguments) => OperatorRequest,
-  hasNodes: boolean,
-  force?: string,
-): Command {
-  const command = program
-    .command(name)
-    .description(description)
-    .addOption(configOption())
-    .requiredOption('--by <name>', 'your name, for the record')
-    .option('--wait <seconds>', 'for the epoch', aNumber(0.1, 86_400), 60)
-    .addHelpText('after', EXIT_CODES)
-  if (hasNodes)
-    command
-      .option('--room <names>', 'whole rooms, separated by commas', names, [])
-      .option('--node <names>', 'single nodes, separated by commas', names, [])
-  if (force !== undefined) command.option('--force', force)
-  command.action(async (given: RequestArguments) => {
-    const { requestAndWait } = await import('../agent/requests/client.ts')
-    const waitMs = given.wait * 1000
-    const print = (line: string): void => void process.stdout.write(`${line}\n`)
-    const done = requestAndWait({ config: given.config, request: request(given), waitMs, print })
-    process.exit(await done.catch((error: unknown) => fail(error, NOT_ASKED)))
-  })
-  return command
-}
-
-const named = ({ room = [], node = [], by }: RequestArguments) => ({ rooms: room, nodes: node, by })
-
-requesting(
-  'confirm-dead',
-  'confirm that nodes are off and stay off: it proves their fence, and where votes are missing the nodes that are left go on by it',
-  (given) => ({ kind: 'confirm-dead', ...named(given) }),
-  true,
-)
-requesting(
-  'unfence',
-  'un-fence nodes, once they have killed what they ran',
-  (given) => ({ kind: 'unfence', ...named(given), isForced: given.force === true }),
-  true,
-  'override all checks but the kill; it is recorded',
-)
-requesting('suspend', 'suspend all fencing, until resumed', ({ by }) => ({ kind: 'suspend-fencing', isSuspended: true, by }), false).alias(
-  'pause',
-)
-requesting('resume', 'let fencing go on', ({ by }) => ({ kind: 'suspend-fencing', isSuspended: false, by }), false)
-requesting(
-  'raise-format',
-  'use the newest format that all nodes speak at once, and not a day later: the version before cannot be installed again after that',
-  ({ by }) => ({ kind: 'raise-format', by }),
-  false,
-)
-requesting(
-  'maintenance',
-  'nodes that you will work on: neither dead nor alive, and without a vote. Drain them first',
-  (given) => ({ kind: 'maintenance', ...named(given), isOn: true }),
-  true,
-)
-requesting('end-maintenance', 'nodes that you have worked on', (given) => ({ kind: 'maintenance', ...named(given), isOn: false }), true)
-
-requesting(
-  'use-replica',
-  'use the replica on this node as it is, though it may lack what the lost room wrote last',
-  ({ resource = '', by }) => ({ kind: 'use-replica', resource, by }),
-  false,
-).requiredOption('--resource <name>', "DRBD's name of the volume; the Fence object gives it")
-requesting('use-datastore', 'go on with the datastore as this node has it', ({ by }) => ({ kind: 'use-datastore', by }), false)
-requesting(
-  'release-datastore',
-  "let the datastore's primary on this node take writes without the other instance, so that you can change or stop that one",
-  ({ by }) => ({ kind: 'release-datastore', isOn: true, by }),
-  false,
-)
-requesting(
-  'end-release-datastore',
-  "let writes wait for the datastore's other instance again",
-  ({ by }) => ({ kind: 'release-datastore', isOn: false, by }),
-  false,
-)
+const requestCommands = addRequestCommands(program, async (call) => {
+  const { requestAndWait } = await import('../agent/requests/client.ts')
+  const print = (line: string): void => void process.stdout.write(`${line}\n`)
+  process.exit(await requestAndWait({ ...call, print }).catch((error: unknown) => fail(error, NOT_ASKED)))
+})
+for (const command of requestCommands) command.addHelpText('after', EXIT_CODES)
 
 program
   .command('watchdog-test')

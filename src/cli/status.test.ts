@@ -13,7 +13,7 @@ const shell = {
     node,
     waitingFor: 'an operator, as its whole room was lost',
     since: '',
-    command: `kubectl annotate node ${node} roomfence.io/unfence=true`,
+    command: `roomfence unfence --node ${node} --by NAME`,
   })),
 }
 
@@ -32,7 +32,7 @@ test('begins with the answer that matters, then has a line for each node, and wh
   expect(lines).toContain('a2    a     votes             0.5 s ago    -')
   expect(lines).toContain('b2    b     fenced (fence-1)  no           -')
   expect(lines).toContain('  - b1, b2 fenced, waiting for an operator, as its whole room was lost')
-  expect(lines).toContain('    next: kubectl annotate node b1 b2 roomfence.io/unfence=true')
+  expect(lines).toContain('    next: roomfence unfence --node b1,b2 --by NAME')
   expect(lines).not.toContain('roomsWithoutVote: []')
 })
 

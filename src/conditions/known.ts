@@ -6,6 +6,7 @@ import type { Member } from '../protocol/membership.ts'
 import type { State } from '../protocol/state.ts'
 import type { StorageStatus } from '../storage/drbd/runtime/storage-status.ts'
 import type { LossFacts } from './room-loss.ts'
+import type { CheckFinding } from './check-line.ts'
 
 export interface Known extends LossFacts {
   readonly state: State
@@ -63,6 +64,11 @@ export interface Known extends LossFacts {
   readonly clockRates: ReadonlyMap<string, ClockRate>
   /** When a packet with an unknown key last arrived, or -Infinity. */
   readonly otherKeyAtMs: number
+  /** The members that a key rotation waits for. */
+  readonly withoutNewKey?: readonly string[]
+  readonly lastSave?: { readonly tookMs: number; readonly failure: string | undefined }
+  /** Only `roomfence check` reads the stored state. */
+  readonly storedMismatches?: readonly CheckFinding[]
 }
 
 interface WatchdogFacts {

@@ -47,6 +47,18 @@ const spoiled: Readonly<Record<string, readonly [level: 'warn' | 'fail', known: 
   WatchdogNoWayOut: ['warn', withKnown({ watchdog: { problem: undefined, tooShort: undefined, mayDisarm: false } }), 'nowayout'],
   ClockStepped: ['warn', withKnown({ clockStep: { atMs: AT_MS - 4_000, byMs: -3_200 } }), 'set by -3.2 s, 4 s ago'],
   StateNotSaved: ['fail', withState((state) => void (state.disk.failure = 'ENOSPC')), 'ENOSPC'],
+  SlowSaves: ['warn', withKnown({ lastSave: { tookMs: 3_200, failure: undefined } }), '3.2 s'],
+  StoredStateDiffers: ['warn', withKnown({ storedMismatches: [{ level: 'warn', reason: 'Fence fence-1', next: 'delete it' }] }), 'fence-1'],
+  AgentMissing: [
+    'fail',
+    () => {
+      const { made, known } = healthy()
+      made.hear('b1', heartbeat(first, 2, { isRestarting: true }), AT_MS)
+      for (const renewTime of ['1', '2']) made.give({ kind: 'node-read', node: nodeId('b1'), hasExited: true, renewTime }, AT_MS)
+      return known
+    },
+    'b1 is alive and has no agent',
+  ],
   InternalError: ['fail', withState((state) => void (state.process.broken = { invariant: 'ack', text: 'acked twice' })), 'acked twice'],
   PowerSwitchUnusable: ['warn', withKnown({ bmcs: [{ node: 'b1', problem: 'it answers 401' }] }), 'b1: it answers 401'],
   NetworkFenceUnusable: [

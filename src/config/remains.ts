@@ -5,7 +5,7 @@ import { parseConfiguration } from './load.ts'
 import type { Configuration } from './schema.ts'
 import { valueAt } from './shape.ts'
 
-const NEEDED = ['node', 'containment', 'observe', 'log', 'isDryRun', 'stateDirectory'] as const
+const NEEDED = ['node', 'cluster', 'containment', 'observe', 'log', 'isDryRun', 'stateDirectory'] as const
 
 export const UNKNOWN_NODE = 'unknown'
 

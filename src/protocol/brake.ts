@@ -68,4 +68,4 @@ export const brakeText = ({ room, fenced, members, share, nodes }: Braked): stri
   `${fenced} of ${members} nodes of room ${room}, which lives, would be fenced one by one, and failover.maxFencedShareOfRoom is ${share}; ${whereOff(nodes)}`
 
 /** The command that ends a wait for an operator. */
-export const whereOff = (nodes: readonly NodeId[]): string => `if they are off: roomfence confirm-dead --node ${nodes.join(',')}`
+export const whereOff = (nodes: readonly NodeId[]): string => `if they are off: roomfence confirm-dead --node ${nodes.join(',')} --by NAME`

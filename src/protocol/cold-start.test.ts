@@ -42,7 +42,7 @@ describe('whoever was not heard since this node booted', () => {
         nodes: ['b2'],
         sinceMs: 0,
         reason: 'a1 has not heard them since it booted, and they may be booting as well (timings.bootGraceMs)',
-        next: 'if they are off: roomfence confirm-dead --node b2',
+        next: 'if they are off: roomfence confirm-dead --node b2 --by NAME',
       },
     ])
   })
@@ -53,7 +53,7 @@ describe('the first permit of a boot', () => {
     const made = booted(30_000, { a2: Infinity })
     expect([hasMajority(made.state, 30_000), hasPermit(made.state, 30_000)]).toEqual([true, false])
     expect(waitingFences(made.state, first, 30_000)).toMatchObject([
-      { nodes: ['b1', 'b2'], next: 'if they are off: roomfence confirm-dead --node b1,b2' },
+      { nodes: ['b1', 'b2'], next: 'if they are off: roomfence confirm-dead --node b1,b2 --by NAME' },
     ])
     made.hear('b2', heartbeat(first), 30_100)
     expect(hasPermit(made.state, 30_100)).toBe(true)

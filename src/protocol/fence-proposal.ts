@@ -9,6 +9,7 @@ import { hasMajority } from './running.ts'
 import { isFresh, type State } from './state.ts'
 import { fenceWithinMs } from './timings.ts'
 import { patience } from './slow-saves.ts'
+import type { Advice } from './advice.ts'
 
 /** Those who consented and those who are lost, in one epoch: the votes of the first may be missed for the second. */
 export function fenceProposal(state: State, now: Membership, silent: Suspects, nowMs: number): Membership | undefined {
@@ -75,13 +76,10 @@ export function confirmedDead(state: State, now: Membership, nowMs: number, isFo
 }
 
 /** Silent nodes that are not fenced, for a reason that an operator can end. */
-export interface Waiting {
+export interface Waiting extends Advice {
   readonly nodes: readonly NodeId[]
   /** Since when the last of them is silent: this node's clock. */
   readonly sinceMs: number
-  readonly reason: string
-  /** What to do about it, with the command. */
-  readonly next: string
 }
 
 /** Since when a value for the next epoch is accepted, here or in the witness, and not chosen; Infinity: none is. */
@@ -117,7 +115,7 @@ export function waitingFences(state: State, now: Membership, nowMs: number, sile
     return nodes.length > 0 ? [{ nodes, sinceMs, reason, next }] : []
   }
   if (now.fencingPausedBy !== null)
-    return waiting(silent.nodes, `fencing is suspended by ${now.fencingPausedBy}`, 'to let it go on: roomfence resume')
+    return waiting(silent.nodes, `fencing is suspended by ${now.fencingPausedBy}`, 'to let it go on: roomfence resume --by NAME')
   const stuck = whyStuck(state, nowMs)
   // Who is heard and hears nobody is named where no one else is missing.
   const lost = silent.nodes.filter((node) => !isHeard(state, node, nowMs))

@@ -2,88 +2,110 @@
 import { isWaitingForRooms, unheardRooms } from './cold-start.ts'
 import { hasConsented } from './consent.ts'
 import { whyNotUnderstood } from './formats.ts'
-import type { NodeId, Room } from './ids.ts'
-import { type Membership, memberOf, nodeVoter, witnessVoter } from './membership.ts'
-import { hasPermit, isInQuarantine, mustKill } from './running.ts'
+import type { Room } from './ids.ts'
+import { type Member, type Membership, nodeVoter, witnessVoter } from './membership.ts'
+import { hasPermit, isAcked, isInQuarantine, mustKill } from './running.ts'
 import type { State } from './state.ts'
-import { isWitnessInReach, isWitnessUntaught } from './witness-view.ts'
+import { isWitnessInReach, isWitnessUntaught, seenByWitness } from './witness-view.ts'
+import type { Advice } from './advice.ts'
+import { coordinator, signOfLife } from './contact.ts'
+import { firstNames } from './first-names.ts'
 
-export interface PermitWait {
-  readonly reason: string
-  /** What ends it: what comes by itself, or what an operator does. */
-  readonly next: string
-  /** It does not come by itself, unless those who are missing do. */
+export interface PermitWait extends Advice {
+  /** It ends only when the missing nodes return, or an operator acts. */
   readonly isForOperator: boolean
 }
 
-/** @returns undefined: it has a permit, or waits for genesis. */
+/** @returns undefined if it has a permit, or waits for genesis. */
 export function permitWait(state: State, nowMs: number): PermitWait | undefined {
   const { membership } = state.durable
   if (!membership || hasPermit(state, nowMs)) return undefined
-  const own = ownWait(state, membership)
-  if (own) return { ...own, isForOperator: false }
-  return { ...(roomsMissing(state, membership, nowMs) ?? acksMissing(state, membership, nowMs)), isForOperator: true }
+  const unfit = whyUnfit(state, membership)
+  if (unfit) return { ...unfit, isForOperator: false }
+  if (state.epoch.own?.standing === 'fenced') return fencedWait(state, membership, nowMs)
+  const passing = whyNotYet(state)
+  // Those waits end only with a majority.
+  if (passing && (isAcked(state, nowMs) || !hasListened(state, nowMs))) return { ...passing, isForOperator: false }
+  const reason = isWaitingForRooms(state, nowMs)
+    ? `it booted and has not heard ${unheardRooms(state, membership).join(', ')}, which may go on by itself`
+    : `too few votes ack it; missing are ${missingVoters(state, membership, nowMs).join(', ')}`
+  return { ...aboutSilentNodes(state, membership, reason, nowMs), isForOperator: true }
 }
 
-type Wait = Omit<PermitWait, 'isForOperator'>
+const hasListened = ({ epoch, timings }: State, nowMs: number): boolean => nowMs - epoch.learnedAtMs >= timings.detectMs
 
-/** What keeps it from running whoever acks it. */
-function ownWait(state: State, membership: Membership): Wait | undefined {
-  const { self, process, epoch } = state
-  const member = memberOf(membership, self.node)
+function whyUnfit({ self, process, epoch, formats, disk }: State, membership: Membership): Advice | undefined {
   if (process.broken) return { reason: 'an error of roomfence itself, see the log', next: 'restart this agent, and report the line' }
   if (epoch.hasConflict)
-    return { reason: 'two memberships of one epoch exist', next: 'decide whose data stays, see docs/runbook.md, "Two memberships"' }
-  if (!epoch.isUnderstood) return whyNotUnderstood(membership, state.formats)
-  if (member?.incarnation !== self.incarnation)
-    return { reason: 'this node is no member with its present state directory', next: 'wait: the others take it in' }
-  if (member.standing === 'fenced')
+    return { reason: 'two memberships of one epoch exist', next: 'decide whose data stays, see "Two memberships" in docs/runbook.md' }
+  if (!epoch.isUnderstood) return whyNotUnderstood(membership, formats)
+  if (disk.waitingAfter)
     return {
-      reason: `it is fenced since epoch ${member.lastFence}`,
-      next: `when it is well again: roomfence unfence --node ${self.node} --by NAME`,
+      reason: 'it is waiting for its disk to save the state',
+      next: 'check that the disk of the state directory is writable and has space',
     }
+  if (epoch.own?.incarnation === self.incarnation) return undefined
+  return {
+    reason: 'this node is not a member with its current state directory',
+    next: 'wait: the other nodes add it. If none of them is left, follow docs/remove.md and install again',
+  }
+}
+
+function whyNotYet(state: State): Advice | undefined {
   if (mustKill(state)) return { reason: 'it was fenced meanwhile, and has not killed for that yet', next: 'wait: it kills by itself' }
   if (isInQuarantine(state)) return { reason: 'it was un-fenced and is in quarantine', next: 'wait: that ends by itself in a minute' }
   if (hasConsented(state)) return { reason: 'it consented to its fence', next: 'wait for the fence, or for an epoch without it' }
   return undefined
 }
 
-/** After a boot. */
-function roomsMissing(state: State, membership: Membership, nowMs: number): Wait | undefined {
-  if (!isWaitingForRooms(state, nowMs)) return undefined
-  const rooms = unheardRooms(state, membership)
-  return {
-    reason: `it booted and has not heard ${rooms.join(', ')}, which may go on by itself`,
-    next: `wait for its nodes; if they are off: roomfence confirm-dead --room ${rooms.join(',')} --by NAME`,
-  }
+function fencedWait(state: State, membership: Membership, nowMs: number): PermitWait {
+  const { self, epoch, process } = state
+  const reason = `it is fenced since epoch ${epoch.own?.lastFence}`
+  const other = coordinator(state, nowMs)
+  if (other === undefined && hasListened(state, nowMs))
+    return { ...aboutSilentNodes(state, membership, `${reason}, and hears no node that is not`, nowMs), isForOperator: true }
+  const isMaintained = epoch.own?.isInMaintenance === true
+  const where = isMaintained || !process.isApiReachable ? `, on ${other ?? 'a node that is not fenced'}` : ''
+  const command = `roomfence ${isMaintained ? 'end-maintenance' : 'unfence'} --node ${self.node} --by NAME`
+  return { reason, next: `when it is healthy again${where}: ${command}`, isForOperator: false }
 }
 
-/** Who would have to ack it, and why they do not. */
-function acksMissing(state: State, membership: Membership, nowMs: number): Wait {
-  const { grants } = state.epoch
-  const silent: readonly NodeId[] = membership.members
-    .filter(({ standing }) => standing === 'voting')
-    .filter(({ node, incarnation }) => (grants.get(nodeVoter(node, incarnation)) ?? -Infinity) <= nowMs)
+/** Silence does not show which side has failed. The command is printed only where it would be accepted, and always after the instruction to look. */
+function aboutSilentNodes(state: State, membership: Membership, reason: string, nowMs: number): Advice {
+  const others = membership.members.filter(({ node, standing }) => node !== state.self.node && standing !== 'fenced')
+  const silent = others.filter(({ node }) => signOfLife(state, node, nowMs) === undefined)
+  const nodes = silent.map(({ node }) => node)
+  const alive = nodes.length === 0 ? others.map(({ node }) => node) : seenByWitness(state, nodes, nowMs)
+  if (nodes.length === 0 || alive.length > 0)
+    return {
+      reason,
+      next: `the other nodes are alive (${firstNames(alive)}): check their agents, and the network and firewall between them and this node`,
+    }
+  const rooms = wholeRooms(membership, silent)
+  const confirm = `only if they are off for good: roomfence confirm-dead ${rooms.length > 0 ? `--room ${rooms.join(',')}` : `--node ${nodes.join(',')}`} --by NAME`
+  const who = rooms.length > 0 ? `room ${rooms.join(', ')}` : firstNames(nodes)
+  if (isWitnessUntaught(state)) return { reason, next: `bring back one more node of ${who}; ${confirm}` }
+  const next = `inspect ${who} first, because they may be running. Start them, or fix the links to them; ${confirm}`
+  if (isWitnessInReach(state, nowMs) || state.process.isApiReachable) return { reason, next }
+  const outside = `${membership.witness ? 'the witness, ' : ''}the API server and ${who} are all silent`
+  return { reason: `this ${rooms.length > 0 ? 'room' : 'node'} is probably the isolated one: ${outside}; ${reason}`, next }
+}
+
+/** The rooms that consist of exactly these members; none if a member is left over. */
+function wholeRooms({ members }: Membership, some: readonly Member[]): readonly Room[] {
+  const rooms = [...new Set(some.map(({ room }) => room))]
+  return members.every((member) => !rooms.includes(member.room) || some.includes(member)) ? rooms : []
+}
+
+function missingVoters(state: State, membership: Membership, nowMs: number): readonly string[] {
+  const nodes = membership.members
+    .filter(
+      ({ node, standing, incarnation }) =>
+        standing === 'voting' && (state.epoch.grants.get(nodeVoter(node, incarnation)) ?? -Infinity) <= nowMs,
+    )
     .map(({ node }) => node)
   const witness = witnessMissing(state, membership, nowMs)
-  const others = silent.filter((node) => node !== state.self.node)
-  const gone = lostRooms(membership, others)
-  const who = gone.length > 0 ? `--room ${gone.join(',')}` : `--node ${others.join(',') || 'NODE'}`
-  const confirm = `roomfence confirm-dead ${who} --by NAME`
-  const missing = [...silent, ...(witness === undefined ? [] : [witness])]
-  return {
-    reason: `${gone.length > 0 ? `room ${gone.join(', ')} is gone: ` : ''}too few votes ack it; missing are ${missing.join(', ')}`,
-    next: isWitnessUntaught(state)
-      ? `bring back one more node; if they are off for good: ${confirm}`
-      : `go and look; start them or mend the links to them; if they are off for good: ${confirm}`,
-  }
-}
-
-/** The rooms that these nodes are; none where they are less than a room, or more. */
-function lostRooms({ members }: Membership, nodes: readonly NodeId[]): readonly Room[] {
-  const rooms = [...new Set(members.filter(({ node }) => nodes.includes(node)).map(({ room }) => room))]
-  const isWhole = members.every(({ node, room, standing }) => standing === 'fenced' || !rooms.includes(room) || nodes.includes(node))
-  return isWhole ? rooms : []
+  return witness === undefined ? nodes : [...nodes, witness]
 }
 
 function witnessMissing(state: State, { witness }: Membership, nowMs: number): string | undefined {

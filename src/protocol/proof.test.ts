@@ -39,6 +39,15 @@ const readyAtMs = (made: ReturnType<typeof agent>): number | undefined => {
 }
 
 describe('a timed proof', () => {
+  it.each([
+    [5_000, 30_000],
+    [30_000, 5_000],
+  ])('uses the longer watchdog if a voter states %i ms and then %i ms', (earlier, watchdogMs) => {
+    const made = judging({ a1: { agoMs: 0, watchdogMs: earlier } })
+    addDoors(made.state, voter('a1'), [{ node: b1, ackedAgoMs: 0, installedAgoMs: 0, watchdogMs, isOfFormerVotes: false }], NOW)
+    expect(readyAtMs(made)).toBeCloseTo(NOW + silentAfterMs(made.state.timings, 30_000), 6)
+  })
+
   it('waits from the latest ack among the earliest doors that are a majority, on the slowest clock', () => {
     const made = judging({ a1: { agoMs: 9_000 }, a2: { agoMs: 4_000 } }, 60_000)
     const { clockRateError: r } = made.state.timings

@@ -49,7 +49,7 @@ describe('single nodes of a room that lives', () => {
   it('are fenced one by one up to the share of their room, and no further', () => {
     expect(vetoOn(['b1', 'b2'], fencing(wide, 'b1', 'b2'))).toBeUndefined()
     expect(vetoOn(['b1', 'b2', 'b3'], fencing(wide, 'b1', 'b2', 'b3'))).toBe(
-      '3 of 5 nodes of room b, which lives, would be fenced one by one, and failover.maxFencedShareOfRoom is 0.5; if they are off: roomfence confirm-dead --node b1,b2,b3',
+      '3 of 5 nodes of room b, which lives, would be fenced one by one, and failover.maxFencedShareOfRoom is 0.5; if they are off: roomfence confirm-dead --node b1,b2,b3 --by NAME',
     )
   })
 
@@ -57,7 +57,7 @@ describe('single nodes of a room that lives', () => {
     const { notes } = listening('a1', ['a2', 'b4', 'b5'])
     expect(proposed(notes)).toContainEqual(['b1', 'b2'])
     expect(logged(notes)).toContain(
-      'b3 silent, but more than the share of 0.5 of a room that lives would be fenced one by one (failover.maxFencedShareOfRoom); if they are off: roomfence confirm-dead --node b3',
+      'b3 silent, but more than the share of 0.5 of a room that lives would be fenced one by one (failover.maxFencedShareOfRoom); if they are off: roomfence confirm-dead --node b3 --by NAME',
     )
   })
 

@@ -6,6 +6,7 @@ import type { Register, WitnessAnswer, WitnessRequest } from './messages.ts'
 import type { Effect } from './state.ts'
 import { JSON_NULL } from './json.ts'
 import { defaultTimings } from './timings.ts'
+import { isHalfOfNodes } from './witness-view.ts'
 
 const noOp = nextEpoch(first, { cause: { kind: 'no-op' } })
 const register = (version: number, change: Partial<Register> = {}): Register => ({
@@ -179,4 +180,11 @@ it('the witness is read at once in an epoch that was just learned: its ack may b
   made.hear('a1', { kind: 'learn', membership: next }, 10_100)
   const requests = made.give({ kind: 'tick' }, 10_200).flatMap((effect) => (effect.kind === 'witness' ? [effect.request] : []))
   expect(requests).toMatchObject([{ kind: 'read', epoch: next.epoch }])
+})
+
+it('half of the nodes may teach the witness, and a third may not', () => {
+  const third = first.members.filter(({ node }) => node.endsWith('2')).map((member) => ({ ...member, node: nodeId(`${member.room}3`) }))
+  const six = { ...first, members: [...first.members, ...third] }
+  expect(isHalfOfNodes(six, ({ room }) => room === 'a')).toBe(true)
+  expect(isHalfOfNodes(six, ({ node }) => node === 'a1' || node === 'a2')).toBe(false)
 })

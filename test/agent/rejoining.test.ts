@@ -1,5 +1,5 @@
 /** Nodes that come back by themselves: the coordinator's shell against the embedded API server. */
-import { afterEach, expect, test } from 'vitest'
+import { afterEach, expect, test, vi } from 'vitest'
 import { fencingEpochs } from '../../src/agent/fences/committed-fence.ts'
 import { createRejoining } from '../../src/agent/unfence/rejoining.ts'
 import { createUnfencing } from '../../src/agent/unfence/unfencing.ts'
@@ -70,7 +70,7 @@ async function coordinatorOf(membership: Membership, failover: Partial<Configura
   const returns = (): readonly RecordedReturn[] | undefined =>
     (bed.store.get('fences', undefined, `fence-${membership.epoch}`)?.['status'] as { returns?: readonly RecordedReturn[] } | undefined)
       ?.returns
-  return { asked, returns, waiting: rejoining.waiting }
+  return { asked, returns, ...rejoining }
 }
 
 test('a node that was fenced alone is un-fenced without being asked for, and its Fence says so', async () => {
@@ -103,7 +103,7 @@ test('a lost room waits for an operator, with the command to type', async () => 
   expect(returns()?.[0]).toMatchObject({
     node: 'b1',
     waitingFor: 'an operator, as its room was lost or its configuration says so',
-    command: 'kubectl annotate node b1 roomfence.io/unfence=true',
+    command: 'roomfence unfence --node b1 --by NAME',
   })
   expect(Date.parse(returns()?.[0]?.since ?? '')).toBeGreaterThan(0)
   await eventually('events', () =>
@@ -113,10 +113,26 @@ test('a lost room waits for an operator, with the command to type', async () => 
 })
 
 test.each([
-  ['on', 'kubectl annotate node b1 roomfence.io/unfence=true'],
+  ['on', 'roomfence unfence --node b1 --by NAME'],
   ['off', 'roomfence unfence --node b1 --by NAME'],
 ] as const)('the command is one that the API server takes, with failover.singleNodes: %s', async (singleNodes, command) => {
   const { waiting } = await coordinatorOf(fencing(first, 'b1'), { singleNodes, rejoin: { nodes: 'manual', rooms: 'manual' } })
   await eventually('what is waited for', () => waiting().length === 1)
   expect(waiting()).toMatchObject([{ node: 'b1', command }])
+})
+
+test('an un-fence that waits for its back-off is reported, instead of the command that was just typed', async () => {
+  const { waiting, readReplies } = await coordinatorOf(fencing(first, 'b1', 'b2'))
+  const annotations = {
+    'roomfence.io/unfence': 'true,ada',
+    'roomfence.io/unfence-answer': 'rejected: an un-fence is accepted from noon on',
+  }
+  await bed.client.patchMerge('/api/v1/nodes/b1', { metadata: { annotations } })
+  await vi.waitFor(async () => {
+    await readReplies()
+    expect(waiting()).toMatchObject([
+      { node: 'b1', waitingFor: expect.stringContaining('accepted from noon on'), command: expect.stringMatching(/^wait.* --force$/) },
+      { node: 'b2', command: 'roomfence unfence --node b2 --by NAME' },
+    ])
+  }, 15_000)
 })

@@ -23,7 +23,7 @@ export const nodeModulesOf: Readonly<Record<string, readonly string[]>> = {
   'src/boot-guard': ['crypto', 'dgram', 'events', 'fs', 'fs/promises', 'path', 'timers/promises'],
   'src/datastore/runtime': ['path'],
   'src/agent/state': ['crypto', 'path'],
-  'src/agent/requests': ['fs', 'http', 'path'],
+  'src/agent/requests': ['fs', 'http', 'path', 'util'],
   'src/agent': ['crypto', 'fs'],
   // The simulator itself has none: its command, which operators call, what spreads a sweep over cores and counts branches.
   'src/sim/command.ts': ['child_process', 'fs'],

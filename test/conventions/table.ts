@@ -39,7 +39,16 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   ],
   'src/failover/plan': ['src/failover/brakes', 'src/failover/fence', 'src/kubernetes', 'src/protocol'],
   'src/storage/drbd/runtime': ['src/disk', 'src/evidence', 'src/observe', 'src/protocol', 'src/storage/drbd', 'src/storage/drbd/replicas'],
-  'src/agent/peers': ['src/agent/state', 'src/config', 'src/evidence', 'src/kubernetes', 'src/observe', 'src/protocol', 'src/time'],
+  'src/agent/peers': [
+    'src/agent/state',
+    'src/config',
+    'src/evidence',
+    'src/failover/plan',
+    'src/kubernetes',
+    'src/observe',
+    'src/protocol',
+    'src/time',
+  ],
   'src/failover/capacity': [
     'src/failover/brakes',
     'src/failover/fence',
@@ -108,6 +117,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'src/kubernetes',
     'src/observe',
     'src/protocol',
+    'src/time',
   ],
   'src/power': [
     'src/config',
@@ -132,7 +142,17 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   ],
   'src/storage': ['src/failover/fence', 'src/kubernetes', 'src/plugins', 'src/protocol', 'src/time'],
   'src/storage/hook': ['src/exec', 'src/failover/fence', 'src/http', 'src/kubernetes', 'src/plugins', 'src/time'],
-  'src/agent/genesis': ['src/agent/state', 'src/evidence', 'src/kubernetes', 'src/preflight', 'src/protocol', 'src/time', 'src/witness'],
+  'src/agent/genesis': [
+    'src/agent/state',
+    'src/evidence',
+    'src/failover/fence',
+    'src/kubernetes',
+    'src/observe',
+    'src/preflight',
+    'src/protocol',
+    'src/time',
+    'src/witness',
+  ],
   'src/agent/requests': [
     'src/agent/unfence',
     'src/config',
@@ -141,6 +161,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'src/kubernetes',
     'src/observe',
     'src/protocol',
+    'src/time',
   ],
   'src/storage/longhorn': [
     'src/failover/fence',

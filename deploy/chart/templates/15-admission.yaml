@@ -406,7 +406,11 @@ spec:
   matchConditions:
     {{- include "roomfence.isAgent" . | nindent 4 }}
   validations:
-    - expression: request.resource.resource != 'fences' || object.metadata.name == 'fence-' + string(object.spec.epoch)
+    # The start of the cluster id follows only if a Fence of an earlier installation has the plain name.
+    - expression: >-
+        request.resource.resource != 'fences' || object.metadata.name == 'fence-' + string(object.spec.epoch)
+        || (object.metadata.name.startsWith('fence-' + string(object.spec.epoch) + '-')
+        && ('fence-' + string(object.spec.epoch) + '-' + object.spec.clusterId).startsWith(object.metadata.name))
       reason: Forbidden
       message: a fence is named after its epoch
     - expression: >-

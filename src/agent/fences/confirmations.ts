@@ -9,8 +9,8 @@ import { memberOf } from '../../protocol/membership.ts'
 import { confirmerOf } from '../../protocol/proof.ts'
 import type { Input, State } from '../../protocol/state.ts'
 import { createPolicyLook } from '../requests/policies.ts'
-import { evidenceOfLife } from '../requests/replies.ts'
-import { createWritten, type WrittenOptions } from '../requests/written.ts'
+import { createWritten, type Written, type WrittenOptions } from '../requests/written.ts'
+import { evidenceOfLife } from '../requests/checks.ts'
 
 export interface PassingOptions {
   readonly nowMs: () => number
@@ -29,7 +29,7 @@ export interface KnownConfirmations {
 /** Packets and disks can be lost, so confirmations are repeated while the fence lasts. */
 const AGAIN_MS = 5_000
 
-export interface Confirming extends KnownConfirmations {
+export interface Confirming extends KnownConfirmations, Pick<Written, 'open'> {
   /** Written confirmations count only if none is missing. Undefined until they have been read. */
   readonly missingPolicies: () => readonly string[] | undefined
 }
@@ -48,6 +48,7 @@ export function createConfirmations(options: ConfirmingOptions): Confirming {
   const written = createWritten({ ...options, isoTime: clock.isoTime, isDryRun: configuration.isDryRun })
   return {
     ...passing,
+    open: written.open,
     missingPolicies: policies.missing,
     review: () => {
       policies.review()

@@ -20,6 +20,7 @@ import type { State } from '../../protocol/state.ts'
 import type { StorageFacts } from '../../storage/drbd/replicas/storage-proof.ts'
 import { frozenVolumes } from '../../storage/drbd/replicas/storage-proof.ts'
 import { gateOf, proofOfClosed, proofOfNode, proofOfWorkload } from '../../storage/drbd/replicas/proofs.ts'
+import { withBrake } from '../../storage/drbd/replicas/brake.ts'
 
 export interface ExecutingOptions {
   readonly configuration: Configuration
@@ -153,7 +154,7 @@ function failoverOf(
     committed,
     finished,
     client: guarded,
-    proofs,
+    proofs: withBrake(proofs, state, () => clock.nowMs()),
     dataGate: createDataGate((volumes) => gateOf(storageFacts(), volumes, drbdDrivers), {
       drbdDrivers,
       judgeOf: (driver) => ask('isDataCurrent', driver),

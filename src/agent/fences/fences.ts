@@ -47,13 +47,12 @@ export interface Fences {
   /** Starts the new epoch's fence at once, and stops the failovers that it ends. */
   readonly onLearned: (membership: Membership, before: Membership | undefined, evidence?: FenceEvidence) => void
   readonly confirmations: Omit<Confirming, 'review'>
-  /** This agent has just written a request, so handle it without waiting for the next poll. */
-  readonly onRequestWritten: () => void
   readonly underWay: () => readonly string[]
   /** What the fences that this agent executes need an operator for. */
   readonly operatorNeeds: () => readonly OperatorNeed[]
   /** What each fenced node waits for before it comes back. */
   readonly returns: () => readonly RecordedReturn[]
+  readonly readReplies: () => Promise<void>
   /** Why a network fence would fail. Undefined if this agent does not read the addresses. */
   readonly unnamedClients: () => readonly string[] | undefined
   /** Whether this agent executes fences. */
@@ -154,10 +153,10 @@ export function createFences(options: FencesOptions): Fences {
     review,
     poke: executing.poke,
     confirmations,
-    onRequestWritten,
     underWay: () => executing.underWay().map(fenceId),
     operatorNeeds: executing.operatorNeeds,
     returns: rejoining.waiting,
+    readReplies: rejoining.readReplies,
     unnamedClients: () => storageProblems(executing.storages),
     isCoordinator,
     onLearned: (membership, before, evidence) => {

@@ -8,8 +8,7 @@ import { type Collection, startCollection } from '../../kubernetes/watch.ts'
 import type { Log } from '../../observe/log.ts'
 import { type ClusterId, type NodeId, nodeId } from '../../protocol/ids.ts'
 import { fencedNodes, type Member, type Membership } from '../../protocol/membership.ts'
-import { together, unfenceOnNode } from '../requests/annotations.ts'
-import type { RequestOf } from '../requests/request.ts'
+import { type NodeUnfence, together, unfenceOnNode } from '../requests/annotations.ts'
 import type { Unfencing } from '../unfence/unfencing.ts'
 import type { Executing } from './executing.ts'
 
@@ -96,7 +95,7 @@ interface Looking extends LookOptions {
 
 async function lookAtFenced(membership: Membership, views: ReadonlyMap<string, NodeView>, options: Looking): Promise<void> {
   const { unfencing, log } = options
-  const asked: { readonly epoch: number; readonly request: RequestOf<'unfence'> }[] = []
+  const asked: { readonly epoch: number; readonly request: NodeUnfence }[] = []
   for (const member of membership.members) {
     const { node, standing, lastFence } = member
     const view = views.get(node)
@@ -148,7 +147,7 @@ function createEvictionNotice({ executing, log }: LookOptions): Looking['noticeE
 }
 
 /** One that is not understood gets its reply on the Node, as those do that are rejected later. */
-async function hearOperator({ node, lastFence }: Member, view: NodeView, options: LookOptions): Promise<RequestOf<'unfence'> | undefined> {
+async function hearOperator({ node, lastFence }: Member, view: NodeView, options: LookOptions): Promise<NodeUnfence | undefined> {
   const { client, log } = options
   const value = view.annotations[UNFENCE_ANNOTATION]
   if (value === undefined) return undefined

@@ -1,10 +1,10 @@
-/** `roomfence init`: makes epoch 0 once, create-only in the cluster and in the witness (docs/protocol/membership.md, "Genesis"). */
+/** `roomfence init`: creates epoch 0, unless the agents already belong to a cluster (docs/protocol/membership.md, "Genesis"). */
 import { randomUUID } from 'node:crypto'
 import { parseMembership } from '../../evidence/membership-schema.ts'
 import type { KubeClient } from '../../kubernetes/client.ts'
 import { isKubeError } from '../../kubernetes/errors.ts'
 import { nodeView, paths } from '../../kubernetes/resources.ts'
-import { clusterId, nodeId, room } from '../../protocol/ids.ts'
+import { clusterId, epoch, nodeId, room } from '../../protocol/ids.ts'
 import { genesis, type GenesisNode } from '../../protocol/genesis.ts'
 import { digestOf, type Membership } from '../../protocol/membership.ts'
 import { type AgreedTimes, differingTimes } from '../../protocol/timings.ts'
@@ -14,10 +14,15 @@ import { callRoll } from './call-roll.ts'
 import { AGENT_ANNOTATION, type AgentIdentity, GENESIS_NAME, genesisPath, parseIdentity, readGenesis } from '../state/membership-source.ts'
 import { preflight } from '../../preflight/preflight.ts'
 import { doAllHear, type Hearing, unheardTable } from '../state/roll-call.ts'
+import { findRunningCluster, type RunningCluster } from './running-cluster.ts'
+import { mismatches, readRegister, readStored } from './stored-state.ts'
+import { firstNames } from '../../protocol/first-names.ts'
+import { nowMs, sleep } from '../../time/clock.ts'
+import { textAt } from '../../kubernetes/reading.ts'
 
 export interface InitOptions {
   readonly client: KubeClient
-  readonly witness: Pick<WitnessClient, 'create'> | undefined
+  readonly witness: (Pick<WitnessClient, 'create'> & Partial<Pick<WitnessClient, 'request'>>) | undefined
   readonly namespace: string
   readonly roomLabel: string
   readonly preferredRoom: string
@@ -43,15 +48,43 @@ const WITNESS_INCARNATION = 'w0'
 /** An agent looks for the call once a second, and misses nobody before it listened for `detectMs`. */
 const HEAR_WITHIN_MS = 30_000
 
-/** @throws InitError with every node that is not ready, KubeError where the API refuses. */
-export async function initialise(options: InitOptions): Promise<Membership> {
-  const { client, namespace, print } = options
+/**
+ * In a running cluster it only reads, so it may run at every GitOps sync.
+ *
+ * @throws InitError with every node that is not ready, KubeError if the API server refuses.
+ */
+export async function initialise(options: InitOptions): Promise<Pick<RunningCluster, 'clusterId' | 'epoch'>> {
+  const { client, namespace, witness, print } = options
   const before = await readGenesis(client, namespace)
-  if (before) {
-    print(`genesis of cluster ${before.clusterId} exists already with ${before.members.length} nodes: nothing is made again`)
-    await giveToWitness(options, before)
-    return before
+  const running = await awaitRunningCluster(options, before)
+  if (running)
+    print(`cluster ${running.clusterId} exists already, and its agents last reported epoch ${running.epoch}: nothing was changed`)
+  const cluster = running ?? (await createCluster(options, before))
+  const stored = (await Promise.all([readStored(client, namespace), readRegister(witness)])).flat()
+  for (const { reason, next } of mismatches(stored, cluster, namespace)) print(`warning: ${reason}; next: ${next}`)
+  return cluster
+}
+
+/** An agent without a membership either joins within seconds, or the other Nodes' annotations are left over and about to be replaced. */
+async function awaitRunningCluster(options: InitOptions, before: Membership | undefined): Promise<RunningCluster | undefined> {
+  const untilMs = nowMs() + (options.hearWithinMs ?? HEAR_WITHIN_MS)
+  let running = await findRunningCluster(options.client, before)
+  if (running?.waiting.length) options.print(`waiting for ${firstNames(running.waiting)} to join cluster ${running.clusterId}`)
+  while (running?.waiting.length) {
+    if (nowMs() > untilMs)
+      throw new InitError(
+        'unheard',
+        `nothing was changed: ${firstNames(running.waiting)} cannot join cluster ${running.clusterId}, because ${firstNames(running.members)} did not answer. Start those agents, and check the firewall and the key. If that cluster no longer exists: kubectl annotate node ${running.members.join(' ')} ${AGENT_ANNOTATION}-`,
+      )
+    await sleep(1_000)
+    running = await findRunningCluster(options.client, before)
   }
+  return running
+}
+
+/** Only agents without a membership answer the roll call, so it also proves that `before` is left over. */
+async function createCluster(options: InitOptions, before: Membership | undefined): Promise<Membership> {
+  const { client, namespace, print } = options
   const nodes = await readyNodes(options)
   const rooms = [...new Set(nodes.map((node) => String(node.room)))].sort()
   if (rooms.length < 2)
@@ -63,13 +96,18 @@ export async function initialise(options: InitOptions): Promise<Membership> {
   await requireChecks(options, await requireHearing(options, nodes))
   // The witness first: without it the cluster's own object would name a voter that does not exist.
   const made = await giveToWitness(options, wanted)
+  if (before) await removeGenesis(options, before)
   try {
     await client.create(genesisPath(namespace).replace(`/${GENESIS_NAME}`, ''), {
       apiVersion: 'v1',
       kind: 'ConfigMap',
       metadata: { name: GENESIS_NAME, namespace },
       immutable: true,
-      data: { membership: JSON.stringify(made), ...(options.accepted && { accepted: JSON.stringify(options.accepted) }) },
+      data: {
+        membership: JSON.stringify(made),
+        ...(before && { replaced: JSON.stringify(before) }),
+        ...(options.accepted && { accepted: JSON.stringify(options.accepted) }),
+      },
     })
   } catch (error) {
     if (isKubeError(error, 'already-exists') || isKubeError(error, 'conflict'))
@@ -93,6 +131,14 @@ export async function initialise(options: InitOptions): Promise<Membership> {
   return made
 }
 
+async function removeGenesis({ client, namespace, print }: InitOptions, before: Membership): Promise<void> {
+  const object = await client.get(genesisPath(namespace))
+  // Another init may have replaced it meanwhile.
+  if (!textAt(object, 'data', 'membership').includes(before.clusterId)) return
+  await client.delete(genesisPath(namespace), { uid: textAt(object, 'metadata', 'uid') })
+  print(`no agent belongs to cluster ${before.clusterId} any more: its genesis is set aside in the field "replaced" of the new one`)
+}
+
 type ReadyNode = GenesisNode & Pick<AgentIdentity, 'setup'>
 
 /** The newest format that all speak, and the times that all say; undefined: the first format, in which each goes by its own. */
@@ -108,7 +154,7 @@ function agreedBy(nodes: readonly ReadyNode[]): { readonly format: number; reado
   if (others.length > 0)
     throw new InitError(
       'times',
-      `nothing is made, as the configurations of the agents differ:\n${others.join('\n')}\ngive all the same, restart the agents, and run init again`,
+      `nothing was created, because the configurations of the agents differ:\n${others.join('\n')}\ngive all the same, restart the agents, and run init again`,
     )
   const format = Math.min(...setups.map(({ formats }) => formats.most))
   return format > 1 ? { format, times: first.times } : undefined
@@ -160,7 +206,7 @@ async function requireHearing(
   const ports = [...new Set(nodes.flatMap(({ addresses }) => addresses.map(({ port }) => port)))].sort((a, b) => a - b)
   throw new InitError(
     'unheard',
-    `nothing is made, as not every agent hears every other one:
+    `nothing was created, because not every agent hears every other one:
 ${unheardTable(hearings)}
 open UDP ${ports.join(', ')} between all nodes in both directions (firewalls, security groups), see that all agents have the same key, and run init again`,
   )
@@ -182,9 +228,9 @@ async function requireChecks({ client, roomLabel, accepted, print }: InitOptions
   const claims = [...new Set(refused.map(({ claim }) => claim))]
   throw new InitError(
     'checks',
-    `nothing is made, as checks fail:
+    `nothing was created, because checks fail:
 ${refused.map(({ claim, text }) => `  × ${claim}\n      ${text}`).join('\n')}
-mend that, or go on all the same, which is recorded: roomfence init ... --by NAME ${claims.map((claim) => `--accept '${claim}'`).join(' ')}`,
+fix that, or continue anyway, which is recorded: roomfence init ... --by NAME ${claims.map((claim) => `--accept '${claim}'`).join(' ')}`,
   )
 }
 

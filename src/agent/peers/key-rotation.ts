@@ -4,7 +4,7 @@ import type { Transport } from '../../evidence/transport.ts'
 import { type NodeId, nodeId } from '../../protocol/ids.ts'
 import type { Membership } from '../../protocol/membership.ts'
 
-/** Called about once a second. Returns the members that the rotation waits for. */
+/** Called a few times a second. Returns the members that the rotation waits for. */
 export function advanceRotation(keys: KeyRing, transport: Transport, self: NodeId, membership: Membership | undefined): readonly NodeId[] {
   const members = membership?.members.filter(({ node, standing }) => node !== self && standing !== 'fenced') ?? []
   const behind = keys.settle(members.map(({ node }) => node)).map(nodeId)

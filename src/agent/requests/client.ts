@@ -2,23 +2,19 @@
 import { request as startRequest } from 'node:http'
 import * as z from 'zod/mini'
 import { agentDirectory } from '../../config/last-valid.ts'
-import { UNFENCE_ANNOTATION } from '../../failover/fence/names.ts'
 import { controlSocket, pathOf } from './control.ts'
-import { isOwn, type OperatorRequest } from './request.ts'
+import type { OperatorRequest } from './request.ts'
+import { requestTypeOf } from './list.ts'
 
 const LOOK_AGAIN_MS = 2_000
 const replySchema = z.discriminatedUnion('isAccepted', [
-  z.object({ isAccepted: z.literal(true), text: z.string(), nodes: z.array(z.string()) }),
+  z.object({ isAccepted: z.literal(true), text: z.string(), nodes: z.array(z.string()), outcome: z.optional(z.string()) }),
   z.object({ isAccepted: z.literal(false), reason: z.string() }),
 ])
 const statusSchema = z.object({
   epoch: z.nullable(z.number()),
   lastVeto: z.nullable(z.object({ at: z.string(), text: z.string() })),
-  fencingPausedBy: z.nullable(z.string()),
-  formats: z.object({ inUse: z.number(), newest: z.number() }),
-  members: z.array(z.object({ node: z.string(), standing: z.string(), isInMaintenance: z.boolean() })),
 })
-type Status = z.infer<typeof statusSchema>
 
 export interface RequestOptions {
   readonly config: string
@@ -44,6 +40,7 @@ const STILL_OPEN = 3
 export async function requestAndWait({ config, request, waitMs, print }: RequestOptions): Promise<number> {
   const socket = controlSocket(agentDirectory(config, process.env))
   const { kind, ...body } = request
+  const type = requestTypeOf(request)
   const untilMs = performance.now() + waitMs
   let shown = ''
   for (;;) {
@@ -52,52 +49,30 @@ export async function requestAndWait({ config, request, waitMs, print }: Request
       print(`rejected: ${reply.reason}`)
       return 1
     }
-    if (isOwn(request)) {
+    if ('run' in type) {
       print(reply.text)
       return 0
     }
     const status = statusSchema.parse(await call(socket, { method: 'GET', path: '/status' }))
-    const done = outcome(request, status, new Set(reply.nodes))
-    if (done !== undefined) {
-      print(`epoch ${status.epoch}: ${done}`)
+    if (reply.outcome !== undefined) {
+      print(`epoch ${status.epoch}: ${reply.outcome}`)
       return 0
     }
     const line = `${reply.text}${status.lastVeto === null ? '' : ` (last veto, ${status.lastVeto.at}: ${status.lastVeto.text})`}`
     if (line !== shown) print(line)
     shown = line
     if (performance.now() > untilMs) {
+      const withdrawal = type.withdrawal?.(reply.nodes)
+      print(`not chosen within ${waitMs / 1000} s: roomfence status shows what it waits for`)
       print(
-        request.kind === 'unfence'
-          ? `not un-fenced within ${waitMs / 1000} s: their agents must run again and have killed what they found`
-          : `not chosen within ${waitMs / 1000} s: a majority must agree; each agent's log says why it refuses`,
+        withdrawal === undefined
+          ? 'the request lapses by itself within a minute: type the command again to go on waiting'
+          : `the request stays on its nodes, and takes effect as soon as they are healthy. To withdraw it: ${withdrawal}`,
       )
-      print(whatStays(request, reply.nodes))
       return STILL_OPEN
     }
     await new Promise((resolve) => setTimeout(resolve, LOOK_AGAIN_MS))
   }
-}
-
-/** An un-fence is written on its Nodes; all else lapses when nobody repeats it. */
-const whatStays = ({ kind }: OperatorRequest, nodes: readonly string[]): string =>
-  kind === 'unfence'
-    ? `the request stays on its nodes, and counts as soon as they are well. To take it back: kubectl annotate node ${nodes.join(' ')} ${UNFENCE_ANNOTATION}-`
-    : 'the request lapses by itself within a minute: type the command again to go on waiting'
-
-/** What was reached, or undefined: not yet. */
-function outcome(request: OperatorRequest, { members, fencingPausedBy, formats }: Status, nodes: ReadonlySet<string>): string | undefined {
-  const named = members.filter(({ node }) => nodes.has(node))
-  const names = named.map(({ node }) => node).join(', ')
-  if (request.kind === 'confirm-dead')
-    return named.every(({ standing }) => standing === 'fenced') ? `${names} fenced by the confirmation of ${request.by}` : undefined
-  if (request.kind === 'unfence') return named.every(({ standing }) => standing !== 'fenced') ? `${names} not fenced (any more)` : undefined
-  if (request.kind === 'raise-format') return formats.inUse >= formats.newest ? `format ${formats.inUse} is in use` : undefined
-  if (request.kind === 'suspend-fencing') {
-    if (request.isSuspended !== (fencingPausedBy !== null)) return undefined
-    return fencingPausedBy === null ? 'fencing goes on' : `fencing is suspended by ${fencingPausedBy}, until "roomfence resume"`
-  }
-  if (isOwn(request) || !named.every(({ isInMaintenance }) => isInMaintenance === request.isOn)) return undefined
-  return `${names} ${request.isOn ? 'in maintenance: neither dead nor alive, without a vote' : 'out of maintenance: the vote comes back when it is in sync'}`
 }
 
 interface Call {

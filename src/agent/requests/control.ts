@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import * as z from 'zod/mini'
 import type { Log } from '../../observe/log.ts'
 import type { OperatorRequest, RequestReply } from './request.ts'
+import { requestTypes } from './list.ts'
 
 export interface ControlOptions {
   readonly path: string
@@ -21,26 +22,11 @@ export interface Control {
 export const controlSocket = (stateDirectory: string): string => join(stateDirectory, 'control.sock')
 
 const LONGEST_BODY = 64 * 1024
-const names = z.array(z.string().check(z.minLength(1), z.maxLength(253))).check(z.maxLength(2_000))
-const by = z.string().check(z.maxLength(253))
-const schemas: Readonly<Record<OperatorRequest['kind'], z.ZodMiniType>> = {
-  'confirm-dead': z.strictObject({ rooms: names, nodes: names, by }),
-  'suspend-fencing': z.strictObject({ isSuspended: z.boolean(), by }),
-  unfence: z.strictObject({ rooms: names, nodes: names, isForced: z.boolean(), by }),
-  'use-replica': z.strictObject({ resource: z.string().check(z.minLength(1), z.maxLength(253)), by }),
-  'use-datastore': z.strictObject({ by }),
-  'release-datastore': z.strictObject({ isOn: z.boolean(), by }),
-  'raise-format': z.strictObject({ by }),
-  'watchdog-test': z.strictObject({ by }),
-  maintenance: z.strictObject({ rooms: names, nodes: names, isOn: z.boolean(), by }),
-}
 
 const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error))
 
 /** Where a request of this kind is sent to. */
 export const pathOf = (kind: OperatorRequest['kind']): string => `/${kind}`
-
-const kinds = Object.keys(schemas) as readonly OperatorRequest['kind'][]
 
 /** Without its socket an agent still does all else, so a failure is logged and no more. */
 export async function startControl({ path, reads, reply, log }: ControlOptions): Promise<Control> {
@@ -59,14 +45,17 @@ export async function startControl({ path, reads, reply, log }: ControlOptions):
       )
       return
     }
-    const kind = kinds.find((one) => request.method === 'POST' && request.url === pathOf(one))
-    if (kind === undefined)
-      return answer(404, { isAccepted: false, reason: `GET ${Object.keys(reads).join(', ')}; POST ${kinds.map(pathOf).join(', ')}` })
+    const type = requestTypes.find(({ kind }) => request.method === 'POST' && request.url === pathOf(kind))
+    if (!type)
+      return answer(404, {
+        isAccepted: false,
+        reason: `GET ${Object.keys(reads).join(', ')}; POST ${requestTypes.map(({ kind }) => pathOf(kind)).join(', ')}`,
+      })
     readBody(request).then(
       (text) => {
-        const body = schemas[kind].safeParse(parsed(text))
+        const body = type.schema.safeParse(parsed(text))
         if (!body.success) return answer(400, { isAccepted: false, reason: z.prettifyError(body.error) })
-        const replied = reply({ ...(body.data as object), kind } as OperatorRequest)
+        const replied = reply({ ...body.data, kind: type.kind } as OperatorRequest)
         return answer(replied.isAccepted ? 200 : 409, replied)
       },
       (error: unknown) => answer(400, { isAccepted: false, reason: messageOf(error) }),
@@ -81,11 +70,7 @@ export async function startControl({ path, reads, reply, log }: ControlOptions):
       resolve(undefined)
     })
   })
-  if (problem)
-    log.error(
-      { error: problem, path },
-      'no control socket: roomfence confirm-dead, unfence, suspend, resume, raise-format, maintenance, use-replica, use-datastore, release-datastore and watchdog-test do not work on this node',
-    )
+  if (problem) log.error({ error: problem, path }, 'could not open the control socket: commands do not work on this node')
   return {
     stop: () =>
       new Promise((resolve) => {

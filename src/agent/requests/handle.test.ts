@@ -8,6 +8,7 @@ import { type NodeId, nodeId } from '../../protocol/ids.ts'
 import { nextEpoch, withMaintenance } from '../../protocol/membership.ts'
 import type { Input } from '../../protocol/state.ts'
 import { handleRequest } from './handle.ts'
+import { createOpenRequests } from './open-requests.ts'
 
 let bed: FailoverBed
 let over: AbortController
@@ -32,6 +33,7 @@ async function prepared(isDryRun = false) {
     feed: (input: Input) => void fed.push(input),
     onUnfenceWritten: () => void written.push(['b1', 'b2'].map((node) => annotationsOf(node)['roomfence.io/unfence'])),
     datastore: undefined,
+    doubtedReplicas: () => ['pvc-3', 'pvc-4'],
     testWatchdog: () => 'put it in maintenance first',
     useReplica: (resource: string, by: string) => ({ isAccepted: true as const, nodes: [], text: `${resource} ${by}` }),
     reported: (node: NodeId) => (node === 'a2' ? [storageEntry('b1', { resource: 'pvc-2', isPeerUpToDate: false })] : undefined),
@@ -39,7 +41,7 @@ async function prepared(isDryRun = false) {
     signal: over.signal,
     log: createLog('fatal', 'test'),
   }
-  return { fed, written, options }
+  return { fed, written, options: { ...options, open: createOpenRequests(options) } }
 }
 
 const maintenanceOf = (...nodes: readonly string[]) => ({
@@ -59,17 +61,16 @@ test('an un-fence is written on all its Nodes, and only then the coordinator loo
 
 test('who asks again for an un-fence reads what the coordinator replied on the Nodes', async () => {
   const { written, options } = await prepared()
-  const asking = { ...options, unfenceReplies: new Map<NodeId, string>() }
-  expect(handleRequest(unfence, asking)).toMatchObject({ text: 'the un-fence of b1, b2 is requested' })
+  expect(handleRequest(unfence, options)).toMatchObject({ text: 'the un-fence of b1, b2 is requested' })
   await eventually('it is written', () => written.length === 1)
   for (const name of ['b1', 'b2']) {
     const node = structuredClone(bed.store.get('nodes', undefined, name))
     if (node) node.metadata.annotations = { ...node.metadata.annotations, 'roomfence.io/unfence-answer': 'rejected: not Ready' }
     bed.store.update('nodes', node)
   }
-  handleRequest(unfence, asking)
+  handleRequest(unfence, options)
   await eventually('it is read', () => written.length === 2)
-  expect(handleRequest(unfence, asking)).toMatchObject({ text: 'the un-fence of b1, b2 is requested; rejected: not Ready' })
+  expect(handleRequest(unfence, options)).toMatchObject({ text: 'the un-fence of b1, b2 is requested; rejected: not Ready' })
 })
 
 test('nodes in maintenance are not un-fenced: that is to be ended', async () => {
@@ -107,6 +108,8 @@ test('a request to use a replica goes to the storage of this node, and nowhere e
     isAccepted: true,
     text: 'pvc-1 ada',
   })
+  expect(handleRequest({ kind: 'use-replica', isAll: true, by: 'ada' }, options)).toMatchObject({ text: 'pvc-3 ada\npvc-4 ada' })
+  expect(handleRequest({ kind: 'use-replica', by: 'ada' }, options)).toMatchObject({ isAccepted: false })
   expect([fed, written]).toEqual([[], []])
 })
 

@@ -17,7 +17,7 @@ import { type Membership, memberOf } from '../../protocol/membership.ts'
 import { nodeProof } from '../../protocol/proof.ts'
 import type { State } from '../../protocol/state.ts'
 import { missingPolicies, POLICIES } from './policies.ts'
-import type { RequestOf, RequestReply } from './request.ts'
+import type { OperatorRequest, RequestReply } from './request.ts'
 import { replyToRequest } from './written-replies.ts'
 
 interface Options {
@@ -27,7 +27,7 @@ interface Options {
   readonly isoTime: () => string
   readonly signal: AbortSignal
   readonly log: Log
-  readonly begin: (request: RequestOf<'confirm-dead'>, nodes: readonly NodeId[]) => void
+  readonly begin: (request: OperatorRequest, nodes: readonly NodeId[]) => void
 }
 
 interface Annotated {

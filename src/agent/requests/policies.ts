@@ -7,6 +7,7 @@ import { paths } from '../../kubernetes/resources.ts'
 import type { Log } from '../../observe/log.ts'
 import type { Metrics } from '../../observe/metrics.ts'
 import type { State } from '../../protocol/state.ts'
+import { createPoll } from '../../time/poll.ts'
 
 /** Each has a binding of the same name. */
 export const POLICIES = [
@@ -70,22 +71,19 @@ export function createPolicyLook({
   readonly metrics: Pick<Metrics, 'admissionPoliciesMissing'>
 }): PolicyLook {
   let missing: readonly string[] | undefined
-  let lookAtMs = -Infinity
+  const read = async (): Promise<void> => {
+    missing = await missingPolicies(client, { signal })
+    metrics.admissionPoliciesMissing.set(missing.length)
+  }
+  const onError = (error: unknown): number => {
+    if (isKubeError(error, 'forbidden')) log.warn({ error }, `cannot list the admission policies: ${refusalReason(error)}`)
+    return AGAIN_MS
+  }
+  const poll = createPoll(read, { nowMs, everyMs: EVERY_MS, onError })
   return {
     missing: () => missing,
     review: () => {
-      if (signal.aborted || !state().process.isApiReachable || nowMs() < lookAtMs) return
-      lookAtMs = nowMs() + EVERY_MS
-      missingPolicies(client, { signal }).then(
-        (found) => {
-          missing = found
-          metrics.admissionPoliciesMissing.set(found.length)
-        },
-        (error: unknown) => {
-          lookAtMs = nowMs() + AGAIN_MS
-          if (isKubeError(error, 'forbidden')) log.warn({ error }, `the admission policies cannot be looked for: ${refusalReason(error)}`)
-        },
-      )
+      if (!signal.aborted && state().process.isApiReachable) poll.runIfDue()
     },
   }
 }

@@ -1,6 +1,13 @@
 import { describe, expect, it } from 'vitest'
 import { agent, fencing, first, heartbeat } from '../../../test/support/protocol-states.ts'
-import { replyToConfirmation, replyToMaintenance, replyToSuspension } from './replies.ts'
+import type { State } from '../../protocol/state.ts'
+import { replyTo } from './replies.ts'
+
+const replying = (kind: string) => (state: State, fields: Record<string, unknown> & { by: string }, nowMs: number) =>
+  replyTo(state, { ...fields, kind }, nowMs, () => undefined)
+const replyToConfirmation = replying('confirm-dead')
+const replyToMaintenance = replying('maintenance')
+const replyToSuspension = replying('suspend-fencing')
 
 const LATER = 10_000
 const ofRoomA = { rooms: ['a'], nodes: [], by: 'ada' }
@@ -37,13 +44,13 @@ describe("an operator's confirmation of a room", () => {
     [
       'one of them was heard',
       (made: ReturnType<typeof agent>) => void made.hear('a2', heartbeat(first), LATER - 200),
-      'b1 heard a2 200 ms ago: rejected; switch it off first',
+      'b1 heard a2 200 ms ago: switch it off first',
     ],
     [
       'a DRBD connection is up',
       (made: ReturnType<typeof agent>) =>
         void made.give({ kind: 'storage', connected: [...first.members].slice(0, 1).map(({ node }) => node), isInSync: false }, LATER),
-      'b1 has a DRBD connection to a1 that is up: rejected; switch it off first',
+      'b1 has a DRBD connection to a1 that is up: switch it off first',
     ],
   ])('is rejected while %s', (_, prepare, reason) => {
     const made = agent('b1')
@@ -56,17 +63,20 @@ describe("an operator's confirmation of a room", () => {
     [{ rooms: [], nodes: ['a9'], by: 'ada' }, 'node a9 is not a member: a1, a2, b1, b2'],
     [{ rooms: [], nodes: [], by: 'ada' }, 'no room and no node is named'],
     [{ rooms: ['b'], nodes: [], by: 'ada' }, 'b1 is alive: it answers you'],
-    [{ rooms: ['a'], nodes: [], by: ' ' }, 'by is empty: say who confirms it'],
+    [{ rooms: ['a'], nodes: [], by: ' ' }, 'by is empty: say who asks for it'],
   ])('%j is rejected: %s', (confirmation, reason) => {
     expect(replyToConfirmation(agent('b1').state, confirmation, LATER)).toEqual({ isAccepted: false, reason })
   })
 
-  it('is rejected by who has learned its own fence, which points to the other side', () => {
-    const made = agent('b1', { durable: { membership: fencing(first, 'b1', 'b2') } })
-    expect(replyToConfirmation(made.state, ofRoomA, LATER)).toEqual({
-      isAccepted: false,
-      reason: 'b1 has learned its own fence in epoch 1: the other side goes on, ask there',
+  it('lets a fenced node take over only as a recovery that names every unfenced node', () => {
+    const { state } = agent('b1', { durable: { membership: fencing(first, 'b1', 'b2'), killedEpoch: 1 } })
+    state.process.containment = { ...state.process.containment, level: 'kill', isVerified: true }
+    expect(replyToConfirmation(state, ofRoomA, LATER)).toEqual({ isAccepted: false, reason: expect.stringContaining('--recover') })
+    const recovery = { ...ofRoomA, isRecovery: true }
+    expect(replyToConfirmation(state, { ...recovery, rooms: [], nodes: ['a1'] }, LATER)).toMatchObject({
+      reason: expect.stringContaining('a2 may still run'),
     })
+    expect(replyToConfirmation(state, recovery, LATER)).toMatchObject({ isAccepted: true, nodes: ['a1', 'a2'] })
   })
 })
 

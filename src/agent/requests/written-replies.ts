@@ -6,8 +6,10 @@ import { memberOf } from '../../protocol/membership.ts'
 import { hasPermit } from '../../protocol/running.ts'
 import type { State } from '../../protocol/state.ts'
 import type { ReplicaReport } from './last-replicas.ts'
-import { evidenceOfLife, replyTo } from './replies.ts'
-import type { ClusterRequest, RequestReply } from './request.ts'
+import { replyTo } from './replies.ts'
+import { type OperatorRequest, reject, type RequestReply } from './request.ts'
+import { requestTypes } from './list.ts'
+import { evidenceOfLife } from './checks.ts'
 
 /** What is known beside the state. */
 export interface Circumstances {
@@ -21,7 +23,7 @@ export interface Circumstances {
 /** `OperatorRequest` as it was made. */
 export interface WrittenRequest {
   /** What it asks for, or why nobody can tell. */
-  readonly asked: ClusterRequest | string
+  readonly asked: OperatorRequest | string
   /** Undefined: for any. */
   readonly epoch: number | undefined
   readonly clusterId: string | undefined
@@ -38,22 +40,20 @@ export interface Asked {
   readonly by: string
 }
 
-/** The verbs are those of the commands (src/cli/main.ts). */
-export function requestOf({ verb, rooms, nodes, isForced, by }: Asked): ClusterRequest | string {
-  const named = { rooms, nodes, by }
-  if (isForced && verb !== 'unfence') return `force belongs to unfence, and not to ${verb}`
-  if (verb === 'confirm-dead') return { kind: 'confirm-dead', ...named }
-  if (verb === 'unfence') return { kind: 'unfence', ...named, isForced }
-  if (verb === 'maintenance' || verb === 'end-maintenance') return { kind: 'maintenance', ...named, isOn: verb === 'maintenance' }
-  if (rooms.length + nodes.length > 0) return `${verb} is for the whole cluster: name no rooms and no nodes`
-  if (verb === 'suspend' || verb === 'resume') return { kind: 'suspend-fencing', isSuspended: verb === 'suspend', by }
-  return verb === 'raise-format' ? { kind: 'raise-format', by } : `${verb} is not known to this version`
+/** The verbs are the names of the commands that take an epoch. */
+export function requestOf({ verb, rooms, nodes, isForced, by }: Asked): OperatorRequest | string {
+  const type = requestTypes.find(({ commands }) => commands.some(({ name }) => name === verb))
+  if (!type || 'run' in type) return `${verb} is not known to this version`
+  const { fixed, options = {} } = type.commands.find(({ name }) => name === verb) ?? {}
+  if (isForced && !('isForced' in options)) return `force belongs to unfence, and not to ${verb}`
+  if (rooms.length + nodes.length > 0 && !('nodes' in options)) return `${verb} is for the whole cluster: name no rooms and no nodes`
+  const given = Object.entries({ rooms, nodes, isForced }).filter(([field]) => field in options)
+  const fields = type.schema.safeParse({ ...Object.fromEntries(given), ...fixed, by })
+  return fields.success ? { ...fields.data, kind: type.kind, by } : `these fields do not make a valid ${verb} request, ${BY_SOCKET}`
 }
 
 const LONGEST_AGO_MS = 600_000
 const BY_SOCKET = 'or use the command on a node'
-
-const reject = (reason: string): RequestReply => ({ isAccepted: false, reason })
 
 /** Who asks has just looked: what nobody has read meanwhile is of another moment, and a date to come would be of all of them. */
 function whyNotBelieved(at: string, { isoTime, missingPolicies }: Circumstances): string | undefined {

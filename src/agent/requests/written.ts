@@ -6,27 +6,26 @@ import { at, listAt, numberAt, textAt, texts } from '../../kubernetes/reading.ts
 import { paths } from '../../kubernetes/resources.ts'
 import { type Collection, startCollection } from '../../kubernetes/watch.ts'
 import { coordinator } from '../../protocol/contact.ts'
-import { type NodeId, nodeId } from '../../protocol/ids.ts'
+import { nodeId } from '../../protocol/ids.ts'
 import { type Membership, memberOf } from '../../protocol/membership.ts'
 import { confirmerOf, nodeProof } from '../../protocol/proof.ts'
 import { isReliable } from '../../protocol/running.ts'
 import type { State } from '../../protocol/state.ts'
-import { act, type ActOptions } from './handle.ts'
-import type { ReplicaReport } from './last-replicas.ts'
 import { createNodeConfirmations } from './node-confirmations.ts'
 import { missingPolicies } from './policies.ts'
-import { evidenceOfLife, isDone } from './replies.ts'
-import { type ClusterRequest, replyText, type RequestReply } from './request.ts'
+import { replyText, type RequestReply } from './request.ts'
 import { type Circumstances, replyOnFence, replyToRequest, requestOf, type WrittenRequest } from './written-replies.ts'
+import { evidenceOfLife } from './checks.ts'
+import { createOpenRequests, type OpenRequests, type OpenRequestsOptions } from './open-requests.ts'
+import { createPoll } from '../../time/poll.ts'
 
-export interface WrittenOptions extends ActOptions {
-  readonly nowMs: () => number
+export interface WrittenOptions extends OpenRequestsOptions {
   readonly isoTime: () => string
-  /** What a node says of its DRBD volumes. */
-  readonly reported: (node: NodeId) => readonly ReplicaReport[] | undefined
 }
 
 export interface Written {
+  /** The control socket adds its requests here too. */
+  readonly open: OpenRequests
   /** Asked about twice a second. */
   readonly review: () => void
 }
@@ -43,8 +42,6 @@ const PROVED_EVERY_MS = 10_000
 /** Each is read anew, and a room may stay fenced for days, in as many fences as it has nodes. */
 const A_FENCE_MS = 100
 const AGAIN_MS = 2_000
-const REPEAT_EVERY_MS = 5_000
-const REPEATED_FOR_MS = 60_000
 
 const requestObject = (object: unknown): RequestObject => ({
   name: textAt(object, 'metadata', 'name'),
@@ -70,11 +67,9 @@ const isReader = (state: State, nowMs: number): boolean =>
 
 export function createWritten(options: WrittenOptions): Written {
   const { client, nowMs, state, signal, log } = options
-  const acting = createActing(options)
-  const onNodes = createNodeConfirmations({ ...options, begin: acting.begin })
+  const open = createOpenRequests(options)
+  const onNodes = createNodeConfirmations({ ...options, begin: open.begin })
   let requests: Collection<RequestObject> | undefined
-  let isReplying = false
-  let notBeforeMs = -Infinity
   let lookedAtMs = -Infinity
   signal.addEventListener('abort', () => requests?.stop())
 
@@ -83,7 +78,7 @@ export function createWritten(options: WrittenOptions): Written {
     /** One that cannot be replied to keeps no other from being heard. */
     const beside = async (work: Promise<void>): Promise<void> => work.catch((error: unknown) => void failed.push(error))
     for (const request of requests?.items().values() ?? [])
-      if (!request.hasReply) await beside(replyOn(request, acting.begin, options).then((replied) => requests?.put(replied)))
+      if (!request.hasReply) await beside(replyOn(request, open.begin, options).then((replied) => requests?.put(replied)))
     await beside(onNodes.review(membership))
     const unanswered = failed.length
     const epochs = fencesToRead(membership, nowMs() - lookedAtMs, options)
@@ -91,9 +86,16 @@ export function createWritten(options: WrittenOptions): Written {
     if (epochs.length > 0 && failed.length === unanswered) lookedAtMs = nowMs()
     if (failed.length > 0) throw failed[0]
   }
+  const onError = (error: unknown): number => {
+    log.debug({ error }, "could not read or answer operators' requests")
+    return AGAIN_MS
+  }
+  const replying = createPoll(reply, { nowMs, everyMs: 0, onError })
 
   return {
+    open,
     review: () => {
+      open.review()
       const { membership } = state().durable
       if (signal.aborted || !membership || !isReader(state(), nowMs())) {
         requests?.stop()
@@ -103,56 +105,8 @@ export function createWritten(options: WrittenOptions): Written {
       }
       // The watch stays meanwhile.
       if (!isReliable(state())) return
-      acting.review(membership)
       requests ??= startCollection({ client, path: paths.operatorRequests, project: requestObject, keyOf: ({ name }) => name })
-      if (isReplying || nowMs() < notBeforeMs) return
-      isReplying = true
-      reply(membership)
-        .catch((error: unknown) => {
-          log.debug({ error }, 'what operators wrote into the cluster could not be read or replied to: tried again')
-          notBeforeMs = nowMs() + AGAIN_MS
-        })
-        .finally(() => (isReplying = false))
-    },
-  }
-}
-
-interface UnderWay {
-  readonly request: ClusterRequest
-  readonly nodes: readonly NodeId[]
-  readonly epoch: number
-  readonly untilMs: number
-  againAtMs: number
-}
-
-/**
- * An epoch may take more than one attempt, and a request counts for a few seconds alone: as a command does, this makes it again for a minute, until it is done.
- * A confirmation is over with the next epoch, whatever that is, and with a sign of life.
- */
-function createActing(options: WrittenOptions) {
-  const { nowMs, state } = options
-  /** A later request of a kind takes the place of the one before. */
-  const underWay = new Map<ClusterRequest['kind'], UnderWay>()
-  const isOver = ({ request, nodes, epoch, untilMs }: UnderWay, membership: Membership): boolean =>
-    nowMs() > untilMs ||
-    isDone(request, nodes, membership, state().formats) ||
-    (request.kind === 'confirm-dead' && (epoch !== membership.epoch || evidenceOfLife(state(), nodes, nowMs()) !== undefined))
-  return {
-    begin: (request: ClusterRequest, nodes: readonly NodeId[]): void => {
-      const epoch = state().durable.membership?.epoch ?? -1
-      // An un-fence stands on its Nodes from now on.
-      if (request.kind !== 'unfence')
-        underWay.set(request.kind, { request, nodes, epoch, untilMs: nowMs() + REPEATED_FOR_MS, againAtMs: nowMs() + REPEAT_EVERY_MS })
-      act(request, nodes, options)
-    },
-    review: (membership: Membership): void => {
-      for (const [kind, one] of underWay) {
-        if (isOver(one, membership)) underWay.delete(kind)
-        else if (nowMs() >= one.againAtMs) {
-          one.againAtMs = nowMs() + REPEAT_EVERY_MS
-          act(one.request, one.nodes, options)
-        }
-      }
+      replying.runIfDue(membership)
     },
   }
 }
@@ -177,11 +131,7 @@ const written = (reply: RequestReply, { state }: WrittenOptions): WrittenReply =
 })
 
 /** The reply is there before anything follows from it: whoever reads the request next finds it, and does nothing. */
-async function replyOn(
-  request: RequestObject,
-  begin: (request: ClusterRequest, nodes: readonly NodeId[]) => void,
-  options: WrittenOptions,
-): Promise<RequestObject> {
+async function replyOn(request: RequestObject, begin: OpenRequests['begin'], options: WrittenOptions): Promise<RequestObject> {
   const { client, state, isoTime, signal, log, reported } = options
   const reply = replyToRequest(state(), request, await circumstances(options), reported)
   if (!reply) return request

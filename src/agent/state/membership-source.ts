@@ -1,10 +1,10 @@
-/** Where an agent with an empty disk learns what there is: its room from its Node, genesis from the cluster, and its own identity, for `roomfence init`. */
+/** What agents and `roomfence init` exchange through the API server: a node's room, genesis, and each agent's identity on its Node. */
 import * as z from 'zod/mini'
 import { parseMembership, timesSchema } from '../../evidence/membership-schema.ts'
 import type { KubeClient } from '../../kubernetes/client.ts'
 import { isKubeError } from '../../kubernetes/errors.ts'
-import { nodeView, paths } from '../../kubernetes/resources.ts'
-import { type Incarnation, type NodeId, type Room, room } from '../../protocol/ids.ts'
+import { nodeView, type NodeView, paths } from '../../kubernetes/resources.ts'
+import { type Incarnation, type NodeId, nodeId, room, type Room } from '../../protocol/ids.ts'
 import type { Address, Membership } from '../../protocol/membership.ts'
 import type { Setup } from '../../protocol/messages.ts'
 import type { RollCallAnswer } from './roll-call.ts'
@@ -20,6 +20,10 @@ export interface AgentIdentity {
   readonly addresses: readonly Address[]
   /** What the first membership is made of; absent: the agent speaks the first format alone. */
   readonly setup?: Omit<Setup, 'kind'>
+  /** The membership in its state directory. Absent if it has none, and in earlier versions. */
+  readonly cluster?: { readonly id: string; readonly epoch: number }
+  /** The boot in which the agent exited and left the workloads running; empty if it has not. Absent in earlier versions. */
+  readonly exitedIn?: string
   /** Only while `roomfence init` asks. */
   readonly rollCall?: RollCallAnswer
 }
@@ -39,6 +43,23 @@ export async function publishIdentity(client: KubeClient, node: NodeId, identity
   if (view.annotations[AGENT_ANNOTATION] === text) return
   await client.patchMerge(paths.node(node), { metadata: { annotations: { [AGENT_ANNOTATION]: text } } })
 }
+
+/** Withdraws the exit that an earlier agent announced. An inert agent does that, because it has paused the workloads and cannot send heartbeats. */
+export async function withdrawExit(client: KubeClient, node: NodeId): Promise<void> {
+  const identity = parseIdentity(nodeView(await client.get(paths.node(node))).annotations[AGENT_ANNOTATION])
+  if (typeof identity !== 'string') await publishIdentity(client, node, { ...identity, exitedIn: '' })
+}
+
+export interface NodeAgent extends AgentIdentity {
+  readonly node: NodeId
+}
+
+/** The agents that have written their identity on these Nodes. */
+export const agentsOn = (nodes: readonly NodeView[]): readonly NodeAgent[] =>
+  nodes.flatMap(({ name, annotations }) => {
+    const identity = parseIdentity(annotations[AGENT_ANNOTATION])
+    return typeof identity === 'string' ? [] : [{ node: nodeId(name), ...identity }]
+  })
 
 /** Genesis as `roomfence init` wrote it, or undefined before that. */
 export async function readGenesis(client: KubeClient, namespace: string): Promise<Membership | undefined> {
@@ -60,12 +81,14 @@ const setupSchema = z.object({ formats: z.object({ least: z.int(), most: z.int()
 export function parseIdentity(value: string | undefined): AgentIdentity | string {
   if (value === undefined) return 'its agent has not started yet (no annotation roomfence.io/agent)'
   try {
-    const { incarnation, addresses, setup } = JSON.parse(value) as Partial<AgentIdentity>
+    const { incarnation, addresses, setup, cluster, exitedIn } = JSON.parse(value) as Partial<AgentIdentity>
     if (typeof incarnation !== 'string' || !Array.isArray(addresses)) return NOT_OF_AN_AGENT
     return {
       incarnation,
       addresses: addresses.map(({ path, host, port }) => ({ path: String(path), host: String(host), port: Number(port) })),
       ...(setup && { setup: z.parse(setupSchema, setup) }),
+      ...(cluster && { cluster: z.parse(z.object({ id: z.string(), epoch: z.int() }), cluster) }),
+      ...(typeof exitedIn === 'string' && { exitedIn }),
     }
   } catch {
     return NOT_OF_AN_AGENT

@@ -11,6 +11,9 @@ import type { NodeId } from '../../protocol/ids.ts'
 import { type NodeReturn, reviewReturns, type ReturnPolicy } from '../../protocol/rejoin.ts'
 import type { State } from '../../protocol/state.ts'
 import type { Unfencing } from './unfencing.ts'
+import { readUnfenceReplies } from '../../failover/unfence/annotations.ts'
+import { isHeard } from '../../protocol/contact.ts'
+import { createPoll } from '../../time/poll.ts'
 
 export interface RejoiningOptions {
   readonly configuration: Configuration
@@ -18,7 +21,7 @@ export interface RejoiningOptions {
   readonly clock: FailoverClock
   readonly state: () => State
   readonly unfencing: Pick<Unfencing, 'isUnderWay' | 'startByItself'>
-  /** Epochs whose fences are executed: of those that are left to others, Nodes have no taint. */
+  /** The epochs whose fences are executed, and so have a Fence object. */
   readonly executed: () => ReadonlySet<number>
   readonly signal: AbortSignal
   readonly log: Log
@@ -28,12 +31,18 @@ export interface Rejoining {
   /** Asked often, by every agent: whoever coordinates next knows since when a node is steady. Only the coordinator un-fences and writes. */
   readonly review: (isMine: boolean) => void
   readonly waiting: () => readonly RecordedReturn[]
+  /** Updates `waiting` with the replies to operators' un-fences, which are on the Nodes. Called only when someone asks for the status. */
+  readonly readReplies: () => Promise<void>
 }
 
 /** An un-fence that was rejected reads the cluster anew each time: twice as long after each. */
 const AGAIN_MS = 15_000
 const LONGEST_AGAIN_MS = 300_000
 const NOTE_AGAIN_MS = 5_000
+const REPLIES_EVERY_MS = 2_000
+const REPLIES_COUNT_MS = 30_000
+/** `roomfence status` must not wait for a slow API server. */
+const REPLIES_WITHIN_MS = 400
 
 interface Rejection {
   readonly text: string
@@ -53,6 +62,7 @@ export function createRejoining(options: RejoiningOptions): Rejoining {
   let returns: readonly NodeReturn[] = []
   const rejections = new Map<NodeId, Rejection>()
   const waits = new Map<NodeId, Wait>()
+  const replies = createReplies(options)
 
   const tryOne = async ({ node, fencedIn }: NodeReturn): Promise<void> => {
     const result = await unfencing.startByItself(fencedIn, node)
@@ -80,7 +90,7 @@ export function createRejoining(options: RejoiningOptions): Rejoining {
       node: one.node,
       waitingFor: waits.get(one.node)?.text ?? '',
       since: waits.get(one.node)?.since ?? '',
-      command: returnCommand(one, options.executed().has(one.fencedIn)),
+      command: returnCommand(one, rejections.has(one.node)),
     }))
 
   const notes = createNotes({ ...options, hasEvents: failover.events })
@@ -95,7 +105,28 @@ export function createRejoining(options: RejoiningOptions): Rejoining {
       }
       notes.review(new Map([...Map.groupBy(returns, ({ fencedIn }) => Number(fencedIn))].map(([epoch, ofIt]) => [epoch, recorded(ofIt)])))
     },
-    waiting: () => recorded(returns),
+    waiting: () =>
+      recorded(returns).map((wait, index) => {
+        const [one, reply] = [returns[index], replies.of(wait.node)]
+        return one && reply !== undefined
+          ? { ...wait, waitingFor: `its requested un-fence (${reply})`, command: returnCommand(one, true) }
+          : wait
+      }),
+    readReplies: replies.read,
+  }
+}
+
+function createReplies({ client, clock, state, signal }: RejoiningOptions) {
+  let replies: ReadonlyMap<string, string> = new Map()
+  let readAtMs = -Infinity
+  return {
+    of: (node: string): string | undefined => (clock.nowMs() - readAtMs < REPLIES_COUNT_MS ? replies.get(node) : undefined),
+    read: async (): Promise<void> => {
+      const isAnyBack = [...state().epoch.fences.keys()].some((node) => isHeard(state(), node, clock.nowMs()))
+      if (!isAnyBack || !state().process.isApiReachable || clock.nowMs() - readAtMs < REPLIES_EVERY_MS) return
+      readAtMs = clock.nowMs()
+      replies = await readUnfenceReplies(client, { signal, timeoutMs: REPLIES_WITHIN_MS }).catch(() => new Map())
+    },
   }
 }
 
@@ -105,37 +136,39 @@ function rejectionOf(result: UnfenceResult | undefined): string {
 }
 
 /** Writes what changed, one fence at a time. */
-function createNotes(options: Pick<RejoiningOptions, 'client' | 'clock' | 'state' | 'signal' | 'log'> & { readonly hasEvents: boolean }) {
+function createNotes(
+  options: Pick<RejoiningOptions, 'client' | 'clock' | 'state' | 'executed' | 'signal' | 'log'> & { readonly hasEvents: boolean },
+) {
   const { client, clock, state, signal, log, hasEvents } = options
   const written = new Map<number, readonly RecordedReturn[]>()
-  let isWriting = false
-  let notBeforeMs = -Infinity
-
   const write = async (epoch: number, returns: readonly RecordedReturn[], changed: readonly RecordedReturn[]): Promise<void> => {
-    isWriting = true
-    try {
-      const about = { client, reporter: state().self.node, isoTime: () => clock.isoTime(), signal, hasEvents }
-      await noteReturns(epoch, returns, new Set(changed.map(({ node }) => node)), about)
-      for (const { node, waitingFor: what, command } of changed)
-        log.info({ node, fence: fenceId(epoch), command }, `the return of ${node} waits for ${what}`)
-      if (returns.length === 0) written.delete(epoch)
-      else written.set(epoch, returns)
-    } catch (error) {
-      log.debug({ error }, `what the return of ${fenceId(epoch)} waits for is not written yet`)
-      notBeforeMs = clock.nowMs() + NOTE_AGAIN_MS
-    } finally {
-      isWriting = false
+    const about = {
+      client,
+      reporter: state().self.node,
+      isoTime: () => clock.isoTime(),
+      signal,
+      hasEvents,
+      hasFence: options.executed().has(epoch),
     }
+    await noteReturns(epoch, returns, new Set(changed.map(({ node }) => node)), about)
+    for (const { node, waitingFor: what, command } of changed)
+      log.info({ node, fence: fenceId(epoch), command }, `the return of ${node} waits for ${what}`)
+    if (returns.length === 0) written.delete(epoch)
+    else written.set(epoch, returns)
   }
+  const onError = (error: unknown): number => {
+    log.debug({ error }, 'could not record what the fenced nodes wait for')
+    return NOTE_AGAIN_MS
+  }
+  const writing = createPoll(write, { nowMs: () => clock.nowMs(), everyMs: 0, onError })
 
   return {
     review: (now: ReadonlyMap<number, readonly RecordedReturn[]>): void => {
-      if (isWriting || clock.nowMs() < notBeforeMs) return
       for (const epoch of new Set([...now.keys(), ...written.keys()])) {
         const returns = now.get(epoch) ?? []
         const before = written.get(epoch) ?? []
         const changed = returns.filter((one) => !before.some(({ node, waitingFor: what }) => node === one.node && what === one.waitingFor))
-        if (changed.length > 0 || returns.length !== before.length) return void write(epoch, returns, changed)
+        if (changed.length > 0 || returns.length !== before.length) return writing.runIfDue(epoch, returns, changed)
       }
     },
   }

@@ -3,7 +3,7 @@ import { isCopied, isHeard } from '../../protocol/contact.ts'
 import { waitingFences } from '../../protocol/fence-proposal.ts'
 import { fencedNodes } from '../../protocol/membership.ts'
 import { nodeProof } from '../../protocol/proof.ts'
-import { hasPermit } from '../../protocol/running.ts'
+import { hasMajority, hasPermit } from '../../protocol/running.ts'
 import { fail, warn } from '../check-line.ts'
 import { type ConditionFinding, type ConditionType, info } from '../condition.ts'
 import type { Known } from '../known.ts'
@@ -35,8 +35,9 @@ const ofOthers = ({ state, nowMs }: Known, subject: readonly string[], reason: s
 
 function silenceFindings(known: Known): readonly ConditionFinding[] {
   const { membership } = known.state.durable
-  return (membership ? waitingFences(known.state, membership, known.nowMs) : []).map(({ nodes, reason, next }) =>
-    ofOthers(known, nodes, `${nodes.join(', ')} silent and not fenced: ${reason}`, next),
+  // Without a majority, `NoPermit` has the only advice that works here.
+  return (membership && hasMajority(known.state, known.nowMs) ? waitingFences(known.state, membership, known.nowMs) : []).map(
+    ({ nodes, reason, next }) => ofOthers(known, nodes, `${nodes.join(', ')} silent and not fenced: ${reason}`, next),
   )
 }
 
@@ -70,15 +71,14 @@ function proofFindings({ state, nowMs }: Known): readonly ConditionFinding[] {
 }
 
 /** Nodes that wait for the same thing share one finding and one command. */
-function returnFindings({ returns }: Known): readonly ConditionFinding[] {
+function returnFindings({ state, returns }: Known): readonly ConditionFinding[] {
+  // On a fenced node these commands may be rejected. `NotInService` has its next step.
+  if (state.epoch.own?.standing === 'fenced') return []
   const alike = Map.groupBy(returns, ({ node, waitingFor, command }) => `${waitingFor}\n${command.replace(`node ${node}`, '')}`)
   return [...alike.values()].flatMap((group) => {
     const subject = group.map(({ node }) => node)
     return group.slice(0, 1).map(({ node, waitingFor, command }) => ({
-      ...warn(
-        `${subject.join(', ')} fenced, waiting for ${waitingFor}`,
-        command.replace(`node ${node}`, `node ${subject.join(command.includes('--node') ? ',' : ' ')}`),
-      ),
+      ...warn(`${subject.join(', ')} fenced, waiting for ${waitingFor}`, command.replace(`node ${node}`, `node ${subject.join(',')}`)),
       subject,
     }))
   })

@@ -35,6 +35,25 @@ export const membershipConditions: readonly ConditionType[] = [
     findings: permitFindings,
   },
   {
+    id: 'SlowSaves',
+    summary: 'saves its state slowly',
+    check: { group: 'membership', claim: 'saving the state takes less than a second' },
+    alert: { severity: 'warning', afterMs: 150_000 },
+    findings: ({ lastSave: { tookMs = 0 } = {} }) =>
+      when(tookMs >= 1_000, () =>
+        warn(
+          `the last save took ${(tookMs / 1_000).toFixed(1)} s: a failover takes longer, and an epoch may pause this node`,
+          'move the state directory to a faster local disk, or reduce the load on this one',
+        ),
+      ),
+  },
+  {
+    id: 'StoredStateDiffers',
+    summary: 'has found state of another installation, or of a later epoch',
+    check: { group: 'membership', claim: 'all stored state belongs to this cluster and its epoch' },
+    findings: ({ storedMismatches = [] }) => storedMismatches,
+  },
+  {
     id: 'NotTwoRooms',
     summary: 'is in a cluster that does not have two rooms',
     check: { group: 'membership', claim: 'the nodes are in two rooms' },
@@ -70,7 +89,7 @@ export const membershipConditions: readonly ConditionType[] = [
   },
 ]
 
-function standingFindings({ state, returns }: Known): readonly ConditionFinding[] {
+function standingFindings({ state, nowMs, returns }: Known): readonly ConditionFinding[] {
   const { node, room } = state.self
   const { membership } = state.durable
   if (!membership) return [NO_MEMBERSHIP]
@@ -83,18 +102,19 @@ function standingFindings({ state, returns }: Known): readonly ConditionFinding[
         `roomfence maintenance --node ${node} --by NAME; restart its agent; end the maintenance when status shows its room`,
       ),
     ]
-  if (member.isInMaintenance) return [warn(`${node} is in maintenance`, `roomfence end-maintenance --node ${node} --by NAME`)]
-  const next = returns.find((one) => one.node === node)?.command ?? `roomfence unfence --node ${node} --by NAME`
-  return when(member.standing === 'fenced', () => fail(`${node} is fenced`, next))
+  const next = permitWait(state, nowMs)?.next ?? 'wait for its fence'
+  if (member.isInMaintenance) return [warn(`${node} is in maintenance`, next)]
+  return when(member.standing === 'fenced', () => fail(`${node} is fenced`, requestedReturn(node, returns) ?? next))
 }
 
-function permitFindings(known: Known): readonly ConditionFinding[] {
-  const { state, nowMs } = known
-  const { membership } = state.durable
+/** The next step, if an operator has requested the node's un-fence already. */
+const requestedReturn = (node: string, returns: Known['returns']): string | undefined =>
+  returns.find((one) => one.node === node && one.command.startsWith('wait'))?.command
+
+function permitFindings({ state, nowMs, returns }: Known): readonly ConditionFinding[] {
   if (hasPermit(state, nowMs)) return []
   const wait = permitWait(state, nowMs)
-  if (!membership || !wait) return [NO_MEMBERSHIP]
-  const [fenced] = memberOf(membership, state.self.node)?.standing === 'fenced' && state.epoch.isUnderstood ? standingFindings(known) : []
-  const finding = fail(`this node has no permit: ${wait.reason}`, fenced?.next ?? wait.next)
-  return [wait.isForOperator ? { ...finding, wait: 'votes' } : finding]
+  if (!wait) return [NO_MEMBERSHIP]
+  const finding = fail(`this node has no permit: ${wait.reason}`, wait.next)
+  return [wait.isForOperator ? { ...finding, wait: 'votes' } : { ...finding, next: requestedReturn(state.self.node, returns) ?? wait.next }]
 }

@@ -152,8 +152,10 @@ export const nodeConditions: readonly ConditionType[] = [
     summary: 'cannot save its state',
     check: { group: 'this node', claim: 'the state is written to disk' },
     alert: 'RoomfencePersistFailures',
-    findings: ({ state: { disk } }) =>
-      when(disk.failure !== undefined, () => fail(`cannot save the state: ${disk.failure ?? ''}`, 'df and mount, for the state directory')),
+    findings: ({ state, lastSave }) => {
+      const failure = state.disk.failure ?? lastSave?.failure
+      return when(failure !== undefined, () => fail(`cannot save the state: ${failure}`, 'df and mount, for the state directory'))
+    },
   },
   {
     id: 'InternalError',

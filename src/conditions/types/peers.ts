@@ -6,6 +6,8 @@ import { type CheckFinding, fail, secondsAgo, warn, when } from '../check-line.t
 import type { ConditionType } from '../condition.ts'
 import { type Known, peersOf } from '../known.ts'
 import { namesOf } from '../room-loss.ts'
+import { isAgentless } from '../../protocol/agentless.ts'
+import { firstNames } from '../../protocol/first-names.ts'
 
 /** Two of three probes were lost. */
 const LARGE_PACKETS_LOST_MS = 75_000
@@ -18,6 +20,35 @@ export const peerConditions: readonly ConditionType[] = [
     check: { group: 'other nodes', claim: 'every node is heard on every path' },
     alert: 'RoomfencePeerSilent',
     findings: pathFindings,
+  },
+  {
+    id: 'AgentMissing',
+    summary: 'is alive and has no agent',
+    check: { group: 'other nodes', claim: 'every live node has an agent' },
+    alert: { severity: 'critical', afterMs: 60_000 },
+    isUrgent: true,
+    findings: (known) =>
+      peersOf(known)
+        .filter(({ node }) => isAgentless(known.state, node, known.nowMs))
+        .map(({ node }) => ({
+          ...fail(
+            `${node} is alive and has no agent: it does not vote, and nothing guards its workloads. After a reboot the boot guard would hold its pods, and it would be fenced`,
+            `check its room label, and its agent's pod: kubectl -n roomfence get pods --field-selector spec.nodeName=${node}`,
+          ),
+          subject: [node],
+        })),
+  },
+  {
+    id: 'KeyRotationPending',
+    summary: 'still accepts the old heartbeat key',
+    alert: { severity: 'warning', afterMs: 600_000 },
+    findings: ({ withoutNewKey = [] }) =>
+      when(withoutNewKey.length > 0, () =>
+        warn(
+          `the new key has not reached ${firstNames(withoutNewKey)}`,
+          'wait two minutes; then check their agents and the Secret that they mount',
+        ),
+      ),
   },
   {
     id: 'LargePacketsLost',

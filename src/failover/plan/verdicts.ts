@@ -14,11 +14,22 @@ export const overtakenNodes = ({ committed, snapshot }: PlanInput): ReadonlyMap<
     }),
   )
 
+/** Nodes of which perhaps only the agent has crashed: they are Ready, and no watchdog will reset them. Even their pods without storage wait. */
+const readyWithoutProof = ({ committed, snapshot, proofs }: PlanInput): ReadonlyMap<string, string> =>
+  new Map(
+    committed.nodes.flatMap((name) => {
+      const answer = snapshot.nodes.get(name)?.isReady === true ? proofs.node(name) : undefined
+      return answer?.isProved === false && answer.readyInMs === undefined ? [[name, `its node is still Ready: ${answer.reason}`]] : []
+    }),
+  )
+
 /** A VM waits for all of its pods on fenced nodes: its launcher is not cleared while its migration target, or a second launcher, is not proved. */
 export function judgePods(pods: readonly ClassifiedPod[], input: PlanInput, overtaken: ReadonlyMap<string, string>): readonly PodVerdict[] {
+  const alive = readyWithoutProof(input)
   const verdicts = pods.map((classified): PodVerdict => {
     const verdict = decidePod(classified, input)
-    const reason = overtaken.get(classified.pod.nodeName)
+    const reason =
+      overtaken.get(classified.pod.nodeName) ?? (classified.proofNeeded.kind === 'none' ? alive.get(classified.pod.nodeName) : undefined)
     if (reason === undefined || verdict.kind === 'skipped') return verdict
     return { pod: classified.pod, classified, kind: 'waiting', reason, isProved: false, proof: 'none' }
   })

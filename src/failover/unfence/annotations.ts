@@ -1,5 +1,5 @@
 /** The Node annotations of an un-fence: the request, the reply and the result. */
-import type { KubeClient } from '../../kubernetes/client.ts'
+import type { CallOptions, KubeClient } from '../../kubernetes/client.ts'
 import { isKubeError } from '../../kubernetes/errors.ts'
 import { type NodeView, nodeView, paths } from '../../kubernetes/resources.ts'
 import type { NodeId } from '../../protocol/ids.ts'
@@ -23,6 +23,16 @@ export async function writeRequest(client: KubeClient, node: NodeId, value: stri
   if (annotations[UNFENCE_ANNOTATION] === value) return annotations[UNFENCE_ANSWER_ANNOTATION]
   await client.patchMerge(paths.node(node), annotated(UNFENCE_ANNOTATION, value), { signal })
   return undefined
+}
+
+/** The coordinator's replies to the un-fences that are requested now, by node. */
+export async function readUnfenceReplies(client: KubeClient, call: CallOptions): Promise<ReadonlyMap<string, string>> {
+  const project = (object: unknown): readonly [string, string] | undefined => {
+    const { name, annotations } = nodeView(object)
+    const reply = annotations[UNFENCE_ANSWER_ANNOTATION]
+    return annotations[UNFENCE_ANNOTATION] === undefined || reply === undefined ? undefined : [name, reply]
+  }
+  return new Map((await client.list(paths.nodes, { ...call, project })).items)
 }
 
 /** @param onNew called before a changed reply is written */

@@ -4,7 +4,7 @@ import { isKubeError } from '../../kubernetes/errors.ts'
 import { nodeView, paths } from '../../kubernetes/resources.ts'
 import type { NodeReturn, ReturnPolicy, ReturnWait } from '../../protocol/rejoin.ts'
 import { type FenceStatus, type RecordedReturn } from '../fence/fence.ts'
-import { fenceId, UNFENCE_ANNOTATION } from '../fence/names.ts'
+import { fenceId } from '../fence/names.ts'
 import { startEventWriter } from '../run/events.ts'
 
 const seconds = (ms: number): string => `${Math.round(ms / 1_000)} s`
@@ -24,14 +24,11 @@ export function waitingFor({ waitsFor }: NodeReturn, policy: ReturnPolicy, refus
   return refusal ?? 'its un-fence, which is under way'
 }
 
-/**
- * Does at once what is waited for, where the checks allow it.
- *
- * @param isTainted the API server lets nobody write a request on a Node without the taint of a fence
- */
-export function returnCommand({ node, waitsFor }: NodeReturn, isTainted: boolean): string {
+/** @param isRefused its un-fence was requested already, and waits for a check or a back-off, so repeating the request would change nothing */
+export function returnCommand({ node, waitsFor }: NodeReturn, isRefused: boolean): string {
   if (waitsFor === 'maintenance') return `roomfence end-maintenance --node ${node} --by NAME`
-  return isTainted ? `kubectl annotate node ${node} ${UNFENCE_ANNOTATION}=true` : `roomfence unfence --node ${node} --by NAME`
+  const command = `roomfence unfence --node ${node} --by NAME`
+  return isRefused ? `wait: it is retried by itself. To skip every check except the kill: ${command} --force` : command
 }
 
 export interface NotingOptions {
@@ -40,6 +37,8 @@ export interface NotingOptions {
   readonly isoTime: () => string
   readonly signal: AbortSignal
   readonly hasEvents: boolean
+  /** The Fence object exists, or is about to. A fence that is left to another program has none. */
+  readonly hasFence: boolean
 }
 
 /** Rejects with `KubeError`; the events are best effort. */
@@ -47,12 +46,11 @@ export async function noteReturns(
   fencedIn: number,
   returns: readonly RecordedReturn[],
   changed: ReadonlySet<string>,
-  { client, hasEvents, ...rest }: NotingOptions,
+  { client, hasEvents, hasFence, ...rest }: NotingOptions,
 ): Promise<void> {
   const status: Pick<FenceStatus, 'returns'> = { returns }
   await client.patchMerge(`${paths.fence(fenceId(fencedIn))}/status`, { status }, { signal: rest.signal }).catch((error: unknown) => {
-    // One that is left to others has no object.
-    if (!isKubeError(error, 'not-found')) throw error
+    if (hasFence || !isKubeError(error, 'not-found')) throw error
   })
   const writer = startEventWriter({ ...rest, client, isEnabled: hasEvents })
   for (const { node, waitingFor: what, command } of returns) {

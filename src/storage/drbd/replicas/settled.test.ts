@@ -1,10 +1,10 @@
 /** What a1 keeps of its replica while b1 is fenced, and what an operator may decide about it. */
 import { expect, test } from 'vitest'
-import { fencing, first } from '../../../../test/support/protocol-states.ts'
+import { agent, fencing, first, unfencing } from '../../../../test/support/protocol-states.ts'
 import { remembered } from '../../../../test/support/survivor-views.ts'
 import type { Resource } from '../model.ts'
 import { nodeId } from '../../../protocol/ids.ts'
-import { afterTakeovers, approve, approvedBy } from './settled.ts'
+import { afterTakeovers, approve, approvedBy, lastAcks } from './settled.ts'
 
 const replicaWith = (peer: string): Resource =>
   ({
@@ -30,4 +30,12 @@ test('an operator may give up a peer that bears no node’s name, for as long as
   if (!answer.isApproved) return
   expect([approvedBy(answer.approval, fence), approvedBy(answer.approval, first)]).toEqual(['ada', undefined])
   expect(approval(first)).toMatchObject({ isApproved: false })
+})
+
+test('the last ack that was kept for an earlier fence does not count for the present one', () => {
+  const membership = fencing(unfencing(fence, 'b1'), 'b1')
+  const { state } = agent('a1', { durable: { membership }, nowMs: 9_000 })
+  const keptFor = (epoch: number) => lastAcks(new Map([['b1', { fence: epoch, atMs: 100 }]]), state, membership).get('b1')
+  expect(keptFor(membership.epoch)).toEqual({ atMs: 100, isWhole: true })
+  expect(keptFor(fence.epoch)).toEqual({ atMs: 9_000, isWhole: false })
 })

@@ -1,0 +1,33 @@
+/** Compares all stored state with this agent's membership, for `roomfence check`. Adapter shell. */
+import { bootGuardMismatch } from '../boot-guard/leftover.ts'
+import { type CheckFinding, warn } from '../conditions/check-line.ts'
+import type { State } from '../protocol/state.ts'
+import { mismatches, readRegister, readStored } from './genesis/stored-state.ts'
+import type { Surroundings } from './surroundings.ts'
+
+const API_WITHIN_MS = 3_000
+
+export async function storedFindings(
+  { plainClient, witness, configuration }: Surroundings,
+  state: () => State,
+): Promise<readonly CheckFinding[]> {
+  const { namespace } = configuration.cluster
+  const findings: CheckFinding[] = []
+  const guard = bootGuardMismatch(configuration, process.argv[1] ?? '')
+  if (guard !== undefined)
+    findings.push(
+      warn(
+        `the boot guard on this host is left over: ${guard}`,
+        'enable bootGuard in the chart and restart this agent, or remove the guard: docs/remove.md',
+      ),
+    )
+  const stored = await Promise.all([
+    readStored(plainClient, namespace, { timeoutMs: API_WITHIN_MS }).catch((error: unknown) => {
+      findings.push(warn(`the cluster's objects could not be read: ${String(error)}`, 'repeat the check when the API server answers'))
+      return []
+    }),
+    readRegister(witness),
+  ])
+  const { membership } = state().durable
+  return membership ? [...findings, ...mismatches(stored.flat(), membership, namespace)] : findings
+}

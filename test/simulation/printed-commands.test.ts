@@ -1,0 +1,126 @@
+/** Takes the command that `status` prints on a simulated node, types it there through the real parser and request handler, and checks that it works. */
+import { readFileSync } from 'node:fs'
+import { Command } from 'commander'
+import { expect, it } from 'vitest'
+import { handleRequest } from '../../src/agent/requests/handle.ts'
+import { createOpenRequests } from '../../src/agent/requests/open-requests.ts'
+import { replyText } from '../../src/agent/requests/request.ts'
+import { addRequestCommands } from '../../src/cli/requests.ts'
+import { conditionTypes } from '../../src/conditions/list.ts'
+import { createLog } from '../../src/observe/log.ts'
+import type { Input } from '../../src/protocol/state.ts'
+import { applyFault } from '../../src/sim/faults/faults.ts'
+import { localMs } from '../../src/sim/node/process.ts'
+import { createWorld } from '../../src/sim/run/make-world.ts'
+import { findScenario } from '../../src/sim/run/scenarios.ts'
+import type { Fault, WorldOptions } from '../../src/sim/schedule/schedule.ts'
+import type { World } from '../../src/sim/world/world.ts'
+import { healthy } from '../support/known.ts'
+
+const off = (target: string): Fault => ({ kind: 'power-off', target })
+const on = (target: string): Fault => ({ kind: 'power-on', target })
+const cut = (from: string, ...ends: readonly string[]): Fault[] => ends.map((to) => ({ kind: 'cut', from, to, isOneWay: false }))
+const maintenance = (target: string): Fault => ({ kind: 'maintenance', target, isOn: true })
+
+/** Each group of faults is followed by 35 s. */
+function worldAfter(stages: readonly (readonly Fault[])[], options: Partial<WorldOptions> = {}): World {
+  const { schedule } = findScenario('false-confirmation')[0] ?? expect.fail('no such scenario')
+  const world = createWorld({ ...schedule, planned: [], options: { ...schedule.options, ...options } }, false)
+  world.timeline.runUntil(5_000)
+  for (const faults of stages) {
+    for (const fault of faults) applyFault(world, fault, undefined)
+    world.timeline.runUntil(world.timeline.nowMs + 35_000)
+  }
+  return world
+}
+
+function agentOn(world: World, name: string) {
+  const node = world.nodeByName.get(name) ?? expect.fail(`no node ${name}`)
+  const state = node.state ?? expect.fail(`${name} has no agent`)
+  return { state: () => state, nowMs: () => localMs(world, node), feed: (input: Input) => world.feed(node, input) }
+}
+
+function printed(world: World, name: string, id?: string): string {
+  const { state, nowMs } = agentOn(world, name)
+  const known = { ...healthy().known, state: state(), nowMs: nowMs() }
+  return conditionTypes
+    .filter((type) => id === undefined || type.id === id)
+    .flatMap(({ findings }) => findings(known))
+    .map(({ reason, next }) => `${reason}; ${next}`)
+    .join('\n')
+}
+
+/** @returns the outcome, or the last reply if there is none */
+async function typeOn(world: World, name: string, line: string): Promise<string> {
+  const parts = { ...agentOn(world, name), reported: () => undefined, log: createLog('fatal', name) }
+  const options = { ...parts, open: createOpenRequests(parts as never) }
+  let answer = ''
+  const program = new Command().exitOverride()
+  addRequestCommands(program, async ({ request }) => {
+    for (let tries = 0; tries < 15; tries++) {
+      const reply = handleRequest(request, options as never)
+      answer = reply.isAccepted && reply.outcome !== undefined ? `done: ${reply.outcome}` : replyText(reply)
+      if (!reply.isAccepted || reply.outcome !== undefined) return
+      world.timeline.runUntil(world.timeline.nowMs + 2_000)
+    }
+  })
+  await program.parseAsync(line.split(' '), { from: 'user' })
+  return answer
+}
+
+const COMMAND = /(?:on (\w+): )?roomfence ([a-z-]+(?: --[a-z]+ [\w,]+)*)$/m
+const suspended: Fault = { kind: 'suspension', isSuspended: true }
+
+it.each<[string, string, string, Fault[][], Partial<WorldOptions>?]>([
+  ['the preferred room is lost without a witness', 'NoPermit', 'b2', [[off('a')]], { hasWitness: false }],
+  ['a room, a further node and the witness are lost', 'NoPermit', 'b2', [[off('a'), off('b1'), { kind: 'witness', how: 'down' }]]],
+  ['one room returns from a blackout', 'NoPermit', 'a1', [[off('a'), off('b'), on('a')]]],
+  ['the brake leaves a node out', 'SilentNotFenced', 'a1', [[off('b2'), off('b3')]]],
+  ['a node dies while fencing is suspended', 'SilentNotFenced', 'a1', [[suspended], [off('b1')]]],
+  ['fencing is suspended', 'FencingSuspended', 'b1', [[suspended]]],
+  ['a fenced node has no watchdog', 'ProofPending', 'a1', [[off('b1')]], { watchdogMs: undefined }],
+  ['this node is in maintenance', 'NotInService', 'b1', [[maintenance('b1')]]],
+  ['the other room dies during a maintenance', 'NoPermit', 'b3', [[maintenance('b')], [off('a')]]],
+  ['the other room dies while this one is fenced', 'NoPermit', 'b1', [[off('b')], [on('b')], [off('a')]]],
+  [
+    'the other room dies before this one votes again',
+    'NoPermit',
+    'b1',
+    [[off('b')], [on('b1')], [{ kind: 'unfence', target: 'b1' }], [off('a')]],
+  ],
+])('when %s, the command of %s ends it on %s', async (_, id, name, stages, options) => {
+  const world = worldAfter(stages, options)
+  const [, where = name, line = ''] = COMMAND.exec(printed(world, name, id)) ?? expect.fail(`no command in: ${printed(world, name, id)}`)
+  const answer = await typeOn(world, where, line)
+  expect(answer.endsWith('--recover') ? await typeOn(world, where, `${line} --recover`) : answer).toMatch(/^done/)
+  world.timeline.runUntil(world.timeline.nowMs + 50_000)
+  expect([printed(world, name, id), world.observer.violations]).toEqual(['', []])
+})
+
+it('an isolated room is told to inspect the other one first, and to keep it off after a confirmation', async () => {
+  const world = worldAfter([cut('a', 'b', 'witness', 'api')])
+  expect(printed(world, 'a1', 'NoPermit')).toMatch(/this room is probably the isolated one.*inspect room b first/)
+  expect(await typeOn(world, 'a1', 'confirm-dead --room b --by ada')).toContain('keep them off')
+})
+
+it('the loser of a link cut gets no command while the witness hears the winner, and cannot recover', async () => {
+  const world = worldAfter([cut('a', 'b')])
+  expect(printed(world, 'b1')).not.toContain('confirm-dead')
+  expect(await typeOn(world, 'b1', 'confirm-dead --room a --by ada --recover')).toContain('still reaches the witness')
+})
+
+it('a node that hears the others, but is not heard, is not told to confirm their death', () => {
+  const world = worldAfter([[suspended], ['a', 'b', 'witness'].map((to) => ({ kind: 'cut', from: 'b1', to, isOneWay: true }))])
+  expect(printed(world, 'b1', 'NoPermit')).toContain('the other nodes are alive')
+  expect(printed(world, 'b1')).not.toContain('confirm-dead')
+})
+
+const page = readFileSync(new URL('../../docs/emergency.md', import.meta.url), 'utf8').replaceAll('room-', '')
+
+it.each([
+  ['--node', 'a1', 'b1'],
+  ['--room', 'b1', 'a'],
+])('confirm-dead %s works as the emergency page prints it', async (option, name, dead) => {
+  const [line = ''] = new RegExp(`confirm-dead ${option} [^\`\\n]+`).exec(page) ?? []
+  expect(await typeOn(worldAfter([[off(dead)]], { hasWitness: false, watchdogMs: undefined }), name, line)).toMatch(/^done/)
+})
