@@ -48,7 +48,8 @@ function addCommand(
     .requiredOption('--by <name>', 'your name, for the record')
     .option('--wait <seconds>', 'how long to wait for the epoch', aNumber(0.1, 86_400), 60)
   if (alias !== undefined) command.alias(alias)
-  const attributes = Object.entries(options).map(([field, [flags = '', help, fallback] = []]) => {
+  const attributes = Object.entries(options).map(([field, definition]) => {
+    const [flags, help, fallback] = definition ?? ['', '']
     const option = new Option(flags, help).default(fallback)
     command.addOption(Array.isArray(fallback) ? option.argParser(names) : option)
     return [field, option.attributeName()] as const

@@ -47,6 +47,8 @@ export interface Fences {
   /** Starts the new epoch's fence at once, and stops the failovers that it ends. */
   readonly onLearned: (membership: Membership, before: Membership | undefined, evidence?: FenceEvidence) => void
   readonly confirmations: Omit<Confirming, 'review'>
+  /** This agent has just written a request, so handle it without waiting for the next poll. */
+  readonly onRequestWritten: () => void
   readonly underWay: () => readonly string[]
   /** What the fences that this agent executes need an operator for. */
   readonly operatorNeeds: () => readonly OperatorNeed[]
@@ -153,6 +155,7 @@ export function createFences(options: FencesOptions): Fences {
     review,
     poke: executing.poke,
     confirmations,
+    onRequestWritten,
     underWay: () => executing.underWay().map(fenceId),
     operatorNeeds: executing.operatorNeeds,
     returns: rejoining.waiting,
