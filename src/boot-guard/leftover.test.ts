@@ -1,15 +1,16 @@
-import { mkdirSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { createNodeOnDisk } from '../../test/agent/node-on-disk.ts'
-import { loadConfiguration } from '../config/load.ts'
 import { bootGuardMismatch } from './leftover.ts'
 import { programVersion, versionFileIn } from './program.ts'
+import { remainsOf } from '../config/remains.ts'
 
-test('a boot guard of an older version, a newer version or another installation is reported', async () => {
-  const { state, file, remove } = await createNodeOnDisk({ node: 'a1' })
-  onTestFinished(remove)
-  const configuration = loadConfiguration(file, {})
+test('a boot guard of an older version, a newer version or another installation is reported', () => {
+  const state = mkdtempSync(join(tmpdir(), 'roomfence-guard-'))
+  onTestFinished(() => rmSync(state, { recursive: true }))
+  const file = import.meta.filename
+  const configuration = remainsOf(`stateDirectory: ${state}`, {})
   expect(bootGuardMismatch(configuration, file)).toBeUndefined()
   const directory = join(state, 'boot-guard')
   mkdirSync(directory)

@@ -227,6 +227,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'src/power',
     'src/protocol',
     'src/storage/drbd',
+    'src/storage/drbd/replicas',
     'src/storage/drbd/runtime',
     'src/time',
     'src/witness',

@@ -97,7 +97,7 @@ it.each<[string, string, string, Fault[][], Partial<WorldOptions>?]>([
   expect([printed(world, name, id), world.observer.violations]).toEqual(['', []])
 })
 
-it('an isolated room is told to inspect the other one first, and to keep it off after a confirmation', async () => {
+it('an isolated room is advised to inspect the other one first, and to keep it off after a confirmation', async () => {
   const world = worldAfter([cut('a', 'b', 'witness', 'api')])
   expect(printed(world, 'a1', 'NoPermit')).toMatch(/this room is probably the isolated one.*inspect room b first/)
   expect(await typeOn(world, 'a1', 'confirm-dead --room b --by ada')).toContain('keep them off')
@@ -109,7 +109,7 @@ it('the loser of a link cut gets no command while the witness hears the winner, 
   expect(await typeOn(world, 'b1', 'confirm-dead --room a --by ada --recover')).toContain('still reaches the witness')
 })
 
-it('a node that hears the others, but is not heard, is not told to confirm their death', () => {
+it('a node that hears the others, but is not heard, is not advised to confirm their death', () => {
   const world = worldAfter([[suspended], ['a', 'b', 'witness'].map((to) => ({ kind: 'cut', from: 'b1', to, isOneWay: true }))])
   expect(printed(world, 'b1', 'NoPermit')).toContain('the other nodes are alive')
   expect(printed(world, 'b1')).not.toContain('confirm-dead')

@@ -209,3 +209,6 @@ export function exampleInput(
     },
   }
 }
+
+/** The fenced nodes, once Kubernetes has noticed their loss. */
+export const notReadyNodes: Snapshot['nodes'] = new Map([...emptySnapshot.nodes].map(([name, node]) => [name, { ...node, isReady: false }]))

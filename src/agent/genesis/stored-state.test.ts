@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
-import { mismatches, type Stored } from './stored-state.ts'
+import { mismatches, type StoredItem } from './stored-state.ts'
 
-const found = (kind: Stored['kind'], clusterId: string, epoch: number) =>
+const found = (kind: StoredItem['kind'], clusterId: string, epoch: number) =>
   mismatches([{ kind, name: 'x', clusterId, epoch }], { clusterId: 'own', epoch: 5 }, 'ns')
 
 test.each([

@@ -10,7 +10,7 @@ import { agentsOn, GENESIS_NAME, readGenesis } from '../state/membership-source.
 import type { WitnessClient } from '../../witness/register.ts'
 import type { Epoch } from '../../protocol/ids.ts'
 
-export interface Stored {
+export interface StoredItem {
   readonly kind: 'genesis' | 'Fence' | 'OperatorRequest' | 'register' | 'state directory'
   readonly name: string
   readonly clusterId: string
@@ -28,14 +28,14 @@ const unlessForbidden = async <Item>(reading: Promise<readonly Item[]>): Promise
     throw error
   })
 
-function storedRequest(object: unknown): Stored | undefined {
+function storedRequest(object: unknown): StoredItem | undefined {
   const clusterId = textAt(object, 'spec', 'clusterId')
   if (clusterId === '') return undefined
   return { kind: 'OperatorRequest', name: textAt(object, 'metadata', 'name'), clusterId, epoch: numberAt(object, 'spec', 'epoch') ?? 0 }
 }
 
 /** Everything that the API server knows. Each agent reports its state directory on its Node. */
-export async function readStored(client: KubeClient, namespace: string, call: CallOptions = {}): Promise<readonly Stored[]> {
+export async function readStored(client: KubeClient, namespace: string, call: CallOptions = {}): Promise<readonly StoredItem[]> {
   const [genesis, fences, requests, nodes] = await Promise.all([
     readGenesis(client, namespace),
     unlessForbidden(readFences(client, call)),
@@ -44,21 +44,21 @@ export async function readStored(client: KubeClient, namespace: string, call: Ca
   ])
   return [
     ...(genesis ? [{ kind: 'genesis', name: GENESIS_NAME, clusterId: genesis.clusterId, epoch: 0 } as const] : []),
-    ...fences.map(({ name, spec: { clusterId, epoch } }): Stored => ({ kind: 'Fence', name, clusterId, epoch })),
+    ...fences.map(({ name, spec: { clusterId, epoch } }): StoredItem => ({ kind: 'Fence', name, clusterId, epoch })),
     ...requests,
-    ...agentsOn(nodes.items).flatMap(({ node, cluster }): readonly Stored[] =>
+    ...agentsOn(nodes.items).flatMap(({ node, cluster }): readonly StoredItem[] =>
       cluster ? [{ kind: 'state directory', name: node, clusterId: cluster.id, epoch: cluster.epoch }] : [],
     ),
   ]
 }
 
 /** Empty if there is no witness, or it does not answer. The read counts as no ack. */
-export async function readRegister(witness: Partial<Pick<WitnessClient, 'request'>> | undefined): Promise<readonly Stored[]> {
+export async function readRegister(witness: Partial<Pick<WitnessClient, 'request'>> | undefined): Promise<readonly StoredItem[]> {
   const answer = await witness?.request?.({ kind: 'read', id: 0, epoch: -1 as Epoch, digest: '' })
   return answer?.kind === 'register' ? [{ ...answer.register.membership, kind: 'register', name: 'of the witness' }] : []
 }
 
-const REMOVAL: Readonly<Record<Stored['kind'], (names: string, namespace: string) => string>> = {
+const REMOVAL: Readonly<Record<StoredItem['kind'], (names: string, namespace: string) => string>> = {
   genesis: (name, namespace) => `kubectl -n ${namespace} delete configmap ${name}`,
   Fence: (names) => `kubectl delete fence ${names}`,
   OperatorRequest: (names) => `kubectl delete operatorrequest ${names}`,
@@ -68,8 +68,8 @@ const REMOVAL: Readonly<Record<Stored['kind'], (names: string, namespace: string
 
 /** State that is older than the cluster is normal: objects are its history, and the agents bring the register and each other up to date. */
 export function mismatches(
-  stored: readonly Stored[],
-  cluster: Pick<Stored, 'clusterId' | 'epoch'>,
+  stored: readonly StoredItem[],
+  cluster: Pick<StoredItem, 'clusterId' | 'epoch'>,
   namespace: string,
 ): readonly Mismatch[] {
   const odd = stored.filter(({ clusterId, epoch }) => clusterId !== cluster.clusterId || epoch > cluster.epoch)

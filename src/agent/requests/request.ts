@@ -93,7 +93,7 @@ export interface NodeParts {
   readonly testWatchdog: () => string | undefined
 }
 
-/** A request that the node on which it is made carries out at once. */
+/** A request that the node on which it is made executes at once. */
 interface NodeRequestType<Fields = Record<string, unknown>> extends Definition<Fields> {
   run(request: Fields, parts: NodeParts): RequestReply
 }

@@ -8,6 +8,7 @@ import {
   exampleVm,
   exampleVmi,
   exampleVolumes,
+  notReadyNodes,
 } from '../../../test/support/failover-examples.ts'
 import { type PodView, podView } from '../../kubernetes/resources.ts'
 import type { ProofAnswer } from '../fence/proofs.ts'
@@ -28,7 +29,9 @@ describe('a privileged pod with the devices of its node', () => {
       metadata: { ...metadata, ownerReferences, labels },
       spec: { ...spec, volumes, containers: [{ securityContext }] },
     })
-    return planFailover(exampleInput({ snapshot: { pods: [pod] }, proofs: { node: () => answer, workload: () => answer } }))
+    return planFailover(
+      exampleInput({ snapshot: { pods: [pod], nodes: notReadyNodes }, proofs: { node: () => answer, workload: () => answer } }),
+    )
   }
   const devices = [{ name: 'host-dev', hostPath: { path: '/dev' } }]
   const proved: ProofAnswer = { isProved: true, proof: { kind: 'killed' } }

@@ -1,15 +1,16 @@
 import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import {
+  exampleFence,
   exampleInput,
   exampleLauncher,
-  exampleFence,
   examplePod,
   exampleRecord,
   exampleVm,
   exampleVmi,
   exampleVolume,
   exampleVolumes,
+  notReadyNodes,
 } from '../../../test/support/failover-examples.ts'
 import type { PodView } from '../../kubernetes/resources.ts'
 import { emptyFenceStatus } from '../fence/fence.ts'
@@ -93,7 +94,10 @@ describe('a plan', () => {
     const vmis = new Map([['apps/diskless', exampleVmi('diskless', { claims: [] })]])
     const proofs = { node: () => never, workload: (): ProofAnswer => ({ isProved: true, proof: { kind: 'storage' } }) }
     const plan = planFailover(
-      exampleInput({ snapshot: { pods, volumes, vmis, vms: new Map([['apps/diskless', exampleVm('diskless')]]) }, proofs }),
+      exampleInput({
+        snapshot: { nodes: notReadyNodes, pods, volumes, vmis, vms: new Map([['apps/diskless', exampleVm('diskless')]]) },
+        proofs,
+      }),
     )
     expect([...deleted(plan)].sort()).toEqual(['drbd', 'plain'])
   })
@@ -269,6 +273,7 @@ describe('a plan', () => {
           )
           const input = exampleInput({
             snapshot: {
+              nodes: notReadyNodes,
               pods,
               volumes: exampleVolumes(...pods.map((_, index) => `v${index}`)),
               vmis: new Map(
