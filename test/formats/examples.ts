@@ -188,6 +188,8 @@ const replicas: Full<KeptReplicas> = {
   memory: ofPeer({
     wasUpToDate: true,
     isVouched: true,
+    hasPeerFreezeMode: true,
+    hasFollowed: true,
     lostAtMs: 5,
     connectedAtMs: undefined,
     hasPeerNoticed: false,

@@ -2,9 +2,11 @@
 import { edit } from '../support/mutation.ts'
 import type { ScenarioMutation } from './mutant.ts'
 import { storageMutations } from './storage-mutations.ts'
+import { livenessMutations } from './liveness-mutations.ts'
 
 export const scenarioMutations: readonly ScenarioMutation[] = [
   ...storageMutations,
+  ...livenessMutations,
   {
     name: 'a node that states for ever that no majority acks it is alive',
     edits: [edit('protocol/contact.ts', "return member !== undefined && member.standing !== 'fenced'", 'return false')],

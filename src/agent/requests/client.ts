@@ -55,7 +55,9 @@ export async function requestAndWait({ config, request, waitMs, print }: Request
     }
     const status = statusSchema.parse(await call(socket, { method: 'GET', path: '/status' }))
     if (reply.outcome !== undefined) {
-      print(`epoch ${status.epoch}: ${reply.outcome}`)
+      const [result, ...remarks] = reply.outcome.split('\n')
+      // Scripts read the last line.
+      for (const line of [...remarks, `epoch ${status.epoch}: ${result}`]) print(line)
       return 0
     }
     const line = `${reply.text}${status.lastVeto === null ? '' : ` (last veto, ${status.lastVeto.at}: ${status.lastVeto.text})`}`

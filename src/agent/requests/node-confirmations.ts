@@ -112,7 +112,7 @@ async function answer(annotated: Annotated, membership: Membership, options: Opt
 /** Nodes are watched only while a confirmation could change something. */
 const isAnyNodeInDoubt = (state: State, { members }: Membership, nowMs: number): boolean =>
   members.some(({ node, standing }) =>
-    standing === 'fenced' ? !nodeProof(state, node, nowMs).isProved : node !== state.self.node && !signOfLife(state, node, nowMs),
+    standing === 'fenced' ? !nodeProof(state, node, nowMs, 'kernel').isProved : node !== state.self.node && !signOfLife(state, node, nowMs),
   )
 
 /** Accepted nodes are requested together for this long, because the loss of a room needs all of its nodes in one request. */

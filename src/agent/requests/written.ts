@@ -115,7 +115,7 @@ export function createWritten(options: WrittenOptions): Written {
 function fencesToRead({ members }: Membership, sinceMs: number, { state, nowMs }: WrittenOptions): readonly number[] {
   const fenced = members.filter(({ standing }) => standing === 'fenced')
   const epochs = [...new Set(fenced.map(({ lastFence }) => lastFence))]
-  const isWaiting = fenced.some(({ node }) => !nodeProof(state(), node, nowMs()).isProved)
+  const isWaiting = fenced.some(({ node }) => !nodeProof(state(), node, nowMs(), 'kernel').isProved)
   return sinceMs >= Math.max(isWaiting ? WAITING_EVERY_MS : PROVED_EVERY_MS, A_FENCE_MS * epochs.length) ? epochs : []
 }
 

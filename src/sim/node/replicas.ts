@@ -104,7 +104,7 @@ function learn({ node, storage, membership, nowMs }: Look): void {
     return last?.incarnation === incarnation ? last : undefined
   }
   const memoryOf = (resource: string, peer: string) => storage.kept.memory.get(resource)?.get(peer)
-  const facts = { self: node.name, lastReport, memoryOf }
+  const facts = { self: node.name, lastReport, memoryOf, resources: [...storage.kept.memory.keys()] }
   storage.kept = { ...storage.kept, stated: keepStatements(storage.kept.stated, membership, storage.membership, facts) }
   storage.membership = membership
   storage.learnedAtMs = nowMs

@@ -3,6 +3,7 @@ import type { NextStep } from './commands.ts'
 import { isConnectedUpToDate, isDisklessPeer, type Volume } from './model.ts'
 import type { SurvivorView } from './survivor-view.ts'
 import { skippedBy } from './skipped.ts'
+import { wasFrozenBeforeBoot } from './memory.ts'
 
 /** Without freeze mode, a takeover accepts the loss of this much time of writes (docs/limits.md). */
 const MOST_LOST_MS = 10_000
@@ -13,7 +14,9 @@ export function doubtAboutData(view: SurvivorView, lost: readonly string[]): Nex
   if (volumes.length === 0) return { kind: 'wait', reason: `${name} has no volume here` }
   if (volumes.every(({ isClient }) => isClient)) return doubtOfDiskless(view)
   const bad = volumes.find(({ diskState }) => diskState !== 'UpToDate')
-  const isFoundOut = (peer: string): boolean => view.settled.has(peer) && areOthersThere(view)
+  const isBlackedOut = (peer: string): boolean =>
+    wasFrozenBeforeBoot(view.memory.get(peer)) && wasFrozen(view, peer) && areOthersThere(view)
+  const isFoundOut = (peer: string): boolean => (view.settled.has(peer) && areOthersThere(view)) || isBlackedOut(peer)
   const isKnown = view.approvedBy !== undefined || (lost.length > 0 && lost.every(isFoundOut))
   if (bad !== undefined && !(bad.diskState === 'Consistent' && isKnown)) return doubtOfDisk(view, bad)
   const [source] = skippedBy(view.memory)

@@ -20,6 +20,10 @@ export interface PeerMemory extends GapMemory {
   readonly hasPeerNoticed: boolean
   /** The peer was diskless when it was last connected. */
   readonly isClient: boolean
+  /** The peer last stated freeze mode towards this replica. Unlike its reports, this outlives a blackout. */
+  readonly hasPeerFreezeMode?: boolean
+  /** This node had no vote, but both ends found the replica UpToDate until the connection was lost. It counts only in a recovery, and is not saved. */
+  readonly hasFollowed?: boolean
   /** The connection's loss counter at this process's last reading. */
   readonly losses?: number | undefined
   /** Diskless peers without freeze mode that were away at the same time as this peer. They may have written through it. */
@@ -36,6 +40,7 @@ export interface PeerStatement {
   readonly isUpToDate: boolean
   /** The peer remembers that DRBD skipped our replica. */
   readonly isSkipped?: boolean | undefined
+  readonly hasFreezeMode?: boolean
   readonly receivedAtMs: number
 }
 
@@ -114,6 +119,8 @@ function whileConnected(known: PeerMemory, peer: string, { resource, readAtMs, m
   const isOfThisConnection =
     statement?.isConnected === true && (hasPeerNoticed || statement.receivedAtMs - connectedAtMs >= OLDEST_STATEMENT_MS)
   const isVouched = isOfThisConnection ? statement.isUpToDate : !isNew && known.isVouched
+  const hasPeerFreezeMode = isOfThisConnection ? statement.hasFreezeMode : !isNew && known.hasPeerFreezeMode
+  const hasFollowed = isOfThisConnection ? statement.isUpToDate : !isNew && statement === undefined && known.hasFollowed
   return {
     wasUpToDate: isUpToDate && (mayTrust || known.wasUpToDate),
     isVouched: isVouched && (mayTrust || known.isVouched),
@@ -122,6 +129,8 @@ function whileConnected(known: PeerMemory, peer: string, { resource, readAtMs, m
     hasPeerNoticed,
     isClient: connection !== undefined && isDisklessPeer(connection),
     losses,
+    ...(mayTrust && hasPeerFreezeMode === true && { hasPeerFreezeMode }),
+    ...(isUpToDate && hasFollowed === true && (!mayTrust || known.hasFollowed === true) && { hasFollowed }),
   }
 }
 
@@ -129,6 +138,7 @@ function whileAway(known: PeerMemory, peer: string, { readAtMs, statementOf }: R
   if (known.lostAtMs === undefined)
     return { ...known, lostAtMs: known.connectedAtMs === undefined ? -Infinity : readAtMs, hasPeerNoticed: false }
   const statement = statementOf(peer)
+  if (known.hasPeerFreezeMode === true && statement?.hasFreezeMode === false) return { ...known, hasPeerFreezeMode: false }
   const notices = statement?.isConnected === false && statement.receivedAtMs > known.lostAtMs
   return notices && !known.hasPeerNoticed ? { ...known, hasPeerNoticed: true } : known
 }
@@ -142,6 +152,7 @@ export const isSameMemory = (a: ReplicaMemory, b: ReplicaMemory): boolean =>
       after?.wasUpToDate === before.wasUpToDate &&
       after.isVouched === before.isVouched &&
       after.gap === before.gap &&
+      after.hasPeerFreezeMode === before.hasPeerFreezeMode &&
       after.hasDiverged === before.hasDiverged &&
       after.absentClients?.length === before.absentClients?.length &&
       after.isClient === before.isClient &&
@@ -151,4 +162,11 @@ export const isSameMemory = (a: ReplicaMemory, b: ReplicaMemory): boolean =>
 
 /** For a node that learns of its own fence: others may have written since. */
 export const distrust = (memory: ReplicaMemory): ReplicaMemory =>
-  new Map([...memory].map(([peer, known]) => [peer, { ...known, wasUpToDate: false, isVouched: false }]))
+  new Map([...memory].map(([peer, { hasFollowed: _, ...known }]) => [peer, { ...known, wasUpToDate: false, isVouched: false }]))
+
+/**
+ * Whether the peer was in sync and in freeze mode when it was last connected, before this agent started. It can have written nothing without this replica
+ * since, unless this node was fenced. In that case `distrust` has erased this.
+ */
+export const wasFrozenBeforeBoot = (known: PeerMemory | undefined): boolean =>
+  known?.lostAtMs === -Infinity && known.wasUpToDate && known.isVouched && known.hasPeerFreezeMode === true

@@ -75,6 +75,6 @@ export const confirmDeadRequest = defineRequest({
   act: ({ by, isRecovery }, nodes, { feed }) => feed({ kind: 'confirm-dead', nodes, by, ...(isRecovery === true && { isRecovery }) }),
   outcome({ by }, nodes, facts) {
     if (membersNamed(facts.membership, nodes).some(({ standing }) => standing !== 'fenced')) return undefined
-    return [`${nodes.join(', ')} fenced by the confirmation of ${by}`, ...afterForce(nodes, facts)].join('. ')
+    return [`${nodes.join(', ')} fenced by the confirmation of ${by}`, ...afterForce(nodes, facts)].join('\n')
   },
 })

@@ -1,15 +1,18 @@
 /** Which fenced peers are known to have had freeze mode when they were lost, so that cutting them off is proof enough (docs/protocol/freeze-mode.md). Pure. */
-import type { PeerMemory } from '../memory.ts'
+import { type PeerMemory, wasFrozenBeforeBoot } from '../memory.ts'
 import type { CompleteReport } from '../../../evidence/storage-report.ts'
 import type { NodeId } from '../../../protocol/ids.ts'
 import { fencedNodes, type Member, memberOf, type Membership } from '../../../protocol/membership.ts'
 import type { EpochsOfPeers } from './kept-replicas.ts'
 import { epochBeforeFence } from '../../../protocol/forced.ts'
+import { excludesTakeover } from './blackout.ts'
 
 /** A peer that said nothing for so long before the connection was lost may have been changed in that time. */
 const OLDEST_STATEMENT_MS = 10_000
 
 export interface StatementFacts {
+  /** The resources that `memoryOf` knows. */
+  readonly resources?: readonly string[]
   readonly self: NodeId
   /** The last report of a peer, whatever the epoch in which it was made. */
   readonly lastReport: (peer: Member) => CompleteReport | undefined
@@ -42,12 +45,19 @@ export function keepStatements(kept: EpochsOfPeers, now: Membership, before: Mem
   const ownFence = memberOf(now, facts.self)?.lastFence ?? 0
   for (const peer of before?.members ?? []) {
     const report = facts.lastReport(peer)
-    if (!fenced.has(peer.node) || peer.standing === 'fenced' || !report) continue
+    if (!fenced.has(peer.node) || peer.standing === 'fenced') continue
+    const keep = (resource: string): unknown =>
+      next.set(resource, new Map(next.get(resource)).set(peer.node, epochBeforeFence(now, peer.node)))
+    if (!report) {
+      // After a blackout only the saved statement is left. A voter has killed for its last fence, which voids older statements.
+      if (memberOf(now, facts.self)?.standing === 'voting' && excludesTakeover(now, peer.node))
+        for (const resource of facts.resources ?? []) if (wasFrozenBeforeBoot(facts.memoryOf(resource, peer.node))) keep(resource)
+      continue
+    }
     // Epoch 0 fences nobody.
     if (ownFence !== 0 && report.epoch <= ownFence) continue
     for (const { resource, peer: end, hasFreezeMode } of report.entries)
-      if (hasFreezeMode && end === facts.self && isOfLastConnection(report, facts.memoryOf(resource, peer.node)))
-        next.set(resource, (next.get(resource) ?? new Map<string, number>()).set(peer.node, epochBeforeFence(now, peer.node)))
+      if (hasFreezeMode && end === facts.self && isOfLastConnection(report, facts.memoryOf(resource, peer.node))) keep(resource)
   }
   return next
 }

@@ -117,6 +117,7 @@ function peerMemoryOf(wasUpToDate: boolean, end: unknown, zeroMs: number | undef
     connectedAtMs: undefined,
     hasPeerNoticed: false,
     isClient: fields?.['isClient'] === true,
+    ...(fields?.['hasPeerFreezeMode'] === true && { hasPeerFreezeMode: true }),
     gap: gaps.find((gap) => gap === fields?.['gap']),
     ...(fields?.['hasDiverged'] === true && { hasDiverged: true }),
     ...(Array.isArray(fields?.['absentClients']) && { absentClients: fields['absentClients'].map(String) }),
@@ -165,11 +166,12 @@ export function replicasAsJson(
     memory: objectOf(memory, (peers) => objectOf(peers, ({ wasUpToDate }) => wasUpToDate)),
     // JSON has no Infinity: it writes null.
     ends: objectOf(memory, (peers) =>
-      objectOf(peers, ({ isVouched, lostAtMs, isClient, gap, hasDiverged, absentClients }) => ({
+      objectOf(peers, ({ isVouched, lostAtMs, hasPeerFreezeMode, isClient, gap, hasDiverged, absentClients }) => ({
         isVouched,
         lostAtMs: lostAtMs === undefined ? undefined : lostAtMs + boot.zeroMs,
         ...(isClient ? { isClient } : {}),
         ...(gap && { gap }),
+        ...(hasPeerFreezeMode === true && { hasPeerFreezeMode }),
         ...(hasDiverged && { hasDiverged }),
         ...(absentClients && { absentClients }),
       })),

@@ -85,6 +85,7 @@ export function peerStatements(
           isConnected: end.isConnected,
           isUpToDate: end.isPeerUpToDate,
           isSkipped: end.isPeerSkipped,
+          hasFreezeMode: end.hasFreezeMode,
           receivedAtMs: report.receivedAtMs,
         }
       )

@@ -15,6 +15,7 @@ import { statedPeers } from './freeze-statements.ts'
 import type { KeptReplicas } from './kept-replicas.ts'
 import { leavingNodes, reportedBy } from './reports.ts'
 import { approvedBy, lastAcks, settledPeers } from './settled.ts'
+import { afterRecovery } from './blackout.ts'
 
 export interface PlanFacts {
   readonly state: State
@@ -128,6 +129,7 @@ export function survivorView(facts: PlanFacts, membership: Membership, resource:
   const { name } = resource
   const view = connectionView(facts, membership, resource)
   const isClient = isDiskless(resource)
+  const memory = afterRecovery(membership, kept.memory.get(name) ?? new Map())
   // A diskless node relies on the same proof that allows a VM to start.
   const statedFreezeMode = isClient && facts.isProvedByStorage(name) ? view.fenced : statedPeers(kept.stated, membership, name)
   return Object.assign(view, {
@@ -140,7 +142,7 @@ export function survivorView(facts: PlanFacts, membership: Membership, resource:
     unlocked: kept.unlocked.get(name) ?? NOBODY,
     hasFailed: facts.hasFailed?.(name),
     leaving: leavingNodes(state, nowMs),
-    memory: kept.memory.get(name) ?? new Map(),
+    memory,
     lastAcks: lastAcks(kept.acked, state, membership),
     settled: settledPeers(kept.settled.get(name), membership),
     formerQuorum: kept.quorum.get(name),

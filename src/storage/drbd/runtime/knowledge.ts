@@ -99,7 +99,14 @@ export function createKnowledge({ drbd: configuration, nowMs, state, store, kept
       }
       const memoryOf = (resource: string, peer: string) => memory.current().memory.get(resource)?.get(peer)
       const { stated } = memory.current()
-      void memory.change({ stated: keepStatements(stated, now, before, { self: state().self.node, lastReport, memoryOf }) })
+      void memory.change({
+        stated: keepStatements(stated, now, before, {
+          self: state().self.node,
+          lastReport,
+          memoryOf,
+          resources: [...memory.current().memory.keys()],
+        }),
+      })
     },
     rememberReading: () => {
       const snapshot = knownOf(drbd.snapshot())

@@ -129,7 +129,7 @@ function createActing(options: StorageOptions, knowledge: Knowledge, onDecision:
     nextStep: (snapshot, resource) => nextStep(planFacts(), snapshot, resource),
   })
   const resources = (): readonly Resource[] => known()?.resources ?? []
-  const takeovers = createTakeovers({ self, membership, resources, memory, isDone: plans.isDone, onDecision })
+  const takeovers = createTakeovers({ self, membership, resources, memory, isDone: plans.isDone, onDecision, nowMs: options.nowMs })
   return { plans, planFacts, takeovers, own, facts, resources }
 }
 

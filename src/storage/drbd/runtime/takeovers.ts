@@ -8,6 +8,7 @@ import { afterTakeovers, approve } from '../replicas/settled.ts'
 import { marksOfApproval } from '../replicas/kept.ts'
 
 export interface TakeoversOptions {
+  readonly nowMs: () => number
   readonly self: NodeId
   readonly membership: () => Membership | undefined
   /** Empty while the DRBD state is unknown. */
@@ -26,7 +27,7 @@ export interface Takeovers {
   readonly useReplica: (resource: string, by: string) => ApprovalReply
 }
 
-export function createTakeovers({ self, membership, resources, memory, isDone, onDecision }: TakeoversOptions): Takeovers {
+export function createTakeovers({ self, membership, resources, memory, isDone, onDecision, nowMs }: TakeoversOptions): Takeovers {
   return {
     remember: (now) => {
       const kept = memory.current()
@@ -43,7 +44,10 @@ export function createTakeovers({ self, membership, resources, memory, isDone, o
       void memory.change(marksOfApproval(memory.current(), name, answer.approval)).then(onDecision)
       const lost = [...answer.approval.fences.keys()].join(', ')
       const missing = lost === '' ? 'DRBD skipped' : `${lost} wrote since they were connected last`
-      const text = `${name} is used as it is on ${self}, by ${by}: what ${missing} is given up`
+      const known = memory.current().memory.get(name)
+      const agoMs = nowMs() - Math.min(...[...answer.approval.fences.keys()].map((peer) => known?.get(peer)?.lostAtMs ?? -Infinity))
+      const when = Number.isFinite(agoMs) ? `${Math.round(agoMs / 1_000)} s ago` : 'before this agent started'
+      const text = `${name} is used as it is on ${self}, by ${by}: what ${lost} wrote since they were connected last is given up. That was ${when}`
       return { isAccepted: true, nodes: [], text }
     },
   }

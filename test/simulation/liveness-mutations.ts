@@ -1,0 +1,120 @@
+/** The rules that keep healthy nodes running and leave a way back, each with the scenario that fails without it. */
+import { edit } from '../support/mutation.ts'
+import type { ScenarioMutation } from './mutant.ts'
+
+export const livenessMutations: readonly ScenarioMutation[] = [
+  {
+    name: 'the Lease of a node without an agent is no sign of life',
+    edits: [edit('protocol/agentless.ts', 'nowMs - absence.renewedAtMs < LEASE_MS', 'false')],
+    scenario: 'agents-of-a-room-gone',
+    isFreezeMode: true,
+  },
+  {
+    name: 'a Lease that does not change is a sign of life',
+    edits: [edit('protocol/agentless.ts', 'absence.renewTime !== reading.renewTime', 'true')],
+    scenario: 'agent-gone-node-alive',
+    isFreezeMode: true,
+  },
+  {
+    name: "an inert successor does not end the Lease's veto",
+    edits: [edit('protocol/agentless.ts', 'reading.hasExited ?? ', '')],
+    scenario: 'successor-starts-inert',
+    isFreezeMode: true,
+  },
+  {
+    name: 'an unheard node is never stranded',
+    edits: [edit('protocol/contact.ts', '? Infinity : contact.heardAtMs', '? Infinity : Infinity')],
+    scenario: 'state-disk-full',
+    isFreezeMode: true,
+  },
+  {
+    name: 'a slow save gives no sign of life',
+    edits: [edit('protocol/slow-saves.ts', 'contact.aliveAtMs = nowMs', '')],
+    scenario: 'room-with-slow-disks',
+    isFreezeMode: true,
+  },
+  {
+    name: 'a hanging save gives signs of life for ever',
+    edits: [edit('protocol/slow-saves.ts', '>= timings.strandedMs', '>= Infinity')],
+    scenario: 'room-with-hanging-disks',
+    isFreezeMode: true,
+  },
+  {
+    name: 'every attempt gets the same time',
+    edits: [edit('protocol/slow-saves.ts', 'MAX_DOUBLINGS = 4', 'MAX_DOUBLINGS = 0')],
+    scenario: 'survivors-with-slow-disks',
+    isFreezeMode: true,
+  },
+  {
+    name: 'the register is not read after an unanswered swap',
+    edits: [edit('protocol/witness-view.ts', 'onRegisterRead(state, out, answer.register, nowMs)', 'void 0')],
+    scenario: 'witness-with-slow-disk',
+    isFreezeMode: true,
+  },
+  {
+    name: 'an empty witness gets no register',
+    edits: [edit('protocol/witness-view.ts', 'if (answer.isEmpty)', 'if (false)')],
+    scenario: 'witness-replaced',
+    isFreezeMode: true,
+  },
+  {
+    name: 'a false forced epoch is accepted',
+    edits: [edit('protocol/forced.ts', '.unforcedAtMs >= permitSinceMs', '.unforcedAtMs === Infinity')],
+    scenario: 'false-confirmation',
+    isFreezeMode: true,
+  },
+  {
+    name: 'a permit alone refutes a forced epoch',
+    edits: [edit('protocol/forced.ts', 'contactOf(state, node).unforcedAtMs >= permitSinceMs', 'permitSinceMs < Infinity')],
+    scenario: 'dead-room-boots-behind-a-cut',
+    isFreezeMode: true,
+  },
+  {
+    name: 'a fenced node cannot force an epoch',
+    edits: [edit('protocol/forced.ts', "typeof heirs === 'string' ?", 'true ?')],
+    scenario: 'last-voting-room-lost',
+    isFreezeMode: true,
+  },
+  {
+    name: 'a replica that followed to the end stays distrusted',
+    edits: [edit('storage/drbd/replicas/blackout.ts', 'hasFollowed === true &&', 'false &&')],
+    scenario: 'last-voting-room-lost',
+    isFreezeMode: true,
+  },
+  {
+    name: 'a recovery trusts a replica that stopped following',
+    edits: [edit('protocol/last-acked.ts', 'if (isFencedByRecovery(membership, node))', 'if (false)')],
+    scenario: 'room-lost-during-maintenance',
+    isFreezeMode: true,
+  },
+  {
+    name: 'a blackout forgets freeze mode',
+    edits: [edit('storage/drbd/memory.ts', 'known.isVouched && known.hasPeerFreezeMode === true', 'false')],
+    scenario: 'blackout-one-room-returns',
+    isFreezeMode: true,
+  },
+  {
+    name: 'freeze mode counts after a blackout without a register',
+    edits: [edit('storage/drbd/replicas/freeze-statements.ts', ' && excludesTakeover(now, peer.node)', '')],
+    scenario: 'blackout-after-a-forced-epoch',
+    isFreezeMode: true,
+  },
+  {
+    name: "the brake keeps other nodes' volumes frozen",
+    edits: [edit('protocol/fence-proposal.ts', 'process.stalledBy.includes(node)', 'false')],
+    scenario: 'two-of-three-at-once',
+    isFreezeMode: true,
+  },
+  {
+    name: 'the brake holds no workloads',
+    edits: [edit('storage/drbd/replicas/brake.ts', "!proof.isProved || proof.kind === 'timed'", 'false')],
+    scenario: 'two-of-three-at-once',
+    isFreezeMode: true,
+  },
+  {
+    name: 'any node gives an empty witness the vote of its predecessor',
+    edits: [edit('protocol/witness-view.ts', ' || !hasMajority(state, nowMs)', ''), edit('protocol/witness-view.ts', "'unseated'", "'w0'")],
+    scenario: 'witness-with-empty-disk',
+    isFreezeMode: false,
+  },
+]
