@@ -26,26 +26,31 @@ const ABANDON_WITHIN_MS = 20_000
 async function untilSignal(starting: Promise<Stoppable>): Promise<void> {
   let isStopping = false
   let running: Stoppable | undefined
-  for (const signal of ['SIGTERM', 'SIGINT'] as const)
-    process.on(signal, () => {
-      if (isStopping) process.exit(130)
-      isStopping = true
-      if (!running) setTimeout(() => running ?? process.exit(0), START_ENDS_WITHIN_MS)
-      starting
-        .then(async (one) => one.stop())
-        .then(
-          () => process.exit(0),
-          (error: unknown) => fail(error),
-        )
-    })
+  const onSignal = (): void => {
+    if (isStopping) process.exit(130)
+    isStopping = true
+    if (!running) setTimeout(() => running ?? process.exit(0), START_ENDS_WITHIN_MS)
+    starting
+      .then(async (one) => one.stop())
+      .then(
+        () => process.exit(0),
+        (error: unknown) => fail(error),
+      )
+  }
   const abandon = async (cause: Error): Promise<void> => {
     if (isStopping || running?.abandon === undefined) fail(cause)
     isStopping = true
     setTimeout(() => process.exit(1), ABANDON_WITHIN_MS)
     await running.abandon(cause).finally(() => process.exit(1))
   }
-  process.on('uncaughtException', (error) => void abandon(error))
-  running = await starting
+  const onError = (error: Error): void => void abandon(error)
+  process.on('SIGTERM', onSignal).on('SIGINT', onSignal).on('uncaughtException', onError)
+  try {
+    running = await starting
+  } finally {
+    // An inert agent may take the place of one that failed to start.
+    if (!running) process.off('SIGTERM', onSignal).off('SIGINT', onSignal).off('uncaughtException', onError)
+  }
 }
 
 function fail(error: unknown, exitCode = 1): never {

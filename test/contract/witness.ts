@@ -63,7 +63,10 @@ export function witnessContract(name: string, open: () => Promise<WitnessBed>): 
     test('fails, and never says an empty register, before genesis', async () => {
       const a1 = (await open()).client(readerOf('a1'))
       expect(await a1.request({ kind: 'read', id: 7, epoch: epoch(0), digest: '' })).toMatchObject({ kind: 'failed', id: 7 })
-      expect(await swap(a1, 0, proposedOf(FIRST))).toMatchObject({ kind: 'failed' })
+      expect(await swap(a1, 1, proposedOf(FIRST))).toMatchObject({ kind: 'failed' })
+      // Version 0 stands for the empty witness, once.
+      expect(await swap(a1, 0, proposedOf(FIRST))).toMatchObject({ kind: 'swapped', version: 1 })
+      expect(await swap(a1, 0, proposedOf(FIRST))).toMatchObject({ kind: 'conflict' })
     })
 
     test('is made once, by whoever is first', async () => {

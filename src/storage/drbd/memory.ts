@@ -162,7 +162,7 @@ export const isSameMemory = (a: ReplicaMemory, b: ReplicaMemory): boolean =>
 
 /** For a node that learns of its own fence: others may have written since. */
 export const distrust = (memory: ReplicaMemory): ReplicaMemory =>
-  new Map([...memory].map(([peer, { hasFollowed: _, ...known }]) => [peer, { ...known, wasUpToDate: false, isVouched: false }]))
+  new Map([...memory].map(([peer, known]) => [peer, { ...known, wasUpToDate: false, isVouched: false, hasFollowed: false }]))
 
 /**
  * Whether the peer was in sync and in freeze mode when it was last connected, before this agent started. It can have written nothing without this replica

@@ -99,14 +99,8 @@ export function createKnowledge({ drbd: configuration, nowMs, state, store, kept
       }
       const memoryOf = (resource: string, peer: string) => memory.current().memory.get(resource)?.get(peer)
       const { stated } = memory.current()
-      void memory.change({
-        stated: keepStatements(stated, now, before, {
-          self: state().self.node,
-          lastReport,
-          memoryOf,
-          resources: [...memory.current().memory.keys()],
-        }),
-      })
+      const facts = { self: state().self.node, lastReport, memoryOf, resources: remembered }
+      void memory.change({ stated: keepStatements(stated, now, before, facts) })
     },
     rememberReading: () => {
       const snapshot = knownOf(drbd.snapshot())

@@ -47,7 +47,7 @@ export function createTakeovers({ self, membership, resources, memory, isDone, o
       const known = memory.current().memory.get(name)
       const agoMs = nowMs() - Math.min(...[...answer.approval.fences.keys()].map((peer) => known?.get(peer)?.lostAtMs ?? -Infinity))
       const when = Number.isFinite(agoMs) ? `${Math.round(agoMs / 1_000)} s ago` : 'before this agent started'
-      const text = `${name} is used as it is on ${self}, by ${by}: what ${lost} wrote since they were connected last is given up. That was ${when}`
+      const text = `${name} is used as it is on ${self}, by ${by}: what ${missing} is given up${lost === '' ? '' : `. They were last connected ${when}`}`
       return { isAccepted: true, nodes: [], text }
     },
   }
