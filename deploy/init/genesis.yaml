@@ -131,7 +131,7 @@ spec:
             readOnlyRootFilesystem: true
             capabilities:
               drop: [ALL]
-          args: [init, --config, /etc/roomfence/config/roomfence.yaml]
+          args: [init, --config, /etc/roomfence/config/roomfence.yaml, --wait=240]
           env:
             # The configuration refers to these, but init does not use them.
             - { name: NODE_NAME, value: init }

@@ -1,4 +1,5 @@
 /** `roomfence init` and `roomfence create-key` from the command line. */
+import pRetry from 'p-retry'
 import { createKey } from '../agent/genesis/create-key.ts'
 import { initialise } from '../agent/genesis/init.ts'
 import { loadConfiguration } from '../config/load.ts'
@@ -15,9 +16,11 @@ export interface InitArguments {
   readonly nodes?: readonly string[]
   readonly accept: readonly string[]
   readonly by?: string
+  /** Seconds. */
+  readonly wait: number
 }
 
-export async function runInit({ config, preferredRoom, nodes, accept, by = '' }: InitArguments): Promise<void> {
+export async function runInit({ config, preferredRoom, nodes, accept, by = '', wait }: InitArguments): Promise<void> {
   if (accept.length > 0 && by.trim() === '') throw new Error('--accept needs --by NAME: it is recorded who accepted it')
   const configuration = loadConfiguration(config, process.env)
   const { namespace, roomLabel, kubeconfig } = configuration.cluster
@@ -27,7 +30,7 @@ export async function runInit({ config, preferredRoom, nodes, accept, by = '' }:
       ? createHttpWitness({ ...configuration.witness, reader: { node: nodeId(configuration.node), incarnation: incarnation('init') } })
       : undefined
   try {
-    await initialise({
+    const options = {
       client,
       witness,
       namespace,
@@ -35,12 +38,29 @@ export async function runInit({ config, preferredRoom, nodes, accept, by = '' }:
       preferredRoom: preferredRoom ?? (await detectPreferredRoom(client, roomLabel, nodes)),
       ...(nodes ? { nodes } : {}),
       ...(accept.length > 0 ? { accepted: { lines: accept, by } } : {}),
-      print: (line) => process.stdout.write(`${line}\n`),
-    })
+      print: (line: string) => process.stdout.write(`${line}\n`),
+    }
+    await whileAgentsStart(() => initialise(options), wait * 1000, options.print)
   } finally {
     witness?.close()
     client.close()
   }
+}
+
+/** Repeats `attempt` while it fails only because agents are missing, for example during the image pull. */
+export async function whileAgentsStart<T>(attempt: () => Promise<T>, waitMs: number, print: (line: string) => void): Promise<T> {
+  let printed = ''
+  return pRetry(attempt, {
+    retries: Infinity,
+    maxRetryTime: waitMs,
+    maxTimeout: 3_000,
+    shouldRetry: ({ error }) => {
+      if (!('code' in error) || error.code !== 'nodes') return false
+      if (error.message !== printed) print(error.message)
+      printed = error.message
+      return true
+    },
+  })
 }
 
 async function detectPreferredRoom(client: KubeClient, roomLabel: string, only: readonly string[] | undefined): Promise<string> {

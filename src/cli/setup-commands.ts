@@ -2,7 +2,7 @@
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import type { InitArguments } from './init.ts'
 import type { WitnessInstallation } from './install-witness.ts'
-import { configOption, names } from './options.ts'
+import { configOption, names, wholeNumber } from './options.ts'
 
 interface Service {
   stop(): Promise<void>
@@ -50,6 +50,7 @@ export function addSetupCommands(program: Command, untilSignal: (starting: Promi
     .addOption(configOption())
     .option('--preferred-room <room>', 'the room that wins a tie (default: the one with the most control plane nodes)')
     .option('--nodes <names>', 'only these nodes, separated by commas', names)
+    .option('--wait <seconds>', 'how long to wait for agents that have not started', wholeNumber(0, 3_600), 0)
     .option('--accept <line>', 'ignore this failed check; can be repeated', (line, lines: string[]) => [...lines, line], [])
     .option('--by <name>', 'your name, recorded with --accept')
     .action(async (given: InitArguments) => {

@@ -80,6 +80,17 @@ export const preflightLines: readonly CheckLine<Cluster>[] = [
   ...linstorLines,
 ]
 
+/** Omits the checks of products that the cluster does not have. */
+export function linesFor(cluster: Cluster): readonly CheckLine<Cluster>[] {
+  const { medik8s, longhorn, linstor } = cluster
+  const unused = new Set<CheckLine<Cluster>>([
+    ...(medik8s ? [] : medik8sLines),
+    ...(longhorn ? [] : longhornLines),
+    ...(linstor ? [] : linstorLines),
+  ])
+  return preflightLines.filter((line) => !unused.has(line) || line.findings(cluster).length > 0)
+}
+
 function processorFindings(nodes: readonly ClusterNode[]): readonly CheckFinding[] {
   const others = nodes.filter(({ architecture }) => architecture !== '' && architecture !== 'amd64').map(({ name }) => name)
   return when(others.length > 0, () =>

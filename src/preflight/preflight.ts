@@ -5,7 +5,7 @@ import { mapAt, textAt } from '../kubernetes/reading.ts'
 import { nodeView, paths } from '../kubernetes/resources.ts'
 import { type CheckResult, judged } from '../conditions/report.ts'
 import { readCluster } from '../failover/capacity/capacity.ts'
-import { type Cluster, type ClusterNode, preflightLines, roomsOf } from './preflight-lines.ts'
+import { type Cluster, type ClusterNode, linesFor, roomsOf } from './preflight-lines.ts'
 import type { AskLinstor } from '../storage/linstor/rest.ts'
 import { readLinstor } from './read-linstor.ts'
 import { readNeighbours } from './read-neighbours.ts'
@@ -33,10 +33,12 @@ export async function preflight(
   const { items: nodes } = await client.list(paths.nodes, { project: clusterNode })
   const rooms = new Map(nodes.flatMap(({ name, labels: { [roomLabel]: room = '' } }) => (room === '' ? [] : [[name, room] as const])))
   const cluster = { roomLabel, nodes, rooms }
-  if (!isCounting) return judged(preflightLines, { ...cluster, ...unasked })
+  if (!isCounting) return judge({ ...cluster, ...unasked })
   const [unplaced, neighbours] = await Promise.all([unplacedPods(client, cluster), readNeighbours(client, roomLabel)])
-  return judged(preflightLines, { ...cluster, ...neighbours, unplaced, linstor: await readLinstor(client, neighbours.pods ?? [], linstor) })
+  return judge({ ...cluster, ...neighbours, unplaced, linstor: await readLinstor(client, neighbours.pods ?? [], linstor) })
 }
+
+const judge = (cluster: Cluster): readonly CheckResult[] => judged(linesFor(cluster), cluster)
 
 const unasked = {
   unplaced: undefined,

@@ -310,6 +310,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'src/containment',
     'src/demo',
     'src/disk',
+    'src/evidence',
     'src/failover/fence',
     'src/http',
     'src/kubernetes',

@@ -70,7 +70,9 @@ test('check --pre logs in through a credential plugin, in the given context', as
     contexts: [{ name: 'west', context: { cluster: 'c', user: 'u' } }],
   }
   writeFileSync(join(folder, 'kubeconfig'), JSON.stringify(kubeconfig))
-  expect(await roomfence('check', '--pre', '--kubeconfig', 'kubeconfig', '--context', 'west')).toMatch(/\d+ pass/)
+  const printed = await roomfence('check', '--pre', '--kubeconfig', 'kubeconfig', '--context', 'west')
+  expect(printed).toContain('room-a wins a tie')
+  expect(printed).not.toMatch(/Longhorn|LINSTOR/)
 })
 
 test.skipIf(process.getuid?.() !== 0)(

@@ -98,7 +98,7 @@ spec:
       containers:
         - name: init
           {{- include "roomfence.jobContainer" . | nindent 10 }}
-          args: [init, --config, /etc/roomfence/config/roomfence.yaml
+          args: [init, --config, /etc/roomfence/config/roomfence.yaml, --wait=240
             {{- with include "roomfence.text" .Values.init.preferredRoom }}, --preferred-room, {{ . | quote }}{{ end }}
             {{- range .Values.init.accept }}, --accept, {{ . | quote }}{{ end }}
             {{- with .Values.init.acceptedBy }}, --by, {{ . | quote }}{{ end }}]
