@@ -169,7 +169,7 @@ function setupOptions(played: Played, command: DemoCommand, directory: string) {
   }
 }
 
-/** What the observer saw by now, without what the documentation says that it may see. */
+/** The observer's findings, without those that the documented limits allow. */
 function judge(controls: Controls, played: Played): readonly Finding['type'][] {
   const { observer } = controls.demo.rooms
   const all = observer.judge({ healthyNodes: new Set(played.untouched(controls.demo)) })
@@ -208,7 +208,7 @@ async function warmUp(controls: Controls): Promise<void> {
     [...controls.progress.statuses().values()].filter(({ permitRemainingSeconds }) => permitRemainingSeconds > 0).length ===
     controls.demo.rooms.nodes.size
   await controls.until('every node to have a permit', isQuiet, 30_000)
-  // On a busy machine DRBD may have reconnected a moment ago. A loss right after that rightly waits for an operator, which is not what is played.
+  // On a busy machine, DRBD may just have reconnected. A loss at that moment would need an operator, which is another scenario.
   const areConfirmed = (): boolean =>
     [...controls.progress.statuses().values()].every(({ storage }) =>
       storage.volumes.every(({ unconfirmedBy }) => unconfirmedBy.length === 0),

@@ -1,7 +1,6 @@
 /**
- * A recording: all that one agent's protocol was given before a verdict, as lines of JSON. `roomfence replay` decides it again, without a cluster.
- *
- * The first line says what it is and how many lines follow; then comes the state at its beginning, and a line for each input with its time. Pure.
+ * A recording of the protocol's input before a verdict, for `roomfence replay`. It is JSON lines: a header, the initial state, and one line
+ * per input. Pure.
  */
 import { fencedNodes, type Membership } from '../../protocol/membership.ts'
 import { type Input, type NoteCode, start, type State } from '../../protocol/state.ts'
@@ -17,7 +16,6 @@ export interface RecordedVerdict {
 
 export interface RecordingTitle {
   readonly recording: 1
-  /** Of roomfence. */
   readonly version: string
   readonly node: string
   readonly fence: string
@@ -37,10 +35,10 @@ export interface Replayed {
   readonly isSame: boolean
 }
 
-/** Marks what JSON has no form for. */
+/** Marks values that JSON cannot represent. */
 const TAG = '$'
 
-/** JSON, with maps, sets and infinite times. What is undefined is left out, which comes to the same. */
+/** JSON, extended by maps, sets and infinity. */
 export const written = (value: unknown): string =>
   JSON.stringify(value, (_, inner: unknown) => {
     if (inner instanceof Map) return { [TAG]: 'map', of: [...inner] }
@@ -70,7 +68,7 @@ export function replay(text: string): Replayed {
   const lines = text.split('\n')
   const title = titleOf(lines[0] ?? '')
   const expected = title.inputs + BEFORE
-  // The last line ends, too.
+  // The last line also ends with a newline.
   if (lines.length <= expected)
     throw new Error(`the recording is cut off in line ${lines.length} of ${expected}: it says nothing of how ${title.fence} came about`)
   let state = withNewFields(lineAt(lines, BEFORE) as State)
@@ -110,12 +108,12 @@ function titleOf(line: string): RecordingTitle {
     const title = JSON.parse(line) as Partial<RecordingTitle>
     if (title.recording === 1 && Number.isInteger(title.inputs)) return title as RecordingTitle
   } catch {
-    // Said below.
+    // Reported below.
   }
   throw new Error('this is no recording: its first line must come from roomfence record')
 }
 
-/** @param number from 1 on */
+/** @param number starts at 1 */
 function lineAt(lines: readonly string[], number: number): unknown {
   try {
     return read(lines[number - 1] ?? '')

@@ -87,7 +87,7 @@ export async function metricsOf({ options: { directory } }: Pick<Surroundings, '
   return (await fetch(`http://${inUrl(observe)}/metrics`)).text()
 }
 
-/** The node has other ports on all its networks as soon as its agent has started again. Nobody tells the others. */
+/** Gives the node new ports from its next agent start, without informing the others. */
 export async function moveNode({ options: { directory } }: Pick<Surroundings, 'options'>, node: string): Promise<void> {
   const file = join(directory, `${node}.yaml`)
   const configuration = parse(readFileSync(file, 'utf8')) as { readonly paths: readonly { readonly listenHost: string }[] }
@@ -174,7 +174,7 @@ function deafWatchdog(directory: string): object {
   return { kind: 'device', device, timeoutFile: `${device}-timeout`, inGuest: 'allow' }
 }
 
-/** In it the agent finds itself and nobody else. */
+/** A kubelet directory that contains only the agent's own pod. */
 function blindDirectory(paths: NodePaths): string {
   const blind = join(paths.directory, 'blind')
   mkdirSync(join(blind, 'pods'), { recursive: true })

@@ -1,4 +1,4 @@
-/** What a scenario can do to the demo and wait for. Every wait ends: with what it waited for, or with a clear failure. */
+/** The actions and waits of a scenario. Every wait has a timeout. */
 import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -24,7 +24,7 @@ export interface Controls {
   readonly confirmDead: (nodes: readonly string[]) => void
   /** A command of roomfence as an operator gives it on that node, with what is typed at its questions; what it prints is shown, and it is wrong when it fails. */
   readonly command: (node: string, words: readonly string[], typed?: string) => Promise<void>
-  /** One that the agent must reject, with these words among its reason. */
+  /** Runs a command that must be rejected with these words. */
   readonly rejected: (node: string, words: readonly string[], reason: string) => Promise<void>
   /** Nodes that a majority's newest epoch fences. */
   readonly fenced: () => ReadonlySet<string>
@@ -38,7 +38,7 @@ export interface Controls {
 export interface Scenario {
   readonly description: string
   readonly run: (controls: Controls) => Promise<void>
-  /** Nodes to which it does nothing at all: no copy of a VM may end there. Without it: nobody is sure of that. */
+  /** Nodes that the scenario does not affect. No VM may stop there. */
   readonly untouched?: (demo: Demo) => readonly string[]
   /** It needs so many VMs, whatever was asked for. */
   readonly leastVms?: number
@@ -49,7 +49,7 @@ export interface Scenario {
   readonly hasDiskless?: boolean
   /** Heartbeats go to the addresses that are agreed, and not through the links that can be cut. */
   readonly isDirect?: boolean
-  /** The first node of each room has an instance of the API server's datastore, which a stand-in plays. */
+  /** The first node of each room runs a stand-in datastore instance. */
   readonly hasDatastore?: boolean
 }
 
@@ -81,7 +81,7 @@ export function runCommand(demo: Demo, node: string, words: readonly string[], t
   })
 }
 
-/** Switches these hosts together; what plays the cluster looks at them then. */
+/** Switches these hosts together, and then notifies the stand-in cluster. */
 export async function switchHosts(
   { rooms, cluster }: Demo,
   nodes: readonly string[],
@@ -166,6 +166,6 @@ export function createControls(demo: Demo, progress: Progress): Controls {
 export const expectedVms = ({ demo }: Controls): readonly string[] =>
   demo.vms.filter(({ runStrategy }) => runStrategy !== 'Halted').map(({ name }) => name)
 
-/** What runs again after its node was fenced: a VM that may run only once is left as it ended. */
+/** The VMs that restart after a fence, which excludes those that run only once. */
 export const returningVms = ({ demo }: Controls, lost: ReadonlySet<string>): readonly string[] =>
   demo.vms.filter(({ name, runStrategy }) => lost.has(name) && runStrategy !== 'Halted' && runStrategy !== 'Once').map(({ name }) => name)

@@ -1,8 +1,8 @@
-/** How late this machine's timers are. It tells a machine that is too slow from a product that failed. */
+/** Measures timer delays, to distinguish a slow machine from a product failure. */
 import { setTimeout as sleep } from 'node:timers/promises'
 
 const PLANNED_MS = 100
-/** An agent that is late by more accuses nobody for a while, and half of that twice in a row ends a permit: see the demo's times. */
+/** With the demo's timings, a longer delay postpones detection and can end a permit. */
 const TOO_LATE_MS = 800
 const LATE_MS = 100
 const MOST_LATE_SHARE = 0.2

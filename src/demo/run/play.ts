@@ -1,4 +1,4 @@
-/** Plays a scenario file with real processes: each step at its time, each expectation as soon as it holds, and what nobody expected reported at once. */
+/** Runs a scenario file with real processes, and reports an unexpected fence at once. */
 import { rmSync } from 'node:fs'
 import { monotonicMs } from '../storage/replica.ts'
 import type { ScenarioFile } from '../../scenario/file.ts'
@@ -35,7 +35,7 @@ async function play(controls: Controls, acts: readonly TimedAct[]): Promise<void
   const ended = new AbortController()
   const watching = watchFences(controls, fenced, ended.signal)
   const wasWrong = controls.wrongs.length
-  // What an expectation took longer than its time moves all that comes after it.
+  // A late expectation delays all later steps.
   let zeroMs = monotonicMs()
   const { options } = controls.demo
   for (const { text, ...step } of acts) {
@@ -93,7 +93,7 @@ async function isSteady(controls: Controls, text: string, unmet: () => readonly 
   }
 }
 
-/** Nobody is ever fenced whom no expectation names. */
+/** Only nodes that an expectation names may be fenced. */
 async function watchFences(controls: Controls, mayBeFenced: ReadonlySet<string>, ended: AbortSignal): Promise<void> {
   const reported = new Set<string>()
   while (!ended.aborted) {
@@ -134,7 +134,7 @@ function unmetNow(
   return wrong
 }
 
-/** What nobody starts again: a VM that may run only once, and one that is started by hand when it ended without a fence. */
+/** Once VMs stay down, and so do Manual VMs that stopped without a fence. */
 function isLeftEnded({ demo }: Controls, vm: string, home: string, lost: Lost): boolean {
   const strategy = demo.vms.find(({ name }) => name === vm)?.runStrategy
   if (lost.fenced.has(home)) return strategy === 'Once'
@@ -210,7 +210,7 @@ async function execute(controls: Controls, act: Exclude<Act, { kind: 'expect' }>
     case 'unfence': {
       const nodes = act.nodes.filter((node) => controls.fenced().has(node))
       if (nodes.length === 0) return undefined
-      // As an operator does, who looks first.
+      // Like an operator, check first.
       await safeToUnfence(controls, nodes)
       return controls.unfence(nodes)
     }

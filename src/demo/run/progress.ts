@@ -1,4 +1,4 @@
-/** What an operator sees while the demo runs: each agent's status as it changes, and what the observer sees of each VM. Asks, never decides. */
+/** Follows each agent's status and the observer's view of each VM. */
 import { readFileSync } from 'node:fs'
 import { readStatus } from '../../agent/requests/client.ts'
 import { monotonicMs } from '../storage/replica.ts'

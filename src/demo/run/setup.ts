@@ -47,7 +47,7 @@ const ROOM_NAMES = ['room-a', 'room-b'] as const
 
 type NodesByRoom = Readonly<Record<string, readonly string[]>>
 
-/** @param endings where whoever calls may end it before it stands */
+/** @param endings lets the caller clean up an unfinished setup */
 export async function setUp(options: SetupOptions, endings: Endings = createEndings()): Promise<Demo> {
   try {
     return await start(options, endings)
@@ -169,7 +169,7 @@ function volumeOf(resource: string, writer: string, nodes: readonly string[], di
 const shipped = (file: string): readonly { readonly kind: string; readonly metadata: { readonly name: string } }[] =>
   parseAllDocuments(readFileSync(packageFile(`deploy/${file}`), 'utf8')).map((document) => document.toJS())
 
-/** What an administrator applies before the agents: the definitions, the rights and the admission policies, the same as in deploy/. */
+/** Applies the CRDs, permissions and admission policies of deploy/. */
 function layOut(store: Store): void {
   store.create('namespaces', { metadata: { name: NAMESPACE } })
   for (const name of ['fences', 'operatorrequests'])

@@ -27,7 +27,7 @@ export type Act =
     }
   /** The agent's process ends by a signal and is away for so long; `renumber`: its node has other addresses then. */
   | { readonly kind: 'crash' | 'leave' | 'renumber'; readonly nodes: readonly string[]; readonly forMs: number }
-  /** It stands still for so long. */
+  /** Stops the agent's process for a while. */
   | { readonly kind: 'stop'; readonly nodes: readonly string[]; readonly forMs: number }
   /** The agent ends in order, and starts with another permit in its configuration, or as another version. */
   | {
@@ -37,7 +37,7 @@ export type Act =
       readonly permitMs: number | undefined
       readonly version: Version | undefined
     }
-  /** Of a node without power: what its agent kept on disk. */
+  /** Deletes the state directory of a node that is off. */
   | { readonly kind: 'lose-state'; readonly nodes: readonly string[] }
   /** The host is shut down in order, and has its power back so long after that. */
   | { readonly kind: 'shutdown'; readonly nodes: readonly string[]; readonly forMs: number }
@@ -68,7 +68,7 @@ function siteOf(place: string): string {
   return place.length === 1 ? `room-${place}` : place
 }
 
-/** @throws when real processes cannot play it, with the reason that the file gives, or with the step that the file should have named. */
+/** @throws if real processes cannot run the scenario. */
 export function translate(file: ScenarioFile): readonly TimedAct[] {
   if (typeof file.demo === 'string')
     throw new Error(
@@ -232,7 +232,7 @@ function describeExpectation({ fenced, run, down, sameCopies, witnessVotes }: No
   ].join('; ')
 }
 
-/** Nodes to which such a run does nothing and that nobody may fence: no copy of a VM may end there. */
+/** Nodes that the scenario neither affects nor fences. No VM may stop there. */
 export function untouchedIn(file: ScenarioFile): readonly string[] {
   const acts = translate(file).map(({ act }) => act)
   const touched = new Set(acts.flatMap((act) => (act.kind === 'expect' ? act.expectation.fenced : 'nodes' in act ? act.nodes : [])))
