@@ -4,6 +4,8 @@ import { power, powerProblems } from './power-schema.ts'
 const feeds = (options: object) => ({ b1: { feeds: [{ agent: 'fence_ipmilan', options }] } })
 
 test.each([
+  [{ fenceAgents: feeds({ action: 'reboot' }) }, ['power.fenceAgents.b1']],
+  [{ fenceAgents: { b1: { feeds: [{ agent: 'fence_scsi', options: {} }] } } }, ['power.fenceAgents.b1']],
   [{ fenceAgents: { ...feeds({}), b2: feeds({}).b1 } }, ['power.fenceAgents.b1', 'power.fenceAgents.b2']],
   [{ fenceAgents: feeds({ ip: 'bmc' }) }, []],
   [{ fenceAgents: feeds({ password: 'hidden' }) }, ['power.fenceAgents.b1.feeds[0].options.password']],

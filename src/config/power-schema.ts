@@ -65,6 +65,24 @@ interface PowerDevices {
   readonly fenceAgents: Readonly<Record<string, { readonly feeds: readonly FeedConfiguration[] }>>
 }
 
+export const NO_POWER = 'it cuts no power; use the agent of a BMC or a PDU'
+
+/** Others are recognized by their metadata when they are first used. */
+const NOT_SWITCHES = /fence_(?:ack_manual|compute|crosslink|docker|dummy|evacuate|heuristics_\w+|kdump|mpath|rcd_serial|sbd|scsi|watchdog)$/
+
+const REFUSED_OPTIONS: readonly (readonly [names: RegExp, reason: string])[] = [
+  [/^(?:action|option|method|help|version)$/, 'roomfence chooses the action'],
+  [/^missing_as_off$/, 'it reports an error as OFF'],
+  [/^delay$/, 'a delayed command could reach a node that is back in service'],
+]
+
+export function whyRefused(agent: string, options: readonly string[]): string | undefined {
+  if (NOT_SWITCHES.test(agent)) return NO_POWER
+  for (const name of options)
+    for (const [names, reason] of REFUSED_OPTIONS) if (names.test(name)) return `remove the option ${name}: ${reason}`
+  return undefined
+}
+
 export const isCredential = (option: string): boolean => /(?:passw(?:or)?d|community|token|secret|secret_key|_kg)$/.test(option)
 
 /** The same for every order of the options, and for quoted and unquoted values. */
@@ -80,6 +98,10 @@ export const powerProblems = ({ bmcs, fenceAgents }: PowerDevices): readonly Pro
   Object.entries(fenceAgents).flatMap(([node, ofNode]) => {
     const path = `power.fenceAgents.${node}`
     if (Object.hasOwn(bmcs, node)) return [{ path, seen: 'a node that is also in power.bmcs', allowed: 'one of the two' }]
+    for (const { agent, options } of ofNode.feeds) {
+      const refusal = whyRefused(agent, Object.keys(options))
+      if (refusal !== undefined) return [{ path, seen: agent, allowed: `a feed that can prove a power loss (${refusal})` }]
+    }
     const all = Object.values(fenceAgents).flatMap((one) => one.feeds.map(feedText))
     if (ofNode.feeds.map(feedText).some((text) => all.indexOf(text) !== all.lastIndexOf(text)))
       return [{ path, seen: 'a feed that is listed twice', allowed: 'feeds that power only this node' }]
