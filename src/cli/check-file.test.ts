@@ -26,4 +26,5 @@ test.each([
 
 test('Helm values get the command that checks them', async () => {
   await expect(check('config: { isDryRun: true }')).rejects.toThrow('helm template')
+  await expect(check('')).rejects.toThrow('is empty')
 })

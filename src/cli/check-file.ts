@@ -24,6 +24,7 @@ function warningsOf(text: string): readonly string[] {
 
 export async function checkFile(file: string): Promise<readonly CheckResult[]> {
   const text = file === '-' ? await readAll(process.stdin) : readConfigurationText(file)
+  if (text.trim() === '') throw new Error(`${file === '-' ? 'The input' : file} is empty.`)
   const findings = () => {
     try {
       return warningsOf(text).map((warning) => warn(warning, 'agents accept this; see docs/configuration.md'))

@@ -5,6 +5,7 @@ import { chownSync, cpSync, existsSync, mkdirSync, readFileSync, renameSync, rmS
 import { isIP } from 'node:net'
 import { hostname, networkInterfaces } from 'node:os'
 import { join, resolve } from 'node:path'
+import { InvalidArgumentError } from 'commander'
 import { stringify } from 'yaml'
 import { isHost } from '../config/fields.ts'
 import { loadWitnessConfiguration } from '../config/load.ts'
@@ -89,7 +90,7 @@ function certifiedHost(file: string, host: string | undefined): string {
   if (host === undefined) return /:([^,]+)/.exec(certificate.subjectAltName ?? '')?.[1] ?? hostname()
   if ((isIP(host) === 0 ? certificate.checkHost(host) : certificate.checkIP(host)) !== undefined) return host
   throw new Error(
-    `${file} is not valid for ${host}. To issue a new one, delete it and run this again. Then replace the Secret in the cluster.`,
+    `${file} is not valid for ${host}. To issue a new one, delete it and run this again. Then replace the Secret in the cluster (docs/install-options.md).`,
   )
 }
 
@@ -103,7 +104,7 @@ function writeClientSecret(root: string, { tlsCertFile, tokenFile }: WitnessConf
 
 function refuseUnsuitable(root: string, host: string | undefined): void {
   if (host !== undefined && (!isHost(host) || (host.includes(':') && isIP(host) === 0)))
-    throw new Error(`--host must be a host name or an IP address, without scheme or port: ${host}`)
+    throw new InvalidArgumentError(`--host must be a host name or an IP address, without scheme or port: ${host}`)
   if (process.getuid?.() !== 0) throw new Error('witness --install creates a user and a service. Run it as root.')
   if (!existsSync(packageFile('dist/package')))
     throw new Error('witness --install needs the npm package of roomfence. See docs/install.md.')

@@ -7,6 +7,7 @@ import { linstorAt } from '../storage/linstor/rest.ts'
 import { preflight } from '../preflight/preflight.ts'
 import { createKubeClient } from '../kubernetes/client.ts'
 import { kubeconfigCredentials } from '../kubernetes/credentials.ts'
+import { isKubeError } from '../kubernetes/errors.ts'
 
 export interface PreflightArguments {
   readonly kubeconfig?: string
@@ -27,6 +28,9 @@ export async function runPreflight({
   const client = createKubeClient({ credentials: kubeconfigCredentials(kubeconfig, context) })
   try {
     return await preflight(client, roomLabel, true, linstor?.ask)
+  } catch (cause) {
+    if (!isKubeError(cause)) throw cause
+    throw new Error(`${cause.message}. Check that kubectl can list Nodes and pods with the same kubeconfig and context.`, { cause })
   } finally {
     client.close()
     linstor?.close()

@@ -61,3 +61,11 @@ test('records the Kubernetes user for a request, unless --by is given', () => {
   expect(run(['unfence', '--room', 'b']).stdout).toContain('roomfence unfence --room b --by ada@example.com\n')
   expect(run(['suspend', '--by', 'bob']).stdout).toContain('roomfence suspend --by bob\n')
 })
+
+test('without an API server, help and local checks work, and other commands point to the nodes', () => {
+  writeFileSync(join(folder, 'kubectl'), '#!/bin/sh\nexit 1\n')
+  writeFileSync(join(folder, 'roomfence'), '#!/bin/sh\necho "$*"\n', { mode: 0o755 })
+  expect(run(['--help'])).toMatchObject({ status: 0, stdout: expect.stringContaining('Usage:') as string })
+  expect(run(['--context', 'west', 'check', '--pre']).stdout).toBe('check --pre --context=west\n')
+  expect(run(['status'])).toMatchObject({ status: 2, stderr: expect.stringContaining('/var/lib/roomfence/roomfence') as string })
+})
