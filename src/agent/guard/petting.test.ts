@@ -48,7 +48,7 @@ function openWith(files: Readonly<Record<string, string>>) {
 
 test('a watchdog whose time left does not fall is not stated', async () => {
   const { petting, statedMs } = openWith({ timeleft: '4' })
-  await vi.waitFor(() => expect(petting.facts().problem).toMatch('does not fall'), 20_000)
+  await vi.waitFor(() => expect(petting.facts().problem ?? '').toMatch('does not fall'), 20_000)
   expect(statedMs()).toBeUndefined()
 })
 

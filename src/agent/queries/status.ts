@@ -21,6 +21,7 @@ import { type LossFacts, roomLosses, volumesWithoutReplica, waitForVote } from '
 import type { StorageStatus } from '../../storage/drbd/runtime/storage-status.ts'
 import type { WorkInForce } from '../journal/operator-work.ts'
 import type { Veto } from '../journal/verdicts.ts'
+import { statedKill } from '../../protocol/consent.ts'
 
 const INFINITE_SECONDS = 3600
 
@@ -47,7 +48,7 @@ const operatorNeedOf = ({ wait, subject, reason, next }: Condition) =>
   wait === undefined ? [] : [{ wait, nodes: wait === 'fence' ? [] : subject, waitingFor: reason, next }]
 
 export function statusOf(state: State, nowMs: number, shell: ShellStatus) {
-  const { membership, accepted, killedEpoch } = state.durable
+  const { membership, accepted } = state.durable
   const { target, level, isVerified } = state.process.containment
   return {
     conditions: shell.conditions,
@@ -82,7 +83,7 @@ export function statusOf(state: State, nowMs: number, shell: ShellStatus) {
     permitRemainingSeconds: seconds(mayRunUntilMs(state) - nowMs),
     permitWait: permitWait(state, nowMs) ?? JSON_NULL,
     containment: { target, level, isVerified, blindness: shell.blindness ?? JSON_NULL },
-    killedEpoch,
+    killedEpoch: statedKill(state),
     hasConflict: state.epoch.hasConflict,
     brokenInvariant: state.process.broken ?? JSON_NULL,
     coordinator: coordinator(state, nowMs) ?? JSON_NULL,
