@@ -19,7 +19,7 @@ function refused(resource: Resource, refusal: Refusal): CommandResult {
     refusal.code === -12 && opener !== undefined
       ? `additional info from kernel:\ndrbd${resource.config.minor} opened by ${opener.command} (pid ${opener.pid}) at ${opener.openedAt.toISOString().replace('T', ' ').replace('Z', '')}\n`
       : ''
-  // As recorded: data that are not good enough have an exit code of their own.
+  // As recorded, a disk that is not UpToDate has its own exit code.
   return {
     code: refusal.code === -2 ? 17 : 11,
     stdout: '',

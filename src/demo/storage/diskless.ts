@@ -10,10 +10,9 @@ type Request =
   | { readonly type: 'open'; readonly command: string; readonly pid: number }
   | { readonly type: 'close' }
   | { readonly type: 'resume' }
-  /** `isRepeated`: the relay before this one may have written it on both disks. */
+  /** `isRepeated`: the previous relay may have written it to both disks. */
   | { readonly type: 'write'; readonly id: number; readonly line: string; readonly isRepeated: boolean }
 
-/** The relay, as it is now. */
 type Relay = Pick<ResourceState, 'disk' | 'suspendedFencing' | 'connection' | 'peerDisk'>
 
 type Answer =
@@ -28,7 +27,7 @@ const send = (socket: Socket | undefined, message: Request | Answer): void => {
 
 const NOBODY = { connection: 'Connecting', disk: 'DUnknown', isWriter: false, isServed: false } satisfies Partial<ThirdEnd>
 
-/** The relay's end. @returns what is called after each change of the resource. */
+/** The relay's end. Returns a function to call after each change of the resource. */
 export function serveDiskless(socket: Socket, reader: LineReader, resource: Resource): () => void {
   let opener: Opener | undefined
   let sent = ''
@@ -64,7 +63,7 @@ export function serveDiskless(socket: Socket, reader: LineReader, resource: Reso
     }
     return send(socket, { type: 'opened', ...(refusal === undefined ? {} : { refusal }), content: resource.read() })
   }
-  // The other end asks all the time. One that lost its power says nothing, and its connection is not closed.
+  // A peer that loses power does not close its connection, but its polls stop.
   const silenceMs = 2 * (resource.config.pingIntMs + resource.config.pingTimeoutMs)
   let heardAtMs = performance.now()
   const judge = (): void => void (performance.now() - heardAtMs > silenceMs && socket.destroy())
@@ -113,11 +112,11 @@ interface Device {
   readonly writes: Map<number, { readonly line: string; readonly answer: (result: WriteResult) => void }>
   state: ResourceState
   socket: Socket | undefined
-  /** What it said last; undefined: there is none. */
+  /** The relay's last answer, if there is a relay. */
   relay: Relay | undefined
   /** The relay is, or would be, the replica of the third end. */
   isByThird: boolean
-  /** The relay by which it was opened is gone: nothing is written until another one has opened it. */
+  /** The relay was lost. Writes wait until another one has opened the device. */
   isHeld: boolean
   redial: NodeJS.Timeout | undefined
   opened: ((answer: Extract<Answer, { type: 'opened' }>) => void) | undefined
@@ -129,7 +128,7 @@ const isLocked = ({ state: { fencing, third } }: Device): boolean => [fencing, t
 
 const AWAY = { connection: 'Connecting', disk: 'DUnknown' } as const
 
-/** Both replicas by what the relay says of itself and of the other one. What was cut by command stays so. */
+/** Derives both connections from the relay's answer, except those that a command has cut. */
 function change(device: Device, next: Partial<ResourceState> = {}): void {
   const before = device.state
   const now = { ...before, ...next }
@@ -174,7 +173,7 @@ const askToOpen = (device: Device, { command, pid }: Opener): Promise<Extract<An
     send(device.socket, { type: 'open', command, pid })
   })
 
-/** What the relay before this one did not answer may be on both disks. */
+/** Writes that the previous relay did not answer may be on both disks. */
 async function openAgain(device: Device): Promise<void> {
   const [opener] = device.openers
   if (!device.isHeld || opener === undefined || device.relay === undefined) return
@@ -185,7 +184,7 @@ async function openAgain(device: Device): Promise<void> {
   change(device)
 }
 
-/** To the replicas in turn, but to none that was cut off by command. */
+/** Tries the replicas in turn, except those that a command has cut. */
 function dial(device: Device): void {
   clearTimeout(device.redial)
   const { config, state } = device
@@ -285,7 +284,7 @@ export function bringUpDiskless(config: ResourceConfig, changed: Device['changed
     content: '',
     lastWrite: 0,
   }
-  /** Cut off or connected by command: the relay may have to be another one. */
+  /** A connect or disconnect command may change the relay. */
   const turn = (isRelay: boolean): void => {
     if (isRelay && device.socket !== undefined) lose(device)
     else if (device.socket === undefined) dial(device)

@@ -4,7 +4,7 @@
  * As the real one it writes a lock file before the commands that name a minor, and carries none of these out where it cannot.
  */
 
-/** The exit code and the words of a drbdsetup without its module. */
+/** The exit code and output of drbdsetup without its module. */
 export const withoutModule = {
   code: 20,
   stderr: 'modprobe: FATAL: Module drbd not found\nFailed to modprobe drbd (No such file or directory)',
@@ -24,7 +24,7 @@ export interface DrbdsetupOptions {
   readonly events2: readonly string[]
 }
 
-/** The text of the program. What it says to the kernel and hears: `serveCommand` in kernel.ts. */
+/** The script's text. See `serveCommand` in kernel.ts for its protocol. */
 export function drbdsetupProgram({ kernelSocket, lockFolder, events2 }: DrbdsetupOptions): string {
   return `#!/usr/bin/env bash
 if [[ \${1-} == events2 ]]; then exec ${events2.map(quoted).join(' ')} ${quoted(kernelSocket)} "\${@:2}"; fi

@@ -15,7 +15,7 @@ import type { ResourceConfig, ResourceState } from './state.ts'
 import { bringUpTieBreaker } from './tie-breaker-device.ts'
 
 export interface KernelConfig {
-  /** Where the replicas' files lie. */
+  /** The directory of the replica files. */
   readonly directory: string
   /** Unix socket for virtual machines and for drbdsetup's events. The port for its commands is written beside it. */
   readonly localSocket: string
@@ -145,7 +145,10 @@ export async function startKernel(config: KernelConfig): Promise<Kernel> {
   }
 }
 
-/** One command a connection: its words, a line each, then an empty line. Answered with exit code and bytes of stderr in a line, stderr, stdout. */
+/**
+ * One command per connection: one argument per line, then an empty line. The answer is a line with the exit code and the length of stderr,
+ * then stderr and stdout.
+ */
 function serveCommand(socket: Socket, resources: ReadonlyMap<string, Resource>): void {
   const argv: string[] = []
   const serve = async (): Promise<void> => {
@@ -172,7 +175,7 @@ function serveLocal(socket: Socket, resources: ReadonlyMap<string, Resource>, li
           return
         }
         const opener: Opener = { command: request.command, pid: request.pid, openedAt: new Date() }
-        // As it was found: promotion itself calls a Consistent disk UpToDate.
+        // Read first, because a promotion makes a Consistent disk UpToDate.
         const { disk: own, peerDisk } = resource.state()
         const disk = own === 'Diskless' ? peerDisk : own
         const refusal = await resource.open(opener)

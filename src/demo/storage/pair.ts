@@ -22,7 +22,7 @@ export interface PairOptions {
   readonly allowTwoPrimaries?: boolean
   readonly onSuspendedPrimaryOutdated?: ResourceConfig['onSuspendedPrimaryOutdated']
   readonly rrConflict?: ResourceConfig['rrConflict']
-  /** A silent loss is noticed within `pingIntMs + pingTimeoutMs`; 1 s and 0.5 s, as roomfence wants it of real DRBD. */
+  /** A silent loss is noticed within `pingIntMs + pingTimeoutMs`. The defaults are 1 s and 0.5 s. */
   readonly pingIntMs?: number
   readonly pingTimeoutMs?: number
   readonly connectIntMs?: number

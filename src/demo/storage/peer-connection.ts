@@ -2,7 +2,7 @@
 import { connect, type Socket } from 'node:net'
 import { type HandshakeSide, holdsHandshake, type ResourceConfig, type ThirdEnd } from './state.ts'
 
-/** What two replicas that have met send to each other. */
+/** Messages after the handshake. */
 export type PeerMessage =
   | { readonly type: 'write'; readonly sequence: number; readonly line: string }
   | { readonly type: 'written'; readonly sequence: number }
@@ -38,7 +38,7 @@ export interface PeerConnectionEvents {
 export interface PeerConnection {
   /** Starts looking for the peer (Connecting). */
   start(): void
-  /** Gives the connection up and stays alone. No `lost` is reported. */
+  /** Goes StandAlone without reporting `lost`. */
   stop(): void
   /** A peer that dialled us; its hello has been read. Refused while stopped. */
   accept(socket: Socket, peer: HandshakeSide, rest: LineReader): void
@@ -63,7 +63,6 @@ export function readLines(socket: Socket, onLine: (line: string) => void): LineR
   return reader
 }
 
-/** This side's end of the connection, as it is now. */
 interface OwnEnd {
   readonly config: ResourceConfig
   readonly events: PeerConnectionEvents
@@ -178,7 +177,7 @@ function acceptPeer(own: OwnEnd, far: Socket, peer: HandshakeSide, reader: LineR
   far.on('close', () => clearTimeout(limit))
   const mine = own.events.side()
   write(far, { type: 'helloReply', side: mine })
-  // Only the dialler's answer proves that this hello is not one that a cut link has held for minutes: until then what there is stays.
+  // A cut link can deliver an old hello, so the present connection stays until the dialler answers.
   reader.onLine = (line) => {
     if (line === '' || far.destroyed) return
     clearTimeout(limit)

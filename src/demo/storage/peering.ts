@@ -25,7 +25,7 @@ export const side = (resource: RunningResource): HandshakeSide => ({
   discardMyData: resource.isDiscarding,
 })
 
-/** The node without a disk is as far away as its relay. */
+/** The diskless node is lost with its relay. */
 const thirdWithout = ({ state: { third }, tieBreaker }: RunningResource): Pick<ResourceState, 'third'> =>
   !tieBreaker && third?.isServed === false && third.connection === 'Connected'
     ? { third: { ...third, connection: 'Connecting', disk: 'DUnknown', isWriter: false } }
@@ -149,7 +149,7 @@ const settle = (resource: RunningResource): void => {
   save(resource)
 }
 
-/** The other replica hears of the node without a disk from its relay. What was cut here by command stays so. */
+/** The other replica learns about the diskless node from its relay, unless a command has cut that connection. */
 const seeThird = (resource: RunningResource, { connection, disk, isWriter }: ThirdEnd): void => {
   const { third } = resource.state
   if (third?.isServed === false && third.connection !== 'StandAlone') change(resource, { third: { ...third, connection, disk, isWriter } })

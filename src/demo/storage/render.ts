@@ -30,7 +30,7 @@ interface ShownEnd {
   readonly fencing: string
 }
 
-/** Its relay does all that a Primary does: what is shown is that the node without a disk is one. */
+/** The relay acts as the Primary, but the diskless node is shown as one. */
 const isRelaying = ({ third }: ResourceState): boolean => third?.isServed === true && third.isWriter
 
 const roleOf = (state: ResourceState): string => (isRelaying(state) ? 'Secondary' : state.role)

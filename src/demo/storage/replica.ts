@@ -10,7 +10,7 @@ interface ReplicaMetadata {
   readonly primary: boolean
   readonly peerOutdated: boolean
   readonly outOfSyncWrites: number
-  /** Fencing was off at the last word: after a loss of power this replica says UpToDate once, and its options are those of the file again. */
+  /** Fencing was last set to off. After a power loss, this replica then comes up UpToDate once. */
   readonly isUnlocked: boolean
 }
 
@@ -20,7 +20,7 @@ export interface Replica {
   append(line: string, origin: 'local' | 'peer'): void
   content(): string
   digest(): { readonly records: number; readonly digest: string }
-  /** Puts the peer's log in the place of this one: what a resync does to its target. */
+  /** Replaces the log with the peer's, as a resync does. */
   replace(content: string): void
   /** From here on nothing reaches the disk any more, as when the power goes. */
   halt(): void

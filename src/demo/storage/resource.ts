@@ -1,4 +1,4 @@
-/** One replica at work, as its node's kernel offers it: the device that is opened and written, and what drbdsetup asks of it. */
+/** One running replica: its device, and the operations of drbdsetup. */
 import type { Resource } from './device.ts'
 import { createPeerConnection, type PeerConnection } from './peer-connection.ts'
 import { joined, losePeer, receive, side } from './peering.ts'
@@ -72,7 +72,6 @@ const demoteAfterClose = (resource: RunningResource): void => {
     change(resource, { role: 'Secondary' })
 }
 
-/** The device, and who is its Primary. */
 const deviceOf = (resource: RunningResource): Pick<Resource, 'open' | 'close' | 'write' | 'read' | 'promote' | 'demote' | 'resumeIo'> => ({
   async open(opener) {
     const wasPrimary = resource.state.role === 'Primary'
@@ -111,7 +110,6 @@ const deviceOf = (resource: RunningResource): Pick<Resource, 'open' | 'close' | 
   },
 })
 
-/** The disk's claim and the connection. */
 const connectionOf = (
   resource: RunningResource,
 ): Pick<Resource, 'outdate' | 'setQuorum' | 'setFencing' | 'connect' | 'disconnect' | 'setThird'> => ({

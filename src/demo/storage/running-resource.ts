@@ -1,4 +1,4 @@
-/** What a replica at work remembers, and the way of a write: to this disk, to the peer's, or into the queue of what waits. */
+/** The state of a running replica, and the path of a write. */
 import { randomBytes } from 'node:crypto'
 import type { Opener, WriteResult } from './device.ts'
 import type { PeerConnection } from './peer-connection.ts'
@@ -21,7 +21,7 @@ export interface RunningResource {
   state: ResourceState
   generation: Generation
   wasPrimaryAtCrash: boolean
-  /** What this disk has is given up for what the peer has. */
+  /** Set by `--discard-my-data`. */
   isDiscarding: boolean
   isAutoPromoted: boolean
   isNewGenerationDue: boolean

@@ -22,7 +22,7 @@ export type Fencing = 'dont-care' | 'resource-and-stonith'
 export interface ThirdNode {
   readonly nodeId: number
   readonly name: string
-  /** What this node is to it: the one without a disk, or a replica. */
+  /** This node's part. */
   readonly part: 'diskless' | 'replica'
   /** The diskless node only votes. It connects to both replicas, and the volume has `quorum majority`. */
   readonly isTieBreaker?: boolean
@@ -48,7 +48,7 @@ export interface ResourceConfig {
   readonly third?: ThirdNode
   /** Where the peer is reached; of two replicas exactly one dials, the other listens. */
   readonly dial?: { readonly host: string; readonly port: number }
-  /** The same of the third node, where this one has no disk. */
+  /** The address of the third node, if this one is diskless. */
   readonly dialThird?: { readonly host: string; readonly port: number }
   /** Freeze mode: `fencing resource-and-stonith`. */
   readonly freeze: boolean

@@ -1,4 +1,4 @@
-/** Writes on their way: those on this disk that the peer has not confirmed, and those held back by a freeze. */
+/** Pending writes: unconfirmed by the peer, or held by a freeze. */
 import type { WriteResult } from './device.ts'
 
 export interface PendingWrite {
@@ -10,7 +10,7 @@ export interface PendingWrites {
   size(): number
   /** The number of the last write that went to this disk and to the peer. */
   lastSequence(): number
-  /** A write that goes to both disks now; its number. */
+  /** Returns the write's sequence number. */
   begin(write: PendingWrite): number
   /** The peer has this one. */
   confirm(sequence: number): void

@@ -116,7 +116,7 @@ function runSatellites(world: World, mesh: Mesh): void {
   if (isChanged) mesh.adjusted = { sides: mesh.sides, isMigrating: mesh.isMigrating }
   for (const side of mesh.sides) {
     const node = world.nodes[side.node]
-    const isStarting = world.timeline.nowMs >= (side.withoutNetworkUntilMs ?? Infinity)
+    const isStarting = side.isUp && world.timeline.nowMs >= (side.withoutNetworkUntilMs ?? Infinity)
     if (isStarting) side.withoutNetworkUntilMs = undefined
     if (isStarting || (isChanged && node && reachesApi(world, node))) adjustMesh(mesh, side.node)
   }
