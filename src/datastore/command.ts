@@ -6,7 +6,7 @@ import type { Action, Instance, InstanceReading } from './instance.ts'
 const OUTPUT_LIMIT_BYTES = 64 * 1024
 
 const bytes = z.number().check(z.nonnegative())
-/** What is left out is as in a datastore that promises nothing. */
+/** The defaults promise nothing. */
 const readingSchema = z.object({
   role: z.enum(['primary', 'standby']),
   position: bytes,

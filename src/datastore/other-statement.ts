@@ -4,11 +4,11 @@ import { JSON_NULL } from '../protocol/json.ts'
 import type { HeardStatement } from './takeover.ts'
 
 export interface OtherStatement extends HeardStatement {
-  /** One life of the sender's process, in which sequences compare. */
+  /** Identifies the sender's process. Sequences are comparable only within one. */
   readonly life: string
 }
 
-/** An instance that ends with its room may do so a moment before its agent, which says that it does not answer. */
+/** In a power loss the instance may stop just before its agent. That agent's last report must not erase the statement before it. */
 const KEPT_MS = 10_000
 
 /** The last statements of this node, by sequence. */
@@ -22,17 +22,17 @@ export function noteSent(sent: Sent, { sequence, vouchesFor }: Pick<DatastoreSta
   if (sent.size > MOST_SENT && oldest !== undefined) sent.delete(oldest)
 }
 
-/** When this node made the statement that the other one has answered. Those of an earlier life of it are not among them. */
+/** When this process sent the statement that the other node has acknowledged. */
 export const answeredAtMs = (sent: Sent, heard: HeardStatement | undefined): number =>
   sent.get(heard?.statement.answers ?? 0)?.atMs ?? -Infinity
 
-/** Whether the other node goes by a statement that vouches for nobody, and no other one is on its way. */
+/** Whether the other node has acknowledged a statement that vouches for nobody, and no vouching one is in flight. */
 export function isWithdrawn(sent: Sent, heard: HeardStatement | undefined): boolean {
   const answered = heard?.statement.answers ?? 0
   return sent.has(answered) && [...sent].every(([sequence, { isVouching }]) => sequence < answered || !isVouching)
 }
 
-/** One that was overtaken says nothing: what was withdrawn must not come back. */
+/** Ignores a statement that arrives out of order, so that a withdrawn one cannot return. */
 export function afterStatement(
   before: OtherStatement | undefined,
   statement: DatastoreStatement,

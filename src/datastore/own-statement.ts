@@ -1,4 +1,4 @@
-/** What this node says to the other one of its instance (docs/protocol/datastore.md). Pure. */
+/** Builds this node's statement about its instance (docs/protocol/datastore.md). Pure. */
 import type { DatastoreStatement } from '../evidence/datastore-statement.ts'
 import { JSON_NULL } from '../protocol/json.ts'
 import { memberOf } from '../protocol/membership.ts'
@@ -13,7 +13,7 @@ import {
   type TakeoverFacts,
 } from './takeover.ts'
 
-/** Since which position of the log a primary has acknowledged nothing alone; undefined: it does now. */
+/** The log position since which a primary has acknowledged nothing alone; undefined if it does now. */
 export type LockedSince = number | undefined
 
 export function lockedSince(before: LockedSince, reading: InstanceReading, pair: InstancePair & Pick<TakeoverFacts, 'kept'>): LockedSince {
@@ -29,7 +29,7 @@ export interface Speaker extends InstancePair {
   readonly heard: HeardStatement | undefined
 }
 
-/** What this node says of its instance. What was acknowledged before the lock must have arrived, too. */
+/** It vouches only once the writes from before the lock have arrived too. */
 export function datastoreStatement(reading: InstanceReading | undefined, since: LockedSince, speaker: Speaker): DatastoreStatement {
   const { membership, other, sequence } = speaker
   const { role = 'unknown', position = 0, followedTo } = reading ?? {}
@@ -50,7 +50,7 @@ export function datastoreStatement(reading: InstanceReading | undefined, since: 
   }
 }
 
-/** Counted from the moment in which it may go on. Of what is older than its memory a node says that it did, if it has a primary, and else that it does not know. */
+/** A takeover counts from when it was decided. For a fence that predates the record, a primary assumes that it took over. */
 function wentOnFor({ membership, other, kept }: Speaker, role: DatastoreStatement['role']): DatastoreStatement['wentOnFor'] {
   const { sinceEpoch, settledFence, approvedFence } = kept
   const known = Math.max(settledFence, approvedFence)

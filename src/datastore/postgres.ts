@@ -21,7 +21,7 @@ export interface PostgresOptions {
 /** How long one attempt waits. A standby first replays its WAL, and the promotion continues after this time. */
 const PROMOTION_SECONDS = 5
 const READS_PER_INSPECTION = 5
-/** Every session has taken over a changed setting after so long. */
+/** After this time, every session has applied a changed setting. */
 const SETTLED_SECONDS = 5
 
 /** A setting as new sessions of kine get it. Settings of a role apply at login, and the agent may have logged in under another name. */
@@ -182,7 +182,7 @@ async function connectedTo<T>(connectionString: string, timeoutMs: number, work:
   }
 }
 
-/** Nobody listens, or it starts or stops just now. */
+/** The instance is down, starting or stopping. */
 const isRefusal = (error: unknown): error is Error =>
   error instanceof Error && 'code' in error && (error.code === 'ECONNREFUSED' || error.code === '57P03')
 

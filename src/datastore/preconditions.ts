@@ -233,6 +233,9 @@ export const unmetPreconditions = (reading: InstanceReading, other: DatastoreSta
     return found === false || found.length === 0 ? [] : [{ id, effect, reason: `${reason} (${found.join('; ')})`, next }]
   })
 
+export const forbiddingPrecondition = (reading: InstanceReading, other: DatastoreStatement | undefined): Advice | undefined =>
+  unmetPreconditions(reading, other).find(({ effect }) => effect === 'forbids')
+
 /** Of the other instance. Its node sends only the ids. */
 export const reportedPreconditions = ({ role, unmet = [] }: DatastoreStatement): readonly UnmetPrecondition[] =>
   role === 'unknown'

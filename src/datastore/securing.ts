@@ -16,7 +16,7 @@ export interface LooksAtInstance {
 export const securedUntilMs = (state: State, { securedAtMs, lookEveryMs }: LooksAtInstance): number =>
   Math.max(securedAtMs + lookEveryMs, waitsForApiUntilMs(state) - state.timings.killMs)
 
-/** An agent that was restarted on a running node has so long to get a permit before it pauses the instance. */
+/** How long a restarted agent has to get a permit before it pauses the instance. */
 const RESTARTED_MS = 30_000
 
 /** No permit yet: since the boot, where other nodes may need the API server here before their agents can start, or since a restart a moment ago. */

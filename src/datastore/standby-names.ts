@@ -1,7 +1,7 @@
 /** PostgreSQL's `synchronous_standby_names`: whether every set of standbys that satisfies it has a given one. Pure. */
 
 interface Wanted {
-  /** So many of them must have a write before it is acknowledged. */
+  /** How many of them must have a write before it is acknowledged. */
   readonly count: number
   readonly names: readonly string[]
 }

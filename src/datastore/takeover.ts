@@ -1,30 +1,30 @@
-/** What may be done with the datastore's instance on this node, and what it waits for (docs/protocol/datastore.md). Pure. */
+/** Decides the next step for the datastore instance on this node (docs/protocol/datastore.md). Pure. */
 import type { DatastoreStatement } from '../evidence/datastore-statement.ts'
 import type { NodeId } from '../protocol/ids.ts'
 import { JSON_NULL } from '../protocol/json.ts'
 import { type Member, type Membership, memberOf } from '../protocol/membership.ts'
 import type { YesOrNo } from '../protocol/yes-or-no.ts'
 import { type Action, CAUGHT_UP_BYTES, type InstanceReading } from './instance.ts'
-import { unmetPreconditions } from './preconditions.ts'
+import { forbiddingPrecondition } from './preconditions.ts'
 
-/** A primary that said nothing for so long before it was lost may have been changed in that time. */
+/** A primary that was silent for this long before it was lost may have been reconfigured meanwhile. */
 export const OLDEST_STATEMENT_MS = 10_000
 /** A node that was silent for this long may have taken over. */
 const IN_TOUCH_MS = 5_000
 
 export const isCaughtUp = (position: number, followedTo: number): boolean => position - followedTo <= CAUGHT_UP_BYTES
 
-/** On disk: what must be known of the instance after a restart of the agent. Each is the number of an epoch; 0 for a fence that never was. */
+/** What must survive a restart of the agent. Each field is an epoch; 0 means that there was no such fence. */
 export interface KeptDatastore {
-  /** Fences of the other node until this epoch are older than this memory. */
+  /** Fences of the other node up to this epoch predate this record. */
   readonly sinceEpoch: number
   /** The last epoch in which the instance here was a primary that had every write; -1: never. */
   readonly newestEpoch: number
   /** The last fence of the other node for which the instance here was found to have every write that was acknowledged. */
   readonly settledFence: number
-  /** The last one for which an operator said that this instance goes on, whatever it lacks. */
+  /** The last fence for which an operator accepted a loss of writes. */
   readonly approvedFence: number
-  /** The last one under which it goes on alone: for that fence nothing more is done. */
+  /** The last fence for which the takeover is complete. */
   readonly releasedFence: number
   /** The epoch in which an operator asked for writes that do not wait for the other instance; -1: nobody asks. */
   readonly releaseAskedIn: number
@@ -39,7 +39,7 @@ export const newMemory = (sinceEpoch: number): KeptDatastore => ({
   releaseAskedIn: -1,
 })
 
-/** The last statement about the other instance, in this life of the agent. */
+/** The last statement that this agent process received about the other instance. */
 export interface HeardStatement {
   readonly statement: DatastoreStatement
   readonly atMs: number
@@ -52,24 +52,24 @@ export interface TakeoverFacts {
   readonly other: NodeId
   readonly reading: InstanceReading
   readonly heard: HeardStatement | undefined
-  /** When the other node, or its instance, showed life last; -Infinity: never in this life of the agent. */
+  /** The last sign of life of the other node or its instance; -Infinity if this process has seen none. */
   readonly otherAliveAtMs: number
   /** An operator confirmed that the other node is off, and nothing was heard of it since. */
   readonly isOtherOff: boolean
-  /** What runs on this node is paused or killed: it has no permit, or is fenced, or goes on purpose. Not so where it only waits for the API server. */
+  /** This node's workloads are paused or killed, for a reason other than waiting for the API server. */
   readonly isContained: boolean
   /** As `isStarting` (securing.ts) says. */
   readonly isStarting: boolean
-  /** What the instance was told last in this life of the agent: how it was closed cannot be read. */
+  /** The last action of this agent process. A read cannot distinguish a pause from a close. */
   readonly lastAction: Action | undefined
   readonly kept: KeptDatastore
-  /** So many ms of writes may be given up for a lost room that replicates asynchronously. Above 0 this node *secures* its instance for that; 0: it does not. */
+  /** How much of an asynchronous primary's writes may be lost. Above 0, this node secures its instance. */
   readonly mayGiveUpMs: number
-  /** When this node said what the other one has answered; -Infinity: nothing in this life of the agent. */
+  /** When this node sent the statement that the other node last acknowledged; -Infinity if there is none. */
   readonly answeredAtMs: number
-  /** The other node goes by a statement that vouches for nobody. */
+  /** The other node has acknowledged that this one no longer vouches for its standby. */
   readonly isWithdrawn: boolean
-  /** From when on the other node has certainly stopped what it secures; Infinity: nobody can say. */
+  /** When the other node has certainly stopped its secured instance; Infinity if that is unknown. */
   readonly otherStopsAtMs: number
   readonly nowMs: number
 }
@@ -77,20 +77,20 @@ export interface TakeoverFacts {
 export type TakeoverStep =
   | { readonly kind: 'none' }
   | { readonly kind: 'act'; readonly action: Action; readonly why: string; readonly isPermitNeeded: boolean }
-  /** The instance here has every acknowledged write, or gives up as little as it may: to be written to disk before anything is done by it. */
+  /** This instance has every acknowledged write, or its loss is within the limit. Must be stored before any action. */
   | { readonly kind: 'settled'; readonly fence: number; readonly why: string; readonly isGivingUp: boolean }
-  /** It goes on alone: to be written to disk. */
+  /** The takeover is complete. Must be stored. */
   | { readonly kind: 'released'; readonly fence: number }
   | {
       readonly kind: 'wait'
       readonly reason: string
       readonly next: string
-      /** Nobody needs what is here: the other instance takes writes, and has more. */
+      /** The data here is not needed, because the other instance is newer and takes writes. */
       readonly mayBeMadeAnew?: boolean
     }
 
 const act = (action: Action, why: string): TakeoverStep => ({ kind: 'act', action, why, isPermitNeeded: true })
-/** Harmless whoever goes on: done without a permit, too. */
+/** Safe whichever room survives, so it needs no permit. */
 const actAnyway = (action: 'pause' | 'close' | 'open', why: string): TakeoverStep => ({ kind: 'act', action, why, isPermitNeeded: false })
 
 /** One thing at a time: the instance is read again after each. */
@@ -105,16 +105,16 @@ export function takeoverStep(facts: TakeoverFacts): TakeoverStep {
   return isOtherLost ? takingOver(facts, lost, own) : together(facts)
 }
 
-/** Sent or seen in this epoch, it was after the last fence of this node: since then nobody has gone on without it. */
+/** Whether the epoch is after this node's last fence. If so, the other instance has not taken over since. */
 export const isSinceFence = ({ lastFence }: Member, epoch: number): boolean => lastFence === 0 || epoch > lastFence
-/** The same of an epoch that may be -1, for none. */
+/** As `isSinceFence`, for an epoch that is -1 if there is none. */
 const wasSinceFence = (own: Member | undefined, epoch: number): boolean => epoch > (own?.lastFence || -1)
 
-/** The last epoch in which the instance here was known to have every write; -1: none. It has them still, if nobody has gone on without it since. */
+/** The last epoch in which this instance was known to be complete, or -1. */
 const lastNewest = ({ newestEpoch, settledFence, approvedFence }: KeptDatastore): number =>
   Math.max(newestEpoch, settledFence || -1, approvedFence || -1)
 
-/** The other one may have gone on since the last fence of this node: who reads here may start again what has run there. */
+/** The other instance may have taken over. A stale API server would then restart pods that have run elsewhere. */
 function isLeftBehind({ membership, self, reading, kept }: TakeoverFacts): boolean {
   const own = memberOf(membership, self)
   return reading.role === 'primary' && reading.followedTo === undefined && own !== undefined && !isSinceFence(own, lastNewest(kept))
@@ -124,7 +124,7 @@ function isLeftBehind({ membership, self, reading, kept }: TakeoverFacts): boole
 export const isReleaseAsked = ({ membership, self, kept }: Pick<TakeoverFacts, 'membership' | 'self' | 'kept'>): boolean =>
   wasSinceFence(memberOf(membership, self), kept.releaseAskedIn)
 
-/** A primary without which the other instance went on, or may have: it does not know what was written there. */
+/** Whether this is a primary from which the other instance has, or may have, taken over. */
 export function isOld({
   membership,
   self,
@@ -135,7 +135,7 @@ export function isOld({
   if (reading.role !== 'primary' || !heard) return false
   const newest = Math.max(0, lastNewest(kept))
   if (heard.statement.wentOnFor !== JSON_NULL) return heard.statement.wentOnFor > newest
-  // Nobody knows, as after the first start of both agents: closed for that, the only good copy might be thrown away.
+  // The other node has no record, as after the first start. Closing for that alone could discard the only good copy.
   const lastFence = memberOf(membership, self)?.lastFence ?? 0
   return lastFence > newest && lastFence > kept.sinceEpoch
 }
@@ -147,24 +147,24 @@ export function isNewest({ membership, self, reading, heard, kept }: TakeoverFac
   // A node in the current epoch does not take over for an earlier fence.
   if (heard?.statement.epoch !== membership.epoch) return false
   const latest = lastNewest(kept)
-  // It does not know of fences before its memory. This one has had every write since its own last one.
+  // The other node has no record of earlier fences, so this instance must have been complete since its own last fence.
   if (heard.statement.wentOnFor === JSON_NULL) return wasSinceFence(memberOf(membership, self), latest)
   return heard.statement.wentOnFor <= latest
 }
 
-/** Nobody can write to it, also after its next start. */
+/** No client can write to it, even after a restart. */
 export const isShut = ({ isClosed, hasOldSessions }: InstanceReading, lastAction: Action | undefined): boolean =>
   isClosed && !hasOldSessions && lastAction === 'close'
 
 export type InstancePair = Pick<TakeoverFacts, 'membership' | 'self' | 'other' | 'lastAction'>
 
-/** This node is fenced, and the other one can go on: what was written here is to arrive there first. */
+/** Only this node is fenced, so the other instance takes over once it has every write. */
 export const isHandingOver = ({ membership, self, other }: InstancePair): boolean =>
   memberOf(membership, self)?.standing === 'fenced' && memberOf(membership, other)?.standing !== 'fenced'
 
 export const isHeardNow = ({ heard, nowMs }: TakeoverFacts): boolean => heard !== undefined && nowMs - heard.atMs <= IN_TOUCH_MS
 
-/** Whoever is connected there finds the other instance, which takes writes. */
+/** Closes an old primary, so that its clients move to the other instance. */
 function closing(facts: TakeoverFacts, isOtherLost: boolean): TakeoverStep {
   const { other, heard, reading, lastAction } = facts
   const isSilent = heard?.statement.role === 'unknown'
@@ -192,30 +192,30 @@ function withoutPermit(facts: TakeoverFacts, { standing, lastFence }: Member): T
   if (reading.role !== 'primary') return { kind: 'none' }
   const isFollowed = reading.followedTo !== undefined
   const isAgreed = isHeardNow(facts) && heard?.statement.epoch === membership.epoch
-  // It stays closed: the other one may count on that, and an earlier life of this agent may have said so.
+  // It stays closed, because an earlier agent process may have promised that to the other node.
   const isGivenAway = reading.isClosed && lastAction !== 'pause'
   if (isHandingOver(facts) && (isGivenAway || (isAgreed && isFollowed)))
     return isShut(reading, lastAction)
       ? { kind: 'none' }
       : actAnyway('close', `this node is fenced, and the instance of ${other} takes over`)
   if (facts.mayGiveUpMs > 0) return securing(facts, isAgreed)
-  // Nobody vouches for the other one since this one went on alone.
+  // The other instance cannot take over: it has not been vouched for since this one was released.
   const isAlone = standing === 'fenced' && kept.releasedFence === lastFence
   // A fenced node knows that the others continue without it.
   const isStarting = facts.isStarting && !isHandingOver(facts) && !isLeftBehind(facts)
   const mayServe = isFollowed || isHeardNow(facts) || isAlone || isStarting
   const pause = actAnyway('pause', `this node has no permit and hears nothing of the instance of ${other}, which may go on`)
   if (!reading.isClosed) return mayServe ? { kind: 'none' } : pause
-  // Where it was closed for good, who is still in an earlier epoch may just go on by that.
+  // After a close, a node in an earlier epoch may be taking over because of it.
   const mayOpen = isAgreed || isAlone || (isFollowed && lastAction === 'pause')
   if (mayOpen) return actAnyway('open', `the instance of ${other} has not gone on, so the one here is all that there is`)
   return reading.hasOldSessions && lastAction === 'pause' ? pause : { kind: 'none' }
 }
 
-/** The other node counts from the moment in which it heard this one last. So this one counts from the statement that it had made by then. */
+/** The other node measures from the last statement that it received, so this node measures from sending that statement. */
 const isAnsweredNow = ({ answeredAtMs, nowMs }: TakeoverFacts): boolean => nowMs - answeredAtMs <= IN_TOUCH_MS
 
-/** The other one goes on by itself once this node has certainly stopped. So the primary here serves only while that one answers. */
+/** The other node takes over once this one has certainly stopped, so this primary serves only while that node answers. */
 function securing(facts: TakeoverFacts, isAgreed: boolean): TakeoverStep {
   const { isClosed, hasOldSessions } = facts.reading
   if (isAnsweredNow(facts) && (isAgreed || !isClosed))
@@ -225,18 +225,18 @@ function securing(facts: TakeoverFacts, isAgreed: boolean): TakeoverStep {
     : actAnyway('pause', `this node has no permit, and ${facts.other} does not answer: it may go on`)
 }
 
-/** Nobody can write here whom the other node does not count with: a condition for petting the watchdog of a node without a permit. */
+/** No write is possible that the other node does not expect. A node without a permit pets its watchdog only then. */
 export const isSecured = (facts: TakeoverFacts): boolean =>
   facts.reading.role === 'standby' || (facts.reading.isClosed && !facts.reading.hasOldSessions) || isAnsweredNow(facts)
 
-/** Until when the other node may count on having heard this one, by that one's statement that was heard last. */
+/** Until when the other node may still serve on the strength of an answer from this one. */
 export const countedOnUntilMs = (heard: HeardStatement | undefined, clockRateError: number): number =>
   heard ? heard.atMs + ((1 + clockRateError) / (1 - clockRateError)) * IN_TOUCH_MS : Infinity
 
-/** Both rooms go on. */
+/** Neither node is fenced. */
 function together(facts: TakeoverFacts): TakeoverStep {
   const { role, position, followedTo, isReleased, isWaiting, isClosed } = facts.reading
-  // Its settings are copies of the other one's. A promotion that comes late must find them as they are meant to be: then it acknowledges nothing.
+  // A rebuilt standby inherits the release. Undo it, so that a late promotion acknowledges nothing.
   if (role === 'standby' && isReleased) return act('lock', 'this standby was made from an instance that went on alone')
   if (!isNewest(facts)) return { kind: 'none' }
   if (isClosed) return act('open', 'nobody has gone on without the instance here')
@@ -256,9 +256,9 @@ function takingOver(facts: TakeoverFacts, lost: Member, own: Member): TakeoverSt
   const { reading, kept, other } = facts
   const fence = lost.lastFence
   if (kept.releasedFence === fence)
-    // Where the old instance still runs, the start of this one has closed it (deploy/datastore/hold-datastore.sh).
+    // If the old primary still runs, hold-datastore.sh has closed this instance at its start.
     return reading.role === 'primary' && reading.isClosed ? act('open', `nobody has gone on since ${other} was fenced`) : { kind: 'none' }
-  const forbidding = unmetPreconditions(reading, facts.heard?.statement).find(({ effect }) => effect === 'forbids')
+  const forbidding = forbiddingPrecondition(reading, facts.heard?.statement)
   if (forbidding) return { kind: 'wait', reason: forbidding.reason, next: forbidding.next }
   const isAskedFor = isApproved(facts, lost)
   if (kept.settledFence !== fence && !isAskedFor) {
@@ -277,7 +277,7 @@ function takingOver(facts: TakeoverFacts, lost: Member, own: Member): TakeoverSt
   return reading.isWaiting ? act('release', why) : { kind: 'released', fence }
 }
 
-/** The primary was secured by its node, and so little is missing here that the configuration gives it up. */
+/** The lost node secured its primary, and the loss is within `mayGiveUpMs`. */
 function mayBeGivenUp(facts: TakeoverFacts, own: Member): boolean {
   const { mayGiveUpMs, reading, heard, otherAliveAtMs } = facts
   if (mayGiveUpMs === 0 || reading.role !== 'standby' || reading.isFollowing || heard?.statement.isSecured !== true) return false
@@ -338,12 +338,12 @@ function waiting(facts: TakeoverFacts, reason: string): TakeoverStep {
   }
 }
 
-/** From the newest write that is here until the other node showed life last; undefined: nobody knows. */
+/** The time from the newest write here to the other node's last sign of life, if known. */
 function lostMs({ reading: { newestAgoMs }, otherAliveAtMs, nowMs }: TakeoverFacts): number | undefined {
   return newestAgoMs === undefined || otherAliveAtMs === -Infinity ? undefined : Math.max(0, newestAgoMs - (nowMs - otherAliveAtMs))
 }
 
-/** What is given up if the instance here goes on as it is, as far as anybody knows. */
+/** Describes the known loss if this instance takes over as it is. */
 export function lossOf(facts: TakeoverFacts): string {
   const { reading, heard, other } = facts
   if (reading.role === 'primary') return `all that ${other} acknowledged without it`

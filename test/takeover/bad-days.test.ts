@@ -128,6 +128,7 @@ describe.concurrent.each(VERSIONS)('PostgreSQL $title', ({ title, programs }) =>
     await losePrimary(pair)
     const waits = await until('the takeover waits', WITHIN_MS, () => b1.datastore.status().waits ?? undefined)
     expect(waits.reason).toContain('max_connections is 200 instead of 300')
+    expect(b1.datastore.useDatastore('admin')).toEqual({ isAccepted: false, reason: `${waits.reason}: ${waits.next}` })
     await restartWith(b1.postgres, 'max_connections = 300')
     await takesWrites(b1)
     expect(await b1.postgres.query('select max(id) from kept')).toEqual([{ max: 400_000 }])

@@ -1,4 +1,5 @@
 /** The replies to an operator who decides on the datastore's instance here. Pure. */
+import { forbiddingPrecondition } from '../preconditions.ts'
 import { isOld, lossOf, type TakeoverFacts, type TakeoverStep } from '../takeover.ts'
 import type { NodeId } from '../../protocol/ids.ts'
 import { memberOf } from '../../protocol/membership.ts'
@@ -10,25 +11,27 @@ export type TakeoverReply = YesOrNo<
   {
     readonly nodes: readonly NodeId[]
     readonly text: string
-    /** The instance here goes on for this one; undefined: it does not. */
+    /** The fence for which the takeover is approved, if any. */
     readonly approvedFence: number | undefined
   }
 >
 
-/** That the instance here goes on, whatever it lacks. */
+/** Answers `use-datastore`. */
 export function replyToApproval(step: TakeoverStep, facts: TakeoverFacts | undefined, by: string): TakeoverReply {
   if (by.trim() === '') return { isAccepted: false, reason: 'say who asks: --by NAME' }
   const lost = facts && memberOf(facts.membership, facts.other)
   if (step.kind !== 'wait' || !facts || lost?.standing !== 'fenced')
     return { isAccepted: false, reason: 'the datastore here does not wait for an operator' }
+  const forbidding = forbiddingPrecondition(facts.reading, facts.heard?.statement)
+  if (forbidding) return { isAccepted: false, reason: `${forbidding.reason}: ${forbidding.next}` }
   const { other, self, isOtherOff } = facts
   // Without its last statement the other instance may go on acknowledging writes for as long as it runs.
   if (!isOtherOff) return { isAccepted: false, reason: `nobody has confirmed that ${other} is off: ${step.next}` }
-  const text = `the datastore goes on with the instance of ${self}, by ${by}, and gives up ${lossOf(facts)}. Keep that of ${other} from starting until it is made anew as a standby`
+  const text = `the datastore goes on with the instance of ${self}, by ${by}, and gives up ${lossOf(facts)}. Keep that of ${other} from starting until it is rebuilt as a standby`
   return { isAccepted: true, nodes: [], text, approvedFence: lost.lastFence }
 }
 
-/** That the primary here takes writes without the other instance for a while, which may then be changed or stopped. */
+/** Answers `release-datastore` and `end-release-datastore`. */
 export function replyToRelease(facts: TakeoverFacts | undefined, isOn: boolean, by: string): TakeoverReply {
   if (by.trim() === '') return { isAccepted: false, reason: 'say who asks: --by NAME' }
   if (!facts) return { isAccepted: false, reason: 'nothing is known of the datastore’s instance here yet: roomfence status says why' }

@@ -1,4 +1,4 @@
-/** What the configuration has run beside the datastore's instance. Adapter. */
+/** Runs `onPromotion` and `onOld`. Adapter. */
 import { runProgram } from '../../exec/program.ts'
 import type { Log } from '../../observe/log.ts'
 
@@ -6,7 +6,7 @@ const OUTPUT_LIMIT_BYTES = 64 * 1024
 const LONGEST_COPY_MS = 3_600_000
 const AGAIN_AFTER_MS = 60_000
 
-/** Says what went wrong, and never rejects. Nothing is run where nothing is configured. */
+/** Logs a failure, and never rejects. */
 export async function runConfigured(field: string, [program, ...args]: readonly string[], timeoutMs: number, log: Log): Promise<void> {
   if (program === undefined) return
   try {
@@ -17,7 +17,7 @@ export async function runConfigured(field: string, [program, ...args]: readonly 
   }
 }
 
-/** One at a time, and again where the instance is still old a while later. */
+/** Runs one rebuild at a time, with a pause between attempts. */
 export function createMakingAnew(onOld: readonly string[], nowMs: () => number, log: Log): () => void {
   let notBeforeMs = -Infinity
   return () => {

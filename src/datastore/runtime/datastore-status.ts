@@ -14,12 +14,12 @@ export interface DatastoreStatus {
   readonly isInSync: boolean
   /** Why not, where this node knows it; null: it is in sync, or the other node knows. */
   readonly weakness: OrNull<string>
-  /** It was told to go on without the other instance. */
+  /** It acknowledges writes without the other instance. */
   readonly isReleased: boolean
   readonly isClosed: boolean
   /** Other programs that promote here. */
   readonly otherTools: readonly string[]
-  /** What it stands still for; null: nothing. */
+  /** What the takeover waits for, or null. */
   readonly waits: OrNull<{ readonly reason: string; readonly next: string }>
   /** Why this node does not vote yet; null: not for the datastore. */
   readonly voteWait: OrNull<string>

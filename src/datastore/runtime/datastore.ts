@@ -40,24 +40,24 @@ export interface DatastoreOptions {
   readonly send: (to: NodeId, message: DatastoreStatement) => void
   readonly log: Log
   readonly metrics: Metrics
-  /** By chance: what an earlier life of this agent stated must not be taken for what this one states. */
+  /** Random, so that acknowledgements to an earlier agent process are not mistaken for current ones. */
   readonly firstSequence: number
-  /** The configured one where it is not given. */
+  /** Replaces the configured instance. */
   readonly instance?: Instance
 }
 
 export interface Datastore {
   readonly onStatement: (received: Omit<Received, 'message'>, statement: DatastoreStatement) => void
-  /** Asked often: looks at the instance when it is time to. */
+  /** Reads the instance if a read is due. */
   readonly review: () => void
-  /** Another membership: looks at once. */
+  /** Reads the instance immediately. */
   readonly onLearned: (membership: Membership) => void
   readonly status: () => DatastoreStatus
-  /** Of a node that was fenced by its own will: nobody needs its instance any more, as far as it knows. */
+  /** For a node that consented to its fence: whether its instance is no longer needed. */
   readonly isHandedOver: () => boolean
-  /** Until when a node without a permit may pet its watchdog, as far as the instance goes: nobody writes to it, or the other node counts with that. */
+  /** Until when the state of the instance allows a node without a permit to pet its watchdog. */
   readonly securedUntilMs: () => number
-  /** An operator says that the instance here goes on, whatever it lacks, while the present fence stands. */
+  /** An operator accepts the loss of writes for the current fence. */
   readonly useDatastore: (by: string) => TakeoverReply
   /** An operator lets writes go on without the other instance, or ends that. */
   readonly releaseDatastore: (isOn: boolean, by: string) => TakeoverReply
@@ -66,15 +66,15 @@ export interface Datastore {
 }
 
 const CALL_MS = 2_000
-/** What took so long to come says how the instance was, not how it is. */
+/** A slower answer may already be out of date. */
 const FRESH_MS = 2_000
-/** A takeover takes five looks. More in a row would go on for nothing. */
+/** A takeover needs five reads. The limit ends a loop that makes no progress. */
 const MOST_LOOKS = 10
 const IN_SYNC_MS = 10_000
 
 interface Place {
   readonly instance: Instance
-  /** What the instance was told last. */
+  /** The last action that succeeded. */
   lastAction: Action | undefined
   readonly other: NodeId
   readonly lookEveryMs: number
@@ -102,12 +102,12 @@ function placeOf({ configuration: { node, datastore, stateDirectory }, instance,
 interface Look {
   readonly beganAtMs: number
   readonly reading: InstanceReading | undefined
-  /** Nobody can be connected to it. */
+  /** It is not running, so it has no clients. */
   readonly isDown: boolean
   readonly problem: string
-  /** What was said of it. */
+  /** The statement that was sent for this read. */
   readonly statement: DatastoreStatement | undefined
-  /** What was remembered then. */
+  /** The stored state at the time of this read. */
   readonly kept: KeptDatastore
 }
 
@@ -120,7 +120,7 @@ const NOT_LOOKED: Look = {
   kept: newMemory(0),
 }
 
-/** Reads the instance, and says to the other node what was found. */
+/** Reads the instance, and sends the statement to the other node. */
 function createLooking(
   place: Place,
   { configuration, nowMs, send, log, firstSequence }: DatastoreOptions,
@@ -154,7 +154,7 @@ function createLooking(
 
 type Act = Extract<TakeoverStep, { readonly kind: 'act' }>
 
-/** Tells the instance what the step says, if this node still may. @returns whether to look again at once */
+/** Performs the step if this node still may. @returns whether to read again immediately */
 function createPerforming(place: Place, { configuration, nowMs, state, log, metrics }: DatastoreOptions) {
   const { instance, onPromotion } = place
   const mustRebuild = watchForLostWal()
@@ -168,7 +168,7 @@ function createPerforming(place: Place, { configuration, nowMs, state, log, metr
     if (!may(isPermitNeeded, decidedOn)) return false
     log.warn({ action }, `datastore: ${action}: ${why}`)
     try {
-      // Where it fails, it may have been done all the same.
+      // An action that fails may still have taken effect.
       place.lastAction = undefined
       isPromoting ||= action === 'promote'
       await instance.act(action, () => may(isPermitNeeded, decidedOn))
@@ -221,7 +221,7 @@ export function createDatastore(options: DatastoreOptions): Datastore | undefine
   const look = createLooking(place, options)
   const perform = createPerforming(place, options)
   const memories = createMemories(configuration.stateDirectory, log)
-  /** As it is on disk: nothing is done for a fence that a crash could forget. */
+  /** The stored membership. Nothing is done for a fence that a crash could lose. */
   let { membership } = state().durable
   let heard: OtherStatement | undefined
   let last = NOT_LOOKED
@@ -282,7 +282,7 @@ export function createDatastore(options: DatastoreOptions): Datastore | undefine
   }
 }
 
-/** What an operator decides is remembered, and acted on at the next look. */
+/** An operator's decision is stored, and takes effect at the next read. */
 function takeRequests(
   known: () => { readonly facts: TakeoverFacts | undefined; readonly step: TakeoverStep },
   voting: Voting,
@@ -352,7 +352,7 @@ interface Running {
   readonly stop: () => Promise<void>
 }
 
-/** One look at a time. What comes meanwhile is looked at right after it. */
+/** Runs one read at a time. A request during a read causes another one. */
 function createRunning(lookOnce: () => Promise<boolean>, log: Log): Running {
   let isRunning = false
   let isWanted = false

@@ -1,4 +1,4 @@
-/** What this agent remembers of the datastore: on disk before it is acted on. Adapter shell. */
+/** The stored state of the takeover. It is written before it is acted on. Adapter shell. */
 import { join } from 'node:path'
 import { type KeptDatastore, newMemory } from '../takeover.ts'
 import { openDurableStore } from '../../disk/durable-store.ts'
@@ -21,7 +21,7 @@ function parseKeptDatastore(value: unknown): KeptDatastore {
     settledFence: wholeField(fields, 'settledFence'),
     releasedFence: wholeField(fields, 'releasedFence'),
     approvedFence: wholeField(fields, 'approvedFence'),
-    // Agents before it did not know this one.
+    // Absent in files of earlier versions.
     releaseAskedIn: fields['releaseAskedIn'] === undefined ? -1 : wholeField(fields, 'releaseAskedIn'),
   }
 }
@@ -48,16 +48,16 @@ async function openMemory(stateDirectory: string, epoch: number, log: Log): Prom
   }
   return {
     current: () => kept,
-    // One after the other: each has in it what the one before has changed.
+    // Changes are serialized, so that none overwrites another.
     change: (change) => (last = last.catch(() => {}).then(async () => save(change))),
     close: async () => store.close(),
   }
 }
 
 export interface DatastoreMemories {
-  /** One for the life of this agent. What failed is tried again by the next call. */
+  /** Opens the store once. After a failure, the next call tries again. */
   readonly open: (epoch: number) => Promise<DatastoreMemory>
-  /** Of the one that is open. */
+  /** Does nothing before `open`. */
   readonly change: DatastoreMemory['change']
   readonly close: () => Promise<void>
 }

@@ -1,4 +1,4 @@
-/** Whether this node may vote as far as the datastore goes, and an operator who lets it do so all the same. Adapter shell. */
+/** Holds this node's vote for the datastore, unless an operator overrides that. Adapter shell. */
 import type { Configuration } from '../../config/schema.ts'
 import { type VoteFacts, voteWait, waitsForInstanceNode } from '../vote-wait.ts'
 import { memberOf } from '../../protocol/membership.ts'
