@@ -157,3 +157,12 @@ test('in words: a line a room, and what to do under each reason', () => {
     'May room b be lost now? It is fenced already: nothing runs there.',
   ])
 })
+
+test('a room cannot be lost while the datastore instance in the other room could not take over', () => {
+  const unmet = [
+    { node: 'a1', effect: 'risks', reason: 'a login fails', next: 'correct it' },
+    { node: 'b1', effect: 'forbids', reason: 'a limit is too low', next: 'raise it' },
+  ]
+  const datastore = { isInSync: true, unmet } as unknown as LossFacts['datastore']
+  expect(answers({ facts: { datastore } })).toEqual({ a: ['the datastore on b1 could not take over: a limit is too low'], b: [] })
+})

@@ -72,6 +72,7 @@ function obstaclesOf(loss: Loss, facts: LossFacts): readonly Advice[] {
     onlyHere(loss, facts),
     unplaced(loss, facts),
     datastoreLost(loss, facts),
+    takeoverBlocked(loss, facts),
   ]
   return found.filter((one) => one !== undefined)
 }
@@ -103,9 +104,14 @@ function datastoreLost({ state, lost }: Loss, { datastore }: LossFacts): Advice 
   return lost.some(({ node }) => node === primary)
     ? {
         reason: `the datastore's standby may lack writes${weakness === null ? '' : `: ${weakness}`}`,
-        next: 'repair its replication: docs/protocol/datastore.md',
+        next: 'repair its replication: docs/datastore.md',
       }
     : undefined
+}
+
+function takeoverBlocked({ lost }: Loss, { datastore }: LossFacts): Advice | undefined {
+  const problem = datastore?.unmet?.find(({ node, effect }) => effect !== 'risks' && !lost.some((member) => member.node === node))
+  return problem && { reason: `the datastore on ${problem.node} could not take over: ${problem.reason}`, next: problem.next }
 }
 
 export const suspension = (now: Membership): Advice | undefined =>
