@@ -5,6 +5,7 @@ import { loadavg } from 'node:os'
 import { Option } from 'commander'
 import { createProgram } from '../../src/cli/options.ts'
 import { controlPlanePrograms, helmProgram } from '../cluster/build/programs.ts'
+import { LAUNCHER_ROOT } from './build/images.ts'
 import { systemDisk } from './build/system.ts'
 import { keepEvidence } from './evidence.ts'
 import { SHELL_PORT } from './lab/machines.ts'
@@ -74,7 +75,7 @@ async function buildAndIsolate(): Promise<void> {
     process.exitCode = 1
     return
   }
-  await Promise.all([controlPlanePrograms(false, print), helmProgram()])
+  await Promise.all([controlPlanePrograms(LAUNCHER_ROOT !== '', print), helmProgram()])
   process.execve?.('/usr/bin/unshare', ['unshare', '--net', ...process.argv], { ...process.env, [DISK]: await systemDisk(print) })
 }
 

@@ -10,6 +10,9 @@ const { version } = JSON.parse(readFileSync(new URL('../../../package.json', imp
 export const AGENT_IMAGE = `registry.example.com/roomfence:${version}`
 /** Its default command sleeps, so it also serves as the sandbox image. */
 export const VM_IMAGE = 'registry.example.com/vm:1'
+export const LAUNCHER_IMAGE = 'registry.example.com/virt-launcher:1'
+/** The root file system of an image with KubeVirt's node programs (docs/real-nodes.md). */
+export const LAUNCHER_ROOT = process.env['ROOMFENCE_VIRT_LAUNCHER'] ?? ''
 export const RUN_VM = join(import.meta.dirname, '../vm/run-vm')
 
 const PROGRAMS = ['/usr/bin/qemu-system-x86_64', '/bin/sh', '/bin/sleep']

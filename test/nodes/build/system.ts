@@ -7,7 +7,7 @@ import { imageHash } from '../../pod/image/inputs.ts'
 import { type Print, run } from '../../pod/image/run.ts'
 import { cached, inWorkFolder } from './cached.ts'
 import { debianArchive } from './debian.ts'
-import { AGENT_IMAGE, importImage, RUN_VM, VM_IMAGE, vmImage } from './images.ts'
+import { AGENT_IMAGE, importImage, LAUNCHER_IMAGE, LAUNCHER_ROOT, RUN_VM, VM_IMAGE, vmImage } from './images.ts'
 
 const MODULES = '/usr/lib/uml/modules'
 const OWN_FILES = join(import.meta.dirname, '../root')
@@ -21,7 +21,7 @@ export async function systemDisk(print: Print): Promise<string> {
   const debian = await debianArchive(print)
   const kubelet = kubeletProgram()
   const [kernel = ''] = readdirSync(MODULES)
-  const parts = { files: [import.meta.dirname, OWN_FILES, RUN_VM], texts: [debian, kubelet, kernel, imageHash()] }
+  const parts = { files: [import.meta.dirname, OWN_FILES, RUN_VM], texts: [debian, kubelet, kernel, imageHash(), LAUNCHER_ROOT] }
   const folder = await cached('system', parts, print, (to) =>
     inWorkFolder(async (work) => {
       const system = join(work, 'system')
@@ -30,6 +30,7 @@ export async function systemDisk(print: Print): Promise<string> {
       await run('chmod', ['755', system])
       await importImage(system, AGENT_IMAGE, await podImage(), work)
       await importImage(system, VM_IMAGE, await vmImage(join(work, 'vm')), work)
+      if (LAUNCHER_ROOT) await importImage(system, LAUNCHER_IMAGE, { rootfs: LAUNCHER_ROOT, config: {} }, work)
       await run('cp', ['--archive', MODULES, join(system, 'usr/lib')])
       await run('chroot', [system, 'depmod', kernel])
       cpSync(OWN_FILES, system, { recursive: true })
@@ -39,7 +40,7 @@ export async function systemDisk(print: Print): Promise<string> {
       await run('touch', [join(system, 'etc/resolv.conf')])
       await run('chroot', [system, 'systemctl', 'enable', ...ENABLED])
       await run('chroot', [system, 'systemctl', 'mask', ...MASKED])
-      await run('mkfs.ext4', ['-q', '-d', system, join(to, 'disk'), '3G'])
+      await run('mkfs.ext4', ['-q', '-d', system, join(to, 'disk'), '4G'])
     }),
   )
   return join(folder, 'disk')

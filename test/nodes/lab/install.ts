@@ -1,7 +1,6 @@
 /** Installs roomfence by typing the commands of docs/install.md. */
-import { readFileSync, symlinkSync, writeFileSync } from 'node:fs'
+import { appendFileSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { parse, stringify } from 'yaml'
 import { defaultTimings } from '../../../src/protocol/timings.ts'
 import { root } from '../../pod/image/inputs.ts'
 import { allBlocks } from '../../support/page-blocks.ts'
@@ -10,16 +9,13 @@ import type { Lab } from './real-nodes.ts'
 
 const PAGE = 'docs/install.md'
 const SOFTDOG = '/var/lib/roomfence/softdog'
-const STRETCHED = ['heartbeatMs', 'permitMs', 'detectMs', 'arbitrationDelayMs', 'killMs', 'lingerMs', 'attemptMs', 'lateMs'] as const
 
-/** What these nodes need beyond the page. Without ROOMFENCE_TIME_FACTOR, all timings are the defaults. */
+/** What these nodes need beyond the page. `killMs` is raised to the watchdog's timeout, because system calls are slow. */
 const config = {
   watchdog: { device: '/host/dev/watchdog1', timeoutFile: `${SOFTDOG}/timeout`, nowayoutFile: `${SOFTDOG}/nowayout`, inGuest: 'allow' },
   // The scenarios follow each other immediately.
   failover: { unfenceBackoffMs: 0 },
-  timings: Object.fromEntries(STRETCHED.map((name) => [name, stretched(defaultTimings[name])])),
-  // No node has an instance, but hosts get a host agent only where a datastore is configured.
-  datastore: { kind: 'command', instances: { 'database-1': 'one', 'database-2': 'two' }, program: ['false'] },
+  timings: { permitMs: stretched(defaultTimings.permitMs), detectMs: stretched(defaultTimings.detectMs), killMs: stretched(5_000) },
 }
 
 function blockWith(part: string): string {
@@ -28,17 +24,32 @@ function blockWith(part: string): string {
   return block.text
 }
 
-export async function installByPage({ cluster, workstation: { folder, type } }: Lab): Promise<void> {
-  symlinkSync(join(root, 'deploy'), join(folder, 'deploy'))
-  await type(blockWith('openssl req'))
-  const shipped = parse(readFileSync(join(root, 'deploy/witness/witness.yaml'), 'utf8')) as object
-  const own = { tlsCertFile: 'tls.crt', tlsKeyFile: 'tls.key', tokenFile: 'token', stateDirectory: 'witness' }
-  const paths = Object.fromEntries(Object.entries(own).map(([name, file]) => [name, join(folder, file)]))
-  writeFileSync(join(folder, 'witness.yaml'), stringify({ ...shipped, ...paths }))
-  const args = [join(root, 'src/cli/main.ts'), 'witness', '--config', join(folder, 'witness.yaml')]
+/** The witness's host is a folder here, and the test starts its service. */
+async function addWitness({ cluster, workstation: { folder, type } }: Lab): Promise<void> {
+  const host = join(folder, 'witness')
+  await type(`mkdir -p witness/etc; touch witness/etc/{passwd,group}; ${blockWith('witness --install')} --root witness`)
+  const file = join(host, 'etc/roomfence/witness.yaml')
+  writeFileSync(file, readFileSync(file, 'utf8').replaceAll(': /', `: ${host}/`))
+  const args = [join(host, 'opt/roomfence/roomfence.mjs'), 'witness', '--config', file]
   cluster.keeper.start({ name: 'witness', command: process.execPath, args })
-  await type(blockWith('cp tls.crt ca.crt'))
-  const values = { image: { repository: 'registry.example.com/roomfence' }, bootGuard: { enabled: true }, config }
-  writeFileSync(join(folder, 'values.yaml'), stringify(values))
-  await type(blockWith('helm install'))
+  await type(`ssh() { cat "witness$4"; }; ${blockWith('ssh witness')}`)
+}
+
+/** Repeats the page's command for arming, with further arguments. */
+export const upgradeWith = ({ workstation }: Lab, more: string): Promise<string> => workstation.type(`${blockWith('helm upgrade')} ${more}`)
+
+/** The nodes already have the image, so the push to a registry is left out. */
+export async function installByPage(lab: Lab): Promise<void> {
+  const { folder, type } = lab.workstation
+  const step = async (part: string, more = ''): Promise<void> => {
+    lab.print(`  ${part}`)
+    appendFileSync(join(lab.cluster.keeper.directory, 'logs/install.log'), `$ ${part}\n${await type(`${blockWith(part)} ${more}`)}\n`)
+  }
+  writeFileSync(join(folder, 'nodes.json'), JSON.stringify({ config }))
+  await step('npm install --global')
+  await step('check --pre')
+  await step('helm install', '--values nodes.json')
+  await step('kubectl roomfence status')
+  await addWitness(lab)
+  await step('helm upgrade')
 }

@@ -64,7 +64,7 @@ export async function makeMachine({ keeper, systemDisk, sharedDisks, kubeconfigF
   const shared = join(folder, 'shared')
   mkdirSync(shared, { recursive: true })
   writeFileSync(join(shared, 'node.env'), environmentOf(node))
-  writeFileSync(join(shared, 'hosts'), `127.0.0.1 localhost\n${address} ${name}\n${HOST} witness.example.com witness.example.org\n`)
+  writeFileSync(join(shared, 'hosts'), `127.0.0.1 localhost\n${address} ${name}\n${HOST} witness.example.com\n`)
   copyFileSync(kubeconfigFile, join(shared, 'kubeconfig'))
   await run('cp', ['--sparse=always', '--reflink=auto', systemDisk, join(folder, 'disk')])
   // The flag "c" opens a disk without a lock.

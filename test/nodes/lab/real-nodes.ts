@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import { type ControlPlane, startControlPlane } from '../../cluster/control-plane/start.ts'
 import type { Print } from '../../pod/image/run.ts'
 import { until } from '../../support/timing.ts'
+import { LAUNCHER_IMAGE, LAUNCHER_ROOT } from '../build/images.ts'
 import { makeSharedDisks } from '../vm/disks.ts'
 import { type GuestRun, openRecords } from '../vm/records.ts'
 import { type Machine, makeMachine } from './machines.ts'
@@ -12,6 +13,7 @@ import { openWorkstation, type Workstation } from './workstation.ts'
 export interface Lab {
   readonly cluster: ControlPlane
   readonly workstation: Workstation
+  readonly print: Print
   readonly machines: readonly Machine[]
   readonly machine: (name: string) => Machine
   readonly runs: () => readonly GuestRun[]
@@ -22,6 +24,10 @@ export interface Lab {
 }
 
 const LONGEST_WAIT_MS = 240_000
+const KUBEVIRT = {
+  configuration: { developerConfiguration: { useEmulation: true } },
+  controllerFlags: [`--launcher-image=${LAUNCHER_IMAGE}`],
+}
 
 async function waitFor(print: Print, what: string, isDone: () => boolean | Promise<boolean>): Promise<number> {
   const startedMs = performance.now()
@@ -37,8 +43,11 @@ export async function startLab(systemDisk: string, nodesPerRoom: number, print: 
   await layNetwork(places)
   const cluster = await startControlPlane({
     port: API_PORT,
+    kubevirt: LAUNCHER_ROOT !== '' && KUBEVIRT,
     flags: { apiServer: ['--bind-address=0.0.0.0', '--kubelet-preferred-address-types=InternalIP'] },
   })
+  // That DaemonSet is for simulated nodes.
+  if (cluster.kubevirt) await cluster.kubectl('--namespace=kubevirt', 'delete', 'ds/virt-handler')
   const { keeper } = cluster
   const kubeconfigFile = cluster.kubeconfigWith(cluster.adminToken, `https://${HOST}`)
   const sharedDisks = await makeSharedDisks(join(keeper.directory, 'storage'))
@@ -51,6 +60,7 @@ export async function startLab(systemDisk: string, nodesPerRoom: number, print: 
   return {
     cluster,
     workstation: await openWorkstation(cluster),
+    print,
     machines,
     machine: (name) => machines.find((one) => one.name === name) as Machine,
     runs: () => disks.flatMap((disk) => disk.runs()),

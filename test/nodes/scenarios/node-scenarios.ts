@@ -1,7 +1,10 @@
 /** The scenarios of docs/real-nodes.md. */
+import { LAUNCHER_ROOT } from '../build/images.ts'
 import { agentRestart, kubeletStop, noMajority, otherKubeletRoot } from './harmless.ts'
+import { kubeVirtPowerLoss } from './kubevirt-vm.ts'
 import { agentHung, agentKilled, hostShutdown, machinePaused, outOfMemory } from './node-faults.ts'
 import { powerLoss, taintBaseline } from './power-loss.ts'
+import { privileges } from './privileges.ts'
 import { bootWithoutApi, confirmDeadOnHost, linkCut } from './room-faults.ts'
 
 /** These run before the installation. */
@@ -20,9 +23,11 @@ export const ALL_SCENARIOS = [
   powerLoss(true),
   agentHung,
   confirmDeadOnHost,
-  bootWithoutApi,
   machinePaused,
   outOfMemory,
   hostShutdown(false),
   hostShutdown(true),
+  privileges,
+  bootWithoutApi,
+  ...(LAUNCHER_ROOT ? [kubeVirtPowerLoss] : []),
 ]

@@ -1,4 +1,5 @@
 /** Faults of a whole room, or of the link between the rooms. */
+import { upgradeWith } from '../lab/install.ts'
 import { betweenRooms, toApiServer, toWitness } from '../lab/network.ts'
 import { hasKilled, holdsForAll, machinesIn, mayRun, type NodeScenario } from './state.ts'
 import { failOver, prepareOn, unfenceAll } from './steps.ts'
@@ -12,9 +13,13 @@ export const linkCut: NodeScenario = {
   },
 }
 
+/** No node has an instance, but hosts get a host agent only where a datastore is configured. */
+const DATASTORE = { kind: 'command', instances: { 'database-1': 'one', 'database-2': 'two' }, program: ['false'] }
+
 export const bootWithoutApi: NodeScenario = {
   name: 'boot-without-api',
   run: async (lab) => {
+    await upgradeWith(lab, `--set-json 'config.datastore=${JSON.stringify(DATASTORE)}'`)
     const b1 = await prepareOn(lab, 'b1')
     const room = machinesIn(lab, b1.room)
     const hasLogged = async (text: string) => (await b1.shell('journalctl --boot --output cat --unit roomfence-host-agent')).includes(text)

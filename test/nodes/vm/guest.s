@@ -30,6 +30,9 @@ search: xor %bp, %bx
         mov $RECORD + 2, %di
         mov $16, %cx
         rep insb
+# KubeVirt gives every run the same UUID, so the time stamp counter replaces its end.
+        rdtsc
+        mov %eax, RECORD + 14
 
 append: inc %bx
         jz full
