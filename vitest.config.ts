@@ -92,7 +92,9 @@ export default defineConfig({
           testTimeout: 240_000,
           hookTimeout: 600_000,
           sequence: { groupOrder: 5 },
-          fileParallelism: false,
+          // These tests mostly wait. The longest file runs beside all the others.
+          maxWorkers: 2,
+          maxConcurrency: 3,
         },
       },
       {

@@ -14,7 +14,7 @@ const onPromotion = field(
 )
 const onOld = field(
   z._default(z.array(z.string().check(z.minLength(1))), []),
-  'Run on the node whose instance was left behind, as soon as that of the other node takes writes: it makes the old one anew as a standby. Without it an operator does. It may take an hour, and is run again a minute later if the instance is still old.',
+  'Rebuilds the instance on this node as a standby, while the other one takes writes. It runs for an old primary, and for a standby whose WAL is gone. It may take an hour, and is repeated after a minute if needed. Without it, an operator rebuilds the instance.',
   'a list of strings: the program and its arguments',
 )
 const lookEveryMs = milliseconds(1000, 'The instance is looked at this often.', 100, 5_000)
@@ -34,7 +34,7 @@ export const datastore = field(
           instances,
           connectionFile: fileOr(
             '/var/lib/roomfence/datastore.connection',
-            'Holds `postgres://USER:PASSWORD@127.0.0.1:5432/DATABASE`: this node’s instance alone, with the user and database of kine.',
+            'Holds `postgres://USER:PASSWORD@127.0.0.1:5432/DATABASE`: this node’s instance alone, with the database of kine, and a user that acts as its role.',
           ),
           onPromotion,
           onOld,

@@ -51,11 +51,12 @@ function newestOfDebian(): string {
 
 export const shippedText = (file: string): string => readFileSync(new URL(`../../deploy/datastore/${file}`, import.meta.url), 'utf8')
 
-/** Beyond the shipped file: loopback only, and no waiting for the disk of a busy test machine. */
+/** Beyond the shipped file: loopback only, no waiting for a busy disk, and no files left in /dev/shm by a kill. */
 const OWN_SETTINGS = `
 listen_addresses = '127.0.0.1'
 unix_socket_directories = ''
 fsync = off
+dynamic_shared_memory_type = mmap
 synchronous_standby_names = ''
 `
 

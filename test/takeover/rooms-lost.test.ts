@@ -157,6 +157,10 @@ describe.skipIf(isClusterSkipped())('a control plane with one node in each room'
     async () => {
       const [back, gone] = [rooms.of['room-b'], rooms.of['room-a']]
       await untilInSync(rooms)
+      // The room may have been fenced while it booted. Without its votes, this would be a recovery.
+      await until('all nodes vote', 120_000, async () =>
+        (await rooms.roomfence.status(controlNode(back.name)))?.members.every(({ standing }) => standing === 'voting'),
+      )
       await startWriting()
       await Promise.all([gone.powerOff(), back.powerOff()])
       for (const writer of writers) writer.stop()

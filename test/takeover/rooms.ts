@@ -158,7 +158,7 @@ interface RoomsServer {
   readonly client: ApiClient
 }
 
-/** As a load balancer asks (docs/protocol/datastore.md): after a blackout nothing can be written yet. */
+/** As a load balancer asks (docs/datastore-setup.md): after a blackout nothing can be written yet. */
 const READY = '/readyz?exclude=poststarthook/bootstrap-controller'
 
 /** A kine that starts beside a busy one may say an old revision for ever (docs/limits.md): both are started again then, as an operator does it. */
