@@ -70,7 +70,7 @@ export interface KeyRing {
 export interface KeyFiles {
   readonly file: string
   readonly previousFile?: string
-  /** Exists only between an agent's exit and its successor's start. */
+  /** Exists only during a rotation, and between an agent's exit and its successor's start. */
   readonly handOverFile?: string
 }
 
@@ -92,12 +92,11 @@ function attempt<Result>(action: () => Result, fallback: Result, onProblem: OnPr
 const optionalKey = (file: string | undefined): readonly Key[] =>
   file === undefined || (statSync(file, { throwIfNoEntry: false })?.size ?? 0) === 0 ? [] : [readKey(file)]
 
-function takeOver({ handOverFile }: KeyFiles): readonly Key[] {
-  try {
-    return optionalKey(handOverFile)
-  } finally {
-    if (handOverFile !== undefined) rmSync(handOverFile, { force: true })
-  }
+/** Without a key, it removes the file. */
+function saveForSuccessor({ handOverFile }: KeyFiles, key: Key | undefined): void {
+  if (handOverFile === undefined) return
+  if (key) writeFileSync(handOverFile, key.secret.export(), { mode: 0o600 })
+  else rmSync(handOverFile, { force: true })
 }
 
 /**
@@ -108,13 +107,15 @@ export function openKeyRing(files: KeyFiles, onProblem: OnProblem, clock: () => 
   let newest = readKey(files.file)
   let previous = attempt(() => optionalKey(files.previousFile), [], onProblem)
   /** Keys that some member may still need, the oldest first. */
-  let old = attempt(() => takeOver(files), [], onProblem).filter(({ id }) => id !== newest.id)
+  let old = attempt(() => optionalKey(files.handOverFile), [], onProblem).filter(({ id }) => id !== newest.id)
   let retired: readonly { readonly key: Key; readonly untilMs: number }[] = []
   let stamp = stampOf(files)
   const usedBy = new Map<string, number>()
   const retire = (keys: readonly Key[]): void => {
     retired = [...retired.filter(({ untilMs }) => untilMs > clock()), ...keys.map((key) => ({ key, untilMs: clock() + GRACE_MS }))]
   }
+  const save = (key = old[0]): void => attempt(() => saveForSuccessor(files, key), undefined, onProblem)
+  save()
   const reload = (): void => {
     const before = { newest, previous }
     stamp = stampOf(files)
@@ -122,6 +123,7 @@ export function openKeyRing(files: KeyFiles, onProblem: OnProblem, clock: () => 
     previous = attempt(() => optionalKey(files.previousFile), previous, onProblem)
     old = [...old, before.newest].filter(({ id }) => id !== newest.id)
     retire(before.previous.filter(({ id }) => id !== previous[0]?.id))
+    save()
   }
   const timer = setInterval(() => {
     if (stampOf(files) !== stamp) reload()
@@ -139,14 +141,12 @@ export function openKeyRing(files: KeyFiles, onProblem: OnProblem, clock: () => 
     settle(members) {
       if (old.length === 0) return []
       const behind = members.filter((member) => usedBy.get(member) !== newest.id)
-      if (behind.length === 0) retire(old.splice(0))
-      return behind
+      if (behind.length > 0) return behind
+      retire(old.splice(0))
+      save()
+      return []
     },
-    handOver() {
-      const { handOverFile } = files
-      if (handOverFile !== undefined)
-        attempt(() => writeFileSync(handOverFile, (old[0] ?? newest).secret.export(), { mode: 0o600 }), undefined, onProblem)
-    },
+    handOver: () => save(old[0] ?? newest),
     reload,
     stop: () => clearInterval(timer),
   }

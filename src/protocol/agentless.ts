@@ -31,11 +31,14 @@ export function onNodeRead(contact: Contact, reading: NodeReading, nowMs: number
   const { absence, statement } = contact
   // A successor's heartbeat overtook the API server's answer.
   if (statement && !statement.isRestarting) return
+  // The kubelet could not renew while the API server was down either, so that time does not count.
+  const blindMs = absence && nowMs - absence.readAtMs > LEASE_MS / 2 ? nowMs - absence.readAtMs : 0
   contact.absence = {
-    hasExited: reading.hasExited ?? statement !== undefined,
+    hasExited: reading.hasExited,
     firstReadAtMs: absence?.firstReadAtMs ?? nowMs,
+    readAtMs: nowMs,
     renewTime: reading.renewTime,
-    renewedAtMs: absence && absence.renewTime !== reading.renewTime ? nowMs : (absence?.renewedAtMs ?? -Infinity),
+    renewedAtMs: absence && absence.renewTime !== reading.renewTime ? nowMs : (absence?.renewedAtMs ?? -Infinity) + blindMs,
   }
 }
 

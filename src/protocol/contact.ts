@@ -75,9 +75,25 @@ function isStranded(state: State, node: NodeId, nowMs: number): boolean {
   return member !== undefined && member.standing !== 'fenced'
 }
 
+/** Whether the node's room has agents that did not exit, and all of them are silent. It is then lost or cut off, and a Lease must not block its fence. */
+function isRoomCutOff(state: State, node: NodeId, nowMs: number): boolean {
+  const { membership } = state.durable
+  const room = membership && memberOf(membership, node)?.room
+  const agents =
+    membership?.members.filter((one) => one.room === room && one.standing !== 'fenced' && !hasExited(contactOf(state, one.node))) ?? []
+  return (
+    agents.length > 0 &&
+    agents.every((one) => one.node !== state.self.node && silentForMs(state, one.node, nowMs) >= state.timings.detectMs)
+  )
+}
+
+/** Whether its Lease was being renewed when it was last read. While the API server is down, that keeps it from suspicion, but an operator may confirm its death. */
+export const isSparedByLease = (state: State, node: NodeId, nowMs: number): boolean =>
+  isAgentless(state, node, state.process.contacts.get(node)?.absence?.readAtMs ?? nowMs) && !isRoomCutOff(state, node, nowMs)
+
 /** A recent sign of life as a sentence, or undefined. It vetoes the node's fence. */
 export function signOfLife(state: State, node: NodeId, nowMs: number): string | undefined {
-  if (isAgentless(state, node, nowMs)) return `${node} has no agent, but its kubelet renews its Lease`
+  if (isAgentless(state, node, nowMs) && !isRoomCutOff(state, node, nowMs)) return `${node} has no agent, but its kubelet renews its Lease`
   if (isStranded(state, node, nowMs)) return undefined
   const contact = contactOf(state, node)
   const agoMs = Math.round(nowMs - lastLifeMs(contact))
@@ -147,7 +163,7 @@ export function suspects(state: State, membership: Membership, nowMs: number): S
   const nodes: NodeId[] = []
   const rooms: Room[] = []
   for (const [room, members] of running) {
-    if (members.some(({ node }) => node === state.self.node || isAgentless(state, node, nowMs))) continue
+    if (members.some(({ node }) => node === state.self.node || isSparedByLease(state, node, nowMs))) continue
     if (!isRoomSilent(state, members, nowMs) || members.every((member) => isRestarting(state, member.node, nowMs))) continue
     rooms.push(room)
     nodes.push(...members.map((member) => member.node))
@@ -158,7 +174,7 @@ export function suspects(state: State, membership: Membership, nowMs: number): S
         node !== state.self.node &&
         !rooms.includes(room) &&
         !isRestarting(state, node, nowMs) &&
-        !isAgentless(state, node, nowMs) &&
+        !isSparedByLease(state, node, nowMs) &&
         !isAwaited(state, node, nowMs) &&
         silentForMs(state, node, nowMs) >= detectNodeMs
       )

@@ -2,7 +2,7 @@
 import { holdsWorkloads, whereOff, withinBrake } from './brake.ts'
 import { isWaitingForRooms, unheardRooms } from './cold-start.ts'
 import { isConsenting } from './consent.ts'
-import { contactOf, isAwaited, isHeard, lastLifeMs, signOfLife, type Suspects, suspects } from './contact.ts'
+import { contactOf, isAwaited, isHeard, isSparedByLease, lastLifeMs, signOfLife, suspects, type Suspects } from './contact.ts'
 import type { NodeId } from './ids.ts'
 import { type Confirmation, type Member, type Membership, nextEpoch, withStanding } from './membership.ts'
 import { hasMajority } from './running.ts'
@@ -108,7 +108,12 @@ export const lacksVotes = (state: State, nowMs: number): boolean => !hasMajority
 export function waitingFences(state: State, now: Membership, nowMs: number, silent = suspects(state, now, nowMs)): readonly Waiting[] {
   if (state.epoch.own?.standing === 'fenced') return []
   const awaited = awaitedNodes(state, now, nowMs)
-  if (silent.nodes.length === 0 && awaited.nodes.length === 0) return []
+  const unread = now.members
+    .filter(
+      ({ node, standing }) => standing !== 'fenced' && isSparedByLease(state, node, nowMs) && signOfLife(state, node, nowMs) === undefined,
+    )
+    .map(({ node }) => node)
+  if (silent.nodes.length + awaited.nodes.length + unread.length === 0) return []
   const { startedAtMs } = state.process
   const waiting = (nodes: readonly NodeId[], reason: string, next: string): readonly Waiting[] => {
     const sinceMs = Math.max(...nodes.map((node) => Math.max(lastLifeMs(contactOf(state, node)), startedAtMs)))
@@ -129,6 +134,7 @@ export function waitingFences(state: State, now: Membership, nowMs: number, sile
       whereOff(leftOut),
     ),
     ...waiting(awaited.nodes, awaited.reason, whereOff(awaited.nodes)),
+    ...waiting(unread, 'their agents have exited, and their Leases cannot be read', whereOff(unread)),
   ]
 }
 

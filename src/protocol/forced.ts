@@ -97,8 +97,12 @@ function hasKilled(state: State, { node, standing, lastFence }: Member): boolean
 
 /** The members that take over in a recovery: this node and all that it hears. Returns a sentence if it may not begin one. */
 export function heirsOf(state: State, now: Membership, dead: readonly NodeId[], nowMs: number): readonly NodeId[] | string {
-  const isPresent = ({ node, incarnation }: Member): boolean =>
-    isHeard(state, node, nowMs) && incarnation === (node === state.self.node ? state.self : contactOf(state, node)).incarnation
+  const isPresent = ({ node, incarnation }: Member): boolean => {
+    if (node === state.self.node) return incarnation === state.self.incarnation
+    const contact = contactOf(state, node)
+    // An earlier version would veto the recovery, so it stays fenced.
+    return isHeard(state, node, nowMs) && incarnation === contact.incarnation && (contact.setup?.formats.most ?? 1) >= 3
+  }
   const others = now.members.filter(({ node }) => !dead.includes(node))
   const missing = others.filter((member) => member.standing !== 'fenced' && (member.standing === 'voting' || !isPresent(member)))
   if (missing.length > 0) return `${missing.map(({ node }) => node).join(', ')} may still run: ask there, or name them too if they are off`

@@ -25,7 +25,8 @@ export function lastAck(state: State, node: NodeId): LastAck | undefined {
   const lastFence = membership && memberOf(membership, node)?.lastFence
   const votes = membership?.fenceVotes.find((one) => one.epoch === lastFence)?.votes
   if (!membership || !fence) return undefined
-  if (isFencedByRecovery(membership, node)) return { atMs: lastSeenMs(state, node) ?? fence.learnedAtMs, isWhole: true }
+  if (isFencedByRecovery(membership, node))
+    return { atMs: witnessedEndMs(state, node, fence.learnedAtMs) ?? fence.learnedAtMs, isWhole: true }
   // The missing voters cannot be asked. The operator who forces an epoch vouches that the survivors have the newest data.
   if (forcedConfirmation(membership, node)) return { atMs: Number.MIN_SAFE_INTEGER, isWhole: true }
   const unknown: LastAck = { atMs: fence.learnedAtMs, isWhole: false }
@@ -41,6 +42,13 @@ export function lastAck(state: State, node: NodeId): LastAck | undefined {
   }
   const atMs = permitUntilMs(weights, acked)
   return atMs === Infinity ? unknown : { atMs: Math.min(atMs, fence.learnedAtMs), isWhole: true }
+}
+
+/** The node may have run on behind a cut. Only a witness that knew it, and that still answered when it was fenced, shows that it did not. */
+function witnessedEndMs(state: State, node: NodeId, fencedAtMs: number): number | undefined {
+  const { answeredAtMs, memory } = state.process.witness
+  const isWitnessed = fencedAtMs - answeredAtMs < state.timings.detectMs && memory?.acks.some((ack) => ack.node === node) === true
+  return isWitnessed ? lastSeenMs(state, node) : undefined
 }
 
 /** When this agent or the witness last saw the node running; undefined if neither remembers it. */

@@ -20,7 +20,7 @@ export interface PermitWait extends Advice {
 export function permitWait(state: State, nowMs: number): PermitWait | undefined {
   const { membership } = state.durable
   if (!membership || hasPermit(state, nowMs)) return undefined
-  const unfit = whyUnfit(state, membership)
+  const unfit = whyUnfit(state, membership, nowMs)
   if (unfit) return { ...unfit, isForOperator: false }
   if (state.epoch.own?.standing === 'fenced') return fencedWait(state, membership, nowMs)
   const passing = whyNotYet(state)
@@ -34,12 +34,12 @@ export function permitWait(state: State, nowMs: number): PermitWait | undefined 
 
 const hasListened = ({ epoch, timings }: State, nowMs: number): boolean => nowMs - epoch.learnedAtMs >= timings.detectMs
 
-function whyUnfit({ self, process, epoch, formats, disk }: State, membership: Membership): Advice | undefined {
+function whyUnfit({ self, process, epoch, formats, disk, timings }: State, membership: Membership, nowMs: number): Advice | undefined {
   if (process.broken) return { reason: 'an error of roomfence itself, see the log', next: 'restart this agent, and report the line' }
   if (epoch.hasConflict)
     return { reason: 'two memberships of one epoch exist', next: 'decide whose data stays, see "Two memberships" in docs/runbook.md' }
   if (!epoch.isUnderstood) return whyNotUnderstood(membership, formats)
-  if (disk.waitingAfter)
+  if (nowMs - (disk.waitingAfter?.sinceMs ?? nowMs) > 2 * timings.heartbeatMs)
     return {
       reason: 'it is waiting for its disk to save the state',
       next: 'check that the disk of the state directory is writable and has space',
@@ -63,7 +63,15 @@ function fencedWait(state: State, membership: Membership, nowMs: number): Permit
   const reason = `it is fenced since epoch ${epoch.own?.lastFence}`
   const other = coordinator(state, nowMs)
   if (other === undefined && hasListened(state, nowMs))
-    return { ...aboutSilentNodes(state, membership, `${reason}, and hears no node that is not`, nowMs), isForOperator: true }
+    return {
+      ...aboutSilentNodes(state, membership, `${reason}, and hears no node that is not`, nowMs),
+      isForOperator:
+        seenByWitness(
+          state,
+          membership.members.map(({ node }) => node),
+          nowMs,
+        ).length === 0,
+    }
   const isMaintained = epoch.own?.isInMaintenance === true
   const where = isMaintained || !process.isApiReachable ? `, on ${other ?? 'a node that is not fenced'}` : ''
   const command = `roomfence ${isMaintained ? 'end-maintenance' : 'unfence'} --node ${self.node} --by NAME`

@@ -8,6 +8,7 @@ export type ContainmentLevel = 'none' | 'pause' | 'kill'
 interface Absence {
   readonly hasExited: boolean
   readonly firstReadAtMs: number
+  readonly readAtMs: number
   readonly renewTime: string
   /** When `renewTime` was last seen to change. */
   readonly renewedAtMs: number

@@ -132,8 +132,8 @@ export interface State {
 }
 
 export interface NodeReading {
-  /** Whether its last agent exited and left the workloads running. Undefined: that version does not record it. */
-  readonly hasExited: boolean | undefined
+  /** Whether its last agent exited and left the workloads running, in the current boot. */
+  readonly hasExited: boolean
   /** The `renewTime` of its kubelet's Lease. It is only compared with an earlier value, never with a clock. */
   readonly renewTime: string
 }

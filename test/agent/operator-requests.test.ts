@@ -13,6 +13,10 @@ import { storePolicies } from '../support/stored-policies.ts'
 import { until } from '../support/timing.ts'
 import { createNodeOnDisk } from './node-on-disk.ts'
 import { FORCED_STEP } from '../../src/protocol/forced.ts'
+import { nodeView, paths } from '../../src/kubernetes/resources.ts'
+import { fencedEpoch, fencedTaint } from '../../src/failover/fence/taints.ts'
+import type { Membership } from '../../src/protocol/membership.ts'
+import { fencing } from '../support/protocol-states.ts'
 
 const endings: (() => void | Promise<void>)[] = []
 afterEach(async () => {
@@ -20,20 +24,23 @@ afterEach(async () => {
 })
 
 /** Node b1 of a cluster of a1 (preferred room a, never there) and b1, without a witness. */
-async function leftAlone(server?: Parameters<typeof createNodeOnDisk>[0]['server']) {
+async function leftAlone(server?: Parameters<typeof createNodeOnDisk>[0]['server'], change = (first: Membership) => first) {
   const at = (listening: number) => [{ path: 'node', host: '127.0.0.1', port: listening }]
   const made = await createNodeOnDisk({
     node: 'b1',
     ...(server && { server }),
+    more: { timings: { apiCallMs: 2_000 } },
     membership: async (own, port) =>
-      genesis(
-        clusterId('left'),
-        [
-          { node: nodeId('a1'), room: room('a'), incarnation: incarnation('a1-1'), addresses: at(await freeUdpPort('127.0.0.1')) },
-          { node: nodeId('b1'), room: room('b'), incarnation: own, addresses: at(port) },
-        ],
-        room('a'),
-        undefined,
+      change(
+        genesis(
+          clusterId('left'),
+          [
+            { node: nodeId('a1'), room: room('a'), incarnation: incarnation('a1-1'), addresses: at(await freeUdpPort('127.0.0.1')) },
+            { node: nodeId('b1'), room: room('b'), incarnation: own, addresses: at(port) },
+          ],
+          room('a'),
+          undefined,
+        ),
       ),
   })
   endings.push(made.remove)
@@ -114,3 +121,29 @@ test('goes on by an OperatorRequest as well, though it has no permit, and replie
     repliedBy: 'b1',
   })
 })
+
+test('a fenced node recovers by the command that its status prints, and removes its own taint', async () => {
+  const bed = await createFailoverBed()
+  endings.push(() => bed.close())
+  await bed.client.patchMerge(paths.node('b1'), { spec: { taints: [fencedTaint(1)] } })
+  const { file, state } = await leftAlone({ ...bed.server, token: 'test-token' }, (first) => fencing(first, 'b1'))
+  const agent = await runAgent(loadConfiguration(file, {}))
+  endings.push(() => agent.stop())
+  await until('it prints the command', 30_000, async () =>
+    JSON.stringify(await readStatus(state)).includes('confirm-dead --room a --by NAME'),
+  )
+  const confirm = async (isRecovery: boolean) =>
+    requestAndWait({
+      config: file,
+      request: { kind: 'confirm-dead', rooms: ['a'], nodes: [], by: 'ada', isRecovery },
+      waitMs: 30_000,
+      print: () => {},
+    })
+  expect([await confirm(false), await confirm(true)]).toEqual([1, 0])
+  const taintOf = async (node: string) => fencedEpoch(nodeView(await bed.client.get(paths.node(node))).taints)
+  await until(
+    'the taint has moved to a1',
+    60_000,
+    async () => (await taintOf('b1')) === undefined && (await taintOf('a1')) === FORCED_STEP + 1,
+  )
+}, 120_000)

@@ -4,6 +4,30 @@ import type { ScenarioMutation } from './mutant.ts'
 
 export const livenessMutations: readonly ScenarioMutation[] = [
   {
+    name: 'a Lease blocks the fence of a room that is cut off',
+    edits: [edit('protocol/contact.ts', 'return agents.length > 0 &&', 'return false &&')],
+    scenario: 'link-cut-beside-a-missing-agent',
+    isFreezeMode: true,
+  },
+  {
+    name: 'a Lease that cannot be read counts as expired',
+    edits: [edit('protocol/contact.ts', 'state.process.contacts.get(node)?.absence?.readAtMs ?? nowMs', 'nowMs')],
+    scenario: 'api-lost-beside-a-missing-agent',
+    isFreezeMode: true,
+  },
+  {
+    name: 'a recovery takes the last contact for the end',
+    edits: [edit('protocol/last-acked.ts', 'return isWitnessed ?', 'return true ?')],
+    scenario: 'recovery-after-a-cut',
+    isFreezeMode: true,
+  },
+  {
+    name: 'a confirmation after a blackout proves that the data is current',
+    edits: [edit('storage/drbd/replicas/blackout.ts', 'if (forcedConfirmation(membership, peer)) return false', '')],
+    scenario: 'blackout-after-a-takeover',
+    isFreezeMode: true,
+  },
+  {
     name: 'the Lease of a node without an agent is no sign of life',
     edits: [edit('protocol/agentless.ts', 'nowMs - absence.renewedAtMs < LEASE_MS', 'false')],
     scenario: 'agents-of-a-room-gone',
@@ -17,7 +41,7 @@ export const livenessMutations: readonly ScenarioMutation[] = [
   },
   {
     name: "an inert successor does not end the Lease's veto",
-    edits: [edit('protocol/agentless.ts', 'reading.hasExited ?? ', '')],
+    edits: [edit('protocol/agentless.ts', 'reading.hasExited', 'true')],
     scenario: 'successor-starts-inert',
     isFreezeMode: true,
   },

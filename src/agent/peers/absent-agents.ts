@@ -22,7 +22,7 @@ interface Options {
 const READS_PER_RESTART = 6
 
 /** A list without a resourceVersion is a quorum read. A cache could replay renewals from before the node died. */
-async function read(wanted: readonly NodeId[], { client, feed, signal }: Options): Promise<void> {
+async function read(wanted: readonly NodeId[], { client, state, feed, signal }: Options): Promise<void> {
   const call = { signal, ...(wanted.length === 1 && { fieldSelector: `metadata.name=${wanted.join()}` }) }
   const [nodes, leases] = await Promise.all([
     client.list(paths.nodes, { ...call, project: nodeView }),
@@ -32,9 +32,10 @@ async function read(wanted: readonly NodeId[], { client, feed, signal }: Options
     const view = nodes.items.find(({ name }) => name === node)
     const lease = leases.items.find(({ name }) => name === node)
     if (!view || !lease) continue
-    const exitedIn = agentsOn([view])[0]?.exitedIn
+    // Earlier versions announce their exit only in heartbeats.
+    const exitedIn = agentsOn([view])[0]?.exitedIn ?? state().process.contacts.get(node)?.statement?.bootId ?? ''
     // A reboot ends what the agent left running, and the boot guard holds the new pods.
-    const hasExited = exitedIn === undefined ? undefined : exitedIn !== '' && exitedIn === view.bootId
+    const hasExited = exitedIn !== '' && exitedIn === view.bootId
     feed({ kind: 'node-read', node, hasExited, renewTime: lease.renewTime })
   }
 }

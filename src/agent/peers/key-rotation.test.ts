@@ -1,5 +1,5 @@
 /** Key rotations between real transports on loopback. After every step, each node must hear each other node. */
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, it, onTestFinished, vi } from 'vitest'
@@ -20,7 +20,6 @@ async function startNode(folder: string, node: NodeId, key: string) {
     (problem) => expect.fail(problem),
     () => keyClockMs,
   )
-  expect(existsSync(files.handOverFile)).toBe(false)
   const paths = [{ name: 'node', listenHost: '127.0.0.1', listenPort: 0 }]
   const transport = await createTransport({ node, incarnation: lifeOf(node), paths, keys, clock: () => performance.now() })
   const heard = new Set<string>()
@@ -56,6 +55,7 @@ it.each([
   ['the Secret reaches one node after the other', '0:new 1:new 2:new 3:new'],
   ['agents restart with the new Secret', '0:new:restart 1:new 0:new:restart 2:new:restart 3:new:restart'],
   ['the key changes again before all have it', '0:new 1:new 0:third 2:third 3:new 1:third 3:third'],
+  ['an agent crashes in between', '0:new 0:new:crash 1:new 2:new 3:new'],
   ['the change is rolled back', '0:new 1:new 0:old 2:new 1:old 2:old'],
 ])(
   'keeps all nodes in contact and ends with one key when %s',
@@ -70,13 +70,14 @@ it.each([
         one.write(key)
         one.keys.reload()
       } else {
-        one.keys.handOver()
+        if (restart === 'restart') one.keys.handOver()
         await one.stop()
         nodes[Number(index)] = await startNode(folder, one.node, key)
       }
       await expectContact(nodes)
     }
     expect(new Set(nodes.flatMap(({ keys }) => keys.accepted().map(({ id }) => id))).size).toBe(1)
+    expect(readdirSync(folder)).toEqual(names)
   },
   30_000,
 )

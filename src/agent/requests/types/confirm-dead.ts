@@ -38,7 +38,7 @@ function afterForce(dead: readonly NodeId[], { state, membership, nowMs }: Reque
   const when = agoMs === Infinity ? 'before this agent started' : `${Math.round(agoMs / 1_000)} s ago`
   return [
     warning,
-    `They were last seen ${when}. Replicas that followed them until then start within a minute. For each other replica, roomfence status shows since when it lacks writes`,
+    `They were last seen ${when}. If the witness saw them stop, replicas that followed until then start within a minute. roomfence status lists the others, which need use-replica`,
   ]
 }
 

@@ -5,14 +5,13 @@ import { memberOf, type Membership } from '../../../protocol/membership.ts'
 import type { ReplicaMemory } from '../memory.ts'
 
 /**
- * Whether the peer's fence shows that its side never continued alone. The register would have recorded that, or the operator vouches for it. A preferred room
- * without a witness knows nothing: the other room may have forced an epoch while it was off.
+ * Whether the peer's fence shows that its side never continued alone, which the register would have recorded. A forced epoch shows nothing, and neither does a
+ * preferred room without a witness: the other room may have taken over while this one was off.
  */
 export function excludesTakeover(membership: Membership, peer: NodeId): boolean {
-  const forced = forcedConfirmation(membership, peer)
-  if (forced) return forced.nodes.includes(peer)
+  if (forcedConfirmation(membership, peer)) return false
   const fence = membership.fenceVotes.find(({ epoch }) => epoch === memberOf(membership, peer)?.lastFence)
-  return fence?.confirmed?.nodes.includes(peer) === true || fence?.votes.some(([voter]) => voter.startsWith('witness/')) === true
+  return fence?.votes.some(([voter]) => voter.startsWith('witness/')) === true
 }
 
 /** The memory in which a replica that followed a peer is trusted again, once a recovery has fenced that peer. How long the peer ran on is still checked. */

@@ -12,7 +12,10 @@ export function stalledBy(state: State, facts: () => StorageFacts | undefined, n
   const silent =
     state.durable.membership?.members.filter(({ node, standing }) => standing !== 'fenced' && !isHeard(state, node, nowMs)) ?? []
   if (silent.length === 0) return []
-  const ends = facts()?.own?.filter(({ isConnected, isFrozen, hasFreezeMode }) => !isConnected && (isFrozen || hasFreezeMode)) ?? []
+  const lost = facts()?.own?.filter(({ isConnected }) => !isConnected) ?? []
+  // An idle replica waits only if another of its peers is fenced, and the volume is to be taken over.
+  const failingOver = new Set(lost.filter(({ peer }) => state.epoch.fences.has(peer as NodeId)).map(({ resource }) => resource))
+  const ends = lost.filter(({ resource, isFrozen, hasFreezeMode }) => isFrozen || (hasFreezeMode && failingOver.has(resource)))
   return silent.map(({ node }) => node).filter((node) => ends.some(({ peer }) => peer === node))
 }
 
