@@ -184,10 +184,10 @@ interface LastAck {
 }
 
 /** When a fenced node was acked last, at the latest, and which watchdog it had; or why that is not known. */
-function lastAckOf(state: State, node: NodeId, fenceEpoch: number, scope: ProofScope): LastAck | string {
-  const { votes, times = proofTimesOf(state) } = state.durable.membership?.fenceVotes.find(({ epoch }) => epoch === fenceEpoch) ?? {}
+function lastAckOf(state: State, node: NodeId, lastFence: number, scope: ProofScope): LastAck | string {
+  const { votes, times = proofTimesOf(state) } = state.durable.membership?.fenceVotes.find(({ epoch }) => epoch === lastFence) ?? {}
   const fence = state.epoch.fences.get(node)
-  if (!votes || !fence) return `the votes before epoch ${fenceEpoch} are not known here`
+  if (!votes || !fence) return `the votes before epoch ${lastFence} are not known here`
   const weights = weightsOf(votes)
   const all = closedDoors(fence, weights)
   const closed = scope === 'kernel' ? all.filter(({ graceMs }) => graceMs !== undefined) : all
@@ -196,10 +196,10 @@ function lastAckOf(state: State, node: NodeId, fenceEpoch: number, scope: ProofS
     earliestMajority(inTime, [weights]) ?? (fence.formerVotes && earliestMajority(closed, [weights, fence.formerVotes.votes]))
   if (majority) return { ...majority, ackedAtMs: Math.max(fence.floorMs, majority.ackedAtMs), times }
   if (closed.length < all.length)
-    return `${node} or a voter runs an earlier version of roomfence, which does not prove that the kernel has stopped writing to storage other than DRBD: switch ${node} off, then run ${confirmationCommand(`fence-${fenceEpoch}`, node)}`
+    return `${node} or a voter runs an earlier version of roomfence, which does not prove that the kernel has stopped writing to storage other than DRBD: switch ${node} off, then run ${confirmationCommand(`fence-${lastFence}`, node)}`
   const isUnprotected = [...weights.keys()].some((voter) => fence.doors.has(voter) && fence.doors.get(voter)?.watchdogMs === undefined)
   return isUnprotected || !isMajorityLeft(state, fence, weights)
-    ? `${node} has no working watchdog that a majority knows of: its fence waits for another proof (freeze mode, its own statement that it killed, or an operator: ${confirmationCommand(`fence-${fenceEpoch}`, node)})`
+    ? `${node} has no working watchdog that a majority knows of: its fence waits for another proof (freeze mode, its own statement that it killed, or an operator: ${confirmationCommand(`fence-${lastFence}`, node)})`
     : `collecting from the voters when they last acked ${node}`
 }
 
@@ -214,8 +214,8 @@ export function stopsAtMs(state: State, node: NodeId, untilMs: number): number {
   return Math.min(byWatchdogMs, state.epoch.fences.get(node)?.offFromMs ?? Infinity)
 }
 
-function timedProof(state: State, node: NodeId, fenceEpoch: number, nowMs: number, scope: ProofScope): NodeProof {
-  const last = lastAckOf(state, node, fenceEpoch, scope)
+function timedProof(state: State, node: NodeId, lastFence: number, nowMs: number, scope: ProofScope): NodeProof {
+  const last = lastAckOf(state, node, lastFence, scope)
   if (typeof last === 'string') return { isProved: false, reason: last, readyAtMs: undefined }
   const { ackedAtMs, watchdogMs, graceMs, times } = last
   const readyAtMs = ackedAtMs + silentAfterMs(times, watchdogMs) + graceLastsMs(times, graceMs)

@@ -32,7 +32,7 @@ const survivor = (membership: Membership): Agent => agent('a1', { durable: { mem
 
 it('a node that was fenced alone comes back when it has been heard and harmless for rejoinAfterMs', () => {
   const made = survivor(alone)
-  expect(reviewed(made, 5_000)).toEqual([{ node: 'b1', fencedIn: 1, waitsFor: 'agent', sinceMs: 500, wasMaintained: false }])
+  expect(reviewed(made, 5_000)).toEqual([{ node: 'b1', lastFence: 1, waitsFor: 'agent', sinceMs: 500, wasMaintained: false }])
   const killedAt = (nowMs: number): number => (nowMs < 10_000 ? 0 : 1)
   expect(reviewed(survivor(alone), 9_000, { killedAt })).toMatchObject([{ waitsFor: 'kill', sinceMs: 500 }])
   expect(reviewed(survivor(alone), 69_500, { killedAt })).toMatchObject([{ waitsFor: 'steady', sinceMs: 10_000 }])

@@ -23,7 +23,7 @@ export type ReturnWait = 'maintenance' | 'operator' | 'agent' | 'version' | 'kil
 
 export interface NodeReturn {
   readonly node: NodeId
-  readonly fencedIn: Epoch
+  readonly lastFence: Epoch
   /** Undefined: its un-fence may be asked for now. */
   readonly waitsFor: ReturnWait | undefined
   /** Since when it waits for that, or is steady: this agent's clock. */
@@ -43,8 +43,8 @@ export function reviewReturns(state: State, before: readonly NodeReturn[], polic
   return membership.members
     .filter(({ standing }) => standing === 'fenced')
     .map((member): NodeReturn => {
-      const { node, lastFence: fencedIn } = member
-      const known = before.find((one) => one.node === node && one.fencedIn === fencedIn)
+      const { node, lastFence } = member
+      const known = before.find((one) => one.node === node && one.lastFence === lastFence)
       const wasMaintained = member.isInMaintenance || known?.wasMaintained === true
       const waitsFor = waitOf(
         state,
@@ -56,7 +56,7 @@ export function reviewReturns(state: State, before: readonly NodeReturn[], polic
       const isSame = known !== undefined && (known.waitsFor ?? 'steady') === waitsFor
       const sinceMs = isSame ? known.sinceMs : nowMs
       const isDue = waitsFor === 'steady' && (wasMaintained || nowMs - sinceMs >= policy.rejoinAfterMs)
-      return { node, fencedIn, waitsFor: isDue ? undefined : waitsFor, sinceMs, wasMaintained }
+      return { node, lastFence, waitsFor: isDue ? undefined : waitsFor, sinceMs, wasMaintained }
     })
 }
 

@@ -179,7 +179,7 @@ describe.skipIf(definitions === undefined)('the custom resources of others', () 
     const { items } = await client.list(`${group}/csiaddonsnodes`, { project: driverClientsIn({ [DRIVER]: 'rbd' }) })
     expect(items).toEqual([{ driver: DRIVER, node: 'b1', cidrs: ['192.0.2.1/32'] }])
 
-    const made = newNetworkFence({ fencedIn: exampleFence, node: b1, driver: DRIVER, fenceClass: 'rbd', cidrs: ['192.0.2.1/32'] })
+    const made = newNetworkFence({ fence: exampleFence, node: b1, driver: DRIVER, fenceClass: 'rbd', cidrs: ['192.0.2.1/32'] })
     const { metadata } = await controlPlane.client.create(`${NETWORK_FENCES}?fieldValidation=Strict`, made)
     const answer = async (message: string): Promise<unknown> =>
       controlPlane.client.patch(`${NETWORK_FENCES}/${metadata.name}/status`, { status: { result: 'Succeeded', message } })

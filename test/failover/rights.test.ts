@@ -124,7 +124,7 @@ test('an un-fence that lacks a right names the rule and goes on when it has it',
   const stopping = new AbortController()
   const done = finishUnfence({
     clusterId: roomB.clusterId,
-    fencedIn: roomB.epoch,
+    lastFence: roomB.epoch,
     nodes: roomB.nodes,
     by: 'ada',
     client: bed.client,

@@ -269,7 +269,7 @@ export async function openBed(world: World, namespace: string): Promise<Bed> {
     },
     unfence: async (committed, options = {}) =>
       startUnfence({
-        fencedIn: committed.epoch,
+        lastFence: committed.epoch,
         nodes: committed.nodes,
         by: 'operator',
         isForced: false,

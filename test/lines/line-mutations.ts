@@ -315,11 +315,11 @@ export const mutations: readonly LineMutation[] = [
   }),
   ...inFile('src/failover/unfence/unfence.ts', {
     'no-failback': [
-      '      const fence = await readFence(client, fenceId(input.fencedIn))\n      const manual',
+      '      const fence = await readFence(client, fenceId(input.lastFence))\n      const manual',
       `      for (const { metadata } of (await client.list('/api/v1/pods', { project: (pod) => pod as any, signal })).items)
         if (metadata.ownerReferences?.[0]?.kind === 'ReplicaSet')
           await client.delete('/api/v1/namespaces/' + metadata.namespace + '/pods/' + metadata.name, { uid: metadata.uid, gracePeriodSeconds: 0 })
-      const fence = await readFence(client, fenceId(input.fencedIn))\n      const manual`,
+      const fence = await readFence(client, fenceId(input.lastFence))\n      const manual`,
     ],
   }),
   ...inFile('src/failover/unfence/facts.ts', {

@@ -110,7 +110,7 @@ export async function createFailoverBed(
 /** An operator's un-fence of room b that its agents have killed for and whose epoch is chosen. */
 export const startUnfenceOfRoomB = ({ client }: Pick<FailoverBed, 'client'>, more: Partial<UnfenceInput> = {}) =>
   startUnfence({
-    fencedIn: roomB.epoch,
+    lastFence: roomB.epoch,
     nodes: roomB.nodes,
     by: 'operator',
     isForced: false,

@@ -71,7 +71,7 @@ test('a VM starts elsewhere once its storage refuses its node, which stays in se
   storage.isAnswering = false
   const reasons: string[] = []
   const done = finishUnfence({
-    fencedIn: 1,
+    lastFence: 1,
     epoch: epoch(2),
     clusterId: durable.membership?.clusterId ?? first.clusterId,
     nodes: [nodeId('b1')],

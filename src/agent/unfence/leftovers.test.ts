@@ -22,7 +22,7 @@ function createBed(tainted: ReadonlySet<string>, release: (node: string) => void
   /** Those who wait for the storage of b1. */
   let waiting = 0
   const closing = {
-    fencedIn: fencing(first, 'b1'),
+    fence: fencing(first, 'b1'),
     node: nodeId('b1'),
     driver: 'rbd.csi.example.com',
     fenceClass: 'rbd',

@@ -63,11 +63,11 @@ export function createLeftovers(options: {
   }
 }
 
-function logFound({ node, fencedIn, isKnown }: LeftOver, log: Log): void {
+function logFound({ node, lastFence, isKnown }: LeftOver, log: Log): void {
   if (!isKnown) {
-    log.warn({ node, fencedIn }, `${node} has a taint of roomfence whose fence is not known here: it is left alone`)
+    log.warn({ node, lastFence }, `${node} has a taint of roomfence whose fence is not known here: it is left alone`)
     return
   }
-  const fence = fenceId(fencedIn)
+  const fence = fenceId(lastFence)
   log.warn({ node, fence }, `${node} still has the taint of ${fence}, or storage is closed to it, and that is over: it is taken away`)
 }

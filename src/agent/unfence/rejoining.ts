@@ -64,8 +64,8 @@ export function createRejoining(options: RejoiningOptions): Rejoining {
   const waits = new Map<NodeId, Wait>()
   const replies = createReplies(options)
 
-  const tryOne = async ({ node, fencedIn }: NodeReturn): Promise<void> => {
-    const result = await unfencing.startByItself(fencedIn, node)
+  const tryOne = async ({ node, lastFence }: NodeReturn): Promise<void> => {
+    const result = await unfencing.startByItself(lastFence, node)
     const againMs = Math.min(LONGEST_AGAIN_MS, 2 * (rejections.get(node)?.againMs ?? AGAIN_MS / 2))
     rejections.set(node, { text: rejectionOf(result), againMs, againAtMs: clock.nowMs() + againMs })
   }
@@ -103,7 +103,7 @@ export function createRejoining(options: RejoiningOptions): Rejoining {
         const isDue = one.waitsFor === undefined && clock.nowMs() >= (rejections.get(one.node)?.againAtMs ?? -Infinity)
         if (isDue && !unfencing.isUnderWay(one.node)) void tryOne(one)
       }
-      notes.review(new Map([...Map.groupBy(returns, ({ fencedIn }) => Number(fencedIn))].map(([epoch, ofIt]) => [epoch, recorded(ofIt)])))
+      notes.review(new Map([...Map.groupBy(returns, ({ lastFence }) => Number(lastFence))].map(([epoch, ofIt]) => [epoch, recorded(ofIt)])))
     },
     waiting: () =>
       recorded(returns).map((wait, index) => {

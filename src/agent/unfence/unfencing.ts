@@ -133,7 +133,7 @@ interface Choosing extends UnfencingOptions {
 async function unfenceOnce({ epoch, nodes, isForced, by, isRequested }: UnfenceCall, options: Choosing): Promise<UnfenceResult> {
   const { client, configuration, clock, signal, log } = options
   const request = startUnfence({
-    fencedIn: epoch,
+    lastFence: epoch,
     nodes,
     by,
     isForced,

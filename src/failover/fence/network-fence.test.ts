@@ -15,7 +15,7 @@ import {
 
 const DRIVER = 'rbd.csi.example.com'
 const b1 = nodeId('b1')
-const made = newNetworkFence({ fencedIn: exampleFence, node: b1, driver: DRIVER, fenceClass: 'rbd', cidrs: ['192.0.2.1/32'] })
+const made = newNetworkFence({ fence: exampleFence, node: b1, driver: DRIVER, fenceClass: 'rbd', cidrs: ['192.0.2.1/32'] })
 const fence = (change: Partial<NetworkFence> = {}): NetworkFence => ({
   ...networkFenceOf(made),
   result: 'Succeeded',

@@ -140,7 +140,7 @@ export const withBeside = ({ resourceVersion, beside }: NetworkFence, uids: read
 })
 
 interface Closing {
-  readonly fencedIn: FencedIn
+  readonly fence: FencedIn
   readonly node: NodeId
   readonly driver: string
   readonly fenceClass: string
@@ -168,9 +168,9 @@ const networkFence = ({ name, fenceClass, cidrs, ofNode, beside }: Made): object
   spec: { fenceState: 'Fenced', networkFenceClassName: fenceClass, cidrs: [...cidrs] },
 })
 
-export const newNetworkFence = ({ fencedIn, node, driver, fenceClass, cidrs, beside = [] }: Closing): object => {
-  const { epoch, clusterId } = fencedIn
-  return networkFence({ name: networkFenceName(fencedIn, node, driver), fenceClass, cidrs, beside, ofNode: { node, epoch, clusterId } })
+export const newNetworkFence = ({ fence, node, driver, fenceClass, cidrs, beside = [] }: Closing): object => {
+  const { epoch, clusterId } = fence
+  return networkFence({ name: networkFenceName(fence, node, driver), fenceClass, cidrs, beside, ofNode: { node, epoch, clusterId } })
 }
 
 /** A driver's controller also reports an address, but the node does not write from it. */

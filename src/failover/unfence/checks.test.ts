@@ -7,7 +7,7 @@ const good: UnfenceFacts = {
   isThere: true,
   isReady: true,
   isFresh: true,
-  fencedByEpoch: 7,
+  lastFence: 7,
   report: {
     killedUnderEpoch: 7,
     resources: [{ name: 'r1', role: 'Secondary', disk: 'UpToDate', isSyncTarget: false, isApart: false }],

@@ -27,7 +27,7 @@ export interface UnfenceFacts {
   readonly isReady: boolean
   /** The kubelet was seen renewing its Lease, so the Node's status is current. */
   readonly isFresh: boolean
-  readonly fencedByEpoch: number
+  readonly lastFence: number
   readonly report: AgentReport | undefined
   /** Pods from before the fence that should be gone. Blocked and opted-out pods do not count. */
   readonly oldPods: readonly string[]
@@ -111,13 +111,13 @@ function failedChecks(facts: UnfenceFacts): readonly FailedCheck[] {
  * Only the node's own report of its kill counts. A new boot id does not: the recorded boot may be older than the one that was fenced
  * (docs/protocol/proofs.md).
  */
-function killProblem({ report, fencedByEpoch }: UnfenceFacts): string | undefined {
+function killProblem({ report, lastFence }: UnfenceFacts): string | undefined {
   if (report === undefined) return 'its agent does not report, so nobody knows whether it killed what it ran'
   const { killedUnderEpoch } = report
-  if (killedUnderEpoch === undefined) return `its agent has not killed its workloads under epoch ${fencedByEpoch}`
-  return killedUnderEpoch >= fencedByEpoch
+  if (killedUnderEpoch === undefined) return `its agent has not killed its workloads under epoch ${lastFence}`
+  return killedUnderEpoch >= lastFence
     ? undefined
-    : `its agent killed its workloads under epoch ${killedUnderEpoch}, before the fence of epoch ${fencedByEpoch}`
+    : `its agent killed its workloads under epoch ${killedUnderEpoch}, before the fence of epoch ${lastFence}`
 }
 
 function storageProblem(report: AgentReport | undefined): string | undefined {

@@ -27,7 +27,7 @@ import type { AgentReport, UnfenceFacts } from './checks.ts'
 
 export interface FactsInput {
   /** The epoch of the fence. */
-  readonly fencedIn: number
+  readonly lastFence: number
   readonly nodes: readonly NodeId[]
   readonly client: KubeClient
   readonly clock: FailoverClock
@@ -46,7 +46,7 @@ export const FRESH_MS = 25_000
 /** Rejects with `KubeError` when it cannot be read. */
 export async function readFacts(input: FactsInput, signal: AbortSignal): Promise<readonly UnfenceFacts[]> {
   const { client, backoff } = input
-  const fence = await readFence(client, fenceId(input.fencedIn))
+  const fence = await readFence(client, fenceId(input.lastFence))
   const fences = fence === undefined ? [] : await readPastFences(client, signal)
   const flapping = (node: NodeId): UnfenceFacts['flapping'] => {
     const found = fence && flappingOf(node, pastFence(fence), fences, backoff)
@@ -66,7 +66,7 @@ export async function readFacts(input: FactsInput, signal: AbortSignal): Promise
       isThere: view !== undefined,
       isReady: view?.isReady ?? false,
       isFresh: (await fresh).has(node),
-      fencedByEpoch: fence?.spec.epoch ?? input.fencedIn,
+      lastFence: fence?.spec.epoch ?? input.lastFence,
       report: input.agentReport(node),
       remediation: remediationTaints(view?.taints ?? []).map(taintText),
       flapping: flapping(node),

@@ -44,7 +44,7 @@ function takeAway(networkFences: () => readonly object[]): ReadonlySet<string> {
 }
 
 it('a node whose storage cannot be opened keeps no other one waiting', async () => {
-  const closing = { fencedIn: first, node: nodeId('b1'), driver: 'rbd.csi.example.com', fenceClass: 'gone', cidrs: ['192.0.2.11/32'] }
+  const closing = { fence: first, node: nodeId('b1'), driver: 'rbd.csi.example.com', fenceClass: 'gone', cidrs: ['192.0.2.11/32'] }
   const clean = takeAway(() => [{ ...newNetworkFence(closing), status: { result: 'Failed', message: 'no such class' } }])
   await vi.waitFor(() => expect([...clean]).toContain('b2'))
 })

@@ -12,8 +12,8 @@ import { finishUnfence } from './unfence.ts'
 
 /** An unknown leftover has no epoch, or one that this agent has not learned yet. */
 export type LeftOver =
-  | { readonly node: NodeId; readonly isKnown: true; readonly fencedIn: number }
-  | { readonly node: NodeId; readonly isKnown: false; readonly fencedIn: number | undefined }
+  | { readonly node: NodeId; readonly isKnown: true; readonly lastFence: number }
+  | { readonly node: NodeId; readonly isKnown: false; readonly lastFence: number | undefined }
 
 /** Leftovers remain if an agent died during an un-fence, or after an API server rollback. Taints of unknown epochs are kept. */
 export async function takeAwayLeftovers(options: {
@@ -39,20 +39,20 @@ export async function takeAwayLeftovers(options: {
     const standing = memberOf(membership, node)?.standing
     const isClean = !taints.some(isOurs) && excludedIn(view) === undefined && !closed.has(name)
     if (standing === undefined || standing === 'fenced' || options.isUnderWay(node) || isClean) continue
-    const fencedIn = fencedEpoch(taints) ?? excludedIn(view) ?? closed.get(name)
-    if (fencedIn === undefined || fencedIn > membership.epoch) {
-      options.onFound({ node, fencedIn, isKnown: false })
+    const lastFence = fencedEpoch(taints) ?? excludedIn(view) ?? closed.get(name)
+    if (lastFence === undefined || lastFence > membership.epoch) {
+      options.onFound({ node, lastFence, isKnown: false })
       continue
     }
-    options.onFound({ node, fencedIn, isKnown: true })
-    left.set(fencedIn, [...(left.get(fencedIn) ?? []), node])
+    options.onFound({ node, lastFence, isKnown: true })
+    left.set(lastFence, [...(left.get(lastFence) ?? []), node])
   }
   // A storage that cannot be unblocked delays only its own node.
   await Promise.all(
-    [...left].map(async ([fencedIn, nodes]) =>
+    [...left].map(async ([lastFence, nodes]) =>
       finishUnfence({
         clusterId: membership.clusterId,
-        fencedIn,
+        lastFence,
         nodes,
         by: 'left over',
         isClosingStorage,

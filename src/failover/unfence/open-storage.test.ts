@@ -9,7 +9,7 @@ import { openStorage } from './open-storage.ts'
 import { finishUnfence } from './unfence.ts'
 
 const b1 = nodeId('b1')
-const made = newNetworkFence({ fencedIn: exampleFence, node: b1, driver: 'rbd', fenceClass: 'rbd-fence', cidrs: ['192.0.2.1/32'] })
+const made = newNetworkFence({ fence: exampleFence, node: b1, driver: 'rbd', fenceClass: 'rbd-fence', cidrs: ['192.0.2.1/32'] })
 
 const openWith = async (classes: readonly string[] | undefined) => {
   const client = {
@@ -53,7 +53,7 @@ it('a driver that says nothing for ten seconds is named on the Node: CSI-Addons 
     if (atMs > 60_000) stopping.abort()
   }
   await finishUnfence({
-    fencedIn: exampleFence.epoch,
+    lastFence: exampleFence.epoch,
     epoch: exampleFence.epoch,
     clusterId: exampleFence.clusterId,
     nodes: [b1],

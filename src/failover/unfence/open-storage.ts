@@ -41,7 +41,7 @@ const isOver = ({ ofNode }: NetworkFence, { epoch, clusterId }: FencedIn): boole
 export async function openStorage(
   client: KubeClient,
   nodes: ReadonlySet<NodeId>,
-  fencedIn: FencedIn,
+  lastFence: FencedIn,
   call: CallOptions,
 ): Promise<ReadonlyMap<string, StillClosed>> {
   const closed = new Map<string, StillClosed>()
@@ -49,7 +49,7 @@ export async function openStorage(
   for (const fence of await ownNetworkFences(client, call)) {
     const { name, uid, resourceVersion, wanted, isTerminating, result, message, ofNode } = fence
     const node = ofNode?.node ?? ''
-    if (isTerminating || !nodes.has(node as NodeId) || !isOver(fence, fencedIn)) continue
+    if (isTerminating || !nodes.has(node as NodeId) || !isOver(fence, lastFence)) continue
     if (isOpenAgain(fence)) {
       await client.delete(`${NETWORK_FENCES}/${name}`, { uid, ...call }).catch(unlessGone)
       continue

@@ -43,13 +43,13 @@ export interface NotingOptions {
 
 /** Rejects with `KubeError`; the events are best effort. */
 export async function noteReturns(
-  fencedIn: number,
+  lastFence: number,
   returns: readonly RecordedReturn[],
   changed: ReadonlySet<string>,
   { client, hasEvents, hasFence, ...rest }: NotingOptions,
 ): Promise<void> {
   const status: Pick<FenceStatus, 'returns'> = { returns }
-  await client.patchMerge(`${paths.fence(fenceId(fencedIn))}/status`, { status }, { signal: rest.signal }).catch((error: unknown) => {
+  await client.patchMerge(`${paths.fence(fenceId(lastFence))}/status`, { status }, { signal: rest.signal }).catch((error: unknown) => {
     if (hasFence || !isKubeError(error, 'not-found')) throw error
   })
   const writer = startEventWriter({ ...rest, client, isEnabled: hasEvents })
@@ -57,7 +57,7 @@ export async function noteReturns(
     if (!changed.has(node)) continue
     const { uid } = nodeView(await client.get(paths.node(node), { signal: rest.signal }))
     const subject = { apiVersion: 'v1', kind: 'Node', name: node, uid }
-    const note = `fenced (${fenceId(fencedIn)}); its return waits for ${what}; now: ${command}`
+    const note = `fenced (${fenceId(lastFence)}); its return waits for ${what}; now: ${command}`
     writer.write({ subject, type: 'Normal', reason: 'ReturnWaits', action: 'Unfence', note })
   }
   await writer.settled()

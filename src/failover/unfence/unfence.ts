@@ -84,7 +84,7 @@ async function unfence(input: UnfenceInput, signal: AbortSignal): Promise<Unfenc
 
 /** The cleanup after the epoch is chosen, also used for leftover taints. It retries until done, and returns false if stopped. */
 export async function finishUnfence(
-  input: Pick<UnfenceInput, 'fencedIn' | 'nodes' | 'by' | 'client' | 'clock' | 'onProgress' | 'isClosingStorage'> & {
+  input: Pick<UnfenceInput, 'lastFence' | 'nodes' | 'by' | 'client' | 'clock' | 'onProgress' | 'isClosingStorage'> & {
     readonly epoch: Epoch
     readonly clusterId: ClusterId
     readonly overridden: readonly { readonly node: NodeId; readonly text: string }[]
@@ -108,7 +108,7 @@ export async function finishUnfence(
   while (!signal.aborted) {
     try {
       // Written first: an agent that still executes the fence then leaves these nodes alone.
-      await recordUnfence(client, fenceId(input.fencedIn), entries)
+      await recordUnfence(client, fenceId(input.lastFence), entries)
       const closed = await openAll()
       const refused: unknown[] = []
       for (const node of left) {
@@ -127,7 +127,7 @@ export async function finishUnfence(
         await clock.sleep(STORAGE_AGAIN_MS, signal)
         continue
       }
-      const fence = await readFence(client, fenceId(input.fencedIn))
+      const fence = await readFence(client, fenceId(input.lastFence))
       const manual = unstartedManual(fence?.status.workloads ?? [], new Set<string>(input.nodes))
       for (const vm of await startUnstartedManual(client, manual, { clock, signal, withinMs: KILLED_IS_REPORTED_WITHIN_MS }))
         onProgress?.({ kind: 'vm-started', vm, atMs: clock.nowMs() })
@@ -144,7 +144,7 @@ export async function finishUnfence(
 
 /** @returns a function that unblocks the remaining nodes, and reports each obstacle once. */
 function createOpening(
-  { client, clock, onProgress, fencedIn, clusterId, isClosingStorage, signal }: Parameters<typeof finishUnfence>[0],
+  { client, clock, onProgress, lastFence, clusterId, isClosingStorage, signal }: Parameters<typeof finishUnfence>[0],
   left: ReadonlySet<NodeId>,
 ): () => Promise<ReadonlyMap<string, StillClosed>> {
   const lastReasons = new Map<string, string>()
@@ -152,7 +152,7 @@ function createOpening(
   const beganAtMs = clock.nowMs()
   return async () => {
     if (isClosingStorage !== true) return new Map()
-    const closed = await openStorage(client, left, { epoch: fencedIn, clusterId }, { signal })
+    const closed = await openStorage(client, left, { epoch: lastFence, clusterId }, { signal })
     const isSlow = clock.nowMs() - beganAtMs >= SLOW_STORAGE_MS
     for (const [node, { reason, isStuck }] of closed) {
       if (lastReasons.get(node) !== reason) onProgress?.({ kind: 'storage-closed', node, reason, atMs: clock.nowMs() })

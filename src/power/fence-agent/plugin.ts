@@ -41,11 +41,11 @@ function switchOf(node: string, configured: readonly FeedConfiguration[], tested
     read: async () => {
       const readAtMs = nowMs()
       const { membership } = state().durable
-      const fenceEpoch = membership && memberOf(membership, nodeId(node))?.lastFence
+      const lastFence = membership && memberOf(membership, nodeId(node))?.lastFence
       const found = await statuses()
-      for (const [index, power] of found.entries()) if (power === 'on') onUnderFence.set(index, fenceEpoch)
+      for (const [index, power] of found.entries()) if (power === 'on') onUnderFence.set(index, lastFence)
       // Some agents report every unexpected answer as OFF. So only a change from ON during this fence is believed.
-      const isDoubtful = fenceEpoch === undefined || found.some((_, index) => onUnderFence.get(index) !== fenceEpoch)
+      const isDoubtful = lastFence === undefined || found.some((_, index) => onUnderFence.get(index) !== lastFence)
       const [first = 'unknown', ...others] = found
       return {
         power: others.every((one) => one === first) ? first : 'unknown',

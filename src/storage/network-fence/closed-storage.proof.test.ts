@@ -109,7 +109,7 @@ function createBed(volumeAttributes: object = { clusterID: 'one' }, netNamespace
 it('a late un-fence from an earlier fence does not open the storage to a node that is fenced again', async () => {
   const { committed, client, fences, answer } = createBed()
   const before = { epoch: committed.epoch - 1, clusterId: committed.clusterId }
-  await client.create(NETWORK_FENCES, newNetworkFence({ fencedIn: before, node: b1, driver: DRIVER, fenceClass: 'rbd', cidrs }))
+  await client.create(NETWORK_FENCES, newNetworkFence({ fence: before, node: b1, driver: DRIVER, fenceClass: 'rbd', cidrs }))
   expect(await answer()).toEqual({ isProved: true })
   await openStorage(client, new Set([b1]), before, {})
   expect(fences).toMatchObject([{ spec: { fenceState: 'Fenced' } }, { spec: { fenceState: 'Fenced' } }])

@@ -243,9 +243,6 @@ async function close(
   const reason = whyNotYet(cidrs, all)
   if (reason !== undefined) return { isProved: false, reason }
   const beside = newBeside({ cidrs, beside: [] }, all)
-  await client.create(
-    NETWORK_FENCES,
-    newNetworkFence({ fencedIn: committed, node, driver, fenceClass: classes[driver] ?? '', cidrs, beside }),
-  )
+  await client.create(NETWORK_FENCES, newNetworkFence({ fence: committed, node, driver, fenceClass: classes[driver] ?? '', cidrs, beside }))
   return { isProved: false, reason: `${driver} was asked to refuse ${node}` }
 }

@@ -16,7 +16,7 @@ interface Stored {
 
 const fenced = fencing(first, 'b1')
 const cidrs = ['192.0.2.11/32']
-const closing = { fencedIn: fenced, node: nodeId('b1'), driver: 'rbd.csi.example.com', fenceClass: 'rbd', cidrs }
+const closing = { fence: fenced, node: nodeId('b1'), driver: 'rbd.csi.example.com', fenceClass: 'rbd', cidrs }
 const rooks: Stored = { metadata: { name: 'b1', uid: 'rook' }, spec: { fenceState: 'Fenced', cidrs } }
 
 /** Each NetworkFence succeeds at once. */

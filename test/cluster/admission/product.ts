@@ -166,7 +166,7 @@ export async function legitimateWrites(setting: Setting): Promise<readonly strin
     for (const node of ['b1', 'b2', 'a1'].map(nodeId)) {
       await finishUnfence({
         clusterId: committed.clusterId,
-        fencedIn: epoch(node === 'b2' ? 7 : 12),
+        lastFence: epoch(node === 'b2' ? 7 : 12),
         nodes: [node],
         by: 'ada',
         client,
