@@ -5,7 +5,7 @@ import type { ScenarioMutation } from './mutant.ts'
 export const livenessMutations: readonly ScenarioMutation[] = [
   {
     name: 'a Lease blocks the fence of a room that is cut off',
-    edits: [edit('protocol/contact.ts', 'return agents.length > 0 &&', 'return false &&')],
+    edits: [edit('protocol/contact.ts', 'agents.length > 0 &&', 'false &&')],
     scenario: 'link-cut-beside-a-missing-agent',
     isFreezeMode: true,
   },

@@ -72,7 +72,7 @@ export const mutationsOfDeeds: readonly Mutation[] = [
   {
     name: 'what a fenced node remembers of its replicas is not distrusted',
     edits: [
-      edit('storage/drbd/memory.ts', '[peer, { ...known, wasUpToDate: false, isVouched: false }]', '[peer, known]'),
+      edit('storage/drbd/memory.ts', '[peer, { ...known, wasUpToDate: false, isVouched: false, hasFollowed: false }]', '[peer, known]'),
       nobodyAsksForTheTime,
     ],
     caughtBy: 'P4 no stale start',
