@@ -46,7 +46,7 @@ function addCommand(
     .description(description)
     .addOption(configOption())
     .requiredOption('--by <name>', 'your name, for the record')
-    .option('--wait <seconds>', 'how long to wait for the epoch', aNumber(0.1, 86_400), 60)
+    .option('--wait <seconds>', 'how long to wait for the result', aNumber(0.1, 86_400), 60)
   if (alias !== undefined) command.alias(alias)
   const attributes = Object.entries(options).map(([field, definition]) => {
     const [flags, help, fallback] = definition ?? ['', '']

@@ -69,12 +69,12 @@ test("goes on by an operator's confirmation on its control socket, without API s
   const status = (await readStatus(state)) as { proofs: unknown }
   expect(status.proofs).toMatchObject([{ node: 'a1', isProved: true, kind: 'human' }])
 
-  const fencing = async (isSuspended: boolean) =>
+  const suspend = async (isSuspended: boolean) =>
     requestAndWait({ config: file, request: { kind: 'suspend-fencing', isSuspended, by: 'bob' }, waitMs: 30_000, print: () => {} })
   const statusOf = async () => (await readStatus(state)) as { fencingPausedBy: string | null; members: unknown }
-  expect(await fencing(true)).toBe(0)
+  expect(await suspend(true)).toBe(0)
   expect((await statusOf()).fencingPausedBy).toBe('bob')
-  expect(await fencing(false)).toBe(0)
+  expect(await suspend(false)).toBe(0)
   expect((await statusOf()).fencingPausedBy).toBeNull()
   const maintenance = async (isOn: boolean, node: string) =>
     requestAndWait({ config: file, request: { kind: 'maintenance', rooms: [], nodes: [node], isOn, by: 'bob' }, waitMs: 30_000, print })

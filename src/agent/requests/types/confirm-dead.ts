@@ -48,7 +48,7 @@ export const confirmDeadRequest = defineRequest({
   commands: [
     {
       name: 'confirm-dead',
-      description: 'confirm that nodes are off and stay off; this proves their fence, and replaces their votes if those are missing',
+      description: 'confirm that nodes are off and stay off, so that their VMs start elsewhere; if you are wrong, writes are lost',
       options: { ...nodeOptions, isRecovery: ['--recover', 'without asking, let fenced nodes take over if no node with a vote remains'] },
       confirm: { questions: QUESTIONS, field: 'isRecovery' },
     },
