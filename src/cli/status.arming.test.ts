@@ -1,9 +1,11 @@
 import { expect, test } from 'vitest'
 import { AT_MS, healthy, statusIn, volume } from '../../test/support/known.ts'
+import { first } from '../../test/support/protocol-states.ts'
+import { JSON_NULL } from '../protocol/json.ts'
 import { statusText } from './status.ts'
 
-function textFor(isDryRun: boolean): string {
-  const { state, configured, storage } = healthy().known
+function textFor(isDryRun: boolean, membership = first): string {
+  const { state, configured, storage } = healthy(membership).known
   const status = statusIn({ ...state, brakes: { ...state.brakes, isDryRun } }, AT_MS, {
     configured: { ...configured, hasWitness: false, watchdogMs: () => 60_000 },
     storage: { ...storage, volumes: [{ ...volume, hasFreezeMode: false }] },
@@ -21,4 +23,10 @@ test('a dry run lists the open decisions in order, each with its cost and a reco
 
 test('an armed agent lists none', () => {
   expect(textFor(false)).not.toMatch(/recommended:|No witness/)
+})
+
+test('a node that every majority needs comes first, because arming restarts its agent', () => {
+  const pair = { ...first, members: first.members.filter(({ node }) => node.endsWith('1')) }
+  expect(textFor(true, { ...pair, witness: JSON_NULL })).toContain('1. Every majority needs the same node')
+  expect(textFor(true, pair)).not.toContain('Every majority')
 })

@@ -62,10 +62,11 @@ describe.skipIf(isClusterSkipped())('a real API server', () => {
         (await client.get<{ readonly data: Record<string, string> } & ApiObject>(`/api/v1/namespaces/${namespace}/configmaps/roomfence`))
           .data['roomfence.yaml'] ?? ''
       const policies = '/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicies'
-      release('install', chartDirectory)
+      // No kubelet runs the hooks' Jobs here. test/nodes does that.
+      release('install', chartDirectory, '--no-hooks')
       expect(await configuration()).toContain('isDryRun: false')
       expect(await client.list(policies)).toHaveLength(9)
-      release('upgrade', chartDirectory, '--set', 'config.isDryRun=true,admissionPolicies.enabled=false')
+      release('upgrade', chartDirectory, '--no-hooks', '--reuse-values', '--set', 'config.isDryRun=true,admissionPolicies.enabled=false')
       expect(await configuration()).toContain('isDryRun: true')
       expect(await client.list(policies)).toEqual([])
       release('uninstall')

@@ -1,4 +1,5 @@
 /** What to decide before a dry run ends, most important first. The reason gives the cost of doing nothing, and the next step the recommendation. Pure. */
+import { votesOf } from '../../protocol/membership.ts'
 import { fenceWithinMs, silentAfterMs } from '../../protocol/timings.ts'
 import { type ConditionFinding, type ConditionType, info } from '../condition.ts'
 import type { Known } from '../known.ts'
@@ -9,6 +10,19 @@ const BEST_RATE_ERROR = 0.001
 const seconds = (ms: number): string => `${Math.round(ms / 1000)} s`
 
 type Decision = (known: Known) => ConditionFinding | false
+
+/** Agents in dry run do not vote, so a witness that was added later gets its vote only after the rollout that arms them. */
+const soleVoter: Decision = ({ state: { durable, timings } }) => {
+  const votes = durable.membership ? [...votesOf(durable.membership).values()] : []
+  const total = votes.reduce((sum, weight) => sum + weight, 0)
+  return (
+    votes.some((weight) => 2 * weight >= total) &&
+    info(
+      `Every majority needs the same node: when its agent restarts, as it does for arming, other nodes pause their VMs after ${seconds(timings.permitMs)} and may reset.`,
+      'remove roomfence, set up a witness, and install again with witness.url',
+    )
+  )
+}
 
 const witness: Decision = ({ configured, state }) =>
   !configured.hasWitness &&
@@ -71,7 +85,7 @@ export const armingConditions: readonly ConditionType[] = [
     summary: 'is in dry run, with open decisions',
     findings: (known) =>
       known.state.brakes.isDryRun && known.state.durable.membership
-        ? [witness, watchdog, freezeMode, secondPath, clocks].flatMap((decision) => decision(known) || [])
+        ? [soleVoter, witness, watchdog, freezeMode, secondPath, clocks].flatMap((decision) => decision(known) || [])
         : [],
   },
 ]
