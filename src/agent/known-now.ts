@@ -13,7 +13,7 @@ import { instanceNodesOf } from '../datastore/runtime/voting.ts'
 import type { Parts } from './parts.ts'
 import { configuredFacts } from './queries/configured.ts'
 import type { Surroundings } from './surroundings.ts'
-import { type HostFacts, readHostFacts } from '../boot-guard/host-facts.ts'
+import { type HostSafeguards, readHostFacts } from '../boot-guard/host-facts.ts'
 import { advanceRotation } from './peers/key-rotation.ts'
 
 export interface KnownNow {
@@ -24,8 +24,8 @@ export interface KnownNow {
 
 const HOST_EVERY_MS = 10_000
 
-function watchHost({ isDryRun, containment, stateDirectory }: Surroundings['configuration']): () => HostFacts | undefined {
-  let last: { readonly facts: HostFacts; readonly atMs: number } | undefined
+function watchHost({ isDryRun, containment, stateDirectory }: Surroundings['configuration']): () => HostSafeguards | undefined {
+  let last: { readonly facts: HostSafeguards; readonly atMs: number } | undefined
   return () => {
     if (isDryRun || containment.form !== 'cgroup') return undefined
     if (!last || nowMs() - last.atMs > HOST_EVERY_MS) last = { facts: readHostFacts(stateDirectory), atMs: nowMs() }

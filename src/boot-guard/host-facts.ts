@@ -3,7 +3,7 @@ import { existsSync, readFileSync } from 'node:fs'
 import { rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 
-export interface HostFacts {
+export interface HostSafeguards {
   /** The kernel supports sleep, and sleep.target is not known to be masked. */
   readonly maySleep: boolean
   /** `installed`: it did not run in this boot. */
@@ -36,7 +36,7 @@ function textOf(file: string): string | undefined {
   }
 }
 
-export function readHostFacts(stateDirectory: string, root = '/'): HostFacts {
+export function readHostFacts(stateDirectory: string, root = '/'): HostSafeguards {
   const lockup = textOf(join(root, 'proc/sys/kernel/hardlockup_panic'))
   const idle = existsSync(join(stateDirectory, 'boot-guard', 'node')) ? 'installed' : 'absent'
   return {

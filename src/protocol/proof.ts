@@ -131,7 +131,7 @@ export function nodeProof(state: State, node: NodeId, nowMs: number, scope: Proo
 }
 
 /** What an operator types who has seen that the node is off. The API server takes no other name than the operator's own. */
-export const confirmationCommand = (fence: string, node: string): string =>
+const confirmationCommand = (fence: string, node: string): string =>
   `kubectl patch fence ${fence} --type merge -p '{"confirmation":{"nodes":["${node}"],"by":"YOUR-NAME","at":"'$(date -uIs)'"}}'`
 
 interface ClosedDoor extends Omit<Door, 'statedAckedAtMs'> {

@@ -56,7 +56,7 @@ export const adapters: readonly string[] = [
   'src/agent/journal/kept-log.ts',
   'src/agent/requests/client.ts',
   'src/boot-guard/boot-guard.ts',
-  'src/boot-guard/watch-folders.ts',
+  'src/containment/watch-folders.ts',
   'src/containment/containment.ts',
   'src/containment/pet-worker.ts',
   'src/containment/petter.ts',

@@ -60,6 +60,8 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   ],
   'src/failover/run': ['src/failover/brakes', 'src/failover/fence', 'src/failover/plan', 'src/kubernetes'],
   'src/agent/guard': [
+    'src/boot-guard',
+    'src/failover/plan',
     'src/config',
     'src/containment',
     'src/failover/fence',

@@ -70,7 +70,9 @@ export const transactionLines: readonly Line<Room>[] = [
       expect(status?.stuck).toHaveLength(1)
       // what the schema does not know would have been dropped in silence
       const written = writes.findLast(isStatusWrite)?.body as { status: object } | undefined
-      expect(Object.keys(status ?? {})).toEqual(expect.arrayContaining(Object.keys(written?.status ?? {})))
+      // In a merge patch, null removes a field.
+      const kept = Object.entries(written?.status ?? {}).flatMap(([key, value]) => ((value ?? undefined) === undefined ? [] : [key]))
+      expect(Object.keys(status ?? {})).toEqual(expect.arrayContaining(kept))
     },
   },
   {

@@ -7,7 +7,7 @@ import type { KubeClient } from '../../kubernetes/client.ts'
 import { listAt, textAt } from '../../kubernetes/reading.ts'
 import { paths } from '../../kubernetes/resources.ts'
 
-export interface Host {
+export interface ShutdownSigns {
   readonly stateDirectory: string
   readonly node: string
   readonly bootId: string
@@ -22,7 +22,7 @@ export const hostStoppingFile = (stateDirectory: string): string => `${stateDire
 /** A soft reboot keeps the boot id, so an agent must not believe a marker that is older than itself. */
 export const clearShutdownMarker = (stateDirectory: string): void => rmSync(hostStoppingFile(stateDirectory), { force: true })
 
-export function hasShutdownMarker({ stateDirectory, bootId }: Host): boolean {
+export function hasShutdownMarker({ stateDirectory, bootId }: ShutdownSigns): boolean {
   try {
     const file = hostStoppingFile(stateDirectory)
     return existsSync(file) && readFileSync(file, 'utf8').trim() === bootId
@@ -31,7 +31,7 @@ export function hasShutdownMarker({ stateDirectory, bootId }: Host): boolean {
   }
 }
 
-export async function isHostStopping(host: Host): Promise<boolean> {
+export async function isHostStopping(host: ShutdownSigns): Promise<boolean> {
   if (hasShutdownMarker(host)) return true
   const node = await host.client.get(paths.node(host.node), { signal: AbortSignal.timeout(ASK_WITHIN_MS) }).catch(() => undefined)
   const isAnnounced = listAt(node, 'status', 'conditions').some(

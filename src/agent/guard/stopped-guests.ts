@@ -5,7 +5,7 @@
 import { textAt } from '../../kubernetes/reading.ts'
 import { paths } from '../../kubernetes/resources.ts'
 import type { Log } from '../../observe/log.ts'
-import { hasShutdownMarker, type Host } from './host-stopping.ts'
+import { hasShutdownMarker, type ShutdownSigns } from './host-stopping.ts'
 
 interface Guest {
   readonly namespace: string
@@ -21,7 +21,7 @@ export interface StoppedGuests {
 
 const CALL_WITHIN_MS = 3_000
 
-export function watchStoppedGuests(host: Host, log: Log): StoppedGuests {
+export function watchStoppedGuests(host: ShutdownSigns, log: Log): StoppedGuests {
   const { client, node } = host
   let running: Promise<readonly Guest[]> | undefined
   const listRunning = async (): Promise<readonly Guest[]> => {

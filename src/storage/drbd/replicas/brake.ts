@@ -34,6 +34,6 @@ const HELD: ProofAnswer = {
 
 export const withBrake = (proofs: Proofs, state: () => State, nowMs: () => number): Proofs => ({
   ...proofs,
-  node: (node) => (isHeldByBrake(state(), node, nowMs()) ? HELD : proofs.node(node)),
+  node: (node, scope) => (isHeldByBrake(state(), node, nowMs()) ? HELD : proofs.node(node, scope)),
   workload: (node, ...volumes) => (isHeldByBrake(state(), node, nowMs()) ? HELD : proofs.workload(node, ...volumes)),
 })
