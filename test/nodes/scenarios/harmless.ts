@@ -10,7 +10,8 @@ import { placeVms, prepareOn, undisturbed } from './steps.ts'
 export const installation: NodeScenario = {
   name: 'installation',
   run: async (lab) => {
-    await placeVms(lab, 'b1')
+    // As the page advises for a preferred room with one node.
+    await placeVms(lab, 'a1')
     return undisturbed(lab, async () => {
       await installByPage(lab)
       await lab.until('all nodes have a permit', () => holdsForAll(lab.machines, mayRun))

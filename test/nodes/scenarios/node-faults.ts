@@ -14,20 +14,20 @@ const AGENT = "'^/app/node .*roomfence.mjs agent'"
 const resetAfter = (name: string, command: string): NodeScenario => ({
   name,
   run: async (lab) => {
-    const b1 = await prepareOn(lab, 'b1')
-    const boot = await bootIdOf(b1)
-    const runsOnNode = (): number => lab.runs().filter(({ node }) => node === b1.name).length
+    const a1 = await prepareOn(lab, 'a1')
+    const boot = await bootIdOf(a1)
+    const runsOnNode = (): number => lab.runs().filter(({ node }) => node === a1.name).length
     const before = runsOnNode()
-    const result = await failOver(lab, b1, async () => {
-      await toApiServer('room-a').cut()
-      await b1.shell(command)
+    const result = await failOver(lab, a1, async () => {
+      await toApiServer('room-b').cut()
+      await a1.shell(command)
       await lab.until('both guests have stopped', () => writingRuns(lab).length === 0)
-      await lab.until('b1 was reset', async () => (await bootIdOf(b1)) !== boot)
-      await lab.until('the agent of b1 knows of its fence', async () => (await agentPage(b1, 'readyz')).includes('fenced'))
-      await toApiServer('room-a').heal()
+      await lab.until('a1 was reset', async () => (await bootIdOf(a1)) !== boot)
+      await lab.until('the agent of a1 knows of its fence', async () => (await agentPage(a1, 'readyz')).includes('fenced'))
+      await toApiServer('room-b').heal()
     })
-    assert.equal(runsOnNode(), before, 'a guest wrote on b1 after the reset, without a permit')
-    return `${result}; ${await unfenceAll(lab, [b1])}`
+    assert.equal(runsOnNode(), before, 'a guest wrote on a1 after the reset, without a permit')
+    return `${result}; ${await unfenceAll(lab, [a1])}`
   },
 })
 

@@ -11,7 +11,7 @@ import { bootWithoutApi, confirmDeadOnHost, linkCut } from './room-faults.ts'
 export const BASELINES = [taintBaseline(false), taintBaseline(true)]
 
 /** Each leaves the VMs where the next one needs them. */
-export const MAIN_SCENARIOS = [linkCut, powerLoss(false), agentKilled]
+export const MAIN_SCENARIOS = [powerLoss(false), linkCut, agentKilled]
 
 export const ALL_SCENARIOS = [
   ...BASELINES,
