@@ -76,9 +76,9 @@ export interface PodSpec {
 const known: Readonly<Record<string, readonly string[]>> = Object.fromEntries(
   Object.entries({
     pod: `serviceAccountName automountServiceAccountToken hostNetwork hostPID terminationGracePeriodSeconds securityContext containers volumes
-      dnsPolicy priorityClassName affinity tolerations enableServiceLinks restartPolicy initContainers`,
+      dnsPolicy priorityClassName affinity nodeSelector tolerations enableServiceLinks restartPolicy initContainers`,
     container: `name args env ports startupProbe livenessProbe readinessProbe resources securityContext volumeMounts
-      image imagePullPolicy`,
+      image imagePullPolicy terminationMessagePolicy`,
     securityContext: `runAsUser runAsGroup runAsNonRoot fsGroup privileged allowPrivilegeEscalation readOnlyRootFilesystem capabilities
       seccompProfile`,
     probe: 'httpGet initialDelaySeconds periodSeconds timeoutSeconds failureThreshold',
