@@ -43,7 +43,7 @@ async function connected() {
   transport.onMessage(({ message }) => heard.push(message))
   const nextPacket = async () => ((await once(socket, 'message')) as [Buffer])[0]
   let [counter, receiverNonce] = [0, NO_NONCE]
-  const say = (message: WireMessage): void => {
+  const send = (message: WireMessage): void => {
     const header = {
       sender: peer,
       incarnation: incarnation('old'),
@@ -57,7 +57,7 @@ async function connected() {
     if (packet.isWhole) socket.send(packet.bytes, transport.addresses()[0]?.port, '127.0.0.1')
   }
   const hear = async (message: WireMessage) => {
-    say(message)
+    send(message)
     return vi.waitUntil(() => heard.shift(), 10_000)
   }
   const payloadFor = async (message: Parameters<typeof transport.send>[1]): Promise<string> => {
@@ -65,7 +65,7 @@ async function connected() {
     const packet = await nextPacket()
     return packet.subarray(-32 - packet.readUInt16BE(34), -32).toString('hex')
   }
-  say(heartbeat)
+  send(heartbeat)
   receiverNonce = (await nextPacket()).toString('hex', 8, 16) as Nonce
   await hear(heartbeat)
   return { transport, hear, payloadFor }
