@@ -89,7 +89,7 @@ export const longhornLines: readonly CheckLine<Subject>[] = [
       return when(shared.length > 0, () =>
         warn(
           `${firstNames(shared, NAMED)}: about a minute after the loss of its node Longhorn moves the share manager, which may still write`,
-          'where pods need not share it: ReadWriteOnce, or migratable for VMs; docs/longhorn.md, "Volumes that many nodes share"',
+          'where pods need not share it: ReadWriteOnce, or migratable for VMs; docs/longhorn.md, "Which replica is used"',
         ),
       )
     },

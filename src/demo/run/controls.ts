@@ -44,6 +44,8 @@ export interface Scenario {
   readonly leastVms?: number
   /** Its agents begin as the version before, which speaks the first format alone. */
   readonly hasVersionBefore?: boolean
+  /** True by default. */
+  readonly hasFreezeMode?: boolean
   readonly layout?: 'linstor' | 'pairs'
   /** Two of its VMs run on nodes without a replica of their disks. */
   readonly hasDiskless?: boolean

@@ -46,7 +46,7 @@ export const nothingHappens = (isSmall = false): Played => ({
 export function findScenario(name: string, isSmall = false): Played {
   const own = scenarios[name]
   const nodesARoom = isSmall ? FEWER_NODES : NODES_A_ROOM
-  if (own) return { ...own, ...ordinary, nodesARoom, untouched: own.untouched ?? (() => []) }
+  if (own) return { ...ordinary, ...own, nodesARoom, untouched: own.untouched ?? (() => []) }
   const files = scenarioNames()
   if (!files.includes(name)) {
     const missing =

@@ -197,7 +197,9 @@ export const storagePlays: Readonly<Record<string, Scenario>> = {
     run: loseRelay,
   },
   'use-replica': {
-    description: 'room B and a node of room A lose their power together: the VMs wait for an operator, who has the replicas used',
+    description:
+      'without freeze mode, room B and a node of room A lose power together: the VMs wait until an operator accepts the replicas',
+    hasFreezeMode: false,
     run: useReplicas,
   },
 }

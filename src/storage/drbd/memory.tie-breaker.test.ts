@@ -4,8 +4,7 @@ import { quietView, readingOf, recordedStatus } from '../../../test/support/surv
 import { doubtAboutData } from './doubt.ts'
 import { remember, type ReplicaMemory } from './memory.ts'
 import type { Resource } from './model.ts'
-import { rebooted, snapshotOf } from '../../../test/support/drbd-node.ts'
-import { NO_REPLICAS } from './replicas/kept-replicas.ts'
+import { keptAfter, rebooted, snapshotOf } from '../../../test/support/drbd-node.ts'
 
 const healthy = recordedStatus('tie-breaker-1-healthy')
 const asking = recordedStatus('tie-breaker-2-writer-lost-tie-breaker-not-yet')
@@ -38,7 +37,7 @@ test('a diskless peer without freeze mode may have written through the lost repl
       (before, one, i) => remember(before, { ...readingOf(one, 10_000 * i), shown: snapshotOf(one, ...unlocked).shown[0] }),
       new Map(),
     )
-    const memory = rebooted({ ...NO_REPLICAS, memory: new Map([['vm-03', known]]) }).memory.get('vm-03') ?? new Map()
+    const memory = rebooted({ ...keptAfter(), memory: new Map([['vm-03', known]]) }).memory.get('vm-03') ?? new Map()
     return doubtAboutData({ ...quietView(deleted, undefined), ...fence, memory }, ['b1'])?.kind
   }
   expect(doubt([], healthy, alone)).toBeUndefined()

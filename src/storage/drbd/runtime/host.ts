@@ -15,7 +15,7 @@ export interface HostOptions {
   readonly nowMs: () => number
 }
 
-export interface HostFacts {
+export interface DrbdHostFacts {
   /** Of the kernel module. */
   readonly version?: string | undefined
   /** The namespace of DRBD's connections. `unreachable`: the agent cannot find it, and so cannot disconnect a fenced peer. */
@@ -24,9 +24,9 @@ export interface HostFacts {
   readonly firewallProblem?: string | undefined
 }
 
-export interface Host {
+export interface DrbdHost {
   readonly review: (snapshot: KnownDrbd, facts: PlanFacts) => void
-  readonly facts: () => HostFacts
+  readonly facts: () => DrbdHostFacts
 }
 
 const INSPECT_EVERY_MS = 60_000
@@ -34,14 +34,14 @@ const INSPECT_EVERY_MS = 60_000
 /** A peer on a loopback address is not another machine. */
 const isRemote = ({ remote: { address } }: Path): boolean => !address.startsWith('127.') && address !== '::1'
 
-export function createHost({ drbd: { procDrbd, hostProc, nft }, isDryRun, nowMs }: HostOptions): Host {
+export function createHost({ drbd: { procDrbd, hostProc, nft }, isDryRun, nowMs }: HostOptions): DrbdHost {
   const firewall = nft === 'off' ? undefined : createFirewall(nft, nowMs)
   const namespaces = createNamespaces(hostProc, nowMs)
-  let found: HostFacts = {}
+  let found: DrbdHostFacts = {}
   let inspected = { addresses: '', atMs: -Infinity }
   const inspect = async (addresses: readonly string[]): Promise<void> => {
     const version = /^version: (\S+)/.exec(await readFile(procDrbd, 'utf8').catch(() => ''))?.[1]
-    let network: HostFacts['network'] = 'host'
+    let network: DrbdHostFacts['network'] = 'host'
     for (const address of addresses)
       if (network !== 'unreachable' && !(await hasAddress('/proc/self', address)))
         network = (await namespaces.withAddress(address)).length > 0 ? 'pod' : 'unreachable'

@@ -8,7 +8,7 @@ import type { StorageNote } from '../../../evidence/storage-notes.ts'
 import { JSON_NULL, type OrNull } from '../../../protocol/json.ts'
 import type { KeptReplicas } from '../replicas/kept-replicas.ts'
 import { lacksWrites } from '../skipped.ts'
-import type { HostFacts } from './host.ts'
+import type { DrbdHostFacts } from './host.ts'
 
 export interface VolumeStatus {
   readonly resource: string
@@ -28,7 +28,7 @@ export interface VolumeStatus {
   readonly waitsFor: OrNull<string>
 }
 
-export interface StorageStatus extends HostFacts {
+export interface StorageStatus extends DrbdHostFacts {
   /** Why the DRBD state is unknown. Null if it is known, or if the module is not loaded. */
   readonly problem: OrNull<string>
   readonly volumes: readonly VolumeStatus[]
