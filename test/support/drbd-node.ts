@@ -46,7 +46,7 @@ export function planFactsOf(membership: Membership, kept: KeptReplicas, ...leavi
 
 /** The next command line, or else the kind of the step. */
 export function planned(facts: PlanFacts, resource: Resource, ...unlocked: readonly string[]): string {
-  const step = nextStep(facts, snapshotOf(resource, ...unlocked), resource)
+  const step = nextStep(facts, { ...snapshotOf(resource, ...unlocked), readAtMs: facts.nowMs }, resource)
   return step.kind === 'run' ? commandLine(step.command).join(' ') : step.kind
 }
 

@@ -79,3 +79,21 @@ const isAwareOfWrites = ({ volumes }: Connection): boolean =>
   volumes.length > 0 && volumes.every(({ peerDiskState }) => awareOfWrites.has(peerDiskState))
 
 const awareOfWrites: ReadonlySet<DiskState> = new Set(['UpToDate', 'Inconsistent', 'Diskless', 'Failed'])
+
+const PING_MARGIN_MS = 500
+
+/**
+ * One cut can end several connections, and DRBD notices each on its own timer. A `resume-io` between two of them would let the Primary write alone. So the
+ * remaining connections must have outlasted the latest loss by their ping timeout.
+ */
+export function mayLoseMore({ connections }: Resource, shown: ShownResource | undefined, memory: ReplicaMemory, readAtMs: number): boolean {
+  const lostAtMs = Math.max(
+    ...connections.map(({ peer, connectionState }) =>
+      connectionState === 'Connected' || !memory.has(peer) ? -Infinity : (memory.get(peer)?.lostAtMs ?? readAtMs),
+    ),
+  )
+  return connections.some((one) => {
+    const { pingIntMs = 10_000, pingTimeoutMs = 500 } = optionsOf(shown, one) ?? {}
+    return one.connectionState === 'Connected' && readAtMs - lostAtMs < pingIntMs + pingTimeoutMs + PING_MARGIN_MS
+  })
+}

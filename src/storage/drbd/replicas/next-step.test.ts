@@ -39,13 +39,20 @@ describe('a peer that shuts down', () => {
   })
 })
 
+const connections = writer.connections.map((one) => (one.peer === 'b2' ? { ...one, connectionState: 'Connecting' as const } : one))
+const frozen = { ...writer, connections, suspended: { ...writer.suspended, fencing: true } }
+
+test('a writer that lost its tie-breaker is thawed only after the replica has outlasted a ping timeout', () => {
+  const facts = planFactsOf(first, keptAfter(writer, frozen))
+  expect([2_900, 3_000].map((nowMs) => planned({ ...facts, nowMs }, frozen))).toEqual(['wait', 'resume-io 1002'])
+  expect(planned(planFactsOf(first, kept), frozen)).toBe('wait')
+})
+
 test('a device that was promoted for a leaving peer is demoted when its pod ends, and never before a thaw', () => {
   const releases = createReleases()
-  const facts = planFactsOf(first, { ...kept, taken: new Set(['vm-03']) })
+  const facts = planFactsOf(first, { ...keptAfter(writer, frozen), taken: new Set(['vm-03']) })
   const plan = (resource: Resource, hasPod: boolean, nowMs: number) =>
     planned({ ...facts, isInUse: () => releases.isInUse(resource, hasPod, nowMs) }, resource)
-  const connections = writer.connections.map((one) => (one.peer === 'b2' ? { ...one, connectionState: 'Connecting' as const } : one))
-  const frozen = { ...writer, connections, suspended: { ...writer.suspended, fencing: true } }
   expect(plan(frozen, true, 0)).toBe('resume-io 1002')
   releases.note('vm-03', true, 0)
   expect(plan(writer, true, 600_000)).toBe('done')

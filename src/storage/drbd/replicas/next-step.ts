@@ -8,11 +8,10 @@ import type { KnownDrbd } from '../drbdsetup.ts'
 import { planStayer } from '../leaving.ts'
 import { planLoser } from '../loser.ts'
 import { type Connection, isDiskless, type Resource } from '../model.ts'
-import type { ShownResource } from '../show.ts'
 import { planRepair, skippedBy } from '../skipped.ts'
 import type { SurvivorView } from '../survivor-view.ts'
 import { planSurvivor } from '../survivor.ts'
-import { planThawWithoutTieBreaker, planTieBreakerLeaving, planUnlockWithoutTieBreaker } from '../tie-breaker.ts'
+import { mayLoseMore, planThawWithoutTieBreaker, planTieBreakerLeaving, planUnlockWithoutTieBreaker } from '../tie-breaker.ts'
 import { leavingNodes } from './reports.ts'
 import { connectionView, isIdle, type PlanFacts, survivorView } from './views.ts'
 
@@ -21,10 +20,9 @@ export function nextStep(facts: PlanFacts, snapshot: KnownDrbd, resource: Resour
   const { membership } = state.durable
   if (state.process.broken) return { kind: 'wait', reason: 'this agent has an internal error and must be restarted' }
   if (!membership || !isReliable(state)) return { kind: 'wait', reason: 'no membership on disk yet' }
-  const shown = snapshot.shown.find(({ name }) => name === resource.name)
   const step = fencedNodes(membership).includes(state.self.node)
     ? planLoser(connectionView(facts, membership, resource))
-    : planUnfenced(facts, membership, resource, shown)
+    : planUnfenced(facts, membership, resource, snapshot)
   return step.kind === 'run' ? step : (planRepair(resource, kept.memory.get(resource.name), nowMs) ?? step)
 }
 
@@ -32,7 +30,8 @@ export function nextStep(facts: PlanFacts, snapshot: KnownDrbd, resource: Resour
 export const blockedConnections = (facts: PlanFacts, membership: Membership, resource: Resource): readonly Connection[] =>
   fencedNodes(membership).length === 0 ? [] : connectionsToBe('disconnected', connectionView(facts, membership, resource))
 
-function planUnfenced(facts: PlanFacts, membership: Membership, resource: Resource, shown: ShownResource | undefined): NextStep {
+function planUnfenced(facts: PlanFacts, membership: Membership, resource: Resource, snapshot: KnownDrbd): NextStep {
+  const shown = snapshot.shown.find(({ name }) => name === resource.name)
   const { state, kept } = facts
   const leaving = leavingNodes(state, facts.nowMs)
   const isTaken = kept.taken.has(resource.name) && !facts.isInUse(resource)
@@ -47,7 +46,10 @@ function planUnfenced(facts: PlanFacts, membership: Membership, resource: Resour
   if (step.kind === 'run') return step
   // A tie-breaker can be lost while other nodes stay fenced.
   const thaw = planThawWithoutTieBreaker(view.resource, shown, view.memory)
-  if (thaw !== undefined) return thaw
+  if (thaw !== undefined)
+    return mayLoseMore(resource, shown, view.memory, snapshot.readAtMs)
+      ? { kind: 'wait', reason: 'a diskless peer is gone: waiting one ping timeout to see that the replicas still answer' }
+      : thaw
   if (step.kind !== 'done') return step
   return doubtWithoutLosers(view) ?? unlockWithoutTieBreaker(facts, membership, view) ?? step
 }
