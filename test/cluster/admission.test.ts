@@ -236,6 +236,8 @@ const onOthers: readonly Case[] = [
   ],
   ['agent a1', 'releases the Lease of a node', 'agent-leases', lease('kube-node-lease', 'b1', { holderIdentity: '' })],
   ['agent a1', 'records a fence', allowed, makeFence('fence-8', 8)],
+  ['agent a1', 'records a fence with its cluster id in the name', allowed, makeFence('fence-8-test', 8)],
+  ['agent a1', 'records a fence with another cluster id in the name', 'agent-fences', makeFence('fence-8-other', 8)],
   ['agent a1', 'records a fence under another name', 'agent-fences', makeFence('fence-9', 8)],
   ['agent a1', 'records a fence with a confirmation', 'confirmations', makeFence('fence-8', 8, { confirmation: confirmation('ada') })],
   [

@@ -29,6 +29,8 @@ export function readAbsentPeers(world: World, node: SimNode): void {
     const peer = world.nodeByName.get(name)
     if (!peer) continue
     const renewals = (Math.min(world.timeline.nowMs, peer.unreadySinceMs) * RENEWALS_PER_RESTART) / state.timings.restartMs
-    world.feed(node, { kind: 'node-read', node: name, hasExited: peer.exitedInBoot === peer.boot, renewTime: String(Math.floor(renewals)) })
+    // The Node shows a new boot id only once the kubelet is back.
+    if (peer.exitedInBoot !== peer.boot && isAwake(world, peer) && reachesApi(world, peer)) peer.exitedInBoot = undefined
+    world.feed(node, { kind: 'node-read', node: name, hasExited: peer.exitedInBoot !== undefined, renewTime: String(Math.floor(renewals)) })
   }
 }
