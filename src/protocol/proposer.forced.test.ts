@@ -111,7 +111,9 @@ describe('a room that was lost before too few had learned the last fence', () =>
   it('waits for an operator, and the log says so', () => {
     const lines = ticking(stuck(), LATER + 100, LATER + 5_000).flatMap((effect) => (effect.kind === 'note' ? [effect.text] : []))
     expect(lines).toContainEqual(
-      expect.stringMatching(/^a1, a2 silent, but too few are known to have learned epoch 0, .*: roomfence confirm-dead --node a1,a2$/),
+      expect.stringMatching(
+        /^a1, a2 silent, but too few are known to have learned epoch 0, .*: roomfence confirm-dead --node a1,a2 --by NAME$/,
+      ),
     )
   })
 
