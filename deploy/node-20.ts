@@ -11,11 +11,12 @@ function groupBy<T, K>(items: Iterable<T>, keyOf: (item: T, index: number) => K)
   return groups
 }
 
-Map.groupBy ??= groupBy
+if (!Object.hasOwn(Map, 'groupBy')) Map.groupBy = groupBy
 Object.groupBy ??= <K extends PropertyKey, T>(items: Iterable<T>, keyOf: (item: T, index: number) => K) =>
   Object.fromEntries(groupBy(items, keyOf)) as Partial<Record<K, T[]>>
-Promise.withResolvers ??= <T>() => {
-  const resolvers = {} as PromiseWithResolvers<T>
-  resolvers.promise = new Promise<T>((resolve, reject) => void Object.assign(resolvers, { resolve, reject }))
-  return resolvers
-}
+if (!Object.hasOwn(Promise, 'withResolvers'))
+  Promise.withResolvers = <T>() => {
+    const resolvers = {} as PromiseWithResolvers<T>
+    resolvers.promise = new Promise<T>((resolve, reject) => void Object.assign(resolvers, { resolve, reject }))
+    return resolvers
+  }

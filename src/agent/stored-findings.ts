@@ -23,7 +23,7 @@ export async function storedFindings(
     )
   const stored = await Promise.all([
     readStored(plainClient, namespace, { timeoutMs: API_WITHIN_MS }).catch((error: unknown) => {
-      findings.push(warn(`the cluster's objects could not be read: ${error}`, 'repeat the check when the API server answers'))
+      findings.push(warn(`the cluster's objects could not be read: ${String(error)}`, 'repeat the check when the API server answers'))
       return []
     }),
     readRegister(witness),

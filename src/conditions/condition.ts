@@ -53,6 +53,8 @@ export function findingsOf({ id, findings }: ConditionType, known: Known): reado
   try {
     return findings(known)
   } catch (error) {
-    return [{ level: 'fail', reason: `${id} could not be evaluated: ${error}`, next: 'report this with the output of roomfence report' }]
+    return [
+      { level: 'fail', reason: `${id} could not be evaluated: ${String(error)}`, next: 'report this with the output of roomfence report' },
+    ]
   }
 }

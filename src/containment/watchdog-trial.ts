@@ -64,7 +64,10 @@ export function createWatchdogTrial({ file, bootId, nowMs, isoTime, onSurvived }
         const text = Buffer.alloc(FILE_BYTES, ' ')
         text.write(JSON.stringify({ timeoutMs, afterMs, at, bootId, ...(isSurvived && { isSurvived }) }))
         write(descriptor, text, 0, FILE_BYTES, 0, () => {
-          if (!isSurvived) return void setTimeout(note, NOTE_EVERY_MS).unref()
+          if (!isSurvived) {
+            setTimeout(note, NOTE_EVERY_MS).unref()
+            return
+          }
           closeSync(descriptor)
           isRunning = false
           onSurvived(afterMs)

@@ -107,11 +107,14 @@ const noNull: Rule = {
   },
 }
 
+/** A caught error has the type `unknown`, which the type-aware rules do not allow in a template. */
+const isOfError = (call: object): boolean => (call as { arguments: readonly { name?: string }[] }).arguments[0]?.name === 'error'
+
 const noStringInTemplates: Rule = {
   create: (context) => ({
     TemplateLiteral: (template) => {
       for (const node of template.expressions ?? [])
-        if (node.type === 'CallExpression' && node.callee?.type === 'Identifier' && node.callee.name === 'String')
+        if (node.type === 'CallExpression' && node.callee?.type === 'Identifier' && node.callee.name === 'String' && !isOfError(node))
           context.report({ node, message: 'a template makes a text of it anyhow: leave out String()' })
     },
   }),

@@ -61,8 +61,9 @@ test('it installs from a git URL', async () => {
 })
 
 test('check --pre logs in through a credential plugin, in the given context', async () => {
-  const { server, close } = await createFailoverBed()
-  onTestFinished(close)
+  const bed = await createFailoverBed()
+  const { server } = bed
+  onTestFinished(async () => bed.close())
   const credential = JSON.stringify({ kind: 'ExecCredential', status: { token: 'test-token' } })
   const kubeconfig = {
     clusters: [{ name: 'c', cluster: { server: server.url, 'certificate-authority-data': btoa(server.caPem) } }],

@@ -60,7 +60,7 @@ async function runLab(disk: string): Promise<void> {
     await runScenarios(lab)
   } catch (error) {
     process.exitCode = 1
-    print(`FAILED: ${error}`)
+    print(`FAILED: ${String(error)}`)
     print(`logs and objects: ${await keepEvidence(lab)}`)
   }
   if (options.stay) await stay(lab)

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { onTestFinished } from 'vitest'
 
-export const PASSWORD = 'p4ss=word'
+const PASSWORD = 'p4ss=word'
 
 /** Also serves as the mounted Secret. */
 export function deviceDirectory(): string {

@@ -83,7 +83,11 @@ describe.concurrent.each(VERSIONS)('PostgreSQL $title', ({ title, programs }) =>
   const test = (name: string, run: (pair: WatchedPair) => Promise<unknown>): void =>
     baseTest(name, async () => {
       const pair = await startWatchedPair(programs)
-      await run(pair).finally(pair.stop)
+      try {
+        await run(pair)
+      } finally {
+        await pair.stop()
+      }
     })
 
   test('writes that kine abandons stay invisible, and leave a connection for the agent', async (pair) => {

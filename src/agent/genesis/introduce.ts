@@ -46,7 +46,10 @@ async function findMembership(
   isRare: boolean,
 ): Promise<readonly NodeAgent[] | undefined> {
   const membership = await readGenesis(client, namespace)
-  if (membership && isMember(membership, self.node, self.incarnation)) return void feed({ kind: 'genesis', membership })
+  if (membership && isMember(membership, self.node, self.incarnation)) {
+    feed({ kind: 'genesis', membership })
+    return undefined
+  }
   if (!membership && !isRare) return undefined
   const { items } = await client.list(paths.nodes, { project: nodeView })
   if (membership && items.some(({ name, taints }) => name === self.node && fencedEpoch(taints) !== undefined))

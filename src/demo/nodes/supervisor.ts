@@ -57,7 +57,7 @@ async function cutPower(): Promise<void> {
   cycle++
   const dying = [...groups]
   for (const child of dying) if (child.pid !== undefined) killGroup(child.pid, 'SIGSTOP')
-  await storage.powerOff().catch((error: unknown) => process.stderr.write(`${error}\n`))
+  await storage.powerOff().catch((error: unknown) => process.stderr.write(`${String(error)}\n`))
   for (const child of dying) if (child.pid !== undefined) killGroup(child.pid)
   await Promise.all(dying.map(ended))
   // The board's watchdog has no power either: left armed, it would fire into the next boot.

@@ -13,7 +13,7 @@ function startWriter(resource: string) {
   let errors = ''
   child.stderr.on('data', (chunk) => (errors += String(chunk)))
   child.stdin.on('error', () => undefined)
-  return { input: child.stdin, errors: () => errors.trim(), nextLine: async () => (await lines.next()).value as string | undefined }
+  return { input: child.stdin, errors: () => errors.trim(), nextLine: async () => (await lines.next()).value }
 }
 
 async function serve(socket: Socket): Promise<void> {

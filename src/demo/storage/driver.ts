@@ -44,7 +44,7 @@ export function followLinks(driver: StorageDriver, network: Network, hosts: read
     void callDriver(driver, ['cut', host.name, ...cut])
       .then(
         () => applied.set(host, wanted),
-        (error: unknown) => host.isPowered() && process.stderr.write(`${error}\n`),
+        (error: unknown) => host.isPowered() && process.stderr.write(`${String(error)}\n`),
       )
       .finally(() => busy.delete(host))
   }

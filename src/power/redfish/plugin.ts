@@ -29,7 +29,7 @@ export const redfishPlugin = (bmcAt = connect): Plugin => ({
     if (Object.keys(bmcs).length === 0) return []
     const secret = bmcSecret(secretDirectory, certificates === 'any')
     const bindings = openBindings(configuration.stateDirectory, log)
-    const opened = bindings.catch((error: unknown) => void log.error({ error }, 'no BMC is used: cannot write the state directory'))
+    const opened = bindings.catch((error: unknown) => log.error({ error }, 'no BMC is used: cannot write the state directory'))
     const shared = {
       bindings,
       machines: cachedFor(NODES_FRESH_MS, nowMs, async () => listMachines(context)),
