@@ -1,5 +1,28 @@
 import { defineConfig } from 'vitest/config'
 
+/** The tests that start real programs. Each npm script `test:NAME` selects one suite through ROOMFENCE_SUITE. */
+const suites = {
+  plays: 'test/demo/{plays,npm-package}.test.ts',
+  docs: 'test/docs/*.test.ts',
+  seen: 'test/seen/*.test.ts',
+  pod: 'test/pod/*.test.ts',
+  power: 'test/power/*.test.ts',
+  takeover: 'test/takeover/*.test.ts',
+  cluster: 'test/cluster/**/*.test.ts',
+}
+const suite = process.env['ROOMFENCE_SUITE']
+const filesOf = (...names: readonly (keyof typeof suites)[]): string[] =>
+  names.filter((name) => (suite ?? name) === name).map((name) => suites[name])
+
+/** A demo scenario has thirty processes that mostly wait, so two run at a time. */
+const withDemo = {
+  globalSetup: ['test/demo/bundle.ts'],
+  testTimeout: 240_000,
+  hookTimeout: 600_000,
+  fileParallelism: false,
+  maxConcurrency: 2,
+}
+
 export default defineConfig({
   test: {
     projects: [
@@ -37,86 +60,29 @@ export default defineConfig({
           maxWorkers: 2,
         },
       },
-      // Thirty processes a play, which mostly wait for the protocol's clocks: two at a time leave half of two cores idle.
-      ...(['main-job', 'plays'] as const).map((name) => ({
-        test: {
-          name,
-          include: [`test/demo/${name}.test.ts`, ...(name === 'plays' ? ['test/demo/npm-package.test.ts'] : [])],
-          globalSetup: ['test/demo/bundle.ts'],
-          testTimeout: 240_000,
-          // Real sockets and two cores: once in some fifty starts an agent did not come up in time. The first failure is printed.
-          retry: 1,
-          sequence: { groupOrder: 2 },
-          fileParallelism: false,
-          maxConcurrency: 2,
-        },
-      })),
+      // On two cores, about one agent in fifty does not start in time. The first failure is printed.
+      { test: { ...withDemo, name: 'main-job', include: ['test/demo/main-job.test.ts'], retry: 1, sequence: { groupOrder: 2 } } },
       {
-        // A failover as an operator sees it, in a browser and in Prometheus: needs Debian's chromium and prometheus.
         test: {
-          name: 'seen',
-          include: ['test/seen/*.test.ts'],
-          globalSetup: ['test/demo/bundle.ts'],
-          hookTimeout: 240_000,
-          sequence: { groupOrder: 5 },
-          fileParallelism: false,
-        },
-      },
-      {
-        // The pages, typed with a real kubectl against the demo's cluster.
-        test: {
-          name: 'docs',
-          include: ['test/docs/*.test.ts'],
-          globalSetup: ['test/demo/bundle.ts'],
-          testTimeout: 240_000,
-          hookTimeout: 600_000,
+          ...withDemo,
+          name: 'demo',
+          include: filesOf('plays', 'docs', 'seen'),
+          retry: suite === 'plays' ? 1 : 0,
           sequence: { groupOrder: 3 },
         },
       },
       {
-        // The image of the Dockerfile and the manifests of deploy/ under runc: needs root.
         test: {
-          name: 'pod',
-          include: ['test/pod/*.test.ts'],
-          testTimeout: 240_000,
-          hookTimeout: 900_000,
-          sequence: { groupOrder: 4 },
-          fileParallelism: false,
-        },
-      },
-      {
-        // PostgreSQL, kine and kube-apiserver in two rooms.
-        test: {
-          name: 'takeover',
-          include: ['test/takeover/*.test.ts'],
-          testTimeout: 240_000,
-          hookTimeout: 600_000,
-          sequence: { groupOrder: 5 },
-          // These tests mostly wait. The longest file runs beside all the others.
-          maxWorkers: 2,
-          maxConcurrency: 3,
-        },
-      },
-      {
-        // Agents and the emulator of sushy-tools, which is installed by .ci/emulator.ts.
-        test: {
-          name: 'power',
-          include: ['test/power/*.test.ts'],
-          testTimeout: 180_000,
-          sequence: { groupOrder: 5 },
-        },
-      },
-      {
-        test: {
-          name: 'cluster',
-          include: ['test/cluster/**/*.test.ts'],
-          // By command alone: its managers are built from what is not part of the repository, and it waits for them for minutes.
+          name: 'system',
+          include: filesOf('cluster', 'pod', 'power', 'takeover'),
+          // The Medik8s test needs two programs that are not in the repository.
           exclude: process.env['ROOMFENCE_MEDIK8S'] ? [] : ['test/cluster/medik8s/**'],
           testTimeout: 600_000,
-          hookTimeout: 600_000,
-          // Two control planes at a time: their tests wait far more than they compute.
-          sequence: { groupOrder: 3 },
-          maxWorkers: 2,
+          hookTimeout: 900_000,
+          sequence: { groupOrder: 4 },
+          // Most of these tests wait far more than they compute. The pod tests share one image store.
+          maxWorkers: filesOf('pod').length > 0 ? 1 : 2,
+          maxConcurrency: suite === 'takeover' ? 3 : 5,
         },
       },
     ],

@@ -16,7 +16,7 @@ const page = readFileSync(file, 'utf8')
 const rows = rowsOf(scenes, linesElsewhere)
 const suites: Readonly<Record<WorldName, { readonly project: string; readonly file: string }>> = {
   embedded: { project: 'unit', file: 'test/lines/lines-embedded.test.ts' },
-  real: { project: 'cluster', file: 'test/cluster/lines.test.ts' },
+  real: { project: 'system', file: 'test/cluster/lines.test.ts' },
 }
 
 /** As the test runner sees them: nothing is run. */
