@@ -1,6 +1,7 @@
-/** Mutations name lines of the sources. A line that was reworded must be found here, in a second, and not by the simulation's minutes. */
+/** Finds a mutation whose condition has changed in a second, without running the simulator. */
 import { fileURLToPath } from 'node:url'
 import { expect, it } from 'vitest'
+import { ruleMutations } from '../kernel/rule-mutations.ts'
 import { directed } from '../simulation/directed.ts'
 import { mutations } from '../simulation/mutations.ts'
 import { scenarioMutations } from '../simulation/scenario-mutations.ts'
@@ -9,7 +10,12 @@ import { editedFiles } from '../support/mutation.ts'
 const source = fileURLToPath(new URL('../../src/', import.meta.url))
 
 it('every mutation finds the lines that it changes', () => {
-  const lost = [...mutations, ...directed, ...scenarioMutations].flatMap(({ name, edits }) => {
+  const lost = [
+    ...mutations,
+    ...directed,
+    ...scenarioMutations,
+    ...ruleMutations.map(({ test, edit }) => ({ name: test, edits: [edit] })),
+  ].flatMap(({ name, edits }) => {
     try {
       editedFiles(source, edits)
       return []

@@ -347,7 +347,7 @@ export const suitesMayImport: Readonly<Record<string, readonly string[]>> = {
   'test/bench': ['test/agent', 'test/cluster', 'test/deploy', 'test/takeover'],
   'test/cluster': ['test/contract', 'test/deploy', 'test/lines', 'test/pod', 'test/released'],
   // Each mutation of the simulator still finds the text that it changes.
-  'test/conventions': ['test/simulation'],
+  'test/conventions': ['test/kernel', 'test/simulation'],
   'test/lines': ['test/cluster'],
   'test/docs': ['test/cluster'],
   'test/nodes': ['test/cluster', 'test/pod'],

@@ -19,37 +19,41 @@ const firstViolation = (rules: Rules): string | undefined => {
   return undefined
 }
 
-const FILE = 'datastore/takeover.ts'
-const OWN = 'datastore/own-statement.ts'
 const STATEMENTS = 'datastore/other-statement.ts'
 const mutations = [
   [
     'a standby is promoted without a statement of its primary',
-    edit(FILE, 'if (statement.vouchesFor !== self)', 'if (statement.vouchesFor === 0)'),
+    edit('datastore/takeover.ts#isVouchedStandby', 'statement.vouchesFor !== self', 'statement.vouchesFor === 0'),
   ],
-  ['an old statement counts', edit(FILE, 'const OLDEST_STATEMENT_MS = 10_000', 'const OLDEST_STATEMENT_MS = Infinity')],
   [
-    'what was said before the own fence counts',
-    edit(FILE, 'lastFence === 0 || epoch > lastFence', 'lastFence === 0 || epoch !== lastFence'),
+    'an old statement counts',
+    edit('datastore/takeover.ts#OLDEST_STATEMENT_MS', 'OLDEST_STATEMENT_MS = 10_000', 'OLDEST_STATEMENT_MS = Infinity'),
   ],
+  ['what was said before the own fence counts', edit('datastore/takeover.ts#isSinceFence', 'epoch > lastFence', 'epoch !== lastFence')],
   [
     'a primary that nobody has followed since its fence goes on',
-    edit(FILE, 'if (latest < 0 || !isSinceFence(own, latest))', 'if (own.lastFence < 0)'),
+    edit('datastore/takeover.ts#isOnlyPrimary', 'latest < 0 || !isSinceFence(own, latest)', 'own.lastFence < 0'),
   ],
   [
     'a lock counts at once for what was acknowledged before it',
-    edit(OWN, 'followedTo !== undefined && followedTo >= since', 'followedTo !== undefined'),
+    edit('datastore/own-statement.ts#datastoreStatement', 'followedTo !== undefined && followedTo >= since', 'followedTo !== undefined'),
   ],
-  ['an instance that was handed over opens again while the other one may go on', edit(FILE, 'if (mayOpen) return', 'if (mayServe) return')],
+  [
+    'an instance that was handed over opens again while the other one may go on',
+    edit('datastore/takeover.ts#withoutPermit', 'if (mayOpen) return', 'if (mayServe) return'),
+  ],
   [
     'a node that left in order vouches before nobody can write any more',
-    edit(OWN, '(isHandingOver(pair) && isShut(reading, pair.lastAction))', 'isHandingOver(pair)'),
+    edit('datastore/own-statement.ts#lockedSince', '(isHandingOver(pair) && isShut(reading, pair.lastAction))', 'isHandingOver(pair)'),
   ],
   [
     'a node releases its primary before the other one has heard that nobody vouches',
-    edit(FILE, 'isAgreed && facts.isWithdrawn', 'isAgreed'),
+    edit('datastore/takeover.ts#together', 'isAgreed && facts.isWithdrawn', 'isAgreed'),
   ],
-  ['an old instance opens again', edit(FILE, 'return heard.statement.wentOnFor <= latest', 'return heard.statement.wentOnFor >= 0')],
+  [
+    'an old instance opens again',
+    edit('datastore/takeover.ts#isNewest', 'heard.statement.wentOnFor <= latest', 'heard.statement.wentOnFor >= 0'),
+  ],
 ] as const
 
 describe('the datastore as a replicated log', () => {
@@ -65,7 +69,10 @@ describe('the datastore as a replicated log', () => {
   })
 
   it.each(mutations)('misses the rule when %s', async (_, change) => {
-    const edited = await importEdited<Rules>([FILE, OWN, STATEMENTS].map((file) => `export * from './${file}'`).join('; '), [change])
+    const edited = await importEdited<Rules>(
+      ['datastore/takeover.ts', 'datastore/own-statement.ts', STATEMENTS].map((file) => `export * from './${file}'`).join('; '),
+      [change],
+    )
     expect(firstViolation(edited)).toBeDefined()
   })
 })

@@ -24,7 +24,7 @@ try {
       })
       writeFileSync(path, before)
       const isCaught = stderr.includes('AssertionError')
-      process.stdout.write(`${isCaught ? 'caught  ' : 'SURVIVED'} ${edit.file}: ${edit.find}\n`)
+      process.stdout.write(`${isCaught ? 'caught  ' : 'SURVIVED'} ${edit.place}: ${edit.find}\n`)
       if (!isCaught) process.exitCode = 1
     }
 } finally {

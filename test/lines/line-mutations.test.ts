@@ -1,8 +1,7 @@
 /** The list of mutations follows the code and the lines; line-mutations.main.ts plays them, by hand. */
-import { readFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
+import { editedFiles } from '../support/mutation.ts'
 import { scenes } from './all.ts'
 import { elsewhere } from './lines.ts'
 import { mutations } from './line-mutations.ts'
@@ -17,9 +16,8 @@ test('every line of the embedded world has a mutation, and each mutation such a 
 })
 
 test('each mutation finds its place in the code once, and changes it', () => {
-  const lost = mutations.filter(({ file, find, replace }) => {
-    const places = readFileSync(join(root, file), 'utf8').split(find).length - 1
-    return places !== 1 || replace === find
-  })
-  expect(lost).toEqual([])
+  for (const mutation of mutations) {
+    expect(() => editedFiles(root, [mutation])).not.toThrow()
+    expect(mutation.replace).not.toBe(mutation.find)
+  }
 })

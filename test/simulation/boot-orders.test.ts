@@ -124,16 +124,13 @@ describe('after a blackout', () => {
   }, 120_000)
 
   it('healthy nodes are fenced where whoever was not heard yet is suspected', async () => {
-    const mutant = await buildMutant([
-      edit('protocol/contact.ts', '=== -Infinity\n\n/** While some', '=== Infinity\n\n/** While some'),
-      ...withoutInvariants,
-    ])
+    const mutant = await buildMutant([edit('protocol/contact.ts#isAwaited', '-Infinity', 'Infinity'), ...withoutInvariants])
     expect(firstWrong(mutant, connected, nobodyIsFenced)).toMatchObject({ unmet: expect.stringContaining('fenced') })
   }, 120_000)
 
   it('both rooms write where the first permit of a boot waits for nothing', async () => {
     const mutant = await buildMutant([
-      edit('protocol/cold-start.ts', 'state.process.mayDiverge && !isInformed', 'nowMs < -1 && !isInformed'),
+      edit('protocol/cold-start.ts#isWaitingForRooms', 'state.process.mayDiverge', 'nowMs < -1'),
       ...withoutInvariants,
     ])
     expect(firstWrong(mutant, apart, neverApart)).toMatchObject({ unmet: 'both rooms write, and the link is cut' })

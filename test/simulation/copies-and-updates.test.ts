@@ -47,7 +47,7 @@ const copied = everyOf(everyOf([5_200, 5_700, 6_200], [13_500, 14_500, 16_000]),
 
 test('of two agents that run as one node neither decides, once both were heard', async () => {
   expect(firstWrong({ runSchedule }, copied)).toBeUndefined()
-  const without = edit('protocol/step.ts', 'if (isCopied(state, from, incarnation)) return\n', '')
+  const without = edit('protocol/step.ts#onMessage', 'if (isCopied(state, from, incarnation)) return', '')
   expect(firstWrong(await buildMutant([without, ...withoutInvariants]), copied)).toBeDefined()
 })
 
@@ -87,8 +87,8 @@ const understood = Array.from(
 test('a newer format is used when all speak it, whatever order they are updated in', async () => {
   expect(firstWrong({ runSchedule }, updated, understood)).toBeUndefined()
   const early = [
-    edit('protocol/agreement.ts', '(setupFrom(state, member, nowMs)?.formats.most ?? FIRST_FORMAT) >= format', 'format > 0'),
-    edit('protocol/acceptor.ts', 'isUnderstood(next, state.formats) && ', ''),
+    edit('protocol/agreement.ts#speaks', '(setupFrom(state, member, nowMs)?.formats.most ?? FIRST_FORMAT) >= format', 'format > 0'),
+    edit('protocol/acceptor.ts#mayVote', 'isUnderstood(next, state.formats) &&', ''),
   ]
   expect(firstWrong(await buildMutant([...early, ...withoutInvariants]), updated, understood)).toBeDefined()
 })

@@ -7,39 +7,33 @@ export const datastoreMutations: readonly DirectedMutation[] = [
   {
     name: 'an old instance of the datastore stays open, and its room believes it',
     edits: [
-      edit(
-        'datastore/takeover.ts',
-        "if (!isShut(reading, lastAction)) return actAnyway('close', reason)",
-        "if (!isShut(reading, lastAction)) return { kind: 'none' }",
-      ),
-      edit('datastore/takeover.ts', 'const mayServe = isFollowed || isHeardNow(facts) || isAlone || isStarting', 'const mayServe = true'),
+      edit('datastore/takeover.ts#closing', "actAnyway('close', reason)", "{ kind: 'none' }"),
+      edit('datastore/takeover.ts#withoutPermit', 'isFollowed || isHeardNow(facts) || isAlone || isStarting', 'true'),
     ],
     caughtBy: 'P1 single writer',
     schedule: oldApiServer,
   },
   {
     name: 'an instance of the datastore serves on without a permit, though nothing is heard of the other one',
-    edits: [
-      edit('datastore/takeover.ts', 'const mayServe = isFollowed || isHeardNow(facts) || isAlone || isStarting', 'const mayServe = true'),
-    ],
+    edits: [edit('datastore/takeover.ts#withoutPermit', 'isFollowed || isHeardNow(facts) || isAlone || isStarting', 'true')],
     caughtBy: 'P1 single writer',
     schedule: unheardTakeover,
   },
   {
     name: 'a secured instance of the datastore serves on without a permit',
-    edits: [edit('datastore/takeover.ts', 'nowMs - answeredAtMs <= IN_TOUCH_MS', 'nowMs >= answeredAtMs')],
+    edits: [edit('datastore/takeover.ts#isAnsweredNow', 'nowMs - answeredAtMs <= IN_TOUCH_MS', 'nowMs >= answeredAtMs')],
     caughtBy: 'P4 no stale start',
     schedule: securedPrimary,
   },
   {
     name: 'an asynchronous standby goes on before its secured primary has stopped',
-    edits: [edit('datastore/takeover.ts', 'if (facts.nowMs < facts.otherStopsAtMs)', 'if (facts.nowMs < 0)')],
+    edits: [edit('datastore/takeover.ts#takingOver', 'facts.nowMs < facts.otherStopsAtMs', 'facts.nowMs < 0')],
     caughtBy: 'P4 no stale start',
     schedule: securedPrimary,
   },
   {
     name: 'a standby of the datastore is promoted though its primary did not vouch for it',
-    edits: [edit('datastore/takeover.ts', 'if (statement.vouchesFor !== self)', 'if (statement.vouchesFor === 0)')],
+    edits: [edit('datastore/takeover.ts#isVouchedStandby', 'statement.vouchesFor !== self', 'statement.vouchesFor === 0')],
     caughtBy: 'P4 no stale start',
     schedule: standbyBehind,
   },

@@ -4,54 +4,64 @@ import { copiedState, renumberedRoom } from './address-schedules.ts'
 import type { DirectedMutation } from './mutant.ts'
 import { longerBeforeLoss, otherConfiguration, shorterBeforeProof, shorterBeforeUnfence, shorterUnheard } from './times-schedules.ts'
 
-const PROOF_TIMES = 'largerOf(times, isShortened ? now.times : now.proofTimes)'
-
 export const directedShared: readonly DirectedMutation[] = [
   {
     name: 'each node goes by its own configuration, whatever all agreed on',
-    edits: [edit('protocol/timings.ts', '  ...membership?.times,\n', '')],
+    edits: [edit('protocol/timings.ts#timesInForce', '...membership?.times,', '')],
     caughtBy: 'P1 single writer',
     schedule: otherConfiguration,
   },
   {
     name: 'the proofs count with longer times only later',
-    edits: [edit('protocol/agreement.ts', PROOF_TIMES, 'isShortened ? now.times : now.proofTimes')],
+    edits: [
+      edit(
+        'protocol/agreement.ts#timesProposal',
+        'largerOf(times, isShortened ? now.times : now.proofTimes)',
+        'isShortened ? now.times : now.proofTimes',
+      ),
+    ],
     caughtBy: 'P1 single writer',
     schedule: longerBeforeLoss,
   },
   {
     name: 'the proofs count with shorter times at once',
-    edits: [edit('protocol/agreement.ts', PROOF_TIMES, 'times')],
+    edits: [edit('protocol/agreement.ts#timesProposal', 'largerOf(times, isShortened ? now.times : now.proofTimes)', 'times')],
     caughtBy: 'P1 single writer',
     schedule: shorterUnheard,
   },
   {
     name: 'the proofs count with shorter times before the longer ones have run out',
-    edits: [edit('protocol/agreement.ts', 'nowMs - epoch.installedAtMs >', 'nowMs >= 0 *')],
+    edits: [edit('protocol/agreement.ts#hasSettled', 'nowMs - epoch.installedAtMs >', 'nowMs >= 0 *')],
     caughtBy: 'P1 single writer',
     schedule: shorterUnheard,
   },
   {
     name: 'a proof counts with the times of today, and not of its fence',
-    edits: [edit('protocol/proof.ts', 'silentAfterMs(times, watchdogMs)', 'silentAfterMs(proofTimesOf(state), watchdogMs)')],
+    edits: [edit('protocol/proof.ts#timedProof', 'silentAfterMs(times, watchdogMs)', 'silentAfterMs(proofTimesOf(state), watchdogMs)')],
     caughtBy: 'P1 single writer',
     schedule: shorterBeforeProof,
   },
   {
     name: 'the quarantine counts with the times in force',
-    edits: [edit('protocol/running.ts', 'quarantineMs(proofTimesOf(state))', 'quarantineMs(state.timings)')],
+    edits: [edit('protocol/running.ts#reviewQuarantine', 'proofTimesOf(state)', 'state.timings')],
     caughtBy: 'P1 single writer',
     schedule: shorterBeforeUnfence,
   },
   {
     name: 'of two agents that run as one node the last one is believed',
-    edits: [edit('protocol/step.ts', 'if (isCopied(state, from, incarnation)) return\n', '')],
+    edits: [edit('protocol/step.ts#onMessage', 'if (isCopied(state, from, incarnation)) return', '')],
     caughtBy: 'P2 single survivor',
     schedule: copiedState,
   },
   {
     name: 'a member never has another address',
-    edits: [edit('protocol/proposal.ts', 'isPresent && room === before.room && isSameAddresses(before.addresses, addresses)', 'isPresent')],
+    edits: [
+      edit(
+        'protocol/proposal.ts#joinProposal',
+        'isPresent && room === before.room && isSameAddresses(before.addresses, addresses)',
+        'isPresent',
+      ),
+    ],
     caughtBy: 'P7 no stall',
     schedule: renumberedRoom,
   },

@@ -44,17 +44,17 @@ import { arrayMutations } from './array-mutations.ts'
 
 const noKillBeforeUnfence: readonly Edit[] = [
   edit(
-    'protocol/proposal.ts',
-    '    if (!statement || statement.isLeaving || statement.killedEpoch < member.lastFence) continue\n',
-    '    if (!statement) continue\n',
+    'protocol/proposal.ts#unfenceProposal',
+    '!statement || statement.isLeaving || statement.killedEpoch < member.lastFence',
+    '!statement',
   ),
-  edit('protocol/veto.ts', 'if (statement.killedEpoch < before.lastFence)', 'if (statement.killedEpoch < -1)'),
+  edit('protocol/veto.ts#unfenceVeto', 'statement.killedEpoch < before.lastFence', 'statement.killedEpoch < -1'),
 ]
 
 /** Without it a node that did not learn an epoch has no timed proof from who did, whatever else is wrong with that. */
 const oldStatementOfWatchdog: readonly Edit[] = [
-  edit('protocol/lost-watchdogs.ts', 'isStatedInTime || isOfFormerVotes ?', 'epoch > -Infinity ?'),
-  edit('protocol/lost-watchdogs.ts', 'const isOfFormerVotes = !isStatedInTime &&', 'const isOfFormerVotes = epoch === -Infinity &&'),
+  edit('protocol/lost-watchdogs.ts#knownWatchdog', 'isStatedInTime || isOfFormerVotes', 'epoch > -Infinity'),
+  edit('protocol/lost-watchdogs.ts#knownWatchdog', '!isStatedInTime', 'epoch === -Infinity'),
 ]
 
 export const directed: readonly DirectedMutation[] = [
@@ -65,22 +65,28 @@ export const directed: readonly DirectedMutation[] = [
   ...keptMutations,
   {
     name: 'each attempt of those who lost the API server waits anew',
-    edits: [edit('protocol/proposer.ts', 'Math.min(attempt.startedAtMs, state.process.proposalSinceMs)', 'attempt.startedAtMs')],
+    edits: [
+      edit('protocol/proposer.ts#mustWaitForOthers', 'Math.min(attempt.startedAtMs, state.process.proposalSinceMs)', 'attempt.startedAtMs'),
+    ],
     caughtBy: 'P6 it ends',
     schedule: lostWithItsApi,
   },
   {
     name: 'what this node dropped counts as silence of the others',
-    edits: [edit('protocol/contact.ts', 'state.process.droppedAtMs > sinceMs &&', 'nowMs < 0 &&')],
+    edits: [edit('protocol/contact.ts#silentForMs', 'state.process.droppedAtMs > sinceMs', 'nowMs < 0')],
     caughtBy: 'P3 no self-made outage',
     schedule: overrunRoom,
   },
   {
     name: 'who consented to its fence and stays after all runs again in the same epoch',
     edits: [
-      edit('protocol/running.ts', 'isInQuarantine(state) || hasConsented(state) || ', 'isInQuarantine(state) || '),
-      edit('protocol/running.ts', 'mustKill(state) || hasConsented(state) || wantsFence(state)', 'mustKill(state) || wantsFence(state)'),
-      edit('protocol/proposal.ts', 'isStaying(state, now, node)', 'false'),
+      edit('protocol/running.ts#mayRunUntilMs', 'isInQuarantine(state) || hasConsented(state) ||', 'isInQuarantine(state) ||'),
+      edit(
+        'protocol/running.ts#targetLevel',
+        'mustKill(state) || hasConsented(state) || wantsFence(state)',
+        'mustKill(state) || wantsFence(state)',
+      ),
+      edit('protocol/proposal.ts#stayProposal', 'isStaying(state, now, node)', 'false'),
     ],
     caughtBy: 'P1 single writer',
     schedule: shutdownAborted,
@@ -89,9 +95,9 @@ export const directed: readonly DirectedMutation[] = [
     name: 'a consent proves a later fence than the one that it was given for',
     edits: [
       edit(
-        'protocol/consent.ts',
-        'consentOf(state, now, node)?.isLeaving === true',
-        'node !== state.self.node && state.process.contacts.get(node)?.statement?.isLeaving === true',
+        'protocol/consent.ts#isConsenting',
+        'consentOf(state, now, node)',
+        'node !== state.self.node && state.process.contacts.get(node)?.statement',
       ),
     ],
     caughtBy: 'P1 single writer',
@@ -99,7 +105,7 @@ export const directed: readonly DirectedMutation[] = [
   },
   {
     name: 'a node consents before its kill is verified',
-    edits: [edit('protocol/running.ts', "if (level === 'kill' && isVerified) noteKilled", "if (level === 'kill') noteKilled")],
+    edits: [edit('protocol/running.ts#reviewContainment', "level === 'kill' && isVerified", "level === 'kill'")],
     caughtBy: 'P1 single writer',
     schedule: shutdownStuck,
   },
@@ -109,19 +115,19 @@ export const directed: readonly DirectedMutation[] = [
   ].map((name) => ({ name, edits: editsOf(name), caughtBy: 'P4 no stale start' as const, schedule: unfencedWithoutResync })),
   {
     name: 'nobody asks for how long a lost room had written alone',
-    edits: [edit('storage/drbd/doubt.ts', 'const MOST_LOST_MS = 10_000', 'const MOST_LOST_MS = Infinity')],
+    edits: [edit('storage/drbd/doubt.ts#MOST_LOST_MS', 'MOST_LOST_MS = 10_000', 'MOST_LOST_MS = Infinity')],
     caughtBy: 'P4 no stale start',
     schedule: aloneForLong,
   },
   {
     name: 'the witness is not asked until when it acked a lost room',
-    edits: [edit('protocol/last-acked.ts', 'fence.witnessAckedAtMs ?? Infinity', '-1e9')],
+    edits: [edit('protocol/last-acked.ts#lastAck', 'fence.witnessAckedAtMs ?? Infinity', '-1e9')],
     caughtBy: 'P4 no stale start',
     schedule: () => rememberedAs('ordinary 987041308'),
   },
   {
     name: 'the witness is taken to have acked nobody whom it acked until the fence',
-    edits: [edit('protocol/witness-view.ts', 'certainlyByMs(proofTimesOf(state), agoMs, nowMs)', '-1e9')],
+    edits: [edit('protocol/witness-view.ts#hearLastAcks', 'certainlyByMs(proofTimesOf(state), agoMs, nowMs)', '-1e9')],
     caughtBy: 'P1 single writer',
     schedule: ackedByWitness,
   },
@@ -134,11 +140,11 @@ export const directed: readonly DirectedMutation[] = [
   {
     name: 'acks of another epoch count',
     edits: [
-      edit('protocol/step.ts', ' || ack.epoch !== membership.epoch || ack.digest !== digestOf(membership)) return', ') return'),
+      edit('protocol/step.ts#onAck', '|| ack.epoch !== membership.epoch || ack.digest !== digestOf(membership)) return', ') return'),
       edit(
-        'protocol/step.ts',
-        '  if (heartbeat.epoch < membership.epoch) return teach(state, out, from, nowMs)\n',
-        '  if (heartbeat.epoch < membership.epoch) teach(state, out, from, nowMs)\n  else ',
+        'protocol/step.ts#onHeartbeat',
+        'if (heartbeat.epoch < membership.epoch) return teach(state, out, from, nowMs)',
+        'if (heartbeat.epoch < membership.epoch) teach(state, out, from, nowMs)\n  else',
       ),
       ...oldStatementOfWatchdog,
     ],
@@ -147,21 +153,24 @@ export const directed: readonly DirectedMutation[] = [
   },
   {
     name: 'an epoch is proposed before the last one is installed',
-    edits: [edit('protocol/proposal.ts', '  if (!state.epoch.isInstalled) return\n', ''), ...oldStatementOfWatchdog],
+    edits: [edit('protocol/proposal.ts#proposeNext', 'if (!state.epoch.isInstalled) return', ''), ...oldStatementOfWatchdog],
     caughtBy: 'P1 single writer',
     schedule: notInstalled,
   },
   {
     name: 'the proof has no floor: acks of the epoch before count alone',
-    edits: [edit('protocol/proof.ts', 'Math.max(fence.floorMs, majority.ackedAtMs)', 'majority.ackedAtMs'), ...oldStatementOfWatchdog],
+    edits: [
+      edit('protocol/proof.ts#lastAckOf', 'Math.max(fence.floorMs, majority.ackedAtMs)', 'majority.ackedAtMs'),
+      ...oldStatementOfWatchdog,
+    ],
     caughtBy: 'P1 single writer',
     schedule: oldVotesUntilInstalled,
   },
   {
     name: 'a confirmation of a node that is not fenced is kept for its next fence',
     edits: [
-      edit('protocol/step.ts', 'const fenced = input.nodes.filter((node) => state.epoch.fences.has(node))', 'const fenced = input.nodes'),
-      edit('protocol/proof.ts', " && member.standing === 'fenced' && member.lastFence === epoch)", ')'),
+      edit('protocol/step.ts#takeRequest', 'input.nodes.filter((node) => state.epoch.fences.has(node))', 'input.nodes'),
+      edit('protocol/proof.ts#isOfStandingFence', "&& member.standing === 'fenced' && member.lastFence === epoch)", ')'),
     ],
     caughtBy: 'P1 single writer',
     schedule: statementKept,
@@ -174,7 +183,9 @@ export const directed: readonly DirectedMutation[] = [
   },
   {
     name: 'the register is taught from what was read of it before others saw it newer',
-    edits: [edit('protocol/witness-view.ts', '(isStale || isOlderThanSeen(state, register) || register', '(isStale || register')],
+    edits: [
+      edit('protocol/witness-view.ts#teachWitness', '(isStale || isOlderThanSeen(state, register) || register', '(isStale || register'),
+    ],
     caughtBy: 'P2 single survivor',
     schedule: rememberedFromBefore,
     seeds: 12,
@@ -185,9 +196,9 @@ export const directed: readonly DirectedMutation[] = [
     edits: [
       ...noKillBeforeUnfence,
       edit(
-        'protocol/running.ts',
-        "return member.standing === 'fenced' || (member.lastFence > 0 && member.lastFence > state.durable.killedEpoch)",
-        "return member.standing === 'fenced'",
+        'protocol/running.ts#mustKill',
+        "member.standing === 'fenced' || (member.lastFence > 0 && member.lastFence > state.durable.killedEpoch)",
+        "member.standing === 'fenced'",
       ),
     ],
     caughtBy: 'P1 single writer',
@@ -201,7 +212,7 @@ export const directed: readonly DirectedMutation[] = [
   },
   {
     name: 'an un-fenced node does not wait for what is under way to the API server',
-    edits: [edit('protocol/timings.ts', '(permitMs + 2 * apiCallMs)', 'permitMs')],
+    edits: [edit('protocol/timings.ts#quarantineMs', '(permitMs + 2 * apiCallMs)', 'permitMs')],
     caughtBy: 'P1 single writer',
     schedule: quarantineWhileUnderWay,
     seeds: 40,
@@ -211,7 +222,7 @@ export const directed: readonly DirectedMutation[] = [
     // Room b also gets no vote while a voter sends no storage report.
     edits: [
       ...oldStatementOfWatchdog,
-      edit('storage/drbd/replicas/in-sync.ts', 'return isWell && voters.every(', 'return isWell || voters.every('),
+      edit('storage/drbd/replicas/in-sync.ts#isInSync', 'return isWell && voters.every(', 'return isWell || voters.every('),
     ],
     caughtBy: 'P1 single writer',
     schedule: watchdogOfBefore,
@@ -220,8 +231,8 @@ export const directed: readonly DirectedMutation[] = [
     name: 'who remembers nothing of the witness teaches it',
     edits: [
       edit(
-        'protocol/witness-view.ts',
-        '  if (!isMember(membership, state.self.node, state.self.incarnation) || !mayTeach(state, membership)) return\n',
+        'protocol/witness-view.ts#teachWitness',
+        'if (!isMember(membership, state.self.node, state.self.incarnation) || !mayTeach(state, membership)) return',
         '',
       ),
     ],
@@ -232,25 +243,21 @@ export const directed: readonly DirectedMutation[] = [
   {
     name: 'a witness that was restored once more is written anew as if it had never been born',
     edits: [
-      edit('protocol/witness-view.ts', ' && !isSeatSeen(state)', ''),
-      edit(
-        'protocol/proposer.ts',
-        '  return isSeatSeen(state) && membership !== undefined &&',
-        '  return register.version < 0 && membership !== undefined &&',
-      ),
+      edit('protocol/witness-view.ts#teachWitness', '&& !isSeatSeen(state)', ''),
+      edit('protocol/proposer.ts#isOlderThanSeen', 'isSeatSeen(state)', 'register.version < 0'),
     ],
     caughtBy: 'P2 single survivor',
     schedule: bornTwice,
   },
   {
     name: 'that an epoch is installed is forgotten on restart',
-    edits: [edit('protocol/state.ts', 'durable.installedEpoch === durable.membership.epoch', 'durable.installedEpoch < -1')],
+    edits: [edit('protocol/state.ts#epochOnDisk', 'durable.installedEpoch === durable.membership.epoch', 'durable.installedEpoch < -1')],
     caughtBy: 'P6 it ends',
     schedule: installedLongAgo,
   },
   {
     name: 'that wait does not count a stop right before the call',
-    edits: [edit('protocol/timings.ts', '(permitMs + 2 * apiCallMs)', '(permitMs + apiCallMs)')],
+    edits: [edit('protocol/timings.ts#quarantineMs', '2 * apiCallMs', 'apiCallMs')],
     caughtBy: 'P1 single writer',
     schedule: quarantineWhileStopped,
     seeds: 40,
@@ -259,9 +266,9 @@ export const directed: readonly DirectedMutation[] = [
     name: 'an un-fenced node runs what it has, whether it belongs there or not',
     edits: [
       edit(
-        'protocol/running.ts',
-        "  out.push({ kind: 'check-bound', lastFence: quarantine.lastFence })\n",
-        '  changeDurable(state, out, { freedEpoch: quarantine.lastFence })\n',
+        'protocol/running.ts#reviewQuarantine',
+        "out.push({ kind: 'check-bound', lastFence: quarantine.lastFence })",
+        'changeDurable(state, out, { freedEpoch: quarantine.lastFence })',
       ),
     ],
     caughtBy: 'P1 single writer',
@@ -307,21 +314,21 @@ export const directed: readonly DirectedMutation[] = [
   },
   {
     name: 'the second watchdog interval is dropped',
-    edits: [edit('protocol/timings.ts', 'Math.max(killMs, watchdogMs) + 2 * watchdogMs)', 'Math.max(killMs, watchdogMs) + watchdogMs)')],
+    edits: [edit('protocol/timings.ts#silentAfterMs', '2 * watchdogMs', 'watchdogMs')],
     caughtBy: 'P1 single writer',
     schedule: killedAtTheBrink,
     seeds: 20,
   },
   {
     name: "the kernel's pet at the death of the agent is not counted",
-    edits: [edit('protocol/timings.ts', 'Math.max(killMs, watchdogMs) + 2 * watchdogMs)', 'killMs + 2 * watchdogMs)')],
+    edits: [edit('protocol/timings.ts#silentAfterMs', 'Math.max(killMs, watchdogMs)', 'killMs')],
     caughtBy: 'P1 single writer',
     schedule: killedAtTheBrink,
     seeds: 20,
   },
   {
     name: 'I/O still in flight after a reset is not waited for',
-    edits: [edit('protocol/timings.ts', ' + ioResidueMs\n}', '\n}')],
+    edits: [edit('protocol/timings.ts#silentAfterMs', '+ ioResidueMs }', '}')],
     caughtBy: 'P1 single writer',
     schedule: killedWithWritesInFlight,
     seeds: 40,
@@ -330,12 +337,12 @@ export const directed: readonly DirectedMutation[] = [
     name: 'silence counts while the observer itself was asleep',
     edits: [
       edit(
-        'protocol/contact.ts',
-        'const sinceMs = Math.max(lastLifeMs(contactOf(state, node)), state.process.awakeSinceMs)',
-        'const sinceMs = lastLifeMs(contactOf(state, node))',
+        'protocol/contact.ts#silentForMs',
+        'Math.max(lastLifeMs(contactOf(state, node)), state.process.awakeSinceMs)',
+        'lastLifeMs(contactOf(state, node))',
       ),
-      edit('protocol/veto.ts', 'if (nowMs - state.process.awakeSinceMs < detectMs)', 'if (detectMs < 0)'),
-      edit('protocol/proposal.ts', ' || nowMs - state.process.awakeSinceMs < state.timings.heartbeatMs', ''),
+      edit('protocol/veto.ts#fenceVeto', 'nowMs - state.process.awakeSinceMs < detectMs', 'detectMs < 0'),
+      edit('protocol/proposal.ts#proposeNext', '|| nowMs - state.process.awakeSinceMs < state.timings.heartbeatMs', ''),
     ],
     caughtBy: 'P3 no self-made outage',
     schedule: hostStoodStill,
@@ -358,14 +365,14 @@ export const directed: readonly DirectedMutation[] = [
     name: 'a voter keeps acking what it accepted to fence, and dates its last ack to before',
     edits: [
       edit(
-        'protocol/acceptor.ts',
-        "return accepted === undefined || memberOf(accepted.membership, node)?.standing !== 'fenced'",
-        'return true',
+        'protocol/acceptor.ts#isDoorOpen',
+        "accepted === undefined || memberOf(accepted.membership, node)?.standing !== 'fenced'",
+        'true',
       ),
       edit(
-        'protocol/step.ts',
-        '  contact.ackedAtMs = nowMs\n',
-        "  if (!state.durable.accepted || memberOf(state.durable.accepted.membership, from)?.standing !== 'fenced') contact.ackedAtMs = nowMs\n",
+        'protocol/step.ts#onHeartbeat',
+        'contact.ackedAtMs',
+        "if (!state.durable.accepted || memberOf(state.durable.accepted.membership, from)?.standing !== 'fenced') contact.ackedAtMs",
       ),
     ],
     caughtBy: 'P1 single writer',

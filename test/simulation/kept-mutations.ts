@@ -19,43 +19,39 @@ export const keptMutations: readonly DirectedMutation[] = [
   {
     name: 'an API server reads what a datastore knew before the fence of its node',
     edits: [
-      edit(
-        'datastore/takeover.ts',
-        "return reading.role === 'primary' && reading.followedTo === undefined &&",
-        'return reading.position < 0 &&',
-      ),
+      edit('datastore/takeover.ts#isLeftBehind', "reading.role === 'primary' && reading.followedTo === undefined", 'reading.position < 0'),
     ],
     caughtBy: 'P4 no stale start',
     ...replayed('hostile 852021391'),
   },
   {
     name: 'a proof that was acted upon is asked for again when the agent restarts',
-    edits: [edit('storage/drbd/survivor.ts', 'provedStopped.has(peer) || view.settled.has(peer)', 'provedStopped.has(peer)')],
+    edits: [edit('storage/drbd/survivor.ts#planTakeover', 'provedStopped.has(peer) || view.settled.has(peer)', 'provedStopped.has(peer)')],
     caughtBy: 'P7 no stall',
     ...replayed('hostile 852021723'),
   },
   {
     name: 'what was known of a replica outlives its disk',
-    edits: [edit('storage/drbd/replicas/kept.ts', 'if (lost.size === 0) return kept', 'if (lost.size >= 0) return kept')],
+    edits: [edit('storage/drbd/replicas/kept.ts#withoutLostDisks', 'lost.size === 0', 'lost.size >= 0')],
     caughtBy: 'P4 no stale start',
     schedule: (seed) => anewAs('hostile 805006968 in freeze mode', seed),
   },
   {
     name: 'a node without a disk lets a returning replica in before the newest one has met it',
-    edits: [edit('storage/drbd/replicas/views.ts', '!isDiskless(resource) && ', '')],
+    edits: [edit('storage/drbd/replicas/views.ts#mayBeRead', '!isDiskless(resource) &&', '')],
     caughtBy: 'P4 no stale start',
     schedule: (seed) => anewAs('hostile 849138396', seed),
     seeds: 40,
   },
   {
     name: 'who was kept from acks by a value that a forced epoch has ended is fenced at once',
-    edits: [edit('protocol/learning.ts', "if (membership.cause.kind === 'forced')", 'if (nowMs < 0)')],
+    edits: [edit('protocol/learning.ts#beginInProcess', "membership.cause.kind === 'forced'", 'nowMs < 0')],
     caughtBy: 'P3 no self-made outage',
     ...replayed('hostile 849437726'),
   },
   {
     name: 'who had no disk is believed to have left a volume only once it votes',
-    edits: [edit('storage/drbd/replicas/reports.ts', '(isClient && standing !== undefined', '(isClient && standing === undefined')],
+    edits: [edit('storage/drbd/replicas/reports.ts#peerStatements', 'standing !== undefined', 'standing === undefined')],
     caughtBy: 'P7 no stall',
     schedule: (seed) => anewAs('hostile storage 807404923', seed),
     seeds: 40,
@@ -64,7 +60,7 @@ export const keptMutations: readonly DirectedMutation[] = [
     name: 'a node without a disk reads from a replica that lacks writes, as long as it has a good one, too',
     edits: [
       edit(
-        'storage/drbd/doubt.ts',
+        'storage/drbd/doubt.ts#doubtOfDiskless',
         'doubtful === undefined) return undefined',
         'read.some(({ peer }) => goodReplicas.has(peer))) return undefined',
       ),
@@ -78,7 +74,7 @@ export const keptMutations: readonly DirectedMutation[] = [
   },
   {
     name: 'who is fenced and had no disk is never believed to have left a volume',
-    edits: [edit('storage/drbd/replicas/reports.ts', ' || epoch === membership.epoch))', '))')],
+    edits: [edit('storage/drbd/replicas/reports.ts#peerStatements', '|| epoch === membership.epoch))', '))')],
     caughtBy: 'P5 nothing forgotten',
     ...replayed('hostile 850600360'),
   },

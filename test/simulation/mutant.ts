@@ -12,8 +12,8 @@ import { type Edit, edit } from '../support/mutation.ts'
 
 /** The code without the eyes that it keeps on itself: what a missing rule does to the properties is to be seen, and not that it is noticed before. */
 export const withoutInvariants: readonly Edit[] = [
-  edit('protocol/step.ts', '  const before = beforeStep(state, input)\n', ''),
-  edit('protocol/step.ts', 'brokenInvariant(before, state, input, out, nowMs)', 'undefined'),
+  edit('protocol/step.ts#step', 'const before = beforeStep(state, input)', ''),
+  edit('protocol/step.ts#step', 'brokenInvariant(before, state, input, out, nowMs)', 'undefined'),
 ]
 
 export interface Mutation {

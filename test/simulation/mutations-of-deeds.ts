@@ -3,16 +3,16 @@ import { edit } from '../support/mutation.ts'
 import type { Mutation } from './mutant.ts'
 
 /** What a replica lacks may be noticed by its time alone. */
-const nobodyAsksForTheTime = edit('storage/drbd/doubt.ts', 'const MOST_LOST_MS = 10_000', 'const MOST_LOST_MS = Infinity')
+const nobodyAsksForTheTime = edit('storage/drbd/doubt.ts#MOST_LOST_MS', 'MOST_LOST_MS = 10_000', 'MOST_LOST_MS = Infinity')
 
 export const mutationsOfDeeds: readonly Mutation[] = [
   {
     name: 'a pause that is verified is followed by a kill',
     edits: [
       edit(
-        'protocol/running.ts',
-        "  if (level === 'kill' && isVerified) noteKilled(state, out)\n",
-        "  if (level === 'kill' && isVerified) noteKilled(state, out)\n  if (level === 'pause' && isVerified) contain(out, 'kill')\n",
+        'protocol/running.ts#reviewContainment',
+        "if (level === 'kill' && isVerified) noteKilled(state, out)",
+        "if (level === 'kill' && isVerified) noteKilled(state, out)\n  if (level === 'pause' && isVerified) contain(out, 'kill')",
       ),
     ],
     caughtBy: 'killed unfenced',
@@ -22,11 +22,11 @@ export const mutationsOfDeeds: readonly Mutation[] = [
     name: 'freeze mode is thawed before the commit',
     edits: [
       edit(
-        'storage/drbd/replicas/next-step.ts',
-        '  const { membership } = state.durable\n',
-        '  const membership = state.epoch.attempt?.value ?? state.durable.membership\n',
+        'storage/drbd/replicas/next-step.ts#nextStep',
+        '{ membership } = state.durable',
+        'membership = state.epoch.attempt?.value ?? state.durable.membership',
       ),
-      edit('storage/drbd/survivor.ts', 'if (unproved !== undefined)', 'if (view.nowMs < 0)'),
+      edit('storage/drbd/survivor.ts#planTakeover', 'unproved !== undefined', 'view.nowMs < 0'),
     ],
     caughtBy: 'P1 single writer',
     firstSeed: 40,
@@ -35,9 +35,9 @@ export const mutationsOfDeeds: readonly Mutation[] = [
     name: 'a node is declared out of service before the proof',
     edits: [
       edit(
-        'failover/plan/out-of-service.ts',
-        'if (classified.skipped === undefined && !verdict.isProved) blocks(',
-        'if (classified.skipped !== undefined && !verdict.isProved) blocks(',
+        'failover/plan/out-of-service.ts#outOfServiceNodes',
+        'classified.skipped === undefined && !verdict.isProved',
+        'classified.skipped !== undefined && !verdict.isProved',
       ),
     ],
     caughtBy: 'P1 single writer',
@@ -47,12 +47,12 @@ export const mutationsOfDeeds: readonly Mutation[] = [
     name: 'a pod is cleared before the proof of its node or storage',
     edits: [
       edit(
-        'failover/plan/pod-verdict.ts',
-        "if (answer !== 'none-needed' && !answer.isProved) {",
-        "if (answer === 'none-needed' && pod.isTerminating) {",
+        'failover/plan/pod-verdict.ts#decideAnew',
+        "answer !== 'none-needed' && !answer.isProved",
+        "answer === 'none-needed' && pod.isTerminating",
       ),
       // A replica is free to be written only when the proof is there, too.
-      edit('storage/drbd/survivor.ts', 'if (unproved !== undefined)', 'if (view.nowMs < 0)'),
+      edit('storage/drbd/survivor.ts#planTakeover', 'unproved !== undefined', 'view.nowMs < 0'),
     ],
     caughtBy: 'P1 single writer',
     firstSeed: 7,
@@ -61,9 +61,9 @@ export const mutationsOfDeeds: readonly Mutation[] = [
     name: 'a pod is cleared although no survivor has its data',
     edits: [
       edit(
-        'failover/plan/pod-verdict.ts',
-        'return gate.isOpen ? { note: gate.note } : { reason: gate.reason }',
-        'return gate.isOpen ? {} : {}',
+        'failover/plan/pod-verdict.ts#judgeData',
+        'gate.isOpen ? { note: gate.note } : { reason: gate.reason }',
+        'gate.isOpen ? {} : {}',
       ),
     ],
     caughtBy: 'P4 no stale start',
@@ -72,7 +72,7 @@ export const mutationsOfDeeds: readonly Mutation[] = [
   {
     name: 'what a fenced node remembers of its replicas is not distrusted',
     edits: [
-      edit('storage/drbd/memory.ts', '[peer, { ...known, wasUpToDate: false, isVouched: false, hasFollowed: false }]', '[peer, known]'),
+      edit('storage/drbd/memory.ts#distrust', '{ ...known, wasUpToDate: false, isVouched: false, hasFollowed: false }', 'known'),
       nobodyAsksForTheTime,
     ],
     caughtBy: 'P4 no stale start',
@@ -82,22 +82,22 @@ export const mutationsOfDeeds: readonly Mutation[] = [
     // The planner in freeze mode, the data gate of a delete, and the storage proof.
     name: 'nobody asks what is remembered of a replica from before the cut',
     edits: [
-      edit('storage/drbd/doubt.ts', 'if (!known.wasUpToDate) return', 'if (view.nowMs < 0) return'),
+      edit('storage/drbd/doubt.ts#reasonAgainst', '!known.wasUpToDate', 'view.nowMs < 0'),
       nobodyAsksForTheTime,
-      edit('storage/drbd/doubt.ts', 'if (!known.isVouched)', 'if (view.nowMs < 0)'),
+      edit('storage/drbd/doubt.ts#reasonAgainst', '!known.isVouched', 'view.nowMs < 0'),
     ],
     caughtBy: 'P4 no stale start',
     firstSeed: undefined,
   },
   {
     name: 'a single node is never suspected',
-    edits: [edit('protocol/contact.ts', 'silentForMs(state, node, nowMs) >= detectNodeMs', 'detectNodeMs < 0')],
+    edits: [edit('protocol/contact.ts#suspects', 'silentForMs(state, node, nowMs) >= detectNodeMs', 'detectNodeMs < 0')],
     caughtBy: 'P7 no stall',
     firstSeed: 193,
   },
   {
     name: 'a fenced node that comes back on an empty disk is let in',
-    edits: [edit('protocol/proposal.ts', "standing: before?.standing === 'fenced' ? 'fenced' : 'observing',", "standing: 'observing',")],
+    edits: [edit('protocol/proposal.ts#joinProposal', "before?.standing === 'fenced' ? 'fenced' : 'observing'", "'observing'")],
     caughtBy: 'P5 nothing forgotten',
     firstSeed: 41,
   },
@@ -105,9 +105,9 @@ export const mutationsOfDeeds: readonly Mutation[] = [
     name: 'a fence that the API server forgot with a rollback is not written again',
     edits: [
       edit(
-        'sim/node/failover.ts',
-        'if (isExecuted(world, committed)) continue',
-        "if (world.counts.has('api rollbacks') || isExecuted(world, committed)) continue",
+        'sim/node/failover.ts#executeNext',
+        'isExecuted(world, committed)',
+        "world.counts.has('api rollbacks') || isExecuted(world, committed)",
       ),
     ],
     caughtBy: 'P5 nothing forgotten',
@@ -116,11 +116,7 @@ export const mutationsOfDeeds: readonly Mutation[] = [
   {
     name: 'the watchdog is petted only on a permit that outlasts it',
     edits: [
-      edit(
-        'protocol/running.ts',
-        "containment.target !== 'pause' && hasPermit(state, nowMs)",
-        "containment.target !== 'pause' && hasPermit(state, nowMs + (state.process.watchdogMs ?? 0))",
-      ),
+      edit('protocol/running.ts#isPettedByPermit', 'hasPermit(state, nowMs)', 'hasPermit(state, nowMs + (state.process.watchdogMs ?? 0))'),
     ],
     caughtBy: 'reboot with permit',
     firstSeed: 2,

@@ -7,21 +7,15 @@ export const powerMutations: readonly DirectedMutation[] = [
   {
     name: 'an Off that a BMC was asked for before the fence counts',
     edits: [
-      edit('protocol/power.ts', '!epoch.isInstalled || sentAtMs < epoch.installedAtMs', '!epoch.isInstalled'),
-      edit('protocol/power.ts', 'sentAtMs - fence.offSeenAtMs >= OFF_APART_MS', 'nowMs - fence.offSeenAtMs >= OFF_APART_MS'),
+      edit('protocol/power.ts#seePower', '!epoch.isInstalled || sentAtMs < epoch.installedAtMs', '!epoch.isInstalled'),
+      edit('protocol/power.ts#seePower', 'sentAtMs - fence.offSeenAtMs', 'nowMs - fence.offSeenAtMs'),
     ],
     caughtBy: 'P1 single writer',
     schedule: answerOfAnotherLife,
   },
   {
     name: 'an un-fence does not wait for an open order to switch the node off',
-    edits: [
-      edit(
-        'protocol/power-orders.ts',
-        'if (durable.powerOrders.length === 0) return undefined',
-        'if (durable.powerOrders.length >= 0) return undefined',
-      ),
-    ],
+    edits: [edit('protocol/power-orders.ts#openOrder', 'durable.powerOrders.length === 0', 'durable.powerOrders.length >= 0')],
     caughtBy: 'killed unfenced',
     schedule: switchedOffLate,
   },

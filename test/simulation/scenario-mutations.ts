@@ -9,88 +9,94 @@ export const scenarioMutations: readonly ScenarioMutation[] = [
   ...livenessMutations,
   {
     name: 'a node that states for ever that no majority acks it is alive',
-    edits: [edit('protocol/contact.ts', "return member !== undefined && member.standing !== 'fenced'", 'return false')],
+    edits: [edit('protocol/contact.ts#isStranded', "member !== undefined && member.standing !== 'fenced'", 'false')],
     scenario: 'room-heard-but-not-reached',
   },
   {
     name: 'a node in maintenance does not consent to its fence',
-    edits: [edit('protocol/consent.ts', ' || member.isInMaintenance', '')],
+    edits: [edit('protocol/consent.ts#wantsFence', '|| member.isInMaintenance', '')],
     scenario: 'all-others-leave',
   },
   {
     name: 'a node whose maintenance is over must show that it is steady',
-    edits: [edit('protocol/rejoin.ts', 'member.isInMaintenance || known?.wasMaintained === true', 'false')],
+    edits: [edit('protocol/rejoin.ts#reviewReturns', 'member.isInMaintenance || known?.wasMaintained === true', 'false')],
     scenario: 'empty-disk-after-witness-restore',
     isFreezeMode: true,
   },
   {
     name: 'a host that stops does not consent to its fence',
-    edits: [edit('protocol/consent.ts', 'return process.isHostStopping || ', 'return ')],
+    edits: [edit('protocol/consent.ts#wantsFence', 'return process.isHostStopping ||', 'return')],
     scenario: 'node-rebooted-in-order',
   },
   {
     name: 'who was not heard since a boot is taken for dead, and not for booting',
-    edits: [edit('protocol/contact.ts', 'nowMs - state.process.bootedAtMs < state.timings.bootGraceMs && last', 'false && last')],
+    edits: [edit('protocol/contact.ts#isAwaited', 'nowMs - state.process.bootedAtMs < state.timings.bootGraceMs', 'false')],
     scenario: 'blackout-with-staggered-boots',
   },
   {
     name: 'the brake counts nodes that an operator confirmed dead',
-    edits: [edit('protocol/veto.ts', 'const silent = lost.filter((node) => !isConfirmed(node))', 'const silent = lost')],
+    edits: [edit('protocol/veto.ts#fenceVeto', 'lost.filter((node) => !isConfirmed(node))', 'lost')],
     scenario: 'two-of-three-nodes-lost',
   },
   {
     name: 'votes change while a room falls silent',
-    edits: [edit('protocol/veto.ts', '    stagedVeto(state, now, next, nowMs),\n', '')],
+    edits: [edit('protocol/veto.ts#vetoOf', 'stagedVeto(state, now, next, nowMs),', '')],
     scenario: 'room-lost-after-two-nodes',
   },
   {
     name: 'what a node stated under the votes before the last ones is forgotten',
-    edits: [edit('protocol/proof.ts', 'fence.formerVotes && earliestMajority', 'false && earliestMajority')],
+    edits: [edit('protocol/proof.ts#lastAckOf', 'fence.formerVotes && earliestMajority', 'false && earliestMajority')],
     scenario: 'room-lost-after-two-nodes',
   },
   {
     name: 'a node that was moved stays a member of its former room',
-    edits: [edit('protocol/proposal.ts', 'isPresent && !isMovable(before) ? before.room', 'isPresent ? before.room')],
+    edits: [edit('protocol/proposal.ts#joinProposal', 'isPresent && !isMovable(before) ? before.room', 'isPresent ? before.room')],
     scenario: 'node-moved-to-the-other-room',
   },
   {
     name: 'a node with too old a version is un-fenced',
-    edits: [edit('protocol/agreement.ts', 'formatOf(now) > (contactOf(state, node).setup?.formats.most ?? Infinity)', 'formatOf(now) < 0')],
+    edits: [
+      edit(
+        'protocol/agreement.ts#isTooOld',
+        'formatOf(now) > (contactOf(state, node).setup?.formats.most ?? Infinity)',
+        'formatOf(now) < 0',
+      ),
+    ],
     scenario: 'node-off-during-an-update',
   },
   {
     name: 'a node that was taken out for good counts for the vote of its room',
-    edits: [edit('protocol/membership.ts', 'member.room === room && !member.isInMaintenance).length', 'member.room === room).length')],
+    edits: [edit('protocol/membership.ts#maySpeakForRoom', 'member.room === room && !member.isInMaintenance', 'member.room === room')],
     scenario: 'node-taken-out-for-good',
   },
   {
     name: 'the brake counts a node that was given up',
-    edits: [edit('protocol/brake.ts', '!member.isInMaintenance && ', '')],
+    edits: [edit('protocol/brake.ts#countedIn', '!member.isInMaintenance &&', '')],
     scenario: 'node-fails-after-one-was-given-up',
   },
   {
     name: 'another incarnation of a fenced node may run',
-    edits: [edit('protocol/proposal.ts', "before?.standing === 'fenced' ? 'fenced' : 'observing'", "'observing'")],
+    edits: [edit('protocol/proposal.ts#joinProposal', "before?.standing === 'fenced' ? 'fenced' : 'observing'", "'observing'")],
     scenario: 'node-replaced',
   },
   {
     // Who does not know the next epoch has no say in it, either: each rule covers the other.
     name: 'a newer format is used before all speak it',
     edits: [
-      edit('protocol/agreement.ts', '(setupFrom(state, member, nowMs)?.formats.most ?? FIRST_FORMAT) >= format', 'format > 0'),
-      edit('protocol/acceptor.ts', 'isUnderstood(next, state.formats) && ', ''),
+      edit('protocol/agreement.ts#speaks', '(setupFrom(state, member, nowMs)?.formats.most ?? FIRST_FORMAT) >= format', 'format > 0'),
+      edit('protocol/acceptor.ts#mayVote', 'isUnderstood(next, state.formats) &&', ''),
     ],
     scenario: 'version-rolled-forth-and-back',
   },
   {
     name: 'who restarts forgets the watchdogs of the lost nodes',
-    edits: [edit('protocol/lost-watchdogs.ts', 'watchdogMs: kept?.watchdogMs', 'watchdogMs: undefined')],
+    edits: [edit('protocol/lost-watchdogs.ts#keptWatchdog', 'kept?.watchdogMs', 'undefined')],
     scenario: 'survivors-restart-before-the-proof',
     isFreezeMode: false,
   },
   {
     name: 'no node comes back by itself',
-    edits: [edit('protocol/rejoin.ts', "? 'kill' : 'steady'", "? 'kill' : 'kill'")],
+    edits: [edit('protocol/rejoin.ts#waitOf', "? 'kill' : 'steady'", "? 'kill' : 'kill'")],
     scenario: 'node-panics-and-returns',
   },
 ]

@@ -3,111 +3,105 @@ import { edit } from '../support/mutation.ts'
 import type { ScenarioMutation } from './mutant.ts'
 
 /** A fenced node that has killed counts as connected, whatever DRBD says. */
-const awayButHeard = edit('storage/drbd/survivor.ts', '(view.fenced.has(peer) && !isConnectedTo(', '(view.nowMs < 0 && !isConnectedTo(')
+const awayButHeard = edit('storage/drbd/survivor.ts#isLost', 'view.fenced.has(peer)', 'view.nowMs < 0')
 
 export const storageMutations: readonly ScenarioMutation[] = [
   {
     name: 'a Consistent disk is remembered as not UpToDate',
-    edits: [edit('storage/drbd/memory.ts', 'if (isUndecided) return known', '')],
+    edits: [edit('storage/drbd/memory.ts#whileConnected', 'if (isUndecided) return known', '')],
     scenario: 'writer-and-tie-breaker-lost',
   },
   {
     name: 'a skipped replica is not resynced',
-    edits: [edit('storage/drbd/skipped.ts', 'if (source === undefined ||', 'if (true ||')],
+    edits: [edit('storage/drbd/skipped.ts#planRepair', 'source === undefined', 'true')],
     scenario: 'skipped-replica-is-repaired',
   },
   {
     name: 'freeze mode is stated for connections without it',
-    edits: [edit('storage/drbd/replicas/own-replicas.ts', 'isFreezing(shown, connection)', 'true')],
+    edits: [edit('storage/drbd/replicas/own-replicas.ts#shownEntries', 'isFreezing(shown, connection)', 'true')],
     scenario: 'stale-replica-in-own-room',
   },
   {
     name: 'the traffic of a fenced peer is not blocked',
     edits: [
-      edit('storage/drbd/replicas/next-step.ts', "connectionsToBe('disconnected', connectionView(facts, membership, resource))", '[]'),
+      edit(
+        'storage/drbd/replicas/next-step.ts#blockedConnections',
+        "connectionsToBe('disconnected', connectionView(facts, membership, resource))",
+        '[]',
+      ),
     ],
     scenario: 'adjust-beside-frozen-loser',
   },
   {
     name: 'a writer whose disk failed connects any returning replica',
-    edits: [edit('storage/drbd/replicas/views.ts', ' && !isDetached(resource)', '')],
+    edits: [edit('storage/drbd/replicas/views.ts#mayBeRead', '&& !isDetached(resource)', '')],
     scenario: 'older-replica-beside-failed-disk',
   },
   {
     name: 'a survivor does not cut its replicas off from those who are fenced',
-    edits: [edit('storage/drbd/survivor.ts', "return planConnections('disconnected', view)", 'return undefined')],
+    edits: [edit('storage/drbd/survivor.ts#planCut', "planConnections('disconnected', view)", 'undefined')],
     scenario: 'diskless-vms-without-watchdog',
   },
   {
     name: 'a peer that LINSTOR took out of a volume is forgotten',
     edits: [
       edit(
-        'storage/drbd/survivor.ts',
+        'storage/drbd/survivor.ts#planSurvivor',
         'const removed = [...view.memory.keys()].filter((peer) => isLost',
         'const removed = [...view.memory.keys()].filter((peer) => peer === "" && isLost',
       ),
-      edit(
-        'storage/drbd/replicas/own-replicas.ts',
-        'const removed = [...(kept.memory.get(name)?.keys() ?? [])]',
-        'const removed = [...(kept.memory.get("")?.keys() ?? [])]',
-      ),
+      edit('storage/drbd/replicas/own-replicas.ts#shownEntries', 'kept.memory.get(name)?.keys', 'kept.memory.get("")?.keys'),
     ],
     scenario: 'lost-peer-given-up',
   },
   {
     name: 'a peer that bears no node’s name is harmless',
-    edits: [
-      edit(
-        'storage/drbd/survivor.ts',
-        'if (outsider !== undefined) return outsider',
-        'if (outsider === undefined && view.nowMs < 0) return outsider',
-      ),
-    ],
+    edits: [edit('storage/drbd/survivor.ts#planTakeover', 'outsider !== undefined', 'outsider === undefined && view.nowMs < 0')],
     scenario: 'peer-with-another-name',
   },
   {
     name: 'a peer that an operator has given up is waited for',
-    edits: [edit('storage/drbd/connections.ts', ' || isGivenUp(view, peer)', '')],
+    edits: [edit('storage/drbd/connections.ts#targetState', '|| isGivenUp(view, peer)', '')],
     scenario: 'peer-with-another-name-in-freeze-mode',
   },
   {
     name: 'freeze mode is stated with a disk that has failed',
-    edits: [edit('storage/drbd/freeze-mode.ts', '  reasons.push(...reasonsOfDisks(resource))\n', '')],
+    edits: [edit('storage/drbd/freeze-mode.ts#judgeFreezeMode', 'reasons.push(...reasonsOfDisks(resource))', '')],
     scenario: 'disk-fails-then-rooms-cut',
     isFreezeMode: true,
   },
   {
     name: 'a replica is believed that calls itself UpToDate',
-    edits: [edit('storage/drbd/doubt.ts', 'if (!known.isVouched)', 'if (view.nowMs < 0)')],
+    edits: [edit('storage/drbd/doubt.ts#reasonAgainst', '!known.isVouched', 'view.nowMs < 0')],
     scenario: 'replica-skipped-by-drbd',
   },
   {
     name: 'it does not matter for how long a lost room wrote alone',
-    edits: [edit('storage/drbd/doubt.ts', 'const MOST_LOST_MS = 10_000', 'const MOST_LOST_MS = Infinity')],
+    edits: [edit('storage/drbd/doubt.ts#MOST_LOST_MS', 'MOST_LOST_MS = 10_000', 'MOST_LOST_MS = Infinity')],
     scenario: 'storage-path-cut-then-room-lost',
   },
   {
     name: 'a fenced node that has killed and follows again has nothing newer',
     // One that is away is lost like any other, and what it wrote is asked about for that.
-    edits: [edit('storage/drbd/replicas/next-step.ts', 'return doubtWithoutLosers(view) ?? ', 'return '), awayButHeard],
+    edits: [edit('storage/drbd/replicas/next-step.ts#planUnfenced', 'return doubtWithoutLosers(view) ??', 'return'), awayButHeard],
     scenario: 'storage-path-cut-then-maintenance',
   },
   {
     name: 'a node without a disk never hears which replicas are good',
-    edits: [edit('storage/drbd/replicas/views.ts', 'isClient ? facts.goodReplicas(name) : NOBODY', 'new Set()')],
+    edits: [edit('storage/drbd/replicas/views.ts#survivorView', 'isClient ? facts.goodReplicas(name) : NOBODY', 'new Set()')],
     scenario: 'diskless-vms-lose-a-room',
     isFreezeMode: true,
   },
   {
     name: 'a node that uses a volume only since the fence waits for what the lost peer stated to it',
-    edits: [edit('storage/drbd/replicas/views.ts', 'isClient && facts.isProvedByStorage(name)', 'isClient && nowMs < 0')],
+    edits: [edit('storage/drbd/replicas/views.ts#survivorView', 'facts.isProvedByStorage(name)', 'nowMs < 0')],
     scenario: 'diskless-vms-without-watchdog',
   },
   {
     name: 'a survivor forgets with a restart that its replica is the newest',
     edits: [
       edit(
-        'storage/drbd/doubt.ts',
+        'storage/drbd/doubt.ts#doubtAboutData',
         'view.settled.has(peer) && areOthersThere(view)',
         'view.settled.has(peer) && peer === "" && areOthersThere(view)',
       ),
@@ -117,27 +111,29 @@ export const storageMutations: readonly ScenarioMutation[] = [
   },
   {
     name: 'a fenced node takes its replicas for the newest',
-    edits: [edit('storage/drbd/replicas/settled.ts', '  if (presentFence(membership, self) !== undefined) return settled\n', '')],
+    edits: [
+      edit('storage/drbd/replicas/settled.ts#afterTakeovers', 'if (presentFence(membership, self) !== undefined) return settled', ''),
+    ],
     scenario: 'stale-survivor-restarts',
   },
   {
     name: "DRBD's own quorum is nobody's business",
-    edits: [edit('storage/drbd/survivor.ts', 'return planWithoutQuorum(view) ?? (', 'return (')],
+    edits: [edit('storage/drbd/survivor.ts#planTakeover', 'return planWithoutQuorum(view) ?? (', 'return (')],
     scenario: 'tie-breaker-and-quorum-lost',
   },
   {
     name: 'a node is in sync by its own list of volumes',
-    edits: [edit('storage/drbd/replicas/in-sync.ts', 'return isWell && voters.every(', 'return isWell || voters.every(')],
+    edits: [edit('storage/drbd/replicas/in-sync.ts#isInSync', 'return isWell && voters.every(', 'return isWell || voters.every(')],
     scenario: 'drbd-up-long-after-boot',
   },
   {
     name: 'a host that stops leaves no volume',
-    edits: [edit('storage/drbd/leaving.ts', 'if (stayers.length === 0)', 'if (stayers.length >= 0)')],
+    edits: [edit('storage/drbd/leaving.ts#planLeaver', 'stayers.length === 0', 'stayers.length >= 0')],
     scenario: 'volumes-left-beside-a-helpless-agent',
   },
   {
     name: 'a host that stays after all does not follow the volumes that it has left',
-    edits: [edit('storage/drbd/connections.ts', ' || view.returning.has(peer)', '')],
+    edits: [edit('storage/drbd/connections.ts#targetState', '|| view.returning.has(peer)', '')],
     scenario: 'host-stays-after-all',
   },
   {
@@ -148,23 +144,23 @@ export const storageMutations: readonly ScenarioMutation[] = [
   },
   {
     name: 'the storage proof asks for a cut also from those that have killed',
-    edits: [edit('storage/drbd/replicas/storage-proof.ts', ' && !facts.isStopped(entry.peer as NodeId)', '')],
+    edits: [edit('storage/drbd/replicas/storage-proof.ts#storageProof', '&& !facts.isStopped(entry.peer as NodeId)', '')],
     scenario: 'node-lost-beside-one-in-maintenance',
   },
   {
     name: 'the fence of one node keeps writers still for the loss of a tie-breaker',
-    edits: [edit('storage/drbd/replicas/next-step.ts', '  if (thaw !== undefined) return thaw\n', '')],
+    edits: [edit('storage/drbd/replicas/next-step.ts#planUnfenced', 'thaw !== undefined', 'false')],
     scenario: 'tie-breaker-path-cut-beside-a-fenced-node',
     isFreezeMode: true,
   },
   {
     name: 'a fenced node keeps what it wrote alone, and DRBD keeps it apart for that',
-    edits: [edit('storage/drbd/connections.ts', 'view.newest.has(peer)', 'false')],
+    edits: [edit('storage/drbd/connections.ts#planConnection', 'view.newest.has(peer)', 'false')],
     scenario: 'written-in-both-rooms',
   },
   {
     name: 'a volume stays closed while a tie-breaker is away',
-    edits: [edit('storage/drbd/replicas/next-step.ts', ' ?? unlockWithoutTieBreaker(facts, membership, view)', '')],
+    edits: [edit('storage/drbd/replicas/next-step.ts#planUnfenced', '?? unlockWithoutTieBreaker(facts, membership, view)', '')],
     scenario: 'tie-breaker-path-cut-then-room-lost',
     isFreezeMode: true,
   },

@@ -15,10 +15,10 @@ it.each([false, true])(
 )
 
 it.each([
-  ['gets the vote of its room', false, edit('protocol/membership.ts', 'return 2 * voters >', 'return 2 * voters >=')],
-  ['was chosen twice', false, edit('protocol/forced.ts', 'FORCED_STEP = 2 ** 20', 'FORCED_STEP = 1')],
-  ['does not become whole', true, edit('protocol/step.ts', '  teachWitness(state, out, nowMs)', '')],
-  ['does not become whole', false, edit('protocol/rejoin.ts', "? 'kill' : 'steady'", "? 'kill' : 'kill'")],
+  ['gets the vote of its room', false, edit('protocol/membership.ts#maySpeakForRoom', 'return 2 * voters >', 'return 2 * voters >=')],
+  ['was chosen twice', false, edit('protocol/forced.ts#FORCED_STEP', '2 ** 20', '1')],
+  ['does not become whole', true, edit('protocol/step.ts#onTick', 'teachWitness(state, out, nowMs)', '')],
+  ['does not become whole', false, edit('protocol/rejoin.ts#waitOf', "? 'kill' : 'steady'", "? 'kill' : 'kill'")],
 ])(
   'finds a missing rule: %s (witness: %s)',
   async (finding, hasWitness, mutation) => {
