@@ -161,7 +161,7 @@ spec:
           annotations:
             runbook_url: docs/runbook.md#roomfencewitnesscertificateends
             summary: 'the certificate of the witness expires in {{ $value | humanizeDuration }}'
-            description: 'The witness''s certificate expires within 14 days. The witness would then lose its vote. Do: replace `tls.crt` and `tls.key`; no restart is needed. Also put a self-signed certificate into the Secret `roomfence-witness-client` as `ca.crt`.'
+            description: 'The witness''s certificate expires within 14 days. The witness would then lose its vote. Do: replace the certificate, and the Secret `roomfence-witness-client` with it.'
         - alert: RoomfenceContainmentNotVerified
           expr: roomfence_containment{level=~"pause|kill"} == 1 and on (cluster, job, instance) roomfence_containment_verified == 0
           for: 1m
@@ -291,7 +291,7 @@ spec:
           annotations:
             runbook_url: docs/runbook.md#roomfencewitnessdisk
             summary: the witness {{ $labels.instance }} cannot serve its register
-            description: 'The witness cannot read or write its register, and will lose its vote. Do: read `journalctl -u roomfence-witness`. Free space or replace the disk, but never restore a backup.'
+            description: 'The witness cannot read or write its register, and will lose its vote. Do: read `journalctl -u roomfence-witness`. Free space or replace the disk, but never restore a backup. The agents fill an empty witness by themselves.'
         - alert: RoomfenceEpochNotInstalled
           expr: |-
             roomfence_epoch_installed == 0 and roomfence_epoch >= 0
@@ -369,7 +369,7 @@ spec:
           annotations:
             runbook_url: docs/runbook.md#roomfencereplicaskipped
             summary: '{{ $value }} replicas on {{ $labels.peer }} are connected to {{ $labels.agent_node }} and get no write'
-            description: 'DRBD sent no writes to a connected replica, and may call it UpToDate. Its agent resyncs it once it is connected and unused. Do: if the alert lasts, run `drbdsetup invalidate MINOR --sync-from-peer-node-id=N` on the stale node. `drbdsetup status --verbose` shows the good peer''s N. Never omit that option: the command could destroy the last good copy.'
+            description: 'DRBD sent no writes to a connected replica, and may call it UpToDate. Its agent resyncs it once it is connected and unused. Do: move the workload off the stale node. If `status` says that the volume cannot be repaired automatically: 1. Choose the replica to keep. On each other one, run `drbdsetup invalidate MINOR --sync-from-peer-node-id=N`. `drbdsetup status --verbose` shows the chosen peer''s N. Without that option, you could destroy the last good copy. 2. Check the workload''s data, or restore a backup. 3. Run `roomfence use-replica --resource NAME --by YOU` on each node that alerts.'
         - alert: RoomfenceDrbdCommandFails
           expr: increase(roomfence_drbd_command_failures_total[5m]) > 3
           labels: { severity: critical }

@@ -34,11 +34,12 @@ const clientOf = (pods: readonly object[], groups: readonly string[] = []): Kube
       Promise.resolve(path === '/apis' ? { groups: groups.map((name) => ({ name })) } : { default: '{"enable":true}' }),
   }) as unknown as KubeClient
 
-test('a VM is deleted after the time of its toleration, unless another one has no limit', async () => {
+test('a VM is deleted after the time of its first matching toleration', async () => {
   const secondsOf = async (...tolerations: readonly object[]) =>
     (await readNeighbours(clientOf([launcher(tolerations)]), ROOM)).pods?.[0]?.unreachableSeconds
   expect(await secondsOf(limited)).toBe(300)
-  expect(await secondsOf(limited, { operator: 'Exists' })).toBeUndefined()
+  expect(await secondsOf(limited, { operator: 'Exists' })).toBe(300)
+  expect(await secondsOf({ operator: 'Exists' }, limited)).toBeUndefined()
   expect(await secondsOf()).toBe(0)
 })
 

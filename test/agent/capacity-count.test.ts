@@ -85,7 +85,13 @@ test('the coordinator shows what the loss of each room would move, and asks the 
     'longhorn.io/v1beta2/engines',
     'roomfence.io/v1/operatorrequests',
   ].map((path) => `GET /apis/${path}`)
-  const silent = ['GET /api/v1/nodes/b1', 'GET /api/v1/nodes/b2']
+  // These are read only because room b has no agents in this test.
+  const silent = [
+    'GET /apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases',
+    'WATCH /api/v1/nodes',
+    'GET /api/v1/nodes/b1',
+    'GET /api/v1/nodes/b2',
+  ]
   expect([...new Set(asked)].toSorted().filter((request) => !silent.includes(request))).toEqual([
     'GET /api/v1/nodes',
     'GET /api/v1/pods',

@@ -87,7 +87,7 @@ const hostile: Readonly<Record<string, readonly [reason: string, answer: Answer]
   'that nobody may': ['it answers 401', (response) => void response.writeHead(401).end('[]')],
   'that it is elsewhere': ['it answers 302', (response) => void response.writeHead(302, { location: 'https://127.0.0.1:1/' }).end()],
   'half of it': ['aborted', (response) => void response.writeHead(200, { 'content-length': 100 }).write('[', () => response.destroy())],
-  'nothing at all': ['given up', () => {}],
+  'nothing at all': ['aborted', () => {}],
 }
 
 it.each(Object.entries(hostile))('a LINSTOR that answers %s is a problem, and none without volumes', async (_, [reason, answer]) => {
