@@ -16,7 +16,10 @@ flock --nonblock 9 || fail "$2 is already being rebuilt"
 [ -e PG_VERSION ] || [ -d $copy ] || [ -z "$(ls -A --ignore=lost+found)" ] || fail "$2 is not a PostgreSQL data directory: nothing was changed"
 
 # Finish an interrupted exchange instead of deleting its copy, which is the only complete one here.
-if [ ! -e $copy/complete ]; then
+if [ -e PG_VERSION ] || [ ! -e $copy/complete ]; then
+  # On the wrong node, this script would replace the newest data with that of a standby or a closed primary.
+  [ "$(as_postgres env PGDATABASE=kine PGCONNECT_TIMEOUT=10 psql -XwAtc 'show transaction_read_only' "$3")" != on ] ||
+    fail 'the other instance takes no writes, so this one may be newer: nothing was changed'
   systemctl is-active --quiet "$1" && was_active=true || was_active=false
   # A running standby could be promoted during the copy.
   systemctl stop "$1"
@@ -40,8 +43,8 @@ find . -mindepth 1 -maxdepth 1 ! -name $copy ! -name lost+found -exec rm -rf {} 
 find $copy -mindepth 1 -maxdepth 1 ! -name PG_VERSION ! -name complete -exec cp --archive --link --target-directory . {} +
 chmod --reference $copy .
 sync --file-system .
+ln $copy/PG_VERSION .
 rm $copy/complete
-mv $copy/PG_VERSION .
 rm -rf $copy
 sync .
 systemctl start "$1" 9<&-

@@ -45,5 +45,7 @@ export function connectionUrls(text: string): { readonly url: string; readonly w
     `postgres:///${encodeURI(parameters.get('dbname') ?? '')}?${new URLSearchParams({ ...Object.fromEntries(parameters), ...more }).toString()}`
   if (sslmode === 'prefer' || sslmode === 'allow')
     return { url: urlWith({ sslmode: 'no-verify' }), withoutTls: urlWith({ sslmode: 'disable' }) }
-  return { url: urlWith(sslmode === 'require' || parameters.has('sslrootcert') ? { uselibpqcompat: 'true' } : {}) }
+  return {
+    url: urlWith(sslmode === 'require' || (sslmode === 'verify-ca' && parameters.has('sslrootcert')) ? { uselibpqcompat: 'true' } : {}),
+  }
 }

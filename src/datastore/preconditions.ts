@@ -67,7 +67,7 @@ const PRECONDITIONS: readonly Precondition[] = [
     id: 'limits-unknown',
     effect: 'forbids',
     reason: 'the standby has paused its replay, possibly because its limits are too low for a promotion',
-    next: 'raise any setting that the log of PostgreSQL names, and restart the standby',
+    next: 'if it was paused on purpose, run select pg_wal_replay_resume(); otherwise raise any setting that the log of PostgreSQL names, and restart the standby',
     isUnmet: ({ isReplayPaused }, other) => isReplayPaused === true && other?.limits === undefined,
   },
   {
@@ -117,7 +117,7 @@ const PRECONDITIONS: readonly Precondition[] = [
     id: 'replay-paused',
     effect: 'risks',
     reason: 'the standby has paused its replay',
-    next: 'raise any setting that the log of PostgreSQL names, and restart the standby',
+    next: 'if it was paused on purpose, run select pg_wal_replay_resume(); otherwise raise any setting that the log of PostgreSQL names, and restart the standby',
     isUnmet: ({ isReplayPaused }, other) => isReplayPaused === true && other?.limits !== undefined,
   },
   {
