@@ -125,7 +125,9 @@ export async function createTransport(options: TransportOptions): Promise<Transp
     socket.on('message', (bytes, { address }) => {
       const atMs = clock()
       if (!isWorthALook(bytes, address, atMs)) return refuse('over-budget', undefined, path)
-      const decoded = decodePacket(bytes, node, keys.accepted(), versions)
+      // A packet for this node's previous process has that process's form, and says nothing about its sender's version.
+      const isForThisProcess = bytes.toString('hex', 16, 24) === sender.ownNonce()
+      const decoded = decodePacket(bytes, node, keys.accepted(), isForThisProcess ? versions : undefined)
       if (!decoded.isTaken) return refuse(decoded.reason, undefined, path)
       if (peers.of(decoded.packet.sender)) keys.onUsed?.(decoded.packet.sender, keyIdOf(bytes))
       receiver.take(decoded.packet, { path, atMs, address })
