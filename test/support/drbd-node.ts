@@ -38,6 +38,7 @@ export const keptAfter = (...readings: readonly Resource[]): KeptReplicas => ({
 export function planFactsOf(membership: Membership, kept: KeptReplicas, ...leaving: readonly string[]): PlanFacts {
   const nowMs = 60_000
   const made = agent('a1', { durable: { membership }, nowMs })
+  Object.assign(made.state.process, { startedAtMs: 0 })
   for (const node of leaving) made.hear(node, heartbeat(membership, 1, { isLeaving: true, killedEpoch: 1 }), nowMs)
   const nobody = (): ReadonlySet<string> => new Set()
   const none = { goodReplicas: nobody, tried: nobody, ordered: nobody, isProvedByStorage: () => false, isInUse: () => false }

@@ -86,12 +86,16 @@ const PING_MARGIN_MS = 500
  * One cut can end several connections, and DRBD notices each on its own timer. A `resume-io` between two of them would let the Primary write alone. So the
  * remaining connections must have outlasted the latest loss by their ping timeout.
  */
-export function mayLoseMore({ connections }: Resource, shown: ShownResource | undefined, memory: ReplicaMemory, readAtMs: number): boolean {
-  const lostAtMs = Math.max(
-    ...connections.map(({ peer, connectionState }) =>
-      connectionState === 'Connected' || !memory.has(peer) ? -Infinity : (memory.get(peer)?.lostAtMs ?? readAtMs),
-    ),
-  )
+export function mayLoseMore(
+  { connections }: Resource,
+  shown: ShownResource | undefined,
+  memory: ReplicaMemory,
+  { startedAtMs, readAtMs }: { readonly startedAtMs: number; readonly readAtMs: number },
+): boolean {
+  // A loss that this process did not see may have happened just before it started.
+  const lossOf = ({ peer }: Connection): number =>
+    Math.max(startedAtMs, memory.has(peer) ? (memory.get(peer)?.lostAtMs ?? readAtMs) : -Infinity)
+  const lostAtMs = Math.max(...connections.filter(({ connectionState }) => connectionState !== 'Connected').map(lossOf))
   return connections.some((one) => {
     const { pingIntMs = 10_000, pingTimeoutMs = 500 } = optionsOf(shown, one) ?? {}
     return one.connectionState === 'Connected' && readAtMs - lostAtMs < pingIntMs + pingTimeoutMs + PING_MARGIN_MS

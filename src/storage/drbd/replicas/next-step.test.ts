@@ -48,6 +48,11 @@ test('a writer that lost its tie-breaker is thawed only after the replica has ou
   expect(planned(planFactsOf(first, kept), frozen)).toBe('wait')
 })
 
+test('an agent that starts after the loss of the tie-breaker also waits a ping timeout', () => {
+  const facts = planFactsOf(first, keptAfter(frozen))
+  expect([1_900, 2_000].map((nowMs) => planned({ ...facts, nowMs }, frozen))).toEqual(['wait', 'resume-io 1002'])
+})
+
 test('a device that was promoted for a leaving peer is demoted when its pod ends, and never before a thaw', () => {
   const releases = createReleases()
   const facts = planFactsOf(first, { ...keptAfter(writer, frozen), taken: new Set(['vm-03']) })

@@ -43,13 +43,15 @@ function planUnfenced(facts: PlanFacts, membership: Membership, resource: Resour
   // A device that was only promoted for a leaving node has not been written, so its role says nothing about its data.
   const view = survivorView(facts, membership, isTaken ? { ...resource, role: 'Secondary' } : resource, shown)
   const step = planSurvivor(view)
-  if (step.kind === 'run') return step
+  const whenSafe = (resume: NextStep, connections: readonly Connection[]): NextStep =>
+    mayLoseMore({ ...resource, connections }, shown, view.memory, { startedAtMs: state.process.startedAtMs, readAtMs: snapshot.readAtMs })
+      ? { kind: 'wait', reason: 'a diskless peer is gone: waiting one ping timeout to see that the replicas still answer' }
+      : resume
+  const isUnfenced = ({ peer }: Connection): boolean => fencedNodes(membership).every((node) => node !== peer)
+  if (step.kind === 'run') return step.command.kind === 'resume-io' ? whenSafe(step, resource.connections.filter(isUnfenced)) : step
   // A tie-breaker can be lost while other nodes stay fenced.
   const thaw = planThawWithoutTieBreaker(view.resource, shown, view.memory)
-  if (thaw !== undefined)
-    return mayLoseMore(resource, shown, view.memory, snapshot.readAtMs)
-      ? { kind: 'wait', reason: 'a diskless peer is gone: waiting one ping timeout to see that the replicas still answer' }
-      : thaw
+  if (thaw !== undefined) return whenSafe(thaw, resource.connections)
   if (step.kind !== 'done') return step
   return doubtWithoutLosers(view) ?? unlockWithoutTieBreaker(facts, membership, view) ?? step
 }
