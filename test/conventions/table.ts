@@ -187,7 +187,14 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'src/storage',
     'src/time',
   ],
-  'src/plugins/list.ts': ['src/plugins', 'src/power', 'src/storage/hook', 'src/storage/longhorn', 'src/storage/network-fence'],
+  'src/plugins/list.ts': [
+    'src/storage',
+    'src/plugins',
+    'src/power',
+    'src/storage/hook',
+    'src/storage/longhorn',
+    'src/storage/network-fence',
+  ],
   'src/agent/fences': [
     'src/agent/requests',
     'src/agent/unfence',
