@@ -45,6 +45,7 @@ async function play(bed: Bed): Promise<ControlAway> {
   control.startApi()
   // Once virt-controller runs it looks at each instance by itself, and none may be left to touch.
   await bed.until('an instance was touched', () => played.writes.some(isTouch))
+  await bed.log.settled()
   await control.startController()
   const result = await bed.ended(played)
   await bed.log.settled()
