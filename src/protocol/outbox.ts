@@ -1,4 +1,4 @@
-/** What a step gives out, in order. Nothing is said of the durable state before it is on disk. Pure. */
+/** The effects of a step, in order. Messages wait until the durable state is on disk. */
 import type { NodeId } from './ids.ts'
 import type { Message, WitnessRequest } from './messages.ts'
 import type { ContainmentLevel } from './process.ts'
@@ -34,12 +34,12 @@ export function changeDurable(state: State, out: Outbox, change: Partial<Durable
   out.push({ kind: 'persist', version: state.disk.version, durable: state.durable })
 }
 
-/** Until it answers nothing is said that it should remember. */
+/** Messages stay in the outbox until a later write succeeds. */
 export function persistFailed(state: State, reason: string): void {
   state.disk.failure = reason
 }
 
-/** A disk that failed is tried again where something waits for it. */
+/** Retries a failed write if a message is waiting for it. */
 export function retryPersist(state: State, out: Outbox): void {
   if (state.disk.failure === undefined || state.disk.unsent.length === 0) return
   state.disk.failure = undefined
@@ -48,7 +48,7 @@ export function retryPersist(state: State, out: Outbox): void {
 
 export function persisted(state: State, out: Outbox, version: number): void {
   state.disk.persistedVersion = Math.max(state.disk.persistedVersion, version)
-  // A slow write that was older than one that failed says nothing of that one.
+  // The success of an older write does not clear the failure of a newer one.
   if (state.disk.persistedVersion >= state.disk.version) state.disk.failure = undefined
   let released = 0
   for (const { version: needed, effect } of state.disk.unsent) {

@@ -41,7 +41,7 @@ test('one that was cut off is refused, wherever that was, and the line is named'
   }
   expect(() => replay(text.trimEnd())).toThrow('cut off in line 5 of 5')
   expect(() => replay(text.replace('{"kind":"tick"}', '{"kind":'))).toThrow('line 3 of the recording cannot be read')
-  expect(() => replay('fence-1: Finished\n')).toThrow('this is no recording')
+  expect(() => replay('fence-1: Finished\n')).toThrow('this file is not a recording')
 })
 
 test('maps, sets and infinite times come back as they were', () => {

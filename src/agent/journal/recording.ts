@@ -110,7 +110,7 @@ function titleOf(line: string): RecordingTitle {
   } catch {
     // Reported below.
   }
-  throw new Error('this is no recording: its first line must come from roomfence record')
+  throw new Error('this file is not a recording: its first line must come from roomfence record')
 }
 
 /** @param number starts at 1 */

@@ -246,7 +246,7 @@ const latest = ({ figures, minutes, packetsASecond }: Seen): object => ({
   ...Object.fromEntries([...figures].map(([node, all]) => [node, all.at(-1)])),
 })
 
-/** One line for all, and one for each agent: they go into docs/performance.md as they are. */
+/** One line for all, and one for each agent. */
 function summary({ figures, minutes, packetsASecond }: Seen, { packets, mostPackets }: SoakOptions): readonly string[] {
   const total = [...figures.values()].reduce((sum, all) => sum + (all.at(-1)?.refused ?? 0), 0)
   return [
