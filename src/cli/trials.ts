@@ -82,7 +82,7 @@ function addSimulator(program: Command): void {
     .addOption(
       new Option(
         '--profile <name>',
-        'hostile: short margins, tens of faults in minutes; steady: these without changes of members, versions and replicas; ordinary: default times; linstor: hostile, always on LINSTOR’s default layout',
+        'hostile: short margins, tens of faults in minutes; steady: these without changes of members, versions and replicas; array: hostile, on shared storage without DRBD; ordinary: default times; linstor: hostile, always on LINSTOR’s default layout',
       )
         .choices(['hostile', 'steady', 'array', 'ordinary', 'linstor'] as const)
         .default('hostile'),

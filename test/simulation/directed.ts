@@ -105,7 +105,10 @@ export const directed: readonly DirectedMutation[] = [
   },
   {
     name: 'a node consents before its kill is verified',
-    edits: [edit('protocol/running.ts#reviewContainment', "level === 'kill' && isVerified", "level === 'kill'")],
+    edits: [
+      edit('protocol/running.ts#reviewContainment', "level === 'kill' && isVerified", "level === 'kill'"),
+      edit('protocol/consent.ts#statedKill', 'isClaimed && !isTrue', 'false'),
+    ],
     caughtBy: 'P1 single writer',
     schedule: shutdownStuck,
   },

@@ -66,10 +66,10 @@ export const keptMutations: readonly DirectedMutation[] = [
       ),
     ],
     caughtBy: 'P4 no stale start',
-    // From format 3 on, the agent resyncs the skipped replica first.
+    // From format 3 on, the agent resyncs the skipped replica first. In format 2 it is never repaired.
     schedule: (seed) => {
       const schedule = reordered(rememberedAs('hostile 850407167'), seed)
-      return { ...schedule, options: { ...schedule.options, newestFormat: 2 } }
+      return { ...schedule, isLeftUnrepaired: true, options: { ...schedule.options, newestFormat: 2 } }
     },
   },
   {

@@ -12,7 +12,8 @@ export const watchdogOfBefore: DirectedSchedule = (seed) =>
     timings: { restartMs: 12_000 },
     planned: [
       [5_000, ...cut('b', 'a', 'witness', 'api')],
-      [13_000, { kind: 'leave', target: 'a1', backMs: 5_000 }],
+      // Its kubelet's Lease would veto the fence.
+      [13_000, ...cut('a1', 'api'), { kind: 'leave', target: 'a1', backMs: 5_000 }],
       [16_000, ...mend('b', 'a', 'witness', 'api')],
       ...Array.from({ length: 16 }, (_, i) => [16_000 + 500 * i, { kind: 'unfence', target: 'b' }] as const),
       [34_000 + 10 * seed, ...cut('a1', 'a', 'b', 'witness', 'api')],

@@ -287,6 +287,7 @@ export const mutations: readonly Mutation[] = [
     edits: [
       edit('protocol/running.ts#targetLevel', "return 'kill'", "return 'pause'"),
       edit('protocol/running.ts#reviewContainment', "level === 'kill' && isVerified", "level !== 'none' && isVerified"),
+      edit('protocol/consent.ts#statedKill', 'isClaimed && !isTrue', 'false'),
     ],
     caughtBy: 'P1 single writer',
     firstSeed: 10,

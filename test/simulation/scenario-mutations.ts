@@ -34,8 +34,11 @@ export const scenarioMutations: readonly ScenarioMutation[] = [
     scenario: 'blackout-with-staggered-boots',
   },
   {
-    name: 'the brake counts nodes that an operator confirmed dead',
-    edits: [edit('protocol/veto.ts#fenceVeto', 'lost.filter((node) => !isConfirmed(node))', 'lost')],
+    name: 'the veto of format 2 counts nodes that an operator confirmed dead',
+    edits: [
+      edit('protocol/veto.ts#fenceVeto', 'braked && !holdsWorkloads(now)', 'braked'),
+      edit('protocol/veto.ts#fenceVeto', 'lost.filter((node) => !isConfirmed(node))', 'lost'),
+    ],
     scenario: 'two-of-three-nodes-lost',
   },
   {

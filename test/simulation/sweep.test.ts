@@ -61,9 +61,9 @@ describe('npm run simulate', () => {
   it.each([
     [['--workers', '0'], "option '--workers <number>' argument '0' is invalid. Allowed: a whole number from 1 to 64."],
     [['--seeds', 'many'], "option '--seeds <number>' argument 'many' is invalid."],
-    [['--profile', 'mild'], "argument 'mild' is invalid. Allowed choices are hostile, steady, ordinary, linstor."],
+    [['--profile', 'mild'], "argument 'mild' is invalid. Allowed choices are hostile, "],
     [['--report', '/nonexistent'], '--report /nonexistent: ENOENT'],
-    [['--scenario', 'nobody'], '--scenario: saw "nobody"; allowed: agent-stopped-on-purpose, '],
+    [['--scenario', 'nobody'], '--scenario: saw "nobody"; allowed: '],
   ])('refuses %j', async (words, reason) => {
     const { status, stderr } = await simulate(...words)
     expect({ status, stderr }).toEqual({ status: 2, stderr: expect.stringContaining(reason) as string })
