@@ -20,7 +20,7 @@ export function stalledBy(state: State, facts: () => StorageFacts | undefined, n
 }
 
 /** Whether the node's workloads stay where they are: it was fenced beyond the brake, and neither an operator, its BMC nor its agent has said that it stopped. */
-export function isHeldByBrake(state: State, node: NodeId, nowMs: number): boolean {
+function isHeldByBrake(state: State, node: NodeId, nowMs: number): boolean {
   const { membership } = state.durable
   if (!membership || !isBeyondBrake(membership, node, state.brakes.maxFencedShareOfRoom)) return false
   const proof = nodeProof(state, node, nowMs)
