@@ -119,6 +119,6 @@ function removeIfAllowed(file: string): void {
   try {
     rmSync(file, { force: true })
   } catch {
-    // A disk that became read-only: nobody answers on the socket, so it locks nobody out.
+    // The disk became read-only. The leftover socket has no listener, so it does not hold the lock.
   }
 }

@@ -24,7 +24,7 @@ export const errnoOf = (error: unknown): string | undefined =>
 const NO_SPACE = new Set(['ENOSPC', 'EDQUOT', 'EMFILE', 'ENFILE'])
 const DENIED = new Set(['EACCES', 'EPERM', 'ENOTDIR', 'EISDIR'])
 
-/** A typed error for what the operating system said about `file`. */
+/** Wraps an operating system error about `file`. */
 export function refusedBySystem(file: string, doing: string, cause: unknown): DurableError {
   const errno = errnoOf(cause) ?? String(cause)
   if (NO_SPACE.has(errno))

@@ -161,7 +161,7 @@ function openedStore<T>({ directory, files, loaded, lock, asJson, disk }: Opened
       await disk.rename(files.aside, files.state)
       generation += 1
       if (!isMarked) {
-        // After the first value, not before it: a crash in between must not look like a loss. Nothing was announced yet.
+        // Written after the first value, so that a crash in between does not look like lost state.
         await writeSynced(files.exists, Buffer.from('There was a state in this directory: where it is missing, it was lost.\n'), disk)
       }
       await syncPath(directory, disk)

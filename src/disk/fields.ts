@@ -1,4 +1,4 @@
-/** Reads single fields of what was on disk. Each throws an Error that names the field. Pure. */
+/** Readers for single fields of stored state. Each throws an Error that names the field. */
 
 export type Fields = { readonly [field: string]: unknown }
 

@@ -1,9 +1,9 @@
-/** Whether the Kubernetes API server can be reached, and since when: evidence, never a reason by itself. */
+/** Tracks whether the API server is reachable. This is evidence, and never a reason to fence by itself. */
 
 export interface ApiReachability {
   /** Undefined before the first probe ended. */
   readonly isReachable: boolean | undefined
-  /** Since when it is so, monotonic ms. */
+  /** When the present outcome began, in monotonic ms. */
   readonly sinceMs: number
   /** Probes in a row with this outcome. */
   readonly count: number
@@ -13,7 +13,7 @@ export interface ApiReachability {
 
 export const notProbed = (nowMs: number): ApiReachability => ({ isReachable: undefined, sinceMs: nowMs, count: 0, failure: '' })
 
-/** What one more probe changes. Pure. */
+/** Applies the result of one probe. */
 export function afterProbe(before: ApiReachability, failure: string | undefined, nowMs: number): ApiReachability {
   const isReachable = failure === undefined
   const isSame = before.isReachable === isReachable

@@ -1,11 +1,11 @@
-/** How many packets are looked at, of those that no known session sent. Pure. */
+/** Limits the rate at which packets from outside a known session are verified. */
 
 export interface Budget {
-  /** False: enough for now. */
+  /** False when the budget is used up. */
   readonly take: (nowMs: number) => boolean
 }
 
-/** So many a second, and as many at once after a quiet second. */
+/** A token bucket that holds one second's worth of packets. */
 export function createBudget(aSecond: number): Budget {
   let left = aSecond
   let atMs = -Infinity

@@ -1,6 +1,6 @@
 /** Big-endian numbers and short texts, written and read in order. Reading past the end or a bad text ends in `MalformedBytes`. Pure. */
 
-/** Thrown and caught inside this folder: decoding as a whole is total. */
+/** Never leaves this folder: the decoder turns it into a refusal. */
 export class MalformedBytes extends Error {
   override readonly name = 'MalformedBytes'
 }
@@ -20,7 +20,7 @@ export interface ByteWriter {
   bytes(): Buffer
 }
 
-/** A heartbeat's payload, and most others. */
+/** Large enough for a heartbeat and most other payloads. */
 const FIRST_SIZE = 256
 
 export function writer(): ByteWriter {

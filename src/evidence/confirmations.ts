@@ -1,4 +1,4 @@
-/** Operator confirmations of deaths, passed on from the agent that was given one to the other survivors: their replicas wait for the same proof. Types only. */
+/** Operator confirmations that a node is dead. They are forwarded to all survivors, whose replicas wait for the same proof. */
 import type { ConfirmedDeath } from '../protocol/messages.ts'
 
 export interface Confirmations {

@@ -1,30 +1,30 @@
-/** What an agent says of the datastore's instance on its node: the other room's instance is promoted by nothing else. Types only. */
+/** An agent's report on its local datastore instance. The other room's instance is promoted only on this evidence. */
 import type { Epoch } from '../protocol/ids.ts'
 import type { OrNull } from '../protocol/json.ts'
 
 export interface DatastoreStatement {
   readonly kind: 'datastore'
-  /** Counts up in a process: what was withdrawn must not come back over a slower path. */
+  /** Increases within a process, so that a withdrawn statement cannot return over a slower path. */
   readonly sequence: number
-  /** What the sender had learned before it looked at its instance. */
+  /** The epoch that the sender had learned before it read its instance. */
   readonly epoch: Epoch
   /** `unknown`: the instance does not answer. */
   readonly role: 'primary' | 'standby' | 'unknown'
-  /** Of a primary: the node whose standby has every write that was acknowledged, and without which none is; null: there is none. */
+  /** For a primary: the node whose synchronous standby has every acknowledged write, or null. */
   readonly vouchesFor: OrNull<string>
-  /** How much of the write-ahead log this instance has, bytes from its beginning. */
+  /** This instance's WAL position, in bytes. */
   readonly position: number
-  /** How much of it the standby is known to have on its disk. */
+  /** The WAL position that the standby is known to have flushed. */
   readonly confirmed: number
-  /** The last fence of the receiver for which this instance went on, or may have; 0: none; null: nobody remembers, and the instance does not answer. */
+  /** The receiver's last fence during which this instance may have continued alone. 0 for none, null if unknown. */
   readonly wentOnFor: OrNull<number>
-  /** Of a primary: it is closed because its node is fenced. What it vouches for then counts for that fence alone. */
+  /** For a primary: it is closed because its node is fenced. `vouchesFor` then applies to that fence only. */
   readonly isLast: boolean
-  /** Of a primary: it takes writes. */
+  /** For a primary: it accepts writes. */
   readonly isOpen: boolean
-  /** Its node is reset where it can neither close its instance nor has a permit, nor an answer of the receiver. */
+  /** The node resets itself if it cannot close its instance, and has neither a permit nor an answer from the receiver. */
   readonly isSecured: boolean
-  /** The sequence of the last statement of the receiver that the sender goes by; 0: none. */
+  /** The sequence number of the receiver's last statement that the sender has applied, or 0. */
   readonly answers: number
   /** Since format 3, for the readiness check of PostgreSQL: the values of `STANDBY_LIMITS`. */
   readonly limits?: readonly number[] | undefined

@@ -1,7 +1,6 @@
 /**
- * Heartbeat addresses that are names. Each is looked up in the background, one at a time, and what was found last counts until something else is found: with
- * DNS away nothing waits for it, neither a packet nor the disk, which shares its threads. A file keeps it, since a cluster's DNS comes back after its agents.
- * Adapter.
+ * Resolves heartbeat host names in the background. Lookups run one at a time, because they share threads with disk I/O. The last answers
+ * are kept in a file, because a cluster's DNS starts after its agents.
  */
 import { lookup } from 'node:dns/promises'
 import { readFileSync } from 'node:fs'
@@ -11,7 +10,7 @@ import { replaceContent } from '../disk/replace-file.ts'
 export interface HostNames {
   /** The address of a host; undefined: not known yet. Never waits. */
   readonly addressOf: (host: string) => string | undefined
-  /** Looks these up now and then, and no others. */
+  /** Sets the names to resolve periodically. */
   readonly follow: (hosts: readonly string[]) => void
   readonly stop: () => void
 }
@@ -25,7 +24,7 @@ export interface HostNamesOptions {
   readonly find?: (host: string) => Promise<string>
 }
 
-/** What cannot be read is looked up like new. */
+/** An unreadable file counts as empty. */
 function readAnswers(file: string): ReadonlyMap<string, string> {
   try {
     const kept: unknown = JSON.parse(readFileSync(file, 'utf8'))
@@ -36,7 +35,7 @@ function readAnswers(file: string): ReadonlyMap<string, string> {
   }
 }
 
-/** Best effort: nothing depends on it but the time without DNS after a start. */
+/** Best effort. The file only matters after a start without DNS. */
 const writeAnswers = async (file: string, answers: ReadonlyMap<string, string>): Promise<void> =>
   replaceContent(file, JSON.stringify(Object.fromEntries(answers)), 0o600)
 

@@ -10,7 +10,7 @@ const count = z.int().check(z.nonnegative(), z.maximum(2 ** 47 - 1))
 
 const format = z.int().check(z.minimum(1), z.maximum(9_999))
 
-/** Bytes of a log that is never begun anew: more than a counter has. */
+/** A WAL position never resets, so it can exceed the range of a counter. */
 const logPosition = z.number().check(z.nonnegative())
 
 export const jsonSchemas = {

@@ -1,13 +1,13 @@
 /**
- * Finds a copy of a node's state directory: the agent that runs on it has the node's name and incarnation, and is another life of it. Of one agent a life begins
- * when the one before has ended; two go on side by side (docs/protocol/membership.md, "A copied state directory").
+ * Detects a copied state directory. Two processes then use the same node name and incarnation at the same time
+ * (docs/protocol/membership.md, "A copied state directory").
  */
 import type { Incarnation, NodeId } from '../protocol/ids.ts'
 import type { Nonce, Packet } from './wire.ts'
 
-/** Longer than the last packets of a process that has ended are under way. */
+/** Longer than the last packets of an exited process can be in transit. */
 export const GOES_ON_MS = 3_000
-/** So many lives are kept of a peer. */
+/** How many processes are remembered for each peer. */
 const MOST_LIVES = 16
 
 interface Life {
@@ -19,7 +19,7 @@ interface Life {
 
 type Shown = Pick<Packet, 'sender' | 'senderNonce' | 'incarnation' | 'counter'>
 
-/** @returns whether the sender of a packet is one of two that run side by side. Asked with each one that was made for this process, also of a replaced life. */
+/** @returns a function that reports whether a packet's sender is one of two concurrent processes. Call it for retired senders too. */
 export function createLifeWatch(): (packet: Shown, atMs: number) => boolean {
   const peers = new Map<NodeId, Map<Nonce, Life>>()
   return ({ sender, senderNonce, incarnation, counter }, atMs) => {
@@ -29,7 +29,7 @@ export function createLifeWatch(): (packet: Shown, atMs: number) => boolean {
     lives.set(senderNonce, life)
     const [oldest] = lives.keys()
     if (lives.size > MOST_LIVES && oldest !== undefined) lives.delete(oldest)
-    // What it sent before can be repeated by anybody, and is no sign that it goes on.
+    // An old packet can be replayed, so it does not show that the process still runs.
     if (counter <= life.newestCounter) return false
     life.newestCounter = counter
     life.lastMs = atMs

@@ -1,6 +1,6 @@
 /**
- * A membership, and what else travels as JSON: what comes from a peer, a witness or a disk has all that the type has, or is refused. What a later version
- * has beside that stays in it, unread (docs/wire-format.md, "Versions"). Pure.
+ * Schemas for memberships and other JSON from peers, the witness and the disk. Missing fields are refused. Fields from later versions are
+ * preserved (docs/wire-format.md, "Versions").
  */
 import * as z from 'zod/mini'
 import { isKnownCause } from '../protocol/formats.ts'
@@ -22,7 +22,7 @@ export const addressSchema = z.looseObject({
   port: z.int().check(z.minimum(1), z.maximum(65_535)),
 })
 
-/** A field that the type has and this has not, or the other way round, does not compile. */
+/** Makes it a compile error if the schema and the type have different fields. */
 type ShapeOf<T> = { readonly [K in keyof T]-?: z.ZodMiniType }
 
 const memberSchema = z.looseObject({
@@ -30,7 +30,7 @@ const memberSchema = z.looseObject({
   room: name,
   incarnation: name,
   addresses: z.array(addressSchema).check(z.maxLength(8)),
-  // Of a later version, too: `isUnderstood` says what becomes of a node that does not know one.
+  // Accepts standings from later versions. See `isUnderstood`.
   standing: z.string().check(z.minLength(1), z.maxLength(32)),
   lastFence: count,
   isInMaintenance: z.boolean(),

@@ -1,7 +1,6 @@
 /**
- * The payload of a packet: one message (docs/wire-format.md, "Payloads"). What is sent all the time, or decides in a hurry, is fixed binary;
- * what carries a membership is deflated JSON. What a later version adds is left unread. Decoding throws `MalformedBytes` or an Error of the schema; wire.ts turns both into
- * a refusal. Pure.
+ * Encodes one message as a packet payload (docs/wire-format.md, "Payloads"). Frequent and urgent messages are binary. Messages with a
+ * membership are deflated JSON. Additions from later versions are ignored.
  */
 import { deflateRawSync, inflateRawSync } from 'node:zlib'
 import { type BootId, type Epoch, epoch, incarnation, nodeId } from '../protocol/ids.ts'
@@ -16,14 +15,14 @@ import type { Probe } from './probe.ts'
 import type { StorageNotes } from './storage-notes.ts'
 import { MOST_PAGES, type StorageEntry, type StorageReport } from './storage-report.ts'
 
-/** Says nothing but the header's nonces: two peers learn each other's before anything counts. */
+/** Has no payload. Peers use it to exchange the nonces in the header. */
 export interface Hello {
   readonly kind: 'hello'
 }
 
 export type WireMessage = Message | StorageReport | StorageNotes | Confirmations | DatastoreStatement | Hello | Piece | Probe
 export type WireKind = WireMessage['kind']
-/** What nobody but the transport reads. */
+/** Messages that are internal to the transport. */
 export type OfTransport = Hello | Piece | Probe
 
 /** The type byte of each message. Numbers are never used again for something else. */
@@ -58,7 +57,7 @@ export const kindOf = (type: number): WireKind | undefined => KIND_OF.get(type)
 const NO_WATCHDOG = -1
 const NO_GRACE = -1
 const MOST_DOORS = 2000
-/** Two memberships of two thousand nodes; what inflates to more is refused while it inflates. */
+/** Enough for two memberships of 2,000 nodes. Decompression stops at this size. */
 const LARGEST_JSON = 2_000_000
 
 function flagsOf(...flags: readonly boolean[]): number {
@@ -133,7 +132,7 @@ function writeDoors(out: ByteWriter, doors: readonly DoorStatement[], isFirstRel
   out.short(doors.length)
   for (const door of doors) {
     out.text(door.node)
-    // Infinity would be no statement at all, and less than nothing is only rounding.
+    // A negative value can only come from rounding.
     out.real(Math.max(0, door.ackedAgoMs))
     out.real(Math.max(0, door.installedAgoMs))
     // The first release would count a conditional watchdog unconditionally.
@@ -302,7 +301,7 @@ function readPiece(from: ByteReader): Piece {
   const index = from.short()
   const pieces = from.short()
   if (type === TYPE_OF.piece || pieces > MOST_PIECES || index >= pieces) throw new MalformedBytes('no piece of a message')
-  // A copy: what is kept must not hold the whole buffer of the socket.
+  // Copied, so that a stored piece does not retain the socket's whole buffer.
   return { kind: 'piece', type, id, index, count: pieces, bytes: Buffer.from(from.rest()) }
 }
 
@@ -310,12 +309,12 @@ function readPiece(from: ByteReader): Piece {
 export function decodeMessage(kind: WireKind, payload: Buffer, isFirstRelease = false): WireMessage {
   if (isJson(kind)) {
     const text = decodedUtf8(inflateRawSync(payload, { maxOutputLength: LARGEST_JSON }))
-    // The one field that no version may have.
+    // No version may use this field name.
     if (/"__proto__"\s*:/.test(text)) throw new MalformedBytes('__proto__')
     const value: unknown = JSON.parse(text)
     check(jsonSchemas[kind], value, kind)
     return value as WireMessage
   }
-  // What a later version has put after it is left.
+  // Trailing bytes from a later version are ignored.
   return decodeBinary(kind, reader(payload), isFirstRelease)
 }

@@ -1,4 +1,4 @@
-/** Where the peers of this node are: their addresses as they are configured, and as numbers. Adapter. */
+/** The peers' configured addresses, and the IP addresses that they resolve to. */
 import type { NodeId } from '../protocol/ids.ts'
 import type { Address } from '../protocol/membership.ts'
 import { createHostNames } from './host-names.ts'
@@ -9,12 +9,12 @@ export interface Peer {
 }
 
 export interface PeerAddresses {
-  /** Replaces the peers before. */
+  /** Replaces all peers. */
   readonly set: (peers: readonly Peer[]) => void
   readonly of: (node: NodeId) => readonly Address[] | undefined
-  /** Undefined for a name that was not found yet. */
+  /** Undefined for a name that is not resolved yet. */
   readonly numberOf: (host: string) => string | undefined
-  /** As they are known now, without ports. */
+  /** The node's current IP addresses, without ports. */
   readonly numbersOf: (node: NodeId) => readonly string[]
   readonly isOfPeer: (address: string) => boolean
   readonly stop: () => void
@@ -39,7 +39,7 @@ export function createPeerAddresses(own: NodeId, clock: () => number, namesFile?
     numbersOf,
     isOfPeer: (address) => {
       const nowMs = clock()
-      // Made anew now and then: names may have got another address meanwhile.
+      // Rebuilt periodically, because a name's address can change.
       if (nowMs - known.atMs > KNOWN_FOR_MS) known = { atMs: nowMs, numbers: new Set([...peers.keys()].flatMap((node) => numbersOf(node))) }
       return known.numbers.has(address)
     },

@@ -1,6 +1,6 @@
 /**
- * Messages that are too large for one packet of Ethernet travel in pieces. Networks drop fragments of IP, and nothing shows it until a membership has grown,
- * or a room has died and the storage reports are needed. Each piece is a packet with its own counter and HMAC. Pure.
+ * Splits large messages into packets, each with its own counter and HMAC. Some networks drop IP fragments, which would go unnoticed until a
+ * large message is needed during a failover.
  */
 import type { NodeId } from '../protocol/ids.ts'
 
@@ -8,7 +8,7 @@ export interface Piece {
   readonly kind: 'piece'
   /** The type byte of the whole message. */
   readonly type: number
-  /** Up from 1 for each message that is cut, in one life of its sender; the same on all paths, so that they complete each other. */
+  /** Numbers the split messages of one process, from 1. It is the same on all paths, so pieces from different paths combine. */
   readonly id: number
   readonly index: number
   readonly count: number
@@ -35,7 +35,7 @@ interface Unfinished {
   readonly life: string
   readonly id: number
   readonly pieces: (Buffer | undefined)[]
-  /** When the first one came: what a message says is as old as that. */
+  /** When the first piece arrived. The message's age counts from then. */
   readonly sinceMs: number
   missing: number
 }
@@ -45,11 +45,11 @@ export interface Joined {
   readonly sinceMs: number
 }
 
-/** Of each sender: a message that came late, and those that overtook it. */
+/** Per sender. Allows for one late message and those that overtook it. */
 const MOST_UNFINISHED = 4
 
 export interface Joiner {
-  /** The whole message's payload with its last piece; undefined before. Only verified pieces. */
+  /** Adds a verified piece. Returns the payload when it is complete. */
   readonly add: (from: NodeId, life: string, piece: Piece, atMs: number) => Joined | undefined
 }
 

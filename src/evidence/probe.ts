@@ -1,25 +1,22 @@
-/**
- * A packet as large as one gets, sent to each peer now and then and sent back. It shows whether such packets pass in both directions, and how fast the other
- * clock runs. Pure.
- */
+/** A maximum-size packet that peers echo. It tests the path's MTU in both directions and measures the other clock's rate. */
 import type { NodeId } from '../protocol/ids.ts'
 
 export interface Probe {
   readonly kind: 'probe'
-  /** False: it is to be sent back. */
+  /** False for a request. */
   readonly isEcho: boolean
   /** The sender's clock, ms. */
   readonly atMs: number
-  /** Of an echo: what the probe said there. */
+  /** For an echo: the request's `atMs`. */
   readonly askedAtMs: number
-  /** Zeros behind it. */
+  /** The number of trailing zero bytes. */
   readonly padding: number
 }
 
-/** One of ours that came back. */
+/** The answer to one of our probes. */
 export interface Echo {
   readonly from: NodeId
-  /** One life of the sender's process: each has a clock of its own. */
+  /** Identifies the sender's process, because each process has its own clock. */
   readonly life: string
   readonly path: string
   readonly askedAtMs: number
@@ -32,7 +29,7 @@ export interface ClockSample {
   readonly atMs: number
   /** The other clock's reading less ours. */
   readonly aheadMs: number
-  /** Half of the way there and back. */
+  /** Half of the round-trip time. */
   readonly errorMs: number
 }
 
@@ -47,7 +44,7 @@ export function clockSample({ life, askedAtMs, theirMs, atMs }: Omit<Echo, 'from
   return { life, atMs, aheadMs: theirMs - askedAtMs - halfMs, errorMs: halfMs }
 }
 
-/** @returns undefined where the two say nothing about one clock */
+/** @returns undefined if the two samples are not comparable */
 export function clockRate(before: ClockSample, after: ClockSample): ClockRate | undefined {
   const passedMs = after.atMs - before.atMs
   if (before.life !== after.life || passedMs <= 0) return undefined

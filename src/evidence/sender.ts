@@ -1,4 +1,4 @@
-/** The sending end of the transport: to which addresses, under which nonce and counter, and what could not be sent. */
+/** The sending side of the transport: addresses, nonces, counters and send errors. */
 import { randomBytes } from 'node:crypto'
 import type { Socket } from 'node:dgram'
 import type { Incarnation, NodeId } from '../protocol/ids.ts'
@@ -11,7 +11,7 @@ import { cut } from './pieces.ts'
 import { addressFor } from './sockets.ts'
 import { encodePacket, type Key, LARGEST_PAYLOAD, type Nonce, NONCE_BYTES, payloadOf, pieceBytesOf } from './wire.ts'
 
-/** `no-address`: a name that was not found yet. */
+/** `no-address`: the peer's name is not resolved yet. */
 export type UnsentReason = 'no-peer' | 'no-path' | 'no-address' | 'too-large' | 'not-encodable' | 'system'
 
 export interface SenderOptions {
@@ -25,16 +25,16 @@ export interface SenderOptions {
 }
 
 export interface Sender {
-  /** On every path of that peer where none is named. */
+  /** Sends on all of the peer's paths, unless one is given. */
   send(to: NodeId, message: WireMessage, path: string | undefined, receiverNonce: Nonce, key?: Key): void
-  /** Teaches a peer our nonce; `echo` is the one it just showed, so that this very packet counts for it. */
+  /** Sends our nonce to a peer. `echo` is the peer's nonce, which makes this packet valid for it. */
   sendHello(to: NodeId, path: string, echo: Nonce): void
   ownNonce(): Nonce
   renewNonce(): void
   leaveUnsent(reason: UnsentReason, to: NodeId, cause?: unknown): void
   sent(): number
   unsent(): { readonly [R in UnsentReason]?: number }
-  /** Nothing is sent any more, and what fails while the sockets close is no news. */
+  /** Stops sending, and ignores errors while the sockets close. */
   stop(): void
 }
 
@@ -43,7 +43,7 @@ interface Part {
   readonly payload: Buffer | undefined
 }
 
-/** At most one hello to a peer in this time: the answer to a flood of replays is a trickle. */
+/** The minimum interval between hellos to one peer, so that replays cannot cause a flood. */
 const HELLO_EVERY_MS = 100
 
 /** The first release knows no pieces. */
@@ -123,7 +123,7 @@ export function createSender(options: SenderOptions, sockets: ReadonlyMap<string
   }
 }
 
-/** In pieces where one packet would be too large for some network on its way. */
+/** Splits messages that are too large for one packet. */
 function createCutter(pieceBytes: number): (message: WireMessage) => readonly Part[] {
   let lastId = 0
   let last: { readonly message: WireMessage; readonly parts: readonly Part[] } | undefined
@@ -135,7 +135,7 @@ function createCutter(pieceBytes: number): (message: WireMessage) => readonly Pa
     return cut(TYPE_OF[message.kind], lastId, payload, pieceBytes).map((piece) => ({ message: piece, payload: payloadOf(piece) }))
   }
   return (message) => {
-    // A heartbeat goes to one peer after the other.
+    // The same heartbeat goes to every peer, so encode it once.
     if (message !== last?.message) last = { message, parts: partsOf(message) }
     return last.parts
   }

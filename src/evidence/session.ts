@@ -1,12 +1,12 @@
 /**
- * Replay protection towards one peer (docs/wire-format.md, "Replay"). A packet counts only when it echoes our present boot nonce, so it was
- * made in our life and for us; within it each counter counts once; a peer's life that ended is never believed again. Pure.
+ * Replay protection for one peer (docs/wire-format.md, "Replay"). A packet is valid only if it echoes this process's nonce and has an
+ * unseen counter. A peer's retired nonce is never accepted again.
  */
 import { NO_NONCE, type Nonce, type Packet } from './wire.ts'
 
 /** Counters this far behind the newest still count: packets overtake each other on several paths. */
 export const WINDOW = 1024
-/** When a peer had more lives than this in one of ours, we take a new nonce ourselves, which makes all packets before it void. */
+/** After this many restarts of a peer, we change our own nonce, which invalidates all earlier packets. */
 export const MOST_RETIRED = 256
 
 export interface Session {
@@ -18,7 +18,7 @@ export interface Session {
   readonly retired: readonly Nonce[]
 }
 
-/** The latest that a peer said of itself in one life: sequence of its newest heartbeat, and the counter of its consent. */
+/** The sequence number of a peer process's newest heartbeat, and the counter of its consent. */
 export interface LatestStatements {
   readonly life: Nonce
   readonly sequence: number
@@ -26,8 +26,8 @@ export interface LatestStatements {
 }
 
 /**
- * What is known of a peer's statements with one packet more; undefined where a later one came before it. On its way for long, a heartbeat would take back what
- * was said since: that the watchdog is closed, say (docs/protocol/proofs.md).
+ * Returns undefined for a packet that a newer one overtook. A delayed heartbeat must not undo a later statement, for example that the
+ * watchdog is closed (docs/protocol/proofs.md).
  */
 export function withStatement(
   latest: LatestStatements | undefined,
@@ -45,10 +45,7 @@ export const NEW_SESSION: Session = { peerNonce: NO_NONCE, newest: 0, seen: 0n, 
 
 const MASK = (1n << BigInt(WINDOW)) - 1n
 
-/**
- * `taken`: counts as evidence. `unverified`: does not echo our nonce; worth an answer that teaches it, nothing else. `replayed`, `retired`:
- * seen before, or from a life that is over.
- */
+/** `taken`: valid evidence. `unverified`: lacks our nonce, and only gets a hello. `replayed`: seen before. `retired`: from an earlier process. */
 export type Verdict =
   | { readonly kind: 'taken'; readonly session: Session; readonly isNewLife: boolean; readonly isNonceUsedUp: boolean }
   | { readonly kind: 'unverified' | 'replayed' | 'retired' }

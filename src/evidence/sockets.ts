@@ -1,4 +1,4 @@
-/** The sockets under the heartbeats: one a path, for IPv4 and IPv6 alike where the host has both. Adapter. */
+/** The UDP sockets, one for each path. Each is dual-stack if the host has IPv4 and IPv6. */
 import { createSocket, type Socket, type SocketOptions } from 'node:dgram'
 import { lookup } from 'node:dns/promises'
 import { readFileSync } from 'node:fs'
@@ -11,14 +11,14 @@ export interface ListenPath {
   readonly listenPort: number
 }
 
-/** What comes while this process is busy waits here. The kernel gives no more than `net.core.rmem_max`. */
+/** Holds packets while this process is busy. The kernel caps it at `net.core.rmem_max`. */
 export const WANTED_RECEIVE_BUFFER_BYTES = 4 * 1024 * 1024
 
 const ANY_IPV6 = '::'
 const ANY_IPV4 = '0.0.0.0'
 const NO_IPV6: ReadonlySet<string | undefined> = new Set(['EAFNOSUPPORT', 'EADDRNOTAVAIL'])
 
-/** Asking a socket for its address is a call to the kernel. */
+/** Cached, because reading a socket's address is a system call. */
 const ofIPv6 = new WeakSet<Socket>()
 
 type LookUp = NonNullable<SocketOptions['lookup']>
@@ -27,7 +27,7 @@ type Found = (error: Error | undefined, address: string, family: number) => void
 function bindTo(host: string, port: number): Promise<Socket> {
   return new Promise((resolve, reject) => {
     let isBound = false
-    // Where a packet goes is a number by now, for which Node would take a turn of its own.
+    // The destination is already an IP address. Node's own lookup would delay it by one turn of the event loop.
     const lookUp = (name: string, options: Parameters<LookUp>[1], found: Found): void => {
       if (isBound) return found(undefined, name, 0)
       lookup(name, options).then(
@@ -44,7 +44,7 @@ function bindTo(host: string, port: number): Promise<Socket> {
       try {
         socket.setRecvBufferSize(WANTED_RECEIVE_BUFFER_BYTES)
       } catch {
-        // What it has is in the metrics.
+        // A metric shows the actual size.
       }
       resolve(socket)
     })
@@ -74,32 +74,29 @@ export async function boundAll(paths: readonly ListenPath[]): Promise<ReadonlyMa
 
 const MAPPED = '::ffff:'
 
-/** A socket for both families knows IPv4 addresses by their mapped form. */
+/** A dual-stack socket needs IPv4 addresses in their mapped form. */
 export const addressFor = (socket: Socket, address: string): string =>
   ofIPv6.has(socket) && isIPv4(address) ? `${MAPPED}${address}` : address
 
-/** The address that operators and configurations write. */
+/** The address without its IPv4-mapped prefix. */
 export const plainAddress = (address: string): string =>
   address.startsWith(MAPPED) && isIPv4(address.slice(MAPPED.length)) ? address.slice(MAPPED.length) : address
 
 /**
- * Counts packets that the kernel dropped because nobody took them from the sockets in time, since they were opened. What an agent did not hear then is no
- * silence of others. 0 where the kernel does not say.
- *
- * Its tables have a line for each socket of the host, and take milliseconds where there are thousands. So they are read only when the host has dropped a packet
- * since the last look, for whatever socket.
+ * Counts packets that the kernel dropped because the receive buffer was full, or returns 0 if unknown. Such drops must not look like silent
+ * peers. The per-socket tables are slow to read, so they are read only after the host's error counter has changed.
  */
 export function createDropCount(sockets: readonly Socket[]): () => number {
   let known = { errors: '', count: 0 }
   return () => {
-    // Looked at first: what is dropped meanwhile shows by the next look.
+    // Read first, so that the next call notices any drop in between.
     const errors = errorsOfHost(sockets.some((socket) => ofIPv6.has(socket)))
     if (errors === '' || errors !== known.errors) known = { errors, count: droppedBy(sockets) }
     return known.count
   }
 }
 
-/** Whatever the kernel drops of a socket it counts here as well. Empty where it does not say. */
+/** The host's UDP error counters, which include every socket's drops. Empty if unavailable. */
 function errorsOfHost(isWithIPv6: boolean): string {
   const [, errors = ''] = /^Udp: \d+ \d+ (\d+)/m.exec(textOf('/proc/net/snmp')) ?? []
   if (!isWithIPv6 || errors === '') return errors
@@ -117,7 +114,7 @@ function droppedBy(sockets: readonly Socket[]): number {
   return dropped
 }
 
-/** Of the text of /proc/net/udp: the local address is the second column, the drops are the last one. */
+/** Parses /proc/net/udp. The local address is the second column, and the drop count is the last. */
 export function droppedIn(table: string, ports: ReadonlySet<number>): number {
   let dropped = 0
   for (const line of table.split('\n').slice(1)) {

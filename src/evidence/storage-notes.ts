@@ -1,4 +1,4 @@
-/** What a node's volumes wait for, in words: the coordinator writes them into the Fence object, where operators look. Pure. */
+/** Explanations of what a node's volumes wait for. The coordinator copies them into the Fence. */
 import type { Epoch, Incarnation, NodeId } from '../protocol/ids.ts'
 
 /** `text` is a sentence for operators. Nothing is decided by it. */
@@ -7,7 +7,7 @@ export interface StorageNote {
   readonly text: string
 }
 
-/** Replaces all that its sender noted before. */
+/** Replaces all earlier notes from its sender. */
 export interface StorageNotes {
   readonly kind: 'storage-notes'
   readonly epoch: Epoch
@@ -17,7 +17,7 @@ export interface StorageNotes {
 export const MOST_NOTES = 100
 export const LONGEST_NOTE = 400
 
-/** One packet holds so much. Who has more volumes that wait says of the first ones what keeps them: it is the same for most. */
+/** Keeps only the notes that fit into one packet. Most volumes wait for the same reason. */
 export const notesMessage = (epoch: Epoch, notes: readonly StorageNote[]): StorageNotes => ({
   kind: 'storage-notes',
   epoch,

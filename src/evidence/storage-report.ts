@@ -1,4 +1,4 @@
-/** What a node says of its own end of each replicated volume, per epoch: the `storage` proof is built on it (docs/protocol/proofs.md). Pure. */
+/** A node's report on its replicas in one epoch. The `storage` proof is built on it (docs/protocol/proofs.md). */
 import type { Epoch, Incarnation, NodeId } from '../protocol/ids.ts'
 
 /** One connection of one DRBD resource, as this node's end sees it. A resource without any connection has `peer` empty. */
@@ -30,7 +30,7 @@ export interface StorageEntry {
 export interface StorageReport {
   readonly kind: 'storage-report'
   readonly epoch: Epoch
-  /** Tells pages of one report from those of the next; counts up in a process. */
+  /** Identifies the report that the page belongs to. It increases within a process. */
   readonly sequence: number
   /** 0-based. */
   readonly page: number
@@ -55,7 +55,7 @@ export function pagesOf(epoch: Epoch, sequence: number, entries: readonly Storag
   }))
 }
 
-/** Who sent a page: `life` is one life of its process (the transport refuses those before it), so sequences compare within it. */
+/** `life` identifies the sender's process. Sequence numbers are comparable only within one process. */
 export interface ReportSender {
   readonly node: NodeId
   readonly incarnation: Incarnation
@@ -87,8 +87,8 @@ export interface StorageReports {
 export const NO_REPORTS: StorageReports = { complete: new Map(), partial: new Map() }
 
 /**
- * `reports` with one page more. Late pages of an older report are dropped: a statement that was withdrawn must not come back. A new life,
- * incarnation or epoch makes what was said before void at once, complete or not.
+ * Adds a page. Pages of an older report are dropped, so that a withdrawn statement cannot return. A new process, incarnation or epoch
+ * invalidates the previous report at once.
  */
 export function withPage(reports: StorageReports, sender: ReportSender, report: StorageReport, nowMs: number): StorageReports {
   const { epoch, sequence, page, pages } = report
@@ -112,7 +112,7 @@ export function withPage(reports: StorageReports, sender: ReportSender, report: 
   return { complete, partial: new Map(reports.partial).set(sender.node, collected) }
 }
 
-/** What `node` said in its present incarnation under `epoch`, if all of it came and none of it is older than `maxAgeMs`. */
+/** The node's report for its present incarnation and `epoch`, if it is complete and no older than `maxAgeMs`. */
 export function reportOf(
   reports: StorageReports,
   node: NodeId,

@@ -1,6 +1,6 @@
 /**
- * Authenticated messages between agents over UDP, one socket a path. Packets go only to addresses that were configured, never to where one
- * came from; what is not verified, replayed or malformed is counted by its reason and teaches nothing.
+ * Authenticated UDP messages between agents. Packets go only to configured addresses, never to a packet's source. Unverified, replayed and
+ * malformed packets are counted and dropped.
  */
 import type { Incarnation, NodeId } from '../protocol/ids.ts'
 import type { Address } from '../protocol/membership.ts'
@@ -24,13 +24,13 @@ import { decodePacket, keyIdOf, NO_NONCE, type Nonce, type Packet, type PacketRe
 
 export type { Peer } from './peer-addresses.ts'
 
-/** All that agents say to each other, without what the transport says itself. */
+/** All messages between agents, except those internal to the transport. */
 export type AgentMessage = Message | StorageReport | StorageNotes | Confirmations | DatastoreStatement
 
 export interface Received {
   readonly from: NodeId
   readonly incarnation: Incarnation
-  /** One life of the sender's process. */
+  /** Identifies the sender's process. */
   readonly life: string
   readonly path: string
   readonly message: AgentMessage
@@ -38,7 +38,7 @@ export interface Received {
   readonly atMs: number
 }
 
-/** `over-budget`: not looked at, as too many came of those that no known session sent. */
+/** `over-budget`: dropped unverified, because too many packets came from outside a known session. */
 export type ReceiveRefusal =
   | PacketRefusal
   | 'over-budget'
@@ -56,7 +56,7 @@ export interface TransportStats {
   readonly received: number
   readonly refused: { readonly [R in ReceiveRefusal]?: number }
   readonly unsent: { readonly [R in UnsentReason]?: number }
-  /** Of the smallest of the sockets. */
+  /** The smallest receive buffer among the sockets. */
   readonly receiveBufferBytes: number
 }
 
@@ -67,17 +67,17 @@ export interface TransportOptions {
   readonly keys: Pick<KeyRing, 'current' | 'accepted'> & Partial<Pick<KeyRing, 'onUsed'>>
   /** Monotonic ms. */
   readonly clock: () => number
-  /** Keeps the numbers of peers whose addresses are names. */
+  /** Caches the IP addresses of peers that are configured by name. */
   readonly namesFile?: string
   readonly onRefused?: (reason: ReceiveRefusal, from: NodeId | undefined, path: string) => void
   readonly onUnsent?: (reason: UnsentReason, to: NodeId, cause?: unknown) => void
-  /** A peer goes on sending from an address which is none of its known ones: it does not get our answers. */
+  /** A peer keeps sending from an unknown address, so our answers do not reach it. */
   readonly onMoved?: (from: NodeId, address: string, known: readonly string[]) => void
-  /** Two processes run as that peer, on its state directory and on a copy of it. Said again and again. */
+  /** Two processes run as that peer, one of them on a copied state directory. Called repeatedly. */
   readonly onCopied?: (from: NodeId, incarnation: Incarnation) => void
   /**
-   * A node that is no peer, or one that was not heard for a while, says where it is. Authenticated, but it may be a replay: add its addresses with `setPeers`,
-   * then its next `join` is verified and comes by `onMessage`.
+   * An unknown or long-silent node announces its addresses. The packet is authentic but may be a replay. Add the addresses with `setPeers`,
+   * and the node's next `join` arrives verified through `onMessage`.
    */
   readonly onStranger?: (from: NodeId, incarnation: Incarnation, join: Join) => void
   /** A probe came back. */
@@ -85,20 +85,17 @@ export interface TransportOptions {
 }
 
 export interface Transport {
-  /** On every path of that peer, or on `path` alone. Loss is the network's right: nothing is repeated. */
+  /** Sends on all of the peer's paths, or only on `path`. Lost packets are not retransmitted. */
   send(to: NodeId, message: AgentMessage, path?: string): void
-  /** A packet as large as one gets, on every path of that peer: `onEcho` says that it came back. */
+  /** Sends a maximum-size packet on each path. `onEcho` reports the answer. */
   probe(to: NodeId): void
   /** Shows a peer that this node has the newest key, in a packet that may be lost without harm. */
   offerKey(to: NodeId): void
-  /** Replaces the peers before; replay protection outlives a peer's removal. */
+  /** Replaces all peers. Replay protection is kept for removed peers. */
   setPeers(peers: readonly Peer[]): void
   onMessage(listener: (received: Received) => void): void
   stats(): TransportStats
-  /**
-   * Packets that the kernel dropped since the sockets were opened, because this process did not take them in time. Whoever finds others silent asks whether
-   * this grew meanwhile. Counted at most once a second.
-   */
+  /** The total of packets lost to a full receive buffer, updated at most once a second. Check it before treating peers as silent. */
   dropped(): number
   /** Where it listens: path, host and the port in use. */
   addresses(): readonly Address[]
@@ -175,16 +172,16 @@ export async function createTransport(options: TransportOptions): Promise<Transp
 }
 
 /**
- * An HMAC costs some 10 us. A packet with the nonces of a session is always looked at: they are 16 random bytes that only the network between the two has
- * seen. Of the rest so many a second: members after a restart, and nodes that join or have a new address.
+ * An HMAC costs about 10 us. Packets with a session's 16 random nonce bytes are always verified. All others are rate-limited: they come
+ * from restarted members, and from nodes that join or have moved.
  */
 const OF_MEMBERS_A_SECOND = 1_000
 const OF_STRANGERS_A_SECOND = 50
-/** Longer than two agents take to learn each other's nonces. Whoever was heard since has not moved: a copy of it says so. */
+/** Longer than a nonce exchange. If the node was heard in this time, the new address belongs to a copy. */
 const MOVED_AFTER_MS = 3_000
-/** Longer than it takes to answer at the address that it says. */
+/** Longer than it takes to answer at the announced address. */
 const LOST_AFTER_MS = 3 * MOVED_AFTER_MS
-/** Lives that are remembered of those who are not heard. */
+/** How many unverified processes are remembered. */
 const MOST_UNHEARD = 1_000
 /** The kernel's table has a line for each socket of the host. */
 const COUNT_DROPS_EVERY_MS = 1_000
@@ -198,12 +195,12 @@ interface Arrival {
 }
 
 interface Receiver {
-  /** By the nonces in its header alone, which an HMAC has yet to confirm. */
+  /** Checks only the header's nonces. The HMAC is verified later. */
   isInSession(bytes: Buffer): boolean
   take(packet: Packet, arrival: Arrival): void
   onMessage(listener: (received: Received) => void): void
   received(): number
-  /** What a peer showed last, for what is sent to it; none before it was heard. */
+  /** The peer's latest nonce, which outgoing packets echo. */
   nonceOf(peer: NodeId): Nonce
 }
 
@@ -213,10 +210,10 @@ interface Around {
   readonly refuse: Refuse
 }
 
-/** Answers peers that do not hear this process yet, and finds out who of them has moved. */
+/** Answers peers that lack this process's nonce, and detects peers that have moved. */
 function createGreeter({ onStranger, onMoved }: TransportOptions, { sender, peers }: Pick<Around, 'sender' | 'peers'>) {
   const unheardSinceMs = new Map<NodeId, number>()
-  /** By life: beside a node that is heard another one may say that it is that node. */
+  /** Keyed by process, because a second process may claim the name of a connected node. */
   const firstMs = new Map<Nonce, number>()
   return {
     heard: (from: NodeId) => void unheardSinceMs.delete(from),
@@ -234,7 +231,7 @@ function createGreeter({ onStranger, onMoved }: TransportOptions, { sender, peer
   }
 }
 
-/** Both nonces of each session, as they stand in its packets. */
+/** The nonce pair of each session, as it appears in packets. */
 function createMarks(ownNonce: () => Nonce) {
   const marks = new Set<string>()
   const nonces = new Map<NodeId, Nonce>()
@@ -255,7 +252,7 @@ function createMarks(ownNonce: () => Nonce) {
   }
 }
 
-/** Takes what is verified and new of a peer, and drops the rest silently. */
+/** Delivers verified, new packets and drops the rest. */
 function createReceiver(options: TransportOptions, { sender, peers, refuse }: Around): Receiver {
   const { node, onStranger, onCopied } = options
   const sessions = new Map<NodeId, Session>()
@@ -304,7 +301,7 @@ function createReceiver(options: TransportOptions, { sender, peers, refuse }: Ar
         sender.renewNonce()
         marks.clear()
       }
-      // It knows our nonce and we now know its own: one answer, so that it may take ours for true as well.
+      // The peer knows our nonce, and we now know its nonce. One answer completes the exchange.
       if (message.kind === 'hello') return verdict.isNewLife ? sender.sendHello(from, path, packet.senderNonce) : undefined
       if (message.kind === 'probe') return takeProbe(packet, message, arrival)
       if (message.kind !== 'piece') return listen(packet, message, arrival)
@@ -321,7 +318,7 @@ function createReceiver(options: TransportOptions, { sender, peers, refuse }: Ar
   }
 }
 
-/** Sends a probe back where it came from, and says when one of ours is back. */
+/** Echoes probes, and reports the echoes of our own. */
 const probeTaker =
   ({ node, incarnation, clock, onEcho }: TransportOptions, sender: Sender) =>
   ({ sender: from, senderNonce: life }: Packet, { isEcho, askedAtMs, atMs: theirMs }: Probe, { path, atMs }: Arrival): void => {

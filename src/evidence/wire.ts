@@ -37,7 +37,7 @@ export const NONCE_BYTES = 8
 
 export interface Key {
   readonly id: number
-  /** No bytes: with them, Node throws and catches an error of its own for each HMAC, which takes six times as long. */
+  /** With raw bytes instead of a KeyObject, Node throws and catches an internal error for each HMAC, which is six times slower. */
   readonly secret: KeyObject
 }
 
@@ -60,14 +60,14 @@ export interface Packet {
   readonly message: WireMessage
 }
 
-/** Why a packet was not taken, in the order in which it is looked at. */
+/** Reasons to refuse a packet, in the order of the checks. */
 export type PacketRefusal = 'short' | 'magic' | 'version' | 'length' | 'key' | 'authentication' | 'type' | 'payload'
 
 export type Decoded = YesOrNo<'isTaken', { readonly packet: Packet }, { readonly reason: PacketRefusal }>
 
 export type Encoded = YesOrNo<'isWhole', { readonly bytes: Buffer }, { readonly reason: 'too-large' | 'not-encodable' }>
 
-/** Undefined for what no packet can say. */
+/** Undefined if the message cannot be encoded. */
 export function payloadOf(message: WireMessage, isFirstRelease = false): Buffer | undefined {
   try {
     return encodeMessage(message, isFirstRelease)
@@ -78,7 +78,7 @@ export function payloadOf(message: WireMessage, isFirstRelease = false): Buffer 
 
 const SIGNED_FIRST = 'roomfence packet 1'
 
-/** What is signed before the packet: its receiver. */
+/** The receiver's name is signed as a prefix, but is not sent. */
 function writeReceiver(into: Buffer, receiver: NodeId): void {
   into.write(SIGNED_FIRST, 'latin1')
   into[SIGNED_FIRST.length] = into.length - SIGNED_FIRST.length - 1
@@ -87,13 +87,13 @@ function writeReceiver(into: Buffer, receiver: NodeId): void {
 
 const sizeOfReceiver = (receiver: NodeId): number => SIGNED_FIRST.length + 1 + Buffer.byteLength(receiver)
 
-/** Of a piece beside its bytes, and the longest name of a path. */
+/** The overhead of a piece, and the longest path name. */
 const PIECE_HEADER = 11
-/** Of a probe beside its padding. */
+/** The size of a probe without its padding. */
 const PROBE_HEADER = 17
 const LONGEST_PATH = 32
 
-/** How much of a message one piece of it carries: the same on every path. */
+/** The payload size of one piece, which is the same on every path. */
 export function pieceBytesOf(sender: NodeId, incarnation: Incarnation): number {
   const names = Buffer.byteLength(sender) + Buffer.byteLength(incarnation) + LONGEST_PATH
   return LARGEST_PACKET - HEADER - MAC - PIECE_HEADER - names
@@ -103,7 +103,7 @@ export function pieceBytesOf(sender: NodeId, incarnation: Incarnation): number {
 export const probePaddingOf = (sender: NodeId, incarnation: Incarnation): number =>
   pieceBytesOf(sender, incarnation) + PIECE_HEADER - PROBE_HEADER
 
-/** @param payload of the packet's message, where it is known already */
+/** @param payload the encoded message, if the caller already has it */
 export function encodePacket(packet: Packet, receiver: NodeId, key: Key, payload = payloadOf(packet.message)): Encoded {
   if (!payload) return { isWhole: false, reason: 'not-encodable' }
   if (payload.length > LARGEST_PAYLOAD) return { isWhole: false, reason: 'too-large' }
@@ -112,7 +112,7 @@ export function encodePacket(packet: Packet, receiver: NodeId, key: Key, payload
   if (lengths.some((length) => length < 1 || length > 253)) return { isWhole: false, reason: 'not-encodable' }
   const before = sizeOfReceiver(receiver)
   const end = lengths.reduce((at, length) => at + length, HEADER) + payload.length
-  // One buffer for all that is signed, of which the first part is not sent: this is done for every packet.
+  // One allocation for the signed prefix and the packet, because this runs for every packet.
   const whole = Buffer.allocUnsafe(before + end + MAC)
   writeReceiver(whole.subarray(0, before), receiver)
   const bytes = whole.subarray(before)
@@ -146,7 +146,7 @@ function macOf(key: Key, receiver: NodeId, signed: Buffer): Buffer {
 
 export const keyIdOf = (packet: Buffer): number => packet.readUInt32BE(4)
 
-/** Total: any bytes at all are a packet for `receiver` or a reason. Nothing of the payload is read before the HMAC holds. */
+/** Returns a packet or a refusal for any input. The payload is read only after the HMAC is verified. */
 export function decodePacket(bytes: Buffer, receiver: NodeId, keys: readonly Key[], versions?: PeerVersions): Decoded {
   const refuse = (refusal: PacketRefusal): Decoded => ({ isTaken: false, reason: refusal })
   if (bytes.length < HEADER + MAC + 3) return refuse('short')
@@ -184,7 +184,7 @@ export function decodePacket(bytes: Buffer, receiver: NodeId, keys: readonly Key
       },
     }
   } catch {
-    // Signed by someone who has the key: another version of roomfence, or a bug; never an attacker's way to stop this agent.
+    // The sender has the key, so this is another version or a bug. It must not stop the agent.
     return refuse('payload')
   }
 }

@@ -25,7 +25,7 @@ function isVoter(state: State, membership: Membership): boolean {
   return votesOf(membership).has(nodeVoter(state.self.node, state.self.incarnation))
 }
 
-/** Whether it is asked, and knows all that both say: else it has no opinion, and gives none. */
+/** A node votes only if it is asked to and understands both memberships. */
 const mayVote = (state: State, now: Membership, next: Membership): boolean =>
   state.epoch.isUnderstood && isUnderstood(next, state.formats) && (isVoter(state, now) || isVoter(state, next))
 
@@ -54,12 +54,12 @@ export function onPrepare(state: State, out: Outbox, from: NodeId, { ballot, pro
     behindForcedVeto(state, proposal) ?? (isFinishing && !state.brakes.isDryRun ? undefined : vetoOf(state, membership, proposal, nowMs))
   if (veto !== undefined) {
     if (from !== state.self.node) note(out, 'veto', veto)
-    // Its proposer has promised it to itself: who has nothing but vetoes would outbid for ever what nobody objects to.
+    // The proposer has promised this round to itself. Without this record, vetoed proposals could outbid a valid one for ever.
     state.process.vetoedRound = Math.max(state.process.vetoedRound, ballot.round)
     return refuse({ code: 'veto', text: veto })
   }
   changeDurable(state, out, { promised: ballot, round: Math.max(state.durable.round, ballot.round) })
-  // Room for the one that was first: rivals that outbid each other delayed a fence for seven seconds.
+  // Give the first proposer time to finish, because rivals that outbid each other delay the fence.
   if (from !== state.self.node)
     state.process.nextAttemptAtMs = Math.max(state.process.nextAttemptAtMs, nowMs + patience(state) * state.timings.attemptMs)
   send(state, out, from, { kind: 'promise', ballot, epoch: proposal.epoch, accepted: state.durable.accepted ?? JSON_NULL })
@@ -71,7 +71,7 @@ export function onAccept(state: State, out: Outbox, from: NodeId, { ballot, memb
   if (!membership || !mayVote(state, membership, value)) return
   if (state.brakes.isDryRun || !agreesTo(state, value)) return
   const { promised } = state.durable
-  // Asked once more: an order may have come since the promise, and whoever made it counts on this voter.
+  // Checked again, because a power order may have arrived since the promise, and its sender relies on this voter.
   const open = openOrder(state, value) ?? behindForcedVeto(state, value)
   if (open !== undefined)
     return send(state, out, from, { kind: 'refusal', ballot, epoch: value.epoch, reason: { code: 'veto', text: open } })
@@ -96,8 +96,8 @@ export function isDoorOpen(state: State, node: NodeId): boolean {
 }
 
 /**
- * What this voter knows of the right to run of the nodes that are fenced in the membership it learned. A value that was only accepted says
- * nothing: its door may open again, and close again for another ballot.
+ * This voter's last acks to the nodes that the learned membership fences. A value that is only accepted does not count, because its doors
+ * may reopen.
  */
 export function doorStatements(state: State, nowMs: number): readonly DoorStatement[] {
   const { membership } = state.durable

@@ -1,4 +1,4 @@
-/** What all must share, and how the next epoch takes it over: the format in use, and the times (docs/protocol/membership.md, "Formats", "Times"). Pure. */
+/** How a new epoch changes the shared format and timings (docs/protocol/membership.md, "Formats", "Times"). */
 import { contactOf } from './contact.ts'
 import { formatOf } from './formats.ts'
 import type { NodeId } from './ids.ts'
@@ -7,18 +7,18 @@ import type { Setup } from './messages.ts'
 import { isFresh, type State } from './state.ts'
 import { type AgreedTimes, agreedOf, differingTimes, largerOf, quarantineMs, silentAfterMs } from './timings.ts'
 
-/** It changes with the program alone: said with the first heartbeat of a life, and with so many heartbeats once. */
+/** The setup rarely changes. It is sent with a process's first heartbeat, and then at this interval. */
 const SETUP_EVERY_HEARTBEATS = 8
-/** Who has not said it for so many times has a program that never does. */
+/** A node that omits its setup this many times runs a version that never sends one. */
 const MISSED_SETUPS = 3
-/** What such a program speaks. */
+/** The format of such a version. */
 const FIRST_FORMAT = 1
 
 export const isSetupDue = (sequence: number): boolean => sequence % SETUP_EVERY_HEARTBEATS === 1
 
 export const setupOf = ({ formats, configured }: State): Setup => ({ kind: 'setup', formats, times: agreedOf(configured) })
 
-/** What the node said last of its program and its configuration; undefined: nothing, or too long ago. */
+/** The node's latest setup message, or undefined if there is no recent one. */
 function setupFrom(state: State, { node, incarnation }: Member, nowMs: number): Setup | undefined {
   if (node === state.self.node) return setupOf(state)
   const { setup, setupAtMs, incarnation: present } = contactOf(state, node)
@@ -27,7 +27,7 @@ function setupFrom(state: State, { node, incarnation }: Member, nowMs: number): 
     : undefined
 }
 
-/** Its program does not speak the format in use: it would run nothing, and never vote. */
+/** The node's version does not support the format in use, so it could neither run workloads nor vote. */
 export const isTooOld = (state: State, now: Membership, node: NodeId): boolean =>
   node !== state.self.node && formatOf(now) > (contactOf(state, node).setup?.formats.most ?? Infinity)
 
@@ -39,18 +39,18 @@ const speaks = (state: State, member: Member, format: number, nowMs: number): bo
 const doesWitnessLack = (state: State, now: Membership, format: number): boolean =>
   now.witness !== null && state.process.witness.newestFormat < format
 
-/** Who does not speak the format yet of those who may run, and the witness. */
+/** The unfenced nodes, and the witness, that do not support the format yet. */
 export function whoLacks(state: State, now: Membership, format: number, nowMs: number): readonly string[] {
   const lacking = mayRun(now).filter((member) => !speaks(state, member, format, nowMs))
   return [...lacking.map(({ node }) => node), ...(doesWitnessLack(state, now, format) ? ['the witness'] : [])]
 }
 
-/** Whether `whoLacks` names nobody: asked at every tick. */
+/** A fast check that `whoLacks` is empty, because it runs at every tick. */
 const isSpokenByAll = (state: State, now: Membership, format: number, nowMs: number): boolean =>
   now.members.every((member) => member.standing === 'fenced' || speaks(state, member, format, nowMs)) &&
   !doesWitnessLack(state, now, format)
 
-/** What the configuration of each of those says who may run; undefined: it is not known. */
+/** The configured timings of each unfenced node, or undefined where unknown. */
 const wishes = (
   state: State,
   now: Membership,
@@ -61,7 +61,7 @@ const wishes = (
 const wantAllTheSame = (state: State, now: Membership, nowMs: number): boolean =>
   wishes(state, now, nowMs).every(({ times }) => times && differingTimes(times, state.configured).length === 0)
 
-/** Whose configuration says another time than the one in force, each with its name. In the first format each node goes by its own, and this one compares. */
+/** The nodes whose configured timings differ from those in force. Format 1 has no agreed timings, so this node's are the reference. */
 export const otherTimes = (
   state: State,
   now: Membership,
@@ -71,7 +71,7 @@ export const otherTimes = (
     times ? differingTimes(times, state.timings).map((name) => ({ node, name, value: times[name] })) : [],
   )
 
-/** Notes since when all speak a newer format than the one in use. */
+/** Records since when all nodes support a newer format. */
 export function reviewFormat(state: State, nowMs: number): void {
   const { process, formats } = state
   const { membership } = state.durable
@@ -80,13 +80,13 @@ export function reviewFormat(state: State, nowMs: number): void {
   else if (process.newerFormatSinceMs === Infinity) process.newerFormatSinceMs = nowMs
 }
 
-/** By an operator's request, or once all have spoken it for long: until then the version before can be installed again. */
+/** Raises the format on request, or after all nodes have supported it for `formatRaiseMs`. Until then, a downgrade is possible. */
 export function formatProposal(state: State, now: Membership, nowMs: number): Membership | undefined {
   const { process, requests, timings, formats, self } = state
   if (process.newerFormatSinceMs === Infinity) return undefined
   const request = requests.format && isFresh(state, requests.format.requestedAtMs, nowMs) ? requests.format : undefined
   if (!request && nowMs - process.newerFormatSinceMs < timings.formatRaiseMs) return undefined
-  // Before, each goes by its own: there is nothing to take over while they differ.
+  // In format 1 each node uses its own timings. They must be equal before they can become the agreed ones.
   if (!now.times && !wantAllTheSame(state, now, nowMs)) return undefined
   const times = now.times ?? agreedOf(state.configured)
   return nextEpoch(now, {
@@ -98,8 +98,8 @@ export function formatProposal(state: State, now: Membership, nowMs: number): Me
 }
 
 /**
- * What all configurations say is taken over. The proofs count with a longer time from the same epoch on, and with a shorter one only when nobody can go by
- * the longer one any more: who has not learned of the change still does.
+ * Adopts timings that all configurations agree on. Proofs use a longer time at once. They use a shorter one only when no node can still be
+ * using the old value.
  */
 export function timesProposal(state: State, now: Membership, nowMs: number): Membership | undefined {
   if (!now.times || !now.proofTimes) return undefined
@@ -112,8 +112,8 @@ export function timesProposal(state: State, now: Membership, nowMs: number): Mem
 }
 
 /**
- * Who is not fenced, and does not know the present epoch, had its last permit by the longer times before that was installed. After so long it is over, and what
- * was ordered on it is done. A watchdog that still runs is counted by the proof that comes.
+ * A node that missed this epoch got its last permit before the epoch was installed. After this wait, that permit and its API calls have
+ * ended. The next proof accounts for a running watchdog.
  */
 const hasSettled = ({ epoch }: State, proofTimes: AgreedTimes, nowMs: number): boolean =>
   nowMs - epoch.installedAtMs > Math.max(silentAfterMs(proofTimes, 0), quarantineMs(proofTimes))

@@ -7,11 +7,11 @@ import { lostWithRooms } from './rejoin.ts'
 
 export interface Braked {
   readonly room: Room
-  /** Members of the room that would be fenced, and all of them. */
+  /** How many of the room's members would be fenced. */
   readonly fenced: number
   readonly members: number
   readonly share: number
-  /** Whom the brake keeps from being fenced. */
+  /** The nodes that the brake holds back. */
   readonly nodes: readonly NodeId[]
 }
 
@@ -19,11 +19,8 @@ const countedIn = (membership: Membership, room: Room): readonly Member[] =>
   membership.members.filter((member) => member.room === room && !member.isInMaintenance && !consentedNodes(membership).has(member.node))
 
 /**
- * What looks like many dead nodes in a room that lives is more often one broken switch: for silence alone they are fenced up to a share of the room. Who
- * consented to its fence counts in no share, nor who is in maintenance: it may be gone for good.
- *
- * @param silent of the nodes that are fenced in `next`, those that are for silence alone
- * @returns undefined: all of it is allowed, also a whole room.
+ * Many silent nodes in a live room usually mean a broken switch, so only a share of the room is fenced for silence. Nodes that consented or
+ * are in maintenance do not count. Returns undefined if the fence is allowed, as it always is for a whole room.
  */
 export function brakedBy(next: Membership, silent: readonly NodeId[], share: number): Braked | undefined {
   for (const room of new Set(next.members.filter(({ node }) => silent.includes(node)).map((member) => member.room))) {
@@ -35,7 +32,7 @@ export function brakedBy(next: Membership, silent: readonly NodeId[], share: num
   return undefined
 }
 
-/** Who of the silent may be fenced, and who is left out, so that it holds up no other fence: the last by name. */
+/** Splits the silent nodes into those within the share and the rest, by name. The rest then cannot block another fence. */
 export function withinBrake(
   now: Membership,
   { nodes: silent, rooms }: Suspects,

@@ -1,11 +1,11 @@
-/** What a node that booted knows of the others, and what it may not do before it knows more (docs/protocol/choosing.md, "Cold start"). Pure. */
+/** Limits what a freshly booted node may do before it has heard the other rooms (docs/protocol/choosing.md, "Cold start"). */
 import { contactOf, lastLifeMs } from './contact.ts'
 import type { Room } from './ids.ts'
 import { memberOf, type Membership } from './membership.ts'
 import type { State } from './state.ts'
 import { fenceWithinMs } from './timings.ts'
 
-/** Rooms with votes, but this node's own, of which nobody was heard since this process began. */
+/** Other voting rooms from which this process has heard no node. */
 export function unheardRooms(state: State, { members }: Membership): readonly Room[] {
   const rooms = new Set<Room>()
   for (const { room, standing } of members) if (standing === 'voting' && room !== state.self.room) rooms.add(room)
@@ -15,10 +15,7 @@ export function unheardRooms(state: State, { members }: Membership): readonly Ro
   return [...rooms]
 }
 
-/**
- * Whether a room that goes on by itself would be noticed here: this node has heard all of them, or somebody has who says so, or it has waited for
- * longer than a boot takes.
- */
+/** Whether this node would notice a room that continues alone. That is so once it or a peer has heard every room, or after the boot grace period. */
 export function isInformed(state: State, nowMs: number): boolean {
   const { membership } = state.durable
   if (!membership) return false
@@ -33,8 +30,8 @@ export function isInformed(state: State, nowMs: number): boolean {
 }
 
 /**
- * After a blackout that cut the rooms from each other as well, each of them may have all the acks that it needs, and would write for itself until a
- * fence is chosen. Freeze mode forbids that; without it the first permit of a boot waits.
+ * After a blackout with a link failure, both rooms can have enough acks to write until a fence is chosen. Freeze mode prevents that.
+ * Without it, the first permit after a boot waits.
  */
 export const isWaitingForRooms = (state: State, nowMs: number): boolean =>
   state.process.isFreshBoot && !state.process.hasHadPermit && state.process.mayDiverge && !isInformed(state, nowMs)

@@ -1,19 +1,19 @@
-/** Away on purpose: a node that stops by itself kills first, and consents to its own fence (docs/protocol/operator.md, "Consent"). Pure. */
+/** A node that stops on purpose kills its workloads, and then consents to its own fence (docs/protocol/operator.md, "Consent"). */
 import type { NodeId } from './ids.ts'
 import { consentedNodes, type Membership, memberOf } from './membership.ts'
 import type { Statement } from './messages.ts'
 import type { State } from './state.ts'
 
-/** Whether this node is to be fenced by its own will. One that is fenced already, or no member, has nothing to consent to. */
+/** Whether this node wants to be fenced. False if it is already fenced or is not a member. */
 export function wantsFence({ self, epoch: { own: member }, process }: State): boolean {
   if (!member || member.standing === 'fenced' || member.incarnation !== self.incarnation) return false
   return process.isHostStopping || member.isInMaintenance
 }
 
-/** What it states to the others: its agent ends, or this node is to be fenced. */
+/** Whether this agent is exiting or its node wants to be fenced. */
 export const isLeaving = (state: State): boolean => state.process.isLeaving || wantsFence(state)
 
-/** It has killed for the fence that may follow this epoch: until another epoch is known, nothing runs here, whoever acks. */
+/** The node has killed its workloads for a fence in the next epoch. Nothing runs here until it learns a new epoch, even with acks. */
 export const hasConsented = ({ durable: { membership, killedEpoch } }: State): boolean =>
   membership !== undefined && killedEpoch > membership.epoch
 
@@ -28,11 +28,11 @@ export function statedKill(state: State): number {
   return isClaimed && !isTrue ? -1 : state.durable.killedEpoch
 }
 
-/** What `node` states of itself, this one included, if it has consented to be fenced by the epoch after `now`. */
+/** The node's statement, if it has consented to a fence in the epoch after `now`. Also works for this node. */
 function consentOf(state: State, now: Membership, node: NodeId): Pick<Statement, 'isLeaving'> | undefined {
   if (node === state.self.node) return statedKill(state) > now.epoch ? { isLeaving: isLeaving(state) } : undefined
   const contact = state.process.contacts.get(node)
-  // Nearly always nobody has.
+  // The usual case.
   if (!contact?.statement || contact.statement.killedEpoch <= now.epoch) return undefined
   return contact.incarnation === memberOf(now, node)?.incarnation ? contact.statement : undefined
 }
@@ -40,9 +40,9 @@ function consentOf(state: State, now: Membership, node: NodeId): Pick<Statement,
 /** Whether `node` has consented, and still wants to go. */
 export const isConsenting = (state: State, now: Membership, node: NodeId): boolean => consentOf(state, now, node)?.isLeaving === true
 
-/** Whether `node` has consented, and stays after all: another epoch must follow before anything runs there. */
+/** Whether `node` consented but no longer wants to leave. It needs a new epoch before it can run workloads. */
 export const isStaying = (state: State, now: Membership, node: NodeId): boolean => consentOf(state, now, node)?.isLeaving === false
 
-/** Whether this node agrees to `next` where that fences it: only if it has killed for it. */
+/** A node agrees to its own fence only after it has killed its workloads for that epoch. */
 export const agreesTo = ({ self, durable }: State, next: Membership): boolean =>
   memberOf(next, self.node)?.standing !== 'fenced' || (consentedNodes(next).has(self.node) && durable.killedEpoch >= next.epoch)

@@ -1,4 +1,4 @@
-/** What is known of the others: who was heard, over what, and who is silent (docs/protocol/choosing.md, "Suspicion"). Pure. */
+/** Tracks which peers were heard and which are silent (docs/protocol/choosing.md, "Suspicion"). */
 import { isLeaving } from './consent.ts'
 import type { NodeId, Room } from './ids.ts'
 import { isMajority, type Member, memberOf, type Membership, nodeVoter, votesOf } from './membership.ts'
@@ -32,14 +32,14 @@ export function contactOf(state: State, node: NodeId): Contact {
   return fresh
 }
 
-/** Two agents run as this node, on its state directory and on a copy of it: nobody knows which of them says what. */
+/** Two agents run as that node, one on a copied state directory. Their messages cannot be told apart. */
 export const isCopied = (state: State, node: NodeId, incarnation: string): boolean =>
   state.process.contacts.get(node)?.copiedAs === incarnation
 
 export const isHeard = (state: State, node: NodeId, nowMs: number): boolean =>
   node === state.self.node || nowMs - contactOf(state, node).heardAtMs <= state.timings.detectMs
 
-/** Whether it has stated since this process began which version of the witness's register it has seen. */
+/** Whether the node has told this process which register version it has seen. */
 export function hasStatedVersion(state: State, { node, incarnation }: Member): boolean {
   const contact = contactOf(state, node)
   return node === state.self.node || contact.versionStatedAs.has(incarnation)
@@ -103,19 +103,16 @@ export function signOfLife(state: State, node: NodeId, nowMs: number): string | 
     : `${state.self.node} has a DRBD connection to ${node} that is up`
 }
 
-/**
- * How long this agent has listened to `node` and heard nothing. Time in which the agent itself was late, stopped or not started is
- * not silence of the other.
- */
+/** How long `node` has been silent. Time in which this agent was stalled or not running does not count. */
 function silentForMs(state: State, node: NodeId, nowMs: number): number {
   if (isStranded(state, node, nowMs)) return Math.max(state.timings.detectMs, state.timings.detectNodeMs)
   const sinceMs = Math.max(lastLifeMs(contactOf(state, node)), state.process.awakeSinceMs)
   const isDeaf = state.process.droppedAtMs > sinceMs && !hearsOthers(state, node, nowMs)
-  // Never less than half: a flood without an end must not keep a dead room from being fenced.
+  // At least half of the time counts, so that an endless flood cannot prevent the fence of a dead room.
   return (nowMs - sinceMs) / (isDeaf ? 2 : 1)
 }
 
-/** Whether half of the nodes of other rooms than this one are heard as always: then what was dropped here was not much. */
+/** Whether half of the nodes in the other rooms are heard normally. If so, few packets were dropped here. */
 function hearsOthers(state: State, node: NodeId, nowMs: number): boolean {
   const members = state.durable.membership?.members ?? []
   const ownRoom = members.find((member) => member.node === node)?.room
@@ -126,11 +123,11 @@ function hearsOthers(state: State, node: NodeId, nowMs: number): boolean {
 
 const hasStatedLeaving = (state: State, node: NodeId): boolean => contactOf(state, node).statement?.isLeaving === true
 
-/** Not heard since this node booted, and that is not long ago: it may be booting as well. */
+/** This node booted recently and has not heard that node yet, so that node may be booting too. */
 export const isAwaited = (state: State, node: NodeId, nowMs: number): boolean =>
   nowMs - state.process.bootedAtMs < state.timings.bootGraceMs && lastLifeMs(contactOf(state, node)) === -Infinity
 
-/** While some nodes of a room are awaited the others stand for it, and are given the time that one node is given. */
+/** While some nodes of a room may be booting, the others represent it, with the detection time for a single node. */
 function isRoomSilent(state: State, members: readonly Member[], nowMs: number): boolean {
   const known = members.filter(({ node }) => !isAwaited(state, node, nowMs))
   const { detectMs, detectNodeMs } = state.timings
@@ -140,18 +137,18 @@ function isRoomSilent(state: State, members: readonly Member[], nowMs: number): 
 
 export interface Suspects {
   readonly nodes: readonly NodeId[]
-  /** Those that are silent whole. */
+  /** Rooms in which every node is silent. */
   readonly rooms: readonly Room[]
 }
 
 const nobody: Suspects = { nodes: [], rooms: [] }
 
-/** What to fence: every silent room whole, else the nodes that were silent for the longer time. Empty: nobody. */
+/** The nodes to fence: all silent rooms, or else the single nodes that were silent for `detectNodeMs`. */
 export function suspects(state: State, membership: Membership, nowMs: number): Suspects {
   const { detectMs, detectNodeMs } = state.timings
   const shortestMs = Math.min(detectMs, detectNodeMs)
   const isCandidate = ({ node, standing }: Member): boolean => node !== state.self.node && standing !== 'fenced'
-  // Nearly always: nobody was silent for long enough to be told from the others of its room.
+  // The usual case: no node has been silent for long.
   if (!membership.members.some((member) => isCandidate(member) && silentForMs(state, member.node, nowMs) >= shortestMs)) return nobody
   const running = new Map<Room, Member[]>()
   for (const member of membership.members) {
@@ -182,7 +179,7 @@ export function suspects(state: State, membership: Membership, nowMs: number): S
   return { nodes, rooms }
 }
 
-/** Whether a voter that stays is heard, beside this agent. */
+/** Whether this agent hears another voter that is not leaving. */
 export const hearsOtherVoter = (state: State, membership: Membership, nowMs: number): boolean =>
   membership.members.some(
     ({ node, standing, incarnation }) =>
@@ -193,7 +190,7 @@ export const hearsOtherVoter = (state: State, membership: Membership, nowMs: num
       !hasStatedLeaving(state, node),
   )
 
-/** Place of this agent among the unfenced ones that it hears, by name: the others wait longer, so that one acts first. */
+/** This agent's position, by name, among the unfenced agents that it hears. Higher ranks wait longer, so that one acts first. */
 export function rankOf(state: State, membership: Membership, nowMs: number): number {
   let rank = 0
   for (const { node, standing } of membership.members)
@@ -202,10 +199,8 @@ export function rankOf(state: State, membership: Membership, nowMs: number): num
 }
 
 /**
- * The agent that executes a fence: the first by name that is in contact and reaches the API. Two at once do no harm. One in dry run only where
- * all are: while the others are restarted one by one without it, its record of what it would have done must not stand for the deed.
- *
- * @param besides this one is taken for lost: who would come next?
+ * The agent that executes a fence: the first by name that is in contact and reaches the API server. Two at once do no harm. An agent in dry
+ * run is chosen only if all are, so that its record never replaces a real failover. `besides` excludes one node, to find the successor.
  */
 export function coordinator(state: State, nowMs: number, besides?: NodeId): NodeId | undefined {
   const membership = state.durable.membership
@@ -224,7 +219,7 @@ export function coordinator(state: State, nowMs: number, besides?: NodeId): Node
   const reaching = inContact.filter(({ node }) =>
     node === state.self.node ? state.process.isApiReachable : contactOf(state, node).statement?.isApiReachable === true,
   )
-  // Who was un-fenced may not have its permit yet, without which it executes nothing.
+  // A node that was just un-fenced may still lack the permit that it needs to execute a fence.
   return (reaching.find(({ standing }) => standing === 'voting') ?? reaching[0] ?? inContact[0])?.node
 }
 

@@ -1,7 +1,4 @@
-/**
- * What this agent knows under one epoch alone. It is made whole anew when the next one is learned (`newEpoch`), so nothing of an epoch before is taken
- * along unseen. Pure.
- */
+/** State that is valid for one epoch. `newEpoch` rebuilds all of it, so nothing is carried over by accident. */
 import type { Incarnation, NodeId } from './ids.ts'
 import { type Member, memberOf, type Membership, nodeVoter, type VoterKey, type Votes, votesOf } from './membership.ts'
 import type { Ballot } from './messages.ts'
@@ -19,24 +16,24 @@ export interface Attempt {
   /** Nodes to which prepare was sent. */
   readonly asked: Set<NodeId>
   readonly promises: Set<VoterKey>
-  /** Those of them that had accepted nothing for this epoch: by their promise they accept nothing of a lower ballot any more. */
+  /** Voters that promised and had accepted nothing for this epoch. They can no longer accept a lower ballot. */
   readonly unbound: Set<VoterKey>
-  /** A value that was found was certainly not chosen; `ifWitnessHoldsNone`: once the register is read. */
+  /** Whether the discovered value was certainly not chosen. `ifWitnessHoldsNone` still needs a read of the register. */
   ruledOut: 'no' | 'ifWitnessHoldsNone' | 'yes'
   readonly accepts: Set<VoterKey>
   witnessRequestId: number
-  /** When the witness's swap of this value was confirmed, undefined: not asked. */
+  /** When the witness confirmed the swap of this value. Undefined if it was not asked. */
   swappedAtMs: number | undefined
 }
 
-/** What a voter whose door to a fenced node is closed stated of it, converted to this node's clock. */
+/** A voter's statement about a fenced node that it no longer acks, converted to this node's clock. */
 export interface Door {
-  /** Certainly past then, whatever the clocks' errors. */
+  /** An upper bound that includes clock errors. */
   readonly ackedAtMs: number
   /** As the voter stated it. */
   readonly statedAckedAtMs: number
   readonly watchdogMs: number | undefined
-  /** The watchdog was stated while the votes before those that fenced the node counted. */
+  /** The node announced this watchdog under the votes that preceded those of its fence. */
   readonly isOfFormerVotes: boolean
   /** See `DoorStatement`. */
   readonly graceMs?: number | undefined
@@ -51,22 +48,22 @@ export interface FormerVotes {
 
 /** What this agent knows of one fence of one node, from learning it until the node is un-fenced or fenced anew. */
 export interface FenceView {
-  /** `votesSinceEpoch` of the epoch before it; undefined where this process began with the fence. */
+  /** `votesSinceEpoch` of the preceding epoch. Undefined if this process started after the fence. */
   readonly votesSinceEpoch: number | undefined
   /** `formerVotes` of that epoch. */
   readonly formerVotes: FormerVotes | undefined
-  /** When this node first knew, at the latest, that the epoch before the fence was installed: no proof counts from earlier. */
+  /** When this node knew that the epoch before the fence was installed. No proof counts from an earlier time. */
   floorMs: number
   readonly doors: Map<VoterKey, Door>
-  /** From then on the witness has certainly acked the node no more; undefined: this node knows of no register value that closes its door. */
+  /** The witness has not acked the node after this time. Undefined if no known register value closes its door. */
   witnessDoorAtMs: number | undefined
-  /** When the witness acked the node last, at the latest; undefined: it has not stated it since its door is closed. */
+  /** An upper bound on the witness's last ack. Undefined until the witness reports it with its door closed. */
   witnessAckedAtMs: number | undefined
-  /** When its BMC was first seen to say, without another state since, that it is off; undefined: it was not. */
+  /** Since when the BMC has reported Off without interruption, or undefined. */
   offSeenAtMs: number | undefined
-  /** From then on it is certain that what ran there before the fence writes no more. */
+  /** After this time, workloads from before the fence certainly cannot write. */
   offFromMs: number | undefined
-  /** When this node learned of the fence: whoever a majority has fenced was acked last before that. */
+  /** When this node learned of the fence. The fenced node's last majority of acks was earlier. */
   readonly learnedAtMs: number
 }
 
@@ -74,23 +71,23 @@ export interface EpochState {
   readonly learnedAtMs: number
   /** This node in the membership; undefined: it is no member. */
   readonly own: Member | undefined
-  /** By which its vote counts; undefined: it has none. */
+  /** This node's voter key, or undefined if it has no vote. */
   readonly ownVoter: VoterKey | undefined
-  /** This program knows all that the membership says: else this node contains itself, and never votes. */
+  /** Whether this version understands the whole membership. If not, the node contains itself and does not vote. */
   readonly isUnderstood: boolean
   isInstalled: boolean
   /** Infinity: not known to be installed. */
   installedAtMs: number
   readonly grants: Map<VoterKey, number>
-  /** What `permitUntilMs` says of the grants; undefined: one was added since. */
+  /** The cached result of `permitUntilMs`. A new grant clears it. */
   grantedUntilMs: number | undefined
   /** Permit carried over from the epoch before. */
   carriedUntilMs: number
-  /** The earliest epoch since which, as far as this node knows, all had the votes of the present one. */
+  /** The earliest known epoch since which the votes have not changed. */
   readonly votesSinceEpoch: number
-  /** Those that counted right before; undefined where this node was not there. */
+  /** The previous votes, or undefined if this node did not see them. */
   readonly formerVotes: FormerVotes | undefined
-  /** By node, all that are fenced in this epoch and no others. */
+  /** One entry for each node that is fenced in this epoch. */
   readonly fences: ReadonlyMap<NodeId, FenceView>
   attempt: Attempt | undefined
   failedAttempts: number
@@ -98,7 +95,7 @@ export interface EpochState {
   slowAttempts: number
   /** The latest forced epoch that this node has rejected, and will overrule. */
   rejected: Membership | undefined
-  /** This process had the epoch chosen, and the register accepted it by its swap. */
+  /** This process proposed the epoch, and its swap of the register succeeded. */
   hasWitnessVote: boolean
   /** Since when a value for the next epoch is accepted here, and seen in the witness; Infinity: none. */
   acceptedSinceMs: number
@@ -107,14 +104,14 @@ export interface EpochState {
   hasConflict: boolean
 }
 
-/** All that is known in the moment in which an epoch begins here. What is not named begins anew. */
+/** The inputs of a new epoch. All other fields start from their defaults. */
 export interface EpochBeginning {
   readonly nowMs: number
   readonly self: { readonly node: NodeId; readonly incarnation: Incarnation }
   /** Undefined: none is known yet. */
   readonly membership: Membership | undefined
   readonly isUnderstood: boolean
-  /** The disk said so, to a process that begins in this epoch. */
+  /** True if a starting process read from disk that the epoch is installed. */
   readonly isInstalled: boolean
   readonly hasAccepted: boolean
   /** Carried over from the epoch before. */
@@ -132,7 +129,7 @@ export function newEpoch({ nowMs, self, membership, isInstalled, hasAccepted, ..
     ownVoter: membership && votesOf(membership).has(voter) ? voter : undefined,
     learnedAtMs: nowMs,
     isInstalled,
-    // Known since earlier; what is counted from it is only later for that.
+    // The real time was earlier. Using the present only makes waits longer.
     installedAtMs: isInstalled ? nowMs : Infinity,
     grants: new Map(),
     grantedUntilMs: undefined,
@@ -142,7 +139,7 @@ export function newEpoch({ nowMs, self, membership, isInstalled, hasAccepted, ..
     rejected: undefined,
     hasWitnessVote: false,
     acceptedSinceMs: hasAccepted ? nowMs : Infinity,
-    // Counted anew in each epoch, or no-op follows no-op.
+    // Reset in each epoch, or no-op epochs would follow each other for ever.
     registerAcceptedSinceMs: Infinity,
     hasConflict: false,
   }

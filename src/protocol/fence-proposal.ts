@@ -1,4 +1,4 @@
-/** Which fence this agent would have chosen, and why silent nodes are in none (docs/protocol/choosing.md, "What a fence waits for"). Pure. */
+/** Chooses the fence to propose, and explains why silent nodes are not fenced (docs/protocol/choosing.md, "What a fence waits for"). */
 import { holdsWorkloads, whereOff, withinBrake } from './brake.ts'
 import { isWaitingForRooms, unheardRooms } from './cold-start.ts'
 import { isConsenting } from './consent.ts'
@@ -11,12 +11,12 @@ import { fenceWithinMs } from './timings.ts'
 import { patience } from './slow-saves.ts'
 import type { Advice } from './advice.ts'
 
-/** Those who consented and those who are lost, in one epoch: the votes of the first may be missed for the second. */
+/** Fences consenting and lost nodes in one epoch, because the votes of the former may be needed to fence the latter. */
 export function fenceProposal(state: State, now: Membership, silent: Suspects, nowMs: number): Membership | undefined {
   const consented = now.members
     .filter(({ node, standing }) => node !== state.self.node && standing !== 'fenced' && isConsenting(state, now, node))
     .map(({ node }) => node)
-  // A veto for the sake of the others must not keep those who stop from being fenced in time.
+  // A veto about a silent node must not delay the fence of nodes that are shutting down.
   const isForAll = consented.length === 0 || state.epoch.failedAttempts % 2 === 0
   const lost = isForAll ? lostNodes(state, now, silent, nowMs) : undefined
   if (consented.length === 0 && !lost) return undefined
@@ -39,10 +39,10 @@ interface Lost {
 function lostNodes(state: State, now: Membership, silent: Suspects, nowMs: number): Lost | undefined {
   if (silent.nodes.length === 0 && state.requests.confirmedDead.size === 0) return undefined
   const requested = confirmedDead(state, now, nowMs)
-  // An operator who is wrong about one of them has not looked: it fences none.
+  // If the confirmation is wrong about one node, it is not trusted for any.
   const confirmed = requested?.nodes.some((node) => signOfLife(state, node, nowMs) !== undefined) ? undefined : requested
   const isSuspended = now.fencingPausedBy !== null
-  // A room that is lost whole goes first: then a confirmation for one node of it holds up none of the others.
+  // A lost room goes first, so that a confirmation for one of its nodes does not delay the others.
   const isForSilence = !isSuspended && (silent.rooms.length > 0 || !confirmed)
   const nodes = isForSilence ? fenceable(state, now, silent) : (confirmed?.nodes ?? [])
   if (nodes.length === 0) return undefined
@@ -61,7 +61,7 @@ function fenceable({ brakes, process }: State, now: Membership, silent: Suspects
   return nodes.length > 0 || !holdsWorkloads(now) ? nodes : leftOut.filter((node) => process.stalledBy.includes(node))
 }
 
-/** Whom an operator confirmed dead a moment ago; `isForcing`: only in want of votes. */
+/** The nodes that an operator recently confirmed dead. `isForcing` selects confirmations that may replace missing votes. */
 export function confirmedDead(state: State, now: Membership, nowMs: number, isForcing = false): Confirmation | undefined {
   if (state.requests.confirmedDead.size === 0) return undefined
   const nodes: NodeId[] = []
@@ -75,7 +75,7 @@ export function confirmedDead(state: State, now: Membership, nowMs: number, isFo
   return nodes.length > 0 ? { by, nodes } : undefined
 }
 
-/** Silent nodes that are not fenced, for a reason that an operator can end. */
+/** Silent nodes that stay unfenced until an operator acts. */
 export interface Waiting extends Advice {
   readonly nodes: readonly NodeId[]
   /** Since when the last of them is silent: this node's clock. */
@@ -87,8 +87,8 @@ export const halfChosenSinceMs = ({ durable, epoch }: State): number =>
   Math.min(durable.accepted ? epoch.acceptedSinceMs : Infinity, epoch.registerAcceptedSinceMs)
 
 /**
- * Why no epoch can follow the present one although a majority is here: those who were lost in the moment in which one was chosen are needed for the next.
- * Undefined: one can, or it is a matter of a moment.
+ * Explains why a majority cannot choose the next epoch: it needs voters that were lost while an epoch was being chosen. Undefined if
+ * progress is possible.
  */
 function whyStuck(state: State, nowMs: number): string | undefined {
   const { epoch, timings, durable } = state
@@ -102,7 +102,7 @@ function whyStuck(state: State, nowMs: number): string | undefined {
     : undefined
 }
 
-/** Whether an operator confirmation has to take the place of votes: who may fence as always does that. */
+/** Whether an operator's confirmation must replace missing votes. An ordinary fence is always preferred. */
 export const lacksVotes = (state: State, nowMs: number): boolean => !hasMajority(state, nowMs) || whyStuck(state, nowMs) !== undefined
 
 export function waitingFences(state: State, now: Membership, nowMs: number, silent = suspects(state, now, nowMs)): readonly Waiting[] {
@@ -122,7 +122,7 @@ export function waitingFences(state: State, now: Membership, nowMs: number, sile
   if (now.fencingPausedBy !== null)
     return waiting(silent.nodes, `fencing is suspended by ${now.fencingPausedBy}`, 'to let it go on: roomfence resume --by NAME')
   const stuck = whyStuck(state, nowMs)
-  // Who is heard and hears nobody is named where no one else is missing.
+  // A node that sends but does not receive is named only if no other node is missing.
   const lost = silent.nodes.filter((node) => !isHeard(state, node, nowMs))
   const unfollowed = stuck === undefined ? [] : lost.length > 0 ? lost : silent.nodes
   const leftOut = unfollowed.length > 0 ? [] : withinBrake(now, silent, state.brakes.maxFencedShareOfRoom).leftOut
@@ -138,7 +138,7 @@ export function waitingFences(state: State, now: Membership, nowMs: number, sile
   ]
 }
 
-/** Who may be booting as well, and is given the time for it. */
+/** The nodes that are still within the boot grace period. */
 function awaitedNodes(state: State, now: Membership, nowMs: number): { readonly nodes: readonly NodeId[]; readonly reason: string } {
   const { self, process, timings } = state
   const listenedMs = nowMs - process.startedAtMs

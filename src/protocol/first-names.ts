@@ -1,3 +1,3 @@
-/** The first of many names, and how many more there are: for a line that somebody reads. Pure. */
+/** Shortens a list of names for a message: the first few, and the number of the rest. */
 export const firstNames = (names: readonly string[], most = 5): string =>
   `${names.slice(0, most).join(', ')}${names.length > most ? ` and ${names.length - most} more` : ''}`

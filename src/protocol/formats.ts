@@ -1,16 +1,16 @@
-/** The formats of what travels, is agreed and is stored, and what of them a program knows (docs/wire-format.md, "Versions"). Pure. */
+/** The wire and state formats, and which of them this version supports (docs/wire-format.md, "Versions"). */
 import type { Cause, Membership, Standing } from './membership.ts'
 
-/** All that is between the two, these included. */
+/** An inclusive range. */
 export interface FormatRange {
   readonly least: number
   readonly most: number
 }
 
-/** What this program speaks. What it writes is in the format of the membership that it knows. */
+/** The formats that this version supports. It writes the format of the current membership. */
 export const SPOKEN: FormatRange = { least: 1, most: 3 }
 
-/** Format 1 does not name itself. */
+/** Format 1 has no `format` field. */
 export const formatOf = ({ format = 1 }: Membership): number => format
 
 /** The first format in which there is such a cause. */
@@ -35,8 +35,8 @@ export const isKnownCause = (kind: string): kind is Cause['kind'] => Object.hasO
 const standings: Readonly<Record<Standing, true>> = { voting: true, observing: true, fenced: true }
 
 /**
- * Whether a program that speaks these formats knows all that the membership says. Who does not learns it, contains itself, and never votes: what it does
- * not know may be a reason against any of its votes.
+ * Whether a version with these formats understands the whole membership. If not, it learns the epoch, contains itself and never votes,
+ * because an unknown field could be a reason for a veto.
  */
 export function isUnderstood(membership: Membership, { least, most }: FormatRange): boolean {
   const format = formatOf(membership)
@@ -46,7 +46,7 @@ export function isUnderstood(membership: Membership, { least, most }: FormatRang
   return membership.members.every(({ standing }) => Object.hasOwn(standings, standing))
 }
 
-/** Of an epoch that is not understood: in words, and what to do. */
+/** The reason and the next step for an epoch that is not understood. */
 export function whyNotUnderstood(membership: Membership, { most }: FormatRange): { readonly reason: string; readonly next: string } {
   const format = formatOf(membership)
   const what =

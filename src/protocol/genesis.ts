@@ -11,7 +11,7 @@ export interface GenesisNode {
   readonly addresses: readonly Address[]
 }
 
-/** Epoch 0, made once by `roomfence init`: every node votes. @param agreed absent: the first format, in which each goes by its own times */
+/** Epoch 0, which `roomfence init` creates once. Every node votes. Without `agreed`, the result has format 1. */
 export function genesis(
   clusterId: ClusterId,
   nodes: readonly GenesisNode[],

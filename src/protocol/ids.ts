@@ -6,7 +6,7 @@ export type Room = string & { readonly __brand: 'Room' }
 export type ClusterId = string & { readonly __brand: 'ClusterId' }
 /** Number of a membership; each fence, un-fence or vote shift is the next one. */
 export type Epoch = number & { readonly __brand: 'Epoch' }
-/** One life of a node's state directory: lost with its disk, and never reused. */
+/** Identifies a node's state directory. It is lost with the disk and never reused. */
 export type Incarnation = string & { readonly __brand: 'Incarnation' }
 /** The kernel's `/proc/sys/kernel/random/boot_id`: another one means that nothing of the boot before still runs. */
 export type BootId = string & { readonly __brand: 'BootId' }

@@ -1,6 +1,6 @@
 /**
- * What is true after every step, whatever others say and whatever fails (docs/protocol/README.md, "Invariants"). A broken one is an error of this program: nothing
- * that it knows can be relied on any more. Pure, and cheap: only what a step changed is looked at. Nothing here asks the code that it watches over.
+ * Conditions that hold after every step, whatever the input (docs/protocol/README.md, "Invariants"). A violation is a bug, after which the
+ * state cannot be trusted. The checks cover only what the step changed, and do not call the code that they check.
  */
 import { compareBallots } from './acceptor.ts'
 import type { EpochState } from './epoch.ts'
@@ -20,7 +20,7 @@ export interface Before {
   readonly version: number
   readonly persistedVersion: number
   readonly unsent: number
-  /** How much of what is unsent may go with this step. */
+  /** How many unsent effects this step may release. */
   readonly releasable: number
 }
 
@@ -55,14 +55,14 @@ export function brokenInvariant(
   )
 }
 
-/** What is on disk goes in one direction. */
+/** Durable state never moves backwards. */
 function brokenOnDisk(before: Durable, after: Durable, state: State): BrokenInvariant | undefined {
   const counter = (['round', 'installedEpoch', 'killedEpoch', 'freedEpoch'] as const).find((one) => after[one] < before[one])
   if (counter !== undefined) return broken('counter', `${counter} goes back from ${before[counter]} to ${after[counter]}`)
   const [seen, saw] = [before.witnessSeen, after.witnessSeen]
   if (seen && (!saw || (saw.incarnation === seen.incarnation && saw.version < seen.version)))
     return broken('counter', `the version seen of the witness goes back from ${seen.version} to ${saw?.version ?? 'none'}`)
-  // Of the next epoch: its consent to be fenced by that one.
+  // A kill for the next epoch is the node's consent to its fence.
   if (after.membership && after.killedEpoch > after.membership.epoch + 1)
     return broken('counter', `killedEpoch is ${after.killedEpoch} in epoch ${after.membership.epoch}`)
   if (after.membership !== before.membership) return brokenMembership(before.membership, after)
@@ -112,7 +112,7 @@ function brokenAcceptance(before: Durable, { membership, accepted }: Durable, { 
   return brakes.isDryRun ? broken('acceptance', 'a value is accepted in dry run') : undefined
 }
 
-/** An epoch is made whole, and brings no more of a permit than one permit. */
+/** A new epoch is rebuilt completely, and carries over at most one permit period. */
 function brokenEpoch({ epoch, durable: { membership }, timings }: State, nowMs: number): BrokenInvariant | undefined {
   if (epoch.carriedUntilMs > nowMs + timings.permitMs) return broken('grant', 'an epoch carries over more than one permit')
   const fenced = membership ? fencedNodes(membership) : []
@@ -121,7 +121,7 @@ function brokenEpoch({ epoch, durable: { membership }, timings }: State, nowMs: 
     : broken('membership', `fenced are ${fenced.join(', ')}, but known are the fences of ${[...epoch.fences.keys()].join(', ')}`)
 }
 
-/** Grants are of those who vote, for one permit at most; a voter's own is without end. Looked at when a voter grants for the first time in an epoch. */
+/** Only voters grant, for at most one permit period. A voter's grant to itself has no limit. Checked at each voter's first grant in an epoch. */
 function brokenGrants(before: Before, { durable, epoch, timings }: State, nowMs: number): BrokenInvariant | undefined {
   if (epoch === before.epoch && epoch.grants.size === before.grants) return undefined
   const votes = durable.membership && votesOf(durable.membership)
@@ -136,12 +136,12 @@ function brokenGrants(before: Before, { durable, epoch, timings }: State, nowMs:
   return undefined
 }
 
-/** What is said is on disk, and true; what may run has a permit. */
+/** Messages are true and already on disk, and workloads run only with a permit. */
 function brokenEffects(before: Before, state: State, input: Input, effects: readonly Effect[], nowMs: number): BrokenInvariant | undefined {
   const { disk, durable } = state
   let { version, releasable } = before
   let given = before.durable
-  // The last one of a step: the ones before it were overtaken.
+  // Only the step's last containment effect counts.
   let level: ContainmentLevel | undefined
   for (const effect of effects) {
     const { kind } = effect
@@ -165,7 +165,7 @@ function brokenEffects(before: Before, state: State, input: Input, effects: read
   return level === undefined || level === 'pause' ? undefined : brokenContainment(state, level, nowMs)
 }
 
-/** Only the disk's acknowledgement makes a version written, and what waits for it is true as well. */
+/** A version counts as written only after the disk confirms it. Effects that wait for it must be true as well. */
 function brokenDisk(before: Before, state: State, input: Input): BrokenInvariant | undefined {
   const { persistedVersion, unsent } = state.disk
   if (persistedVersion !== before.persistedVersion && (input.kind !== 'persisted' || persistedVersion > input.version))
@@ -180,7 +180,7 @@ function brokenDisk(before: Before, state: State, input: Input): BrokenInvariant
 
 const nameOf = (effect: Effect): string => (effect.kind === 'send' ? effect.message.kind : effect.kind)
 
-/** An ack, a promise and a vote say what is known at that moment. */
+/** An ack, a promise or a vote must match the current state. */
 function brokenAnswer({ durable, epoch }: State, to: NodeId, message: Message): BrokenInvariant | undefined {
   const { membership, promised, accepted } = durable
   if (message.kind === 'promise')

@@ -1,7 +1,4 @@
-/**
- * Fields of what travels, is hashed or is stored as JSON. JSON has no `undefined`, so a field without a value is null there, and its bytes stay.
- * Everywhere else `undefined` says that there is nothing.
- */
+/** JSON has no `undefined`, so fields that are sent, hashed or stored use null. All other code uses `undefined`. */
 
 // oxlint-disable-next-line dialect/no-null -- the one place that names it
 export const JSON_NULL = null

@@ -6,17 +6,15 @@ import type { State } from './state.ts'
 import { forcedConfirmation, isFencedByRecovery } from './forced.ts'
 
 export interface LastAck {
-  /** At the latest, as the voters state it. No error of clocks is added: it is compared with seconds, and grows with the time since. */
+  /** An upper bound from the voters' statements. Clock error is left out, because it would grow with the age of the fence. */
   readonly atMs: number
-  /** So many voters have stated it that no other can make it earlier or later. Else it is when the fence was learned here. */
+  /** Enough voters have answered that the result is final. Otherwise `atMs` is when this node learned of the fence. */
   readonly isWhole: boolean
 }
 
 /**
- * The last moment at which those who acked the node may have been a majority. A voter that restarted since only knows that it was before its start, and nearly
- * always the others are enough.
- *
- * @returns undefined where the node is not fenced
+ * The last moment at which a majority may have acked the node, or undefined if it is not fenced. A restarted voter knows only that its ack
+ * preceded its start, but the other voters usually suffice.
  */
 export function lastAck(state: State, node: NodeId): LastAck | undefined {
   const { membership } = state.durable
@@ -33,7 +31,7 @@ export function lastAck(state: State, node: NodeId): LastAck | undefined {
   if (!votes) return unknown
   const weights = weightsOf(votes)
   const witness = [...weights.keys()].find((voter) => voter.startsWith('witness/'))
-  // Who has not stated it, or is fenced as well, may have acked it to the end.
+  // A voter that has not answered, or is fenced too, may have acked until the end.
   const acked = new Map([...weights.keys()].map((voter) => [voter, Infinity]))
   if (witness !== undefined) acked.set(witness, fence.witnessAckedAtMs ?? Infinity)
   for (const { node: name, incarnation, standing } of membership.members) {

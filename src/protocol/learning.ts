@@ -14,7 +14,7 @@ import type { Requests, State } from './state.ts'
 import { timesInForce } from './timings.ts'
 import { epochBeforeFence, isInstalledBy, isRefuted } from './forced.ts'
 
-/** Takes over a higher epoch, to disk first; with it all doors. A lower one is ignored for ever. */
+/** Adopts a higher epoch and its doors, and saves it first. Lower epochs are ignored. */
 export function learn(state: State, out: Outbox, membership: Membership, nowMs: number): void {
   const before = state.durable.membership
   if (before && before.clusterId !== membership.clusterId) {
@@ -47,7 +47,7 @@ export function learn(state: State, out: Outbox, membership: Membership, nowMs: 
   changeDurable(state, out, { membership, promised: undefined, accepted: undefined, confirmedDeaths, watchdogs, powerOrders })
   state.epoch = next
   beginInProcess(state.process, before, membership, nowMs)
-  // Of anything else than its own genesis a node without a memory knows nothing: what it runs may run elsewhere by now.
+  // A node without state gets a grace period only at its own genesis. In any later epoch, its workloads may already run elsewhere.
   if (!before) state.process.graceFromMs = isOwnGenesis(state, membership) ? nowMs : -Infinity
   answerRequests(state.requests, membership)
   grantSelf(state)
@@ -74,17 +74,18 @@ function reject({ epoch }: State, out: Outbox, forced: Membership): void {
 const isOwnGenesis = ({ self }: State, membership: Membership): boolean =>
   membership.cause.kind === 'genesis' && memberOf(membership, self.node)?.incarnation === self.incarnation
 
-/** What is known of the fences that go on, and nothing yet of those that are new. */
+/** Keeps the views of continuing fences, and starts empty ones for new fences. */
 function fencesOf(state: State, before: Membership | undefined, membership: Membership, nowMs: number): ReadonlyMap<NodeId, FenceView> {
   const { attempt } = state.epoch
   const isProposer = attempt?.phase === 'accept' && digestOf(attempt.value) === digestOf(membership)
-  // Who proposed a fence knew the epoch before to be installed since then; who only learns of it counts from now.
+  // The proposer knows when the previous epoch was installed. Other nodes count from now.
   const floorMs = isProposer ? state.epoch.installedAtMs : Math.max(state.process.startedAtMs, nowMs)
   const fences = new Map<NodeId, FenceView>()
   for (const { node, standing, lastFence } of membership.members) {
     if (standing !== 'fenced') continue
     const view = state.epoch.fences.get(node)
-    // By epoch, not by standing: who slept through an un-fence finds the node fenced as before, and what it knew of the old fence proves nothing.
+    // Compare epochs, not standings. This node may have missed an un-fence, and evidence for the old fence proves nothing about the new
+    // one.
     const isSame = before !== undefined && memberOf(before, node)?.lastFence === lastFence
     if (view && isSame) fences.set(node, view)
     else {
@@ -99,9 +100,9 @@ function fencesOf(state: State, before: Membership | undefined, membership: Memb
   return fences
 }
 
-/** What a new epoch changes of that which outlives it. */
+/** Updates the process state for a new epoch. */
 function beginInProcess(process: ProcessState, before: Membership | undefined, membership: Membership, nowMs: number): void {
-  // In sync since before it was un-fenced says nothing: its kernel may not have noticed yet that it was cut off.
+  // An in-sync report from before the un-fence does not count, because the node's kernel may not have noticed the disconnect yet.
   if (before)
     for (const { node, standing } of membership.members) {
       const contact = process.contacts.get(node)
@@ -110,14 +111,14 @@ function beginInProcess(process: ProcessState, before: Membership | undefined, m
       // Nobody acked it while it was fenced.
       if (contact.unackedSinceMs !== Infinity) contact.unackedSinceMs = nowMs
     }
-  // Who knew no members heard none, and was heard by none: the time before is nobody's silence.
+  // Without a membership this node exchanged no heartbeats, so the earlier time does not count as silence.
   else process.awakeSinceMs = nowMs
-  // What nobody could finish has kept some from acks until now.
+  // An unfinished value may have blocked acks to some nodes until now.
   if (membership.cause.kind === 'forced')
     for (const contact of process.contacts.values()) if (contact.unackedSinceMs !== Infinity) contact.unackedSinceMs = nowMs
-  // Said at once: until the others know that it is installed, nothing may follow it.
+  // Send a heartbeat at once, because no epoch can follow until this one is known to be installed.
   process.heartbeatAtMs = -Infinity
-  // And the witness is read at once: its ack in this epoch may be the one that the permit lacks.
+  // Also read the witness at once, because the permit may need its ack in this epoch.
   process.witness.askedAtMs = -Infinity
   for (const [node, { incarnation }] of process.joins)
     if (memberOf(membership, node)?.incarnation === incarnation) process.joins.delete(node)
@@ -128,27 +129,27 @@ function answerRequests(requests: Requests, membership: Membership): void {
   requests.confirmedDead.clear()
 }
 
-/** Of what happened in epochs that it slept through a node knows the votes before the last one only. */
+/** A node that missed epochs knows only the votes of the last one before this. */
 function votesSince(state: State, before: Membership | undefined, membership: Membership): number {
   if (!isSameVotes(votesOf(membership), votesBeforeOf(membership))) return membership.epoch
   return before?.epoch === membership.epoch - 1 ? state.epoch.votesSinceEpoch : membership.epoch - 1
 }
 
-/** Only who was there knows them: what it heard meanwhile counts by them. */
+/** Known only to a node that took part in those epochs. Statements from that time count under those votes. */
 function formerVotes(state: State, before: Membership | undefined, membership: Membership): FormerVotes | undefined {
   if (before?.epoch !== membership.epoch - 1) return undefined
   const votes = votesBeforeOf(membership)
   return isSameVotes(votesOf(membership), votes) ? state.epoch.formerVotes : { sinceEpoch: state.epoch.votesSinceEpoch, votes }
 }
 
-/** The same number with another content: two forced epochs. Nobody may run until an operator picks. */
+/** Two forced epochs have the same number. No node may run until an operator chooses one. */
 export function declareConflict(state: State, out: Outbox, other: Membership): void {
   if (state.epoch.hasConflict) return
   state.epoch.hasConflict = true
   note(out, 'conflict', `two memberships of epoch ${other.epoch}: this node contains itself until an operator picks one`)
 }
 
-/** Who is known to have learned the present epoch, or a higher one. */
+/** Whether a voter is known to have learned this epoch or a higher one. */
 function hasLearned(state: State, membership: Membership): (voter: string) => boolean {
   const learned = new Set<string>([nodeVoter(state.self.node, state.self.incarnation)])
   for (const [node, contact] of state.process.contacts)

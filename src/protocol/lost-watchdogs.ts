@@ -13,8 +13,8 @@ interface Known {
 }
 
 /**
- * What the node said of its watchdog while other votes counted it may have taken back before a majority of those. A withdrawal before a majority has a voter in
- * common with every majority of the same votes: so it counts by the votes that fenced the node, or by those right before.
+ * A node may have withdrawn its watchdog before a majority of other votes. Majorities overlap only within the same votes, so a statement
+ * counts only under the votes of the fence or those just before.
  */
 export function knownWatchdog(state: State, membership: Membership, node: NodeId, fence: FenceView | undefined): Known {
   const { statement, epoch } = state.process.contacts.get(node) ?? {}
@@ -24,13 +24,13 @@ export function knownWatchdog(state: State, membership: Membership, node: NodeId
   return { watchdogMs: isStatedInTime || isOfFormerVotes ? statement.watchdogMs : undefined, isOfFormerVotes, graceMs: statement.graceMs }
 }
 
-/** By the fence that it was written down with: no majority can have acked since that the watchdog is closed. */
+/** Valid only for the fence that it was saved with. No majority can have acked a withdrawal since then. */
 function keptWatchdog({ durable }: State, member: Member | undefined): Known {
   const kept = durable.watchdogs.find(({ node, fence }) => node === member?.node && fence === member.lastFence)
   return { watchdogMs: kept?.watchdogMs, isOfFormerVotes: kept?.isOfFormerVotes === true, graceMs: kept?.graceMs }
 }
 
-/** Of all that are fenced in `membership`, which this node is about to learn. */
+/** The watchdogs of all nodes that are fenced in `membership`, which this node is about to learn. */
 export const lostWatchdogs = (state: State, membership: Membership, fences: ReadonlyMap<NodeId, FenceView>): readonly LostWatchdog[] =>
   membership.members.flatMap(({ node, standing, lastFence }) => {
     if (standing !== 'fenced') return []

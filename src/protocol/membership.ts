@@ -3,7 +3,7 @@ import type { ClusterId, Epoch, Incarnation, NodeId, Room } from './ids.ts'
 import type { OrNull } from './json.ts'
 import type { AgreedTimes } from './timings.ts'
 
-/** Where a node's agent listens: one entry a heartbeat path (node network, storage network). */
+/** Where an agent listens on one heartbeat path, such as the node network or the storage network. */
 export interface Address {
   readonly path: string
   readonly host: string
@@ -16,7 +16,7 @@ export interface Address {
  */
 export type Standing = 'voting' | 'observing' | 'fenced'
 
-/** Nothing runs on it, and it has no vote that its room counts with: it may come back in another room. */
+/** The node runs nothing and has no vote that its room relies on, so it may return in another room. */
 export const isMovable = ({ standing, isInMaintenance }: Member): boolean => standing === 'fenced' && isInMaintenance
 
 export const isSameAddresses = (some: readonly Address[], others: readonly Address[]): boolean =>
@@ -32,19 +32,19 @@ export interface Member {
   readonly incarnation: Incarnation
   readonly addresses: readonly Address[]
   readonly standing: Standing
-  /** The last epoch that fenced this node, 0 for never: who skipped that epoch still learns that it must kill. */
+  /** The last epoch that fenced this node, or 0. It tells a node that missed that epoch to kill its workloads. */
   readonly lastFence: Epoch
-  /** An operator is at work on it: it consents to its fence, and stays out until that is over. */
+  /** The node consents to its fence, and stays fenced until the maintenance ends. */
   readonly isInMaintenance: boolean
 }
 
 export interface WitnessSeat {
-  /** One life of the register; a register restored from a backup is another one. */
+  /** Identifies the register. A register that was restored from a backup gets a new one. */
   readonly incarnation: string
   readonly isVoting: boolean
 }
 
-/** A voter in the life that has the vote: `node/incarnation` or `witness/incarnation`. */
+/** Identifies a voter: `node/incarnation` or `witness/incarnation`. */
 export type VoterKey = string & { readonly __brand: 'VoterKey' }
 /** Integer weights; rooms of up to five voters divide evenly. */
 export type Votes = ReadonlyMap<VoterKey, number>
@@ -63,22 +63,21 @@ export type Cause =
   | { readonly kind: 'forced'; readonly nodes: readonly NodeId[]; readonly by: string; readonly overrules?: Epoch }
   | { readonly kind: 'format' | 'times'; readonly by: string }
 
-/** Whose death an operator confirmed for this fence: that is their proof, and lifts the brakes for them. */
+/** The nodes that an operator confirmed dead for this fence. This is their proof, and it lifts the brakes for them. */
 export interface Confirmation {
   readonly by: string
   readonly nodes: readonly NodeId[]
-  /** The votes of the epoch before chose the fence as any other; absent: the confirmation stood in for them, in a forced epoch. */
+  /** A majority chose the fence. Absent for a forced epoch, where the confirmation replaced the votes. */
   readonly hasMajority?: true
 }
 
 export interface FenceVotes {
   readonly epoch: Epoch
   readonly votes: readonly (readonly [VoterKey, number])[]
-  /** Who had killed for this very epoch before it was chosen, which is their proof. Absent: nobody. */
+  /** The nodes that killed their workloads for this epoch before it was chosen. This is their proof. */
   readonly consented?: readonly NodeId[]
-  /** Absent: nobody's. */
   readonly confirmed?: Confirmation
-  /** The longest that whom it fenced may have gone by. From format 2 on. */
+  /** The longest timings that the fenced nodes may have used. Since format 2. */
   readonly times?: AgreedTimes
   /** The format in force when the fence was chosen. From format 3 on. */
   readonly format?: number
@@ -91,18 +90,18 @@ export interface Membership {
   readonly members: readonly Member[]
   readonly witness: OrNull<WitnessSeat>
   readonly preferredRoom: Room
-  /** Who suspended all fencing, null: nobody. Then nothing is fenced but by an operator confirmation. */
+  /** The operator who suspended fencing, or null. While it is suspended, silence does not cause a fence. */
   readonly fencingPausedBy: OrNull<string>
   /** Votes of the epoch before: this epoch is installed when majorities of both have learned it. */
   readonly votesBefore: readonly (readonly [VoterKey, number])[]
-  /** For each epoch that fenced a node which still is: the votes that node's permit was counted in. What its proof is made of. */
+  /** For each fence that still stands: the votes under which the fenced nodes had their permits. Proofs are counted in these votes. */
   readonly fenceVotes: readonly FenceVotes[]
   readonly cause: Cause
   /** The format that all use by agreement (formats.ts); absent: 1. */
   readonly format?: number
-  /** What all go by, whatever their configurations say. From format 2 on. */
+  /** The agreed timings, which override each node's configuration. Since format 2. */
   readonly times?: AgreedTimes
-  /** Of each time the longest that somebody may still go by. */
+  /** The longest value of each timing that a node may still be using. */
   readonly proofTimes?: AgreedTimes
 }
 
@@ -174,7 +173,7 @@ export function isMajority(votes: Votes, has: (voter: VoterKey) => boolean): boo
 
 const membersCache = new WeakMap<Membership, ReadonlyMap<NodeId, Member>>()
 
-/** Asked at every step, again and again. */
+/** Called many times in every step. */
 export function memberOf(membership: Membership, node: NodeId): Member | undefined {
   let members = membersCache.get(membership)
   if (!members) {
@@ -187,21 +186,21 @@ export function memberOf(membership: Membership, node: NodeId): Member | undefin
 export const isSameVotes = (a: Votes, b: Votes): boolean => a.size === b.size && [...a].every(([voter, weight]) => b.get(voter) === weight)
 
 /**
- * Whether so many voters may speak for a room that has lost its vote: more than half of its members. Those in maintenance do not count. One node that is back
- * alone would carry the vote of all, and stop the other room with its next failure.
+ * A room regains its vote only with more than half of its members, not counting those in maintenance. A single node would carry the whole
+ * room's vote, and its next failure would stop the other room.
  */
 export function maySpeakForRoom(members: readonly Member[], room: Room, voters: number): boolean {
   return 2 * voters > members.filter((member) => member.room === room && !member.isInMaintenance).length
 }
 
-/** Rooms with nodes that may run, of which none votes: the loss of another room needs an operator meanwhile. */
+/** Rooms that have unfenced nodes but no voter. Meanwhile, the loss of another room needs an operator. */
 export function roomsWithoutVote({ members }: Membership): readonly Room[] {
   const has = (room: Room, standing: Standing): boolean =>
     members.some((member) => member.room === room && member.standing === standing && !member.isInMaintenance)
   return [...new Set(members.map(({ room }) => room))].filter((room) => has(room, 'observing') && !has(room, 'voting'))
 }
 
-/** Whose death an operator confirmed for the fence of this epoch; undefined: nobody's, or nobody is fenced by it any more. */
+/** The operator's confirmation for the fence of this epoch. Undefined if there is none, or if the fence has ended. */
 export const confirmationIn = (membership: Membership, epoch: number): Confirmation | undefined =>
   membership.fenceVotes.find((fence) => fence.epoch === epoch)?.confirmed
 
@@ -257,8 +256,8 @@ export function digestOf(membership: Membership): string {
 }
 
 /**
- * The membership as plain data with its fields in one order: what is hashed, stored and sent. Fields of later formats come after all that are older, and those
- * that this program does not know keep their place: the digest is the same on all.
+ * The membership with its fields in a fixed order, for hashing, storing and sending. Newer fields follow older ones and unknown fields keep
+ * their place, so all versions compute the same digest.
  */
 export function canonical(membership: Membership): Membership {
   const {
@@ -312,7 +311,7 @@ export interface Change {
   readonly members?: readonly Member[]
   readonly witness?: OrNull<WitnessSeat>
   readonly fencingPausedBy?: OrNull<string>
-  /** Those of the nodes that it fences who have consented. */
+  /** The newly fenced nodes that consented. */
   readonly consented?: readonly NodeId[]
   /** Those of the nodes that it fences whose death an operator confirmed. */
   readonly confirmed?: Confirmation | undefined

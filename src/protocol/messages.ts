@@ -22,24 +22,21 @@ export interface Statement {
   readonly bootId: BootId
   /** Timeout of the watchdog that resets this node when it is not petted, ms; undefined: none, so no `timed` proof. */
   readonly watchdogMs: number | undefined
-  /**
-   * Every workload of this node was verified dead under this epoch and nothing was started since; -1: none. Of the epoch after the sender's: its consent to
-   * a fence that is chosen as that one.
-   */
+  /** The epoch under which all workloads were verified dead, or -1. The sender's next epoch means that it consents to a fence in that epoch. */
   readonly killedEpoch: number
   /** Every local replica is UpToDate and connected: this node may vote again. */
   readonly isInSync: boolean
   /** Highest register version that this node ever saw in the present witness incarnation, -1: none. */
   readonly witnessVersion: number
-  /** Its agent ends, or it is to be fenced by its own will, which it is once it has killed for the next epoch. */
+  /** The agent is exiting, or the node wants to be fenced. */
   readonly isLeaving: boolean
-  /** Only its agent ends, and may be back in a moment: what runs there goes on. */
+  /** Only the agent is exiting. Its workloads keep running. */
   readonly isRestarting: boolean
   /** A majority acks it: so it has a permit, or knows why it has none. */
   readonly isAcked: boolean
   /** This node reaches a Kubernetes API server: it can execute a fence. */
   readonly isApiReachable: boolean
-  /** This node decides and records, and touches nothing: whoever else can executes a fence. */
+  /** This node only decides and records. Another node executes a fence if it can. */
   readonly isDryRun: boolean
   /** This node would notice a room that goes on by itself: it heard all of them since it booted, or that is long ago. */
   readonly isInformed: boolean
@@ -52,7 +49,7 @@ export interface Statement {
 
 export interface Heartbeat {
   readonly kind: 'heartbeat'
-  /** Counts up from 1 in each life of the agent's process. */
+  /** Counts from 1 in each process. */
   readonly sequence: number
   /** -1 while this node knows no membership. */
   readonly epoch: Epoch
@@ -68,7 +65,7 @@ export interface Ack {
   readonly digest: string
 }
 
-/** Sent to whoever has a lower epoch, and in answer to `want`. */
+/** Sent to a node with a lower epoch, and in answer to `want`. */
 export interface Learn {
   readonly kind: 'learn'
   readonly membership: Membership
@@ -82,9 +79,9 @@ export interface Want {
 export interface Prepare {
   readonly kind: 'prepare'
   readonly ballot: Ballot
-  /** Carries the epoch that is to be chosen, and lets the voter answer what speaks against it. */
+  /** The proposed epoch, so that the voter can veto it. */
   readonly proposal: Membership
-  /** Finishing a value that may have been chosen already: no veto holds against that. */
+  /** The proposer is finishing a value that may already be chosen, so vetoes do not apply. */
   readonly isFinishing: boolean
 }
 
@@ -117,12 +114,12 @@ export interface Accept {
 /** What a voter whose door to a node is closed knows of that node's right to run (docs/protocol/proofs.md). */
 export interface DoorStatement {
   readonly node: NodeId
-  /** How long ago this voter last acked the node, ms on the voter's clock; since its own start where it has forgotten. */
+  /** The time since this voter last acked the node, or since its own start if it does not remember. */
   readonly ackedAgoMs: number
-  /** How long ago this voter knew the epoch before the fence to be installed: who learns of it later counts no earlier by itself. */
+  /** The time since this voter knew that the epoch before the fence was installed. */
   readonly installedAgoMs: number
   readonly watchdogMs: number | undefined
-  /** The node stated that watchdog while the votes before those that fenced it counted: it stands only where a majority of those says so as well. */
+  /** The node announced this watchdog under the previous votes. It counts only if a majority of those votes confirms it. */
   readonly isOfFormerVotes: boolean
   /** As in `Statement`. Also absent when the voter is older than format 3. */
   readonly graceMs?: number | undefined
@@ -142,12 +139,12 @@ export interface AskDoors {
 
 export interface Doors {
   readonly kind: 'doors'
-  /** What the answerer has learned; the doors are those of nodes fenced in it. */
+  /** The epoch that the sender has learned. The doors are for the nodes that it fences. */
   readonly epoch: Epoch
   readonly doors: readonly DoorStatement[]
 }
 
-/** An operator has seen that a fenced node is dead. `epoch` is that of its fence: said of this one, it proves no other. */
+/** An operator confirmed that a fenced node is dead. The confirmation is valid only for the fence of `epoch`. */
 export interface ConfirmedDeath {
   readonly node: NodeId
   readonly epoch: Epoch
@@ -160,28 +157,31 @@ export interface Consent {
   readonly statement: Statement
 }
 
-/** How the sender is set up. That changes with its program and its configuration alone, and an earlier program reads no longer heartbeat: so it is a message of its own. */
+/**
+ * The sender's version and configuration. This is a separate message because it rarely changes, and because older versions reject a longer
+ * heartbeat.
+ */
 export interface Setup {
   readonly kind: 'setup'
-  /** What its program speaks. */
+  /** The formats that the sender supports. */
   readonly formats: FormatRange
-  /** What its configuration wants all to go by. */
+  /** The sender's configured values for the agreed timings. */
   readonly times: AgreedTimes
 }
 
-/** A request to a fenced node's BMC to switch it off. Who knows of one that is open agrees to no un-fence of that node. */
+/** A request to power off a fenced node. A voter that knows of an open order vetoes that node's un-fence. */
 export interface PowerOrder {
   readonly node: NodeId
   /** The epoch of its fence. */
   readonly fence: Epoch
   readonly by: NodeId
-  /** Counts what that agent has ordered for the node in this fence. */
+  /** Numbers that agent's orders for the node within this fence. */
   readonly number: number
-  /** Whatever the BMC makes of it is done. */
+  /** The BMC has finished with the request. */
   readonly isOver: boolean
 }
 
-/** What the sender knows of the power of fenced nodes: said by those who have their BMCs in their configuration. */
+/** The power state of fenced nodes. Sent by agents that have those nodes' power switches configured. */
 export interface Power {
   readonly kind: 'power'
   readonly orders: readonly PowerOrder[]
@@ -236,7 +236,7 @@ export interface WitnessAck {
   readonly agoMs: number
 }
 
-/** Kept in the witness's memory only: a read that is not in the list is no younger than the witness's own start. */
+/** Held in memory only. Any read that is not listed happened before the witness started. */
 export interface WitnessMemory {
   readonly acks: readonly WitnessAck[]
   readonly startedAgoMs: number
@@ -251,7 +251,7 @@ export type WitnessAnswer =
       readonly isCounted: boolean
       /** Only from a witness that keeps one. */
       readonly memory?: WitnessMemory
-      /** What its program speaks; absent: the first format alone. */
+      /** The formats that the witness supports. Absent means format 1 only. */
       readonly formats?: FormatRange
     }
   | { readonly kind: 'swapped'; readonly id: number; readonly version: number }

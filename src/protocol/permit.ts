@@ -27,7 +27,7 @@ export function permitUntilMs(votes: Votes, grants: Grants): number {
   return -Infinity
 }
 
-/** What an ack adds, in place. An older ack that arrives late never shortens a grant. */
+/** Extends a grant in place. A late, older ack never shortens it. */
 export function addGrant(epoch: Pick<EpochState, 'grants' | 'grantedUntilMs'>, voter: VoterKey, sentAtMs: number, permitMs: number): void {
   const untilMs = sentAtMs + permitMs
   if (untilMs <= (epoch.grants.get(voter) ?? -Infinity)) return

@@ -1,4 +1,4 @@
-/** What an order to switch a node off means for others: that node is not un-fenced while it may still be obeyed. Pure. */
+/** A node is not un-fenced while an order to power it off may still take effect. */
 import type { NodeId } from './ids.ts'
 import { memberOf, type Membership } from './membership.ts'
 import type { PowerOrder } from './messages.ts'
@@ -8,7 +8,7 @@ import type { State } from './state.ts'
 export const standingOrders = (orders: readonly PowerOrder[], membership: Membership): readonly PowerOrder[] =>
   orders.length === 0 ? orders : orders.filter(({ node }) => memberOf(membership, node)?.standing === 'fenced')
 
-/** Why nobody may un-fence yet what is not fenced in `next`; undefined: nobody is about to switch them off. */
+/** The reason why an open power order blocks an un-fence in `next`, or undefined. */
 export function openOrder({ durable, process }: State, next: Membership): string | undefined {
   if (durable.powerOrders.length === 0) return undefined
   const open = durable.powerOrders.find(
@@ -20,7 +20,10 @@ export function openOrder({ durable, process }: State, next: Membership): string
   )
 }
 
-/** A node whose order was just over was heard before that perhaps: whether it is off now shows soon. Un-fenced at once, it would be fenced again, and switched off again. */
+/**
+ * Just after an order ends, the node's last heartbeat may predate its power-off. An immediate un-fence would lead to another fence and
+ * another power-off.
+ */
 export function orderJustOver({ process, timings }: State, now: Membership, next: Membership, nowMs: number): string | undefined {
   if (process.power.endedAtMs.size === 0) return undefined
   const isBack = (node: NodeId): boolean => memberOf(now, node)?.standing === 'fenced' && memberOf(next, node)?.standing !== 'fenced'

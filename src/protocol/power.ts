@@ -1,6 +1,6 @@
 /**
- * Survivors have the BMCs of fenced nodes switch them off: a proof that waits for no clock (docs/protocol/proofs.md, "The power proof"). Never a decision, since
- * the fence is chosen before. Pure; this node's monotonic ms.
+ * Survivors power off fenced nodes, which gives a proof without a timed wait (docs/protocol/proofs.md, "The power proof"). This happens
+ * only after the fence is chosen.
  */
 import { contactOf, coordinator } from './contact.ts'
 import type { Epoch, NodeId } from './ids.ts'
@@ -12,12 +12,12 @@ import { hasPermit } from './running.ts'
 import { type Input, proofTimesOf, type State } from './state.ts'
 import { quarantineMs } from './timings.ts'
 
-/** A machine that restarts is off for a moment, too. */
+/** Two readings are needed, because a rebooting machine is briefly off too. */
 const OFF_APART_MS = 2_000
-/** A BMC that brought no proof is asked again: its room may have power again, and no agent. */
+/** An order that gave no proof is repeated, because the room may have power again but no agent. */
 const ORDER_AGAIN_MS = 60_000
 const LOOK_AGAIN_MS = 5_000
-/** What is known is said again after so many heartbeats: packets are lost. */
+/** The power state is resent at this interval, because packets can be lost. */
 const SEND_AGAIN_HEARTBEATS = 10
 
 type PowerInput = Extract<Input, { readonly kind: 'bmcs' | 'power-seen' | 'power-ordered' | 'power-clear' }>
@@ -76,7 +76,7 @@ function seePower(state: State, { node, isOff, sentAtMs }: Extract<PowerInput, {
 const isSameOrder = (one: PowerOrder, other: PowerOrder): boolean =>
   one.node === other.node && one.fence === other.fence && one.by === other.by
 
-/** Of what one agent ordered for one node the last counts, and its end is an end. */
+/** An agent's latest order for a node replaces earlier ones. An order that has ended never reopens. */
 const isNewer = (order: PowerOrder, known: PowerOrder | undefined): boolean =>
   !known || order.number > known.number || (order.number === known.number && order.isOver && !known.isOver)
 
@@ -104,17 +104,17 @@ function endOrders(state: State, out: Outbox, isMeant: (order: PowerOrder) => bo
   keepOrders(state, out, ended, nowMs)
 }
 
-/** Whoever made it has sent it by then, or never will. */
+/** By this time, the order's author has either sent it or never will. */
 const isSettled = (state: State, order: PowerOrder, atMs: number): boolean =>
   atMs - (state.process.power.knownSinceMs.get(keyOf(order)) ?? state.process.startedAtMs) >= quarantineMs(proofTimesOf(state))
 
-/** Whoever keeps an order agrees to no un-fence of that node, so it is not kept where such an un-fence was accepted. */
+/** Keeping an order is a promise to veto the node's un-fence. A voter that already accepted one cannot make that promise. */
 function mayKeep({ durable, process }: State, node: NodeId): boolean {
   const isFencedIn = (one: Membership | undefined): boolean => !one || memberOf(one, node)?.standing === 'fenced'
   return process.power.bmcs?.has(node) === true && isFencedIn(durable.membership) && isFencedIn(durable.accepted?.membership)
 }
 
-/** What another agent knows. */
+/** Merges another agent's power message. */
 export function onPower(state: State, out: Outbox, voter: VoterKey, { orders, off }: Power, nowMs: number): void {
   const { membership } = state.durable
   const { power } = state.process
@@ -129,11 +129,11 @@ export function onPower(state: State, out: Outbox, voter: VoterKey, { orders, of
   }
 }
 
-/** Asked at every tick. */
+/** Called at every tick. */
 export function reviewPower(state: State, out: Outbox, nowMs: number): void {
   const { membership } = state.durable
   const { power } = state.process
-  // Nearly always.
+  // The usual case.
   if (!membership || !power.bmcs?.size || fencedNodes(membership).length === 0) return
   if (isAsker(state, nowMs))
     for (const member of membership.members)
@@ -144,7 +144,7 @@ export function reviewPower(state: State, out: Outbox, nowMs: number): void {
   sendPower(state, out, membership, nowMs)
 }
 
-/** Who reads and asks the BMCs of fenced nodes: the coordinator and one more, should it die. */
+/** The coordinator and one backup talk to the power switches of fenced nodes. */
 export function isAsker(state: State, nowMs: number): boolean {
   const { self, brakes, epoch, process } = state
   if (brakes.isDryRun || process.isLeaving || !epoch.isInstalled || !hasPermit(state, nowMs)) return false
@@ -152,38 +152,38 @@ export function isAsker(state: State, nowMs: number): boolean {
   return first === self.node || (first !== undefined && coordinator(state, nowMs, first) === self.node)
 }
 
-/** An order goes out when it is known to as many as an un-fence needs, and while nothing proves that the node has stopped. */
+/** An order is sent once enough voters know it to block an un-fence, and only while the node has no proof. */
 function reviewOrder(state: State, out: Outbox, membership: Membership, { node, lastFence }: Member, nowMs: number): void {
   const { power, awakeSinceMs, startedAtMs } = state.process
   const { detectMs, heartbeatMs, permitMs } = state.timings
-  // It may be back and have killed, or others have seen it off and it boots now: that is heard soon.
+  // Listen first. The node may be back and have killed its workloads, or another agent may have seen it off.
   if (nowMs - awakeSinceMs < detectMs || nowMs - startedAtMs < 2 * SEND_AGAIN_HEARTBEATS * heartbeatMs) return
   const own = state.durable.powerOrders.find((order) => order.node === node && order.fence === lastFence && order.by === state.self.node)
   const made = power.orders.get(node)
   const isProved = nodeProof(state, node, nowMs).isProved
   if (own && !own.isOver) {
     if (made?.fence !== lastFence || made.number !== own.number || made.isSent) return
-    // Later others may take it for over (`isSettled`).
+    // After this time, other agents may treat the order as over (`isSettled`).
     if (isProved || nowMs - made.atMs > permitMs) return endOrders(state, out, (order) => order === own, nowMs)
     if (!isKept(state, membership, own)) return
     made.isSent = true
     return askPower(state, out, { kind: 'switch-off', node, number: own.number })
   }
   if (isProved || (made?.fence === lastFence && nowMs - made.atMs < ORDER_AGAIN_MS)) return
-  // The answer to one of an earlier fence may still come.
+  // The answer to an order from an earlier fence may still arrive.
   const number = Math.max(own?.number ?? 0, made?.number ?? 0) + 1
   power.orders.set(node, { fence: lastFence, number, atMs: nowMs, isSent: false })
   keepOrders(state, out, [{ node, fence: lastFence, by: state.self.node, number, isOver: false }], nowMs)
 }
 
-/** By a majority: each that could choose an un-fence has a voter in it that knows of the order. */
+/** A majority knows the order, so every majority for an un-fence includes a voter that knows it. */
 function isKept({ self, process }: State, membership: Membership, own: PowerOrder): boolean {
   const isOwn = (voter: VoterKey): boolean => voter === nodeVoter(self.node, self.incarnation)
   const has = (order: PowerOrder): boolean => isSameOrder(order, own) && order.number === own.number
   return isMajority(votesOf(membership), (voter) => isOwn(voter) || process.power.heard.get(voter)?.some(has) === true)
 }
 
-/** What became of an order that nobody has answered for is asked of the BMC itself. */
+/** Asks the BMC about orders whose end no agent has reported. */
 function lookAtOrders(state: State, out: Outbox, node: NodeId, nowMs: number): void {
   const { power } = state.process
   const isDue = nowMs - (power.lookedAtMs.get(node) ?? -Infinity) >= LOOK_AGAIN_MS

@@ -1,4 +1,4 @@
-/** What a restart forgets, but an epoch does not: this process's clocks, its contacts, its containment, what its shell reports. Pure. */
+/** State that lasts across epochs but not across a restart: clocks, contacts, containment and the shell's reports. */
 import type { Epoch, Incarnation, NodeId, Room } from './ids.ts'
 import type { Address, VoterKey } from './membership.ts'
 import type { PowerOrder, Register, Setup, Statement, WitnessMemory } from './messages.ts'
@@ -33,14 +33,14 @@ export interface Contact {
   copiedAs: Incarnation | undefined
   epoch: number
   digest: string
-  /** Lives in which it stated what it had seen of the witness, since this process began: what a life that is over stated stays true. */
+  /** The incarnations in which it reported its register version to this process. A past incarnation's report stays valid. */
   readonly versionStatedAs: Set<Incarnation>
   /** Since when it was heard and in sync without a gap. */
   inSyncSinceMs: number
-  /** Since when each of its heartbeats states that no majority acks it; Infinity: the last one stated that one does. */
+  /** Since when its heartbeats report that it has no majority of acks, or Infinity. */
   unackedSinceMs: number
   learnSentAtMs: number
-  /** What it said last of its program, and when. */
+  /** Its latest setup message. */
   setup: Setup | undefined
   setupAtMs: number
 }
@@ -56,9 +56,9 @@ export interface WitnessView {
   currentSinceMs: number
   /** When this process first knew of the highest version, from an answer or from a peer. */
   seenAtMs: number
-  /** When it counted a read of each node, as it said last; undefined: it never did. */
+  /** The witness's latest report of its acks, if any. */
   memory: WitnessMemory | undefined
-  /** What its program speaks, as it said last. */
+  /** The newest format that the witness supports. */
   newestFormat: number
   isStale: boolean
   askedAtMs: number
@@ -73,7 +73,7 @@ export interface PowerView {
   bmcs: ReadonlySet<NodeId> | undefined
   /** The last order that this process made for each node. */
   readonly orders: Map<NodeId, { readonly fence: Epoch; readonly number: number; readonly atMs: number; isSent: boolean }>
-  /** What each voter said last. */
+  /** Each voter's latest list of orders. */
   readonly heard: Map<VoterKey, readonly PowerOrder[]>
   /** Since when each order is known here. */
   readonly knownSinceMs: Map<string, number>
@@ -89,7 +89,7 @@ export interface PowerView {
 
 export type InvariantName = 'membership' | 'promise' | 'acceptance' | 'counter' | 'grant' | 'unwritten' | 'ack' | 'containment'
 
-/** An error of this program (docs/protocol/README.md, "Invariants"). */
+/** A bug in this program (docs/protocol/README.md, "Invariants"). */
 export interface BrokenInvariant {
   readonly invariant: InvariantName
   readonly text: string
@@ -134,19 +134,16 @@ export interface ProcessState {
   readonly startedAtMs: number
   /** When this boot began, at the latest; -Infinity: long ago. */
   readonly bootedAtMs: number
-  /** There was no permit yet in this boot: nothing runs, and nothing may before it was listened for a while. */
+  /** This boot has had no permit yet. Nothing runs, and the agent must listen for a while first. */
   readonly isFreshBoot: boolean
-  /**
-   * From when what was found running here may wait for its first permit: the start of this process, or the genesis that names this node;
-   * -Infinity: it may not.
-   */
+  /** The start of the grace period in which running workloads wait for the first permit: the process start or genesis. -Infinity for none. */
   graceFromMs: number
   /** From here on this process keeps its workloads paused and does nothing else. */
   broken: BrokenInvariant | undefined
-  /** Spreads what agents do at random. */
+  /** The state of the random generator for jitter. */
   random: number
 
-  // Time, and the others.
+  // Clocks and peers.
   lastTickMs: number
   awakeSinceMs: number
   /** When this node last dropped packets that it had received; -Infinity: never. */
@@ -159,7 +156,7 @@ export interface ProcessState {
   doorsAskedAtMs: number
   readonly power: PowerView
 
-  // What this node says.
+  // Outgoing heartbeats.
   readonly sentAtMs: Map<number, number>
   sequence: number
   heartbeatAtMs: number
@@ -172,17 +169,17 @@ export interface ProcessState {
   /** Since when a majority acks this node without a gap; Infinity: it does not. */
   majoritySinceMs: number
 
-  // What it would have the others agree to.
+  // Proposals.
   nextAttemptAtMs: number
   proposalKey: string
   proposalSinceMs: number
   lastVeto: string | undefined
   /** The highest round of a proposal that this voter has refused by a veto; 0: none. */
   vetoedRound: number
-  /** Since when all speak a newer format than the one in use; Infinity: not all do. */
+  /** Since when all nodes support a newer format, or Infinity. */
   newerFormatSinceMs: number
 
-  // What may run here.
+  // Permit and containment.
   hasHadPermit: boolean
   /** When this node last saw that it had a permit. The grace period counts from here. */
   permitSeenAtMs: number
@@ -195,13 +192,13 @@ export interface ProcessState {
   workloads: WorkloadFacts
   watchdogMs: number | undefined
   isInSync: boolean
-  /** A replica here could be written without its peers: it lacks freeze mode, or nobody knows yet. */
+  /** A local replica could be written without its peers, because it lacks freeze mode or its mode is unknown. */
   mayDiverge: boolean
   /** See the input `storage`. */
   stalledBy: readonly NodeId[]
 }
 
-/** How this node's workloads should be, since when, and how the shell last found them. */
+/** The target level for this node's workloads, and the level that the shell last reported. */
 interface ContainmentState {
   readonly target: ContainmentLevel
   readonly targetSinceMs: number
@@ -211,7 +208,7 @@ interface ContainmentState {
   readonly isUnmounting: boolean
 }
 
-/** A new target: nothing is verified of it yet. */
+/** A new target, which is not verified yet. */
 export const newContainment = (target: ContainmentLevel, nowMs: number): ContainmentState => ({
   target,
   targetSinceMs: nowMs,
@@ -226,7 +223,7 @@ export interface ProcessStart {
   readonly bootedAtMs: number
   readonly isDiskEmpty: boolean
   readonly isFreshBoot: boolean
-  /** Spreads the agents' moments; any number. */
+  /** Any number. It seeds the jitter. */
   readonly seed: number
 }
 

@@ -28,7 +28,7 @@ export type NodeProof = YesOrNo<
   { readonly readyAtMs: number | undefined }
 >
 
-/** Notes a voter's answer on this node's clock. The answer was under way for a while: counting from its arrival only adds safety. */
+/** Converts a voter's answer to this node's clock. Counting from its arrival errs on the safe side. */
 export function addDoors(state: State, voter: VoterKey, doors: readonly DoorStatement[], nowMs: number): void {
   const times = proofTimesOf(state)
   const atMs = (agoMs: number): number => certainlyByMs(times, agoMs, nowMs)
@@ -39,7 +39,7 @@ export function addDoors(state: State, voter: VoterKey, doors: readonly DoorStat
     const statedAckedAtMs = nowMs - Math.max(0, ackedAgoMs)
     fence.floorMs = Math.min(fence.floorMs, atMs(installedAgoMs))
     const before = fence.doors.get(voter)
-    // The door is closed: what was stated first, at the latest, stays true. A watchdog that was once withdrawn stays withdrawn.
+    // The door is closed, so the earliest bound stays valid. A withdrawn watchdog stays withdrawn.
     fence.doors.set(
       voter,
       before
@@ -63,11 +63,11 @@ const isOfStandingFence =
   ({ node, epoch }: ConfirmedDeath): boolean =>
     members.some((member) => member.node === node && member.standing === 'fenced' && member.lastFence === epoch)
 
-/** What of these still proves something in `membership`. */
+/** The confirmations that still apply in `membership`. */
 export const standingDeaths = (deaths: readonly ConfirmedDeath[], membership: Membership): readonly ConfirmedDeath[] =>
   deaths.length === 0 ? deaths : deaths.filter(isOfStandingFence(membership))
 
-/** Who confirmed after the present fence of this node that it is dead. */
+/** The operator who confirmed the node's death after its current fence. */
 export const confirmerOf = ({ durable }: State, node: NodeId): string | undefined =>
   durable.confirmedDeaths.find((death) => death.node === node)?.by
 
@@ -101,8 +101,8 @@ export function nodeProof(state: State, node: NodeId, nowMs: number, scope: Proo
   if (!member || member.standing !== 'fenced')
     return { isProved: false, reason: `${node} is not in a committed fence`, readyAtMs: undefined }
   const contact = contactOf(state, node)
-  // Whoever shows life again since the confirmation has to state itself that it killed: a forced epoch may be finished late.
-  // And who has not listened for so long itself cannot say that nothing was heard.
+  // A forced epoch can finish late, so a node that showed life after the confirmation must report its own kill. This agent must also have
+  // listened long enough to notice it.
   if (node !== state.self.node && nowMs - Math.max(lastLifeMs(contact), state.process.awakeSinceMs) >= state.timings.detectMs) {
     const by = confirmerOf(state, node)
     if (by !== undefined) return { isProved: true, kind: 'human', sinceMs: nowMs, text: `${by} confirmed ${node} dead` }
@@ -122,15 +122,15 @@ export function nodeProof(state: State, node: NodeId, nowMs: number, scope: Proo
       sinceMs: contact.heardAtMs,
       text: `${node} says that it killed its workloads under epoch ${statement.killedEpoch}`,
     }
-  // What boots there later has no permit.
+  // If the node boots later, it has no permit.
   const offFromMs = state.epoch.fences.get(node)?.offFromMs ?? Infinity
   if (offFromMs <= nowMs)
     return { isProved: true, kind: 'power', sinceMs: offFromMs, text: `the BMC of ${node} says that it was switched off after its fence` }
-  // Another boot id is no proof: the boot that is known here may be older than one that had a permit before the fence.
+  // A new boot id is not a proof. The known id may be older than a boot that had a permit before the fence.
   return timedProof(state, node, member.lastFence, nowMs, scope)
 }
 
-/** What an operator types who has seen that the node is off. The API server takes no other name than the operator's own. */
+/** The command to confirm that a node is off. The API server accepts only the operator's own name. */
 const confirmationCommand = (fence: string, node: string): string =>
   `kubectl patch fence ${fence} --type merge -p '{"confirmation":{"nodes":["${node}"],"by":"YOUR-NAME","at":"'$(date -uIs)'"}}'`
 
@@ -139,7 +139,7 @@ interface ClosedDoor extends Omit<Door, 'statedAckedAtMs'> {
   readonly watchdogMs: number
 }
 
-/** The latest ack and the longest watchdog among the earliest doors that are a majority of each of these votes; undefined: they are none. */
+/** The latest ack and longest watchdog among the earliest doors that form a majority of each set of votes. Undefined without such a majority. */
 function earliestMajority(doors: readonly ClosedDoor[], votes: readonly Votes[]): Omit<LastAck, 'times'> | undefined {
   const chosen = new Set<VoterKey>()
   let watchdogMs = 0
@@ -167,7 +167,7 @@ function closedDoors({ doors, witnessDoorAtMs }: FenceView, weights: Votes): rea
   return closed
 }
 
-/** Whether enough voters may still say when they last acked the node: who is fenced is not asked. */
+/** Whether enough unfenced voters remain to report their last acks to the node. */
 function isMajorityLeft({ durable }: State, { doors, formerVotes }: FenceView, weights: Votes): boolean {
   const asked = durable.membership?.members.filter(({ standing }) => standing !== 'fenced') ?? []
   const left = new Set([...doors.keys(), ...asked.map(({ node, incarnation }) => nodeVoter(node, incarnation))])
@@ -203,9 +203,7 @@ function lastAckOf(state: State, node: NodeId, lastFence: number, scope: ProofSc
     : `collecting from the voters when they last acked ${node}`
 }
 
-/**
- * From when on a fenced node has certainly stopped all that its watchdog secures, though it counted on others until `untilMs`; Infinity: nobody can say.
- */
+/** When the watchdog has certainly stopped a fenced node that relied on others until `untilMs`. Infinity if unknown. */
 export function stopsAtMs(state: State, node: NodeId, untilMs: number): number {
   const member = state.durable.membership && memberOf(state.durable.membership, node)
   if (member?.standing !== 'fenced') return Infinity

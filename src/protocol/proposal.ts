@@ -1,4 +1,4 @@
-/** What this agent would have the next epoch change, if anything (docs/protocol/README.md, "A fence, step by step", docs/protocol/membership.md, "Vote shift"). Pure. */
+/** Chooses the change that this agent proposes for the next epoch (docs/protocol/README.md, "A fence, step by step"). */
 import type { NodeId } from './ids.ts'
 import {
   maySpeakForRoom,
@@ -26,8 +26,8 @@ import { confirmedEpoch, overrulingEpoch, unfinishedForced } from './forced.ts'
 import { patience } from './slow-saves.ts'
 
 /**
- * Agents of a higher rank wait this many heartbeats a rank longer, so that one proposes and the others need not. After the first few it is less: in a large
- * cluster the only one that can know of a loss may be the last by name.
+ * Each rank waits this many heartbeats longer, so that usually only one agent proposes. Later ranks add less, because the last node by name
+ * may be the only one that sees a loss.
  */
 const STAGGER_HEARTBEATS = 0.8
 const FIRST_RANKS = 5
@@ -40,7 +40,7 @@ export function proposeNext(state: State, out: Outbox, nowMs: number): void {
   if (state.epoch.hasConflict || !state.epoch.isUnderstood) return
   const { own } = state.epoch
   if (own?.incarnation !== state.self.incarnation) return
-  // Who wants to go leaves it to those who stay.
+  // A node that is leaving lets the remaining voters propose.
   if (isLeaving(state) && hearsOtherVoter(state, membership, nowMs)) return
   const unfinished = unfinishedForced(state, membership)
   if (unfinished) {
@@ -67,7 +67,7 @@ export function proposeNext(state: State, out: Outbox, nowMs: number): void {
   proposeOnce(state, out, membership, proposal, nowMs)
 }
 
-/** What an operator or a brake keeps from being fenced is logged: who forgot it must find it there. */
+/** Logs fences that a suspension or a brake holds back, in case the operator forgot about it. */
 function noteWaiting(state: State, out: Outbox, now: Membership, silent: Suspects, nowMs: number): void {
   const waiting = waitingFences(state, now, nowMs, silent)
   if (waiting.length === 0) return
@@ -80,7 +80,7 @@ function noteWaiting(state: State, out: Outbox, now: Membership, silent: Suspect
 
 function proposeOnce(state: State, out: Outbox, membership: Membership, proposal: Membership, nowMs: number): void {
   if (!isTurn(state, membership, `${proposal.cause.kind}:${JSON.stringify(proposal.cause)}`, nowMs)) return
-  // One's own reasons against it count first: an agent that would not vote for it has nothing to ask the others.
+  // An agent does not propose a value that it would veto itself.
   const veto = vetoOf(state, membership, proposal, nowMs)
   if (veto !== undefined) {
     state.process.nextAttemptAtMs = nowMs + 2 * state.timings.heartbeatMs
@@ -107,17 +107,17 @@ const turnAfterMs = (rank: number, { heartbeatMs }: State['timings']): number =>
   heartbeatMs * (STAGGER_HEARTBEATS * Math.min(rank, FIRST_RANKS) + LATER_STAGGER_HEARTBEATS * Math.max(0, rank - FIRST_RANKS))
 
 function nextProposal(state: State, now: Membership, silent: Suspects, nowMs: number): Membership | undefined {
-  // The last one with a vote wants to go: it accuses nobody, but lets others in, or its own maintenance would never end.
+  // The last voter is leaving. It proposes no fence, but must admit other nodes, or its maintenance would never end.
   if (isLeaving(state)) return maintenanceProposal(state, now, nowMs) ?? joinProposal(state, now, nowMs) ?? votesProposal(state, now, nowMs)
-  // The vote of an incarnation that is gone may be the one that the fence of those who consented lacks.
+  // The fence of consenting nodes may need a vote that a lost incarnation still holds.
   const isJoinFirst = silent.nodes.length === 0 && state.epoch.failedAttempts % 2 === 1
   return (
     suspensionProposal(state, now, nowMs) ??
     (isJoinFirst ? joinProposal(state, now, nowMs) : undefined) ??
     fenceProposal(state, now, silent, nowMs) ??
     stayProposal(state, now) ??
-    // Before an un-fence, which is vetoed by those who do not know the node's new address, and before the witness: the vote of an incarnation that is gone
-    // may be the one that its return lacks.
+    // Joins go first. Voters veto an un-fence until they know the node's new address, and the witness's return may need a vote that a lost
+    // incarnation holds.
     joinProposal(state, now, nowMs) ??
     unfenceProposal(state, now, nowMs) ??
     maintenanceProposal(state, now, nowMs) ??
@@ -128,7 +128,7 @@ function nextProposal(state: State, now: Membership, silent: Suspects, nowMs: nu
   )
 }
 
-/** Who consented to a fence by the next epoch and stays after all runs again in that one: it changes nothing. */
+/** A node that consented but stays needs a new epoch to run again, so propose a no-op. */
 const stayProposal = (state: State, now: Membership): Membership | undefined =>
   now.members.some(({ node, standing }) => standing !== 'fenced' && isStaying(state, now, node))
     ? nextEpoch(now, { cause: { kind: 'no-op' } })
@@ -173,7 +173,7 @@ function unfenceProposal(state: State, now: Membership, nowMs: number): Membersh
     const { statement, incarnation } = contactOf(state, node)
     if (member?.standing !== 'fenced' || member.isInMaintenance || !isHeard(state, node, nowMs) || incarnation !== member.incarnation)
       continue
-    // Its checks were of that moment: a request that could not be executed then is made again, not kept for later.
+    // The request's checks were valid only at the time, so an old request is dropped and must be repeated.
     if (!isFresh(state, request.requestedAtMs, nowMs)) continue
     if (!statement || statement.isLeaving || statement.killedEpoch < member.lastFence) continue
     if (isTooOld(state, now, node)) continue
@@ -191,7 +191,7 @@ function witnessProposal(state: State, now: Membership, nowMs: number): Membersh
   const view = state.process.witness
   if (seat?.isVoting) {
     const lostForMs = nowMs - Math.max(view.ackedAtMs, state.process.awakeSinceMs, state.epoch.learnedAtMs)
-    // A register of the seat's incarnation before this one is about to be written anew: not lost again.
+    // A register from the seat's previous incarnation is about to be rewritten. It does not count as restored again.
     const isRestored = view.isStale && (view.register?.incarnation === seat.incarnation || isSeatSeen(state))
     const isLost = lostForMs > witnessShiftMs || (isRestored && nowMs - view.currentSinceMs > 2 * state.timings.witnessReadMs)
     if (!isLost || !hearsEveryRoom(state, now, nowMs)) return undefined
@@ -206,7 +206,7 @@ function witnessProposal(state: State, now: Membership, nowMs: number): Membersh
   return nextEpoch(now, { witness: { incarnation, isVoting: true }, cause: { kind: 'vote-shift', witness: 'in' } })
 }
 
-/** A node that runs without a vote gets it when it was heard and in sync for a while; the first ones of their room only together. */
+/** An observing node gets its vote after it has been heard and in sync for a while. A room's first voters get theirs together. */
 function votesProposal(state: State, now: Membership, nowMs: number): Membership | undefined {
   const isSettled = ({ node, incarnation }: Member): boolean => {
     if (node === state.self.node) return state.process.isInSync

@@ -25,9 +25,9 @@ import { isDecidedBy } from './forced.ts'
 /** How long a proposer waits for promises before it concludes that the witness's vote is needed, in heartbeats. */
 const PROMISE_WAIT_HEARTBEATS = 0.6
 const MAX_BACKOFF_DOUBLINGS = 3
-/** Who has not read the witness for so many periods does not reach it. */
+/** After this many missed reads, a node counts as unable to reach the witness. */
 const MISSED_READS = 2
-/** Who must not finish a value stays out of the way of those who can, this many linger times. */
+/** A node that cannot finish a value waits this many linger periods for the nodes that can. */
 const OTHERS_FINISH_LINGERS = 3
 
 function random(state: State): number {
@@ -71,7 +71,7 @@ export function propose(state: State, out: Outbox, now: Membership, proposal: Me
     if (known && known.membership.epoch === proposal.epoch) ask(state, out, now, state.epoch.attempt, known.membership, true)
 }
 
-/** Whoever votes for `value` in either membership, once: a value that was found may have other voters than what was proposed. */
+/** Asks each voter of either membership once. A discovered value may have other voters than the proposal. */
 function ask(state: State, out: Outbox, now: Membership, attempt: Attempt, value: Membership, isFinishing: boolean): void {
   for (const node of voterNodes(now, value)) {
     if (attempt.asked.has(node)) continue
@@ -101,7 +101,7 @@ function voterNodes(now: Membership, next: Membership): readonly NodeId[] {
 
 function end(state: State, out: Outbox, attempt: Attempt, reason: string, nowMs: number, extraMs = 0): void {
   state.epoch.attempt = undefined
-  // Rivals that raise each other's ballots part by waiting longer each time, each by another chance.
+  // Rival proposers back off for a random, growing time.
   state.epoch.failedAttempts += 1
   const isSlow = state.process.slowSaveAtMs > attempt.startedAtMs
   if (isSlow) state.epoch.slowAttempts += 1
@@ -116,7 +116,7 @@ function end(state: State, out: Outbox, attempt: Attempt, reason: string, nowMs:
 export function onPromise(state: State, out: Outbox, voter: VoterKey, message: PromiseAnswer, nowMs: number): void {
   const { attempt } = state.epoch
   if (!attempt || compareBallots(attempt.ballot, message.ballot) !== 0) return
-  // The value stands from the swap on: another one accepted under the same ballot would be a second value of it.
+  // The value is fixed from the swap on, because one ballot must never have two values.
   if (attempt.phase === 'accept' || attempt.phase === 'witness-swap') return
   attempt.promises.add(voter)
   if (!message.accepted) attempt.unbound.add(voter)
@@ -174,7 +174,7 @@ function advancePrepare(state: State, out: Outbox, now: Membership, attempt: Att
       nowMs,
       OTHERS_FINISH_LINGERS * state.timings.lingerMs,
     )
-  // Who the value fences may promise, but will never accept it.
+  // Nodes that this value would fence may promise, but never accept.
   const never = fencedVoters(value)
   const has = (voter: VoterKey): boolean => promises.has(voter) && !never.has(voter)
   if (isDecidedBy(now, value, has)) return toAccept(state, out, now, attempt, nowMs)
@@ -185,15 +185,15 @@ function advancePrepare(state: State, out: Outbox, now: Membership, attempt: Att
   const isAnswered = voterNodes(now, value).every((node) => !isHeard(state, node, nowMs) || promises.has(keyOf(now, node)))
   if (!isAnswered && nowMs - attempt.startedAtMs < waitMs) return
   if (mustWaitForOthers(state, now, attempt, nowMs)) return
-  // A register that went back is known by what those remember whose votes go with its own.
+  // A rolled-back register is detected by the versions that the other voters of this majority remember.
   if (now.members.some((member) => promises.has(nodeVoter(member.node, member.incarnation)) && !hasStatedVersion(state, member))) return
   readWitness(state, out, now, attempt, nowMs)
 }
 
 /**
- * A value was found that those who answer can never choose: who it fences will not accept it, and others lost their disks. Where the voters that accepted
- * nothing were enough to keep a majority from it, and from every other value, nothing was chosen, and by their promises nothing of a lower ballot will be:
- * then what was proposed stands. Only a no-op is proposed so, which nobody had a reason to object to.
+ * Handles a discovered value that can never be chosen, because the nodes that it fences refuse it and others lost their disks. If enough
+ * voters accepted nothing, then no value was chosen, and their promises exclude all lower ballots. The proposal may then replace the value.
+ * This applies only to a no-op, which needs no veto check.
  */
 function ruleOut(state: State, out: Outbox, now: Membership, attempt: Attempt, witness: VoterKey | undefined, nowMs: number): void {
   if (!attempt.isFinishing || !attempt.hasAdopted || nowMs - attempt.phaseAtMs < state.timings.attemptMs / 2) return
@@ -241,7 +241,7 @@ function arbitrationDelayMs(state: State, now: Membership, attempt: Attempt): nu
   return state.timings.arbitrationDelayMs * ((isFirst ? 0 : 1) + (state.process.isApiReachable ? 0 : 1.5))
 }
 
-/** The witness hears nobody there either, so there is no rival to wait for. Every agent reads it once a period. */
+/** The witness also hears no node of the preferred room, so there is no rival to wait for. Every agent reads it once per period. */
 function isPreferredRoomGone({ process, timings }: State, now: Membership): boolean {
   const { memory } = process.witness
   const missedMs = MISSED_READS * timings.witnessReadMs
@@ -250,8 +250,8 @@ function isPreferredRoomGone({ process, timings }: State, now: Membership): bool
 }
 
 /**
- * Without an API server the wait is long, and rivals in the same room end each other's attempts meanwhile: so it counts from when this agent first wanted the
- * fence, or none of them would ever come to its end.
+ * Without an API server the wait is long, and rivals in one room interrupt each other's attempts. It therefore counts from when this agent
+ * first wanted the fence, or it would never end.
  */
 function mustWaitForOthers(state: State, now: Membership, attempt: Attempt, nowMs: number): boolean {
   const delayMs = arbitrationDelayMs(state, now, attempt)
@@ -299,8 +299,8 @@ export function onRegisterRead(state: State, out: Outbox, { accepted }: Register
 }
 
 /**
- * Of a version before the highest that is known, or of an incarnation before the one that was seen in the seat: read before that was written, or
- * restored from a backup. A newer incarnation comes with a newer epoch.
+ * Whether the register has an older version or incarnation than one already seen. The read is then stale, or the register was restored. A
+ * newer incarnation always comes with a newer epoch.
  */
 export function isOlderThanSeen(state: State, register: Register): boolean {
   const { witnessSeen: seen, membership } = state.durable
@@ -319,11 +319,11 @@ function swap(state: State, out: Outbox, now: Membership, attempt: Attempt, regi
     learn(state, out, register.membership, nowMs)
     return
   }
-  // On a register that was restored to that very version the swap would hold.
+  // The swap would succeed on a register that was restored to exactly that version.
   if (isOlderThanSeen(state, register))
     return end(state, out, attempt, 'the answer of the witness is older than what is known of it', nowMs)
   const accepted = register.accepted
-  // What it holds may have been chosen: it is not exchanged for a value of an epoch before it.
+  // The register's value may have been chosen, so a value for an earlier epoch must not replace it.
   if (accepted && accepted.membership.epoch > attempt.proposal.epoch)
     return end(state, out, attempt, 'the witness has a forced value, which comes first', nowMs)
   if (accepted && accepted.membership.epoch === attempt.proposal.epoch) {
@@ -345,7 +345,7 @@ function swap(state: State, out: Outbox, now: Membership, attempt: Attempt, regi
       )
   }
   const witness = witnessVoter(register.incarnation)
-  // Whom it fences may have promised, but never accepts it: to be accepted by too few makes it undecidable.
+  // Nodes that the value fences may promise, but never accept. With too few accepts, it would stay undecided.
   const never = fencedVoters(attempt.value)
   const has = (voter: VoterKey): boolean => voter === witness || (attempt.promises.has(voter) && !never.has(voter))
   if (!isDecidedBy(now, attempt.value, has)) return end(state, out, attempt, 'no majority for the value that the witness has', nowMs)
@@ -383,7 +383,7 @@ function advanceAccept(state: State, out: Outbox, now: Membership, attempt: Atte
   const { swappedAtMs } = attempt
   learn(state, out, chosen, nowMs)
   state.epoch.hasWitnessVote = swappedAtMs !== undefined
-  // From that swap on the register never had another value for this epoch: its door is closed since then. After learning, which makes the fence.
+  // The register has held this value since the swap, so its door closed then. This must follow `learn`, which creates the fence view.
   if (swappedAtMs !== undefined)
     for (const node of fenced) {
       const fence = state.epoch.fences.get(node)

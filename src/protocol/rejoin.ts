@@ -1,6 +1,6 @@
 /**
- * Who of the fenced nodes comes back by itself, and what the others wait for (docs/protocol/operator.md, "Return by itself"). It says when the
- * un-fence is worth asking for: the checks of that come afterwards, and are the same whoever asks. Pure; shared by agent and simulator.
+ * Decides which fenced nodes return automatically, and what the others wait for (docs/protocol/operator.md, "Return by itself"). The usual
+ * un-fence checks follow.
  */
 import { isTooOld } from './agreement.ts'
 import { contactOf, isHeard } from './contact.ts'
@@ -14,11 +14,11 @@ export interface ReturnPolicy {
   /** For a node that was fenced alone, and for one whose room was lost. */
   readonly nodes: ReturnSetting
   readonly rooms: ReturnSetting
-  /** So long it is heard without a gap, and harmless, before it comes back. */
+  /** How long a node must be heard without a gap, and be unable to write, before it returns. */
   readonly rejoinAfterMs: number
 }
 
-/** `version`: its program is too old for the others. `steady`: heard without a gap, and harmless, but not for long enough. */
+/** `version`: its agent is too old. `steady`: it is healthy, but `rejoinAfterMs` has not passed. */
 export type ReturnWait = 'maintenance' | 'operator' | 'agent' | 'version' | 'kill' | 'steady'
 
 export interface NodeReturn {
@@ -28,15 +28,11 @@ export interface NodeReturn {
   readonly waitsFor: ReturnWait | undefined
   /** Since when it waits for that, or is steady: this agent's clock. */
   readonly sinceMs: number
-  /** An operator worked on it, and ended that: it is wanted back, and shows nobody that it is steady. */
+  /** An operator ended its maintenance, so it returns without waiting for `rejoinAfterMs`. */
   readonly wasMaintained: boolean
 }
 
-/**
- * Asked often.
- *
- * @param before what the last review found: since when comes from there
- */
+/** @param before the previous result, which supplies the start times */
 export function reviewReturns(state: State, before: readonly NodeReturn[], policy: ReturnPolicy, nowMs: number): readonly NodeReturn[] {
   const { membership } = state.durable
   if (!membership) return []
@@ -62,7 +58,7 @@ export function reviewReturns(state: State, before: readonly NodeReturn[], polic
 
 function waitOf(state: State, now: Membership, member: Member, policy: ReturnPolicy, nowMs: number): ReturnWait {
   if (member.isInMaintenance) return 'maintenance'
-  // Who went by its own will was not lost, alone or with its room.
+  // A node that consented does not count as lost.
   const isLost = lostWithRooms(now).has(member.node) && !consentedNodes(now).has(member.node)
   if (policy[isLost ? 'rooms' : 'nodes'] === 'manual') return 'operator'
   const { statement, incarnation } = contactOf(state, member.node)
@@ -83,8 +79,8 @@ export function lostWithRooms(membership: Membership): ReadonlySet<NodeId> {
 }
 
 /**
- * Its room is fenced now, or was when the node was: of a room that an operator un-fences node by node, those who are left wait for the operator, too. The
- * votes that fenced the node show who of the room was not fenced before.
+ * Its room is fenced, or was when the node was fenced. If an operator un-fences a room node by node, the remaining nodes also wait for the
+ * operator. The fence's votes show which nodes were unfenced before it.
  */
 function isLostWithRoom({ members, fenceVotes }: Membership, { room, lastFence }: Member): boolean {
   const ofRoom = members.filter((member) => member.room === room)

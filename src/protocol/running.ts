@@ -1,4 +1,7 @@
-/** May this node run, may it pet its watchdog, and what must its containment be (docs/protocol/permit.md, docs/protocol/containment.md). Pure. */
+/**
+ * Decides whether this node may run workloads and pet its watchdog, and sets its containment (docs/protocol/permit.md,
+ * docs/protocol/containment.md).
+ */
 import { hasConsented, wantsFence } from './consent.ts'
 import { isWaitingForRooms } from './cold-start.ts'
 import { whyNotUnderstood } from './formats.ts'
@@ -16,7 +19,7 @@ export function mayRunUntilMs(state: State): number {
   return isWaiting ? -Infinity : grantedUntilMs(state)
 }
 
-/** Until when the voters of the present epoch ack this node, whatever it may do with that; `-Infinity`: they are no majority. */
+/** Until when a majority of this epoch's voters acks this node, or -Infinity. This alone is not a permit. */
 function ackedUntilMs({ durable: { membership }, epoch }: State): number {
   if (!membership) return -Infinity
   epoch.grantedUntilMs ??= permitUntilMs(votesOf(membership), epoch.grants)
@@ -37,14 +40,14 @@ export const hasPermit = (state: State, nowMs: number): boolean => mayRunUntilMs
 /** A majority acks it: it has a permit, or lacks one only because it consented to its fence, or waits for the rooms after a blackout. */
 export const hasMajority = (state: State, nowMs: number): boolean => !isInQuarantine(state) && grantedUntilMs(state) > nowMs
 
-/** Notes since when a majority acks this node: others are judged by what came of theirs meanwhile. */
+/** Records since when a majority acks this node. Only that time counts when it judges whether others are stranded. */
 export function reviewMajority(state: State, nowMs: number): void {
   const { process } = state
   if (grantedUntilMs(state) <= nowMs) process.majoritySinceMs = Infinity
   else if (process.majoritySinceMs === Infinity) process.majoritySinceMs = nowMs
 }
 
-/** What this agent knows is on disk, and nothing says that it is wrong: others may act on it. */
+/** The agent's state is on disk and no invariant is broken, so other modules may act on it. */
 export const isReliable = ({ disk, process }: State): boolean => process.broken === undefined && disk.persistedVersion >= disk.version
 
 /** Fenced now, or fenced in an epoch that it skipped and has not killed for. */
@@ -55,8 +58,8 @@ export function mustKill(state: State): boolean {
 }
 
 /**
- * Un-fenced, but not yet for so long that everyone who does not know of it has lost its permit, and what it last ordered is done: such an agent
- * still takes this node's statement of its kill for a proof, and executes the fence.
+ * After an un-fence, an agent that has not learned of it may still execute the fence. The quarantine lasts until such an agent has lost its
+ * permit and its last calls have ended.
  */
 export function isInQuarantine(state: State): boolean {
   const member = state.epoch.own
@@ -64,8 +67,8 @@ export function isInQuarantine(state: State): boolean {
 }
 
 /**
- * Counts from the first majority of acks, not from the learning: only then has a majority learned the un-fence, and nobody who has not can be
- * acked by one any more.
+ * The quarantine counts from the first majority of acks. Only then has a majority learned the un-fence, so that an uninformed agent cannot
+ * renew its permit.
  */
 function reviewQuarantine(state: State, out: Outbox, nowMs: number): void {
   const member = state.epoch.own
@@ -79,7 +82,7 @@ function reviewQuarantine(state: State, out: Outbox, nowMs: number): void {
   const { timings } = state
   const { quarantine } = state.process
   if (nowMs - quarantine.ackedAtMs < waitMs || nowMs - quarantine.askedAtMs < 2 * timings.heartbeatMs) return
-  // What was deleted here meanwhile may run elsewhere by now, and a kubelet that was cut off from the API server starts it again all the same.
+  // A deleted pod may run elsewhere by now, and a kubelet without the API server would still restart it here.
   if (quarantine.askedAtMs === -Infinity)
     note(out, 'quarantine', 'the quarantine is over; it runs again when the API server says that what is alive here belongs here', [
       member.node,
@@ -89,19 +92,19 @@ function reviewQuarantine(state: State, out: Outbox, nowMs: number): void {
 }
 
 /**
- * It lacks its permit for one thing alone: its quarantine is over, and no API server has said yet what belongs here. Who is to bring the API server back may
- * not wait for that.
+ * The quarantine is over, and the permit waits only for the API server to confirm the local pods. The datastore must not wait for this,
+ * because the API server depends on it.
  */
 export const waitsForApiAlone = (state: State, nowMs: number): boolean => waitsForApiUntilMs(state) > nowMs
 
-/** Until when it has the acks of a permit for that; `-Infinity`: it waits for something else. */
+/** Until when the node has acks while it waits only for the API server. Otherwise -Infinity. */
 export function waitsForApiUntilMs(state: State): number {
   const { quarantine, lastTickMs } = state.process
   const isOver = isInQuarantine(state) && quarantine?.lastFence === state.epoch.own?.lastFence && quarantine?.askedAtMs !== -Infinity
   return isOver && !hasConsented(state) && !wantsFence(state) && !isWaitingForRooms(state, lastTickMs) ? grantedUntilMs(state) : -Infinity
 }
 
-/** Looked up after the wait, so that nothing which was done for the fence comes later. */
+/** The pods are checked after the quarantine, so that no action of the fence can follow the check. */
 export function onBound(state: State, out: Outbox, lastFence: number, nowMs: number): void {
   if (state.process.quarantine?.lastFence !== lastFence || state.process.quarantine.askedAtMs === -Infinity || !isInQuarantine(state))
     return
@@ -116,9 +119,8 @@ function targetLevel(state: State, nowMs: number): ContainmentLevel {
   if (state.process.isFreshBoot && !state.process.hasHadPermit && nowMs - state.process.startedAtMs < state.timings.detectMs) return 'pause'
   if (hasPermit(state, nowMs)) return 'none'
   if (isInQuarantine(state)) return 'pause'
-  // An agent that was restarted on a running node finds workloads whose permit it cannot know, and genesis finds them without one: it asks before it
-  // pauses, and does not pet.
-  // Once contained it stays so until a permit: an un-fence within the grace must not free it.
+  // After a restart or at genesis, running workloads have no known permit. The agent asks for one before it pauses them, and does not pet
+  // meanwhile. Once contained, they need a permit: an un-fence during the grace period must not release them.
   const isStarting =
     state.process.containment.target === 'none' &&
     !state.process.hasHadPermit &&
@@ -136,7 +138,7 @@ export function reviewContainment(state: State, out: Outbox, nowMs: number): voi
   if (level === 'none' && !state.process.hasHadPermit && hasPermit(state, nowMs)) {
     state.process.hasHadPermit = true
     if (state.durable.bootId !== state.self.bootId) changeDurable(state, out, { bootId: state.self.bootId })
-    // The process before this one may have paused what runs here, and died.
+    // The previous process may have paused the workloads before it died.
     if (state.process.containment.target === 'none') contain(out, 'none')
   }
   if (level !== state.process.containment.target) {
@@ -152,7 +154,7 @@ export function reviewContainment(state: State, out: Outbox, nowMs: number): voi
   const isVerified = state.process.containment.level === level && state.process.containment.isVerified
   if (level === 'kill' && isVerified) noteKilled(state, out)
   if (level === 'none' || isVerified) return
-  // It kills by its own will, and has a permit until that is done.
+  // This kill is voluntary, and the node keeps its permit until it is done.
   if (level === 'kill' && hasPermit(state, nowMs)) state.process.containment = { ...state.process.containment, targetSinceMs: nowMs }
   else rebootIfLate(state, out, nowMs)
 }
@@ -178,7 +180,7 @@ function rebootIfLate(state: State, out: Outbox, nowMs: number): void {
   out.push({ kind: 'reboot', reason: `${process.containment.target} was not verified ${why}` })
 }
 
-/** An error of this program: what it knows is worth nothing any more, and a pause is what never does harm. */
+/** After a bug the state cannot be trusted, and pausing is always safe. */
 export function breakDown(state: State, broken: BrokenInvariant, nowMs: number): Outbox {
   const out: Outbox = []
   const { process } = state
@@ -193,7 +195,7 @@ export function breakDown(state: State, broken: BrokenInvariant, nowMs: number):
   return out
 }
 
-/** All that a broken process still does: it keeps its pause, by which the watchdog is petted. */
+/** A broken process only maintains its pause, which allows it to keep petting the watchdog. */
 export function stepBroken(state: State, input: Input, nowMs: number): Outbox {
   const out: Outbox = []
   const { process } = state
@@ -205,7 +207,10 @@ export function stepBroken(state: State, input: Input, nowMs: number): Outbox {
   return out
 }
 
-/** Nothing was started since the kill was verified, so it counts under every epoch learned meanwhile, and for the next where this node wants to go. */
+/**
+ * Nothing has started since the kill was verified. It therefore counts for every epoch learned since, and for the next one if this node is
+ * leaving.
+ */
 function noteKilled(state: State, out: Outbox): void {
   const { membership, killedEpoch } = state.durable
   if (!membership) return
@@ -214,7 +219,7 @@ function noteKilled(state: State, out: Outbox): void {
   changeDurable(state, out, { killedEpoch: killedFor })
   const { process } = state
   process.heartbeatAtMs = -Infinity
-  // The watchdog is closed when a majority has this.
+  // The watchdog is closed once a majority has acked this heartbeat.
   if (process.isHostStopping) process.withdrawal = { fromSequence: process.sequence + 1, ackedBy: new Set() }
 }
 
@@ -227,35 +232,33 @@ export function mayPet(state: State, nowMs: number): boolean {
   return isPettedByPermit(state, nowMs) || (target !== 'none' && level === target && isVerified)
 }
 
-/** A node that kills by its own will has a permit until it has consented. */
+/** A node that kills voluntarily keeps its permit until it has consented. */
 const isPettedByPermit = (state: State, nowMs: number): boolean => state.process.containment.target !== 'pause' && hasPermit(state, nowMs)
 
 /** Fenced, and nothing runs here any more: this node may be switched off. */
 export const isOut = ({ epoch: { own }, durable }: State): boolean => own?.standing === 'fenced' && durable.killedEpoch >= own.lastFence
 
 /**
- * Until when the watchdog may be petted by another thread that knows no more than this, monotonic ms. Sent again at every tick, and before anything is sent
- * that shortens it.
- *
- * @param verifiedAtMs when the last look found what runs here contained
+ * The deadline for the thread that pets the watchdog. It is sent at every tick, and before any message that shortens it. `verifiedAtMs` is
+ * when containment was last verified.
  */
 export function mayPetUntilMs(state: State, nowMs: number, verifiedAtMs: number): number {
   if (!mayPet(state, nowMs)) return Math.min(graceUntilMs(state), verifiedAtMs + state.timings.killMs)
   if (!isPettedByPermit(state, nowMs)) return verifiedAtMs + state.timings.killMs
-  // A loop that stands still for longer than a permit is no agent any more, also where this node has all the votes.
+  // A loop that stalls for longer than a permit counts as dead, even if this node has all the votes.
   return Math.min(mayRunUntilMs(state), nowMs + state.timings.permitMs)
 }
 
 /**
- * Whether the watchdog may be closed: the withdrawal of its protection was acked by a majority, or nothing can run anyway. Its own vote counts: no
- * proof of its end is ever made of its own statement about its door, so each has a voter in it that acked.
+ * The watchdog may be closed once a majority has acked its withdrawal, or if nothing can run here. The node's own vote counts: a proof
+ * never uses the fenced node's own door, so it always includes another voter that acked.
  */
 export function mayCloseWatchdog(state: State): boolean {
   const membership = state.durable.membership
   if (!membership) return true
   if (!state.process.withdrawal) return false
   if (state.process.isHostStopping) {
-    // Closed with the consent, never without it.
+    // The watchdog is closed only after the consent.
     if (isOut(state)) return true
     if (!hasConsented(state)) return false
   }

@@ -16,7 +16,7 @@ export interface Self {
   readonly addresses: readonly Address[]
 }
 
-/** Limits that an operator set. A brake is a veto here, not a second thought after the choice. */
+/** Limits that an operator set. */
 export interface Brakes {
   /** Decide and record, touch nothing: never prepares, accepts or swaps. */
   readonly isDryRun: boolean
@@ -24,7 +24,7 @@ export interface Brakes {
   readonly maxFencedShareOfRoom: number
 }
 
-/** What this voter knew of a node's watchdog when it learned that node's fence. */
+/** A fenced node's watchdog, as this voter knew it when it learned the fence. */
 export interface LostWatchdog {
   readonly node: NodeId
   /** The epoch that fenced it. */
@@ -43,24 +43,21 @@ export interface Durable {
   readonly accepted: Accepted | undefined
   /** Highest round this node ever used or saw. */
   readonly round: number
-  /**
-   * Last epoch that this node knew to be installed, -1: none. It stays installed: a voter that learned it and lost its disk since has no vote any more
-   * with which it could choose another one, but could not say it again either.
-   */
+  /** The last epoch known to be installed, or -1. It is saved because a voter that later loses its disk cannot confirm it again. */
   readonly installedEpoch: number
   /** Epoch under which this node's workloads were verified dead, -1: none. One more than the present epoch: it consents to be fenced by the next. */
   readonly killedEpoch: number
-  /** Last fence of this node after whose end it waited until whoever did not know of that had no permit left, -1: none. */
+  /** This node's last fence whose quarantine has ended, or -1. */
   readonly freedEpoch: number
   /** Highest register version seen, with the incarnation it belongs to. */
   readonly witnessSeen: { readonly incarnation: string; readonly version: number } | undefined
-  /** Of the nodes that are fenced: who restarts is asked for it, and hears nothing of them any more. */
+  /** The watchdogs of fenced nodes. They are saved because a restarted voter is still asked, and cannot hear those nodes. */
   readonly watchdogs: readonly LostWatchdog[]
   /** Last boot in which there was a permit: another one at start means that nothing was ever allowed to run in this boot. */
   readonly bootId: BootId
-  /** Whose deaths operators confirmed after their fences, for as long as those stand. What they confirmed before stands in the membership, with the fence's votes. */
+  /** Deaths that operators confirmed after a fence, kept while it stands. Earlier confirmations are in the membership. */
   readonly confirmedDeaths: readonly ConfirmedDeath[]
-  /** To switch off nodes that are fenced now, each with whether it is over. */
+  /** Orders to power off the nodes that are fenced now. */
   readonly powerOrders: readonly PowerOrder[]
   /** Nodes whose BMC reported Off while they sent heartbeats, and has not reported On since. */
   readonly distrustedBmcs: readonly NodeId[]
@@ -68,7 +65,7 @@ export interface Durable {
   readonly isWatchdogWithdrawn: boolean
 }
 
-/** Who made an operator request, and when it came here: it counts for a while, or is made again. */
+/** The author and arrival time of an operator request. Requests expire. */
 export interface RequestOrigin {
   readonly by: string
   readonly requestedAtMs: number
@@ -81,13 +78,13 @@ export interface UnfenceRequest {
 }
 
 export interface ConfirmationRequest extends RequestOrigin {
-  /** Votes were missing when it was given: then it may stand in for them. Never else, whatever is lost later. */
+  /** The confirmation may replace votes only if they were already missing when it was given. */
   readonly mayForce: boolean
   /** The operator accepts that nodes without a vote take over (forced.ts). */
   readonly isRecovery: boolean
 }
 
-/** What of `durable` is on disk, and what waits for it. */
+/** How much of `durable` is on disk, and the effects that wait for the rest. */
 export interface DiskWrites {
   /** Counts changes of `durable`; effects wait until `persistedVersion` has caught up. */
   version: number
@@ -98,26 +95,26 @@ export interface DiskWrites {
   readonly unsent: { readonly version: number; readonly effect: Effect }[]
 }
 
-/** What operators asked for and no epoch has answered yet. */
+/** Operator requests that no epoch has fulfilled yet. */
 export interface Requests {
   readonly unfence: Map<NodeId, UnfenceRequest>
   /** Nodes that an operator confirmed dead, and that are not fenced yet (docs/protocol/operator.md, "Confirm dead"). */
   readonly confirmedDead: Map<NodeId, ConfirmationRequest>
   suspension: (RequestOrigin & { readonly isSuspended: boolean }) | undefined
   readonly maintenance: Map<NodeId, RequestOrigin & { readonly isOn: boolean }>
-  /** To use the newest format that all speak. */
+  /** A request to use the newest format that all nodes support. */
   format: RequestOrigin | undefined
 }
 
-/** Grouped by life time. Which file writes which field is a table of its own (state.writers.test.ts). */
+/** Grouped by lifetime. state.writers.test.ts lists which file may write each field. */
 export interface State {
   /** Its room changes when the node is moved. */
   self: Self
-  /** What this program speaks. */
+  /** The formats that this version supports. */
   readonly formats: FormatRange
-  /** What its configuration says. */
+  /** The timings from the configuration. */
   readonly configured: Timings
-  /** What it goes by: the same, but for what all agreed. */
+  /** The timings in force: the configured ones, overridden by the agreed ones. */
   timings: Timings
   readonly brakes: Brakes
   /** Outlives the process. */
@@ -149,7 +146,7 @@ export type Input =
       readonly kind: 'storage'
       readonly connected: readonly NodeId[]
       readonly isInSync: boolean
-      /** A replica here could be written while another room writes its own: it lacks freeze mode. Absent: nobody knows. */
+      /** A local replica lacks freeze mode, so it could diverge from another room's. Absent if unknown. */
       readonly mayDiverge?: boolean
       /** Disconnected peers without whose fence a volume here cannot be written. */
       readonly stalledBy?: readonly NodeId[]
@@ -159,7 +156,7 @@ export type Input =
   | ({ readonly kind: 'node-read'; readonly node: NodeId } & NodeReading)
   /** Two agents were found to run as that node. */
   | { readonly kind: 'copied'; readonly node: NodeId; readonly incarnation: Incarnation }
-  /** Where the label of this node says that it is, while it may be moved. */
+  /** The room in this node's label, reported while the node may be moved. */
   | { readonly kind: 'room'; readonly room: Room }
   /** The kernel dropped packets for this agent since it was asked last, as its receive queue was full. */
   | { readonly kind: 'dropped' }
@@ -168,10 +165,10 @@ export type Input =
   | { readonly kind: 'workloads'; readonly facts: WorkloadFacts }
   /** The host was suspended, and the monotonic clock did not count that time. */
   | { readonly kind: 'woke' }
-  /** The answer to `check-bound`: everything that is alive here belongs here. */
+  /** The answer to `check-bound`: all live pods are still bound to this node. */
   | { readonly kind: 'bound'; readonly lastFence: number }
   | { readonly kind: 'unfence'; readonly nodes: readonly NodeId[]; readonly by: string }
-  /** An operator confirmation: proof for those that are fenced; for others, where votes are missing, the request for a forced epoch. */
+  /** An operator's confirmation. It is a proof for fenced nodes. For others it requests a fence, which is forced if votes are missing. */
   | { readonly kind: 'confirm-dead'; readonly nodes: readonly NodeId[]; readonly by: string; readonly isRecovery?: boolean }
   | { readonly kind: 'suspend-fencing'; readonly isSuspended: boolean; readonly by: string }
   | { readonly kind: 'maintenance'; readonly nodes: readonly NodeId[]; readonly isOn: boolean; readonly by: string }
@@ -184,7 +181,7 @@ export type Input =
   | { readonly kind: 'power-ordered'; readonly node: NodeId; readonly number: number }
   /** The answer to `look-power`: the BMC has nothing left to do. */
   | { readonly kind: 'power-clear'; readonly node: NodeId; readonly sentAtMs: number }
-  /** The agent is about to end. `isHostStopping`: so is its node, and what runs here ends first. */
+  /** The agent is about to exit. With `isHostStopping`, the node is shutting down and its workloads are killed first. */
   | { readonly kind: 'leaving'; readonly isHostStopping: boolean }
   /** A membership from outside the protocol's messages: genesis, read once by an agent whose disk is empty. */
   | { readonly kind: 'genesis'; readonly membership: Membership }
@@ -218,19 +215,19 @@ export type Effect =
   | { readonly kind: 'witness'; readonly request: WitnessRequest }
   /** Asked again at each change; the shell answers with `contained`. */
   | { readonly kind: 'contain'; readonly level: ContainmentLevel }
-  /** Whether all that is alive here is still bound to this node, looked up from now on; asked again until `bound` answers yes. */
+  /** Asks whether all live pods are still bound to this node, with a fresh read. Repeated until `bound` arrives. */
   | { readonly kind: 'check-bound'; readonly lastFence: number }
-  /** Asks a fenced node's BMC to switch it off; who executes it looks at the permit once more. */
+  /** Powers off a fenced node. The shell checks the permit again first. */
   | { readonly kind: 'switch-off'; readonly node: NodeId; readonly number: number }
-  /** Whether that BMC has something left to do of what it was asked. */
+  /** Asks whether the BMC still has a pending request. */
   | { readonly kind: 'look-power'; readonly node: NodeId }
-  /** Containment was not verified in time: the node must go. */
+  /** Containment was not verified in time, so the node must reset. */
   | { readonly kind: 'reboot'; readonly reason: string }
   /** On disk by now: peers, failover and storage follow it. */
   | { readonly kind: 'learned'; readonly membership: Membership; readonly before: Membership | undefined }
   | { readonly kind: 'note'; readonly code: NoteCode; readonly text: string; readonly nodes?: readonly NodeId[] }
 
-/** What an operator asked for is acted on for so many attempts, or asked for again. */
+/** An operator request expires after this many attempts. */
 const FRESH_FOR_ATTEMPTS = 8
 
 export const isFresh = ({ timings }: State, requestedAtMs: number, nowMs: number): boolean =>
@@ -243,7 +240,7 @@ export interface StepResult {
 
 export interface StartOptions {
   readonly self: Self
-  /** `SPOKEN` where it is not said: the simulator plays earlier programs. */
+  /** Defaults to `SPOKEN`. The simulator sets it to simulate older versions. */
   readonly formats?: FormatRange
   readonly timings: Timings
   readonly brakes: Brakes
@@ -254,11 +251,11 @@ export interface StartOptions {
   readonly bootedAtMs?: number
   /** A witness is configured here, whether or not the membership has a seat for it. */
   readonly hasWitness?: boolean
-  /** Spreads the agents' moments; any number. */
+  /** Any number. It seeds the jitter. */
   readonly seed: number
 }
 
-/** Of a node that has learned nothing yet. */
+/** The state of a node that has learned nothing yet. */
 export const newDurable = (boot: BootId): Durable => ({
   membership: undefined,
   promised: undefined,
@@ -309,7 +306,7 @@ export function start({
   }
 }
 
-/** With what another node's silence is counted: it may not know yet that the times have changed. */
+/** The timings for proofs about another node, which may not know of a change yet. */
 export const proofTimesOf = ({ durable, timings }: State): AgreedTimes => durable.membership?.proofTimes ?? timings
 
 /** The present epoch as a process finds it. */

@@ -36,7 +36,7 @@ export function step(state: State, input: Input, nowMs: number): StepResult {
   const out: Outbox = []
   take(state, out, input, nowMs)
   const broken = brokenInvariant(before, state, input, out, nowMs)
-  // Nothing goes out of a step that broke one.
+  // A step that breaks an invariant sends nothing.
   return { state, effects: broken ? breakDown(state, broken, nowMs) : out }
 }
 
@@ -97,7 +97,7 @@ function take(state: State, out: Outbox, input: Input, nowMs: number): void {
     case 'leaving':
       state.process.isLeaving = true
       state.process.isHostStopping = input.isHostStopping
-      // Who goes with its host gives up its watchdog with its consent: until that is said, the proof may need it.
+      // On host shutdown, the watchdog is withdrawn together with the consent. Until then, the proof may need it.
       if (!wantsFence(state) || hasConsented(state))
         state.process.withdrawal = { fromSequence: state.process.sequence + 1, ackedBy: new Set() }
       state.process.heartbeatAtMs = -Infinity
@@ -118,7 +118,7 @@ function onStorage(state: State, input: Extract<Input, { kind: 'storage' }>, now
 
 type RequestInput = Extract<Input, { readonly by: string }>
 
-/** What operators ask for: acted on for a while. */
+/** Records an operator request. */
 function takeRequest(state: State, out: Outbox, input: RequestInput, nowMs: number): void {
   const { by } = input
   switch (input.kind) {
@@ -126,7 +126,7 @@ function takeRequest(state: State, out: Outbox, input: RequestInput, nowMs: numb
       for (const node of input.nodes) state.requests.unfence.set(node, { nodes: input.nodes, by, requestedAtMs: nowMs })
       return
     case 'confirm-dead': {
-      // Only of nodes that are fenced now: said of a living one it would hold for the next fence.
+      // Only for nodes that are fenced now. For a live node, it would wrongly count for the next fence.
       const fenced = input.nodes.filter((node) => state.epoch.fences.has(node))
       keepDeaths(state, out, fenced, by)
       const mayForce = lacksVotes(state, nowMs)
@@ -146,7 +146,10 @@ function takeRequest(state: State, out: Outbox, input: RequestInput, nowMs: numb
   }
 }
 
-/** While this agent stood still it could not pause anything. Not all of it counts: one that is late at each tick must be reset in the end, too. */
+/**
+ * A stalled agent could not pause anything, so it gets more time. The allowance is partial, so that an agent that stalls at every tick is
+ * still reset.
+ */
 function allowForStall({ process, timings }: State, nowMs: number): void {
   const { containment, lastTickMs } = process
   const stoodStillMs = nowMs - Math.max(lastTickMs, containment.targetSinceMs) - timings.lateMs
@@ -179,7 +182,7 @@ function onTick(state: State, out: Outbox, nowMs: number): void {
 /** @param nowMs this node's clock */
 export function statementOf(state: State, nowMs: number): Statement {
   const { membership, witnessSeen } = state.durable
-  // What was seen of an incarnation before says nothing of this one: sent as its own, it made a new register look restored.
+  // A version from an earlier witness incarnation would make the new register look restored.
   const isPresent = witnessSeen !== undefined && witnessSeen.incarnation === membership?.witness?.incarnation
   return {
     bootId: state.self.bootId,
@@ -189,7 +192,7 @@ export function statementOf(state: State, nowMs: number): Statement {
     witnessVersion: isPresent ? witnessSeen.version : -1,
     isLeaving: isLeaving(state),
     isRestarting: state.process.isLeaving && !wantsFence(state),
-    // Who does not understand the epoch runs nothing, and is fenced like one that nobody acks.
+    // A node that does not understand the epoch runs nothing, and is fenced like one without acks.
     isAcked: state.epoch.isUnderstood && isAcked(state, nowMs),
     isApiReachable: state.process.isApiReachable,
     isDryRun: state.brakes.isDryRun,
@@ -241,7 +244,7 @@ function askDoors(state: State, out: Outbox, nowMs: number): void {
 function onContained(state: State, out: Outbox, input: Extract<Input, { kind: 'contained' }>, nowMs: number): void {
   if (input.level !== state.process.containment.target) return
   const { containment } = state.process
-  // A look that was late, or a pod that the kubelet started just now: the node has the time for it anew. Its watchdog is not petted meanwhile.
+  // After a late check or a newly started pod, the deadline starts again. The watchdog is not petted meanwhile.
   const { isUnmounting = false } = input
   const isLost = (containment.isVerified || (containment.isUnmounting && !isUnmounting)) && !input.isVerified
   const targetSinceMs = isLost ? nowMs : containment.targetSinceMs
@@ -251,12 +254,12 @@ function onContained(state: State, out: Outbox, input: Extract<Input, { kind: 'c
   reviewContainment(state, out, nowMs)
 }
 
-/** Neither is believed any more, and the node is suspected like one that nobody acks. It comes back as another incarnation. */
+/** Neither agent is trusted any more. The node is suspected like one without acks, and must return as a new incarnation. */
 function onCopied(state: State, out: Outbox, node: NodeId, incarnation: Incarnation, nowMs: number): void {
   const contact = contactOf(state, node)
   if (contact.copiedAs === incarnation) return
   contact.copiedAs = incarnation
-  // What it stated last, of its watchdog and of its kill, may have been the copy's.
+  // Its last statement about its watchdog and its kill may have come from the copy.
   contact.statement = undefined
   contact.unackedSinceMs = Math.min(contact.unackedSinceMs, nowMs)
   note(out, 'copied', `two agents run as ${node}, on one state directory and a copy of it: neither is believed`, [node])
@@ -342,7 +345,7 @@ function onHeartbeat(state: State, out: Outbox, from: NodeId, incarnation: Incar
   // A state directory of another cluster may have the same epoch number. That is no reason to stop this one.
   if (heartbeat.digest !== digestOf(membership))
     return isMember(membership, from, incarnation) ? declareConflict(state, out, membership) : undefined
-  // In the same epoch alone: another one may have another register, and its versions say nothing of this one's.
+  // Only within one epoch, because another epoch may have another register.
   hearWitnessVersion(state, out, heartbeat.statement.witnessVersion, nowMs)
   contact.versionStatedAs.add(incarnation)
   noteInstalled(state, out, nowMs)
@@ -351,7 +354,7 @@ function onHeartbeat(state: State, out: Outbox, from: NodeId, incarnation: Incar
   send(state, out, from, { kind: 'ack', sequence: heartbeat.sequence, epoch: membership.epoch, digest: heartbeat.digest })
 }
 
-/** Only who votes acks, only members in their present incarnation, and only through an open door. */
+/** Only voters ack. They ack only members in their present incarnation, and only while the door is open. */
 function mayAck(state: State, membership: Membership, node: NodeId, incarnation: string): boolean {
   if (state.epoch.hasConflict || !state.epoch.isUnderstood || state.epoch.ownVoter === undefined) return false
   return isMember(membership, node, incarnation) && isDoorOpen(state, node)

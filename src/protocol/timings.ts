@@ -1,7 +1,7 @@
 /** The protocol's times and their bounds (docs/protocol/README.md, "Times"). All milliseconds of a node's own monotonic clock. */
 
 export interface Timings {
-  /** A heartbeat to every member, every this long. */
+  /** The interval between heartbeats to each member. */
   readonly heartbeatMs: number
   /** An ack lets the node run until this long after the heartbeat it echoes was sent. */
   readonly permitMs: number
@@ -9,7 +9,7 @@ export interface Timings {
   readonly detectMs: number
   /** Silence of a single node, whose agent may just be restarting. */
   readonly detectNodeMs: number
-  /** Who was not heard since this node booted is not suspected for this long after that: it may be booting as well. */
+  /** After this node boots, peers that it has not heard yet are not suspected for this long. They may be booting too. */
   readonly bootGraceMs: number
   /** How long the room that is not preferred waits before it asks the witness. */
   readonly arbitrationDelayMs: number
@@ -22,11 +22,11 @@ export interface Timings {
   /** A proposal that is not answered within this ends. */
   readonly attemptMs: number
   readonly witnessReadMs: number
-  /** The witness out of reach for this long: an epoch without its vote. */
+  /** The witness loses its vote after it has been unreachable for this long. */
   readonly witnessShiftMs: number
   /** A voter that had an ack of the witness within this long vetoes its removal. */
   readonly witnessRecentMs: number
-  /** The witness in reach and current for this long: an epoch with its vote. */
+  /** The witness regains its vote after it has been reachable and current for this long. */
   readonly witnessReturnMs: number
   /** A node is heard, in sync and settled for this long before it votes again. */
   readonly settleMs: number
@@ -40,11 +40,11 @@ export interface Timings {
   readonly apiCallMs: number
   /** A restarted agent (same boot) has this long to get a permit before it pauses what runs. */
   readonly restartGraceMs: number
-  /** Whose agent said that it ends is not suspected for this long. */
+  /** A node whose agent announced its exit is not suspected for this long. */
   readonly restartMs: number
   /** A node that no majority acks for this long, and that is heard, is suspected like a silent one. */
   readonly strandedMs: number
-  /** A newer format is used once all have spoken it for this long: until then the version before can be installed again. */
+  /** A newer format is used after all nodes have supported it for this long. Until then, a downgrade is possible. */
   readonly formatRaiseMs: number
 }
 
@@ -74,7 +74,7 @@ export const defaultTimings: Timings = {
   formatRaiseMs: 86_400_000,
 }
 
-/** Those by which one node counts on what another one does. All go by the same: the membership has them (docs/protocol/membership.md, "Times"). */
+/** The timings on which nodes rely in each other. The membership holds them (docs/protocol/membership.md, "Times"). */
 const agreed = ['permitMs', 'killMs', 'ioResidueMs', 'clockRateError', 'apiCallMs'] as const
 export type AgreedTimes = Pick<Timings, (typeof agreed)[number]>
 
@@ -86,7 +86,7 @@ export const agreedOf = ({ permitMs, killMs, ioResidueMs, clockRateError, apiCal
   apiCallMs,
 })
 
-/** Of each the larger one: whoever may go by either has stopped by then. */
+/** The larger value of each timing, which is safe for nodes that use either set. */
 export const largerOf = (one: AgreedTimes, other: AgreedTimes): AgreedTimes => ({
   permitMs: Math.max(one.permitMs, other.permitMs),
   killMs: Math.max(one.killMs, other.killMs),
@@ -99,23 +99,23 @@ export const largerOf = (one: AgreedTimes, other: AgreedTimes): AgreedTimes => (
 export const differingTimes = (one: AgreedTimes, other: AgreedTimes): readonly (keyof AgreedTimes)[] =>
   agreed.filter((name) => one[name] !== other[name])
 
-/** What this node goes by: the agreed times, and the others of its own configuration. */
+/** The agreed timings, completed by this node's configuration. */
 export const timesInForce = (configured: Timings, membership: { readonly times?: AgreedTimes } | undefined): Timings => ({
   ...configured,
   ...membership?.times,
 })
 
-/** From the first silence of a room that is lost to its fence, where nothing is in the way. */
+/** The time from a room's first silence to its fence, if nothing interferes. */
 export const fenceWithinMs = ({ detectMs, arbitrationDelayMs, attemptMs }: Timings): number => detectMs + arbitrationDelayMs + attemptMs
 
 /**
- * What was ordered on a permit that was extended last before this moment has certainly been done or given up after so long, on another node's clock: the
- * permit, a call that is on its way to the API server, or whose process is stopped right before it is sent, and the server's own time for it.
+ * The time after a permit's last renewal by which its API calls have ended, on another node's clock. It covers the permit, a call that is
+ * in transit or stalled before sending, and the server's processing.
  */
 export const quarantineMs = ({ clockRateError: r, permitMs, apiCallMs }: AgreedTimes): number =>
   ((1 + r) / (1 - r)) * (permitMs + 2 * apiCallMs)
 
-/** On this node's clock: what another one says was so long ago had certainly happened by then. Both clocks may be off, in opposite directions. */
+/** Converts an age from another node into an upper bound on this node's clock. The two clocks may drift in opposite directions. */
 export const certainlyByMs = ({ clockRateError: r }: AgreedTimes, agoMs: number, nowMs: number): number =>
   nowMs - Math.max(0, agoMs) * ((1 - r) / (1 + r))
 

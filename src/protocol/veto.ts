@@ -1,4 +1,4 @@
-/** What speaks against a change: the reasons for which a voter refuses to prepare it (docs/protocol/choosing.md, "Veto"). Pure. */
+/** The reasons for which a voter refuses to prepare a change (docs/protocol/choosing.md, "Veto"). */
 import type { NodeId, Room } from './ids.ts'
 import {
   confirmationIn,
@@ -47,7 +47,7 @@ function fenceVeto(state: State, now: Membership, next: Membership, fenced: read
   if (!agreesTo(state, next)) return `${state.self.node} is alive and agrees to its own fence only once it has killed for it`
   const lost = fenced.filter((node) => !consentedNodes(next).has(node))
   if (lost.length === 0) return undefined
-  // An operator suspends, and brakes hold back, fences for silence: not those of nodes that an operator went and looked at.
+  // Suspension and brakes apply to fences for silence, not to nodes that an operator confirmed dead.
   const isConfirmed = confirmedBy(next)
   const silent = lost.filter((node) => !isConfirmed(node))
   if (now.fencingPausedBy !== null && silent.length > 0) return `fencing is suspended by ${now.fencingPausedBy}: roomfence resume`
@@ -65,9 +65,8 @@ function confirmedBy(next: Membership): (node: NodeId) => boolean {
 }
 
 /**
- * A room may die in stages: one node, and the others when that one is about to be fenced. It is fenced whole then: an epoch that changes votes in
- * between would take from its fence what the room stated before. Never for longer than the fence of a room takes: who stays silent and is not
- * fenced holds up nothing.
+ * A room can fail in stages, and should then be fenced as a whole. A change of votes in between would invalidate the room's earlier
+ * statements. The veto lasts no longer than a room's fence takes, so that silent nodes cannot block changes for ever.
  */
 function stagedVeto(state: State, now: Membership, next: Membership, nowMs: number): string | undefined {
   if (isSameVotes(votesOf(now), votesOf(next))) return undefined
@@ -136,9 +135,9 @@ function witnessVeto(state: State, now: Membership, next: Membership, nowMs: num
   return undefined
 }
 
-/** Somebody must remain to vote. Not the witness alone: when it is restored there is no one to take its vote away and give it back. */
+/** At least one node must keep a vote. If the witness were the only voter, nothing could replace its seat after a restore. */
 function emptyVeto({ members, cause }: Membership): string | undefined {
-  // Who is in maintenance is out as soon as it has consented.
+  // A node in maintenance is fenced as soon as it consents.
   const isOut = (member: Membership['members'][number]): boolean => member.isInMaintenance && cause.kind === 'maintenance' && cause.isOn
   return members.some((member) => member.standing === 'voting' && !isOut(member)) ? undefined : 'nobody would be left to vote'
 }

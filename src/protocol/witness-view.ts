@@ -70,8 +70,8 @@ function createRegister(state: State, out: Outbox, nowMs: number): void {
 }
 
 /**
- * Asked before somebody stated a newer version: it was written meanwhile, or the register went back. The next read shows which; until then the
- * answer neither counts nor accuses.
+ * The read began before a peer reported a newer version. The register was either written since or rolled back. The answer is ignored, and
+ * the next read shows which.
  */
 const isOvertaken = (state: State, register: Register, sentAtMs: number): boolean =>
   isOlderThanSeen(state, register) && sentAtMs < state.process.witness.seenAtMs
@@ -88,8 +88,8 @@ function onCountedRead(state: State, register: Register, sentAtMs: number): void
 }
 
 /**
- * Until when the witness acked those that are fenced now. Of what it did before its own start it knows no more than that. Only the witness that had the vote
- * counts: another one has acked nobody. And only once its door is closed: it may have acked after an answer that it gave before.
+ * Records the witness's last acks to fenced nodes. Its start time bounds the acks that it has forgotten. Only the witness that had the vote
+ * counts, and only after its door has closed, because it may have acked after an earlier answer.
  */
 function hearLastAcks(state: State, register: Register, { acks, startedAgoMs }: WitnessMemory, nowMs: number): void {
   const { membership } = state.durable
@@ -99,13 +99,13 @@ function hearLastAcks(state: State, register: Register, { acks, startedAgoMs }: 
     const votes = membership.fenceVotes.find(({ epoch }) => epoch === lastFence)?.votes
     if (fence.witnessDoorAtMs === undefined || !votes || !weightsOf(votes).has(witnessVoter(register.incarnation))) continue
     const agoMs = Math.min(...acks.filter((ack) => ack.node === node).map((ack) => ack.agoMs), startedAgoMs)
-    // Each answer is late by its way here: the earliest is the nearest.
+    // Each answer is delayed in transit, so the earliest bound is the most accurate.
     fence.witnessAckedAtMs = Math.min(fence.witnessAckedAtMs ?? Infinity, nowMs - agoMs)
     fence.witnessDoorAtMs = Math.min(fence.witnessDoorAtMs, certainlyByMs(proofTimesOf(state), agoMs, nowMs))
   }
 }
 
-/** As its epoch, or as the accepted value from which that was made. */
+/** Whether the register holds the epoch, either learned or as the accepted value. */
 const hasTakenEpoch = ({ membership, accepted }: Register, present: Membership): boolean =>
   [membership, accepted?.membership].some((one) => one?.epoch === present.epoch && digestOf(one) === digestOf(present))
 
@@ -125,12 +125,12 @@ function see(state: State, out: Outbox, register: Register, nowMs: number): void
         'witness-stale',
         `the witness went back from version ${nameOf(state.durable.witnessSeen)} to ${nameOf(register)}: it was restored from a backup and loses its vote`,
       )
-    // Counted anew after each failed read as well, or it never gets its vote back.
+    // Also restarted after a failed read, or the witness would never regain its vote.
     if (!witness.isStale || witness.currentSinceMs === Infinity) witness.currentSinceMs = nowMs
     witness.isStale = true
     witness.register = register
     state.epoch.registerAcceptedSinceMs = Infinity
-    // Still believed where it only adds: a higher epoch was chosen once, whoever states it.
+    // A higher epoch was certainly chosen, so it is learned even from a stale register.
     if (register.membership.epoch > membership.epoch) learn(state, out, register.membership, nowMs)
     return
   }
@@ -163,21 +163,21 @@ function rememberVersion(state: State, out: Outbox, incarnation: string, version
   changeDurable(state, out, { witnessSeen: { incarnation, version } })
 }
 
-/** What a peer remembers of the register counts as our own memory: also who never saw the newer version recognises a backup. */
+/** Adopts the register version that a peer has seen, so that this node also recognises a restored backup. */
 export function hearWitnessVersion(state: State, out: Outbox, version: number, nowMs: number): void {
   const incarnation = state.durable.membership?.witness?.incarnation
   if (incarnation !== undefined && version >= 0) rememberVersion(state, out, incarnation, version, nowMs)
 }
 
 /**
- * Whether half of the votes of nodes, this one's included, have stated since this process began which version they have seen. Who chose the epoch with the
- * vote of the witness needs nobody: it has counted the register up already.
+ * Whether half of the node votes, including this node's, have reported their register version to this process. The proposer that used the
+ * witness's vote is exempt, because it has already advanced the register.
  */
 function mayTeach(state: State, membership: Membership): boolean {
   return state.epoch.hasWitnessVote || isHalfOfNodes(membership, (member) => hasStatedVersion(state, member))
 }
 
-/** Whether these have half of the votes of nodes; that of the witness does not count. */
+/** Whether these voters have half of the node votes. The witness does not count. */
 export function isHalfOfNodes(membership: Membership, has: (member: Member) => boolean): boolean {
   let [present, all] = [0, 0]
   for (const member of membership.members) {
@@ -201,12 +201,11 @@ export function teachWitness(state: State, out: Outbox, nowMs: number): void {
   const { register, isStale } = state.process.witness
   if (!membership?.witness || state.brakes.isDryRun || !state.epoch.isUnderstood) return
   if (!register || state.epoch.own?.standing === 'fenced') return
-  // Once: one that was born already and is an older one again was restored, and what it had may have been chosen.
+  // Only once. If the new incarnation was already seen, an older register was restored, and its lost value may have been chosen.
   const isReborn = register.incarnation !== membership.witness.incarnation && membership.witness.isVoting && !isSeatSeen(state)
-  // What was read before somebody saw a newer one: on a register restored to that very version the swap would hold, and count it up to what is
-  // known of, as if it had never gone back.
+  // Never swap on a stale read. On a register restored to that version, the swap would succeed and hide the rollback.
   if (!isReborn && (isStale || isOlderThanSeen(state, register) || register.membership.epoch >= membership.epoch)) return
-  // A register that went back is known by what others remember. Who remembers nothing would count it up to what they have seen, as if it had not.
+  // Only remembered versions reveal a rollback. A node without that memory could advance the register and hide it.
   if (!isMember(membership, state.self.node, state.self.incarnation) || !mayTeach(state, membership)) return
   if ([...state.process.witness.pending.values()].some((request) => request.purpose === 'teach')) return
   const rank = rankOf(state, membership, nowMs)
@@ -219,7 +218,7 @@ export function teachWitness(state: State, out: Outbox, nowMs: number): void {
     register: {
       incarnation: membership.witness.incarnation,
       membership,
-      // Only what may still follow: a forced value of an epoch before would stay for ever, its number is far ahead.
+      // Keep only a value that can still follow. An old forced value has a far higher number and would stay for ever.
       accepted: accepted && isSuccessor(membership, accepted.membership) ? accepted : JSON_NULL,
     },
   })

@@ -1,6 +1,6 @@
 /**
- * Yes, with what is known then; or no, with the reason in a sentence. `Is` names what is judged: `YesOrNo<'isProved'>`.
- * Where a yes has nothing to say, a function may return the reason alone: `string | undefined`.
+ * A positive result with its data, or a negative one with a reason. `Is` names the flag, as in `YesOrNo<'isProved'>`. If a positive result
+ * has no data, return the reason as `string | undefined` instead.
  */
 export type YesOrNo<Is extends string, Yes = unknown, No = unknown> =
   | (Readonly<Record<Is, true>> & Yes)

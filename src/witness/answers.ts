@@ -1,4 +1,4 @@
-/** What the witness answers to a request: the register to whoever shows the token, its health and its numbers to everybody. */
+/** The witness's HTTP routes. The register needs the token, while health and metrics are public. */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { SPOKEN } from '../protocol/formats.ts'
 import { epoch as epochOf, incarnation as incarnationOf, nodeId } from '../protocol/ids.ts'
@@ -15,7 +15,7 @@ export interface WitnessLog {
 interface Served {
   readonly register: KeptRegister
   readonly metrics: WitnessMetrics
-  /** In a time that shows nothing of the token. */
+  /** Compares in constant time. */
   readonly isToken: (shown: string) => boolean
   readonly log: WitnessLog
 }
@@ -45,7 +45,7 @@ function answer(response: ServerResponse, status: number, body: unknown, etag?: 
   response.end(text)
 }
 
-/** What a caller can do about it, in a `reason`. */
+/** `reason` tells the caller what to do. */
 export const refuse = (response: ServerResponse, status: number, reason: string): void => answer(response, status, { reason })
 
 export const answersOf = (served: Served) => (request: IncomingMessage, response: ServerResponse) => serve(served, request, response)

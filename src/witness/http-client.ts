@@ -1,4 +1,4 @@
-/** The bundled witness over HTTPS: one kept connection, a limit on each call's time and answer, every failure a `failed` answer. */
+/** The HTTPS client for the bundled witness. It reuses one connection, limits each call's time and size, and returns errors as `failed`. */
 import { readFileSync } from 'node:fs'
 import { createConnections } from '../http/connections.ts'
 import { type HttpAnswer, request as send } from '../http/request.ts'
@@ -20,7 +20,7 @@ export interface HttpWitnessOptions {
   /** `https://host:port` */
   readonly url: string
   readonly caFile: string
-  /** Read again every few seconds, and at once where the witness refuses what it held. */
+  /** Reloaded every few seconds, and at once if the witness rejects the token. */
   readonly tokenFile: string
   readonly timeoutMs: number
   /** Who reads: the witness counts acks per node and incarnation. */
@@ -62,7 +62,7 @@ function createCalls({ url, caFile, tokenFile, timeoutMs }: Omit<HttpWitnessOpti
     try {
       ca = readFileSync(caFile)
     } catch {
-      // Just being replaced: the one before counts.
+      // The file is being replaced, so keep the previous token.
     }
     return { ca }
   }

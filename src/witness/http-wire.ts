@@ -12,11 +12,11 @@ import { acceptedSchema, check, membershipSchema, registerSchema } from '../evid
 import type { FormatRange } from '../protocol/formats.ts'
 import type { Register, WitnessMemory } from '../protocol/messages.ts'
 
-/** What the witness speaks: `LEAST-MOST`, a header of its answers, as an earlier agent takes no other field in their bodies. */
+/** The witness's formats as `LEAST-MOST`. It is a header because older agents reject unknown fields in the body. */
 export const FORMATS_HEADER = 'roomfence-formats'
 export const formatsText = ({ least, most }: FormatRange): string => `${least}-${most}`
 
-/** Undefined from a witness that does not say it: it speaks the first alone. */
+/** Undefined if the header is missing, which means format 1 only. */
 export function formatsFrom(text: string | undefined): FormatRange | undefined {
   const match = /^(\d{1,4})-(\d{1,4})$/.exec(text ?? '')
   return match ? { least: Number(match[1]), most: Number(match[2]) } : undefined

@@ -1,7 +1,4 @@
-/**
- * The register inside the bundled witness: one write at a time, answered only once it is on disk. A read is answered from what is on disk
- * for good, so what was read never disappears.
- */
+/** The register inside the bundled witness. Writes are serialised, and reads and writes return only data that is durably on disk. */
 import { DurableError } from '../disk/durable-error.ts'
 import { type DurableStore, openDurableStore } from '../disk/durable-store.ts'
 import { parseRegister } from '../evidence/membership-schema.ts'
@@ -14,7 +11,7 @@ type WriteResult =
   | { readonly kind: 'written'; readonly version: number }
   | { readonly kind: 'conflict'; readonly register: Register }
   | { readonly kind: 'none' }
-  /** Nobody who knows this register would write it. */
+  /** The write is not valid for this register. */
   | { readonly kind: 'refused'; readonly reason: string }
   | { readonly kind: 'busy' }
   | { readonly kind: 'failed'; readonly error: DurableError }
@@ -27,7 +24,7 @@ export interface KeptRegister {
   /** `expected`: the version that is to be replaced, or 'none' where there must not be a register yet. */
   write(expected: number | 'none', proposed: Omit<Register, 'version'>): Promise<WriteResult>
   memory(): WitnessMemory
-  /** A disk that failed in the middle: nothing is served any more, as what is on it is not known. */
+  /** Set after a write failed partway. The disk's content is then unknown, so nothing more is served. */
   failure(): DurableError | undefined
   close(): Promise<void>
 }
@@ -68,7 +65,7 @@ export async function openKeptRegister(directory: string, clock: () => number): 
       return { kind: 'failed', error }
     }
     current = next
-    // Bounded by the membership. A fenced node that lost its disk meanwhile is another life, and when the one before was acked last still counts.
+    // The membership bounds this map. An ack to an earlier incarnation still counts after a fenced node loses its disk.
     for (const node of ackedAt.keys()) if (!memberOf(membership, node)) ackedAt.delete(node)
     return { kind: 'written', version: next.version }
   }

@@ -1,4 +1,4 @@
-/** The witness's few numbers, in Prometheus' text format. */
+/** The witness's metrics, in Prometheus' text format. */
 import type { KeptRegister } from './kept-register.ts'
 
 const OUTCOMES = ['counted', 'uncounted', 'written', 'conflict', 'none', 'refused', 'busy', 'failed', 'unauthorized', 'tls-failed'] as const
@@ -9,7 +9,7 @@ export interface WitnessMetrics {
   text(register: Pick<KeptRegister, 'current' | 'failure'>): string
 }
 
-/** @param certificateSecondsLeft of the certificate in use; negative: no agent believes it any more */
+/** @param certificateSecondsLeft negative if the certificate has expired */
 export function witnessMetrics(certificateSecondsLeft: () => number): WitnessMetrics {
   const counts = new Map<WitnessOutcome, number>(OUTCOMES.map((outcome) => [outcome, 0]))
   return {

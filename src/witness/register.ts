@@ -12,7 +12,7 @@ export type CreateAnswer =
 export interface WitnessClient {
   /** Never rejects: what went wrong is a `failed` answer; whether a failed swap was executed is unknown. */
   request(request: WitnessRequest, signal?: AbortSignal): Promise<WitnessAnswer>
-  /** Genesis alone: makes the register where there is none. Never rejects. */
+  /** Creates the register at genesis, if none exists. Never rejects. */
   create(register: Omit<Register, 'version'>, signal?: AbortSignal): Promise<CreateAnswer>
   close(): void
 }

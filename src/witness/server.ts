@@ -1,7 +1,4 @@
-/**
- * The bundled witness: the register over HTTPS, for agents that show the token. It has no opinion: what it counts and keeps is in
- * kept-register.ts, what it answers in answers.ts. A register restored from a backup is recognised by its version, by the agents, not here.
- */
+/** The bundled witness, which serves the register over HTTPS and makes no decisions. The agents detect a restored register by its version. */
 import { createHash, timingSafeEqual, X509Certificate } from 'node:crypto'
 import { readFileSync, statSync } from 'node:fs'
 import { createServer, type Server } from 'node:https'
@@ -16,16 +13,16 @@ const SILENT: WitnessLog = { info: () => undefined, warn: () => undefined, error
 
 export interface RunningWitness {
   readonly port: number
-  /** Answers what is under way, then closes. */
+  /** Finishes the requests in progress, then closes. */
   stop(): Promise<void>
 }
 
 const LEAST_TOKEN = 16
 const RELOAD_EVERY_MS = 10_000
 const STOP_MS = 3000
-/** An agent has two. */
+/** Each agent uses two. */
 const MOST_CONNECTIONS = 2_000
-/** A room may be behind one address. Nobody alone keeps the others out. */
+/** High enough for a room behind one address, and low enough that one source cannot lock out the others. */
 const MOST_OF_ONE_SOURCE = 500
 const HANDSHAKE_MS = 5_000
 
@@ -140,7 +137,7 @@ function limitSources(server: Server): void {
   })
 }
 
-/** @returns what ends it. */
+/** @returns a function that stops watching */
 function whenChanged(files: readonly string[], read: () => void): () => void {
   let stamp = stampOf(files)
   const timer = setInterval(() => {
@@ -156,7 +153,7 @@ function whenChanged(files: readonly string[], read: () => void): () => void {
 function closed(server: Server): Promise<void> {
   return new Promise((resolve) => {
     server.close(() => resolve())
-    // A kept connection may be between two requests only a moment from now, or never end its own.
+    // Repeated, because a keep-alive connection may become idle later and never close by itself.
     const idle = setInterval(() => server.closeIdleConnections(), 50)
     const rest = setTimeout(() => server.closeAllConnections(), STOP_MS)
     server.once('close', () => {
