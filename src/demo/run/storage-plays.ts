@@ -38,7 +38,7 @@ function silentSurfaces({ demo, progress }: Controls, writers: readonly Writer[]
   })
 }
 
-const NEEDS_FREEZE = 'nobody stands still without freeze mode: play this with it'
+const NEEDS_FREEZE = 'this scenario needs freeze mode: run it without --no-freeze'
 
 async function cutStoragePath(controls: Controls): Promise<void> {
   if (!controls.demo.options.freeze) return controls.wrong(NEEDS_FREEZE)
@@ -109,7 +109,6 @@ async function restartSurvivor(controls: Controls): Promise<void> {
 
 /** Room B and a survivor fail together, before that survivor's replicas are known to be the newest. */
 async function useReplicas(controls: Controls): Promise<void> {
-  if (!controls.demo.options.freeze) return controls.wrong(NEEDS_FREEZE)
   const lost = new Set(nodesIn(controls, B))
   const [survivor = ''] = nodesIn(controls, A)
   const gone = vmsOn(controls, lost)
