@@ -59,6 +59,7 @@ test.runIf(spawnSync('unshare', ['--mount', 'true']).status === 0)(
     expect(await a.type(newest)).toBe(await b.type(newest))
     // Tab completion adds a slash.
     await a.type("sed -i '/^DATA=/s|$|/|' /etc/roomfence-datastore.env")
+    await expect(b.type(rebuild)).rejects.toThrow('takes no writes')
     await a.type(rebuild)
     await b.type(open)
     await expect.poll(() => b.asAgent(standbys), { timeout: 30_000, interval: 500 }).toBe('rooma|sync')
