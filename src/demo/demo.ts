@@ -1,4 +1,4 @@
-/** `roomfence demo`: the embedded two-room cluster, one scenario as a story or as its whole log, and an exit code that says what it was worth. */
+/** `roomfence demo`: runs one scenario on the embedded two-room cluster, prints its progress and returns the result as an exit code. */
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -18,7 +18,7 @@ import { stay } from './run/stay.ts'
 import { inShort, timeline } from './run/timeline.ts'
 
 export interface DemoCommand {
-  /** Left out: a room loses its power, or with `stay` nothing happens by itself. */
+  /** By default a room loses power. With `stay`, no scenario runs. */
   readonly scenario?: string
   readonly list?: boolean
   readonly verbose?: boolean
@@ -53,7 +53,7 @@ export async function demo(command: DemoCommand): Promise<number> {
   return exitCode
 }
 
-/** Runs one scenario from nothing to nothing: no process of it is left afterwards, nor when a signal ends it. */
+/** Runs one scenario. No process is left afterwards, even after a signal. */
 export async function runDemo(command: DemoCommand, prints: Prints): Promise<DemoResult> {
   const played =
     command.scenario === undefined && command.stay === true
@@ -87,7 +87,7 @@ export async function runDemo(command: DemoCommand, prints: Prints): Promise<Dem
   }
 }
 
-/** The second one ends the process at once. */
+/** A second signal ends the process at once. */
 function untilSignal(): { readonly came: Promise<undefined>; readonly ignore: () => void } {
   const { promise, resolve } = Promise.withResolvers<undefined>()
   const onSignal = (): void => resolve(undefined)

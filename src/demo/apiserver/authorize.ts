@@ -8,7 +8,7 @@ export interface User {
   readonly groups: readonly string[]
 }
 
-/** What a request wants to do; `plural` undefined for paths that are no resource, such as `/healthz`. */
+/** The action that a request attempts. `plural` is undefined for non-resource paths such as `/healthz`. */
 export interface Attempt {
   readonly verb: string
   readonly path: string

@@ -111,7 +111,7 @@ function establishedStatus(definition: KubeObject): Record<string, unknown> {
 
 const isBuiltIn = (plural: string): boolean => builtInResources.some((resource) => resource.plural === plural)
 
-/** Serves what the store's definitions define, from now on. @returns a function that ends it */
+/** Serves the resources that the store's CRDs define. @returns a function that stops it */
 export function serveDefinitions(store: Store): () => void {
   const serve = (definition: KubeObject): void => {
     const resource = resourceOfDefinition(definition)

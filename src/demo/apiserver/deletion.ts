@@ -64,7 +64,7 @@ export function withDeletion(
   const { finalizers: _finalizers, ...bare } = metadata
   if (metadata.deletionTimestamp !== undefined) {
     const running = metadata.deletionGracePeriodSeconds ?? 0
-    // The grace that runs can only be shortened, and only by asking for it.
+    // A running grace period can only be shortened, and only on request.
     const shortened = options.gracePeriodSeconds === undefined ? running : Math.min(graceful, running)
     if (shortened === running) return { ...object, metadata: { ...bare, ...withFinalizers } }
     const deletionTimestamp = timestamp(Date.parse(metadata.deletionTimestamp) - (running - shortened) * 1000)

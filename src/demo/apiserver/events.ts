@@ -1,4 +1,4 @@
-/** One stored event, two faces: `v1` and `events.k8s.io/v1` name the same fields differently (k8s.io/kubernetes/pkg/apis/events/v1). */
+/** `v1` and `events.k8s.io/v1` show the same stored event with different field names (k8s.io/kubernetes/pkg/apis/events/v1). */
 import type { KubeObject } from './objects.ts'
 
 const renamed = [

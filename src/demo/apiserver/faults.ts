@@ -13,7 +13,7 @@ export interface Fault {
 }
 
 export interface Faults {
-  /** Replaces the faults in force; none of them ends all. */
+  /** Replaces the active faults. Call it without arguments to clear them. */
   set(...faults: readonly Fault[]): void
   current(): readonly Fault[]
   /** Refuses connections and drops the open ones, until `accept`. */
@@ -32,7 +32,7 @@ export interface Faults {
   rollback(snapshot: Snapshot): void
 }
 
-/** The doors of the server that faults open and close. */
+/** The controls with which faults open and close the server's listener. */
 export interface Doors {
   close(): Promise<void>
   open(): Promise<void>

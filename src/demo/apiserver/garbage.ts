@@ -1,4 +1,4 @@
-/** The garbage collector and the namespace controller, in small: what has lost all its owners goes, and so does a namespace's content. */
+/** A minimal garbage collector and namespace controller. They delete orphaned objects and the content of deleted namespaces. */
 import { isJsonObject } from './freeze.ts'
 import { type KubeObject, type Store, StoreError } from './store.ts'
 

@@ -26,7 +26,7 @@ export function createHistory(): History {
   const history: History = {
     record(version, change) {
       changes.push({ ...change, version })
-      // In slices, so that forgetting is not paid for by every write.
+      // Trims in batches, so that not every write pays for it.
       if (changes.length > KEPT_CHANGES * 1.2) history.compact(changes[changes.length - KEPT_CHANGES]?.version ?? version)
     },
     since(plural, version) {

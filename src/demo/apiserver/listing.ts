@@ -44,7 +44,7 @@ function decoded(token: string): Page {
     const page = JSON.parse(Buffer.from(token, 'base64url').toString()) as { rv?: unknown; start?: unknown }
     if (typeof page.rv === 'number' && typeof page.start === 'string') return { rv: page.rv, after: page.start }
   } catch {
-    // Falls through to the one answer for all tokens that are none.
+    // All invalid tokens get the same answer, below.
   }
   throw badRequest('continue key is not valid: the token was not issued by this server')
 }

@@ -57,7 +57,7 @@ function userOf(request: IncomingMessage, tokens: ReadonlyMap<string, User>): Us
   throw new StoreError(401, 'Unauthorized', 'Unauthorized')
 }
 
-/** Only protobuf, say, is asked for: this server speaks JSON. */
+/** Refuses clients that do not accept JSON. */
 function checkAccept(accept: string): void {
   const types = accept.split(',').map((type) => type.split(';')[0]?.trim())
   if (accept === '' || types.some((type) => type === '*/*' || type === 'application/*' || type === 'application/json')) return
@@ -138,7 +138,7 @@ export async function serve(serving: Serving, request: IncomingMessage, response
 }
 
 function descriptionOf(store: Store, method: string, path: string): Answer {
-  // kubectl looks for the fields of a List there alone, and what it does not find it does not check. No bytes are an empty document.
+  // kubectl validates a List only against this document, and skips validation if it is empty.
   if (path === '/openapi/v2') return { status: 200, text: '', contentType: 'application/com.github.proto-openapi.spec.v2@v1.0+protobuf' }
   const description = method === 'GET' ? (describe(store, path) ?? describeFields(store, path)) : undefined
   if (description === undefined) throw noSuchResource()

@@ -98,7 +98,7 @@ const priorityOf = (contents: Contents, className: string): number | undefined =
   return typeof value === 'number' ? value : undefined
 }
 
-/** Listeners hear of one change after the other, also of those that one of them makes. */
+/** Delivers changes in order, including changes that a listener makes. */
 function createListeners(): { readonly notify: (change: StoreChange) => void; readonly onChange: Store['onChange'] } {
   const listeners = new Set<(change: StoreChange) => void>()
   const untold: StoreChange[] = []

@@ -289,7 +289,7 @@ function createBelowPod(store: Store, resource: Resource, call: Call, name: stri
 
 const virtualMachineCalls = ['start', 'stop', 'restart']
 
-/** `/apis/subresources.kubevirt.io/...`: served by virt-api, with manners of its own. */
+/** `/apis/subresources.kubevirt.io/...`, which virt-api serves with its own conventions. */
 export function answerVirtualMachine(store: Store, call: Call): Answer {
   const { target } = call
   const action = virtualMachineCalls.find((known) => known === target.subresource) as VirtualMachineCall | undefined

@@ -56,7 +56,7 @@ function createWriter(resource: Resource, { target, accept }: Asked, response: S
 }
 
 interface Feed {
-  /** Everything up to this version is done with. */
+  /** All changes up to this version have been processed. */
   readonly seen: () => number
   readonly send: (change: StoreChange, version: number) => void
   readonly bookmark: (version: number) => void

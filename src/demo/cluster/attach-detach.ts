@@ -19,7 +19,7 @@ import {
 import { type ClusterContext, createWorkQueue, type Stop, stopAll, watch } from './work-queue.ts'
 import { writeEvent } from './events.ts'
 
-/** How long a volume that a node may still have mounted is waited for, counted from the wish to detach. */
+/** How long to wait for a node to unmount a volume before it is detached by force. */
 const MAX_WAIT_FOR_UNMOUNT_MS = 360_000
 const MANAGED_ANNOTATION = 'volumes.kubernetes.io/controller-managed-attach-detach'
 
@@ -124,7 +124,7 @@ export function startAttachDetach(context: ClusterContext): Stop {
     const isInUse = volume !== undefined && (node?.status?.volumesInUse ?? []).includes(uniqueVolumeName(volume))
     if (isInUse && node !== undefined && !isOutOfService(node)) {
       const waitMs = MAX_WAIT_FOR_UNMOUNT_MS * context.timeFactor - (clock.nowMs() - sinceMs)
-      // A node that is Ready will unmount in its own time; only of one that is not, the wait has an end.
+      // The timeout applies only to nodes that are not Ready.
       if (isReady(node)) return
       if (waitMs > 0) {
         queue.addAfter('all', waitMs / context.timeFactor + 1)

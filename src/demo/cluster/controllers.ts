@@ -45,7 +45,7 @@ export interface ClusterOptions {
   readonly hasKubeVirt?: boolean
   /** Left out: all. */
   readonly controllers?: readonly ControllerName[]
-  /** Told of what a controller could not do at its first try. */
+  /** Receives errors that a controller will retry. */
   readonly report?: (controller: string, message: string) => void
 }
 

@@ -8,7 +8,7 @@ const STORAGE_CLASS = 'replicated'
 const HOSTNAME_LABEL = 'kubernetes.io/hostname'
 const ROOM_LABEL = 'topology.kubernetes.io/zone'
 
-/** Creates it unless it is there: fixtures can be laid down twice. */
+/** The manifest of a fixture. Creating it twice is harmless. */
 interface Manifest {
   readonly metadata: { readonly name: string; readonly namespace?: string; readonly [field: string]: unknown }
   readonly [field: string]: unknown
@@ -181,7 +181,7 @@ export function demoVms({ rooms, vmCount = 12, hasDiskless = false }: DemoOption
   })
 }
 
-/** Lays down the demo's objects; the Manual VMs among them are asked to start. */
+/** Creates the demo's objects, and starts the Manual VMs. */
 export function createDemoObjects(store: Store, options: DemoOptions): readonly DemoVm[] {
   for (const name of [DEMO_NAMESPACE, 'kubevirt', 'roomfence']) ensure(store, 'namespaces', { metadata: { name } })
   ensure(store, 'storageclasses', { metadata: { name: STORAGE_CLASS }, provisioner: CSI_DRIVER, volumeBindingMode: 'Immediate' })

@@ -300,7 +300,7 @@ export function amend<P extends Plural>(
   let current: KubeObject = before
   if (withoutStatus(wanted) !== withoutStatus(before)) {
     current = store.update(plural, wanted)
-    // A finalizer's removal may have been the end of it.
+    // Removing a finalizer may have deleted the object.
     if (store.get(plural, target.namespace, target.name)?.metadata.uid !== before.metadata.uid) return undefined
   }
   if (text(wanted['status']) !== text(current['status'])) {

@@ -68,7 +68,7 @@ const quantityUnits: Readonly<Record<string, number>> = {
   Ti: 2 ** 40,
 }
 
-/** Kubernetes' resource.Quantity as a number of its base unit (cores, bytes, pieces); NaN when it is none. */
+/** Parses a resource.Quantity into its base unit. Returns NaN for invalid text. */
 export function quantity(text: string): number {
   const parts = /^([0-9.]+)([a-zA-Z]*)$/.exec(text)
   return Number(parts?.[1] ?? Number.NaN) * (quantityUnits[parts?.[2] ?? ''] ?? Number.NaN)

@@ -86,7 +86,7 @@ export function startScheduler(context: ClusterContext): Stop {
     } else {
       const pod = object as Pod
       if (type === 'DELETED') refused.delete(pod.metadata.uid)
-      // Room may have become free, or a pod is new; a pod's own refusal must not set it off again.
+      // Retry when capacity was freed or a pod is new, but not because of a pod's own Unschedulable update.
       if (type === 'DELETED' || isPodFinal(pod)) refused.clear()
       else if (!isPending(pod) || refused.has(pod.metadata.uid)) return
     }

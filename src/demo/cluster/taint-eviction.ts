@@ -1,8 +1,4 @@
-/**
- * Stand-in of the taint eviction controller: NoExecute taints delete what does not tolerate them, by name and late.
- *
- * The lateness is the point (measured on a real control plane): the delete was decided for one pod and falls on whichever has its name then.
- */
+/** A stand-in for the taint eviction controller. Like the real one, it deletes by name and with a delay, so it can hit a replacement pod. */
 import { amend, type Node, type Pod, read, readAll, type Taint, withCondition } from './objects.ts'
 import { isTolerationFor, toleratesTaint } from './placement.ts'
 import { type ClusterContext, later, type Stop, stopAll, timestamp, watch } from './work-queue.ts'
@@ -39,7 +35,7 @@ function createLimiter({ clock, timeFactor }: ClusterContext): () => number {
 
 export function startTaintEviction(context: ClusterContext): Stop {
   const { store } = context
-  /** Pods whose stay has an end, by uid. What is decided already cannot be called back; what only waits can. */
+  /** Pods with a pending eviction, by uid. Only evictions that are still waiting can be cancelled. */
   const leaving = new Map<string, { cancel: Stop; isDecided: boolean }>()
   const reserveMs = createLimiter(context)
 

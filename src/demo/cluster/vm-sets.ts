@@ -1,4 +1,4 @@
-/** Stand-ins of virt-controller's two controllers of many: VirtualMachineInstanceReplicaSet (instances) and VirtualMachinePool (VMs), in their thinnest form. */
+/** Minimal stand-ins for the VirtualMachineInstanceReplicaSet and VirtualMachinePool controllers. */
 import type { KubeObject, Store } from '../apiserver/store.ts'
 import {
   controllerOf,

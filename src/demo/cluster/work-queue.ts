@@ -24,7 +24,7 @@ export interface Timing {
   readonly clock: Clock
   /** Real milliseconds per millisecond of the real components: 0.01 makes the 50 s grace period half a second. */
   readonly timeFactor: number
-  /** Told of what a controller could not do (it tries again). */
+  /** Receives errors that a controller will retry. */
   readonly report: (controller: string, message: string) => void
 }
 
@@ -45,7 +45,7 @@ export const microTimestamp = (context: Timing): string => `${context.clock.wall
 
 export interface WorkQueue {
   add(key: string): void
-  /** Adds the key when that much of the real components' time has gone by; an earlier wish for the same key stays as it is. */
+  /** Adds the key after a delay in unscaled time. An earlier request for the same key is kept. */
   addAfter(key: string, delayMs: number): void
   stop(): void
 }

@@ -1,4 +1,4 @@
-/** Stand-ins of the workload controllers in their thinnest useful form: Deployment, ReplicaSet, StatefulSet, DaemonSet and Job. */
+/** Minimal stand-ins for the Deployment, ReplicaSet, StatefulSet, DaemonSet and Job controllers. */
 import { createHash } from 'node:crypto'
 import type { Store } from '../apiserver/store.ts'
 import {

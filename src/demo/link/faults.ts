@@ -43,7 +43,7 @@ export interface FaultTable {
   /** A name that neither sends nor receives: a node without power, a room without a network. */
   isolate(name: string): void
   restore(name: string): void
-  /** Takes back every fault between names; what is isolated (a node without power) stays so until it is restored. */
+  /** Clears all link faults. Isolated nodes stay isolated until they are restored. */
   clearAll(): void
   onChange(listener: () => void): () => void
 }

@@ -12,7 +12,7 @@ export interface Forwarder {
   close(): Promise<void>
 }
 
-/** A number in [0, 100); given so that tests can make chance certain. */
+/** Returns a number in [0, 100). Tests pass a deterministic one. */
 export type Dice = () => number
 
 /**

@@ -11,6 +11,6 @@ export function installDrbd(paths: NodePaths, events2: string): void {
   writeFileSync(paths.drbdsetup, drbdsetupProgram(options), { mode: 0o755 })
 }
 
-/** For the moment in which the kernel's stand-in takes commands. */
+/** Call this once the simulated kernel accepts commands. */
 export const showModule = (paths: NodePaths): void =>
   writeFileSync(paths.procDrbd, 'version: 9.2.19 (api:2/proto:118-124)\nTransports (api:21): tcp (9.2.19)\n')

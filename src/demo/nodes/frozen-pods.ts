@@ -1,6 +1,6 @@
 /**
- * The agents of the demo hold process groups, and a group ends with its processes. On a real node a pod's cgroup stays frozen after a kill: what the kubelet
- * starts again in it runs nothing until the agent lets go. A new pod has a new cgroup.
+ * Simulates frozen cgroups. On a real node, a pod's cgroup stays frozen after a kill, so restarted containers do not run until the agent
+ * thaws it. The demo uses process groups, which lack that behaviour.
  */
 import type { NodeHost } from './node.ts'
 

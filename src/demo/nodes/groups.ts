@@ -36,7 +36,7 @@ export function killGroup(pgid: number, signal: NodeJS.Signals = 'SIGKILL'): voi
   }
 }
 
-/** Whether the leader of a group still is a process of the node in `directory`: a number alone may long belong to somebody else. */
+/** Whether the group's leader still belongs to the node in `directory`. Its pid may have been reused. */
 export function belongsToNode(pgid: number, directory: string): boolean {
   try {
     return readFileSync(`/proc/${pgid}/environ`, 'utf8').split('\0').includes(`${NODE_MARK}=${directory}`)

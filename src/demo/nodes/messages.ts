@@ -65,5 +65,5 @@ export type NodeEvent =
 export type Report =
   | { readonly type: 'answer'; readonly id: number; readonly error?: string }
   | { readonly type: 'event'; readonly event: NodeEvent }
-  /** A group was started: whoever outlives the supervisor must be able to end it. */
+  /** Reports a new process group, so that the parent can kill it if the supervisor dies. */
   | { readonly type: 'group'; readonly pgid: number }

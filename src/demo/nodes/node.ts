@@ -37,7 +37,7 @@ export interface DemoNode extends NodeHost {
   agentPid(): number | undefined
   /** Cuts the node off the network, then kills everything on it at once. */
   powerOff(): Promise<void>
-  /** The host's shutdown in order: the agent is to end and has some time for it, then the power goes. */
+  /** An orderly shutdown: the agent gets time to exit, and then the power is cut. */
   shutDown(): Promise<void>
   /** Resolves when the node has booted. */
   powerOn(): Promise<void>

@@ -1,4 +1,4 @@
-/** Plain-JavaScript copies of the demo's small programs: without types to strip they start in half the time and with 20 MB less, and there are dozens. */
+/** Plain JavaScript copies of the demo's small programs. Dozens run at once, and each starts twice as fast and uses 20 MB less this way. */
 import { execFile } from 'node:child_process'
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import * as nodeModule from 'node:module'

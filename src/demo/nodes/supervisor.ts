@@ -27,7 +27,7 @@ let agent: Child | undefined
 let agentAwayUntilMs = -Infinity
 let bootId = ''
 let isPowered = false
-/** Counts power cycles, so that what was begun before one does not go on after it. */
+/** Counts power cycles, so that pending work from an earlier boot is dropped. */
 let cycle = 0
 
 const report = (message: Report): void => {
@@ -79,7 +79,7 @@ function startAgent(): void {
   }
   const restart = (code: number | null, signal: string | null): void => {
     if (agent === child) agent = undefined
-    // With the power nothing is left that could report an end.
+    // A node without power reports nothing.
     if (cycle === startedIn) emit({ type: 'agentExited', code, signal })
     setTimeout(
       () => {
@@ -113,7 +113,7 @@ async function boot(): Promise<void> {
   const startedIn = cycle
   await new Promise((resolve) => setTimeout(resolve, config.bootDelayMs))
   if (cycle !== startedIn) return
-  // What ran before the boot does not run now; a stale group number could belong to anybody.
+  // Process group ids from before the boot are stale and may have been reused.
   rmSync(join(paths.kubelet, 'pods'), { recursive: true, force: true })
   rmSync(paths.procDrbd, { force: true })
   mkdirSync(join(paths.kubelet, 'pods'), { recursive: true })

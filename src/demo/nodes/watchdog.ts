@@ -58,7 +58,7 @@ export function startWatchdog(options: {
     const seen = look()
     const timeoutMs = Number(readFileSync(options.timeoutFile, 'utf8')) * 1000
     const nowMs = performance.now()
-    // Several at once: it was this reader that was late.
+    // Several pets in one read mean that this reader was late, not the agent.
     const afterMs = (nowMs - (state.pettedAtMs ?? nowMs)) / seen.bytes.length
     if (seen.bytes.length > 0 && afterMs > timeoutMs * LATE_SHARE) options.onLate?.(afterMs)
     const result = stepWatchdog(state, seen, nowMs, timeoutMs)

@@ -1,6 +1,6 @@
 /**
- * The observer's judgement: from what clients and disks saw, and from no agent, whether two copies of a virtual machine ever wrote at once,
- * whether an acknowledged record is missing, and whether a start was from an incomplete replica.
+ * Checks the history of clients and disks, without asking any agent. It finds concurrent writers, missing acknowledged records and starts
+ * from an incomplete replica.
  */
 import type { VmEvent } from '../vm/vm.ts'
 
@@ -215,7 +215,7 @@ function findStaleStarts(events: readonly VmEvent[]): Finding[] {
     if (event.lastNumber < acknowledgedNumber) {
       findings.push({ type: 'staleStart', vm, instance, node, atMs, foundNumber: event.lastNumber, acknowledgedNumber })
     }
-    // Consistent is no claim to be the newest, and none to be stale: a survivor that restarted says so. What it lacks, its records show.
+    // A restarted survivor reports Consistent, which means neither current nor stale. Its records show whether it lacks data.
     if ((disk !== 'UpToDate' && disk !== 'Consistent') || !event.isComplete)
       findings.push({ type: 'startFromIncompleteReplica', vm, instance, node, atMs, disk })
   }
@@ -229,7 +229,7 @@ function findKilledOnHealthyNodes({ events, healthyNodes }: History): Finding[] 
     .map(({ vm, instance, node, atMs }) => ({ type: 'killedOnHealthyNode', vm, instance, node, atMs }))
 }
 
-/** Everything in a history that a user would call wrong, with the evidence for it. */
+/** All violations in a history, each with its evidence. */
 export function judge(history: History): readonly Finding[] {
   return [
     ...findTwoWriters(history.events),

@@ -11,7 +11,7 @@ export interface Volume {
   readonly replicas: readonly { readonly node: string; readonly directory: string }[]
   /** Reads a replica's records from real storage, which keeps no journal. */
   readonly read?: ((node: string) => string) | undefined
-  /** It uses it without a disk, by either of the replicas. */
+  /** A node that uses the volume without a local replica. */
   readonly disklessNode?: string | undefined
 }
 

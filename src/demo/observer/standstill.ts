@@ -1,4 +1,4 @@
-/** How long machines did not write while they ought to: what their users notice of a fault that is not theirs. Pure. */
+/** Measures how long VMs could not write when they should have. */
 import type { VmEvent } from '../vm/vm.ts'
 
 export interface Standstill {

@@ -74,7 +74,7 @@ export async function configureAgents(nodes: readonly PlacedNode[], surroundings
   }
 }
 
-/** In force when its agent has started again, and all others say the same. */
+/** Takes effect after the agent restarts and all other nodes have the same value. */
 export function setPermit({ options: { directory } }: Pick<Surroundings, 'options'>, node: string, permitMs: number): void {
   const file = join(directory, `${node}.yaml`)
   const configuration = parse(readFileSync(file, 'utf8')) as { readonly timings: object }

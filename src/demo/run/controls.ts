@@ -11,7 +11,7 @@ import { stretch } from './setup-options.ts'
 export interface Controls {
   readonly demo: Demo
   readonly progress: Progress
-  /** Things that a user would call wrong. */
+  /** The expectations that failed. */
   readonly wrongs: string[]
   /** Named moments for the timeline, on the demo's clock. */
   readonly moments: Map<string, number>
@@ -22,7 +22,7 @@ export interface Controls {
   readonly powerOn: (room: string) => Promise<void>
   readonly unfence: (nodes: readonly string[]) => void
   readonly confirmDead: (nodes: readonly string[]) => void
-  /** A command of roomfence as an operator gives it on that node, with what is typed at its questions; what it prints is shown, and it is wrong when it fails. */
+  /** Runs a roomfence command on a node, answers its prompts and shows its output. A failure fails the scenario. */
   readonly command: (node: string, words: readonly string[], typed?: string) => Promise<void>
   /** Runs a command that must be rejected with these words. */
   readonly rejected: (node: string, words: readonly string[], reason: string) => Promise<void>
@@ -40,9 +40,9 @@ export interface Scenario {
   readonly run: (controls: Controls) => Promise<void>
   /** Nodes that the scenario does not affect. No VM may stop there. */
   readonly untouched?: (demo: Demo) => readonly string[]
-  /** It needs so many VMs, whatever was asked for. */
+  /** The minimum number of VMs that the scenario needs. */
   readonly leastVms?: number
-  /** Its agents begin as the version before, which speaks the first format alone. */
+  /** The agents start as an older version that supports only format 1. */
   readonly hasVersionBefore?: boolean
   /** True by default. */
   readonly hasFreezeMode?: boolean

@@ -33,7 +33,7 @@ esac
 
 const folderOf = (directory: string, name: string): string => join(directory, 'datastore', name)
 
-/** What the agents' configurations say of it. */
+/** Creates the files, and returns the datastore section of the agents' configuration. */
 export function layOutDatastore(directory: string, node: string): object {
   const program = join(directory, 'datastore.sh')
   if (!existsSync(program)) {

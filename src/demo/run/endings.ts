@@ -1,6 +1,6 @@
 /** Cleanup actions, run in reverse order. */
 export interface Endings {
-  /** Ended at once where all else has ended already. */
+  /** Runs at once if the cleanup has already happened. */
   readonly add: (end: () => Promise<void>) => void
   readonly run: () => Promise<void>
 }

@@ -1,4 +1,4 @@
-/** What a run without freeze mode may lose: writes that the losing room acknowledged after the rooms were parted (docs/limits.md). Pure. */
+/** Without freeze mode, writes that the losing room acknowledged after the link cut may be lost (docs/limits.md). */
 import type { Finding } from '../observer/judge.ts'
 import type { VmEvent } from '../vm/vm.ts'
 

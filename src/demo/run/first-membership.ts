@@ -11,7 +11,7 @@ import { nodePaths } from '../nodes/paths.ts'
 import { inUrl } from '../link/ports.ts'
 import type { WitnessAccess } from './witness-host.ts'
 
-/** The end of each agent's log: what a demo that does not come up has logged. */
+/** The last lines of each agent's log, for a demo that fails to start. */
 function endsOfLogs(directory: string, agents: readonly string[]): string {
   return agents
     .map((name) => {

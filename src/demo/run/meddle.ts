@@ -1,4 +1,4 @@
-/** Rules broken on purpose, to show that the observer sees: what a broken agent would do, done beside the real ones. */
+/** Breaks rules on purpose, as a faulty agent would, to show that the observer detects it. */
 import { execFile } from 'node:child_process'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { WITNESS_SITE } from './agent-configurations.ts'
@@ -7,7 +7,7 @@ import type { Controls } from './controls.ts'
 
 const PASSES = 8
 
-/** @returns what ends it */
+/** @returns a function that stops it */
 export function meddle(controls: Controls, broken: BrokenRule | undefined): () => void {
   const { demo } = controls
   const [, loser] = demo.roomNames

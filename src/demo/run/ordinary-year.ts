@@ -7,12 +7,12 @@ import type { Demo } from './setup.ts'
 
 /** An orderly shutdown freezes no writer, so this only allows for a busy machine. */
 const BUSY_MS = 4_000
-/** Without a word from the other end a writer in freeze mode waits for the fence: 8 s, a choice, and a busy machine. */
+/** A writer in freeze mode waits for the fence: 8 s of silence, the vote, and a margin for a busy machine. */
 const UNTIL_FENCED_MS = 25_000
 /** Just under the 8 s after which a single silent node is fenced. */
 const NEXT_STAGE_MS = 7_000
 const OFF_MS = 2_000
-/** The hosts of a blackout come back in turns, each so much later. */
+/** The delay between the boots of hosts after a blackout. */
 const NEXT_BOOT_MS = 2_500
 
 /** Checks that VMs outside `away` never stall for longer than `atMostMs`. */
@@ -38,7 +38,7 @@ function startedByConsent(controls: Controls): void {
   if (waited.length > 0) controls.wrong(`${waited.length} VMs waited for the timed proof, although their nodes had consented`)
 }
 
-/** Hosts that stop in order, at once; the rest writes on. @returns who wrote there. */
+/** Shuts the hosts down together, while the others keep writing. @returns the VMs that ran on them */
 async function shutDown(controls: Controls, nodes: readonly string[]): Promise<ReadonlySet<string>> {
   const { rooms } = controls.demo
   const lost = vmsOn(controls, new Set(nodes))
@@ -157,7 +157,7 @@ async function drillRoomB(controls: Controls): Promise<void> {
     controls.wrong(`the way home is not planned for ${away.join(', ')}`)
 }
 
-/** A node of room B that mirrors what writes in room A: there a freeze would hurt. */
+/** A node of room B with a replica of a volume that is written in room A. */
 function mirrorOf({ vms, rooms }: Demo): string {
   const inB = new Set(rooms.nodesOf(B).map(({ name }) => name))
   const mirrored = vms.filter(({ preferredRoom }) => preferredRoom === A).flatMap(({ replicaNodes }) => replicaNodes)

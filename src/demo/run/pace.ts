@@ -9,7 +9,7 @@ const MOST_LATE_SHARE = 0.2
 
 export interface Pace {
   readonly add: (lateMs: number) => void
-  /** In words; undefined: this machine is fast enough. */
+  /** Why this machine is too slow, or undefined. */
   readonly problem: () => string | undefined
 }
 

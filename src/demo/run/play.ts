@@ -12,14 +12,14 @@ import { type Act, commandLine, type NodeExpectation, type TimedAct, translate }
 import { stretch } from './setup-options.ts'
 import { setTimeout as sleep } from 'node:timers/promises'
 
-/** An expectation may come so much later than in the simulator: these are forty processes on a shared machine. Later steps wait for it. */
+/** How much later than in the simulator an expectation may be met, since forty processes share the machine. Later steps wait for it. */
 const PATIENCE_MS = 60_000
 /** It must hold for so long. */
 const STEADY_MS = 1_000
 
 export function playable(file: ScenarioFile): Scenario {
   const acts = translate(file)
-  // Where a node changes its address no link in between knows it.
+  // The forwarders cannot follow a node that changes its address.
   const isDirect = acts.some(({ act }) => act.kind === 'renumber')
   const hasVersionBefore = file.newestFormat === 1
   return { description: file.title, layout: file.layout, isDirect, hasVersionBefore, run: (controls) => play(controls, acts) }

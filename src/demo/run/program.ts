@@ -5,7 +5,7 @@ import type { SetupOptions } from './setup-options.ts'
 
 export type Version = 'present' | 'before'
 
-/** In force when the node's agent has started again. */
+/** Takes effect when the node's agent restarts. */
 export function installVersion({ directory }: Pick<SetupOptions, 'directory'>, node: string, version: Version): void {
   const mark = join(directory, `${node}.before`)
   if (version === 'before') writeFileSync(mark, '')

@@ -44,7 +44,7 @@ export interface Progress {
   readonly stop: () => void
 }
 
-/** Where it goes: each thing as it is logged, and what a newcomer wants to see of it. */
+/** The outputs: the full log, and the short story. */
 export interface Prints {
   readonly log: (line: string) => void
   readonly story: (line: string) => void
@@ -60,7 +60,7 @@ interface LogLine {
 
 interface Showing {
   readonly show: (text: string) => void
-  /** Shows the text when what `key` names is another than before. */
+  /** Shows the text if the value for `key` has changed. */
   readonly showChange: (key: string, now: string, text: string) => void
 }
 

@@ -16,7 +16,7 @@ export interface DemoResult {
 /** 2 is a wrong call, as of all commands, and 3 a request that is still open. */
 export const EXIT_CODES = { well: 0, missing: 1, ruleBroken: 4, tooSlow: 5, interrupted: 130 } as const
 
-/** Where agents get no time to run, others are right to fence their nodes. */
+/** Findings that a slow machine can cause, because stalled agents are correctly fenced. */
 const OF_SLOW_MACHINES: ReadonlySet<Finding['type']> = new Set<Finding['type']>(['killedOnHealthyNode'])
 
 export function conclusion(result: Omit<DemoResult, 'lines'>): { readonly exitCode: number; readonly lines: readonly string[] } {

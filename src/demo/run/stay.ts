@@ -1,4 +1,4 @@
-/** `--stay`: the cluster is kept, for kubectl and the command, and for keys that do what happens to rooms. */
+/** `--stay`: keeps the cluster running for kubectl and the CLI, with keys that inject faults. */
 import { spawn } from 'node:child_process'
 import { mkdirSync, renameSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

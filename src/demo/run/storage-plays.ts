@@ -5,7 +5,7 @@ import { type Controls, returningVms, type Scenario, switchHosts } from './contr
 import { A, allWrite, B, COMES_BACK_MS, everyNode, nodesIn, roomA, sameCopies, untilBack, untilFenced, vmsOn } from './outcomes.ts'
 import type { Demo } from './setup.ts'
 
-/** DRBD notices a loss in a second, and an alarm lasts another one before it is raised. What is left is a busy machine. */
+/** DRBD notices a loss in one second, and the alarm follows a second later. The rest is a margin for a busy machine. */
 const AT_ONCE_MS = 10_000
 /** Metrics are five seconds old at most. */
 const GAUGES_MS = 6_000
@@ -20,7 +20,7 @@ const writersNow = (controls: Controls): readonly Writer[] => {
   return [...controls.demo.rooms.observer.progress().values()].filter(({ vm }) => writing.has(vm)).map(({ vm, node }) => ({ vm, node }))
 }
 
-/** Where an operator may look, and who of the writers' nodes says nothing there yet. */
+/** The places (status, log, Event) where a writer's node does not report the cut yet. */
 function silentSurfaces({ demo, progress }: Controls, writers: readonly Writer[]): readonly string[] {
   const events = demo.store.list('events') as readonly { readonly reason?: string; readonly involvedObject?: { readonly name?: string } }[]
   const resourceOf = (vm: string): string => demo.rooms.volumes.find((volume) => volume.vm === vm)?.resource ?? ''
@@ -76,7 +76,7 @@ function survivorWithWriter({ demo }: Controls): string {
   return writer?.replicaNodes[0] ?? ''
 }
 
-/** What a node's panic ends, and nobody starts again without a fence. */
+/** Whether KubeVirt restarts the VM by itself after a node's panic. */
 const startsByItself = ({ demo }: Controls, vm: string): boolean => {
   const strategy = demo.vms.find(({ name }) => name === vm)?.runStrategy
   return strategy === 'Always' || strategy === 'RerunOnFailure'

@@ -47,7 +47,7 @@ interface Entry {
 
 interface Gathering {
   readonly add: (key: string, names: Iterable<string>, atMs: number, textOf: TextOf) => void
-  /** Something else is true of it now. */
+  /** Drops a pending line that is no longer true. */
   readonly drop: (key: string, name: string) => void
   readonly flush: (untilMs: number) => void
 }
@@ -133,7 +133,7 @@ const CONTAINED: Readonly<Record<string, (names: string) => string>> = {
 /** How many VMs write, once that is steady. */
 function createTally({ vms, hasFreezeMode }: StoryOptions, add: Gathering['add']) {
   let seen: { readonly missing: string; readonly text: string; readonly atMs: number } | undefined
-  // The first VMs come one after the other: that is no news.
+  // Do not report the VMs' initial starts one by one.
   let shown: string | undefined
   return (writing: ReadonlySet<string>, atMs: number, isFenceDue: boolean): void => {
     const missing = vms.filter(({ name }) => !writing.has(name))

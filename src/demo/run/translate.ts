@@ -1,4 +1,4 @@
-/** A scenario file in the demo's own means: which link, node or server what is done to, and when. Times are multiplied by the file's scale. */
+/** Translates a scenario file into actions on the demo's links, nodes and servers. Times are multiplied by the file's scale. */
 import { type Expectation, nodesOf, type ScenarioFault, type ScenarioFile } from '../../scenario/file.ts'
 import { API_SITE } from '../nodes/rooms.ts'
 import { PATHS, WITNESS_SITE } from './agent-configurations.ts'
@@ -85,7 +85,7 @@ export function translate(file: ScenarioFile): readonly TimedAct[] {
     const act: Act = { kind: 'expect', expectation: nodeExpectation(file, one) }
     return { atMs: one.atMs * scale, act, text: describe(act) }
   })
-  // At one time what is done comes first, as in the simulator.
+  // At equal times, actions precede expectations, as in the simulator.
   return [...steps, ...expectations].toSorted((a, b) => a.atMs - b.atMs)
 }
 

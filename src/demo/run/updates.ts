@@ -96,7 +96,7 @@ async function move(controls: Controls): Promise<void> {
   await untilBack(controls, lost, away)
 }
 
-/** A ConfigMap with a longer permit reaches the agents one after the other. What all go by changes once, when all say the same. */
+/** Rolls out a longer permit, one agent at a time. The agreed value changes once, when all have it. */
 async function changeTimes(controls: Controls): Promise<void> {
   const before = controls.instances()
   const running = controls.writing()

@@ -1,7 +1,6 @@
 /**
- * A program with drbdsetup's command line that talks to the demo's kernel. It is a script of bash because agents start it twice a second:
- * bash starts in a twentieth of the time that Node takes, which was more than all the rest of the demo together.
- * As the real one it writes a lock file before the commands that name a minor, and carries none of these out where it cannot.
+ * A stand-in for drbdsetup that talks to the demo's kernel. It is a bash script because agents run it twice a second, and bash starts
+ * twenty times faster than Node. Like the real one, it needs a lock file for commands that name a minor.
  */
 
 /** The exit code and output of drbdsetup without its module. */

@@ -1,4 +1,4 @@
-/** What a replica does when it meets its peer, hears from it, and loses it. */
+/** Handles a replica's connection to its peer: handshake, messages and loss. */
 import type { PeerMessage } from './peer-connection.ts'
 import {
   change,

@@ -133,7 +133,7 @@ function syncDirection(mine: HandshakeSide, peer: HandshakeSide): 'none' | 'sour
   if (order === 'older') return 'target'
   if ((mine.disk === 'Inconsistent') !== (peer.disk === 'Inconsistent')) return mine.disk === 'Inconsistent' ? 'target' : 'source'
   if (mine.digest === peer.digest) return 'none'
-  // Same generation, different content: writes that were in flight. The Primary, or who crashed as one, has them.
+  // Equal generations with different content mean that writes were in flight. The Primary, or the crashed Primary, has them.
   if (mine.role !== peer.role) return mine.role === 'Primary' ? 'source' : 'target'
   if (mine.crashedPrimary !== peer.crashedPrimary) return mine.crashedPrimary ? 'source' : 'target'
   if (mine.records !== peer.records) return mine.records > peer.records ? 'source' : 'target'
@@ -157,9 +157,8 @@ export function judgeHandshake(mine: HandshakeSide, peer: HandshakeSide, allowTw
 }
 
 /**
- * Whether a handshake holds although this side is no longer what it sent the peer. A Primary that writes changes with each record, so on a slow
- * machine no handshake would ever end if it had to stand still. Changed data are no harm where both sides come to the same verdict as before and
- * this side's data stay: they are copied as they are when the sides join.
+ * Whether a handshake is still valid after this side has changed. A writing Primary changes with every record. That is harmless if the
+ * verdict stays the same and this side is the resync source.
  */
 export function holdsHandshake(sent: HandshakeSide, now: HandshakeSide, peer: HandshakeSide, allowTwoPrimaries: boolean): boolean {
   if (JSON.stringify(sent) === JSON.stringify(now)) return true

@@ -35,7 +35,7 @@ function learn({ locals, lookAgain }: PodWorker, { metadata: { uid, namespace = 
   lookAgain(uid, 0)
 }
 
-/** Everything that the API has for this node and everything that runs here, looked at again. */
+/** Reconciles all pods that the API assigns to this node, and all that run here. */
 function resync(worker: PodWorker): void {
   const { context, host, locals, lookAgain } = worker
   for (const pod of readAll(context.api, 'pods')) if (pod.spec.nodeName === host.name) learn(worker, pod)

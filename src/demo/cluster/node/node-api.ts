@@ -23,7 +23,7 @@ export interface NodeApi extends View {
   amend<P extends Plural>(plural: P, target: Target, change: (object: KindByPlural[P]) => void): Promise<KindByPlural[P] | undefined>
   /** Labels and annotations of a Node, which not all of its programs may replace. @returns undefined if there is no such Node */
   label(node: string, metadata: Labels): Promise<KubeObject | undefined>
-  /** Takes the object of a pod that has ended away. */
+  /** Deletes the object of a terminated pod. */
   removePod(pod: KubeObject): Promise<void>
 }
 

@@ -6,7 +6,7 @@ import { every, microTimestamp, stopAll, textOf, timestamp } from '../work-queue
 import type { NodeContext } from './node-api.ts'
 
 const LEASE_DURATION_SECONDS = 40
-/** An unchanged status is written all the same after so long. */
+/** An unchanged status is rewritten at this interval. */
 const STATUS_REPORT_MS = 300_000
 const LEASE_NAMESPACE = 'kube-node-lease'
 

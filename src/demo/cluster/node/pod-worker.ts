@@ -38,7 +38,7 @@ export interface LocalPod {
   isRemoved: boolean
   failures: number
   isStartDue: boolean
-  /** How often it ended by itself in this boot of the node, and until when it is left so, on the clock. */
+  /** The pod's crashes during this boot, which set its back-off. */
   crashes: number
   notBeforeMs: number
 }
@@ -110,11 +110,11 @@ function startPod(worker: PodWorker, pod: Pod, local: LocalPod): void {
   if (backoffMs > 0) return worker.lookAgain(uid, backoffMs)
   if (!areClaimsKnown(context.api, pod)) return worker.lookAgain(uid, UNKNOWN_CLAIM_MS)
   const volumes = csiVolumesOf(context.api, pod)
-  // In use from the wish on, before they are attached: so a node that dies now may have written them.
+  // Volumes count as in use before they are attached, so a node that dies now may have written to them.
   local.volumes = volumes.map(uniqueVolumeName)
   worker.volumesChanged()
   const attached = new Set((read(context.api, 'nodes', undefined, host.name)?.status?.volumesAttached ?? []).map(({ name }) => name))
-  // Comes back with the node's next change.
+  // Retried at the node's next change.
   if (!local.volumes.every((name) => attached.has(name))) return
   if (!local.isStartDue) {
     local.isStartDue = true
