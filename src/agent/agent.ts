@@ -327,7 +327,7 @@ async function stopInOrder(
   } = surroundings
   const { loop, storage, guard, fences, capacity, datastore, bmcs } = parts
   const isWithHost = !configuration.isDryRun && (await guard.isHostStopping())
-  log.info(isWithHost ? 'stopping with the host: what runs here is killed, and the others fence this node' : 'stopping: the node runs on')
+  log.info(isWithHost ? 'stopping with the host: the workloads are killed, and the others fence this node' : 'stopping: the node runs on')
   loop.feed({ kind: 'leaving', isHostStopping: isWithHost })
   if (isWithHost) await leaveWithHost(parts, log)
   const isLeft = await guard.leave(LEAVE_WITHIN_MS)

@@ -21,6 +21,6 @@ export function readSettings(file: string): BootGuardSettings {
     return schema.parse(JSON.parse(readFileSync(file, 'utf8')))
   } catch (cause) {
     const why = cause instanceof z.core.$ZodError ? z.prettifyError(cause) : String(cause)
-    throw new Error(`${file} cannot be used: ${why}. Install the boot guard anew: roomfence boot-guard-install`, { cause })
+    throw new Error(`${file} cannot be used: ${why}. Reinstall the boot guard: roomfence boot-guard-install`, { cause })
   }
 }

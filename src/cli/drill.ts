@@ -14,7 +14,7 @@ export function drillText(drill: Drill, isWide: boolean): string {
     ...(obstacles.length === 0 ? [] : ['', 'That needs an operator, because:']),
     ...obstacles.flatMap(({ reason, next }) => [`  - ${reason}`, `    next: ${next}`]),
     '',
-    'What starts elsewhere, in this sequence:',
+    'Workloads start elsewhere in this order:',
     ...(moves.length === 0 ? ['  nothing'] : moves.map(({ stage, workloads }) => `  ${stage}: ${named(workloads, isWide)}`)),
     ...(blocked.length === 0 ? [] : ['', 'What stays down:', ...blocked.map(({ workload, reason }) => `  - ${workload}: ${reason}`)]),
     ...(unplaced.length === 0 ? [] : ['', `No node has a place for: ${named(unplaced, isWide)}`]),

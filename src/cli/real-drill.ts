@@ -32,15 +32,15 @@ export async function drillForReal({ config, room, by = '' }: RealDrill): Promis
   print(drillText(first, false).replace('\nNothing was changed.\n', ''))
   const status = (await askAgent(config, '/status')) as AgentStatus
   if (first.nodes.includes(status.node)) return refuse(`this is the agent of ${status.node}, which is in ${room}: ask one of another room`)
-  if (drillExitCode(first) !== 0) return refuse('the other rooms would not get on alone: first end what stands above')
+  if (drillExitCode(first) !== 0) return refuse('the other rooms could not continue alone: fix the problems above first')
   const lines = createInterface({ input: process.stdin })
   try {
     const answers = lines[Symbol.asyncIterator]()
-    print(`ALL THAT RUNS IN ${room} STOPS NOW, and starts elsewhere. To go on, type the name of the room:`)
+    print(`ALL THAT RUNS IN ${room} STOPS NOW, and starts elsewhere. To continue, type the name of the room:`)
     if (await isOther(answers, room)) return refuse('that is not its name')
     // A node or replica may have failed during the prompt.
-    if (drillExitCode(await plan()) !== 0) return refuse('meanwhile the other rooms would not get on alone')
-    print(`Once more: ${vmsOf(first)} workloads are down for about ${first.startSeconds ?? 0} s. To go on, type "yes":`)
+    if (drillExitCode(await plan()) !== 0) return refuse('meanwhile the other rooms could not continue alone')
+    print(`Once more: ${vmsOf(first)} workloads are down for about ${first.startSeconds ?? 0} s. To continue, type "yes":`)
     if (await isOther(answers, 'yes')) return refuse('that is not "yes"')
   } finally {
     lines.close()

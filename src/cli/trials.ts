@@ -16,7 +16,7 @@ export function addTrials(program: Command): void {
 function addHookTrial(program: Command): void {
   program
     .command('storage-hook-test')
-    .description('ask a storage hook what a fence would ask it, and more: exit code 1 when an answer is wrong')
+    .description('test a storage hook with the requests of a fence: exit code 1 if an answer is wrong')
     .argument('<hook>', 'an https:// address, or the path of a program')
     .argument('<driver>', 'the CSI driver that it is for')
     .argument('<volume>', 'the handle of a volume that exists')
@@ -32,8 +32,8 @@ function addDemo(program: Command): void {
   program
     .command('demo')
     .description('an embedded two-room cluster on loopback: a room dies and its virtual machines come back')
-    .option('--scenario <name>', 'what happens (default: room-power; with --stay: nothing by itself)')
-    .option('--list', 'what happens in each, and in the files that the simulator plays too')
+    .option('--scenario <name>', 'the scenario to run (default: room-power, or none with --stay)')
+    .option('--list', 'list the scenarios, including the files shared with the simulator')
     .option('--stay', 'keep the cluster, for kubectl and for keys that switch rooms, link and witness off and on')
     .option('--verbose', 'print all that the agents log, and a timeline of each VM')
     .option('--small', 'two nodes a room and fewer VMs, for small machines')
@@ -95,7 +95,7 @@ function addSimulator(program: Command): void {
     )
     .option(
       '--resume <file>',
-      'keep in it how far this came, in parts with their commit: the same command again goes on until the part has its schedules; ' +
+      'save the progress of each commit in this file, so that the same command continues the sweep; ' +
         'another commit begins another part, with seeds that no part before has run',
     )
     .option('--report <file>', 'print its parts as a table, and run nothing')

@@ -33,7 +33,7 @@ export async function testWatchdog(config: string, by: string): Promise<number> 
 
 async function askTwice({ node, timeoutMs = 0 }: WatchdogTested): Promise<boolean> {
   const questions = [
-    { text: `${node} is reset by its watchdog in ${timeoutMs / 1000} s, without a shutdown. Type yes to go on: `, yes: 'yes' },
+    { text: `${node} is reset by its watchdog in ${timeoutMs / 1000} s, without a shutdown. Type yes to continue: `, yes: 'yes' },
     { text: `Nobody works on ${node}, and nothing is written there? Then type its name: `, yes: node },
   ]
   process.stdout.write(questions[0]?.text ?? '')

@@ -262,7 +262,7 @@ function unplaced({ room }: Loss, { unplacedPods }: LossFacts): Advice | undefin
 export function waitForVote({ members }: Membership, room: Room, instanceNodes: readonly string[] = []): string {
   const counted = members.filter((member) => member.room === room && !member.isInMaintenance)
   const fenced = counted.filter(({ standing }) => standing === 'fenced').map(({ node }) => node)
-  const away = fenced.length > 0 ? `; fenced are ${fenced.join(', ')}: one that stays away for good, put in maintenance` : ''
+  const away = fenced.length > 0 ? `; fenced are ${fenced.join(', ')}: put a node that will not return into maintenance` : ''
   const [holder] = counted.filter(({ node }) => instanceNodes.includes(node))
   const among = holder ? `, ${holder.node} with the datastore among them` : ''
   return `room ${room} votes again when ${Math.floor(counted.length / 2) + 1} of its ${counted.length} nodes are back and in sync${among}${away}`

@@ -20,7 +20,7 @@ const onOld = field(
 const lookEveryMs = milliseconds(1000, 'The instance is looked at this often.', 100, 5_000)
 const mayGiveUpMs = milliseconds(
   0,
-  'Writes of so long may be given up, without an operator, when the room with the primary is lost and it replicates asynchronously. Above 0 a node without a permit is reset where it cannot close its instance (docs/protocol/datastore.md, "Asynchronous replication").',
+  'With asynchronous replication: how much write time may be lost when the standby is promoted without an operator. Above 0 a node without a permit is reset where it cannot close its instance (docs/protocol/datastore.md, "Asynchronous replication").',
   0,
 )
 
@@ -64,6 +64,6 @@ export const datastore = field(
     ]),
     { kind: 'none' },
   ),
-  'The API server’s datastore where it has one instance in each room: who takes it over when a room is lost.',
+  'The API server’s datastore with one instance in each room, and its takeover when a room is lost.',
   'a mapping with kind: none, kind: postgres or kind: command',
 )

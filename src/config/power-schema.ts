@@ -47,7 +47,7 @@ export const power = group(
     ),
     serials: field(
       z._default(z.record(z.string(), z.string().check(z.minLength(1), z.maxLength(100))), {}),
-      'Serial numbers, as the BMCs say them, by node name: of nodes that their UUID does not identify.',
+      'Serial numbers, as the BMCs report them, by node name. Needed for nodes that their UUID does not identify.',
       'a mapping of node name to text',
     ),
     secretDirectory: fileOr(

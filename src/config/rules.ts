@@ -42,7 +42,7 @@ const TIMING_RULES: readonly TimingRule[] = [
   {
     field: 'lingerMs',
     isKept: (t) => t.lingerMs >= 2 * t.heartbeatMs,
-    allowed: (t) => `at least 2 * timings.heartbeatMs = ${2 * t.heartbeatMs}: a change that is just being made is not unfinished`,
+    allowed: (t) => `at least 2 * timings.heartbeatMs = ${2 * t.heartbeatMs}: a change in progress needs that long`,
   },
   {
     field: 'lateMs',
@@ -154,7 +154,7 @@ const uselessHooks = ({ storageHooks, failover }: Configuration): readonly Probl
     .map((driver) => ({
       path: 'storageHooks.byDriver',
       seen: JSON.stringify(driver),
-      allowed: 'a driver that is not in failover.drbdDrivers: nobody would ask this hook',
+      allowed: 'a driver that is not in failover.drbdDrivers: this hook would never be called',
     }))
 
 /** DRBD volumes and local volumes need no network fence. */

@@ -110,7 +110,7 @@ export function createPostgres(options: PostgresOptions): Instance {
       }),
     act: async (action, mayGoOn) =>
       connected(options, timeoutMs + (action === 'promote' ? PROMOTION_SECONDS * 1_000 : 0), async (client) => {
-        if (!mayGoOn()) throw new Error(`${action}: given up, as this node may not do it any more`)
+        if (!mayGoOn()) throw new Error(`${action}: cancelled, because this node may no longer do it`)
         for (const command of COMMANDS[action]) {
           const [row] = (await client.query<{ readonly isPromoted?: boolean }>(command)).rows
           if (row?.isPromoted === false)

@@ -237,7 +237,7 @@ export const countedOnUntilMs = (heard: HeardStatement | undefined, clockRateErr
 function together(facts: TakeoverFacts): TakeoverStep {
   const { role, position, followedTo, isReleased, isWaiting, isClosed } = facts.reading
   // A rebuilt standby inherits the release. Undo it, so that a late promotion acknowledges nothing.
-  if (role === 'standby' && isReleased) return act('lock', 'this standby was made from an instance that went on alone')
+  if (role === 'standby' && isReleased) return act('lock', 'this standby was rebuilt from an instance that continued alone')
   if (!isNewest(facts)) return { kind: 'none' }
   if (isClosed) return act('open', 'nobody has gone on without the instance here')
   const isAgreed = facts.heard?.statement.epoch === facts.membership.epoch
@@ -333,7 +333,7 @@ function waiting(facts: TakeoverFacts, reason: string): TakeoverStep {
   const confirm = isOtherOff ? '' : `see that ${other} is off and stays off; roomfence confirm-dead --node ${other} --by NAME; then, `
   return {
     kind: 'wait',
-    reason: `the datastore stands still since ${other} is fenced: ${reason}. If the instance here goes on as it is, it gives up ${lossOf(facts)}`,
+    reason: `the datastore stands still since ${other} is fenced: ${reason}. If the local instance continues as it is, it gives up ${lossOf(facts)}`,
     next: `${confirm}on ${self}: roomfence use-datastore --by NAME`,
   }
 }

@@ -141,9 +141,11 @@ const evidenceMetrics = ({ gauge, counter }: Maker) => ({
   apiReachable: gauge('api_reachable', '1 while an API server answers that it is ready.'),
   watchdogArmed: gauge('watchdog_armed', '1 while the watchdog is open and petted by this agent.'),
   bmcsUnusable: gauge('bmcs_unusable', 'Power switches of unfenced nodes that this agent cannot use. `roomfence check` gives the reason.'),
-  resets: counter('resets_total', 'Times this node reset itself, by what could not be verified: pause or kill. Kept over boots.', [
-    'cause',
-  ]),
+  resets: counter(
+    'resets_total',
+    'Self-resets of this node, by the containment that could not be verified: pause or kill. Kept across reboots.',
+    ['cause'],
+  ),
   watchdogFailures: counter('watchdog_failures_total', 'Failed writes to the watchdog device.'),
 })
 

@@ -209,7 +209,7 @@ export const linstorLines: readonly CheckLine<Stored>[] = [
   ]),
   {
     group: 'storage',
-    claim: 'LINSTOR has given up no node, and may not',
+    claim: 'LINSTOR has evicted no node, and cannot evict one',
     findings: ({ linstor }) => (linstor?.nodes ?? []).flatMap(nodeFindings),
   },
   line('every volume has freeze mode between the rooms', (resource, rooms) =>

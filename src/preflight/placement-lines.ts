@@ -81,7 +81,7 @@ function movers({ pods = [], nodes, rooms }: Placement): readonly CheckFinding[]
 
 export const placementLines: readonly CheckLine<Placement>[] = [
   { group: 'surroundings', claim: 'nothing else moves VMs or removes their nodes', findings: movers },
-  { group: 'surroundings', claim: 'what starts VMs has a copy in each room', findings: together },
-  { group: 'surroundings', claim: 'what a fenced node needs to come back may run there', findings: intolerant },
+  { group: 'surroundings', claim: 'the components that start VMs run in each room', findings: together },
+  { group: 'surroundings', claim: 'the pods that a fenced node needs for its return may run there', findings: intolerant },
   { group: 'surroundings', claim: 'no pod is bound to its room', findings: bound },
 ]

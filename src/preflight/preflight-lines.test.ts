@@ -96,7 +96,7 @@ const spoiled: Readonly<Record<string, readonly [level: 'warn' | 'fail', change:
     { longhorn: { settings: {}, nodesByVolume: new Map(), careless: [], shared: [], attachedTwice: new Map([['pvc-9', ['a1', 'b1']]]) } },
     'pvc-9 is attached to a1 and b1',
   ],
-  'LINSTOR has given up no node, and may not': [
+  'LINSTOR has evicted no node, and cannot evict one': [
     'warn',
     { linstor: { ...linstor(volume()), nodes: [labelled, { name: 'b1', isGivenUp: true, options: { 'auto-diskful': '5' } }] } },
     'b1 gets no replica',
@@ -114,7 +114,7 @@ const spoiled: Readonly<Record<string, readonly [level: 'warn' | 'fail', change:
   ],
   'every node that takes VMs has its room label': ['fail', { nodes: [...healthy.nodes, node('x1', { labels: {} })] }, 'x1: no label'],
   'the labels name two rooms': ['fail', { nodes: [...healthy.nodes, node('c1')] }, 'rooms: a, b, c'],
-  'each room has a place for what runs in the other one': ['warn', { unplaced: new Map([['a', ['shop/db']]]) }, 'without a, 1 pods'],
+  'each room has capacity for the workloads of the other': ['warn', { unplaced: new Map([['a', ['shop/db']]]) }, 'without a, 1 pods'],
   'every node has a processor and a kernel that roomfence knows': [
     'fail',
     { nodes: [node('a1', { kernel: '5.4.0' }), node('b1')] },
@@ -137,12 +137,12 @@ const spoiled: Readonly<Record<string, readonly [level: 'warn' | 'fail', change:
     { pods: [{ ...launcher, images: ['registry.k8s.io/descheduler/descheduler:v0.34.0'] }] },
     'may evict what a fence holds back',
   ],
-  'what starts VMs has a copy in each room': [
+  'the components that start VMs run in each room': [
     'warn',
     { pods: controllers.map((pod) => ({ ...pod, node: 'a1' })) },
     'all 2 copies of virt-controller in room a',
   ],
-  'what a fenced node needs to come back may run there': [
+  'the pods that a fenced node needs for its return may run there': [
     'warn',
     { pods: [{ ...launcher, name: 'piraeus/linstor-satellite.b1-x7k2p' }] },
     'linstor-satellite: a fenced node',

@@ -58,7 +58,7 @@ export const preflightLines: readonly CheckLine<Cluster>[] = [
   },
   {
     group: 'rooms',
-    claim: 'each room has a place for what runs in the other one',
+    claim: 'each room has capacity for the workloads of the other',
     findings: ({ unplaced }) =>
       unplaced
         ? [...unplaced]
@@ -66,7 +66,7 @@ export const preflightLines: readonly CheckLine<Cluster>[] = [
             .map(([room, pods]) =>
               warn(`without ${room}, ${pods.length} pods find no node: ${firstNames(pods)}`, 'add nodes or lower requests'),
             )
-        : [warn('pods were not counted', 'roomfence check --pre, as somebody who may list pods')],
+        : [warn('pods were not counted', 'roomfence check --pre, as a user who may list pods')],
   },
   {
     group: 'nodes',

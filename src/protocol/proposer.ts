@@ -207,7 +207,7 @@ function ruleOut(state: State, out: Outbox, now: Membership, attempt: Attempt, w
     !(witness !== undefined && blocks(witness) && isDecidedBy(now, attempt.proposal, (voter) => voter === witness || has(voter)))
   )
     return
-  note(out, 'ruled-out', `epoch ${attempt.proposal.epoch}: what was found was never chosen and never will be`)
+  note(out, 'ruled-out', `epoch ${attempt.proposal.epoch}: the discovered value can never be chosen`)
   attempt.ruledOut = isCertain ? 'yes' : 'ifWitnessHoldsNone'
   attempt.value = attempt.proposal
   attempt.hasAdopted = false
@@ -320,8 +320,7 @@ function swap(state: State, out: Outbox, now: Membership, attempt: Attempt, regi
     return
   }
   // The swap would succeed on a register that was restored to exactly that version.
-  if (isOlderThanSeen(state, register))
-    return end(state, out, attempt, 'the answer of the witness is older than what is known of it', nowMs)
+  if (isOlderThanSeen(state, register)) return end(state, out, attempt, 'the answer of the witness is older than an earlier one', nowMs)
   const accepted = register.accepted
   // The register's value may have been chosen, so a value for an earlier epoch must not replace it.
   if (accepted && accepted.membership.epoch > attempt.proposal.epoch)
@@ -332,7 +331,7 @@ function swap(state: State, out: Outbox, now: Membership, attempt: Attempt, regi
       return end(state, out, attempt, 'the witness has a higher ballot', nowMs)
     }
     if (attempt.ruledOut === 'ifWitnessHoldsNone')
-      return end(state, out, attempt, 'the witness has a value, too: what was found may have been chosen', nowMs)
+      return end(state, out, attempt, 'the witness has a value, too: the discovered value may have been chosen', nowMs)
     if (attempt.ruledOut === 'no') adopt(attempt, accepted.ballot, accepted.membership)
     if (memberOf(attempt.value, state.self.node)?.standing === 'fenced')
       return end(

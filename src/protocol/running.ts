@@ -84,7 +84,7 @@ function reviewQuarantine(state: State, out: Outbox, nowMs: number): void {
   if (nowMs - quarantine.ackedAtMs < waitMs || nowMs - quarantine.askedAtMs < 2 * timings.heartbeatMs) return
   // A deleted pod may run elsewhere by now, and a kubelet without the API server would still restart it here.
   if (quarantine.askedAtMs === -Infinity)
-    note(out, 'quarantine', 'the quarantine is over; it runs again when the API server says that what is alive here belongs here', [
+    note(out, 'quarantine', 'the quarantine is over; it runs again when the API server confirms that its pods are still bound to it', [
       member.node,
     ])
   quarantine.askedAtMs = nowMs
@@ -148,7 +148,7 @@ export function reviewContainment(state: State, out: Outbox, nowMs: number): voi
     // A node that is un-fenced goes through a pause until its first acks: it had no permit to lose.
     if (level === 'pause' && before === 'none') note(out, 'permit-lost', reasonToPause(state))
     if (level === 'kill') note(out, 'own-fence', reasonToKill(state), [state.self.node])
-    if (level === 'none' && before !== 'none') note(out, 'permit-regained', 'a majority acked: workloads go on')
+    if (level === 'none' && before !== 'none') note(out, 'permit-regained', 'a majority acked: workloads resume')
     return
   }
   const isVerified = state.process.containment.level === level && state.process.containment.isVerified

@@ -160,7 +160,7 @@ function onTick(state: State, out: Outbox, nowMs: number): void {
   if (nowMs - state.process.lastTickMs > state.timings.lateMs) {
     state.process.awakeSinceMs = nowMs
     allowForStall(state, nowMs)
-    note(out, 'late', `this agent was ${Math.round(nowMs - state.process.lastTickMs)} ms late: it accuses nobody for a while`)
+    note(out, 'late', `this agent was ${Math.round(nowMs - state.process.lastTickMs)} ms late: it suspects no node for a while`)
   }
   state.process.lastTickMs = nowMs
   grantSelf(state)

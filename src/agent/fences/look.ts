@@ -105,7 +105,7 @@ async function lookAtFenced(membership: Membership, views: ReadonlyMap<string, N
     options.noticeEviction(member, view)
     // The others are heard all the same.
     const request = await hearOperator(member, view, options).catch((error: unknown) =>
-      log.debug({ node, error }, `what operators ask for on ${node} could not be replied to`),
+      log.debug({ node, error }, `could not reply to the operator request on ${node}`),
     )
     if (request) asked.push({ epoch: lastFence, request })
   }

@@ -1,4 +1,4 @@
-/** Asks all agents whom they hear, for `roomfence init`, and waits until everybody hears everybody. Adapter shell. */
+/** Asks all agents which peers they hear, for `roomfence init`, and waits until everybody hears everybody. Adapter shell. */
 import { randomUUID } from 'node:crypto'
 import type { KubeClient } from '../../kubernetes/client.ts'
 import { isKubeError } from '../../kubernetes/errors.ts'

@@ -113,7 +113,7 @@ async function createCluster(options: InitOptions, before: Membership | undefine
     if (isKubeError(error, 'already-exists') || isKubeError(error, 'conflict'))
       throw new InitError(
         'exists',
-        `ConfigMap ${namespace}/${GENESIS_NAME} was made by somebody else at the same moment: run init again to see it`,
+        `ConfigMap ${namespace}/${GENESIS_NAME} was created by another client at the same moment: run init again to see it`,
       )
     throw error
   }
@@ -197,7 +197,7 @@ async function requireHearing(
   { client, namespace, print, hearWithinMs = HEAR_WITHIN_MS }: InitOptions,
   nodes: readonly GenesisNode[],
 ): Promise<readonly Hearing[]> {
-  print(`asking ${nodes.length} agents whom they hear`)
+  print(`asking ${nodes.length} agents which peers they hear`)
   const hearings = await callRoll(client, namespace, nodes, hearWithinMs)
   if (doAllHear(hearings)) {
     print('every agent hears every other one')

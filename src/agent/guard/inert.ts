@@ -20,7 +20,7 @@ export type InertReason = Error & { readonly code: string }
 
 const LOG_EVERY_MS = 60_000
 const LOOK_EVERY_MS = 500
-export const UNEXPECTED = 'an error that nobody expected: what runs here is paused, and this agent ends; please report this line'
+export const UNEXPECTED = 'unexpected error: the workloads are paused, and this agent exits; please report this line'
 
 /** Keeps running, because new pods would start without a permit if it exited. */
 export async function runInert(configuration: Configuration, error: InertReason, log: Log, metrics: Metrics): Promise<RunningAgent> {

@@ -70,7 +70,7 @@ export function replay(text: string): Replayed {
   const expected = title.inputs + BEFORE
   // The last line also ends with a newline.
   if (lines.length <= expected)
-    throw new Error(`the recording is cut off in line ${lines.length} of ${expected}: it says nothing of how ${title.fence} came about`)
+    throw new Error(`the recording is cut off in line ${lines.length} of ${expected}: it cannot explain ${title.fence}`)
   let state = withNewFields(lineAt(lines, BEFORE) as State)
   const inputs = lines.slice(BEFORE, expected).map((_, index) => lineAt(lines, BEFORE + index + 1) as readonly [number, Input])
   const [firstMs, lastMs] = [inputs[0]?.[0] ?? 0, inputs.at(-1)?.[0] ?? 0]

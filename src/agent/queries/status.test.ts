@@ -43,7 +43,7 @@ test('a room that runs without a vote is reported with the nodes that are missin
   expect(status(first)).toMatchObject({ roomsWithoutVote: [] })
   expect(status(unfencing(fencing(first, 'b1', 'b2'), 'b1'))).toMatchObject({
     roomsWithoutVote: [
-      'room b votes again when 2 of its 2 nodes are back and in sync; fenced are b2: one that stays away for good, put in maintenance',
+      'room b votes again when 2 of its 2 nodes are back and in sync; fenced are b2: put a node that will not return into maintenance',
     ],
   })
 })

@@ -68,7 +68,7 @@ export async function requestAndWait({ config, request, waitMs, print }: Request
       print(`not chosen within ${waitMs / 1000} s: roomfence status shows what it waits for`)
       print(
         withdrawal === undefined
-          ? 'the request lapses by itself within a minute: type the command again to go on waiting'
+          ? 'the request lapses by itself within a minute: run the command again to keep waiting'
           : `the request stays on its nodes, and takes effect as soon as they are healthy. To withdraw it: ${withdrawal}`,
       )
       return STILL_OPEN
@@ -98,7 +98,7 @@ function call(socketPath: string, { method, path, body = '', limitMs = LONGEST_C
           try {
             const answer: unknown = JSON.parse(text)
             if (method === 'GET' && response.statusCode !== 200)
-              reject(new Error(reasonIn(answer) ?? `the agent of this node does not say: ${text.trim()}`))
+              reject(new Error(reasonIn(answer) ?? `the agent of this node returned an error: ${text.trim()}`))
             else resolve(answer)
           } catch (cause) {
             reject(new Error(`${socketPath} answered something else than JSON`, { cause }))

@@ -79,7 +79,7 @@ export function replyOnFence(
     const member = membership && memberOf(membership, node)
     return member?.standing !== 'fenced' || member.lastFence !== spec.epoch
   })
-  if (others.length > 0) return reject(`${others.join(', ')} not fenced by ${fenceId(spec.epoch)}: name nodes of this fence alone`)
+  if (others.length > 0) return reject(`${others.join(', ')} not fenced by ${fenceId(spec.epoch)}: name only nodes of this fence`)
   const alive = evidenceOfLife(state, named, now.nowMs)
   if (alive !== undefined) return reject(`${alive}: switch it off, then write a new confirmation`)
   return { isAccepted: true, nodes: named, text: `the confirmation of ${by} is the proof of the fence of ${named.join(', ')}` }

@@ -49,7 +49,7 @@ export function createFollowLabel(
   const look = async (): Promise<void> => {
     const room = await readRoom(client, node, roomLabel)
     if (room === state().self.room) return
-    log.warn({ room }, `this node is in maintenance, and its label says another room than before: it is in ${room} now`)
+    log.warn({ room }, `this node is in maintenance, and its room label has changed: it is in ${room} now`)
     feed({ kind: 'room', room })
   }
   const poll = createPoll(look, { nowMs, everyMs: LOOK_EVERY_MS, onError: (error) => log.debug({ error }, 'cannot read the room label') })

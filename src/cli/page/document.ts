@@ -35,7 +35,7 @@ source.onmessage = ({ data }) => {
 setInterval(() => {
   const seconds = Math.round((Date.now() - heardAt) / 1000)
   stale.hidden = seconds < 5
-  stale.textContent = 'NOT LIVE: nothing was heard for ' + seconds + ' s. What stands below is old.'
+  stale.textContent = 'NOT LIVE: nothing was heard for ' + seconds + ' s. The data below is outdated.'
 }, 1000)
 `
 

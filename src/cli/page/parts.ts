@@ -145,6 +145,6 @@ export function partsOf(watched: Watched, time: string): PageParts {
 export const unanswered = (reason: string): Pick<PageParts, 'title' | 'answer'> => ({
   title: '?: roomfence',
   answer:
-    html`<div class="answer no"><p>May I go back to bed?</p><h1>Unknown</h1></div><p>${reason}</p><p>Open this page on another node. What stands below is old.</p>`
+    html`<div class="answer no"><p>May I go back to bed?</p><h1>Unknown</h1></div><p>${reason}</p><p>Open this page on another node. The data below is outdated.</p>`
       .text,
 })

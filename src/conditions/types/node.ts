@@ -142,7 +142,7 @@ export const nodeConditions: readonly ConditionType[] = [
         ? [
             warn(
               `the clock was set by ${(clockStep.byMs / 1000).toFixed(1)} s, ${secondsAgo(clockStep.atMs, nowMs)}: times in Leases and fences jump with it`,
-              'chrony: makestep for the first updates alone; then look at what sets the clock',
+              'allow makestep in chrony only for the first updates, and check what else sets the clock',
             ),
           ]
         : [],

@@ -65,7 +65,7 @@ export const peerConditions: readonly ConditionType[] = [
       when(nowMs - otherKeyAtMs < RECENT_MS, () =>
         warn(
           `packets with another key came, ${secondsAgo(otherKeyAtMs, nowMs)}`,
-          'docs/operations.md, "Keys"; if all have the same one, somebody else sends here',
+          'docs/operations.md, "Keys"; if all have the same one, the packets come from another sender',
         ),
       ),
   },

@@ -370,7 +370,7 @@ function createRunning(lookOnce: () => Promise<boolean>, log: Log): Running {
       if (isRunning) return
       isRunning = true
       runAll()
-        .catch((error: unknown) => log.error({ error }, 'datastore: what was found out is not on disk, so nothing is done by it'))
+        .catch((error: unknown) => log.error({ error }, 'datastore: the state could not be saved, so no action is taken'))
         .finally(() => {
           isRunning = false
         })

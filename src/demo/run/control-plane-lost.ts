@@ -12,7 +12,7 @@ async function run(controls: Controls): Promise<void> {
   const vms = vmsOn(controls, nodes)
   const isKnown = (): boolean => controls.progress.statuses().get('a1')?.datastore?.isInSync === true
   if (!(await controls.until('the datastore to have every write in both rooms', isKnown, COMES_BACK_MS))) return
-  controls.show('*** the API server goes with room B: its datastore, which a stand-in plays, has its primary there')
+  controls.show('*** the API server goes with room B: its simulated datastore has its primary there')
   lost.setPower(false)
   network.isolate(API_SITE)
   await controls.powerOff(B)
@@ -26,7 +26,7 @@ async function run(controls: Controls): Promise<void> {
   lost.setPower(true)
   await controls.powerOn(B)
   if (!(await controls.until('the old instance to be closed', () => lost.has('closed'), COMES_BACK_MS))) return
-  controls.show('*** an operator makes the old instance anew, as a standby')
+  controls.show('*** an operator rebuilds the old instance as a standby')
   lost.makeAnew()
   await bringBack(controls, B)
   await controls.until('the datastore to have every write in both rooms again', isKnown, COMES_BACK_MS)

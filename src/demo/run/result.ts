@@ -31,7 +31,7 @@ export function conclusion(result: Omit<DemoResult, 'lines'>): { readonly exitCo
       exitCode: EXIT_CODES.tooSlow,
       lines: [
         `This machine is too slow for the demo: ${slowness}.`,
-        'So what is missing here says nothing of roomfence. Try --small, or when less runs beside it.',
+        'This result is therefore not reliable. Try --small, or stop other programs.',
         ...listed,
       ],
     }

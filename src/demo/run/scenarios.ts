@@ -185,7 +185,7 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
     run: async (controls) => loseOneNode(controls, 'panics', PANIC_MS),
   },
   flapping: {
-    description: 'the link between the rooms goes away and comes back again and again',
+    description: 'the link between the rooms fails and recovers repeatedly',
     run: async (controls) => {
       const running = controls.writing()
       controls.show('*** the link flaps')

@@ -173,24 +173,24 @@ async function loseRelay(controls: Controls): Promise<void> {
 export const storagePlays: Readonly<Record<string, Scenario>> = {
   'storage-path-cut': {
     description:
-      'the storage network between the rooms is cut, heartbeats go on: all writers stand still, and every surface says why at once',
+      'the storage network between the rooms is cut, heartbeats go on: all writers freeze, and status, logs, Events and metrics report the cause',
     untouched: everyNode,
     run: cutStoragePath,
   },
   'survivor-restarts': {
-    description: 'room B is lost, and later a node of room A restarts: its volumes open again by what its agent remembers',
+    description: 'room B is lost, and later a node of room A restarts: its agent reopens the volumes from its saved state',
     leastVms: 9,
     run: restartSurvivor,
   },
   'diskless-vms': {
     description:
-      'room B is lost: a VM whose node there had no replica writes again in room A, and one in room A goes on by the replica that is left',
+      'room B is lost: a VM whose node there had no replica writes again in room A, and one in room A continues on the remaining replica',
     hasDiskless: true,
     untouched: roomA,
     run: loseRoomOfDiskless,
   },
   'diskless-relay-dies': {
-    description: 'a node dies by whose replica a VM elsewhere in its room writes: that VM goes on by the replica in the other room',
+    description: 'a node with the replica of a diskless VM fails: the VM continues on the replica in the other room',
     hasDiskless: true,
     untouched: (demo) => everyNode(demo).filter((node) => node !== relayIn(demo)?.relay),
     run: loseRelay,

@@ -126,8 +126,7 @@ export const updates: Readonly<Record<string, Scenario>> = {
     run: updateAndGoBack,
   },
   'back-too-late': {
-    description:
-      'a node gets the version before when a newer format is in use: all stands still there, until it has the present version again',
+    description: 'a node is downgraded while a newer format is in use: its workloads pause until it is upgraded again',
     untouched: everyNode,
     run: goBackTooLate,
   },

@@ -114,7 +114,7 @@ const isOfLonghorn = ({ labels }: PodView): boolean => LONGHORN_MANAGERS.has(lab
 /** Why a pod is never deleted. */
 export function skipReason(pod: PodView, isOptedOut: boolean): string | undefined {
   if (pod.annotations['kubernetes.io/config.mirror'] !== undefined)
-    return 'a static pod: its mirror in the API says nothing of it, and the kubelet makes it again'
+    return 'a static pod: deleting its mirror pod has no effect, because the kubelet recreates it'
   if (pod.owner?.kind === 'DaemonSet') return 'a DaemonSet pod: it belongs to its node'
   if (isOfLonghorn(pod)) return 'a pod of Longhorn that belongs to its node'
   return staysByTolerations(pod) ?? (isOptedOut ? `opted out (${OPT_OUT_ANNOTATION})` : undefined)

@@ -61,7 +61,7 @@ function firstNeed(
   if (twice)
     return {
       waitingFor: `${fullName(twice)}: ${twice.reason}`,
-      next: `look at once whether ${twice.node} is off; then: roomfence confirm-dead --node ${twice.node} --by NAME`,
+      next: `check at once whether ${twice.node} is off; then: roomfence confirm-dead --node ${twice.node} --by NAME`,
     }
   const waiting = verdicts.filter(({ kind }) => kind === 'waiting')
   const unproved = [...new Set([...nodesOf(waiting), ...keepingVolumes(input)])]

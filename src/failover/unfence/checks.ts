@@ -72,12 +72,13 @@ function failedChecks(facts: UnfenceFacts): readonly FailedCheck[] {
   else if (!facts.isFresh)
     fail('ready', 'its kubelet has not renewed its Lease while we looked, so Ready may be old', 'look at its kubelet')
   const killed = killProblem(facts)
-  if (killed !== undefined) fail('killed', killed, 'start its agent, which kills what it still runs and says so, also after a reboot')
+  if (killed !== undefined)
+    fail('killed', killed, 'start its agent, which kills the remaining workloads and reports it, also after a reboot')
   if (facts.oldPods.length > 0)
     fail(
       'old-pods',
       `it still has ${firstNames(facts.oldPods)} of before the fence`,
-      'wait until they are cleared, or look at why they are not in the Fence object',
+      'wait until they are cleared, or read the reason in the Fence object',
     )
   if (facts.volumeAttachments.length > 0) {
     fail(

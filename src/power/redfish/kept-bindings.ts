@@ -47,7 +47,7 @@ export async function openBindings(stateDirectory: string, log: Log): Promise<Ke
     isReplaceable: true,
   })
   if (store.loaded.kind === 'damaged')
-    log.error({ error: store.loaded.error }, 'the BMCs are looked for anew: what was kept of them cannot be read')
+    log.error({ error: store.loaded.error }, 'the saved list of BMCs cannot be read: discovering them again')
   const kept = new Map((store.loaded.kind === 'value' ? store.loaded.value : []).map((binding) => [binding.node, binding]))
   return {
     of: (node, url) => {

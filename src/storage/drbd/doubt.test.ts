@@ -124,7 +124,7 @@ describe('without freeze mode a fact has a time', () => {
   test('a peer that was acked for longer than ten seconds after its connection was lost may have written alone', () => {
     expect(lostAt(590_000).kind).toBe('done')
     expect(lostAt(589_999)).toMatchObject({ kind: 'blocked', reason: expect.stringMatching(/^b1 ran on for 10 s/) })
-    expect(lostAt(-Infinity)).toMatchObject({ kind: 'blocked', reason: expect.stringMatching(/for a time that nobody here knows/) })
+    expect(lostAt(-Infinity)).toMatchObject({ kind: 'blocked', reason: expect.stringMatching(/for an unknown time/) })
   })
 
   test('one in freeze mode did not', () => {

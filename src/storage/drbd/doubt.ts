@@ -28,7 +28,7 @@ export function doubtAboutData(view: SurvivorView, lost: readonly string[]): Nex
     const reason = reasonAgainst(view, peer)
     if (reason !== undefined) return { kind: 'blocked', reason, nextStep: nextStepOf(view) }
     if (!wasFrozen(view, peer) && view.resource.role !== 'Primary' && isAsked(view, peer))
-      return { kind: 'wait', reason: `until when ${peer} was acked is being asked of the voters; if they cannot say, ${nextStepOf(view)}` }
+      return { kind: 'wait', reason: `asking the voters for their last ack to ${peer}; if they cannot say, ${nextStepOf(view)}` }
   }
   return undefined
 }
@@ -87,7 +87,7 @@ const isAsked = (view: SurvivorView, peer: string): boolean =>
 function reasonOfTime(view: SurvivorView, peer: string): string | undefined {
   const forMs = aloneMs(view, peer)
   if (wasFrozen(view, peer) || isAsked(view, peer) || !(forMs > MOST_LOST_MS)) return undefined
-  const since = Number.isFinite(forMs) ? `for ${Math.round(forMs / 1000)} s` : 'for a time that nobody here knows'
+  const since = Number.isFinite(forMs) ? `for ${Math.round(forMs / 1000)} s` : 'for an unknown time'
   return `${peer} ran on ${since} after its connection to this replica was lost, without freeze mode: it may have written alone`
 }
 

@@ -24,7 +24,7 @@ export function createMemory(first: KeptReplicas, store: DurableStore<KeptReplic
   let kept = first
   const change = async (fields: Partial<KeptReplicas>): Promise<void> => {
     kept = { ...kept, ...fields }
-    await store.save(kept).catch((error: unknown) => log.error({ error }, 'what is remembered of replicas was not written'))
+    await store.save(kept).catch((error: unknown) => log.error({ error }, 'the state of the replicas could not be saved'))
   }
   return {
     current: () => kept,
