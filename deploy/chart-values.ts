@@ -108,7 +108,7 @@ export const chartSchema = z.strictObject({
       // The template explains the error for a boolean.
       preferredRoom: field(
         z.union([z.string().check(z.regex(/^([A-Za-z0-9]([A-Za-z0-9._-]{0,61}[A-Za-z0-9])?)?$/)), z.int(), z.boolean()]),
-        'The room that wins a tie, fixed at the first installation. Empty: the one with the most control plane nodes.',
+        'The room that wins a tie, fixed at the first installation. Empty: the one with the most etcd or control plane nodes.',
         'a value of the room label, or empty',
       ),
       accept: field(z.array(z.string()), 'Failed checks to ignore, as `init` prints them.', 'a list of texts'),

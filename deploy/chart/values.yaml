@@ -77,7 +77,7 @@ config:
 # Creates the first membership.
 init:
   enabled: true
-  # The room that wins a tie. Empty: the one with the most control plane nodes.
+  # The room that wins a tie. Empty: the one with the most etcd or control plane nodes.
   preferredRoom: ""
   # Failed checks to ignore, and who decided that.
   accept: []

@@ -48,7 +48,7 @@ export function addSetupCommands(program: Command, untilSignal: (starting: Promi
     .command('init')
     .description('create the first membership once all agents are running; changes nothing in an initialised cluster')
     .addOption(configOption())
-    .option('--preferred-room <room>', 'the room that wins a tie (default: the one with the most control plane nodes)')
+    .option('--preferred-room <room>', 'the room that wins a tie (default: the one with the most etcd or control plane nodes)')
     .option('--nodes <names>', 'only these nodes, separated by commas', names)
     .option('--wait <seconds>', 'how long to wait for agents that have not started', wholeNumber(0, 3_600), 0)
     .option('--accept <line>', 'ignore this failed check; can be repeated', (line, lines: string[]) => [...lines, line], [])

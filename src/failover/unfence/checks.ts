@@ -67,7 +67,8 @@ function failedChecks(facts: UnfenceFacts): readonly FailedCheck[] {
   const fail = (check: UnfenceCheck, reason: string, nextStep: string): void => {
     failed.push({ node, check, reason, nextStep })
   }
-  if (!facts.isThere) fail('exists', 'its Node object does not exist', 'start its kubelet, or remove the node from the membership')
+  if (!facts.isThere)
+    fail('exists', 'its Node object does not exist', 'start its kubelet, or put the node in maintenance if it will not return')
   else if (!facts.isReady) fail('ready', 'it is not Ready', 'wait for its kubelet, or look at the node conditions')
   else if (!facts.isFresh)
     fail('ready', 'its kubelet has not renewed its Lease while we looked, so Ready may be old', 'look at its kubelet')
