@@ -6,17 +6,19 @@ import { shrink } from './shrink.ts'
 import type { Failure } from './sweep.ts'
 
 const LAST_LINES = 25
+/** The simulated operator repeats these twice a second after the repair. They would fill the whole excerpt. */
+const REPEATED_REQUEST = /"(isSuspended|isOn)":false/
 
 export function explain(profile: Profile, failure: Failure, commit: string): readonly string[] {
   const small = shrink(generate(failure.seed, profile), failure.property)
-  const outcome = runSchedule(small, true)
-  const at = outcome.log.findIndex((line) => line.includes('VIOLATION'))
+  const log = runSchedule(small, true).log.filter((line) => !REPEATED_REQUEST.test(line))
+  const at = log.findIndex((line) => line.includes('VIOLATION'))
   return [
     ...nameFailure(profile, failure, commit),
     `  shrunk to ${small.planned.length} faults and ${small.strikes.length} strikes, ${describeWorld(small)}:`,
     ...timelineOf(small).map((line) => `    ${line}`),
     '  and what happens then, up to the violation:',
-    ...outcome.log.slice(Math.max(0, at - LAST_LINES), at + 1).map((line) => `    ${line}`),
+    ...log.slice(Math.max(0, at - LAST_LINES), at + 1).map((line) => `    ${line}`),
   ]
 }
 
