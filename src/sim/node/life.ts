@@ -72,7 +72,9 @@ export function crashAgent(world: World, node: SimNode, backMs: number): void {
   node.wellSinceMs = Infinity
   afterProcessCrash(node.disk, world.random)
   const { life, boot } = node
-  world.timeline.in(backMs, () => {
+  // A suspended host starts no process.
+  const asleepMs = world.array?.sleepingBoot.get(node.index) === boot ? node.deafUntilMs - world.timeline.nowMs : 0
+  world.timeline.in(Math.max(backMs, asleepMs), () => {
     if (node.life === life && node.boot === boot && node.isPowered) startAgent(world, node)
   })
 }

@@ -35,11 +35,12 @@ export function checkKernelProofs(world: World, array: SimArray, holder: SimNode
   for (const node of world.nodes) {
     const { state } = node
     const known = state?.durable.membership && memberOf(state.durable.membership, holder.name)
-    if (!state || runsRelease(node) || known?.lastFence !== truth.lastFence) continue
-    const proof = nodeProof(state, holder.name, readClock(node.clock, world.timeline.nowMs), 'kernel')
+    if (!state || known?.lastFence !== truth.lastFence) continue
+    const proof = nodeProof(state, holder.name, readClock(node.clock, world.timeline.nowMs), runsRelease(node) ? 'workloads' : 'kernel')
     if (!proof.isProved) continue
     if (proof.kind === 'timed' && array.sleepingBoot.get(holder.index) === holder.boot)
       return excuseWrites(world, holder, 'a suspended host outlived its timed proof')
+    if (runsRelease(node)) continue
     if (proof.kind === 'timed' && array.rolledBack.has(holder.index)) return excuseWrites(world, holder, 'a node was rolled back unheard')
     violate(world, 'P1 single writer', `${node.name} has a proof for the kernel of ${holder.name} (${proof.kind}), which still has writes`)
   }

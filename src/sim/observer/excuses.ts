@@ -2,6 +2,7 @@
 import { isWaitingForRooms } from '../../protocol/cold-start.ts'
 import { lacksVotes, waitingFences } from '../../protocol/fence-proposal.ts'
 import type { NodeId } from '../../protocol/ids.ts'
+import { isSparedByLease } from '../../protocol/contact.ts'
 import { nodeProof } from '../../protocol/proof.ts'
 import { hasMajority, hasPermit, isInQuarantine } from '../../protocol/running.ts'
 import type { State } from '../../protocol/state.ts'
@@ -77,6 +78,14 @@ const excuses: readonly Excuse[] = [
   {
     name: 'its peer is alive without an agent, and an alert says so',
     holds: (world, _, { name }) => world.nodes.some(({ state }) => state && isAgentless(state, name, state.process.lastTickMs)),
+  },
+  {
+    name: 'its agent has exited, and its Lease cannot be read',
+    holds: (world, _, { name }) =>
+      world.nodes.some(
+        (node) =>
+          node.state && placementSeenBy(world, node) === undefined && isSparedByLease(node.state, name, node.state.process.lastTickMs),
+      ),
   },
   {
     name: 'only an operator can say that its peer has stopped',
