@@ -1,6 +1,7 @@
 /** When a fenced node was acked last: until then it may have written (docs/protocol/freeze-mode.md). Pure; monotonic ms. */
+import { hasExited } from './agentless.ts'
 import type { NodeId } from './ids.ts'
-import { memberOf, nodeVoter, weightsOf } from './membership.ts'
+import { consentedNodes, memberOf, nodeVoter, weightsOf } from './membership.ts'
 import { permitUntilMs } from './permit.ts'
 import type { State } from './state.ts'
 import { forcedConfirmation, isFencedByRecovery } from './forced.ts'
@@ -23,6 +24,9 @@ export function lastAck(state: State, node: NodeId): LastAck | undefined {
   const lastFence = membership && memberOf(membership, node)?.lastFence
   const votes = membership?.fenceVotes.find((one) => one.epoch === lastFence)?.votes
   if (!membership || !fence) return undefined
+  // Without an agent, workloads keep running when the acks stop.
+  const contact = state.process.contacts.get(node)
+  if (contact && hasExited(contact) && !consentedNodes(membership).has(node)) return { atMs: fence.learnedAtMs, isWhole: true }
   if (isFencedByRecovery(membership, node))
     return { atMs: witnessedEndMs(state, node, fence.learnedAtMs) ?? fence.learnedAtMs, isWhole: true }
   // The missing voters cannot be asked. The operator who forces an epoch vouches that the survivors have the newest data.

@@ -123,6 +123,12 @@ export const directed: readonly DirectedMutation[] = [
     schedule: aloneForLong,
   },
   {
+    name: 'a node without an agent is taken to have stopped at its last ack',
+    edits: [edit('protocol/last-acked.ts#lastAck', 'hasExited(contact)', 'false')],
+    caughtBy: 'P4 no stale start',
+    schedule: () => rememberedAs('ordinary 912000499'),
+  },
+  {
     name: 'the witness is not asked until when it acked a lost room',
     edits: [edit('protocol/last-acked.ts#lastAck', 'fence.witnessAckedAtMs ?? Infinity', '-1e9')],
     caughtBy: 'P4 no stale start',

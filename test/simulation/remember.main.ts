@@ -14,7 +14,7 @@ const program = createProgram('remember')
   .description('keep a seed that fails now as a schedule that the tests replay')
   .argument('<seed>', 'as the sweep printed it', wholeNumber(0, 999_999_999_999))
   .argument('<found>', 'what was wrong, in a few words')
-  .addOption(new Option('--profile <profile>').choices(['hostile', 'steady', 'ordinary', 'linstor']).default('hostile'))
+  .addOption(new Option('--profile <profile>').choices(['hostile', 'steady', 'array', 'ordinary', 'linstor']).default('hostile'))
   .parse()
 const [seed, found] = program.processedArgs as [number, string]
 const { profile } = program.opts<{ profile: Profile }>()
