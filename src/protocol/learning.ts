@@ -45,6 +45,8 @@ export function learn(state: State, out: Outbox, membership: Membership, nowMs: 
   const watchdogs = lostWatchdogs(state, membership, fences)
   const powerOrders = standingOrders(state.durable.powerOrders, membership)
   changeDurable(state, out, { membership, promised: undefined, accepted: undefined, confirmedDeaths, watchdogs, powerOrders })
+  // A wait that was stretched for slow disks ends with its epoch. It would delay the next fence by half a minute.
+  if (state.epoch.slowAttempts > 0) state.process.nextAttemptAtMs = Math.min(state.process.nextAttemptAtMs, nowMs + state.timings.attemptMs)
   state.epoch = next
   beginInProcess(state.process, before, membership, nowMs)
   // A node without state gets a grace period only at its own genesis. In any later epoch, its workloads may already run elsewhere.
