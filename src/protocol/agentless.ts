@@ -33,6 +33,7 @@ export function onNodeRead(contact: Contact, reading: NodeReading, nowMs: number
   if (statement && !statement.isRestarting) return
   // The kubelet could not renew while the API server was down either, so that time does not count.
   const blindMs = absence && nowMs - absence.readAtMs > LEASE_MS / 2 ? nowMs - absence.readAtMs : 0
+  if (absence?.hasExited === true && !reading.hasExited) contact.exitEndedAtMs = nowMs
   contact.absence = {
     hasExited: reading.hasExited,
     firstReadAtMs: absence?.firstReadAtMs ?? nowMs,

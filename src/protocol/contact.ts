@@ -14,6 +14,7 @@ export function contactOf(state: State, node: NodeId): Contact {
     aliveAtMs: -Infinity,
     unforcedAtMs: -Infinity,
     absence: undefined,
+    exitEndedAtMs: -Infinity,
     storageAtMs: -Infinity,
     ackedAtMs: -Infinity,
     statement: undefined,

@@ -1,7 +1,9 @@
 import { expect, test } from 'vitest'
-import { agent, type Agent, fencing, first, lifeOf } from '../../test/support/protocol-states.ts'
+import { agent, type Agent, fencing, first, heartbeat, lifeOf } from '../../test/support/protocol-states.ts'
 import { nodeId } from './ids.ts'
-import { lastAck } from './last-acked.ts'
+import { onNodeRead } from './agentless.ts'
+import { contactOf } from './contact.ts'
+import { agentlessUntilMs, lastAck } from './last-acked.ts'
 import { nodeVoter } from './membership.ts'
 import { addDoors } from './proof.ts'
 import { forcedEpoch } from './forced.ts'
@@ -46,6 +48,22 @@ test('who forced an epoch vouches that nothing was written since the cut', () =>
   const { state } = agent('a1', { durable: { membership: forcedEpoch(first, [b1, nodeId('b2')], 'ada') }, nowMs: NOW })
   expect(lastAck(state, b1)).toMatchObject({ isWhole: true })
   expect(lastAck(state, b1)?.atMs).toBeLessThan(0)
+})
+
+test('a node without an agent may write after its fence, until it is off or the exit is over', () => {
+  const made = survivorOf('b1')
+  const { state } = made
+  const membership = fencing(first, 'b1')
+  const untilMs = () => agentlessUntilMs(state, membership, b1)
+  made.hear('b1', heartbeat(first, 1), NOW)
+  expect(untilMs()).toBe(-Infinity)
+  made.hear('b1', heartbeat(first, 2, { isRestarting: true }), NOW)
+  state.process.lastTickMs = NOW + 60_000
+  expect(untilMs()).toBe(NOW + 60_000)
+  Object.assign(state.epoch.fences.get(b1) ?? {}, { offSeenAtMs: NOW + 5_000 })
+  expect(untilMs()).toBe(NOW + 5_000)
+  for (const hasExited of [true, false]) onNodeRead(contactOf(state, b1), { hasExited, renewTime: '' }, NOW + 70_000)
+  expect(untilMs()).toBe(NOW + 70_000)
 })
 
 test('nobody else is asked about', () => {

@@ -1,7 +1,7 @@
 /** When a fenced node was acked last: until then it may have written (docs/protocol/freeze-mode.md). Pure; monotonic ms. */
 import { hasExited } from './agentless.ts'
 import type { NodeId } from './ids.ts'
-import { consentedNodes, memberOf, nodeVoter, weightsOf } from './membership.ts'
+import { consentedNodes, memberOf, type Membership, nodeVoter, weightsOf } from './membership.ts'
 import { permitUntilMs } from './permit.ts'
 import type { State } from './state.ts'
 import { forcedConfirmation, isFencedByRecovery } from './forced.ts'
@@ -24,9 +24,6 @@ export function lastAck(state: State, node: NodeId): LastAck | undefined {
   const lastFence = membership && memberOf(membership, node)?.lastFence
   const votes = membership?.fenceVotes.find((one) => one.epoch === lastFence)?.votes
   if (!membership || !fence) return undefined
-  // Without an agent, workloads keep running when the acks stop.
-  const contact = state.process.contacts.get(node)
-  if (contact && hasExited(contact) && !consentedNodes(membership).has(node)) return { atMs: fence.learnedAtMs, isWhole: true }
   if (isFencedByRecovery(membership, node))
     return { atMs: witnessedEndMs(state, node, fence.learnedAtMs) ?? fence.learnedAtMs, isWhole: true }
   // The missing voters cannot be asked. The operator who forces an epoch vouches that the survivors have the newest data.
@@ -44,6 +41,16 @@ export function lastAck(state: State, node: NodeId): LastAck | undefined {
   }
   const atMs = permitUntilMs(weights, acked)
   return atMs === Infinity ? unknown : { atMs: Math.min(atMs, fence.learnedAtMs), isWhole: true }
+}
+
+/** Until when a fenced node may have written without an agent, or -Infinity. Its workloads do not stop when the acks do. */
+export function agentlessUntilMs({ process, epoch }: State, membership: Membership, node: NodeId): number {
+  const contact = process.contacts.get(node)
+  const fence = epoch.fences.get(node)
+  if (!contact || !fence) return -Infinity
+  const hasKilled = (contact.statement?.killedEpoch ?? -1) >= (memberOf(membership, node)?.lastFence ?? 0)
+  if (hasKilled || consentedNodes(membership).has(node)) return -Infinity
+  return hasExited(contact) ? (fence.offSeenAtMs ?? process.lastTickMs) : contact.exitEndedAtMs
 }
 
 /** The node may have run on behind a cut. Only a witness that knew it, and that still answered when it was fenced, shows that it did not. */

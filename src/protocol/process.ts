@@ -23,6 +23,8 @@ export interface Contact {
   unforcedAtMs: number
   /** What the API server has shown since its last heartbeat; undefined: it was not asked. */
   absence: Absence | undefined
+  /** When this agent learned that the peer's announced exit was over. */
+  exitEndedAtMs: number
   /** Last time that a DRBD connection to it was seen up. */
   storageAtMs: number
   /** Last time this node acked it: from then on it may run for a permit's length. */

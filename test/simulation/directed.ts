@@ -124,9 +124,15 @@ export const directed: readonly DirectedMutation[] = [
   },
   {
     name: 'a node without an agent is taken to have stopped at its last ack',
-    edits: [edit('protocol/last-acked.ts#lastAck', 'hasExited(contact)', 'false')],
+    edits: [edit('protocol/last-acked.ts#agentlessUntilMs', 'hasExited(contact)', 'false')],
     caughtBy: 'P4 no stale start',
     schedule: () => rememberedAs('ordinary 912000499'),
+  },
+  {
+    name: 'a wait for slow disks outlasts its epoch',
+    edits: [edit('protocol/learning.ts#learn', 'state.epoch.slowAttempts > 0', 'false')],
+    caughtBy: 'P6 it ends',
+    schedule: () => rememberedAs('ordinary 912001551'),
   },
   {
     name: 'the witness is not asked until when it acked a lost room',

@@ -2,7 +2,7 @@
 import type { Resource } from '../model.ts'
 import type { ReplicaMemory } from '../memory.ts'
 import type { NodeId } from '../../../protocol/ids.ts'
-import { type LastAck, lastAck } from '../../../protocol/last-acked.ts'
+import { agentlessUntilMs, type LastAck, lastAck } from '../../../protocol/last-acked.ts'
 import { fencedNodes, type Membership, memberOf } from '../../../protocol/membership.ts'
 import type { State } from '../../../protocol/state.ts'
 import type { YesOrNo } from '../../../protocol/yes-or-no.ts'
@@ -47,7 +47,7 @@ export function afterAcks(acked: KeptReplicas['acked'], state: State): KeptRepli
   for (const node of fencedNodes(membership)) {
     const ack = next.has(node) ? undefined : lastAck(state, node)
     if (!ack?.isWhole) continue
-    next.set(node, { fence: presentFence(membership, node) ?? -1, atMs: ack.atMs })
+    next.set(node, { fence: presentFence(membership, node) ?? -1, atMs: Math.max(ack.atMs, agentlessUntilMs(state, membership, node)) })
     isOther = true
   }
   return isOther ? next : acked
@@ -60,7 +60,7 @@ export function lastAcks(acked: KeptReplicas['acked'], state: State, membership:
       const kept = acked.get(node)
       const isKept = kept !== undefined && kept.fence === presentFence(membership, node)
       const ack = isKept ? { atMs: kept.atMs, isWhole: true } : lastAck(state, node)
-      return ack === undefined ? [] : [[node, ack]]
+      return ack === undefined ? [] : [[node, { ...ack, atMs: Math.max(ack.atMs, agentlessUntilMs(state, membership, node)) }]]
     }),
   )
 }
