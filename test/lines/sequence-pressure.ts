@@ -1,6 +1,7 @@
 /** An API server that asks for patience: 429 with Retry-After in the middle of the deletes. */
 import { expect } from 'vitest'
 import type { FailoverResult } from '../../src/failover/run/progress.ts'
+import { KubeError } from '../../src/kubernetes/errors.ts'
 import type { Bed, PlayedFailover } from './bed.ts'
 import { scene } from './lines.ts'
 import { createDeployment } from './line-objects.ts'
@@ -17,6 +18,9 @@ const LATENCY_MS = 200
 interface Pressed extends PlayedFailover {
   readonly result: FailoverResult
   readonly deletes: readonly ProxiedRequest[]
+  /** When the client saw the first 429, and began its next delete. The proxy's times would include delays of a busy machine. */
+  readonly refusedAtMs: number
+  readonly resumedAtMs: number
 }
 
 async function play(bed: Bed): Promise<Pressed> {
@@ -40,8 +44,17 @@ async function play(bed: Bed): Promise<Pressed> {
   )
   bed.withoutEviction()
   await bed.powerOff()
-  const played = await bed.failedOver({ client, config: { maxConcurrency: 12 } })
-  return { ...played, deletes: proxy.requests.filter(isDelete) }
+  let refusedAtMs = Infinity
+  let resumedAtMs = Infinity
+  const timedDelete: typeof client.delete = async (path, options) => {
+    if (refusedAtMs !== Infinity) resumedAtMs = Math.min(resumedAtMs, performance.now())
+    return client.delete(path, options).catch((error: unknown) => {
+      if (error instanceof KubeError && error.retryAfterMs !== undefined) refusedAtMs = Math.min(refusedAtMs, performance.now())
+      throw error
+    })
+  }
+  const played = await bed.failedOver({ client: { ...client, delete: timedDelete }, config: { maxConcurrency: 12 } })
+  return { ...played, deletes: proxy.requests.filter(isDelete), refusedAtMs, resumedAtMs }
 }
 
 export const orderPressure = scene({
@@ -52,16 +65,13 @@ export const orderPressure = scene({
       id: 'order-retry-after-honoured',
       part: 'order/concurrency',
       claim: 'after a 429 nothing more is begun until the time that Retry-After asks for is over, and then everything is done',
-      check: async ({ deletes, events, result }, bed) => {
+      check: async ({ deletes, events, result, refusedAtMs, resumedAtMs }, bed) => {
         const refused = deletes.findIndex(({ status }) => status === 429)
         expect(refused).toBeGreaterThan(-1)
         expect(result.outcome).toBe('finished')
         expect(events).toContainEqual(expect.objectContaining({ kind: 'api-unavailable', retryInMs: 1_000 }))
-        // those under way with it had begun before its answer came
-        const at = Math.min(...deletes.flatMap(({ status, atMs }) => (status === 429 ? [atMs] : [])))
-        const later = deletes.filter(({ atMs }) => atMs > at + 500)
-        expect(later.length).toBeGreaterThan(0)
-        expect(Math.min(...later.map(({ atMs }) => atMs)) - at).toBeGreaterThan(990)
+        expect(resumedAtMs).toBeLessThan(Infinity)
+        expect(resumedAtMs - refusedAtMs).toBeGreaterThan(990)
         await bed.podsRun('web', LIVING_ROOM, REPLICAS)
       },
     },
@@ -69,9 +79,8 @@ export const orderPressure = scene({
       id: 'order-concurrency-bounded-and-halved',
       part: 'order/concurrency',
       claim: 'calls under way at once are bounded, and a 429 halves their number',
-      check: ({ deletes }) => {
-        const refusedAtMs = deletes.find(({ status }) => status === 429)?.atMs ?? 0
-        const isLater = ({ atMs }: ProxiedRequest): boolean => atMs > refusedAtMs + 500
+      check: ({ deletes, resumedAtMs }) => {
+        const isLater = ({ atMs }: ProxiedRequest): boolean => atMs >= resumedAtMs
         const before = Math.max(...deletes.filter((request) => !isLater(request)).map(({ together }) => together))
         // those begun before the first of them is answered: with each that succeeds there may be more again
         const later = deletes.filter(isLater).map(({ atMs }) => atMs)

@@ -41,7 +41,7 @@ export const livenessMutations: readonly ScenarioMutation[] = [
   },
   {
     name: "an inert successor does not end the Lease's veto",
-    edits: [edit('protocol/agentless.ts#onNodeRead', 'reading.hasExited', 'true')],
+    edits: [edit('protocol/agentless.ts#onNodeRead', 'hasExited: reading.hasExited', 'hasExited: true')],
     scenario: 'successor-starts-inert',
     isFreezeMode: true,
   },

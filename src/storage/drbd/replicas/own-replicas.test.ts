@@ -158,6 +158,7 @@ describe('the next step', () => {
     { resource = replica(), reports = NO_REPORTS, ordered = new Set<string>() } = {},
   ) => {
     const state = Object.assign(agent('a2', { durable: { membership } }).state, change)
+    Object.assign(state.process, { startedAtMs: -60_000 })
     const facts = {
       state,
       kept,
