@@ -17,7 +17,9 @@ export const AWAY_FACTOR = 8
 /** The workloads keep running. The watchdog stays armed unless its withdrawal is acked within `backMs`. */
 export function leave(world: World, node: SimNode, backMs: number): void {
   whenAllowed(world, node, { isHostStopping: false, withinMs: backMs }, (isInOrder) => {
-    crashAgent(world, node, isInOrder ? backMs * AWAY_FACTOR : 100)
+    // The repair restarts absent agents, but misses one that was still stalled in its exit.
+    const awayMs = Math.min(backMs * AWAY_FACTOR, world.isRepaired ? world.options.timings.restartMs : Infinity)
+    crashAgent(world, node, isInOrder ? awayMs : 100)
     if (isInOrder) node.hasConsented = true
     if (isInOrder) recordExit(world, node)
   })
