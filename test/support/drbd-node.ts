@@ -42,7 +42,7 @@ export function planFactsOf(membership: Membership, kept: KeptReplicas, ...leavi
   for (const node of leaving) made.hear(node, heartbeat(membership, 1, { isLeaving: true, killedEpoch: 1 }), nowMs)
   const nobody = (): ReadonlySet<string> => new Set()
   const none = { goodReplicas: nobody, tried: nobody, ordered: nobody, isProvedByStorage: () => false, isInUse: () => false }
-  return { ...none, state: made.state, kept, reports: NO_REPORTS, learnedAtMs: nowMs, staleReads: 'allow', nowMs }
+  return { ...none, state: made.state, kept, reports: NO_REPORTS, learnedAtMs: nowMs, firstReadAtMs: 0, staleReads: 'allow', nowMs }
 }
 
 /** The next command line, or else the kind of the step. */

@@ -191,6 +191,7 @@ function plan(look: Look): void {
       tried: (name) => storage.connects.tried(name, nowMs),
       ordered: storage.connects.ordered,
       learnedAtMs: storage.learnedAtMs,
+      firstReadAtMs: state.process.startedAtMs,
       staleReads: 'wait',
       nowMs,
     }

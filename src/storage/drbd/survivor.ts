@@ -21,17 +21,15 @@ export function planSurvivor(view: SurvivorView): NextStep {
     return step ? [{ connection, step }] : []
   })
   const awaited = steps.find(({ connection }) => !lost.includes(connection.peer) && !isDisklessPeer(connection))
+  // A fenced peer discards its writes only while the volume is reported as free, so reconnecting it must not change that report.
+  const isFree = takeover?.kind === 'done' && steps.every(({ connection }) => lost.includes(connection.peer))
   // The takeover may be waiting for one of these peers.
-  for (const { step } of steps) if (step.kind === 'run') return { ...step, isFree: takeover?.kind === 'done' && isOnlyLost(view, lost) }
+  for (const { step } of steps) if (step.kind === 'run') return { ...step, isFree }
   if (takeover !== undefined && takeover.kind !== 'done') return takeover
   if (awaited !== undefined) return awaited.step
   if (lost.length > 0) return { kind: 'done', outcome: 'the lost peers are disconnected and the volume may be written here' }
   return planQuorumBack(view) ?? { kind: 'done', outcome: view.fenced.size === 0 ? 'nothing is fenced' : 'nothing is locked' }
 }
-
-/** Whether the takeover has judged every peer that is reconnecting. */
-const isOnlyLost = (view: SurvivorView, lost: readonly string[]): boolean =>
-  connectionsToBe('connected', view).every(({ peer }) => lost.includes(peer))
 
 /** A fenced peer that may reconnect is lost until it does: its storage path may stay down. */
 const isLost = (view: SurvivorView, peer: string): boolean =>

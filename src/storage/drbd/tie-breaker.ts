@@ -90,11 +90,11 @@ export function mayLoseMore(
   { connections }: Resource,
   shown: ShownResource | undefined,
   memory: ReplicaMemory,
-  { startedAtMs, readAtMs }: { readonly startedAtMs: number; readonly readAtMs: number },
+  { firstReadAtMs, readAtMs }: { readonly firstReadAtMs: number; readonly readAtMs: number },
 ): boolean {
-  // A loss that this process did not see may have happened just before it started.
+  // A loss that this process did not see may have happened just before its first reading.
   const lossOf = ({ peer }: Connection): number =>
-    Math.max(startedAtMs, memory.has(peer) ? (memory.get(peer)?.lostAtMs ?? readAtMs) : -Infinity)
+    Math.max(firstReadAtMs, memory.has(peer) ? (memory.get(peer)?.lostAtMs ?? readAtMs) : -Infinity)
   const lostAtMs = Math.max(...connections.filter(({ connectionState }) => connectionState !== 'Connected').map(lossOf))
   return connections.some((one) => {
     const { pingIntMs = 10_000, pingTimeoutMs = 500 } = optionsOf(shown, one) ?? {}

@@ -1,9 +1,11 @@
 import { describe, expect, test } from 'vitest'
 import { keptAfter, planFactsOf, planned, snapshotOf } from '../../../../test/support/drbd-node.ts'
-import { fencing, first } from '../../../../test/support/protocol-states.ts'
+import { agent, fencing, first, heartbeat } from '../../../../test/support/protocol-states.ts'
 import { recordedStatus } from '../../../../test/support/survivor-views.ts'
+import { NO_REPORTS, withPage } from '../../../evidence/storage-report.ts'
 import { room } from '../../../protocol/ids.ts'
 import type { Resource } from '../model.ts'
+import { nextStep } from './next-step.ts'
 import { marksBefore } from './kept.ts'
 import { ownEntries } from './own-replicas.ts'
 import { createReleases } from './releases.ts'
@@ -48,9 +50,38 @@ test('a writer that lost its tie-breaker is thawed only after the replica has ou
   expect(planned(planFactsOf(first, kept), frozen)).toBe('wait')
 })
 
-test('an agent that starts after the loss of the tie-breaker also waits a ping timeout', () => {
-  const facts = planFactsOf(first, keptAfter(frozen))
-  expect([1_900, 2_000].map((nowMs) => planned({ ...facts, nowMs }, frozen))).toEqual(['wait', 'resume-io 1002'])
+test('an agent that starts after the loss of the tie-breaker waits a ping timeout from its first reading', () => {
+  const facts = { ...planFactsOf(first, keptAfter(frozen)), firstReadAtMs: 5_000 }
+  expect([6_900, 7_000].map((nowMs) => planned({ ...facts, nowMs }, frozen))).toEqual(['wait', 'resume-io 1002'])
+})
+
+describe('fenced peers that are back, and have killed their workloads', () => {
+  function factsWith(back: readonly string[], resource: Resource) {
+    const membership = fencing(first, ...back)
+    const made = agent('a1', { durable: { membership }, nowMs: 2_000 })
+    let reports = NO_REPORTS
+    for (const { node, incarnation } of membership.members.filter((one) => back.includes(one.node))) {
+      made.hear(node, heartbeat(membership, 1, { killedEpoch: 1 }), 2_000)
+      const report = { kind: 'storage-report', epoch: membership.epoch, sequence: 1, page: 0, pages: 1, entries: [] } as const
+      reports = withPage(reports, { node, incarnation, life: '1' }, report, 2_000)
+    }
+    const marked = { ...keptAfter(writer, resource), touched: new Map([['vm-03', new Set(back)]]) }
+    return { ...planFactsOf(membership, marked), state: made.state, reports, ordered: () => new Set(back), nowMs: 2_000 }
+  }
+
+  test('see the volume as free while a refused replica is connected again, although the tie-breaker is connected already', () => {
+    const ends = writer.connections.map((one) => (one.peer === 'b1' ? { ...one, connectionState: 'StandAlone' as const } : one))
+    const refused = { ...writer, connections: ends }
+    expect(nextStep(factsWith(['b1', 'b2'], refused), snapshotOf(refused), refused)).toMatchObject({
+      command: { kind: 'connect', peer: 'b1' },
+      isFree: true,
+    })
+  })
+
+  test('delay the thaw by a ping timeout if they are lost again', () => {
+    const facts = factsWith(['b2'], frozen)
+    expect([2_900, 3_000].map((nowMs) => planned({ ...facts, nowMs }, frozen))).toEqual(['wait', 'resume-io 1002'])
+  })
 })
 
 test('a device that was promoted for a leaving peer is demoted when its pod ends, and never before a thaw', () => {

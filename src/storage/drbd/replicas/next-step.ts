@@ -44,11 +44,14 @@ function planUnfenced(facts: PlanFacts, membership: Membership, resource: Resour
   const view = survivorView(facts, membership, isTaken ? { ...resource, role: 'Secondary' } : resource, shown)
   const step = planSurvivor(view)
   const whenSafe = (resume: NextStep, connections: readonly Connection[]): NextStep =>
-    mayLoseMore({ ...resource, connections }, shown, view.memory, { startedAtMs: state.process.startedAtMs, readAtMs: snapshot.readAtMs })
-      ? { kind: 'wait', reason: 'a diskless peer is gone: waiting one ping timeout to see that the replicas still answer' }
+    mayLoseMore({ ...resource, connections }, shown, view.memory, { firstReadAtMs: facts.firstReadAtMs, readAtMs: snapshot.readAtMs })
+      ? { kind: 'wait', reason: 'a peer is gone: waiting one ping timeout to see that the replicas still answer' }
       : resume
-  const isUnfenced = ({ peer }: Connection): boolean => fencedNodes(membership).every((node) => node !== peer)
-  if (step.kind === 'run') return step.command.kind === 'resume-io' ? whenSafe(step, resource.connections.filter(isUnfenced)) : step
+  // A fence outlasts the cut that caused it, but a fenced peer that has reconnected may be lost in a new one.
+  const mayBeNewLoss = ({ peer }: Connection): boolean =>
+    !view.fenced.has(peer) || (view.rejoining.has(peer) && facts.ordered(resource.name).has(peer))
+  if (step.kind === 'run' && step.command.kind === 'resume-io') return whenSafe(step, resource.connections.filter(mayBeNewLoss))
+  if (step.kind === 'run') return step.isFree === true && doubtWithoutLosers(view) !== undefined ? { ...step, isFree: false } : step
   // A tie-breaker can be lost while other nodes stay fenced.
   const thaw = planThawWithoutTieBreaker(view.resource, shown, view.memory)
   if (thaw !== undefined) return whenSafe(thaw, resource.connections)

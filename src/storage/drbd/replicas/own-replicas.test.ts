@@ -169,6 +169,7 @@ describe('the next step', () => {
       tried: () => new Set<string>(),
       ordered: () => ordered,
       learnedAtMs: 0,
+      firstReadAtMs: -60_000,
       staleReads: 'allow',
       nowMs: 0,
     }

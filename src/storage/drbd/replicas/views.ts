@@ -34,6 +34,8 @@ export interface PlanFacts {
   readonly hasFailed?: (resource: string) => boolean
   /** When the present membership was learned. */
   readonly learnedAtMs: number
+  /** When this process first read DRBD's state. */
+  readonly firstReadAtMs: number
   readonly staleReads: 'wait' | 'allow'
   readonly nowMs: number
 }

@@ -70,6 +70,7 @@ export function createKnowledge({ drbd: configuration, nowMs, state, store, kept
   /** Kept across epochs, which do not change the state of a connection. */
   const lastReports = new Map<NodeId, CompleteReport>()
   let learnedAtMs = nowMs()
+  let firstReadAtMs = Infinity
   const membership = (): Membership | undefined => state().durable.membership
   return {
     drbd,
@@ -77,7 +78,7 @@ export function createKnowledge({ drbd: configuration, nowMs, state, store, kept
     snapshot: () => freshSnapshot(drbd.snapshot(), readEveryMs, nowMs()),
     reports: () => reports,
     notes: () => notes,
-    planFacts: () => ({ state: state(), kept: memory.current(), reports, learnedAtMs, staleReads, nowMs: nowMs() }),
+    planFacts: () => ({ state: state(), kept: memory.current(), reports, learnedAtMs, firstReadAtMs, staleReads, nowMs: nowMs() }),
     takeReport: ({ from, incarnation, life, atMs }, report) => {
       const before = reports
       reports = withPage(reports, { node: from, incarnation, life }, report, atMs)
@@ -98,13 +99,13 @@ export function createKnowledge({ drbd: configuration, nowMs, state, store, kept
         return report?.incarnation === incarnation ? report : undefined
       }
       const memoryOf = (resource: string, peer: string) => memory.current().memory.get(resource)?.get(peer)
-      const { stated } = memory.current()
       const facts = { self: state().self.node, lastReport, memoryOf, resources: remembered }
-      void memory.change({ stated: keepStatements(stated, now, before, facts) })
+      void memory.change({ stated: keepStatements(memory.current().stated, now, before, facts) })
     },
     rememberReading: () => {
       const snapshot = knownOf(drbd.snapshot())
       if (!snapshot) return
+      firstReadAtMs = Math.min(firstReadAtMs, snapshot.readAtMs)
       const now = membership()
       const mayTrust = now !== undefined && memberOf(now, state().self.node)?.standing === 'voting'
       const statementsOf = now ? peerStatements(lastReports, now, state().self.node, nowMs()) : NO_STATEMENTS
