@@ -93,7 +93,7 @@ function syncKubelet(world: World, node: SimNode, placement: readonly (number | 
 /** Starts a pod if DRBD lets it open the volume. It is contained like the rest of its node. */
 function startCopy(world: World, volume: Mesh, index: number): void {
   const node = world.nodes[index]
-  if (!node || node.guard === 'kill') return
+  if (!node || node.guard === 'kill' || world.array?.sleepingBoot.get(index) === node.boot) return
   attachUser(volume, index)
   if (!mayOpenMesh(volume, index)) return
   world.strike('starting', node)

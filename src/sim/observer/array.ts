@@ -1,4 +1,5 @@
 /** P1 and P4 on the array, judged by what reaches it, and what must hold there after the repair. */
+import { formatOf } from '../../protocol/formats.ts'
 import { memberOf } from '../../protocol/membership.ts'
 import { nodeProof } from '../../protocol/proof.ts'
 import { GRACE_FORMAT } from '../../protocol/self-reset.ts'
@@ -49,6 +50,20 @@ export function checkKernelProofs(world: World, array: SimArray, holder: SimNode
 /** A node that is contained with open volumes has to be reset. Its watchdog may fire just after the permit has returned. */
 export const isResetForVolumes = ({ array, timeline, options }: World, node: SimNode): boolean =>
   array !== undefined && timeline.nowMs - (array.containedAtMs[node.index] ?? -Infinity) <= (options.watchdogMs ?? options.timings.killMs)
+
+/**
+ * Before format 3 there is no grace period, so survivors that wait for an operator reset themselves (docs/limits.md).
+ * @returns whether one of them has done so since this call.
+ */
+export function watchEarlyResets(world: World, lostRoom: string): () => boolean {
+  if (!world.array || formatOf(world.observer.latest ?? world.genesis) >= GRACE_FORMAT) return () => false
+  const survivors = world.nodes.filter(({ room }) => room !== lostRoom).map((node) => ({ node, boot: node.boot }))
+  const name = 'stands still: survivors without a majority reset themselves before format 3'
+  return () => {
+    if (!world.counts.has(name) && survivors.some(({ node, boot }) => node.boot !== boot)) world.count(name)
+    return world.counts.has(name)
+  }
+}
 
 /** @param lostRoom where no pod may be left */
 export function idleOnArray({ array, nodes }: World, lostRoom?: string): string | undefined {

@@ -2,7 +2,6 @@
 import { isWaitingForRooms } from '../../protocol/cold-start.ts'
 import { lacksVotes, waitingFences } from '../../protocol/fence-proposal.ts'
 import type { NodeId } from '../../protocol/ids.ts'
-import { isSparedByLease } from '../../protocol/contact.ts'
 import { nodeProof } from '../../protocol/proof.ts'
 import { hasMajority, hasPermit, isInQuarantine } from '../../protocol/running.ts'
 import type { State } from '../../protocol/state.ts'
@@ -12,7 +11,7 @@ import { readClock } from '../world/clock.ts'
 import { placementSeenBy } from '../world/links.ts'
 import type { SimNode, World } from '../world/world.ts'
 import { isUndecidable } from './lost.ts'
-import { isAgentless, isRestarting } from '../../protocol/agentless.ts'
+import { hasExited, isAgentless, isRestarting } from '../../protocol/agentless.ts'
 
 interface OwnExcuse {
   readonly name: string
@@ -82,10 +81,10 @@ const excuses: readonly Excuse[] = [
   {
     name: 'its agent has exited, and its Lease cannot be read',
     holds: (world, _, { name }) =>
-      world.nodes.some(
-        (node) =>
-          node.state && placementSeenBy(world, node) === undefined && isSparedByLease(node.state, name, node.state.process.lastTickMs),
-      ),
+      world.nodes.some((node) => {
+        const contact = node.state?.process.contacts.get(name)
+        return contact !== undefined && hasExited(contact) && placementSeenBy(world, node) === undefined
+      }),
   },
   {
     name: 'only an operator can say that its peer has stopped',

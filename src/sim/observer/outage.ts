@@ -62,8 +62,8 @@ export function checkOutage(world: World, victim: SimNode, what: string, epoch?:
   const { state } = victim
   const isFresh = state !== undefined && readClock(victim.clock, nowMs) - state.epoch.learnedAtMs < 2 * world.options.timings.permitMs
   if (isFresh && !isMajority(votesBeforeOf(membership), (voter) => voters.has(voter))) return
-  // If the proposer died, the others need one read to learn the epoch, and another for the witness's first ack.
-  const justLearnedMs = world.options.timings.permitMs / 4
+  // If the proposer died, the others need one read to learn the epoch, and another for the witness's first ack. A slow witness saves the epoch first.
+  const justLearnedMs = world.options.timings.permitMs / 4 + world.witness.saveMs
   if (what === 'paused' && state !== undefined && readClock(victim.clock, nowMs) - state.epoch.learnedAtMs < justLearnedMs) return
   // A fence cannot excuse itself.
   if (what !== 'fenced' && isBlocked(world, membership, victim, group, voters)) return

@@ -20,7 +20,7 @@ import type { World } from '../world/world.ts'
 import type { Checkpoint } from './expectation.ts'
 import { createWorld } from './make-world.ts'
 import { FORCED_STEP } from '../../protocol/forced.ts'
-import { idleOnArray } from '../observer/array.ts'
+import { idleOnArray, watchEarlyResets } from '../observer/array.ts'
 
 export interface Outcome {
   readonly violations: readonly Violation[]
@@ -268,7 +268,9 @@ function loseRoom(world: World, room: string, hasWitness: boolean): number {
   const fenceMs =
     r * (timings.detectMs + 3 * (timings.attemptMs + timings.heartbeatMs * 6) + 3 * (hasWitness ? timings.arbitrationDelayMs : 0)) + 2_000
   const confirm = (): void => applyAfterRepair(world, { kind: 'confirm-dead', target: room })
+  const isExcused = needsOperator ? watchEarlyResets(world, room) : (): boolean => false
   const isFenced = (): string | undefined => {
+    if (isExcused()) return undefined
     const latest = world.observer.latest
     return lost.some(({ name }) => latest && memberOf(latest, name)?.standing !== 'fenced') ? `room ${room} is not fenced` : undefined
   }
@@ -276,6 +278,7 @@ function loseRoom(world: World, room: string, hasWitness: boolean): number {
   if (fenced === undefined || watchdogMs === undefined) return 0
   const orderMs = provedAfterMs(world, watchdogMs) * r + 6_000 + wavesMs(world.options)
   const moved = await_(world, orderMs, `room ${room} is fenced`, () => {
+    if (isExcused()) return undefined
     for (const { vm } of world.volumes.filter((volume) => replicaNodesOf(volume).some((node) => world.nodes[node]?.room !== room)))
       if (!world.copies.some((copy) => copy.vm === vm && isWriting(copy, world.timeline.nowMs) && world.nodes[copy.node]?.room !== room))
         return `vm${vm} does not write outside of room ${room}`
