@@ -45,7 +45,7 @@ export async function drillForReal({ config, room, by = '' }: RealDrill): Promis
   } finally {
     lines.close()
   }
-  return play({ config, room, by }, first)
+  return perform({ config, room, by }, first)
 }
 
 const vmsOf = ({ moves }: Drill): number => moves.reduce((sum, { workloads }) => sum + workloads.length, 0)
@@ -60,7 +60,7 @@ function refuse(reason: string): number {
   return REJECTED
 }
 
-async function play({ config, room, by }: Required<RealDrill>, planned: Drill): Promise<number> {
+async function perform({ config, room, by }: Required<RealDrill>, planned: Drill): Promise<number> {
   const beganMs = performance.now()
   const request = (isOn: boolean): Promise<number> =>
     requestAndWait({ config, request: { kind: 'maintenance', rooms: [room], nodes: [], isOn, by }, waitMs: CHOSEN_WITHIN_MS, print })

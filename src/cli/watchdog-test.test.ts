@@ -1,4 +1,4 @@
-/** The command with its operator's answers, before an agent that is played. */
+/** The command with its operator's answers, before an agent that is simulated. */
 import { spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -12,7 +12,7 @@ let directory = ''
 let agent: Worker
 
 /** In a thread of its own: the command is waited for in this one. Each request that comes is one more `asked`. */
-const PLAYED = `
+const STAND_IN = `
 const { createServer } = require('node:http')
 const { workerData: { socket, asked }, parentPort } = require('node:worker_threads')
 const tested = { node: 'b1', timeoutMs: 10000, isRunning: false }
@@ -26,7 +26,7 @@ beforeAll(async () => {
   directory = mkdtempSync(join(tmpdir(), 'roomfence-watchdog-test-'))
   const paths = '[{ name: node, listenHost: 127.0.0.1, listenPort: 1 }]'
   writeFileSync(join(directory, 'agent.yaml'), `node: b1\nstateDirectory: ${directory}\nkeys: { file: /none }\npaths: ${paths}\n`)
-  agent = new Worker(PLAYED, { eval: true, workerData: { socket: join(directory, 'control.sock'), asked } })
+  agent = new Worker(STAND_IN, { eval: true, workerData: { socket: join(directory, 'control.sock'), asked } })
   await new Promise((resolve) => agent.once('message', resolve))
 })
 afterAll(async () => {

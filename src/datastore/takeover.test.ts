@@ -1,4 +1,4 @@
-/** Each rule by an example; test/datastore plays them together, in schedules by chance. */
+/** Each rule by an example; test/datastore runs them together, in schedules by chance. */
 import { expect, test } from 'vitest'
 import { fencing, first, unfencing } from '../../test/support/protocol-states.ts'
 import type { DatastoreStatement } from '../evidence/datastore-statement.ts'

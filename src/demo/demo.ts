@@ -7,7 +7,7 @@ import { describeFinding, type Finding } from './observer/judge.ts'
 import { type Controls, createControls, expectedVms } from './run/controls.ts'
 import { createEndings, type Endings } from './run/endings.ts'
 import { isAfterParting, PARTED_MOMENT } from './run/excuse.ts'
-import { findScenario, listScenarios, nothingHappens, type Played } from './run/find-scenario.ts'
+import { findScenario, listScenarios, nothingHappens, type DemoScenario } from './run/find-scenario.ts'
 import { meddle } from './run/meddle.ts'
 import { createPace, measure, type Pace } from './run/pace.ts'
 import { type Prints, startProgress } from './run/progress.ts'
@@ -55,7 +55,7 @@ export async function demo(command: DemoCommand): Promise<number> {
 
 /** Runs one scenario. No process is left afterwards, even after a signal. */
 export async function runDemo(command: DemoCommand, prints: Prints): Promise<DemoResult> {
-  const played =
+  const chosen =
     command.scenario === undefined && command.stay === true
       ? nothingHappens(command.small)
       : findScenario(command.scenario ?? 'room-power', command.small)
@@ -75,7 +75,7 @@ export async function runDemo(command: DemoCommand, prints: Prints): Promise<Dem
   }
   const signal = untilSignal()
   try {
-    const running = runPlayed(played, { command, directory, endings, pace, prints: { log, story } })
+    const running = runChosen(chosen, { command, directory, endings, pace, prints: { log, story } })
     const result = await Promise.race([running, signal.came])
     return { ...(result ?? { wrongs: [], findings: [] }), lines, slowness: pace.problem(), isInterrupted: result === undefined }
   } finally {
@@ -110,12 +110,12 @@ interface Run {
 
 type Seen = Pick<DemoResult, 'wrongs' | 'findings'>
 
-async function runPlayed(played: Played, { command, directory, endings, pace, prints }: Run): Promise<Seen> {
+async function runChosen(chosen: DemoScenario, { command, directory, endings, pace, prints }: Run): Promise<Seen> {
   const { log, story } = prints
-  const options = setupOptions(played, command, directory)
-  const title = `roomfence demo: ${command.scenario ?? 'room-power'}: ${played.description}`
+  const options = setupOptions(chosen, command, directory)
+  const title = `roomfence demo: ${command.scenario ?? 'room-power'}: ${chosen.description}`
   log(title)
-  story(`roomfence demo: ${played.description}`)
+  story(`roomfence demo: ${chosen.description}`)
   story(`Two rooms of ${options.nodesARoom} nodes each start on this machine, with the real agents. All that they log: --verbose`)
   story('')
   let running: Demo
@@ -131,11 +131,11 @@ async function runPlayed(played: Played, { command, directory, endings, pace, pr
   await warmUp(controls)
   if (controls.wrongs.length === 0) {
     const stopMeddling = meddle(controls, command.break)
-    await (command.break ? Promise.race([played.run(controls), untilFound(controls)]) : played.run(controls))
+    await (command.break ? Promise.race([chosen.run(controls), untilFound(controls)]) : chosen.run(controls))
     stopMeddling()
     await sleep(1_000)
   }
-  const findings = judge(controls, played)
+  const findings = judge(controls, chosen)
   for (const line of timeline(controls)) log(line)
   const summary = inShort(controls)
   if (summary !== undefined) for (const print of [log, story]) print(`\n${summary}`)
@@ -144,24 +144,24 @@ async function runPlayed(played: Played, { command, directory, endings, pace, pr
   return { wrongs: controls.wrongs, findings: [...findings, ...judge(controls, nothingHappens())] }
 }
 
-function setupOptions(played: Played, command: DemoCommand, directory: string) {
+function setupOptions(chosen: DemoScenario, command: DemoCommand, directory: string) {
   const broken = command.break
   return {
     directory,
-    nodesARoom: played.nodesARoom,
-    vmCount: Math.max(command.small === true ? FEWER_VMS : VMS, played.leastVms ?? 0),
-    hasWitness: played.hasWitness,
-    hasWatchdog: command.watchdog && played.hasWatchdog && broken !== 'permits',
-    watchdogSeconds: played.watchdogSeconds,
-    freeze: command.freeze && played.hasFreezeMode && broken !== 'permits',
+    nodesARoom: chosen.nodesARoom,
+    vmCount: Math.max(command.small === true ? FEWER_VMS : VMS, chosen.leastVms ?? 0),
+    hasWitness: chosen.hasWitness,
+    hasWatchdog: command.watchdog && chosen.hasWatchdog && broken !== 'permits',
+    watchdogSeconds: chosen.watchdogSeconds,
+    freeze: command.freeze && chosen.hasFreezeMode && broken !== 'permits',
     isIPv6: command.ipv6 === true,
-    rejoinAfterMs: played.rejoinAfterMs,
-    hasVersionBefore: played.hasVersionBefore,
-    hasDiskless: played.hasDiskless,
-    isDirect: played.isDirect,
-    hasDatastore: played.hasDatastore,
+    rejoinAfterMs: chosen.rejoinAfterMs,
+    hasVersionBefore: chosen.hasVersionBefore,
+    hasDiskless: chosen.hasDiskless,
+    isDirect: chosen.isDirect,
+    hasDatastore: chosen.hasDatastore,
     // DRBD's quorum would stop some of the writers that a broken rule is meant to let through.
-    layout: broken ? ('pairs' as const) : played.layout,
+    layout: broken ? ('pairs' as const) : chosen.layout,
     storage: command.storage,
     timeFactor: command.timeFactor,
     broken,
@@ -170,9 +170,9 @@ function setupOptions(played: Played, command: DemoCommand, directory: string) {
 }
 
 /** The observer's findings, without those that the documented limits allow. */
-function judge(controls: Controls, played: Played): readonly Finding['type'][] {
+function judge(controls: Controls, chosen: DemoScenario): readonly Finding['type'][] {
   const { observer } = controls.demo.rooms
-  const all = observer.judge({ healthyNodes: new Set(played.untouched(controls.demo)) })
+  const all = observer.judge({ healthyNodes: new Set(chosen.untouched(controls.demo)) })
   const partedAtMs = controls.moments.get(PARTED_MOMENT)
   const isExcused = (finding: Finding): boolean =>
     !controls.demo.options.freeze && partedAtMs !== undefined && isAfterParting(finding, observer.events(), partedAtMs)
@@ -186,11 +186,11 @@ function judge(controls: Controls, played: Played): readonly Finding['type'][] {
 }
 
 /** With a rule broken on purpose the run ends when the observer has seen it, or after a while in which it saw nothing. */
-async function untilFound({ demo: played }: Controls): Promise<void> {
+async function untilFound({ demo: running }: Controls): Promise<void> {
   for (let tries = 0; tries < BROKEN_FOR_S; tries++) {
     await sleep(1_000)
-    const healthyNodes = new Set(played.rooms.nodesOf(played.roomNames[0]).map(({ name }) => name))
-    if (played.rooms.observer.judge({ healthyNodes }).length > 0) return
+    const healthyNodes = new Set(running.rooms.nodesOf(running.roomNames[0]).map(({ name }) => name))
+    if (running.rooms.observer.judge({ healthyNodes }).length > 0) return
   }
 }
 

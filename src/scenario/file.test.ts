@@ -13,7 +13,7 @@ demo: yes
 `
 
 describe('a scenario file', () => {
-  it.each(scenarioNames())('%s says what must hold at the end, and whether real processes play it', (name) => {
+  it.each(scenarioNames())('%s says what must hold at the end, and whether real processes run it', (name) => {
     const { title, expect: expectations, untilMs, demo } = readScenario(name)
     expect(title).not.toBe('')
     expect(expectations.at(-1)?.atMs).toBe(untilMs)

@@ -162,14 +162,14 @@ const file = z
     repair: z._default(z.boolean(), true),
   })
   .check(
-    z.superRefine(({ rooms, steps, expect, untilMs, volumes = [], demo: played }, context) => {
+    z.superRefine(({ rooms, steps, expect, untilMs, volumes = [], demo: inDemo }, context) => {
       const known = new Set([...placesIn(rooms), 'witness', 'api'])
       const check = (name: string, path: (string | number)[]): void => {
         if (!known.has(name)) context.addIssue({ code: 'custom', path, message: `saw ${name}; allowed: ${[...known].join(', ')}` })
       }
       for (const [i, { home, replicas, tieBreaker }] of volumes.entries())
         for (const name of [home, ...replicas, ...(tieBreaker === undefined ? [] : [tieBreaker])]) check(name, ['volumes', i])
-      if (volumes.length > 0 && typeof played !== 'string')
+      if (volumes.length > 0 && typeof inDemo !== 'string')
         context.addIssue({ code: 'custom', path: ['demo'], message: 'the demo has volumes of its own: say "no, because ..."' })
       for (const [i, step] of steps.entries())
         for (const [field, value] of Object.entries(step.fault))

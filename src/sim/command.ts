@@ -152,10 +152,10 @@ function runScenario(name: string): number {
     print(scenarioNames().join('\n'))
     return 0
   }
-  const played = findScenario(name)
-  if (played.length === 0) throw new InvalidArgumentError(`--scenario: saw "${name}"; allowed: ${scenarioNames().join(', ')}`)
+  const variants = findScenario(name)
+  if (variants.length === 0) throw new InvalidArgumentError(`--scenario: saw "${name}"; allowed: ${scenarioNames().join(', ')}`)
   let wrongs = 0
-  for (const { isFreezeMode, schedule, checkpoints } of played) {
+  for (const { isFreezeMode, schedule, checkpoints } of variants) {
     print(isFreezeMode ? 'in freeze mode:' : 'without freeze mode:')
     const { log, violations, unmet } = runSchedule(schedule, true, checkpoints)
     print(log.join('\n'))

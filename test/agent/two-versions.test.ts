@@ -1,6 +1,6 @@
 /**
  * Agents of two versions beside one another: an update, the way back, and what becomes of one that goes back too late. The earlier version is this program
- * without the newer format; `EARLIER=/path/to/src/cli/main.ts` plays one that really is earlier.
+ * without the newer format; `EARLIER=/path/to/src/cli/main.ts` runs one that really is earlier.
  */
 import { afterEach, expect, test } from 'vitest'
 import { requestAndWait } from '../../src/agent/requests/client.ts'

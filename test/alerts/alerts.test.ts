@@ -1,4 +1,4 @@
-/** Each alert is played by promtool, and has its entry in docs/runbook.md. */
+/** Each alert is run by promtool, and has its entry in docs/runbook.md. */
 import { spawnSync } from 'node:child_process'
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
@@ -15,7 +15,7 @@ interface Rule {
   readonly annotations: { readonly runbook_url?: string }
 }
 
-interface Played {
+interface Observed {
   readonly name: string
   readonly promql_expr_test: readonly { readonly expr: string; readonly exp_samples?: readonly unknown[] }[]
 }
@@ -24,7 +24,7 @@ const { groups } = parse(textOf(RULES_FILE)) as { groups: readonly { readonly ru
 const alerts = groups.flatMap(({ rules }) => rules.map(({ alert }) => alert))
 
 test('each alert has its case: it does not fire, fires, and is over', () => {
-  const { tests } = parse(textOf('test/alerts/each-alert.yaml')) as { tests: readonly Played[] }
+  const { tests } = parse(textOf('test/alerts/each-alert.yaml')) as { tests: readonly Observed[] }
   expect(tests.map(({ name }) => name)).toEqual(alerts)
   for (const { name, promql_expr_test: asked } of tests) {
     expect(new Set(asked.map(({ expr }) => expr)), name).toEqual(new Set([`count(ALERTS{alertstate="firing", alertname="${name}"})`]))
@@ -58,8 +58,8 @@ test('promtool takes the rules, and finds each case as it says', (context) => {
   context.skip(isMissing, 'no promtool: apt-get install prometheus, or PROMTOOL=FILE')
   expect(checked.status, checked.error?.message ?? checked.stderr).toBe(0)
   const files = readdirSync(`${root}test/alerts`).filter((file) => file.endsWith('.yaml'))
-  const played = run('test', 'rules', ...files.map((file) => `test/alerts/${file}`))
-  expect(played.status, played.stdout + played.stderr).toBe(0)
+  const observed = run('test', 'rules', ...files.map((file) => `test/alerts/${file}`))
+  expect(observed.status, observed.stdout + observed.stderr).toBe(0)
 })
 
 test('each description is the text of its runbook entry (UPDATE_DOCS=1 copies it; then npm run render)', () => {

@@ -1,4 +1,4 @@
-# What each alert is for, played by promtool: it does not fire, fires, and is over. docs/runbook.md says what it means.
+# What each alert is for, run by promtool: it does not fire, fires, and is over. docs/runbook.md says what it means.
 #     promtool test rules test/alerts/*.yaml
 # `values`: one a minute; 0x3 is four times 0, `_` is none, and `stale` ends a series. No `exp_samples`: the alert does not fire.
 rule_files: [../../deploy/alerts/roomfence.rules.yaml]

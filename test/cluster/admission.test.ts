@@ -298,7 +298,7 @@ describe.skipIf(isClusterSkipped())('admission', () => {
   })
   afterAll(async () => setting?.stop())
 
-  const play = async ([writer, , verdict, act]: Case): Promise<void> => {
+  const perform = async ([writer, , verdict, act]: Case): Promise<void> => {
     const answer = await answerTo(writer, act)
     if (verdict === undefined) return expect(answer).toBeUndefined()
     expect(answer).toContain(' 403 ')
@@ -306,10 +306,10 @@ describe.skipIf(isClusterSkipped())('admission', () => {
   }
   const named = (cases: readonly Case[]) => cases.map((one) => [`${one[0]} ${one[1]}: ${one[2] ?? 'allowed'}`, one] as const)
 
-  test.each(named(byOthers))('nodes, by others than agents: %s', async (_name, one) => play(one))
-  test.each(named(onNodes))('nodes, by agents: %s', async (_name, one) => play(one))
-  test.each(named(onPods))('pods: %s', async (_name, one) => play(one))
-  test.each(named(onOthers))('others: %s', async (_name, one) => play(one))
+  test.each(named(byOthers))('nodes, by others than agents: %s', async (_name, one) => perform(one))
+  test.each(named(onNodes))('nodes, by agents: %s', async (_name, one) => perform(one))
+  test.each(named(onPods))('pods: %s', async (_name, one) => perform(one))
+  test.each(named(onOthers))('others: %s', async (_name, one) => perform(one))
 
   test('tolerations: those of a node’s death alone, and on other nodes', async () => {
     const admin = setting.writers.admin

@@ -11,7 +11,7 @@ import { allManifests, applyManifests } from '../deploy/manifests.ts'
 import { type Agents, startAgents } from './agents.ts'
 import type { ControlPlane } from './control-plane/start.ts'
 import type { FakeNodes, NodePlace } from './nodes/fake-nodes.ts'
-import { changed, onPlayedNodes, prepareAgent, shippedConfiguration } from '../pod/agent.ts'
+import { changed, onSimulatedNodes, prepareAgent, shippedConfiguration } from '../pod/agent.ts'
 import type { Program } from './processes.ts'
 import type { ShippedPods } from './shipped-pods.ts'
 import { OWN_POD_UID } from '../support/own-pod.ts'
@@ -196,7 +196,7 @@ export const startRoomfence = async (
       image,
       uid: OWN_POD_UID,
       node: { ...node, address: host, stateDirectory: stateDirectoryOf(node) },
-      configuration: shippedConfiguration(changed(onPlayedNodes, common(node))),
+      configuration: shippedConfiguration(changed(onSimulatedNodes, common(node))),
       secrets: { 'roomfence-key': { key }, 'roomfence-witness-client': { 'ca.crt': authority.certificatePem, token } },
       token: agentToken,
       caPem: controlPlane.caPem,

@@ -348,7 +348,7 @@ export const testsMayImport: readonly string[] = [
 
 /**
  * What a folder of tests may take from another one besides `test/support`, where everything lies that helps more than one of them: a suite that it
- * plays in another world, and the laboratory of the real control plane.
+ * runs in another world, and the laboratory of the real control plane.
  */
 export const suitesMayImport: Readonly<Record<string, readonly string[]>> = {
   'test/bench': ['test/agent', 'test/cluster', 'test/deploy', 'test/takeover'],

@@ -23,7 +23,7 @@ interface Later {
 export interface Outcome {
   readonly violation: string | undefined
   readonly story: readonly string[]
-  /** How often each action was done, so that a sweep shows that it has played them. */
+  /** How often each action was done, so that a sweep shows that it has run them. */
   readonly done: Readonly<Partial<Record<Action | 'acknowledged' | 'approved' | 'left' | 'asked', number>>>
 }
 

@@ -1,4 +1,4 @@
-/** The bundle that ships, built once for all plays: what is tested is what a cluster runs, and it starts in a third of the time of the sources. */
+/** The bundle that ships, built once for all scenarios: what is tested is what a cluster runs, and it starts in a third of the time of the sources. */
 import { spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'

@@ -1,10 +1,10 @@
-/** What roomfence is for, with the real agents as processes: a room without power, and a cut between two that live. All else is in plays.test.ts. */
+/** What roomfence is for, with the real agents as processes: a room without power, and a cut between two that live. All else is in scenarios.test.ts. */
 import { describe, expect, test } from 'vitest'
-import { runPlay } from './run-play.ts'
+import { runScenario } from './run-scenario.ts'
 
 describe.concurrent('a room is lost', () => {
   test('without power: its VMs write in the other one, and it returns', async () => {
-    const { wrongs, lines, story } = await runPlay({})
+    const { wrongs, lines, story } = await runScenario({})
     expect(wrongs).toEqual([])
     expect(story.length, story.join('\n')).toBeLessThanOrEqual(25)
     expect(story.join('\n')).toMatch(/room-b loses its power[^]*Fenced: room-b[^]*Un-fenced: room-b[^]*From the loss on: fenced after/)
@@ -13,11 +13,11 @@ describe.concurrent('a room is lost', () => {
   })
 
   test('behind a cut: one room goes on, the other one stops', async () => {
-    expect((await runPlay({ scenario: 'link-cut', small: true })).wrongs).toEqual([])
+    expect((await runScenario({ scenario: 'link-cut', small: true })).wrongs).toEqual([])
   })
 
   test('without freeze mode: the fence waits for the timed proof', async () => {
-    const { wrongs, lines } = await runPlay({ freeze: false, small: true })
+    const { wrongs, lines } = await runScenario({ freeze: false, small: true })
     expect(wrongs).toEqual([])
     expect(lines.some((line) => line.includes('(timed proof)'))).toBe(true)
     expect(lines.some((line) => line.includes('(storage proof)'))).toBe(false)

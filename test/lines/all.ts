@@ -1,4 +1,4 @@
-/** Every scene of lines, in the order in which they are played. A new file of lines is one import and one entry here. */
+/** Every scene of lines, in the order in which they are run. A new file of lines is one import and one entry here. */
 import { capacityRoom } from './capacity-room.ts'
 import { controlPlane } from './control-plane.ts'
 import { blockedWorkloads } from './blocked-workloads.ts'

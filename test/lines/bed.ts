@@ -1,4 +1,4 @@
-/** What a scene plays on: one world, a namespace of its own, the shipped failover engine in this process, and a log of all that happened. */
+/** What a scene runs on: one world, a namespace of its own, the shipped failover engine in this process, and a log of all that happened. */
 import { readFileSync } from 'node:fs'
 import { parse } from 'yaml'
 import type { FailoverInput } from '../../src/failover/run/executing.ts'
@@ -54,7 +54,7 @@ export interface FenceObject extends AnyObject {
   }
 }
 
-export interface PlayedFailover {
+export interface ObservedFailover {
   readonly committed: CommittedFence
   readonly failover: Failover
   /** What the executor reported, so far. */
@@ -72,7 +72,7 @@ export type FailoverOptions = Partial<Omit<FailoverInput, 'committed' | 'config'
 
 export interface Bed {
   readonly world: World
-  /** The admin's client, which shares nothing with the engine's: for playing and for looking. */
+  /** The admin's client, which shares nothing with the engine's: for acting and for looking. */
   readonly api: ApiClient
   /** The engine's client: ServiceAccount `roomfence` with the shipped rights and no others. */
   readonly client: KubeClient
@@ -91,11 +91,11 @@ export interface Bed {
    */
   withoutEviction(): void
   /** Starts the engine; by default for the whole lost room, everything proved, every volume up to date, under an epoch of its own. */
-  failover(options?: FailoverOptions): PlayedFailover
+  failover(options?: FailoverOptions): ObservedFailover
   /** Starts a failover and waits for its end. */
-  failedOver(options?: FailoverOptions): Promise<PlayedFailover & { readonly result: FailoverResult }>
+  failedOver(options?: FailoverOptions): Promise<ObservedFailover & { readonly result: FailoverResult }>
   /** Waits for its end, and says what the Fence says when there is none. */
-  ended(played: Pick<PlayedFailover, 'committed' | 'done'>): Promise<FailoverResult>
+  ended(observed: Pick<ObservedFailover, 'committed' | 'done'>): Promise<FailoverResult>
   unfence(committed: CommittedFence, options?: Partial<UnfenceInput>): Promise<UnfenceResult>
   /** A client of ServiceAccount `roomfence/<name>` with these rights alone. */
   clientWith(serviceAccount: 'few-rights' | 'other', rules: readonly RbacRule[]): Promise<KubeClient>
@@ -183,7 +183,7 @@ export async function openBed(world: World, namespace: string): Promise<Bed> {
   }
   const client = await kubeClient('roomfence')
   const clients = [client]
-  const played: PlayedFailover[] = []
+  const observed: ObservedFailover[] = []
   const endings: (() => void | Promise<void>)[] = []
 
   const nodesOf = (name = DEAD_ROOM): readonly string[] => world.nodes.flatMap((node) => (node.room === name ? [node.name] : []))
@@ -223,7 +223,7 @@ export async function openBed(world: World, namespace: string): Promise<Bed> {
     // Who looks at `done` hears of a failure there; nobody else needs to.
     started.done.catch(() => undefined)
     const one = { committed, failover: started, events, writes, done: started.done }
-    played.push(one)
+    observed.push(one)
     return one
   }
 
@@ -327,8 +327,8 @@ export async function openBed(world: World, namespace: string): Promise<Bed> {
       endings.push(work)
     },
     close: async () => {
-      for (const one of played) one.failover.stop()
-      await Promise.allSettled(played.map(async ({ done }) => done))
+      for (const one of observed) one.failover.stop()
+      await Promise.allSettled(observed.map(async ({ done }) => done))
       for (const end of endings.toReversed()) await end()
       log.stop()
       for (const one of clients) one.close()

@@ -4,7 +4,7 @@ import type { KubeClient } from '../../src/kubernetes/client.ts'
 import { KubeError } from '../../src/kubernetes/errors.ts'
 import type { ApiObject } from '../support/api-client.ts'
 import { sleep } from '../support/timing.ts'
-import type { Bed, FenceObject, PlayedFailover } from './bed.ts'
+import type { Bed, FenceObject, ObservedFailover } from './bed.ts'
 import { scene } from './lines.ts'
 import { createStatefulSet, createVm } from './line-objects.ts'
 import type { AnyObject } from './recording.ts'
@@ -13,7 +13,7 @@ import { DEAD_ROOM, LIVING_ROOM } from './world.ts'
 /** StatefulSets with one pod each. `unlucky` is blocked as `blocked` is, for a time, and the write that would make it immune is refused. */
 const sets = ['blocked', 'unproved', 'unlucky', 'ending'] as const
 
-interface Blocked extends PlayedFailover {
+interface Blocked extends ObservedFailover {
   readonly nodes: { readonly inService: string; readonly outOfService: string }
   /** Pods and the VM's instance as they were before the fence, by name of the workload. */
   readonly before: ReadonlyMap<string, ApiObject>
@@ -48,7 +48,7 @@ const withoutImmunityFor = (client: KubeClient, pod: string): KubeClient => ({
   },
 })
 
-async function play(bed: Bed): Promise<Blocked> {
+async function perform(bed: Bed): Promise<Blocked> {
   const { api, namespace } = bed
   const [outOfService = '', inService = ''] = bed.nodesOf()
   const on = { blocked: outOfService, unlucky: outOfService, unproved: inService, ending: inService }
@@ -140,7 +140,7 @@ const uidOf = (before: Blocked['before'], name: string): string => before.get(na
 
 export const blockedWorkloads = scene({
   name: 'blocked',
-  play,
+  perform,
   lines: [
     {
       id: 'blocked-immune-first',

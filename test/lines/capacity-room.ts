@@ -6,7 +6,7 @@ import { createLog } from '../../src/observe/log.ts'
 import { createMetrics } from '../../src/observe/metrics.ts'
 import { clusterId, type Incarnation, nodeId, room } from '../../src/protocol/ids.ts'
 import { genesis } from '../../src/protocol/genesis.ts'
-import type { Bed, FenceObject, PlayedFailover } from './bed.ts'
+import type { Bed, FenceObject, ObservedFailover } from './bed.ts'
 import { scene } from './lines.ts'
 import { createDeployment, createVm } from './line-objects.ts'
 import { type AnyObject, recordingClient, type Write } from './recording.ts'
@@ -20,7 +20,7 @@ interface Unplaced {
   readonly reason: string
 }
 
-interface Played extends PlayedFailover {
+interface Observed extends ObservedFailover {
   readonly counted: (name: string) => number | undefined
   readonly countWrites: readonly Write[]
   readonly dry: {
@@ -72,7 +72,7 @@ async function count(bed: Bed, writes: Write[]): Promise<(name: string) => numbe
   }
 }
 
-async function play(bed: Bed): Promise<Played> {
+async function perform(bed: Bed): Promise<Observed> {
   const { api, namespace } = bed
   // Nodes of 32 processors: two such pods find no place on one.
   const large = { containers: [{ name: 'main', image: 'registry.example/pause:1', resources: { requests: { cpu: '20', memory: '8Mi' } } }] }
@@ -114,9 +114,9 @@ async function play(bed: Bed): Promise<Played> {
 
 const outcomeOf = ({ verb, path }: Write): string => `${verb} ${path.replace(/\/fence-\d+/, '/ID')}`
 
-export const capacityRoom = scene<Played>({
+export const capacityRoom = scene<Observed>({
   name: 'capacity',
-  play,
+  perform,
   lines: [
     {
       id: 'capacity-counted-before',

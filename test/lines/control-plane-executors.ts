@@ -2,16 +2,16 @@
 import { expect } from 'vitest'
 import type { FailoverResult } from '../../src/failover/run/progress.ts'
 import { nodeId } from '../../src/protocol/ids.ts'
-import type { Bed, FenceObject, PlayedFailover } from './bed.ts'
+import type { Bed, FenceObject, ObservedFailover } from './bed.ts'
 import { addDeadPods, countPods } from './dead-pods.ts'
 import type { Line } from './lines.ts'
 import { createDeployment } from './line-objects.ts'
 import type { Change } from './recording.ts'
 import { LIVING_ROOM } from './world.ts'
 
-type Ended = PlayedFailover & { readonly result: FailoverResult }
+type Ended = ObservedFailover & { readonly result: FailoverResult }
 
-export interface ExecutorsPlayed {
+export interface ExecutorsObserved {
   readonly dry: Ended & { readonly fence: FenceObject; readonly changed: readonly Change[] }
   readonly two: { readonly executors: readonly Ended[]; readonly left: number; readonly fence: FenceObject }
   readonly older: Ended
@@ -28,7 +28,7 @@ export interface ExecutorsPlayed {
   }
 }
 
-export async function playExecutors(bed: Bed): Promise<ExecutorsPlayed> {
+export async function runExecutors(bed: Bed): Promise<ExecutorsObserved> {
   await addDeadPods(bed, 'dry', 3)
   await bed.log.settled()
   const from = Math.max(0, ...bed.log.changes().map(({ version }) => version))
@@ -37,9 +37,9 @@ export async function playExecutors(bed: Bed): Promise<ExecutorsPlayed> {
   const changed = bed.log.changes().filter((change) => change.version > from && ofUs(change) && isDoneByUs(change))
   return {
     dry: { ...dry, fence: await bed.fence(dry.committed.id), changed },
-    two: await playTwo(bed),
-    ...(await playLater(bed)),
-    overtaken: await playOvertaken(bed),
+    two: await runTwo(bed),
+    ...(await runLater(bed)),
+    overtaken: await runOvertaken(bed),
   }
 }
 
@@ -47,7 +47,7 @@ export async function playExecutors(bed: Bed): Promise<ExecutorsPlayed> {
 const isDoneByUs = ({ type, object }: Change): boolean =>
   type === 'DELETED' || object.metadata.deletionTimestamp !== undefined || JSON.stringify(object.spec).includes('roomfence')
 
-async function playTwo(bed: Bed): Promise<ExecutorsPlayed['two']> {
+async function runTwo(bed: Bed): Promise<ExecutorsObserved['two']> {
   // A Deployment that lives, so that a replacement deleted by the slower of the two would be seen.
   await createDeployment(bed.api, bed.namespace, { name: 'living', room: LIVING_ROOM, replicas: 2 })
   await addDeadPods(bed, 'two', 12)
@@ -61,7 +61,7 @@ async function playTwo(bed: Bed): Promise<ExecutorsPlayed['two']> {
   return { executors, left: await countPods(bed, 'two'), fence: await bed.fence(one.committed.id) }
 }
 
-async function playOvertaken(bed: Bed): Promise<ExecutorsPlayed['overtaken']> {
+async function runOvertaken(bed: Bed): Promise<ExecutorsObserved['overtaken']> {
   const { api, namespace } = bed
   const [first = ''] = bed.nodesOf()
   const names = await addDeadPods(bed, 'overtaken', 4)
@@ -89,7 +89,7 @@ const fencedBy = async ({ api }: Bed, node: string): Promise<string | undefined>
   return spec.taints?.find(({ key }) => key === 'roomfence.io/fenced')?.value
 }
 
-async function playLater(bed: Bed): Promise<Pick<ExecutorsPlayed, 'older' | 'later' | 'taints'>> {
+async function runLater(bed: Bed): Promise<Pick<ExecutorsObserved, 'older' | 'later' | 'taints'>> {
   await addDeadPods(bed, 'later', 2, { claim: 'later' })
   const one = bed.failover({ dataGate: () => ({ isOpen: false, reason: 'Outdated on every survivor' }) })
   await bed.until('it holds its pods', () => one.events.some(({ kind }) => kind === 'blocked'))
@@ -99,7 +99,7 @@ async function playLater(bed: Bed): Promise<Pick<ExecutorsPlayed, 'older' | 'lat
   return { older, later, taints: await Promise.all(bed.nodesOf().map(async (name) => fencedBy(bed, name))) }
 }
 
-export const executorLines: readonly Line<ExecutorsPlayed>[] = [
+export const executorLines: readonly Line<ExecutorsObserved>[] = [
   {
     id: 'brakes-dry-run',
     part: 'brakes/brakes',

@@ -4,7 +4,7 @@ import type { FailoverEvent } from '../../src/failover/run/progress.ts'
 import type { UnfenceResult } from '../../src/failover/unfence/unfence.ts'
 import { epoch } from '../../src/protocol/ids.ts'
 import { sleep } from '../support/timing.ts'
-import type { Bed, PlayedFailover } from './bed.ts'
+import type { Bed, ObservedFailover } from './bed.ts'
 import { addDeadPods, countPods } from './dead-pods.ts'
 import type { Line } from './lines.ts'
 import { createPod } from './line-objects.ts'
@@ -33,13 +33,13 @@ interface StaleReads {
   readonly left: number
 }
 
-export interface OutagePlayed {
+export interface OutageObserved {
   readonly stale: StaleUnfence
   readonly away: {
     readonly reported: readonly FailoverEvent[]
     readonly left: number
     readonly outcome: string
-    readonly again: PlayedFailover
+    readonly again: ObservedFailover
   }
   readonly dropped: { readonly events: readonly FailoverEvent[]; readonly left: number; readonly outcome: string }
   readonly slow: { readonly deletes: readonly ProxiedRequest[]; readonly left: number; readonly outcome: string }
@@ -55,7 +55,7 @@ export interface OutagePlayed {
 
 const nodePath = (name: string): string => `/api/v1/nodes/${name}`
 
-export async function playStaleUnfence(bed: Bed): Promise<StaleUnfence> {
+export async function runStaleUnfence(bed: Bed): Promise<StaleUnfence> {
   const dead = bed.nodesOf()
   // Its stand-in is so quick that the nodes would be found dead meanwhile.
   bed.world.embedded?.testbed.cluster.stopController('node-lifecycle')
@@ -73,13 +73,13 @@ export async function playStaleUnfence(bed: Bed): Promise<StaleUnfence> {
   return { result, ready: nodes.map(({ status }) => status.conditions.find(({ type }) => type === 'Ready')?.status) }
 }
 
-export async function playOutage(bed: Bed): Promise<Omit<OutagePlayed, 'stale'>> {
-  const frozen = await playFrozen(bed)
-  return { away: await playAway(bed), dropped: await playDropped(bed), slow: await playSlow(bed), silent: await playSilent(bed), frozen }
+export async function runOutage(bed: Bed): Promise<Omit<OutageObserved, 'stale'>> {
+  const frozen = await runFrozen(bed)
+  return { away: await runAway(bed), dropped: await runDropped(bed), slow: await runSlow(bed), silent: await runSilent(bed), frozen }
 }
 
 /** Reads show the cluster as it was before a pod made room for another of its name on a living node; writes go through. */
-async function playFrozen(bed: Bed): Promise<StaleReads | undefined> {
+async function runFrozen(bed: Bed): Promise<StaleReads | undefined> {
   const faults = bed.world.embedded?.server.faults
   if (faults === undefined) return undefined
   const { api, namespace } = bed
@@ -108,7 +108,7 @@ async function playFrozen(bed: Bed): Promise<StaleReads | undefined> {
   }
 }
 
-async function playAway(bed: Bed): Promise<OutagePlayed['away']> {
+async function runAway(bed: Bed): Promise<OutageObserved['away']> {
   await addDeadPods(bed, 'away', 3)
   const { client, proxy } = await bed.throughProxy()
   await proxy.refuse()
@@ -121,7 +121,7 @@ async function playAway(bed: Bed): Promise<OutagePlayed['away']> {
   return { reported, outcome, left: await countPods(bed, 'away'), again: one }
 }
 
-async function playDropped(bed: Bed): Promise<OutagePlayed['dropped']> {
+async function runDropped(bed: Bed): Promise<OutageObserved['dropped']> {
   await addDeadPods(bed, 'dropped', 6)
   const { client, proxy } = await bed.throughProxy()
   let deletes = 0
@@ -145,7 +145,7 @@ async function playDropped(bed: Bed): Promise<OutagePlayed['dropped']> {
 const UNTIL_SLOW = 24
 const SLOW_PODS = 30
 
-async function playSlow(bed: Bed): Promise<OutagePlayed['slow']> {
+async function runSlow(bed: Bed): Promise<OutageObserved['slow']> {
   await addDeadPods(bed, 'slow', UNTIL_SLOW + SLOW_PODS)
   const { client, proxy } = await bed.throughProxy()
   let deletes = 0
@@ -155,7 +155,7 @@ async function playSlow(bed: Bed): Promise<OutagePlayed['slow']> {
   return { deletes: all.slice(UNTIL_SLOW), outcome: result.outcome, left: await countPods(bed, 'slow') }
 }
 
-async function playSilent(bed: Bed): Promise<OutagePlayed['silent']> {
+async function runSilent(bed: Bed): Promise<OutageObserved['silent']> {
   await addDeadPods(bed, 'silent', 3)
   const { client, proxy } = await bed.throughProxy()
   const hung: string[] = []
@@ -171,7 +171,7 @@ async function playSilent(bed: Bed): Promise<OutagePlayed['silent']> {
   return { events, writes, outcome: result.outcome, left: await countPods(bed, 'silent'), hung }
 }
 
-export const outageLines: readonly Line<OutagePlayed>[] = [
+export const outageLines: readonly Line<OutageObserved>[] = [
   {
     id: 'control-plane-unreachable',
     part: 'control-plane/unreachable',

@@ -11,7 +11,7 @@ import { addDeadPods, countPods, patience } from './dead-pods.ts'
 import type { Line } from './lines.ts'
 import { createJob } from './line-objects.ts'
 
-export interface RefusalsPlayed {
+export interface RefusalsObserved {
   /** What was reported while these rights were missing. */
   readonly lacking: ReadonlyMap<string, readonly FailoverEvent[]>
   /** The nodes, as the Fence has them where no pod may be changed. */
@@ -39,8 +39,8 @@ const rightsWith = (changes: Readonly<Record<string, readonly string[]>>): reado
 const look = ['get', 'list', 'watch'] as const
 const unseen = ['nodes', 'pods', 'persistentvolumes', 'volumeattachments', 'virtualmachines', 'virtualmachineinstances', 'leases'] as const
 
-/** Each play: the rights, and the rules that must be reported. */
-const plays = {
+/** Each scenario: the rights, and the rules that must be reported. */
+const variants = {
   fence: { rights: { fences: [] }, reported: ['"roomfence.io"], resources: ["fences"], verbs: [get]'] },
   record: { rights: { 'fences/status': [] }, reported: ['"roomfence.io"], resources: ["fences/status"], verbs: [patch]'] },
   look: {
@@ -71,7 +71,7 @@ const reasonOf = (event: FailoverEvent): string =>
 const isReported = (events: readonly FailoverEvent[], rule: string): boolean =>
   events.some((event) => reasonOf(event).startsWith('the ServiceAccount lacks a rule') && reasonOf(event).includes(rule))
 
-export async function playRefusals(bed: Bed): Promise<RefusalsPlayed> {
+export async function runRefusals(bed: Bed): Promise<RefusalsObserved> {
   const { api, namespace } = bed
   const [first = ''] = bed.nodesOf()
   await addDeadPods(bed, 'refused', 2)
@@ -84,11 +84,11 @@ export async function playRefusals(bed: Bed): Promise<RefusalsPlayed> {
     spec: { holderIdentity: `${first}_1a2b`, leaseDurationSeconds: 15 },
   })
   const lacking = new Map<string, readonly FailoverEvent[]>()
-  let unchanged: RefusalsPlayed['unchanged'] = []
+  let unchanged: RefusalsObserved['unchanged'] = []
   for (const node of bed.nodesOf()) await backInService(bed, node)
   let isUnanswered = true
   const dataGate = () => (isUnanswered ? ({ isOpen: false, reason: 'Outdated on every survivor' } as const) : ({ isOpen: true } as const))
-  for (const [name, { rights, reported }] of Object.entries(plays)) {
+  for (const [name, { rights, reported }] of Object.entries(variants)) {
     const client = await bed.clientWith('few-rights', rightsWith(rights))
     // Rights that go a moment later would let it see once more what it is reported to lack.
     if (name === 'look') await bed.until('it sees nothing', async () => seesNothing(client))
@@ -110,7 +110,7 @@ export async function playRefusals(bed: Bed): Promise<RefusalsPlayed> {
     unchanged,
     tainted: { withoutTaints: clearedIn(lacking.get('taint')), withoutPods },
     withoutLeases: { events: one.events, outcome: one.result.outcome, left: await countPods(bed, 'refused') },
-    webhook: await playWebhook(bed),
+    webhook: await runWebhook(bed),
   }
 }
 
@@ -128,7 +128,7 @@ async function backInService({ api }: Bed, node: string): Promise<void> {
 }
 
 /** When the node that has nothing to keep is out of service, as the other one would have been. */
-const nodesOnceOutOfService = async (bed: Bed, fence: string): Promise<RefusalsPlayed['unchanged']> =>
+const nodesOnceOutOfService = async (bed: Bed, fence: string): Promise<RefusalsObserved['unchanged']> =>
   bed.until('the node without a blocked pod is out of service', async () => {
     const { status } = await bed.fence(fence)
     return status?.nodes.some(({ name, outOfService }) => name === bed.nodesOf()[1] && outOfService) === true && status.nodes
@@ -158,7 +158,7 @@ async function startSilentServer(): Promise<{ readonly url: string; close(): voi
   }
 }
 
-async function playWebhook(bed: Bed): Promise<RefusalsPlayed['webhook']> {
+async function runWebhook(bed: Bed): Promise<RefusalsObserved['webhook']> {
   const { api, namespace, world } = bed
   // By name the guarded ones come first.
   await addDeadPods(bed, 'guarded', 10, { labels: { guarded: 'yes' } })
@@ -215,14 +215,14 @@ async function playWebhook(bed: Bed): Promise<RefusalsPlayed['webhook']> {
   return { events: one.events, guarded, free, outcome, leftAfter: await countPods(bed, 'guarded') }
 }
 
-export const refusalLines: readonly Line<RefusalsPlayed>[] = [
+export const refusalLines: readonly Line<RefusalsObserved>[] = [
   {
     id: 'control-plane-forbidden-names-the-rule',
     part: 'control-plane/forbidden',
     claim:
       'a 403 names the missing rule as a ClusterRole has it: of the Fence and its record, of every kind that is looked at, of taints, tolerations, phases, deletes and Leases',
     check: ({ lacking }) => {
-      for (const [name, { reported }] of Object.entries(plays))
+      for (const [name, { reported }] of Object.entries(variants))
         for (const rule of reported) expect(isReported(lacking.get(name) ?? [], rule), `${name}: ${rule}`).toBe(true)
     },
   },

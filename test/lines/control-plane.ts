@@ -1,19 +1,19 @@
 /** One room is lost for good, and fence after fence of it meets an API server that misbehaves: out of reach, slow, silent, refusing, or shared with others. */
-import { type ExecutorsPlayed, executorLines, playExecutors } from './control-plane-executors.ts'
-import { type OutagePlayed, outageLines, playOutage, playStaleUnfence } from './control-plane-outage.ts'
-import { playRefusals, type RefusalsPlayed, refusalLines } from './control-plane-refusals.ts'
+import { type ExecutorsObserved, executorLines, runExecutors } from './control-plane-executors.ts'
+import { type OutageObserved, outageLines, runOutage, runStaleUnfence } from './control-plane-outage.ts'
+import { runRefusals, type RefusalsObserved, refusalLines } from './control-plane-refusals.ts'
 import { scene } from './lines.ts'
 
-export type ControlPlanePlayed = OutagePlayed & ExecutorsPlayed & RefusalsPlayed
+export type ControlPlaneObserved = OutageObserved & ExecutorsObserved & RefusalsObserved
 
-export const controlPlane = scene<ControlPlanePlayed>({
+export const controlPlane = scene<ControlPlaneObserved>({
   name: 'control-plane',
-  play: async (bed) => {
+  perform: async (bed) => {
     // First, while the API server still says that the nodes are Ready.
-    const stale = await playStaleUnfence(bed)
-    const executors = await playExecutors(bed)
-    const outage = await playOutage(bed)
-    return { ...executors, ...outage, stale, ...(await playRefusals(bed)) }
+    const stale = await runStaleUnfence(bed)
+    const executors = await runExecutors(bed)
+    const outage = await runOutage(bed)
+    return { ...executors, ...outage, stale, ...(await runRefusals(bed)) }
   },
   lines: [...outageLines, ...executorLines, ...refusalLines],
 })

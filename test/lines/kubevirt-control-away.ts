@@ -1,14 +1,14 @@
 /** virt-controller and virt-api are not in the lost room, but down while it is lost. */
 import { expect } from 'vitest'
 import type { FailoverResult } from '../../src/failover/run/progress.ts'
-import type { Bed, PlayedFailover } from './bed.ts'
+import type { Bed, ObservedFailover } from './bed.ts'
 import { kubevirtControl } from './kubevirt-control.ts'
 import { phaseOf, vmisOf } from './kubevirt-objects.ts'
 import { scene } from './lines.ts'
 import { createStatefulSet, createVm } from './line-objects.ts'
 import { DEAD_ROOM, LIVING_ROOM } from './world.ts'
 
-interface ControlAway extends PlayedFailover {
+interface ControlAway extends ObservedFailover {
   readonly result: FailoverResult
   readonly uids: ReadonlyMap<string, string>
   readonly phasesWhileAway: readonly string[]
@@ -17,10 +17,10 @@ interface ControlAway extends PlayedFailover {
 }
 
 /** A write that was more than a dry run, and succeeded. */
-const isTouch = ({ verb, path, isDryRun, outcome }: PlayedFailover['writes'][number]): boolean =>
+const isTouch = ({ verb, path, isDryRun, outcome }: ObservedFailover['writes'][number]): boolean =>
   verb === 'patch' && path.includes('/virtualmachineinstances/') && !isDryRun && outcome === 'ok'
 
-async function play(bed: Bed): Promise<ControlAway> {
+async function perform(bed: Bed): Promise<ControlAway> {
   const { api, namespace } = bed
   const control = await kubevirtControl(bed)
   await createVm(api, namespace, { name: 'first', room: DEAD_ROOM })
@@ -33,28 +33,28 @@ async function play(bed: Bed): Promise<ControlAway> {
   await control.killController()
   await control.killApi()
   await bed.powerOff()
-  const played = bed.failover()
+  const observed = bed.failover()
   await bed.podsRun('db', LIVING_ROOM)
   // More than one round of steps: what the first came to has been reported by then.
   const inVain = (): number =>
-    played.writes.filter(({ path, outcome }) => path.endsWith('/virtualmachineinstances/first') && outcome !== 'ok').length
+    observed.writes.filter(({ path, outcome }) => path.endsWith('/virtualmachineinstances/first') && outcome !== 'ok').length
   await bed.until('KubeVirt was asked in vain, and again', () => inVain() > 2)
   const phasesWhileAway = (await vmisOf(bed)).map(phaseOf)
-  const fenceWhileAway = (await bed.fence(played.committed.id)).status?.phase ?? ''
-  const eventWhileAway = [...played.events]
+  const fenceWhileAway = (await bed.fence(observed.committed.id)).status?.phase ?? ''
+  const eventWhileAway = [...observed.events]
   control.startApi()
   // Once virt-controller runs it looks at each instance by itself, and none may be left to touch.
-  await bed.until('an instance was touched', () => played.writes.some(isTouch))
+  await bed.until('an instance was touched', () => observed.writes.some(isTouch))
   await bed.log.settled()
   await control.startController()
-  const result = await bed.ended(played)
+  const result = await bed.ended(observed)
   await bed.log.settled()
-  return { ...played, result, uids, phasesWhileAway, eventWhileAway: eventWhileAway, fenceWhileAway }
+  return { ...observed, result, uids, phasesWhileAway, eventWhileAway: eventWhileAway, fenceWhileAway }
 }
 
 export const kubevirtControlAway = scene<ControlAway>({
   name: 'kubevirt-control-away',
-  play,
+  perform,
   lines: [
     {
       id: 'kubevirt-away-others-served',

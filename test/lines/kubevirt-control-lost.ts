@@ -2,7 +2,7 @@
 import { expect } from 'vitest'
 import type { FailoverResult } from '../../src/failover/run/progress.ts'
 import { isApiError } from '../support/api-client.ts'
-import type { Bed, PlayedFailover } from './bed.ts'
+import type { Bed, ObservedFailover } from './bed.ts'
 import { createControlPod, kubevirtControl } from './kubevirt-control.ts'
 import { scene } from './lines.ts'
 import { createVm } from './line-objects.ts'
@@ -11,7 +11,7 @@ import { DEAD_ROOM, LIVING_ROOM } from './world.ts'
 const vms = { first: 'Always', second: 'RerunOnFailure', third: 'Manual' } as const
 const [lostApi, spareController] = ['virt-api-lost', 'virt-controller-spare']
 
-interface ControlLost extends PlayedFailover {
+interface ControlLost extends ObservedFailover {
   readonly result: FailoverResult
   /** Addresses that the Service of virt-api's pods leads to: before the room was lost, after the pod was cleared. */
   readonly endpoints: readonly [readonly string[], readonly string[]] | undefined
@@ -42,7 +42,7 @@ async function createService(bed: Bed): Promise<void> {
   })
 }
 
-async function play(bed: Bed): Promise<ControlLost> {
+async function perform(bed: Bed): Promise<ControlLost> {
   const { api, namespace } = bed
   const control = await kubevirtControl(bed)
   const lostController = await control.holder()
@@ -59,7 +59,7 @@ async function play(bed: Bed): Promise<ControlLost> {
   control.hangApi()
   await control.standBy(spareController)
   await bed.powerOff()
-  const played = bed.failover()
+  const observed = bed.failover()
   const launchersLeft = async (): Promise<number> =>
     (
       await api.list<{ metadata: { name: string; uid: string }; spec: { nodeName?: string } }>(`/api/v1/namespaces/${namespace}/pods`)
@@ -72,13 +72,13 @@ async function play(bed: Bed): Promise<ControlLost> {
     ),
   )
   const after = isReal ? await bed.until('the endpoint is gone', async () => ((await addresses(bed)).length === 0 ? [] : undefined)) : []
-  const eventWhileHanging = played.events.map(({ kind }) => kind)
+  const eventWhileHanging = observed.events.map(({ kind }) => kind)
   // What a cluster network does when the endpoint is gone: calls reach the virt-api that lives.
   control.answerAgain()
-  const result = await bed.ended(played)
+  const result = await bed.ended(observed)
   await bed.log.settled()
   return {
-    ...played,
+    ...observed,
     result,
     endpoints: isReal ? [before, after] : undefined,
     eventWhileHanging: eventWhileHanging,
@@ -91,7 +91,7 @@ const nonEmpty = <T>(items: readonly T[]): readonly T[] | undefined => (items.le
 
 export const kubevirtControlLost = scene<ControlLost>({
   name: 'kubevirt-control-lost',
-  play,
+  perform,
   lines: [
     {
       id: 'kubevirt-control-pods-first',

@@ -3,7 +3,7 @@ import { expect } from 'vitest'
 import { BOOT_ANNOTATION } from '../../src/demo/cluster/node/virt-handler.ts'
 import type { FailoverResult } from '../../src/failover/run/progress.ts'
 import { isApiError } from '../support/api-client.ts'
-import type { Bed, FenceObject, FenceWorkload, PlayedFailover } from './bed.ts'
+import type { Bed, FenceObject, FenceWorkload, ObservedFailover } from './bed.ts'
 import {
   controllerOf,
   createPool,
@@ -23,7 +23,7 @@ import { createVm, createVmi, kubevirtPath } from './line-objects.ts'
 import type { AnyObject } from './recording.ts'
 import { DEAD_ROOM, LIVING_ROOM } from './world.ts'
 
-interface Instances extends PlayedFailover {
+interface Instances extends ObservedFailover {
   readonly result: FailoverResult
   readonly status: NonNullable<FenceObject['status']>
   /** Of the instances before, by name. */
@@ -68,7 +68,7 @@ async function fill(bed: Bed): Promise<void> {
   await Promise.all([plug(bed, 'plugged', 'extra'), migrateTo(bed, 'leaving', living), migrateTo(bed, 'coming', dead)])
 }
 
-async function play(bed: Bed): Promise<Instances> {
+async function perform(bed: Bed): Promise<Instances> {
   const { api, namespace } = bed
   await fill(bed)
   const uids = new Map((await vmisOf(bed)).map(({ metadata }) => [metadata.name, metadata.uid]))
@@ -100,10 +100,10 @@ async function play(bed: Bed): Promise<Instances> {
     return metadata.deletionTimestamp !== undefined
   })
   const startSafetyNetMs = Math.min(bed.world.config.startSafetyNetMs, 3_000)
-  const played = await bed.failedOver({ config: { startSafetyNetMs, onceVms: 'restart' } })
-  const { status } = await bed.fence(played.committed.id)
+  const observed = await bed.failedOver({ config: { startSafetyNetMs, onceVms: 'restart' } })
+  const { status } = await bed.fence(observed.committed.id)
   if (status === undefined) throw new Error('the fence has no status')
-  return { ...played, status, uids, poolVms, launcherOf, attachmentPods, targetPods }
+  return { ...observed, status, uids, poolVms, launcherOf, attachmentPods, targetPods }
 }
 
 const record = ({ status }: Instances, name: string): FenceWorkload | undefined =>
@@ -113,30 +113,35 @@ const starts = ({ writes }: Instances, name: string): number =>
 const deletes = ({ writes }: Instances, pod: string | undefined): number =>
   writes.findIndex(({ verb, path }) => verb === 'delete' && path.endsWith(`/pods/${pod}`))
 
-async function expectMoved(played: Instances, bed: Bed, name: string): Promise<AnyObject> {
+async function expectMoved(observed: Instances, bed: Bed, name: string): Promise<AnyObject> {
   const vmi = await bed.vmiRuns(name, LIVING_ROOM)
-  expect(vmi.metadata.uid).not.toBe(played.uids.get(name))
-  expect(record(played, name)).toMatchObject({ kind: 'VirtualMachine', uid: played.uids.get(name), state: 'running', newNode: nodeOf(vmi) })
+  expect(vmi.metadata.uid).not.toBe(observed.uids.get(name))
+  expect(record(observed, name)).toMatchObject({
+    kind: 'VirtualMachine',
+    uid: observed.uids.get(name),
+    state: 'running',
+    newNode: nodeOf(vmi),
+  })
   return vmi
 }
 
 export const kubevirtInstances = scene<Instances>({
   name: 'kubevirt-instances',
-  play,
+  perform,
   lines: [
     {
       id: 'kubevirt-hot-plug-comes-along',
       part: 'kubevirt/hot-plug',
       claim: 'a VM with a hot-plugged volume comes back with it; its attachment pod is left to follow its launcher',
-      check: async (played, bed) => {
-        await expectMoved(played, bed, 'plugged')
+      check: async (observed, bed) => {
+        await expectMoved(observed, bed, 'plugged')
         await bed.until('the volume is plugged in again', async () => isPlugged(await bed.api.get(vmiPath(bed, 'plugged')), 'extra'))
-        expect(played.attachmentPods).toHaveLength(1)
-        const launcher = deletes(played, played.launcherOf.get('plugged'))
+        expect(observed.attachmentPods).toHaveLength(1)
+        const launcher = deletes(observed, observed.launcherOf.get('plugged'))
         expect(launcher).toBeGreaterThanOrEqual(0)
         // First it would only be made again on the dead node.
-        for (const pod of played.attachmentPods) {
-          const at = deletes(played, pod)
+        for (const pod of observed.attachmentPods) {
+          const at = deletes(observed, pod)
           expect(at === -1 || at > launcher).toBe(true)
         }
         const pods = await bed.api.list<AnyObject>(podsPath(bed))
@@ -148,11 +153,11 @@ export const kubevirtInstances = scene<Instances>({
       id: 'kubevirt-migration-source-lost',
       part: 'kubevirt/migration-source',
       claim: 'a VM whose migration left the lost room starts anew: its target is no rescue, and KubeVirt takes that away itself',
-      check: async (played, bed) => {
-        await expectMoved(played, bed, 'leaving')
-        expect(deletes(played, played.targetPods.get('leaving'))).toBe(-1)
+      check: async (observed, bed) => {
+        await expectMoved(observed, bed, 'leaving')
+        expect(deletes(observed, observed.targetPods.get('leaving'))).toBe(-1)
         const pods = await bed.api.list(podsPath(bed))
-        expect(pods.map(({ metadata }) => metadata.name)).not.toContain(played.targetPods.get('leaving'))
+        expect(pods.map(({ metadata }) => metadata.name)).not.toContain(observed.targetPods.get('leaving'))
         const migration = await migrationOf(bed, 'leaving')
         expect(migration === undefined || phaseOf(migration) === 'Failed').toBe(true)
       },
@@ -162,24 +167,24 @@ export const kubevirtInstances = scene<Instances>({
       part: 'kubevirt/migration-target',
       claim:
         'a VM that was moving into the lost room goes on where it is, in the same instance; its target there is cleared, so that the migration fails',
-      check: async (played, bed) => {
-        expect((await bed.vmiRuns('coming', LIVING_ROOM)).metadata.uid).toBe(played.uids.get('coming'))
-        expect(deletes(played, played.targetPods.get('coming'))).toBeGreaterThanOrEqual(0)
+      check: async (observed, bed) => {
+        expect((await bed.vmiRuns('coming', LIVING_ROOM)).metadata.uid).toBe(observed.uids.get('coming'))
+        expect(deletes(observed, observed.targetPods.get('coming'))).toBeGreaterThanOrEqual(0)
         await bed.until('the migration has failed', async () => {
           const migration = await migrationOf(bed, 'coming')
           return migration === undefined || phaseOf(migration) === 'Failed'
         })
-        expect(record(played, 'coming')).toBeUndefined()
-        expect(record(played, played.targetPods.get('coming') ?? '')).toMatchObject({ kind: 'Pod', state: 'cleared' })
+        expect(record(observed, 'coming')).toBeUndefined()
+        expect(record(observed, observed.targetPods.get('coming') ?? '')).toMatchObject({ kind: 'Pod', state: 'cleared' })
       },
     },
     {
       id: 'kubevirt-start-backoff-skipped',
       part: 'kubevirt/start-backoff',
       claim: 'a VM that was starting when the room died need not wait out KubeVirt’s back-off for it: that is taken away once',
-      check: async (played, bed) => {
-        await expectMoved(played, bed, 'booting')
-        const skips = played.writes.filter(({ verb, path }) => verb === 'json-patch' && path.endsWith('/virtualmachines/booting/status'))
+      check: async (observed, bed) => {
+        await expectMoved(observed, bed, 'booting')
+        const skips = observed.writes.filter(({ verb, path }) => verb === 'json-patch' && path.endsWith('/virtualmachines/booting/status'))
         expect(skips.map(({ body, outcome }) => ({ body, outcome }))).toEqual([
           { body: [{ op: 'remove', path: '/status/startFailure' }], outcome: 'ok' },
         ])
@@ -189,9 +194,9 @@ export const kubevirtInstances = scene<Instances>({
       id: 'kubevirt-start-backoff-manual',
       part: 'kubevirt/start-backoff',
       claim: 'a Manual VM that was starting when the room died is started again: nothing else would',
-      check: async (played, bed) => {
-        await expectMoved(played, bed, 'booting-manual')
-        expect(starts(played, 'booting-manual')).toBe(1)
+      check: async (observed, bed) => {
+        await expectMoved(observed, bed, 'booting-manual')
+        expect(starts(observed, 'booting-manual')).toBe(1)
       },
     },
     {
@@ -199,11 +204,11 @@ export const kubevirtInstances = scene<Instances>({
       part: 'kubevirt/once',
       claim:
         'with the policy to restart them, a VM of strategy Once comes back: its failed instance is deleted, by its uid, and no other instance ever is',
-      check: async (played, bed) => {
-        await expectMoved(played, bed, 'once')
-        const deleted = played.writes.filter(({ verb, path }) => verb === 'delete' && path.includes('/virtualmachineinstances/'))
+      check: async (observed, bed) => {
+        await expectMoved(observed, bed, 'once')
+        const deleted = observed.writes.filter(({ verb, path }) => verb === 'delete' && path.includes('/virtualmachineinstances/'))
         expect(deleted.map(({ path, body, outcome }) => ({ path, body, outcome }))).toEqual([
-          { path: vmiPath(bed, 'once'), body: expect.objectContaining({ uid: played.uids.get('once') }) as object, outcome: 'ok' },
+          { path: vmiPath(bed, 'once'), body: expect.objectContaining({ uid: observed.uids.get('once') }) as object, outcome: 'ok' },
         ])
       },
     },
@@ -211,9 +216,9 @@ export const kubevirtInstances = scene<Instances>({
       id: 'kubevirt-stopped-meanwhile-stays',
       part: 'kubevirt/manual',
       claim: 'a VM that an operator was stopping when the room died is stopped, not started elsewhere',
-      check: async (played, bed) => {
-        expect(record(played, 'stopping')).toMatchObject({ state: 'stopped', reason: expect.stringContaining('being stopped') as string })
-        expect(starts(played, 'stopping')).toBe(0)
+      check: async (observed, bed) => {
+        expect(record(observed, 'stopping')).toMatchObject({ state: 'stopped', reason: expect.stringContaining('being stopped') as string })
+        expect(starts(observed, 'stopping')).toBe(0)
         const left = await bed.api.get(vmiPath(bed, 'stopping')).catch((error: unknown) => isApiError(error, 404))
         expect(left).toBe(true)
       },
@@ -222,18 +227,18 @@ export const kubevirtInstances = scene<Instances>({
       id: 'kubevirt-bare-instance-reported',
       part: 'kubevirt/bare-instance',
       claim: 'an instance without a VM is cleared and reported as failed, for nothing starts it again',
-      check: async (played, bed) => {
+      check: async (observed, bed) => {
         const reason = expect.stringContaining('without a VirtualMachine') as string
-        expect(record(played, 'alone')).toMatchObject({
+        expect(record(observed, 'alone')).toMatchObject({
           kind: 'VirtualMachineInstance',
-          uid: played.uids.get('alone'),
+          uid: observed.uids.get('alone'),
           state: 'failed',
           reason,
         })
-        expect(played.events).toContainEqual(
+        expect(observed.events).toContainEqual(
           expect.objectContaining({ kind: 'vm-settled', vm: `${bed.namespace}/alone`, state: 'failed', reason }),
         )
-        expect(played.result.failed.map(({ workload }) => workload)).toEqual([`${bed.namespace}/alone`])
+        expect(observed.result.failed.map(({ workload }) => workload)).toEqual([`${bed.namespace}/alone`])
         expect((await vmisOf(bed)).some((vmi) => vmi.metadata.name === 'alone' && phaseOf(vmi) === 'Running')).toBe(false)
       },
     },
@@ -241,10 +246,10 @@ export const kubevirtInstances = scene<Instances>({
       id: 'kubevirt-pool',
       part: 'kubevirt/pools-and-sets',
       claim: 'the VMs of a pool come back each as itself',
-      check: async (played, bed) => {
-        expect([...played.poolVms.keys()].toSorted()).toEqual(['farm-0', 'farm-1'])
-        for (const [name, uid] of played.poolVms) {
-          await expectMoved(played, bed, name)
+      check: async (observed, bed) => {
+        expect([...observed.poolVms.keys()].toSorted()).toEqual(['farm-0', 'farm-1'])
+        for (const [name, uid] of observed.poolVms) {
+          await expectMoved(observed, bed, name)
           expect((await bed.api.get(`${kubevirtPath(bed.namespace, 'virtualmachines')}/${name}`)).metadata.uid).toBe(uid)
         }
       },
@@ -253,9 +258,9 @@ export const kubevirtInstances = scene<Instances>({
       id: 'kubevirt-replica-set',
       part: 'kubevirt/pools-and-sets',
       claim: 'the instances of a replica set are each followed to the one that the set runs in its place',
-      check: async (played, bed) => {
+      check: async (observed, bed) => {
         const running = await setRuns(bed, 'crowd', LIVING_ROOM, 2)
-        const lost = played.status.workloads.filter(({ name }) => name.startsWith('crowd'))
+        const lost = observed.status.workloads.filter(({ name }) => name.startsWith('crowd'))
         expect(lost.map(({ kind, state }) => `${kind} ${state}`)).toEqual(Array.from({ length: 2 }, () => 'VirtualMachineInstance running'))
         const replacements = lost as readonly (FenceWorkload & { readonly set?: string; readonly replacedBy?: string })[]
         expect(replacements.map(({ replacedBy }) => String(replacedBy)).toSorted()).toEqual(
@@ -265,7 +270,7 @@ export const kubevirtInstances = scene<Instances>({
           const other = running.find(({ metadata }) => metadata.name === replacedBy)
           expect(other === undefined ? undefined : nodeOf(other)).toBe(newNode)
           expect(other === undefined ? undefined : controllerOf(other)).toBe(set)
-          expect(uid).toBe(played.uids.get(name))
+          expect(uid).toBe(observed.uids.get(name))
         }
       },
     },

@@ -1,6 +1,6 @@
 /**
- * Plays the scene of each line without the line's rule, by hand: `node test/lines/line-mutations.main.ts [line or scene ...]`, all of them by default, which
- * takes twenty minutes of an idle machine. The code is changed in copies of the tree, never where it is; `COPIES` is how many scenes are played at a time.
+ * Runs the scene of each line without the line's rule, by hand: `node test/lines/line-mutations.main.ts [line or scene ...]`, all of them by default, which
+ * takes twenty minutes of an idle machine. The code is changed in copies of the tree, never where it is; `COPIES` is how many scenes are run at a time.
  */
 import { execFile } from 'node:child_process'
 import { cpSync, existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
@@ -13,9 +13,9 @@ import { scenes } from './all.ts'
 import { type LineMutation, mutations } from './line-mutations.ts'
 
 const root = fileURLToPath(new URL('../../', import.meta.url))
-/** A play waits far more than it computes. */
+/** A scenario waits far more than it computes. */
 const copies = Number(process.env['COPIES'] ?? 2)
-const LONGEST_PLAY_MS = 300_000
+const LONGEST_RUN_MS = 300_000
 
 /** What is read of the test runner's report. */
 interface Report {
@@ -24,22 +24,22 @@ interface Report {
   }[]
 }
 
-interface Played {
+interface Observed {
   readonly passed: number
   /** Lines whose own check failed, each with the first words of why. */
   readonly failed: ReadonlyMap<string, string>
-  /** The first error that was printed; the play's, when no line was checked. */
+  /** The first error that was printed; the run's, when no line was checked. */
   readonly error: string
 }
 
 const firstLine = (text = ''): string => (text.split('\n')[0] ?? '').slice(0, 200)
 
-async function playIn(copy: string, scene: string): Promise<Played> {
+async function runIn(copy: string, scene: string): Promise<Observed> {
   const file = join(copy, 'report.json')
   rmSync(file, { force: true })
   const what = ['run', '--project', 'unit', 'test/lines/lines-embedded.test.ts', '-t', `API server( >)? ${scene} `]
   const args = ['node_modules/vitest/vitest.mjs', ...what, '--reporter=default', '--reporter=json', `--outputFile=${file}`]
-  const options = { cwd: copy, env: { ...process.env, NO_COLOR: '1' }, timeout: LONGEST_PLAY_MS, maxBuffer: 64 * 1024 * 1024 }
+  const options = { cwd: copy, env: { ...process.env, NO_COLOR: '1' }, timeout: LONGEST_RUN_MS, maxBuffer: 64 * 1024 * 1024 }
   const printed = await new Promise<string>((resolve) => {
     execFile(process.execPath, args, options, (_, stdout, stderr) => {
       resolve(stdout + stderr)
@@ -63,25 +63,25 @@ function makeCopy(): string {
   return copy
 }
 
-async function playMutated(copy: string, edits: readonly LineMutation[], scene: string): Promise<Played> {
+async function runMutated(copy: string, edits: readonly LineMutation[], scene: string): Promise<Observed> {
   const edited = editedFiles(copy, edits)
   const before = [...edited.keys()].map((path) => [path, readFileSync(path, 'utf8')] as const)
   for (const [path, text] of edited) writeFileSync(path, text)
-  const played = await playIn(copy, scene)
+  const observed = await runIn(copy, scene)
   for (const [path, text] of before) writeFileSync(path, text)
-  return played
+  return observed
 }
 
 /** Why the line is red; undefined when it is not, or for a reason that is not its own. */
-function redness(line: string, edits: readonly LineMutation[], { passed, failed, error }: Played): string | undefined {
+function redness(line: string, edits: readonly LineMutation[], { passed, failed, error }: Observed): string | undefined {
   const isAwaited = passed + failed.size === 0 && edits.some(({ awaited }) => awaited !== undefined && error.includes(awaited))
-  return failed.get(line) ?? (isAwaited ? `by its play: ${error}` : undefined)
+  return failed.get(line) ?? (isAwaited ? `by its scene: ${error}` : undefined)
 }
 
 const sceneOf = (line: string): string => scenes.find(({ lines }) => lines.some(({ id }) => id === line))?.name ?? ''
 
 const { args: asked } = createProgram('mutations')
-  .description('play the scene of each line without the rule of the line')
+  .description('run the scene of each line without the rule of the line')
   .argument('[names...]', 'lines or scenes; by default all of them')
   .parse()
 const isAsked = ({ line }: LineMutation): boolean => asked.length === 0 || asked.includes(line) || asked.includes(sceneOf(line))
@@ -92,11 +92,11 @@ const notRed: string[] = []
 async function work(copy: string): Promise<void> {
   for (let next = queue.shift(); next !== undefined; next = queue.shift()) {
     const [line, edits] = next
-    const played = await playMutated(copy, edits, sceneOf(line))
-    const red = redness(line, edits, played)
+    const observed = await runMutated(copy, edits, sceneOf(line))
+    const red = redness(line, edits, observed)
     if (red === undefined) notRed.push(line)
-    const others = [...played.failed.keys()].filter((id) => id !== line).join(', ')
-    const verdict = red === undefined ? `NOT RED (${played.passed} lines passed) ${played.error}` : `red ${red}`
+    const others = [...observed.failed.keys()].filter((id) => id !== line).join(', ')
+    const verdict = red === undefined ? `NOT RED (${observed.passed} lines passed) ${observed.error}` : `red ${red}`
     process.stdout.write(`${line}: ${verdict}${others === '' ? '' : `; also red: ${others}`}\n`)
   }
 }

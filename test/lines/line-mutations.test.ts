@@ -1,4 +1,4 @@
-/** The list of mutations follows the code and the lines; line-mutations.main.ts plays them, by hand. */
+/** The list of mutations follows the code and the lines; line-mutations.main.ts runs them, by hand. */
 import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
 import { editedFiles } from '../support/mutation.ts'
@@ -9,10 +9,10 @@ import { mutations } from './line-mutations.ts'
 const root = fileURLToPath(new URL('../../', import.meta.url))
 
 test('every line of the embedded world has a mutation, and each mutation such a line', () => {
-  const played = scenes.flatMap((scene) =>
+  const observed = scenes.flatMap((scene) =>
     scene.lines.flatMap((line) => (elsewhere(scene, line, 'embedded') === undefined ? [line.id] : [])),
   )
-  expect([...new Set(mutations.map(({ line }) => line))].toSorted()).toEqual(played.toSorted())
+  expect([...new Set(mutations.map(({ line }) => line))].toSorted()).toEqual(observed.toSorted())
 })
 
 test('each mutation finds its place in the code once, and changes it', () => {

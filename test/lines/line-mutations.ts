@@ -1,6 +1,6 @@
 /**
- * For every line that the embedded world plays, the rule that it is about taken out of the code, as a plausible bug would: the line has to go red.
- * `line-mutations.main.ts` plays them; line-mutations.test.ts keeps the list in step with code and lines.
+ * For every line that the embedded world runs, the rule that it is about taken out of the code, as a plausible bug would: the line has to go red.
+ * `line-mutations.main.ts` runs them; line-mutations.test.ts keeps the list in step with code and lines.
  */
 
 import type { Edit } from '../support/mutation.ts'
@@ -8,7 +8,7 @@ import type { Edit } from '../support/mutation.ts'
 /** From the repository's root. */
 export interface LineMutation extends Edit {
   readonly line: string
-  /** What the scene's play waits for in vain, where it does not get as far as the line's check. */
+  /** What the scene's run waits for in vain, where it does not get as far as the line's check. */
   readonly awaited?: string | undefined
 }
 

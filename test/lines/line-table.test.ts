@@ -68,7 +68,7 @@ describe('the table of test/lines/README.md', () => {
     expect(untestedIn(withLines(page, rows))).toEqual([])
   })
 
-  test('has a reason wherever a world cannot play a line', () => {
+  test('has a reason wherever a world cannot run a line', () => {
     for (const { id, embedded, real } of rows)
       for (const shown of [embedded, real]) if (shown !== undefined && 'cannot' in shown) expect(shown.cannot, id).toMatch(/\S{2,} \S+/)
   })
@@ -93,7 +93,7 @@ describe('what does not agree is seen', () => {
   test.each([
     ['a test that the page does not have', 'embedded', ['x > scene > a-line: says', 'x > scene > b-line: says'], ['b-line']],
     ['a line without a test', 'embedded', [], ['a-line']],
-    ['a line that a world cannot play, and has', 'real', ['x > scene > a-line: says'], ['a-line']],
+    ['a line that a world cannot run, and has', 'real', ['x > scene > a-line: says'], ['a-line']],
     ['nothing', 'embedded', ['x > scene > a-line: says'], []],
   ] as const)('%s', (_what, world, names, ids) => {
     expect(disagreements(readTable(made), names, world).map((text) => text.split(':')[0])).toEqual(ids)

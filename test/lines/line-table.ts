@@ -8,7 +8,7 @@ export interface Row {
   readonly id: string
   readonly part: Part
   readonly claim: string
-  /** The scene whose play it looks at; undefined for a line that other tests show. */
+  /** The scene whose run it looks at; undefined for a line that other tests show. */
   readonly scene: string | undefined
   readonly embedded: Elsewhere | undefined
   readonly real: Elsewhere | undefined

@@ -1,9 +1,9 @@
-/** The lines of the failover against the embedded API server and its stand-ins. test/cluster plays them on a real control plane. */
+/** The lines of the failover against the embedded API server and its stand-ins. test/cluster runs them on a real control plane. */
 import { describe } from 'vitest'
 import { scenes } from './all.ts'
 import { openEmbeddedWorld } from './embedded-world.ts'
-import { playScenes } from './lines.ts'
+import { runScenes } from './lines.ts'
 
 describe('on the embedded API server', () => {
-  playScenes('embedded', scenes, { open: openEmbeddedWorld, close: async (world) => world.close(), areApart: true })
+  runScenes('embedded', scenes, { open: openEmbeddedWorld, close: async (world) => world.close(), areApart: true })
 })

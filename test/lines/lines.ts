@@ -4,9 +4,9 @@
  * How to add lines: write `test/lines/<topic>-<name>.ts` that exports a `scene(...)`, and put it into `all.ts`. That is all: the suites of both worlds
  * and the table in test/lines/README.md (`UPDATE_DOCS=1 npx vitest run test/lines/line-table.test.ts`) are made from that list.
  *
- * A scene is one play that many lines look at: `play` gets a `Bed` (bed.ts) in a namespace of its own with all nodes on and nothing fenced, and what it
- * returns is handed to each line's `check`. Keep `play` short: the real run of all scenes together has four minutes. A line belongs to a part of
- * issue.ts; its id stands first in its test's name. A line that one world cannot play says why (`real: { cannot: '...' }`); one that another test file
+ * A scene is one scenario that many lines look at: `perform` gets a `Bed` (bed.ts) in a namespace of its own with all nodes on and nothing fenced, and what it
+ * returns is handed to each line's `check`. Keep `perform` short: the real run of all scenes together has four minutes. A line belongs to a part of
+ * issue.ts; its id stands first in its test's name. A line that one world cannot run says why (`real: { cannot: '...' }`); one that another test file
  * proves names it (`embedded: { file, test }`), and the table's test looks whether that test is there.
  */
 import { afterAll, beforeAll, describe, test } from 'vitest'
@@ -16,7 +16,7 @@ import type { ClusterKind, World, WorldName } from './world.ts'
 
 /** Where a line is shown, when not by its own check. */
 export type Elsewhere =
-  /** Why this world cannot play it. */
+  /** Why this world cannot run it. */
   | { readonly cannot: string }
   /** The test that shows it: its file from the repository's root, and its name or the end of it. */
   | { readonly file: string; readonly test: string }
@@ -32,7 +32,7 @@ interface LineBase {
 export type Line<T> = LineBase & {
   readonly embedded?: Elsewhere
   readonly real?: Elsewhere
-  readonly check: (played: T, bed: Bed) => void | Promise<void>
+  readonly check: (observed: T, bed: Bed) => void | Promise<void>
 }
 
 /** A line that other test files prove in both worlds. */
@@ -42,8 +42,8 @@ export interface Scene {
   readonly name: string
   readonly cluster?: ClusterKind
   readonly lines: readonly Line<unknown>[]
-  readonly play: (bed: Bed) => Promise<unknown>
-  /** Worlds that cannot play the whole scene, and why. */
+  readonly perform: (bed: Bed) => Promise<unknown>
+  /** Worlds that cannot run the whole scene, and why. */
   readonly embedded?: Elsewhere
   readonly real?: Elsewhere
 }
@@ -55,38 +55,38 @@ export interface SceneOf<T> {
   readonly cluster?: ClusterKind
   readonly embedded?: Elsewhere
   readonly real?: Elsewhere
-  readonly play: (bed: Bed) => Promise<T>
+  readonly perform: (bed: Bed) => Promise<T>
   readonly lines: readonly Line<T>[]
 }
 
-/** A scene of lines that look at what `play` returns. */
+/** A scene of lines that look at what `perform` returns. */
 export const scene = <T>(of: SceneOf<T>): Scene => ({
   ...of,
-  lines: of.lines.map(({ check, ...line }) => ({ ...line, check: async (played, bed) => check(played as T, bed) })),
+  lines: of.lines.map(({ check, ...line }) => ({ ...line, check: async (observed, bed) => check(observed as T, bed) })),
 })
 
 /** Where the line is shown in that world, when not by its own check there. */
 export const elsewhere = (of: Scene, line: Line<unknown>, world: WorldName): Elsewhere | undefined => line[world] ?? of[world]
 
 /** On a machine that has much else to do. */
-const LONGEST_PLAY_MS = 600_000
+const LONGEST_RUN_MS = 600_000
 
 export interface Worlds {
   /** Gives a world for each scene. */
   readonly open: (cluster: ClusterKind | undefined) => Promise<World>
   /** Called after each scene. */
   readonly close: (world: World) => Promise<void>
-  /** Each scene has a world of its own, so several are played at a time: `maxConcurrency` of vitest.config.ts. */
+  /** Each scene has a world of its own, so several are run at a time: `maxConcurrency` of vitest.config.ts. */
   readonly areApart?: boolean
 }
 
 /** Registers the tests of one world. */
-export function playScenes(
+export function runScenes(
   name: WorldName,
   scenes: readonly Scene[],
   worlds: Worlds,
-  /** Gets how long a scene took: its world and its play, then its cleaning. */
-  onOver: (scene: string, playedMs: number, cleanedMs: number) => void = () => {},
+  /** Gets how long a scene took: its world and its run, then its cleaning. */
+  onOver: (scene: string, ranMs: number, cleanedMs: number) => void = () => {},
 ): void {
   for (const one of scenes) {
     const lines = one.lines.filter((line) => elsewhere(one, line, name) === undefined)
@@ -94,25 +94,25 @@ export function playScenes(
     describe(one.name, { concurrent: worlds.areApart === true }, () => {
       let world: World | undefined
       let bed: Bed | undefined
-      let played: unknown
-      let playedMs = 0
+      let observed: unknown
+      let ranMs = 0
       beforeAll(async () => {
         const startedMs = performance.now()
         world = await worlds.open(one.cluster)
         bed = await openBed(world, one.name)
-        played = await one.play(bed)
-        playedMs = performance.now() - startedMs
-      }, LONGEST_PLAY_MS)
+        observed = await one.perform(bed)
+        ranMs = performance.now() - startedMs
+      }, LONGEST_RUN_MS)
       afterAll(async () => {
         const overMs = performance.now()
         await bed?.close()
         if (world !== undefined) await worlds.close(world)
-        onOver(one.name, playedMs, performance.now() - overMs)
+        onOver(one.name, ranMs, performance.now() - overMs)
       })
       for (const line of lines)
         test(`${line.id}: ${line.claim}`, { concurrent: false }, async () => {
-          if (bed === undefined) throw new Error('the scene was not played')
-          await line.check(played, bed)
+          if (bed === undefined) throw new Error('the scene was not run')
+          await line.check(observed, bed)
         })
     })
   }

@@ -2,12 +2,12 @@
 import { expect } from 'vitest'
 import type { FailoverResult } from '../../src/failover/run/progress.ts'
 import { isApiError } from '../support/api-client.ts'
-import type { Bed, PlayedFailover } from './bed.ts'
+import type { Bed, ObservedFailover } from './bed.ts'
 import { scene } from './lines.ts'
 import { createDeployment, createStatefulSet } from './line-objects.ts'
 import { DEAD_ROOM, LIVING_ROOM } from './world.ts'
 
-async function play(bed: Bed): Promise<PlayedFailover & { readonly result: FailoverResult }> {
+async function perform(bed: Bed): Promise<ObservedFailover & { readonly result: FailoverResult }> {
   await createStatefulSet(bed.api, bed.namespace, { name: 'db', room: DEAD_ROOM, accessMode: 'ReadWriteOnce' })
   await createDeployment(bed.api, bed.namespace, { name: 'web', room: DEAD_ROOM })
   await bed.podsRun('db', DEAD_ROOM)
@@ -20,7 +20,7 @@ async function play(bed: Bed): Promise<PlayedFailover & { readonly result: Failo
 export const withoutKubeVirt = scene({
   name: 'no-kubevirt',
   cluster: 'without-kubevirt',
-  play,
+  perform,
   lines: [
     {
       id: 'kubevirt-not-installed',

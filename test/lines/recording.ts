@@ -1,4 +1,4 @@
-/** What a scene writes down while it plays: every change that the API server sent, and every write of the executor. */
+/** What a scene writes down while it runs: every change that the API server sent, and every write of the executor. */
 import type { KubeClient } from '../../src/kubernetes/client.ts'
 import { KubeError } from '../../src/kubernetes/errors.ts'
 import type { ApiClient, ApiObject } from '../support/api-client.ts'

@@ -5,7 +5,7 @@
 import { expect } from 'vitest'
 import type { KubeClient } from '../../src/kubernetes/client.ts'
 import { nodeId } from '../../src/protocol/ids.ts'
-import type { Bed, FenceObject, PlayedFailover } from './bed.ts'
+import type { Bed, FenceObject, ObservedFailover } from './bed.ts'
 import { patience } from './dead-pods.ts'
 import { scene } from './lines.ts'
 import { createDeployment, createJob, createStatefulSet, createVm } from './line-objects.ts'
@@ -17,7 +17,7 @@ interface Death {
 }
 
 interface Relay {
-  readonly executors: readonly PlayedFailover[]
+  readonly executors: readonly ObservedFailover[]
   readonly deaths: readonly Death[]
   /** Uids of before the fence, by name. */
   readonly uids: ReadonlyMap<string, string>
@@ -81,7 +81,7 @@ function mortal(client: KubeClient, deaths: Death[], done: { last: string }): Ku
   }
 }
 
-async function play(bed: Bed): Promise<Relay> {
+async function perform(bed: Bed): Promise<Relay> {
   const { api, namespace } = bed
   const room = DEAD_ROOM
   const [first = ''] = bed.nodesOf()
@@ -113,7 +113,7 @@ async function play(bed: Bed): Promise<Relay> {
   const offAtMs = performance.now()
 
   const survivors = bed.nodesOf(LIVING_ROOM)
-  const executors: PlayedFailover[] = []
+  const executors: ObservedFailover[] = []
   const deaths: Death[] = []
   const done = { last: 'nothing' }
   let startedAt = ''
@@ -177,7 +177,7 @@ const everyWrite = (bed: Bed): readonly RegExp[] => [
 
 export const resumption = scene({
   name: 'resumption',
-  play,
+  perform,
   lines: [
     {
       id: 'resumed-at-every-write',

@@ -10,7 +10,7 @@ import type { FailoverResult } from '../../src/failover/run/progress.ts'
 import { apiClient, type ApiObject, isApiError } from '../support/api-client.ts'
 import type { ControlPlane } from '../cluster/control-plane/start.ts'
 import { until } from '../support/timing.ts'
-import type { Bed, FenceObject, PlayedFailover } from './bed.ts'
+import type { Bed, FenceObject, ObservedFailover } from './bed.ts'
 import { scene } from './lines.ts'
 import { createDeployment, createStatefulSet } from './line-objects.ts'
 import type { AnyObject } from './recording.ts'
@@ -68,7 +68,7 @@ function realTimeMachine(world: World, controlPlane: ControlPlane): TimeMachine 
   }
 }
 
-interface RolledBack extends PlayedFailover {
+interface RolledBack extends ObservedFailover {
   readonly result: FailoverResult
   readonly blocked: ApiObject
   readonly fences: { readonly before: FenceObject; readonly after: FenceObject }
@@ -86,7 +86,7 @@ const isMoved = async (bed: Bed): Promise<boolean> => {
   )
 }
 
-async function play(bed: Bed): Promise<RolledBack> {
+async function perform(bed: Bed): Promise<RolledBack> {
   const { api, namespace } = bed
   const machine = timeMachine(bed.world)
   await createStatefulSet(api, namespace, { name: 'stale', room: DEAD_ROOM, accessMode: 'ReadWriteOnce' })
@@ -150,7 +150,7 @@ async function play(bed: Bed): Promise<RolledBack> {
 export const rolledBack = scene({
   name: 'rolled-back',
   cluster: 'without-kubevirt',
-  play,
+  perform,
   lines: [
     {
       id: 'control-plane-rolled-back-fence',

@@ -1,18 +1,18 @@
 /** Lines about taints, order and preconditions in the failover of a whole room. */
 import { expect } from 'vitest'
-import type { Bed, FenceObject, PlayedFailover } from './bed.ts'
+import type { Bed, FenceObject, ObservedFailover } from './bed.ts'
 import type { Line } from './lines.ts'
 import type { AnyObject, Write } from './recording.ts'
 import { LIVING_ROOM } from './world.ts'
 
 /** What the scene `room-lost` hands to its lines. */
-export interface Room extends PlayedFailover {
+export interface Room extends ObservedFailover {
   /** Of pods and instances before the loss, by name: the last of a name. */
   readonly uids: ReadonlyMap<string, string>
   /** Of the Fence object, when all had settled. */
   readonly status: NonNullable<FenceObject['status']>
   /** The same fence by another agent, when there was nothing left to do. */
-  readonly again: PlayedFailover
+  readonly again: ObservedFailover
 }
 
 interface TaintBody {

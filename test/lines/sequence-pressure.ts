@@ -2,7 +2,7 @@
 import { expect } from 'vitest'
 import type { FailoverResult } from '../../src/failover/run/progress.ts'
 import { KubeError } from '../../src/kubernetes/errors.ts'
-import type { Bed, PlayedFailover } from './bed.ts'
+import type { Bed, ObservedFailover } from './bed.ts'
 import { scene } from './lines.ts'
 import { createDeployment } from './line-objects.ts'
 import type { ProxiedRequest } from '../support/proxy.ts'
@@ -15,7 +15,7 @@ const REFUSALS = 3
 /** Long enough for calls to be under way together, short of what counts as slow. */
 const LATENCY_MS = 200
 
-interface Pressed extends PlayedFailover {
+interface Pressed extends ObservedFailover {
   readonly result: FailoverResult
   readonly deletes: readonly ProxiedRequest[]
   /** When the client saw the first 429, and began its next delete. The proxy's times would include delays of a busy machine. */
@@ -23,7 +23,7 @@ interface Pressed extends PlayedFailover {
   readonly resumedAtMs: number
 }
 
-async function play(bed: Bed): Promise<Pressed> {
+async function perform(bed: Bed): Promise<Pressed> {
   await createDeployment(bed.api, bed.namespace, { name: 'web', room: DEAD_ROOM, replicas: REPLICAS })
   await bed.podsRun('web', DEAD_ROOM, REPLICAS)
   const { client, proxy } = await bed.throughProxy()
@@ -53,13 +53,13 @@ async function play(bed: Bed): Promise<Pressed> {
       throw error
     })
   }
-  const played = await bed.failedOver({ client: { ...client, delete: timedDelete }, config: { maxConcurrency: 12 } })
-  return { ...played, deletes: proxy.requests.filter(isDelete), refusedAtMs, resumedAtMs }
+  const observed = await bed.failedOver({ client: { ...client, delete: timedDelete }, config: { maxConcurrency: 12 } })
+  return { ...observed, deletes: proxy.requests.filter(isDelete), refusedAtMs, resumedAtMs }
 }
 
 export const orderPressure = scene({
   name: 'pressure',
-  play,
+  perform,
   lines: [
     {
       id: 'order-retry-after-honoured',

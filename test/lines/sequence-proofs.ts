@@ -2,7 +2,7 @@
 import { expect } from 'vitest'
 import type { FailoverResult } from '../../src/failover/run/progress.ts'
 import type { ProofAnswer, Proofs } from '../../src/failover/fence/proofs.ts'
-import type { Bed, FenceObject, PlayedFailover } from './bed.ts'
+import type { Bed, FenceObject, ObservedFailover } from './bed.ts'
 import { scene } from './lines.ts'
 import { createDeployment, createStatefulSet, createVm } from './line-objects.ts'
 import type { AnyObject } from './recording.ts'
@@ -22,7 +22,7 @@ const OUT_OF_SERVICE_KEY = 'node.kubernetes.io/out-of-service'
 const taintKeys = ({ spec }: AnyObject): readonly string[] =>
   ((spec as { taints?: readonly { key: string }[] }).taints ?? []).map(({ key }) => key)
 
-interface Played extends PlayedFailover {
+interface Observed extends ObservedFailover {
   readonly result: FailoverResult
   readonly soon: string
   readonly late: string
@@ -35,7 +35,7 @@ interface Played extends PlayedFailover {
   readonly lateUidsWhileWaiting: ReadonlyMap<string, string | undefined>
 }
 
-async function play(bed: Bed): Promise<Played> {
+async function perform(bed: Bed): Promise<Observed> {
   const { api, namespace } = bed
   const [soon = '', late = ''] = bed.nodesOf()
   await createVm(api, namespace, { name: 'soon', spec: preferringNode(soon) })
@@ -93,7 +93,7 @@ async function play(bed: Bed): Promise<Played> {
 
 export const orderProofs = scene({
   name: 'node-by-node',
-  play,
+  perform,
   lines: [
     {
       id: 'order-out-of-service-node-by-node',

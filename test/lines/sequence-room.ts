@@ -3,7 +3,7 @@ import type { KubeClient } from '../../src/kubernetes/client.ts'
 import { nodeId } from '../../src/protocol/ids.ts'
 import type { ApiObject } from '../support/api-client.ts'
 import { sleep } from '../support/timing.ts'
-import type { Bed, PlayedFailover } from './bed.ts'
+import type { Bed, ObservedFailover } from './bed.ts'
 import { type Room, orderLines } from './sequence-checks.ts'
 import { scene } from './lines.ts'
 import {
@@ -140,7 +140,7 @@ function lateInstance(line: string): string | undefined {
   return type === 'ADDED' && (name === 'always' || name === 'rerun') ? name : undefined
 }
 
-async function play(bed: Bed): Promise<Room> {
+async function perform(bed: Bed): Promise<Room> {
   const { api, namespace } = bed
   await fill(bed)
   const [first = ''] = bed.nodesOf()
@@ -217,7 +217,7 @@ async function leftEvictable(bed: Bed): Promise<readonly string[]> {
 }
 
 /** Another agent takes the same fence over when there is nothing left to do: it looks, plans, and is stopped. */
-async function executedAgain(bed: Bed, { committed, failover, done }: PlayedFailover): Promise<PlayedFailover> {
+async function executedAgain(bed: Bed, { committed, failover, done }: ObservedFailover): Promise<ObservedFailover> {
   failover.stop()
   await done
   const again = bed.failover({ committed: { ...committed, carriedOutBy: nodeId(bed.nodesOf(LIVING_ROOM)[1] ?? '') } })
@@ -232,4 +232,4 @@ async function executedAgain(bed: Bed, { committed, failover, done }: PlayedFail
   return again
 }
 
-export const orderRoom = scene({ name: 'room-lost', play, lines: [...orderLines, ...skipLines, ...strategyLines, ...transactionLines] })
+export const orderRoom = scene({ name: 'room-lost', perform, lines: [...orderLines, ...skipLines, ...strategyLines, ...transactionLines] })

@@ -2,14 +2,14 @@
 import { expect } from 'vitest'
 import { defaultFailoverConfig } from '../support/failover-examples.ts'
 import type { FailoverResult } from '../../src/failover/run/progress.ts'
-import type { Bed, PlayedFailover } from './bed.ts'
+import type { Bed, ObservedFailover } from './bed.ts'
 import { scene } from './lines.ts'
 import { createVm } from './line-objects.ts'
 import { DEAD_ROOM, LIVING_ROOM } from './world.ts'
 
 const vms = ['first', 'second', 'third', 'fourth', 'fifth'] as const
 
-async function play(bed: Bed): Promise<PlayedFailover & { readonly result: FailoverResult; readonly onceUid: string }> {
+async function perform(bed: Bed): Promise<ObservedFailover & { readonly result: FailoverResult; readonly onceUid: string }> {
   for (const [index, name] of vms.entries())
     await createVm(bed.api, bed.namespace, {
       name,
@@ -21,13 +21,13 @@ async function play(bed: Bed): Promise<PlayedFailover & { readonly result: Failo
   const onceUid = (await bed.vmiRuns('fifth', DEAD_ROOM)).metadata.uid
   bed.withoutEviction()
   await bed.powerOff()
-  const played = await bed.failedOver({ config: { waveSize: 2, waveReadinessGate: true, onceVms: 'restart' } })
-  return { ...played, onceUid }
+  const observed = await bed.failedOver({ config: { waveSize: 2, waveReadinessGate: true, onceVms: 'restart' } })
+  return { ...observed, onceUid }
 }
 
 export const orderWaves = scene({
   name: 'waves',
-  play,
+  perform,
   lines: [
     {
       id: 'order-wave-size-and-readiness-gate',

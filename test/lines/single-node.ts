@@ -3,14 +3,14 @@ import { expect } from 'vitest'
 import type { FailoverResult } from '../../src/failover/run/progress.ts'
 import type { UnfenceResult } from '../../src/failover/unfence/unfence.ts'
 import { nodeId } from '../../src/protocol/ids.ts'
-import type { Bed, FenceObject, PlayedFailover } from './bed.ts'
+import type { Bed, FenceObject, ObservedFailover } from './bed.ts'
 import { type LineElsewhere, scene } from './lines.ts'
 import { createDeployment, createStatefulSet, createVm } from './line-objects.ts'
 import { nodesReady } from './readiness.ts'
 import type { AnyObject } from './recording.ts'
 import { DEAD_ROOM } from './world.ts'
 
-interface Played extends PlayedFailover {
+interface Observed extends ObservedFailover {
   readonly result: FailoverResult
   readonly lost: string
   readonly mate: string
@@ -40,7 +40,7 @@ const ourKeys = ({ spec }: AnyObject): readonly string[] =>
 
 const nodeOf = ({ spec }: AnyObject): string => (spec as { nodeName?: string }).nodeName ?? ''
 
-async function play(bed: Bed): Promise<Played> {
+async function perform(bed: Bed): Promise<Observed> {
   const { api, namespace } = bed
   const [lost = '', mate = ''] = bed.nodesOf()
   await createVm(api, namespace, { name: 'lost-vm', spec: preferring(lost) })
@@ -85,9 +85,9 @@ async function play(bed: Bed): Promise<Played> {
   return { ...started, lost, mate, fence, nodes, matesBefore, matesAfter, movedTo, back, nodeBack }
 }
 
-export const singleNode = scene<Played>({
+export const singleNode = scene<Observed>({
   name: 'single-node',
-  play,
+  perform,
   lines: [
     {
       id: 'single-node-same-path',

@@ -32,46 +32,46 @@ export const skipLines: readonly Line<Room>[] = [
     id: 'skip-mirror-pods',
     part: 'skips/mirror',
     claim: 'a mirror pod (of a static pod) is skipped, and the event says why',
-    check: async (played, bed) => expectLeftAlone(played, bed, 'mirror', /static pod/),
+    check: async (observed, bed) => expectLeftAlone(observed, bed, 'mirror', /static pod/),
   },
   {
     id: 'skip-daemonset-pods',
     part: 'skips/daemonset',
     claim: 'pods of DaemonSets stay with their nodes, and the event says why',
-    check: async (played, bed) => {
-      const names = [...played.uids.keys()].filter((name) => name.startsWith('everywhere-'))
+    check: async (observed, bed) => {
+      const names = [...observed.uids.keys()].filter((name) => name.startsWith('everywhere-'))
       const dead = names.filter((name) => {
-        const { spec } = bed.log.historyOf(played.uids.get(name) ?? '').at(-1)?.object ?? {}
+        const { spec } = bed.log.historyOf(observed.uids.get(name) ?? '').at(-1)?.object ?? {}
         return bed.roomOf((spec as { nodeName?: string } | undefined)?.nodeName) === DEAD_ROOM
       })
       expect(dead).toHaveLength(2)
-      for (const name of dead) await expectLeftAlone(played, bed, name, /DaemonSet/)
+      for (const name of dead) await expectLeftAlone(observed, bed, name, /DaemonSet/)
     },
   },
   {
     id: 'skip-pods-that-tolerate-everything',
     part: 'skips/tolerates-everything',
     claim: 'a pod that tolerates every taint is skipped, and the event says why',
-    check: async (played, bed) => expectLeftAlone(played, bed, 'stays', /tolerates every taint/),
+    check: async (observed, bed) => expectLeftAlone(observed, bed, 'stays', /tolerates every taint/),
   },
   {
     id: 'skip-pods-that-tolerate-our-taints',
     part: 'skips/tolerates-everything',
     claim:
       'a StatefulSet’s pod that tolerates our taints but not eviction is left alone, since its replacement could be placed there again, made immune and recorded as skipped',
-    check: async (played, bed) => {
-      await expectLeftAlone(played, bed, 'returning-0', /placed there again/)
+    check: async (observed, bed) => {
+      await expectLeftAlone(observed, bed, 'returning-0', /placed there again/)
       await expectImmune(bed, 'returning-0')
-      expect(played.status.workloads.find(({ name }) => name === 'returning-0')).toMatchObject({ state: 'skipped' })
+      expect(observed.status.workloads.find(({ name }) => name === 'returning-0')).toMatchObject({ state: 'skipped' })
     },
   },
   {
     id: 'skip-opted-out-pods',
     part: 'skips/opted-out',
     claim: 'an opted-out pod is left alone, made immune to Kubernetes’ own eviction, and recorded as skipped',
-    check: async (played, bed) => {
-      await expectLeftAlone(played, bed, 'opted-out', /opted out/)
-      expect(played.status.workloads.find(({ name }) => name === 'opted-out')).toMatchObject({ state: 'skipped' })
+    check: async (observed, bed) => {
+      await expectLeftAlone(observed, bed, 'opted-out', /opted out/)
+      expect(observed.status.workloads.find(({ name }) => name === 'opted-out')).toMatchObject({ state: 'skipped' })
       await expectImmune(bed, 'opted-out')
     },
   },
@@ -79,12 +79,12 @@ export const skipLines: readonly Line<Room>[] = [
     id: 'skip-opted-out-vms',
     part: 'skips/opted-out',
     claim: 'an opted-out VM keeps its instance and its launcher pod, and is recorded as skipped',
-    check: async (played, bed) => {
+    check: async (observed, bed) => {
       const vmi = await bed.vmiRuns('left-alone', DEAD_ROOM)
-      expect(vmi.metadata.uid).toBe(played.uids.get('left-alone'))
-      const [launcher = ''] = [...played.uids.keys()].filter((name) => name.startsWith('virt-launcher-left-alone-'))
-      await expectLeftAlone(played, bed, launcher, /opted out/)
-      expect(played.status.workloads.find(({ name }) => name === 'left-alone')).toMatchObject({ state: 'skipped' })
+      expect(vmi.metadata.uid).toBe(observed.uids.get('left-alone'))
+      const [launcher = ''] = [...observed.uids.keys()].filter((name) => name.startsWith('virt-launcher-left-alone-'))
+      await expectLeftAlone(observed, bed, launcher, /opted out/)
+      expect(observed.status.workloads.find(({ name }) => name === 'left-alone')).toMatchObject({ state: 'skipped' })
     },
   },
   {

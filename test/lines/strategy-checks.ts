@@ -20,36 +20,36 @@ export const strategyLines: readonly Line<Room>[] = [
     id: 'kubevirt-always',
     part: 'kubevirt/always',
     claim: 'a VM of strategy Always comes back by itself in another instance, and no start is asked for',
-    check: async (played, bed) => {
-      await expectMoved(played, bed, 'always')
-      expect(starts(played, 'always')).toBe(0)
+    check: async (observed, bed) => {
+      await expectMoved(observed, bed, 'always')
+      expect(starts(observed, 'always')).toBe(0)
     },
   },
   {
     id: 'kubevirt-rerun-on-failure',
     part: 'kubevirt/rerun-on-failure',
     claim: 'a VM of strategy RerunOnFailure comes back by itself in another instance, and no start is asked for',
-    check: async (played, bed) => {
-      await expectMoved(played, bed, 'rerun')
-      expect(starts(played, 'rerun')).toBe(0)
+    check: async (observed, bed) => {
+      await expectMoved(observed, bed, 'rerun')
+      expect(starts(observed, 'rerun')).toBe(0)
     },
   },
   {
     id: 'kubevirt-manual-started-once',
     part: 'kubevirt/manual',
     claim: 'a VM of strategy Manual that ran is started once, by its start call',
-    check: async (played, bed) => {
-      await expectMoved(played, bed, 'manual')
-      expect(starts(played, 'manual')).toBe(1)
-      expect(played.status.workloads.find(({ name }) => name === 'manual')?.startAsked).toBe(true)
+    check: async (observed, bed) => {
+      await expectMoved(observed, bed, 'manual')
+      expect(starts(observed, 'manual')).toBe(1)
+      expect(observed.status.workloads.find(({ name }) => name === 'manual')?.startAsked).toBe(true)
     },
   },
   {
     id: 'kubevirt-manual-idle-stays',
     part: 'kubevirt/manual',
     claim: 'a VM of strategy Manual that did not run is not started',
-    check: async (played, bed) => {
-      expect(starts(played, 'idle')).toBe(0)
+    check: async (observed, bed) => {
+      expect(starts(observed, 'idle')).toBe(0)
       expect(
         (await bed.api.list(`/apis/kubevirt.io/v1/namespaces/${bed.namespace}/virtualmachineinstances`)).map(
           ({ metadata }) => metadata.name,
@@ -62,24 +62,24 @@ export const strategyLines: readonly Line<Room>[] = [
     part: 'kubevirt/manual',
     claim:
       'a VM whose template has a control label, and so its launcher, is a VM all the same: it has its turn, is followed, and being Manual is started',
-    check: async (played, bed) => {
-      await expectMoved(played, bed, 'labelled')
-      expect(starts(played, 'labelled')).toBe(1)
+    check: async (observed, bed) => {
+      await expectMoved(observed, bed, 'labelled')
+      expect(starts(observed, 'labelled')).toBe(1)
     },
   },
   {
     id: 'kubevirt-once-left',
     part: 'kubevirt/once',
     claim: 'a VM of strategy Once is not started again unless the policy says so, and the record says why',
-    check: async (played, bed) => {
-      const once = played.status.workloads.find(({ name }) => name === 'once')
+    check: async (observed, bed) => {
+      const once = observed.status.workloads.find(({ name }) => name === 'once')
       expect(once).toMatchObject({ state: 'stopped', reason: expect.stringContaining('onceVms') as string })
-      expect(starts(played, 'once')).toBe(0)
+      expect(starts(observed, 'once')).toBe(0)
       const vmis = await bed.api.list<{ metadata: { name: string; uid: string }; status?: { phase?: string } }>(
         `/apis/kubevirt.io/v1/namespaces/${bed.namespace}/virtualmachineinstances`,
       )
       expect(vmis.filter(({ metadata }) => metadata.name === 'once').map(({ metadata, status }) => [metadata.uid, status?.phase])).toEqual([
-        [played.uids.get('once'), 'Failed'],
+        [observed.uids.get('once'), 'Failed'],
       ])
     },
   },
@@ -87,8 +87,8 @@ export const strategyLines: readonly Line<Room>[] = [
     id: 'kubevirt-halted-stays',
     part: 'kubevirt/halted',
     claim: 'a Halted VM stays halted: it has no instance, and its strategy is as before',
-    check: async (played, bed) => {
-      expect(starts(played, 'halted')).toBe(0)
+    check: async (observed, bed) => {
+      expect(starts(observed, 'halted')).toBe(0)
       const vm = await bed.api.get<{ spec: { runStrategy: string } }>(
         `/apis/kubevirt.io/v1/namespaces/${bed.namespace}/virtualmachines/halted`,
       )
@@ -105,13 +105,13 @@ export const strategyLines: readonly Line<Room>[] = [
     part: 'kubevirt/wait-as-receiver',
     claim:
       'a VM of strategy WaitAsReceiver that waits for a migration from another cluster is left as it is: no call, no record, its waiting instance untouched',
-    check: async (played, bed) => {
-      expect(starts(played, 'receiver')).toBe(0)
+    check: async (observed, bed) => {
+      expect(starts(observed, 'receiver')).toBe(0)
       const vm = await bed.api.get<{ spec: { runStrategy: string } }>(
         `/apis/kubevirt.io/v1/namespaces/${bed.namespace}/virtualmachines/receiver`,
       )
       expect(vm.spec.runStrategy).toBe('WaitAsReceiver')
-      expect(played.status.workloads.filter(({ name }) => name === 'receiver')).toEqual([])
+      expect(observed.status.workloads.filter(({ name }) => name === 'receiver')).toEqual([])
       const instances = bed.log
         .changes('virtualmachineinstances')
         .filter(({ object }) => object.metadata.name === 'receiver' && object.metadata.namespace === bed.namespace)

@@ -71,7 +71,7 @@ export const linesElsewhere: readonly LineElsewhere[] = [
     ...ruleOf(
       'src/failover/plan/vm.test.ts',
       'is waited for past its deadline, and reported, while virt-controller is away',
-      'it would take longer than the deadline of a VM; that it is waited for is played (`kubevirt-away-and-back`)',
+      'it would take longer than the deadline of a VM; that it is waited for is run (`kubevirt-away-and-back`)',
     ),
   },
   {

@@ -3,7 +3,7 @@ import { expect } from 'vitest'
 import type { UnfenceResult } from '../../src/failover/unfence/unfence.ts'
 import { nodeId } from '../../src/protocol/ids.ts'
 import { sleep } from '../support/timing.ts'
-import type { Bed, FenceObject, PlayedFailover } from './bed.ts'
+import type { Bed, FenceObject, ObservedFailover } from './bed.ts'
 import { scene } from './lines.ts'
 import { createDeployment, createVm } from './line-objects.ts'
 import { nodesReady } from './readiness.ts'
@@ -25,9 +25,9 @@ interface Place {
   readonly room: string | undefined
 }
 
-interface Played {
-  readonly first: PlayedFailover
-  readonly second: PlayedFailover
+interface Observed {
+  readonly first: ObservedFailover
+  readonly second: ObservedFailover
   readonly whileOff: UnfenceResult
   readonly answer: string
   readonly withoutKill: UnfenceResult
@@ -60,12 +60,12 @@ async function places(bed: Bed): Promise<readonly Place[]> {
   ]
 }
 
-async function play(bed: Bed): Promise<Played> {
+async function perform(bed: Bed): Promise<Observed> {
   const { api, namespace } = bed
   const nodes = bed.nodesOf()
   const [first = '', second = ''] = nodes
   const node = async (name: string): Promise<AnyObject> => api.get<AnyObject>(`/api/v1/nodes/${name}`)
-  const statusOf = async ({ committed }: PlayedFailover): Promise<FencedStatus | undefined> => (await bed.fence(committed.id)).status
+  const statusOf = async ({ committed }: ObservedFailover): Promise<FencedStatus | undefined> => (await bed.fence(committed.id)).status
   const answerOn = async (name: string): Promise<string> => (await node(name)).metadata.annotations?.['roomfence.io/unfence-answer'] ?? ''
   const eventsOf = async (wanted: string): Promise<readonly string[]> => {
     const all = await api.list<AnyObject & { reason?: string; note?: string }>('/apis/events.k8s.io/v1/namespaces/default/events')
@@ -106,7 +106,7 @@ async function play(bed: Bed): Promise<Played> {
   await bed.powerOn()
   await nodesReady(bed, nodes)
   const flappingStatus = await statusOf(again)
-  // The first node has to wait for hours, the other for no time: so one play sees both.
+  // The first node has to wait for hours, the other for no time: so one scenario sees both.
   const hours = { flapWindowMs: 3_600_000, unfenceBackoffMs: 3_600_000, unfenceBackoffMaxMs: 3_600_000 }
   const tooEarly = await bed.unfence(again.committed, { nodes: [nodeId(first)], backoff: hours, freshnessMs: 100, chooseEpoch: counted })
   const earlyAnswer = await answerOn(first)
@@ -139,9 +139,9 @@ async function play(bed: Bed): Promise<Played> {
 const checksOf = (result: UnfenceResult): readonly string[] =>
   result.outcome === 'rejected' ? result.checks.map(({ node, check }) => `${node} ${check}`) : [result.outcome]
 
-export const unfenceRoom = scene<Played>({
+export const unfenceRoom = scene<Observed>({
   name: 'unfence',
-  play,
+  perform,
   lines: [
     {
       id: 'unfence-rejected-while-off',

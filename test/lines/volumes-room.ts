@@ -2,7 +2,7 @@
 import { expect } from 'vitest'
 import type { FailoverResult } from '../../src/failover/run/progress.ts'
 import { createClaim } from '../cluster/objects/volumes.ts'
-import type { Bed, PlayedFailover } from './bed.ts'
+import type { Bed, ObservedFailover } from './bed.ts'
 import { scene } from './lines.ts'
 import { createStatefulSet, createVm } from './line-objects.ts'
 import type { AnyObject } from './recording.ts'
@@ -24,7 +24,7 @@ interface Status {
   readonly volumeAttachments: readonly Attachment[]
 }
 
-interface Played extends PlayedFailover {
+interface Observed extends ObservedFailover {
   readonly result: FailoverResult
   /** Of every status that was written: what was attached. */
   readonly seen: ReadonlyMap<string, Attachment>
@@ -52,7 +52,7 @@ async function leaveReleasedVolume(bed: Bed): Promise<void> {
   await bed.until('the first volume is released', isIn('Released'))
 }
 
-async function play(bed: Bed): Promise<Played> {
+async function perform(bed: Bed): Promise<Observed> {
   const { api, namespace } = bed
   await leaveReleasedVolume(bed)
   await createVm(api, namespace, { name: 'renewed', room: DEAD_ROOM })
@@ -118,9 +118,9 @@ async function play(bed: Bed): Promise<Played> {
   return { ...started, result, seen, late, hasRunWhileKept: hasRunWhileKept, lateEvents, end: await statusNow(), deletedByUs, asked }
 }
 
-export const volumesRoom = scene<Played>({
+export const volumesRoom = scene<Observed>({
   name: 'volumes',
-  play,
+  perform,
   lines: [
     {
       id: 'attachments-watched-until-gone',

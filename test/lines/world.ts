@@ -1,4 +1,4 @@
-/** Where a line of the failover is played: a cluster of two rooms with an API server, embedded or real. What differs between the two, and nothing else. */
+/** Where a line of the failover is run: a cluster of two rooms with an API server, embedded or real. What differs between the two, and nothing else. */
 import type { Testbed } from '../support/cluster-testbed.ts'
 import type { ApiServer } from '../../src/demo/apiserver/server.ts'
 import type { FailoverConfig } from '../../src/failover/plan/config.ts'

@@ -1,4 +1,4 @@
-/** The agent's pod as deploy/ has it, on a played node whose folder stands for its disk, its devices and its kernel. */
+/** The agent's pod as deploy/ has it, on a simulated node whose folder stands for its disk, its devices and its kernel. */
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parse, stringify } from 'yaml'
@@ -9,7 +9,7 @@ import type { OciMount } from './translate/oci.ts'
 
 type Tree = { readonly [field: string]: unknown }
 
-export interface PlayedNode {
+export interface SimulatedNode {
   readonly name: string
   /** Of 127.0.0.0/8, for this node alone: the nodes share one host, and its ports. */
   readonly address: string
@@ -41,32 +41,32 @@ export function shippedConfiguration(changes: Tree): string {
 }
 
 /** Where a container finds the folder of its node. */
-export const PLAYED_FOLDER = '/played'
+export const STAND_IN_FOLDER = '/stand-in'
 
 /**
- * What has to differ because the nodes are no machines: they share the host's network, and the kernel's files are played. Reset by sysrq would reset
+ * What has to differ because the nodes are no machines: they share the host's network, and the kernel's files are simulated. Reset by sysrq would reset
  * the machine that the tests run on.
  */
-export const onPlayedNodes: Tree = {
+export const onSimulatedNodes: Tree = {
   paths: [{ name: 'node', listenHost: '${NODE_IP}', listenPort: 9812, advertiseHost: '${NODE_IP}' }],
   observe: { host: '${NODE_IP}' },
   watchdog: {
     device: '/host/dev/watchdog',
-    timeoutFile: `${PLAYED_FOLDER}/watchdog-timeout`,
-    nowayoutFile: `${PLAYED_FOLDER}/watchdog-nowayout`,
+    timeoutFile: `${STAND_IN_FOLDER}/watchdog-timeout`,
+    nowayoutFile: `${STAND_IN_FOLDER}/watchdog-nowayout`,
     inGuest: 'allow',
   },
   drbd: {
-    program: `${PLAYED_FOLDER}/drbdsetup`,
-    procDrbd: `${PLAYED_FOLDER}/proc-drbd`,
-    usermodeHelperFile: `${PLAYED_FOLDER}/usermode_helper`,
+    program: `${STAND_IN_FOLDER}/drbdsetup`,
+    procDrbd: `${STAND_IN_FOLDER}/proc-drbd`,
+    usermodeHelperFile: `${STAND_IN_FOLDER}/usermode_helper`,
   },
-  bootIdFile: `${PLAYED_FOLDER}/boot_id`,
+  bootIdFile: `${STAND_IN_FOLDER}/boot_id`,
   containment: { rebootMethod: 'none' },
 }
 
 export interface AgentOnNode extends Pick<PodOnNode, 'lab' | 'image' | 'uid' | 'apiServer' | 'directory' | 'command'> {
-  readonly node: PlayedNode
+  readonly node: SimulatedNode
   /** The ConfigMap's `roomfence.yaml`. */
   readonly configuration: string
   readonly secrets: PodOnNode['sources']['secrets']
@@ -74,11 +74,11 @@ export interface AgentOnNode extends Pick<PodOnNode, 'lab' | 'image' | 'uid' | '
   readonly caPem: string
   readonly pod?: PodSpec
   /** Besides the node's folder. */
-  readonly played?: readonly OciMount[]
+  readonly standIns?: readonly OciMount[]
 }
 
 export function prepareAgent(options: AgentOnNode): PreparedPod {
-  const { lab, node, configuration, secrets, token, caPem, pod = agentPod(), played = [] } = options
+  const { lab, node, configuration, secrets, token, caPem, pod = agentPod(), standIns = [] } = options
   mkdirSync(node.kubeletDirectory, { recursive: true })
   writeFileSync(join(node.directory, 'watchdog-nowayout'), '0\n')
   return preparePod({
@@ -99,6 +99,6 @@ export function prepareAgent(options: AgentOnNode): PreparedPod {
       token,
       caPem,
     },
-    played: [{ destination: PLAYED_FOLDER, source: node.directory, options: ['rbind', 'ro', 'rslave'] }, ...played],
+    standIns: [{ destination: STAND_IN_FOLDER, source: node.directory, options: ['rbind', 'ro', 'rslave'] }, ...standIns],
   })
 }

@@ -1,5 +1,5 @@
 /**
- * The cgroups of played nodes. Each node has a tree of its own in the machine's cgroup v2 hierarchy, wherever that is mounted, and it stands for the
+ * The cgroups of simulated nodes. Each node has a tree of its own in the machine's cgroup v2 hierarchy, wherever that is mounted, and it stands for the
  * whole of that node's: the kubelet's `kubepods` in it, and a pod's cgroup below.
  */
 import { existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs'
@@ -26,7 +26,7 @@ export const hierarchyFolders = (): readonly string[] => hierarchies().map(({ fo
 
 function cgroup2Folder(): string {
   const found = hierarchies().find(({ isVersion2 }) => isVersion2)
-  if (found === undefined) throw new Error('no cgroup v2 hierarchy is mounted on this machine: containment cannot be played')
+  if (found === undefined) throw new Error('no cgroup v2 hierarchy is mounted on this machine: containment cannot be run')
   return found.folder
 }
 

@@ -1,4 +1,4 @@
-/** A pod of deploy/ on a played node: translated, laid out, and how to run it. */
+/** A pod of deploy/ on a simulated node: translated, laid out, and how to run it. */
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { PodImage } from './image/image.ts'
@@ -21,7 +21,7 @@ export interface PodOnNode {
   readonly apiServer: Translation['apiServer']
   /** For the bundle. */
   readonly directory: string
-  readonly played?: readonly OciMount[]
+  readonly standIns?: readonly OciMount[]
   readonly command?: readonly string[]
 }
 
@@ -39,7 +39,7 @@ const SECCOMP_FILE = '/usr/share/containers/seccomp.json'
 
 /** To be called before each start: the kubelet's files of the pod are made anew. */
 export function preparePod(options: PodOnNode): PreparedPod {
-  const { lab, pod, image, uid, node, sources, directory, played = [], command } = options
+  const { lab, pod, image, uid, node, sources, directory, standIns = [], command } = options
   const container = onlyContainer(pod).name
   const cgroup = lab.cgroupOf(node.name)
   const laidOut = layOutVolumes(pod, sources, { directory: join(node.kubeletDirectory, 'pods', uid), namespace: options.namespace })
@@ -49,7 +49,7 @@ export function preparePod(options: PodOnNode): PreparedPod {
     identity: { name: options.name, namespace: options.namespace, uid, node: node.name, hostIp: node.address },
     apiServer: options.apiServer,
     volumes: laidOut.volumes,
-    further: [...laidOut.further, ...played],
+    further: [...laidOut.further, ...standIns],
     cgroupsPath: cgroup.containerPath(uid, container),
     seccomp: JSON.parse(readFileSync(SECCOMP_FILE, 'utf8')) as SeccompTemplate,
     machine: { architecture: process.arch, capabilities: capabilitiesIn(readFileSync('/proc/self/status', 'utf8')) },

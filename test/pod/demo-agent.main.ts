@@ -8,7 +8,7 @@ import { dirname, join } from 'node:path'
 import { parse } from 'yaml'
 import { AGENT_POD_UID, nodePaths, podDirectory } from '../../src/demo/nodes/paths.ts'
 import { kubeconfigCredentials } from '../../src/kubernetes/credentials.ts'
-import { changed, onPlayedNodes, prepareAgent, shippedConfiguration } from './agent.ts'
+import { changed, onSimulatedNodes, prepareAgent, shippedConfiguration } from './agent.ts'
 import { podImage } from './image/image.ts'
 import { labPlaces } from './lab.ts'
 import { installDrbdsetup } from './volume.ts'
@@ -59,7 +59,7 @@ const [command, ...args] = prepareAgent({
     stateDirectory: paths.agentState,
   },
   configuration: shippedConfiguration(
-    changed(onPlayedNodes, { paths: configuration.paths, peerAddresses, timings, failover, observe, witness: { url: witness.url } }),
+    changed(onSimulatedNodes, { paths: configuration.paths, peerAddresses, timings, failover, observe, witness: { url: witness.url } }),
   ),
   secrets: {
     'roomfence-key': { key: text(keys.file) },

@@ -111,7 +111,7 @@ test('the boot guard that it installs on its host holds a pod until the next age
   const host = ['--state-directory', stateDirectory, '--cgroup-root', cgroup.folder]
   const [runc = '', ...inside] = agent?.prepared.inside('roomfence', 'boot-guard-install', ...configuration, ...host) ?? []
   execFileSync(runc, inside)
-  // The one thing that a played node has elsewhere than its containers.
+  // The one thing that a simulated node has elsewhere than its containers.
   const installed = join(stateDirectory, 'boot-guard')
   const settings = JSON.parse(readFileSync(join(installed, 'settings.json'), 'utf8')) as object
   writeFileSync(join(installed, 'settings.json'), JSON.stringify({ ...settings, kubeletDirectory }))

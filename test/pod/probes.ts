@@ -1,4 +1,4 @@
-/** The kubelet's probes of a container, played from the test's own process. */
+/** The kubelet's probes of a container, run from the test's own process. */
 import { type IncomingMessage, request as plain } from 'node:http'
 import { request as encrypted } from 'node:https'
 import { setTimeout as sleep } from 'node:timers/promises'

@@ -1,4 +1,4 @@
-/** Two played nodes, one a room, with everything of deploy/ on them in containers: witness, agents, init; and the embedded API server. */
+/** Two simulated nodes, one a room, with everything of deploy/ on them in containers: witness, agents, init; and the embedded API server. */
 import { randomBytes, randomUUID } from 'node:crypto'
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, writeFileSync } from 'node:fs'
@@ -9,12 +9,12 @@ import { loopbackAddress } from '../../src/demo/link/ports.ts'
 import { startWatchdog } from '../../src/demo/nodes/watchdog.ts'
 import { keepProcesses, type ProcessKeeper, type Program } from '../cluster/processes.ts'
 import { allManifests, applyManifests, manifest } from '../deploy/manifests.ts'
-import { agentPod, changed, onPlayedNodes, type PlayedNode, podOf, prepareAgent, shippedConfiguration } from './agent.ts'
+import { agentPod, changed, onSimulatedNodes, type SimulatedNode, podOf, prepareAgent, shippedConfiguration } from './agent.ts'
 import { type PreparedPod, preparePod } from './container.ts'
 import { type PodImage, podImage } from './image/image.ts'
 import { openPodLab, type PodLab } from './lab.ts'
 import type { PodSpec } from './translate/manifest.ts'
-import { type PlayedVolume, startVolume } from './volume.ts'
+import { type SimulatedVolume, startVolume } from './volume.ts'
 
 const rooms = { a1: 'room-a', b1: 'room-b' } as const
 export type NodeName = keyof typeof rooms
@@ -30,10 +30,10 @@ export interface TwoNodes {
   readonly keeper: ProcessKeeper
   readonly image: PodImage
   readonly server: ApiServer
-  readonly volume: PlayedVolume
+  readonly volume: SimulatedVolume
   /** Nodes whose watchdog was starved. */
   readonly resets: readonly string[]
-  node(name: NodeName): PlayedNode
+  node(name: NodeName): SimulatedNode
   startWitness(): Running
   startAgent(name: NodeName, changes?: AgentChanges): Running
   startInit(): Running
@@ -64,7 +64,7 @@ async function startServer(): Promise<ApiServer> {
   return server
 }
 
-function makeNode(keeper: ProcessKeeper, name: NodeName): PlayedNode {
+function makeNode(keeper: ProcessKeeper, name: NodeName): SimulatedNode {
   const directory = join(keeper.directory, name)
   mkdirSync(directory)
   for (const [file, text] of [
@@ -106,7 +106,7 @@ export async function openTwoNodes(): Promise<TwoNodes> {
     'roomfence-witness-client': { 'ca.crt': authority.certificatePem, token },
   }
   const configurationWith = (changes: AgentChanges['configuration'] = {}): string =>
-    shippedConfiguration(changed(changed(onPlayedNodes, { witness: { url: `https://${witnessAddress}:9811` } }), changes))
+    shippedConfiguration(changed(changed(onSimulatedNodes, { witness: { url: `https://${witnessAddress}:9811` } }), changes))
   const directory = join(keeper.directory, 'bundles')
   const uids = new Map<string, string>()
   const uidOf = (name: string): string => {
@@ -114,7 +114,7 @@ export async function openTwoNodes(): Promise<TwoNodes> {
     uids.set(name, uid)
     return uid
   }
-  const node = (name: NodeName): PlayedNode => {
+  const node = (name: NodeName): SimulatedNode => {
     const found = nodes.get(name)
     if (found === undefined) throw new Error(`no node ${name}`)
     return found

@@ -1,5 +1,5 @@
 /**
- * A volume with a replica on each played node, in freeze mode: the demo's stand-in for DRBD. Its drbdsetup runs in the agents' containers, and needs and writes
+ * A volume with a replica on each simulated node, in freeze mode: the demo's stand-in for DRBD. Its drbdsetup runs in the agents' containers, and needs and writes
  * there what the real one does.
  */
 import { copyFileSync, writeFileSync } from 'node:fs'
@@ -11,11 +11,11 @@ import { nodePaths } from '../../src/demo/nodes/paths.ts'
 import { drbdsetupProgram } from '../../src/demo/storage/drbdsetup.ts'
 import { type Kernel, startKernel } from '../../src/demo/storage/kernel.ts'
 import { pairReplicas } from '../../src/demo/storage/pair.ts'
-import { PLAYED_FOLDER, type PlayedNode } from './agent.ts'
+import { STAND_IN_FOLDER, type SimulatedNode } from './agent.ts'
 
 const NAME = 'vol-1'
 
-export interface PlayedVolume {
+export interface SimulatedVolume {
   /** As a virtual machine does it. */
   open(node: string): Promise<void>
   /** What is written there stands still. */
@@ -31,13 +31,13 @@ export function installDrbdsetup(directory: string): void {
   for (const file of sources) copyFileSync(file, join(directory, basename(file)))
   writeFileSync(join(directory, 'package.json'), '{ "type": "module" }')
   // The image's Node has a cache for its own program, and nothing can be added there.
-  const events2 = ['env', '-u', 'NODE_COMPILE_CACHE', '/app/node', `${PLAYED_FOLDER}/events2.ts`]
-  const program = drbdsetupProgram({ kernelSocket: `${PLAYED_FOLDER}/kernel.sock`, lockFolder: '/var/lock', events2 })
+  const events2 = ['env', '-u', 'NODE_COMPILE_CACHE', '/app/node', `${STAND_IN_FOLDER}/events2.ts`]
+  const program = drbdsetupProgram({ kernelSocket: `${STAND_IN_FOLDER}/kernel.sock`, lockFolder: '/var/lock', events2 })
   writeFileSync(join(directory, 'drbdsetup'), program, { mode: 0o755 })
   writeFileSync(join(directory, 'usermode_helper'), 'disabled\n')
 }
 
-export async function startVolume(nodes: readonly [PlayedNode, PlayedNode]): Promise<PlayedVolume> {
+export async function startVolume(nodes: readonly [SimulatedNode, SimulatedNode]): Promise<SimulatedVolume> {
   const network = createNetwork()
   const [first, second] = nodes.map(({ name, directory }) => ({
     room: name,

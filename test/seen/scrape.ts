@@ -1,4 +1,4 @@
-/** A real Prometheus that scrapes the agents and the witness of a play. */
+/** A real Prometheus that scrapes the agents and the witness of a scenario. */
 import { spawn } from 'node:child_process'
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { createServer, type AddressInfo } from 'node:net'

@@ -61,13 +61,13 @@ beforeAll(async () => {
   process.env['NODE_COMPILE_CACHE'] = compileCache
   process.env['TMPDIR'] = home
   const run = [process.execPath, program]
-  const playing = runDemo(
+  const underWay = runDemo(
     { watchdog: false, freeze: false, small: true, keep: true, program: run },
     { log: () => undefined, story: () => undefined },
   )
   const directory = await directoryOfDemo()
   const [page, scraping] = await Promise.all([watchPage(run, directory), scrape(directory, NODES)])
-  result = await playing
+  result = await underWay
   foreign = await page.foreign()
   await page.end()
   ;({ moments } = page)
@@ -80,7 +80,7 @@ beforeAll(async () => {
 })
 afterAll(() => rmSync(home, { recursive: true, force: true, maxRetries: 3 }))
 
-test('the play ended well', () => {
+test('the run ended well', () => {
   expect(result.wrongs, result.lines.join('\n')).toEqual([])
 })
 

@@ -1,4 +1,4 @@
-/** The page of `roomfence ui` in a browser, while a play runs: what it answered, one answer after the other, and how it looked. */
+/** The page of `roomfence ui` in a browser, while a scenario runs: what it answered, one answer after the other, and how it looked. */
 import { spawn } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,4 +1,4 @@
-/** Rules of an ordinary year, each proved by the scenario that needs it: that the shipped code plays it well is `scenarios.test.ts`. */
+/** Rules of an ordinary year, each proved by the scenario that needs it: that the shipped code runs it well is `scenarios.test.ts`. */
 import { expect, it } from 'vitest'
 import { findScenario } from '../../src/sim/run/scenarios.ts'
 import { buildMutant, withoutInvariants } from './mutant.ts'
@@ -6,8 +6,8 @@ import { scenarioMutations } from './scenario-mutations.ts'
 
 it.each(scenarioMutations)('$scenario shows it when $name', async ({ edits, scenario, isFreezeMode }) => {
   const mutant = await buildMutant([...edits, ...withoutInvariants])
-  const plays = findScenario(scenario).filter((one) => isFreezeMode === undefined || one.isFreezeMode === isFreezeMode)
-  const wrongs = plays.flatMap(({ schedule, checkpoints }) => {
+  const variants = findScenario(scenario).filter((one) => isFreezeMode === undefined || one.isFreezeMode === isFreezeMode)
+  const wrongs = variants.flatMap(({ schedule, checkpoints }) => {
     const { violations, unmet } = mutant.runSchedule(schedule, false, checkpoints)
     return [...unmet, ...violations.map(({ text }) => text)]
   })

@@ -10,7 +10,7 @@ import { findScenario, type Scenario } from '../../src/sim/run/scenarios.ts'
 
 const isUpdating = process.env['UPDATE_SCENARIOS'] === '1' && process.env['CI'] !== 'true'
 
-const plays = scenarioNames().flatMap((name) =>
+const variants = scenarioNames().flatMap((name) =>
   findScenario(name).map((scenario, i) => ({
     name,
     mode: scenario.isFreezeMode ? 'in freeze mode' : 'without freeze mode',
@@ -25,7 +25,7 @@ const wrongsOf = ({ schedule, checkpoints }: Scenario): { readonly wrongs: reado
 }
 
 describe('scenario', () => {
-  it.each(plays)('$name holds $mode', ({ name, scenario, hasLog }) => {
+  it.each(variants)('$name holds $mode', ({ name, scenario, hasLog }) => {
     const { wrongs, log } = wrongsOf(scenario)
     expect(wrongs).toEqual([])
     if (!hasLog) return

@@ -35,7 +35,7 @@ it('and its times', () => {
   expect(defaultTimings).toEqual(timings)
 })
 
-it('and plays every scenario with both', () => {
+it('and runs every scenario with both', () => {
   const [scenario] = findScenario('preferred-room-lost')
   expect(scenario?.schedule.options).toMatchObject({ brakes: shippedBrakes, rejoin: shippedRejoin, timings: defaultTimings })
 })

@@ -1,4 +1,4 @@
-/** The agent's own pod on a played node whose pods are process groups: an agent that does not find itself there verifies nothing. */
+/** The agent's own pod on a simulated node whose pods are process groups: an agent that does not find itself there verifies nothing. */
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 

@@ -1,4 +1,4 @@
-/** The host agents of played nodes: what the boot guard's unit starts where no API server is left to start the agents' pods. */
+/** The host agents of simulated nodes: what the boot guard's unit starts where no API server is left to start the agents' pods. */
 import { execFile } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import { mkdirSync, writeFileSync } from 'node:fs'

@@ -1,4 +1,4 @@
-/** Played nodes of several rooms, each room at its own API server, as one. Whatever a room's API server does, the nodes and the CSI attacher of the other go on. */
+/** Simulated nodes of several rooms, each room at its own API server, as one. Whatever a room's API server does, the nodes and the CSI attacher of the other go on. */
 import { type FakeNodes, runningTwice } from '../cluster/nodes/fake-nodes.ts'
 
 /** @param parts by room */

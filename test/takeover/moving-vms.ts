@@ -1,4 +1,4 @@
-/** Virtual machines of real KubeVirt controllers on the played nodes. */
+/** Virtual machines of real KubeVirt controllers on the simulated nodes. */
 import { nodesPath, type VirtualMachineInstance, vmisPath } from '../cluster/api/objects.ts'
 import { ensureNamespace } from '../cluster/control-plane/start.ts'
 import { createVm } from '../cluster/objects/virtual-machines.ts'

@@ -1,5 +1,5 @@
 /**
- * A control plane with one node in each of two rooms: kube-apiserver, kine and PostgreSQL, with the controllers of Kubernetes and KubeVirt, played nodes and real
+ * A control plane with one node in each of two rooms: kube-apiserver, kine and PostgreSQL, with the controllers of Kubernetes and KubeVirt, simulated nodes and real
  * agents around them. The rooms reach each other over links that can be cut.
  */
 import { existsSync, rmSync, writeFileSync } from 'node:fs'

@@ -2,12 +2,12 @@
 import { InvalidArgumentError } from 'commander'
 import { readScenario, scenarioNames } from '../../scenario/file.ts'
 import type { Scenario } from './controls.ts'
-import { playable } from './play.ts'
+import { runnable } from './file-scenario.ts'
 import { scenarios } from './scenarios.ts'
 import type { Demo } from './setup.ts'
 import { untouchedIn } from './translate.ts'
 
-export interface Played extends Scenario {
+export interface DemoScenario extends Scenario {
   readonly nodesARoom: number
   readonly hasWitness: boolean
   readonly hasWatchdog: boolean
@@ -34,7 +34,7 @@ const ordinary = {
 }
 
 /** The empty scenario, for interactive use. */
-export const nothingHappens = (isSmall = false): Played => ({
+export const nothingHappens = (isSmall = false): DemoScenario => ({
   ...ordinary,
   nodesARoom: isSmall ? FEWER_NODES : NODES_A_ROOM,
   description: 'two rooms, and you decide what happens to them',
@@ -43,7 +43,7 @@ export const nothingHappens = (isSmall = false): Played => ({
 })
 
 /** @throws if the scenario does not exist, or cannot run with real processes. */
-export function findScenario(name: string, isSmall = false): Played {
+export function findScenario(name: string, isSmall = false): DemoScenario {
   const own = scenarios[name]
   const nodesARoom = isSmall ? FEWER_NODES : NODES_A_ROOM
   if (own) return { ...ordinary, ...own, nodesARoom, untouched: own.untouched ?? (() => []) }
@@ -55,7 +55,7 @@ export function findScenario(name: string, isSmall = false): Played {
   }
   const file = readScenario(name)
   return {
-    ...playable(file),
+    ...runnable(file),
     nodesARoom: file.rooms[0] ?? NODES_A_ROOM,
     hasWitness: file.witness,
     hasWatchdog: file.watchdogMs !== null,
@@ -70,8 +70,8 @@ export function findScenario(name: string, isSmall = false): Played {
 export function listScenarios(): readonly string[] {
   const own = Object.entries(scenarios).map(([name, { description }]) => `${name.padEnd(36)} ${description}`)
   const files = scenarioNames().map((name) => {
-    const { title, demo: played } = readScenario(name)
-    return `${name.padEnd(36)} ${title}${typeof played === 'string' ? ` (simulator only: ${played})` : ''}`
+    const { title, demo: inDemo } = readScenario(name)
+    return `${name.padEnd(36)} ${title}${typeof inDemo === 'string' ? ` (simulator only: ${inDemo})` : ''}`
   })
   return [
     'of the demo:',

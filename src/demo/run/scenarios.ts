@@ -6,7 +6,7 @@ import { controlPlaneLost } from './control-plane-lost.ts'
 import { returningVms, type Controls, type Scenario, switchHosts } from './controls.ts'
 import { PARTED_MOMENT } from './excuse.ts'
 import { ordinaryYear } from './ordinary-year.ts'
-import { storagePlays } from './storage-plays.ts'
+import { storageScenarios } from './storage-scenarios.ts'
 import { updates } from './updates.ts'
 import {
   A,
@@ -201,6 +201,6 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
     },
   },
   ...ordinaryYear,
-  ...storagePlays,
+  ...storageScenarios,
   ...updates,
 }

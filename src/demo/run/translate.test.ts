@@ -1,10 +1,10 @@
-/** Scenario files in the demo's means: each playable one can be translated, each other one says why not, and times are the file's times its scale. */
+/** Scenario files in the demo's means: each runnable one can be translated, each other one says why not, and times are the file's times its scale. */
 import { describe, expect, test } from 'vitest'
 import { parseScenario, readScenario, scenarioNames } from '../../scenario/file.ts'
 import { translate, untouchedIn } from './translate.ts'
 
 const files = scenarioNames().map(readScenario)
-const playable = files.filter(({ demo }) => typeof demo !== 'string')
+const runnable = files.filter(({ demo }) => typeof demo !== 'string')
 const scenario = (text: string) => ({ ...parseScenario(text, 'x'), name: 'x', title: 'X' })
 const around = (steps: string, demo = 'yes') => `
 rooms: [2, 2]
@@ -16,8 +16,8 @@ untilMs: 10000
 demo: ${demo}
 `
 
-describe('a scenario file, played by real processes', () => {
-  test.each(playable.map((file) => [file.name, file] as const))('%s can be translated', (_name, file) => {
+describe('a scenario file, run by real processes', () => {
+  test.each(runnable.map((file) => [file.name, file] as const))('%s can be translated', (_name, file) => {
     const acts = translate(file)
     expect(acts.filter(({ act }) => act.kind !== 'expect').length).toBeGreaterThanOrEqual(file.steps.length)
     expect(acts.at(-1)?.act.kind).toBe('expect')
@@ -28,14 +28,14 @@ describe('a scenario file, played by real processes', () => {
     '%s says why it cannot, and how it can be seen instead',
     (name, file) => {
       expect(() => translate(file)).toThrow(
-        `real processes cannot play this: ${typeof file.demo === 'string' ? file.demo : ''}; the simulator does: npm run simulate -- --scenario ${name}`,
+        `real processes cannot run this: ${typeof file.demo === 'string' ? file.demo : ''}; the simulator does: npm run simulate -- --scenario ${name}`,
       )
     },
   )
 
   test('most of them are, but for those with volumes that the demo has not', () => {
     const others = files.filter(({ volumes }) => volumes === undefined)
-    expect(playable.length).toBeGreaterThan(others.length * 0.8)
+    expect(runnable.length).toBeGreaterThan(others.length * 0.8)
   })
 
   test('names rooms, nodes, networks and servers as the demo does', () => {
@@ -80,7 +80,7 @@ describe('a scenario file, played by real processes', () => {
     '{ kind: disk, target: a1, how: full }',
   ])('refuses the step %s, which has no counterpart', (fault) => {
     expect(() => translate(scenario(around(`{ atMs: 1, fault: ${fault} }`)))).toThrow(
-      /x: real processes cannot play the step .*"demo: no, because/,
+      /x: real processes cannot run the step .*"demo: no, because/,
     )
   })
 

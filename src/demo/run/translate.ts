@@ -72,7 +72,7 @@ function siteOf(place: string): string {
 export function translate(file: ScenarioFile): readonly TimedAct[] {
   if (typeof file.demo === 'string')
     throw new Error(
-      `${file.name}: real processes cannot play this: ${file.demo}; the simulator does: npm run simulate -- --scenario ${file.name}`,
+      `${file.name}: real processes cannot run this: ${file.demo}; the simulator does: npm run simulate -- --scenario ${file.name}`,
     )
   if (file.rooms.length !== 2) throw new Error(`${file.name}: saw ${file.rooms.length} rooms; the demo has two`)
   const [first, second] = file.rooms
@@ -97,9 +97,9 @@ const nodeExpectation = (file: ScenarioFile, { fenced, run, down, sameCopies, wi
   witnessVotes,
 })
 
-const unplayable = (file: ScenarioFile, fault: ScenarioFault): Error =>
+const notRunnable = (file: ScenarioFile, fault: ScenarioFault): Error =>
   new Error(
-    `${file.name}: real processes cannot play the step ${JSON.stringify(fault)}; say so in its scenario.yaml: "demo: no, because ..."`,
+    `${file.name}: real processes cannot run the step ${JSON.stringify(fault)}; say so in its scenario.yaml: "demo: no, because ..."`,
   )
 
 const installOf = (
@@ -181,7 +181,7 @@ function actsOf(file: ScenarioFile, fault: ScenarioFault, scale: number): readon
     case 'storage':
       break
   }
-  throw unplayable(file, fault)
+  throw notRunnable(file, fault)
 }
 
 type OnNodes = Extract<Act, { readonly nodes: readonly string[] }>

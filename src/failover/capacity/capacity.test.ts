@@ -27,7 +27,7 @@ const pods = [
   podOf('left', 'b1', '100', { annotations: { 'roomfence.io/opt-out': 'true' } }),
 ]
 
-/** What is asked of the API server is what is looked at: nothing of it is played. */
+/** What is asked of the API server is what is looked at: nothing of it is simulated. */
 function countOf(more: { readonly membership?: Membership; readonly isFailing?: boolean } = {}) {
   let nowMs = 0
   let isMine = true

@@ -3,7 +3,7 @@ import { startApiServer } from '../../../src/demo/apiserver/server.ts'
 import { UNFENCE_ANNOTATION } from '../../../src/failover/fence/names.ts'
 import { allManifests, applyManifests } from '../../deploy/manifests.ts'
 import { countRequests, type RequestCount } from '../node/asked.ts'
-import { roomOf } from '../node/played-peers.ts'
+import { roomOf } from '../node/simulated-peers.ts'
 import {
   annotateNode,
   type ClusterSize,

@@ -1,7 +1,7 @@
-/** A played cluster for one agent: its objects, what KubeVirt and the ReplicaSets make of pods that go, and kubelets that say that they live. */
+/** A simulated cluster for one agent: its objects, what KubeVirt and the ReplicaSets make of pods that go, and kubelets that say that they live. */
 import { randomUUID } from 'node:crypto'
 import type { Store } from '../../../src/demo/apiserver/store.ts'
-import { roomOf } from '../node/played-peers.ts'
+import { roomOf } from '../node/simulated-peers.ts'
 
 export interface ClusterSize {
   readonly nodes: number

@@ -12,12 +12,12 @@ import { nodeId, room } from '../../../src/protocol/ids.ts'
 import { createNodeOnDisk } from '../../agent/node-on-disk.ts'
 import { until } from '../../support/timing.ts'
 import { end, makeWatchdog } from '../node/shipped-agent.ts'
-import { type PlayedPeers, playPeers, roomOf } from '../node/played-peers.ts'
+import { type SimulatedPeers, simulatePeers, roomOf } from '../node/simulated-peers.ts'
 import type { Order, Report, Served } from './api-server.main.ts'
 import { type ClusterSize, nodeNames } from './cluster-objects.ts'
 
 export interface Scene {
-  readonly peers: PlayedPeers
+  readonly peers: SimulatedPeers
   readonly agent: ChildProcess
   readonly order: (order: Exclude<Order, 'report'>) => void
   readonly report: () => Promise<Report>
@@ -61,7 +61,7 @@ export async function startScene({ size, directory, program, prefix }: SceneOpti
   writeFileSync(keyFile, 'k3y-of-a-bench-with-enough-different-bytes-0123456789', { mode: 0o600 })
   const server = await startServer(size)
   const { watchdog, close } = makeWatchdog(directory)
-  const playing = Promise.withResolvers<PlayedPeers>()
+  const underWay = Promise.withResolvers<SimulatedPeers>()
   const node = await createNodeOnDisk({
     node: OWN,
     server: { ...server, token: 'agent' },
@@ -69,11 +69,11 @@ export async function startScene({ size, directory, program, prefix }: SceneOpti
     membership: async (own, port) => {
       const addresses = [{ path: 'node', host: '127.0.0.1', port }]
       const agent = { node: nodeId(OWN), room: room(roomOf(0)), incarnation: own, addresses }
-      playing.resolve(await playPeers(agent, nodeNames(size.nodes).slice(1), keyFile))
-      return (await playing.promise).membership
+      underWay.resolve(await simulatePeers(agent, nodeNames(size.nodes).slice(1), keyFile))
+      return (await underWay.promise).membership
     },
   })
-  const peers = await playing.promise
+  const peers = await underWay.promise
   const { observe } = loadConfiguration(node.file, {})
   const ask = async (path: string): Promise<Response> => fetch(`http://127.0.0.1:${observe.port}${path}`)
   const [command, ...words] = [...prefix, process.execPath, ...program, 'agent', '--config', node.file]

@@ -1,4 +1,4 @@
-/** The cluster that the rounds are played on: one real control plane, two rooms of fake nodes, the same workloads made anew for each round. */
+/** The cluster that the rounds are run on: one real control plane, two rooms of fake nodes, the same workloads made anew for each round. */
 import { isApiError } from '../../support/api-client.ts'
 import { type Node, nodesPath, type Pod, podsPath, type VirtualMachineInstance, vmisPath } from '../../cluster/api/objects.ts'
 import { type ControlPlane, ensureNamespace, startControlPlane } from '../../cluster/control-plane/start.ts'

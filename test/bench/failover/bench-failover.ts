@@ -4,7 +4,7 @@ import { stretched } from '../../support/timing.ts'
 import { lookAtMachine } from '../measured-on.ts'
 import { DEPLOYMENT_PODS, NODES_PER_ROOM, startBed, STATEFUL_PODS } from './bench-bed.ts'
 import type { FailoverBenchOptions } from './options.ts'
-import { type PlayedRound, playRound, versionsOf } from './rounds.ts'
+import { type MeasuredRound, runRound, versionsOf } from './rounds.ts'
 import { besideFloor, faults, remarks, table, titles } from './bench-table.ts'
 
 const print = (line: string): void => void process.stdout.write(`${line}\n`)
@@ -13,7 +13,7 @@ const settings = (options: FailoverBenchOptions, versions: string, machine: stri
   `command: npm run bench -- failover --rounds ${options.rounds.join(',')} --vms ${options.vms}${options.waveSize === undefined ? '' : ` --wave-size ${options.waveSize}`} --cap-minutes ${options.capMinutes}`,
   machine,
   `cluster: ${versions}; real etcd, kube-apiserver, controller-manager, scheduler, virt-controller, virt-api with their default flags;`,
-  '         played: kubelets (pod start 1 s, Lease every 10 s), virt-handlers (guest boot 1 s), CSI attacher (0.3 s); no guest, no DRBD',
+  '         simulated: kubelets (pod start 1 s, Lease every 10 s), virt-handlers (guest boot 1 s), CSI attacher (0.3 s); no guest, no DRBD',
   `workloads in the room that dies (${NODES_PER_ROOM} of ${NODES_PER_ROOM * 2} nodes): ${options.vms} VMs runStrategy Always with an RWX disk,`,
   `         a StatefulSet of ${STATEFUL_PODS} pods with an RWO volume each, a Deployment of ${DEPLOYMENT_PODS} pods`,
   `roomfence: the bundle that the image runs, default times, watchdog ${watchdogSeconds} s, clockRateError 0.001, bundled witness; time factor ${stretched(1)}`,
@@ -24,13 +24,13 @@ export const benchFailover = async (options: FailoverBenchOptions): Promise<numb
   const machine = lookAtMachine()
   print('starting the control plane (half a minute; the first time the programs are built, ten minutes)')
   const bed = await startBed(print)
-  const played: PlayedRound[] = []
+  const observed: MeasuredRound[] = []
   let versions = ''
   try {
     versions = await versionsOf(bed)
     for (const [index, round] of options.rounds.entries()) {
       print(`round ${index + 1} of ${options.rounds.length}: ${titles[round]}`)
-      played.push(await playRound(bed, round, options, print))
+      observed.push(await runRound(bed, round, options, print))
       if (index + 1 < options.rounds.length) {
         print('  restoring the cluster')
         await bed.restore(`bench-${round}`)
@@ -43,10 +43,10 @@ export const benchFailover = async (options: FailoverBenchOptions): Promise<numb
   for (const line of settings(options, versions, machine())) print(line)
   print('\nseconds since the power loss; ordered: the old pod is gone; running: another instance runs (VMI Running, pod Ready)')
   print('of roomfence: median running again, compared with roomfence in this run; > is: not so long as it was watched\n')
-  for (const line of table(played)) print(line)
-  for (const { round, notes } of played) print(`${titles[round]}:\n  ${notes.join('\n  ')}`)
-  for (const line of [...besideFloor(played), ...remarks(played)]) print(line)
-  const wrong = faults(played)
+  for (const line of table(observed)) print(line)
+  for (const { round, notes } of observed) print(`${titles[round]}:\n  ${notes.join('\n  ')}`)
+  for (const line of [...besideFloor(observed), ...remarks(observed)]) print(line)
+  const wrong = faults(observed)
   for (const line of wrong) process.stderr.write(`WRONG: ${line}\n`)
   return wrong.length === 0 ? 0 : 1
 }

@@ -1,4 +1,4 @@
-/** The pure parts of the bench: what is asked, what the figures mean, what the table says. The measuring is played by `npm run bench -- failover` alone. */
+/** The pure parts of the bench: what is asked, what the figures mean, what the table says. The measuring is run by `npm run bench -- failover` alone. */
 import { array, assert, nat, option, property } from 'fast-check'
 import { Command } from 'commander'
 import { describe, expect, it, test } from 'vitest'

@@ -12,7 +12,7 @@ import type { FailoverBenchOptions, Round } from './options.ts'
 import { startRecording } from './recoveries.ts'
 import type { RoundResult } from './bench-table.ts'
 
-export interface PlayedRound extends RoundResult {
+export interface MeasuredRound extends RoundResult {
   readonly ranTwice: readonly string[]
   /** Why roomfence is not done, undefined when it is or was not asked. */
   readonly unfinished: string | undefined
@@ -150,12 +150,12 @@ const answers: Readonly<Record<Round, (bed: Bed, options: FailoverBenchOptions) 
 }
 
 /** Leaves the cluster as it found it. */
-export const playRound = async (
+export const runRound = async (
   bed: Bed,
   round: Round,
   options: FailoverBenchOptions,
   print: (line: string) => void,
-): Promise<PlayedRound> => {
+): Promise<MeasuredRound> => {
   const { client } = bed.controlPlane
   const { vms, capMinutes } = options
   const namespace = await bed.makeWorkloads(round, vms)
@@ -219,5 +219,5 @@ export const playRound = async (
 export const versionsOf = async (bed: Bed): Promise<string> => {
   const { client } = bed.controlPlane
   const kubernetes = await client.get<{ gitVersion: string }>('/version')
-  return `Kubernetes ${kubernetes.gitVersion}, KubeVirt ${KUBEVIRT_VERSION} (${(await client.list(nodesPath())).length} played nodes)`
+  return `Kubernetes ${kubernetes.gitVersion}, KubeVirt ${KUBEVIRT_VERSION} (${(await client.list(nodesPath())).length} simulated nodes)`
 }

@@ -1,4 +1,4 @@
-/** What is asked of the HTTP servers of this process: here, of the played API server. */
+/** What is asked of the HTTP servers of this process: here, of the simulated API server. */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import type { IncomingMessage } from 'node:http'
 

@@ -1,4 +1,4 @@
-/** `npm run bench -- node`: what one agent costs its node. The agent is the bundle as the image runs it, its peers and the API server are played. */
+/** `npm run bench -- node`: what one agent costs its node. The agent is the bundle as the image runs it, its peers and the API server are simulated. */
 import { spawn } from 'node:child_process'
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { cpus, tmpdir } from 'node:os'
@@ -15,7 +15,7 @@ import { columns } from '../failover/bench-table.ts'
 import { processCost } from '../failover/agent-cost.ts'
 import { buildProgram, end, makeWatchdog } from './shipped-agent.ts'
 import { countRequests } from './asked.ts'
-import { type PlayedPeers, playPeers, roomOf } from './played-peers.ts'
+import { type SimulatedPeers, simulatePeers, roomOf } from './simulated-peers.ts'
 import { withoutAgent } from '../../support/metrics-page.ts'
 
 export interface NodeBenchOptions {
@@ -108,7 +108,7 @@ async function measure({ count, seconds, directory, program, cgroup, rivals }: M
   const names = Array.from({ length: count }, (_, index) => `n${String(index).padStart(3, '0')}`)
   const server = await startServer(names)
   const keyFile = join(directory, 'key')
-  let peers: PlayedPeers | undefined
+  let peers: SimulatedPeers | undefined
   const { watchdog, close } = makeWatchdog(directory)
   const node = await createNodeOnDisk({
     node: OWN,
@@ -116,7 +116,7 @@ async function measure({ count, seconds, directory, program, cgroup, rivals }: M
     more: { keys: { file: keyFile }, watchdog },
     membership: async (own, port) => {
       const addresses = [{ path: 'node', host: '127.0.0.1', port }]
-      peers = await playPeers({ node: nodeId(OWN), room: room(roomOf(0)), incarnation: own, addresses }, names.slice(1), keyFile)
+      peers = await simulatePeers({ node: nodeId(OWN), room: room(roomOf(0)), incarnation: own, addresses }, names.slice(1), keyFile)
       return peers.membership
     },
   })

@@ -1,4 +1,4 @@
-/** One agent as the image runs it: the bundle, its compile cache, a watchdog that is played. */
+/** One agent as the image runs it: the bundle, its compile cache, a watchdog that is simulated. */
 import { type ChildProcess, execFileSync, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
@@ -21,8 +21,8 @@ export function makeWatchdog(directory: string): { readonly watchdog: object; re
   const [device, timeoutFile] = [join(directory, 'watchdog'), join(directory, 'watchdog-timeout')]
   execFileSync('mkfifo', ['-m', '600', device])
   writeFileSync(timeoutFile, '10\n')
-  const played = startWatchdog({ device, timeoutFile, pollMs: 500, onStarved: () => process.stderr.write('the watchdog was starved\n') })
-  return { watchdog: { kind: 'device', device, timeoutFile, inGuest: 'allow' }, close: () => played.close() }
+  const standIn = startWatchdog({ device, timeoutFile, pollMs: 500, onStarved: () => process.stderr.write('the watchdog was starved\n') })
+  return { watchdog: { kind: 'device', device, timeoutFile, inGuest: 'allow' }, close: () => standIn.close() }
 }
 
 export async function end(agent: ChildProcess): Promise<void> {

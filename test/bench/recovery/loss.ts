@@ -1,4 +1,4 @@
-/** One power loss, played by the simulator with the shipped defaults, and what its time was spent on. */
+/** One power loss, run by the simulator with the shipped defaults, and what its time was spent on. */
 import { storageProof } from '../../../src/storage/drbd/replicas/storage-proof.ts'
 import { lastLifeMs } from '../../../src/protocol/contact.ts'
 import type { Membership } from '../../../src/protocol/membership.ts'
@@ -50,7 +50,7 @@ const LOOK_EVERY_MS = 20
 const SETTLED_MS = 8_000
 const LONGEST_MS = 120_000
 
-export function play(loss: Loss): Recovery {
+export function perform(loss: Loss): Recovery {
   const world = createWorld(scheduleOf(loss), false)
   const random = randomFrom(loss.seed)
   for (const target of ['a', 'b']) applyFault(world, { kind: 'clock', target, rate: 1 }, undefined)

@@ -1,6 +1,6 @@
-/** `npm run bench -- recovery`: how long the VMs of a lost room stay away, and what that time is spent on. The simulator plays it, with the shipped defaults. */
+/** `npm run bench -- recovery`: how long the VMs of a lost room stay away, and what that time is spent on. The simulator runs it, with the shipped defaults. */
 import { columns } from '../failover/bench-table.ts'
-import { type Loss, type Part, parts, play, type Recovery } from './loss.ts'
+import { type Loss, type Part, parts, perform, type Recovery } from './loss.ts'
 
 export interface RecoveryOptions {
   /** Power losses of each kind, each at another moment; of large rooms half as many. */
@@ -73,14 +73,14 @@ function bar(recoveries: readonly Recovery[]): string {
 const LARGE = 10
 
 /** Of large rooms half as many. */
-const playsOf = (loss: Kinds[string], runs: number): readonly Recovery[] =>
-  Array.from({ length: Math.ceil(loss.nodesOfRooms[0] >= LARGE ? runs / 2 : runs) }, (_, index) => play({ ...loss, seed: index + 1 }))
+const recoveriesOf = (loss: Kinds[string], runs: number): readonly Recovery[] =>
+  Array.from({ length: Math.ceil(loss.nodesOfRooms[0] >= LARGE ? runs / 2 : runs) }, (_, index) => perform({ ...loss, seed: index + 1 }))
 
-function playAll(kinds: Kinds, runs: number, print: (line: string) => void): void {
+function runAll(kinds: Kinds, runs: number, print: (line: string) => void): void {
   const rows: string[][] = []
   const bars: string[] = []
   for (const [name, loss] of Object.entries(kinds)) {
-    const recoveries = playsOf(loss, runs)
+    const recoveries = recoveriesOf(loss, runs)
     const [fenced, ordered] = [recoveries.map(({ fencedMs }) => fencedMs), recoveries.map(({ orderedMs }) => orderedMs)]
     rows.push([
       name,
@@ -96,12 +96,12 @@ function playAll(kinds: Kinds, runs: number, print: (line: string) => void): voi
 
 export function benchRecovery({ runs }: RecoveryOptions, print: (line: string) => void): void {
   print(`Seconds from the power loss of a room with ${VMS} VMs:`)
-  playAll({ ...rooms, ...arrays }, runs, print)
+  runAll({ ...rooms, ...arrays }, runs, print)
 }
 
 export function benchLostNode({ runs }: RecoveryOptions, print: (line: string) => void): void {
   print('Seconds from the power loss of one node in a room of 20:')
-  playAll(single, runs, print)
+  runAll(single, runs, print)
 }
 
 const FEW_RUNS = 20
@@ -113,7 +113,7 @@ export const orderedWithin = (): Readonly<Record<string, number>> =>
       ([name, loss]) => [
         `${name}, seconds until the last VM is ordered`,
         quantile(
-          playsOf(loss, FEW_RUNS).map(({ orderedMs }) => orderedMs),
+          recoveriesOf(loss, FEW_RUNS).map(({ orderedMs }) => orderedMs),
           0.5,
         ) / 1_000,
       ],

@@ -140,7 +140,7 @@ const wentBeforeVms = (cleared: readonly Cleared[]): number => {
   return cleared.filter((one) => !one.isOfVm && one.atMs < lastOfVmMs).length
 }
 
-async function play(bed: Bed, roomfence: Roomfence, { pods }: StuckPodsOptions, print: (line: string) => void): Promise<void> {
+async function perform(bed: Bed, roomfence: Roomfence, { pods }: StuckPodsOptions, print: (line: string) => void): Promise<void> {
   const { controlPlane, nodes } = bed
   for (const name of ['bare', 'fenced']) await ensureNamespace(controlPlane.client, name)
   // They would help the one and slow the other.
@@ -203,7 +203,7 @@ export const benchStuckPods = async (options: StuckPodsOptions, print: (line: st
       const bed = { controlPlane, nodes, access: { url, caPem, token: adminToken } }
       const roomfence = await startShippedRoomfence(controlPlane, nodes, living, { profiles: options.profile })
       try {
-        await play(bed, roomfence, options, print)
+        await perform(bed, roomfence, options, print)
         print(machine())
       } finally {
         await roomfence.stop()

@@ -1,6 +1,6 @@
 /**
  * Medik8s beside a control plane: the real managers of node-healthcheck-operator (NHC) and self-node-remediation (SNR), with their CRDs, rights and webhooks.
- * SNR's agents are played: their pods are there and do nothing, so whoever waits for their reboot has to cut a node's power.
+ * SNR's agents are simulated: their pods are there and do nothing, so whoever waits for their reboot has to cut a node's power.
  */
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
@@ -82,7 +82,7 @@ export const startMedik8s = async (controlPlane: ControlPlane): Promise<void> =>
         DEPLOYMENT_NAMESPACE: NAMESPACE,
         POD_NAME: program,
         MY_NODE_NAME: 'outside',
-        SELF_NODE_REMEDIATION_IMAGE: 'played',
+        SELF_NODE_REMEDIATION_IMAGE: 'simulated',
         WEBHOOK_PORT: String(webhookPort),
       },
     })

@@ -1,4 +1,4 @@
-/** The machine under a played kubelet (src/demo/cluster/node): its power, its network, and the processes that it really runs. */
+/** The machine under a simulated kubelet (src/demo/cluster/node): its power, its network, and the processes that it really runs. */
 import { randomUUID } from 'node:crypto'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -21,7 +21,7 @@ export interface Translation {
   readonly apiServer: { readonly host: string; readonly port: number }
   /** Of each volume by name: what is mounted, without place and mode. */
   readonly volumes: ReadonlyMap<string, Pick<OciMount, 'type' | 'source'> & { readonly options: readonly string[] }>
-  /** Mounted besides: the kubelet's files of the pod, and what a test plays of a node's kernel. */
+  /** Mounted besides: the kubelet's files of the pod, and what a test runs of a node's kernel. */
   readonly further: readonly OciMount[]
   /** Below the root of each cgroup hierarchy. */
   readonly cgroupsPath: string

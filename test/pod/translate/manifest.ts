@@ -72,7 +72,7 @@ export interface PodSpec {
   readonly volumes?: readonly Volume[]
 }
 
-/** Fields by place: those that are translated or played, and then those that mean nothing to a runtime (where and when a pod is placed). Init containers run only on the real test nodes. */
+/** Fields by place: those that are translated or simulated, and then those that mean nothing to a runtime (where and when a pod is placed). Init containers run only on the real test nodes. */
 const known: Readonly<Record<string, readonly string[]>> = Object.fromEntries(
   Object.entries({
     pod: `serviceAccountName automountServiceAccountToken hostNetwork hostPID terminationGracePeriodSeconds securityContext containers volumes

@@ -20,4 +20,4 @@ expect:
   - { atMs: 300000, fenced: [a], run: [b] }
 untilMs: 300000
 repair: false
-demo: no, because its play update-and-back has agents of two versions
+demo: no, because its scenario update-and-back has agents of two versions

@@ -16,7 +16,7 @@ function withConditions(status: Pod['status'], types: readonly string[], conditi
 export function runningStatus(pod: Pod, hostIP: string, podIP: string, now: string): PodStatus {
   const running = (container: Container): Record<string, unknown> => ({
     ...image(container),
-    containerID: `played://${pod.metadata.uid}`,
+    containerID: `simulated://${pod.metadata.uid}`,
     ready: true,
     started: true,
     state: { running: { startedAt: now } },

@@ -11,7 +11,7 @@ const resource = { name: 'pvc-1', volumes: [], connections: [] } as unknown as R
 const known = { kind: 'known', resources: [resource], shown: [] } as unknown as KnownDrbd
 const LOCK_MESSAGE = 'open(/var/lock/drbd-147-1001): Read-only file system'
 
-function played(answers: readonly number[], isDryRun = false) {
+function plansWith(answers: readonly number[], isDryRun = false) {
   const errors: string[] = []
   const failed: string[] = []
   const executed: string[] = []
@@ -37,7 +37,7 @@ function played(answers: readonly number[], isDryRun = false) {
 }
 
 test('a command that fails is an error once, counted each time, and noted until it works', async () => {
-  const { plans, errors, failed, executed } = played([20, 20, 0])
+  const { plans, errors, failed, executed } = plansWith([20, 20, 0])
   for (const tries of [1, 2]) {
     plans.runPlan()
     await vi.waitFor(() => expect(failed).toHaveLength(tries))
@@ -54,7 +54,7 @@ test('a command that fails is an error once, counted each time, and noted until 
 })
 
 test('a dry run names the command that is due, and leaves it out', async () => {
-  const { plans, executed } = played([], true)
+  const { plans, executed } = plansWith([], true)
   plans.runPlan()
   await vi.waitFor(() =>
     expect(plans.notes()).toEqual([{ resource: 'pvc-1', text: 'dry run: resume-io is due, and left out: frozen for the loss of b1' }]),

@@ -1,4 +1,4 @@
-/** Runs one play with the bundle that ships. */
+/** Runs one scenario with the bundle that ships. */
 import { inject } from 'vitest'
 import { runDemo } from '../../src/demo/demo.ts'
 import type { DemoResult } from '../../src/demo/run/result.ts'
@@ -6,7 +6,7 @@ import type { DemoResult } from '../../src/demo/run/result.ts'
 const { program, compileCache } = inject('bundle')
 process.env['NODE_COMPILE_CACHE'] = compileCache
 
-export async function runPlay(
+export async function runScenario(
   command: Partial<Parameters<typeof runDemo>[0]>,
 ): Promise<DemoResult & { readonly story: readonly string[] }> {
   const story: string[] = []

@@ -17,15 +17,15 @@ const PATIENCE_MS = 60_000
 /** It must hold for so long. */
 const STEADY_MS = 1_000
 
-export function playable(file: ScenarioFile): Scenario {
+export function runnable(file: ScenarioFile): Scenario {
   const acts = translate(file)
   // The forwarders cannot follow a node that changes its address.
   const isDirect = acts.some(({ act }) => act.kind === 'renumber')
   const hasVersionBefore = file.newestFormat === 1
-  return { description: file.title, layout: file.layout, isDirect, hasVersionBefore, run: (controls) => play(controls, acts) }
+  return { description: file.title, layout: file.layout, isDirect, hasVersionBefore, run: (controls) => perform(controls, acts) }
 }
 
-async function play(controls: Controls, acts: readonly TimedAct[]): Promise<void> {
+async function perform(controls: Controls, acts: readonly TimedAct[]): Promise<void> {
   const start: Start = { instances: controls.instances(), homes: homesOf(controls), writing: controls.writing() }
   const fenced = new Set(acts.flatMap(({ act }) => (act.kind === 'expect' ? act.expectation.fenced : [])))
   const lost: Lost = {

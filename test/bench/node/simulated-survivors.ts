@@ -107,13 +107,13 @@ export function startSurvivors({ membership, nodes, sequence, sendToAgent }: Sur
 
 const FIRST_BOOT = 'first'
 
-interface PlayedNode extends Pick<SurvivorsOptions, 'membership' | 'sequence'> {
+interface SimulatedNode extends Pick<SurvivorsOptions, 'membership' | 'sequence'> {
   readonly node: GenesisNode
   readonly boot: string
   readonly send: (to: NodeId, message: Message) => void
 }
 
-function startNode({ membership, node, boot, sequence, send }: PlayedNode): Loop {
+function startNode({ membership, node, boot, sequence, send }: SimulatedNode): Loop {
   const first = start({
     self: { ...node, bootId: bootId(boot) },
     timings: defaultTimings,

@@ -170,7 +170,7 @@ async function loseRelay(controls: Controls): Promise<void> {
   if (controls.instances().get(vm) !== before.get(vm)) controls.wrong(`${vm} was restarted although its node lives`)
 }
 
-export const storagePlays: Readonly<Record<string, Scenario>> = {
+export const storageScenarios: Readonly<Record<string, Scenario>> = {
   'storage-path-cut': {
     description:
       'the storage network between the rooms is cut, heartbeats go on: all writers freeze, and status, logs, Events and metrics report the cause',

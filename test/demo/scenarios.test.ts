@@ -5,44 +5,46 @@ import { networkInterfaces } from 'node:os'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, test, vi } from 'vitest'
 import { scenarios } from '../../src/demo/run/scenarios.ts'
-import { runPlay } from './run-play.ts'
+import { runScenario } from './run-scenario.ts'
 
 const ofMainJob = new Set(['room-power', 'link-cut'])
 
 describe.concurrent('the demo, with the real agents as processes', () => {
   for (const scenario of Object.keys(scenarios).filter((name) => !ofMainJob.has(name)))
     test(`ends well: ${scenario}`, async () => {
-      expect((await runPlay({ scenario, small: true })).wrongs).toEqual([])
+      expect((await runScenario({ scenario, small: true })).wrongs).toEqual([])
     })
 
-  /** Files that the simulator plays too; src/demo/run/translate.test.ts translates all that real processes can play. */
+  /** Files that the simulator runs too; src/demo/run/translate.test.ts translates all that real processes can run. */
   for (const scenario of ['witness-lost', 'one-path-of-two-lost'])
     test(`ends as its file says: ${scenario}`, async () => {
-      const { wrongs, lines } = await runPlay({ scenario })
+      const { wrongs, lines } = await runScenario({ scenario })
       expect(wrongs).toEqual([])
       expect(lines.some((line) => line.includes('as expected: '))).toBe(true)
     })
 
-  test('a file that real processes cannot play says why', async () => {
-    await expect(runPlay({ scenario: 'room-lost-during-migration' })).rejects.toThrow(/cannot play this: .*npm run simulate -- --scenario/)
-    await expect(runPlay({ scenario: 'no-such' })).rejects.toThrow(/--scenario: saw "no-such"; allowed: .*room-power, .*, witness-lost/)
+  test('a file that real processes cannot run says why', async () => {
+    await expect(runScenario({ scenario: 'room-lost-during-migration' })).rejects.toThrow(
+      /cannot run this: .*npm run simulate -- --scenario/,
+    )
+    await expect(runScenario({ scenario: 'no-such' })).rejects.toThrow(/--scenario: saw "no-such"; allowed: .*room-power, .*, witness-lost/)
   })
 
   const hasIPv6 = Object.values(networkInterfaces()).some((addresses) => addresses?.some(({ address }) => address === '::1'))
   test.skipIf(!hasIPv6)('ends well where heartbeats, witness and API server have IPv6 alone', async () => {
-    expect((await runPlay({ ipv6: true, small: true })).wrongs).toEqual([])
+    expect((await runScenario({ ipv6: true, small: true })).wrongs).toEqual([])
   })
 
   test('without freeze mode, too, a node that panicked returns by itself, and every VM writes', async () => {
-    expect((await runPlay({ scenario: 'node-panic', freeze: false, small: true })).wrongs).toEqual([])
+    expect((await runScenario({ scenario: 'node-panic', freeze: false, small: true })).wrongs).toEqual([])
   })
 
   test('without freeze mode both rooms write after a cut, and the fenced one gives that up and votes again', async () => {
-    expect((await runPlay({ scenario: 'link-cut', freeze: false, small: true })).wrongs).toEqual([])
+    expect((await runScenario({ scenario: 'link-cut', freeze: false, small: true })).wrongs).toEqual([])
   })
 
   test('without watchdog and freeze mode the fence waits for another proof and says so', async () => {
-    const { wrongs, lines } = await runPlay({ freeze: false, watchdog: false, small: true })
+    const { wrongs, lines } = await runScenario({ freeze: false, watchdog: false, small: true })
     expect(wrongs).toEqual([])
     expect(lines.some((line) => line.includes('no working watchdog'))).toBe(true)
   })
@@ -50,15 +52,15 @@ describe.concurrent('the demo, with the real agents as processes', () => {
 
 describe.concurrent('the observer sees a rule that is broken', () => {
   test('permits ignored: two copies write', async () => {
-    expect((await runPlay({ scenario: 'link-cut', break: 'permits', freeze: false, small: true })).findings).toContain('twoWriters')
+    expect((await runScenario({ scenario: 'link-cut', break: 'permits', freeze: false, small: true })).findings).toContain('twoWriters')
   })
 
   test('a volume unlocked without a committed fence: acknowledged records are missing', async () => {
-    expect((await runPlay({ scenario: 'link-cut', break: 'unlock', small: true })).findings).toContain('acknowledgedRecordMissing')
+    expect((await runScenario({ scenario: 'link-cut', break: 'unlock', small: true })).findings).toContain('acknowledgedRecordMissing')
   })
 
   test('a force delete without its uid precondition: a replacement is killed', async () => {
-    expect((await runPlay({ break: 'uid', small: true })).findings).toContain('killedOnHealthyNode')
+    expect((await runScenario({ break: 'uid', small: true })).findings).toContain('killedOnHealthyNode')
   })
 })
 

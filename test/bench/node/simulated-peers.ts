@@ -1,5 +1,5 @@
 /**
- * The other nodes of one agent, played: each has a socket and the key, acks what it hears, and says that it is well. No protocol is behind them until one
+ * The other nodes of one agent, simulated: each has a socket and the key, acks what it hears, and says that it is well. No protocol is behind them until one
  * room is to be lost.
  */
 import { readKey } from '../../../src/evidence/keys.ts'
@@ -9,11 +9,11 @@ import { bootId, clusterId, incarnation, nodeId, room } from '../../../src/proto
 import { digestOf, type Membership } from '../../../src/protocol/membership.ts'
 import type { Message } from '../../../src/protocol/messages.ts'
 import { defaultTimings } from '../../../src/protocol/timings.ts'
-import { startSurvivors, type Survivors, type SurvivorsOptions } from './played-survivors.ts'
+import { startSurvivors, type Survivors, type SurvivorsOptions } from './simulated-survivors.ts'
 
 const HOST = '127.0.0.1'
 
-export interface PlayedPeers {
+export interface SimulatedPeers {
   /** All of them and the agent. */
   readonly membership: Membership
   /** Between two heartbeats of the agent, since this was asked last. */
@@ -36,7 +36,7 @@ interface Peer extends GenesisNode {
 }
 
 /** @param names of the peers alone */
-export async function playPeers(agent: GenesisNode, names: readonly string[], keyFile: string): Promise<PlayedPeers> {
+export async function simulatePeers(agent: GenesisNode, names: readonly string[], keyFile: string): Promise<SimulatedPeers> {
   const key = readKey(keyFile)
   const keys = { current: () => key, accepted: () => [key] }
   const peers = await Promise.all(

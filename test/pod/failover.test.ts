@@ -8,7 +8,7 @@ import { until } from '../support/timing.ts'
 import { isFrozen } from './cgroups.ts'
 import { openPodLab, type PodLab } from './lab.ts'
 
-/** As all plays of the demo: where the machine is busy, DRBD may have reconnected right before the loss, which then rightly waits for an operator. */
+/** As all scenarios of the demo: where the machine is busy, DRBD may have reconnected right before the loss, which then rightly waits for an operator. */
 const again = { retry: 1 }
 let lab: PodLab
 /** The demo removes its own folder while the last containers still write there. */
