@@ -20,13 +20,13 @@ export function planSurvivor(view: SurvivorView): NextStep {
     const step = planConnection(view, connection) ?? planRelock(view, connection)
     return step ? [{ connection, step }] : []
   })
-  const awaited = steps.find(({ connection }) => !lost.includes(connection.peer) && !isDisklessPeer(connection))
+  const awaited = steps.filter(({ connection }) => !lost.includes(connection.peer) && !isDisklessPeer(connection))
   // A fenced peer discards its writes only while the volume is reported as free, so reconnecting it must not change that report.
-  const isFree = takeover?.kind === 'done' && steps.every(({ connection }) => lost.includes(connection.peer))
+  const isFree = takeover?.kind === 'done' && awaited.every(({ connection }) => connection.connectionState === 'Connected')
   // The takeover may be waiting for one of these peers.
   for (const { step } of steps) if (step.kind === 'run') return { ...step, isFree }
   if (takeover !== undefined && takeover.kind !== 'done') return takeover
-  if (awaited !== undefined) return awaited.step
+  if (awaited[0] !== undefined) return awaited[0].step
   if (lost.length > 0) return { kind: 'done', outcome: 'the lost peers are disconnected and the volume may be written here' }
   return planQuorumBack(view) ?? { kind: 'done', outcome: view.fenced.size === 0 ? 'nothing is fenced' : 'nothing is locked' }
 }

@@ -65,7 +65,7 @@ describe('fenced peers that are back, and have killed their workloads', () => {
       const report = { kind: 'storage-report', epoch: membership.epoch, sequence: 1, page: 0, pages: 1, entries: [] } as const
       reports = withPage(reports, { node, incarnation, life: '1' }, report, 2_000)
     }
-    const marked = { ...keptAfter(writer, resource), touched: new Map([['vm-03', new Set(back)]]) }
+    const marked = { ...keptAfter(writer, resource), touched: new Map([['vm-03', new Set(['b1', 'b2'])]]) }
     return { ...planFactsOf(membership, marked), state: made.state, reports, ordered: () => new Set(back), nowMs: 2_000 }
   }
 
@@ -76,6 +76,12 @@ describe('fenced peers that are back, and have killed their workloads', () => {
       command: { kind: 'connect', peer: 'b1' },
       isFree: true,
     })
+  })
+
+  test('see it as free then, too, while an unfenced tie-breaker is away', () => {
+    const ends = frozen.connections.map((one) => (one.peer === 'b1' ? { ...one, connectionState: 'StandAlone' as const } : one))
+    const refused = { ...writer, connections: ends }
+    expect(nextStep(factsWith(['b1'], refused), snapshotOf(refused), refused)).toMatchObject({ kind: 'run', isFree: true })
   })
 
   test('delay the thaw by a ping timeout if they are lost again', () => {

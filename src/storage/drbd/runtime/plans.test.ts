@@ -11,7 +11,7 @@ const resource = { name: 'pvc-1', volumes: [], connections: [] } as unknown as R
 const known = { kind: 'known', resources: [resource], shown: [] } as unknown as KnownDrbd
 const LOCK_MESSAGE = 'open(/var/lock/drbd-147-1001): Read-only file system'
 
-function plansWith(answers: readonly number[], isDryRun = false) {
+function plansWith(answers: readonly number[], isDryRun = false, epoch = () => 0) {
   const errors: string[] = []
   const failed: string[] = []
   const executed: string[] = []
@@ -30,6 +30,7 @@ function plansWith(answers: readonly number[], isDryRun = false) {
     onChange: () => undefined,
     onFailure: (command) => failed.push(command),
     isDryRun,
+    epoch,
     nowMs: () => 0,
     log: { info: () => undefined, warn: () => undefined, error: (_: unknown, text: string) => errors.push(text) } as unknown as Log,
   })
@@ -51,6 +52,15 @@ test('a command that fails is an error once, counted each time, and noted until 
   expect(executed).toHaveLength(3)
   expect(failed).toEqual(['resume-io', 'resume-io'])
   expect(plans.notes()).toEqual([])
+})
+
+test('a plan that was done is not done in the next epoch, even before that epoch is saved', async () => {
+  let epoch = 0
+  const { plans } = plansWith([], false, () => epoch)
+  plans.runPlan()
+  await vi.waitFor(() => expect(plans.isDone('pvc-1')).toBe(true))
+  epoch = 1
+  expect(plans.isDone('pvc-1')).toBe(false)
 })
 
 test('a dry run names the command that is due, and leaves it out', async () => {
@@ -80,6 +90,7 @@ function connecting(exitCode: number) {
     onChange: () => undefined,
     onFailure: () => undefined,
     isDryRun: false,
+    epoch: () => 0,
     nowMs: () => nowMs,
     log: { info: () => undefined, error: () => undefined } as unknown as Log,
   })

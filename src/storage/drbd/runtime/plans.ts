@@ -13,6 +13,8 @@ export interface PlansOptions {
   /** A recent reading, if there is one. */
   readonly known: () => KnownDrbd | undefined
   readonly nextStep: (snapshot: KnownDrbd, resource: Resource) => NextStep
+  /** The present epoch. It changes before it is saved and announced. */
+  readonly epoch: () => number | undefined
   readonly memory: Pick<Memory, 'beforeCommand' | 'afterCommand'>
   /** The kind of a resource's step changed. */
   readonly onChange: () => void
@@ -34,8 +36,6 @@ export interface Plans {
   readonly ordered: Connects['ordered']
   /** What each resource waits for, or why its command failed. */
   readonly notes: () => readonly StorageNote[]
-  /** Discards the steps of the previous membership. */
-  readonly forget: () => void
   /** Runs no more commands. */
   readonly end: () => void
 }
@@ -103,10 +103,21 @@ function createExecution({ drbd, memory, nowMs, log }: PlansOptions, failures: F
   }
 }
 
+/** A step is valid only in the epoch in which it was planned. Otherwise "nothing is fenced" would count as a completed takeover. */
+function stepsOfEpoch({ epoch }: PlansOptions): () => Map<string, NextStep> {
+  const steps = new Map<string, NextStep>()
+  let plannedIn = epoch()
+  return () => {
+    if (plannedIn !== epoch()) steps.clear()
+    plannedIn = epoch()
+    return steps
+  }
+}
+
 export function createPlans(options: PlansOptions): Plans {
   const { known, nextStep, onChange, isDryRun, log } = options
   const busy = new Set<string>()
-  const steps = new Map<string, NextStep>()
+  const steps = stepsOfEpoch(options)
   const failures = createFailures(options)
   const { runOne, isInUse, tried, ordered } = createExecution(options, failures)
   let isEnded = false
@@ -114,8 +125,8 @@ export function createPlans(options: PlansOptions): Plans {
   const planOne = (snapshot: KnownDrbd, resource: Resource): NextStep => {
     const { name } = resource
     const step = nextStep(snapshot, resource)
-    const before = steps.get(name)
-    steps.set(name, step)
+    const before = steps().get(name)
+    steps().set(name, step)
     if (step.kind !== 'run') failures.end(name)
     if (before?.kind !== step.kind) onChange()
     if (step.kind === 'blocked' && before?.kind !== 'blocked')
@@ -145,13 +156,12 @@ export function createPlans(options: PlansOptions): Plans {
           .finally(() => busy.delete(name))
       }
     },
-    isDone: (resource) => isFree(steps.get(resource)),
+    isDone: (resource) => isFree(steps().get(resource)),
     hasFailed: (resource) => failures.of(resource) !== undefined,
     isInUse,
     tried,
     ordered,
-    notes: () => [...steps].flatMap(([resource, step]) => noteOf(resource, step, failures.of(resource), isDryRun)),
-    forget: () => steps.clear(),
+    notes: () => [...steps()].flatMap(([resource, step]) => noteOf(resource, step, failures.of(resource), isDryRun)),
     end: () => {
       isEnded = true
     },

@@ -126,6 +126,7 @@ function createActing(options: StorageOptions, knowledge: Knowledge, onDecision:
     drbd,
     memory,
     known,
+    epoch: () => membership()?.epoch,
     nextStep: (snapshot, resource) => nextStep(planFacts(), snapshot, resource),
   })
   const resources = (): readonly Resource[] => known()?.resources ?? []
@@ -180,7 +181,6 @@ export function createStorage(options: StorageOptions): Storage {
     },
     onLearned: (now, before) => {
       knowledge.takeMembership(now, before)
-      plans.forget()
       reviewAtOnce()
     },
     review,
