@@ -14,6 +14,10 @@ const LEASE_MS = 40_000
 /** Whether its agent announced its exit, and no successor is known to have started since. */
 export const hasExited = ({ absence, statement }: Contact): boolean => absence?.hasExited ?? statement?.isRestarting === true
 
+/** Also true if the exit was never seen on the Node, because the agent may have failed to record it there. */
+export const mayRunWithoutAgent = (contact: Contact): boolean =>
+  hasExited(contact) || (contact.statement?.isRestarting === true && contact.exitEndedAtMs <= contact.heardAtMs)
+
 /** Whether its agent announced its exit less than `restartMs` ago. An agent that started later counts from when it read the announcement on the Node. */
 export function isRestarting({ process, timings }: State, node: NodeId, nowMs: number): boolean {
   const contact = process.contacts.get(node)

@@ -69,3 +69,17 @@ test('a node without an agent may write after its fence, until it is off or the 
 test('nobody else is asked about', () => {
   expect(lastAck(survivorOf('b1').state, nodeId('a2'))).toBeUndefined()
 })
+
+test('neither a missing record of the exit nor a later kill shortens the time without an agent', () => {
+  const membership = fencing(first, 'b1')
+  const survivor = agent('a1')
+  const untilMs = () => agentlessUntilMs(survivor.state, membership, b1)
+  survivor.hear('b1', heartbeat(first, 1, { isRestarting: true }), 0)
+  survivor.give({ kind: 'node-read', node: b1, hasExited: false, renewTime: '' }, 15_000)
+  survivor.hear('a2', { kind: 'learn', membership }, 60_000)
+  survivor.give({ kind: 'tick' }, 61_000)
+  expect(untilMs()).toBe(61_000)
+  survivor.hear('b1', heartbeat(membership, 2, { killedEpoch: 1 }), 600_000)
+  survivor.give({ kind: 'tick' }, 601_000)
+  expect(untilMs()).toBe(600_000)
+})

@@ -1,5 +1,5 @@
 /** When a fenced node was acked last: until then it may have written (docs/protocol/freeze-mode.md). Pure; monotonic ms. */
-import { hasExited } from './agentless.ts'
+import { mayRunWithoutAgent } from './agentless.ts'
 import type { NodeId } from './ids.ts'
 import { consentedNodes, memberOf, type Membership, nodeVoter, weightsOf } from './membership.ts'
 import { permitUntilMs } from './permit.ts'
@@ -49,8 +49,8 @@ export function agentlessUntilMs({ process, epoch }: State, membership: Membersh
   const fence = epoch.fences.get(node)
   if (!contact || !fence) return -Infinity
   const hasKilled = (contact.statement?.killedEpoch ?? -1) >= (memberOf(membership, node)?.lastFence ?? 0)
-  if (hasKilled || consentedNodes(membership).has(node)) return -Infinity
-  return hasExited(contact) ? (fence.offSeenAtMs ?? process.lastTickMs) : contact.exitEndedAtMs
+  if (consentedNodes(membership).has(node)) return -Infinity
+  return !hasKilled && mayRunWithoutAgent(contact) ? (fence.offSeenAtMs ?? process.lastTickMs) : contact.exitEndedAtMs
 }
 
 /** The node may have run on behind a cut. Only a witness that knew it, and that still answered when it was fenced, shows that it did not. */

@@ -22,7 +22,7 @@ import { hearWitnessVersion, onWitness, pollWitness, teachWitness } from './witn
 import { reviewTerms } from './self-reset.ts'
 import { dropGrants } from './wake.ts'
 import { isBareSign, onBareSign, signalSlowSave } from './slow-saves.ts'
-import { hasExited, onNodeRead } from './agentless.ts'
+import { mayRunWithoutAgent, onNodeRead } from './agentless.ts'
 import { forcedStepsTo } from './forced.ts'
 
 /**
@@ -329,7 +329,7 @@ function onMessage(state: State, out: Outbox, from: NodeId, incarnation: Incarna
 
 function onHeartbeat(state: State, out: Outbox, from: NodeId, incarnation: Incarnation, heartbeat: Heartbeat, nowMs: number): void {
   const contact = contactOf(state, from)
-  if (hasExited(contact)) contact.exitEndedAtMs = nowMs
+  if (mayRunWithoutAgent(contact)) contact.exitEndedAtMs = nowMs
   contact.statement = heartbeat.statement
   contact.absence = undefined
   contact.epoch = heartbeat.epoch

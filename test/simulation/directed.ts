@@ -124,7 +124,7 @@ export const directed: readonly DirectedMutation[] = [
   },
   {
     name: 'a node without an agent is taken to have stopped at its last ack',
-    edits: [edit('protocol/last-acked.ts#agentlessUntilMs', 'hasExited(contact)', 'false')],
+    edits: [edit('protocol/last-acked.ts#agentlessUntilMs', '!hasKilled', 'false')],
     caughtBy: 'P4 no stale start',
     schedule: () => rememberedAs('ordinary 912000499'),
   },
