@@ -59,6 +59,7 @@ function addDemo(program: Command): void {
     an ordinary year  room-shut-down, node-reboot, room-maintenance, room-drill, blackout, room-in-stages, node-panic
     volumes           storage-path-cut, diskless-vms, diskless-relay-dies, survivor-restarts, use-replica
     updates           update-and-back, back-too-late, times-changed, other-addresses
+    mishaps           key-rotation, blind-node, old-fence, fenced-twice
 
   Exit code:
     0  all went well

@@ -4,6 +4,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { networkInterfaces } from 'node:os'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, test, vi } from 'vitest'
+import { mishaps } from '../../src/demo/run/mishaps.ts'
 import { scenarios } from '../../src/demo/run/scenarios.ts'
 import { runScenario } from './run-scenario.ts'
 
@@ -13,6 +14,11 @@ describe.concurrent('the demo, with the real agents as processes', () => {
   for (const scenario of Object.keys(scenarios).filter((name) => !ofMainJob.has(name)))
     test(`ends well: ${scenario}`, async () => {
       expect((await runScenario({ scenario, small: true })).wrongs).toEqual([])
+    })
+
+  for (const scenario of Object.keys(mishaps))
+    test(`ends well without freeze mode: ${scenario}`, async () => {
+      expect((await runScenario({ scenario, freeze: false, small: true })).wrongs).toEqual([])
     })
 
   /** Files that the simulator runs too; src/demo/run/translate.test.ts translates all that real processes can run. */

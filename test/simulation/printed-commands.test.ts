@@ -109,11 +109,16 @@ it('the loser of a link cut gets no command while the witness hears the winner, 
   expect(await typeOn(world, 'b1', 'confirm-dead --room a --by ada --recover')).toContain('still reaches the witness')
 })
 
-it('a node that hears the others, but is not heard, is not advised to confirm their death', () => {
-  const world = worldAfter([[suspended], ['a', 'b', 'witness'].map((to) => ({ kind: 'cut', from: 'b1', to, isOneWay: true }))])
-  expect(printed(world, 'b1', 'NoPermit')).toContain('the other nodes are alive')
-  expect(printed(world, 'b1')).not.toContain('confirm-dead')
-})
+it.each([true, false])(
+  'a node that hears the others, but is not heard, is not advised to confirm their death (freeze mode: %s)',
+  (isFreezeMode) => {
+    const world = worldAfter([[suspended], ['a', 'b', 'witness'].map((to) => ({ kind: 'cut', from: 'b1', to, isOneWay: true }))], {
+      isFreezeMode,
+    })
+    expect(printed(world, 'b1', 'NoPermit')).toContain('the other nodes are alive')
+    expect(printed(world, 'b1')).not.toContain('confirm-dead')
+  },
+)
 
 const page = readFileSync(new URL('../../docs/emergency.md', import.meta.url), 'utf8').replaceAll('room-', '')
 

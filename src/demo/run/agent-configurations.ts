@@ -1,5 +1,5 @@
 /** The configuration of each node's agent in the demo, and the links through which it reaches its peers, the API server and the witness. */
-import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
+import { copyFileSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parse, stringify } from 'yaml'
 import type { ApiServer } from '../apiserver/server.ts'
@@ -74,21 +74,31 @@ export async function configureAgents(nodes: readonly PlacedNode[], surroundings
   }
 }
 
-/** Takes effect after the agent restarts and all other nodes have the same value. */
-export function setPermit({ options: { directory } }: Pick<Surroundings, 'options'>, node: string, permitMs: number): void {
+type Place = Pick<Surroundings, 'options'>
+
+/** Takes effect after the agent restarts. */
+function changeSection({ options: { directory } }: Place, node: string, section: string, change: object): void {
   const file = join(directory, `${node}.yaml`)
-  const configuration = parse(readFileSync(file, 'utf8')) as { readonly timings: object }
-  writeFileSync(file, stringify({ ...configuration, timings: { ...configuration.timings, permitMs } }))
+  const configuration = parse(readFileSync(file, 'utf8')) as Readonly<Record<string, object>>
+  writeFileSync(file, stringify({ ...configuration, [section]: { ...configuration[section], ...change } }))
 }
 
+export const setPermit = (place: Place, node: string, permitMs: number): void => changeSection(place, node, 'timings', { permitMs })
+
+export const setKubeletDirectory = (place: Place, node: string, kubeletDirectory: string): void =>
+  changeSection(place, node, 'containment', { kubeletDirectory })
+
+/** Each node has its own copy, as with a Secret. */
+export const keyFileOf = ({ options: { directory } }: Place, node: string): string => join(directory, `${node}.key`)
+
 /** What Prometheus would read of this node's agent. */
-export async function metricsOf({ options: { directory } }: Pick<Surroundings, 'options'>, node: string): Promise<string> {
+export async function metricsOf({ options: { directory } }: Place, node: string): Promise<string> {
   const { observe } = parse(readFileSync(join(directory, `${node}.yaml`), 'utf8')) as { readonly observe: Address }
   return (await fetch(`http://${inUrl(observe)}/metrics`)).text()
 }
 
 /** Gives the node new ports from its next agent start, without informing the others. */
-export async function moveNode({ options: { directory } }: Pick<Surroundings, 'options'>, node: string): Promise<void> {
+export async function moveNode({ options: { directory } }: Place, node: string): Promise<void> {
   const file = join(directory, `${node}.yaml`)
   const configuration = parse(readFileSync(file, 'utf8')) as { readonly paths: readonly { readonly listenHost: string }[] }
   const paths = await Promise.all(configuration.paths.map(async (path) => ({ ...path, listenPort: await freeUdpPort(path.listenHost) })))
@@ -118,6 +128,7 @@ async function configurationOf(node: PlacedNode, nodes: readonly PlacedNode[], l
   const { name } = node
   const paths = nodePaths(join(directory, name))
   mkdirSync(paths.directory, { recursive: true })
+  copyFileSync(keyFile, keyFileOf(surroundings, name))
   const here = { site: node.room, node: name }
   const apiAddress = await network.tcp({ from: here, to: API_SITE, target: { host, port: Number(new URL(api.url).port) } })
   const witnessAddress = await network.tcp({ from: here, to: WITNESS_SITE, target: witness.address })
@@ -128,7 +139,7 @@ async function configurationOf(node: PlacedNode, nodes: readonly PlacedNode[], l
     cluster: { namespace, kubeconfig },
     paths: PATHS.map((path) => ({ name: path, listenHost: host, listenPort: listening.get(name)?.get(path)?.port })),
     ...(options.isDirect ? {} : { peerAddresses: await linksToPeers(node, nodes, listening, network) }),
-    keys: { file: keyFile },
+    keys: { file: keyFileOf(surroundings, name) },
     timings: options.hasShippedTimes === true ? {} : stretchAll(options, demoTimings),
     witness: options.hasWitness
       ? {

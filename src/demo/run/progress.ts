@@ -13,6 +13,7 @@ export interface AgentStatus {
   readonly members: readonly { readonly node: string; readonly room: string; readonly standing: string; readonly lastFence: number }[]
   readonly permitRemainingSeconds: number
   readonly containment: { readonly target: string; readonly isVerified: boolean }
+  readonly conditions: readonly { readonly id: string; readonly next: string }[]
   readonly coordinator: string | null
   readonly cause: { readonly kind: string } | null
   readonly witness: { readonly seat: { readonly isVoting: boolean } | null }

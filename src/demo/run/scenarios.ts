@@ -5,6 +5,7 @@ import { WITNESS_SITE } from './agent-configurations.ts'
 import { controlPlaneLost } from './control-plane-lost.ts'
 import { returningVms, type Controls, type Scenario, switchHosts } from './controls.ts'
 import { PARTED_MOMENT } from './excuse.ts'
+import { mishaps } from './mishaps.ts'
 import { ordinaryYear } from './ordinary-year.ts'
 import { storageScenarios } from './storage-scenarios.ts'
 import { updates } from './updates.ts'
@@ -203,4 +204,5 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
   ...ordinaryYear,
   ...storageScenarios,
   ...updates,
+  ...mishaps,
 }

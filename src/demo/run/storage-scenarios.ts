@@ -125,7 +125,8 @@ async function useReplicas(controls: Controls): Promise<void> {
   await controls.until(`the volumes of ${survivor} to wait, and to say for what`, areAsked, COMES_BACK_MS)
   for (const { vm } of held)
     if (controls.writing().has(vm)) controls.wrong(`${vm} writes although nobody knows whether its replica is the newest`)
-  for (const { resource } of held) await controls.command(survivor, ['use-replica', '--resource', resource])
+  for (const { resource } of held.slice(0, 1)) await controls.command(survivor, ['use-replica', '--resource', resource])
+  await controls.command(survivor, ['use-replica', '--all'])
   await untilBack(controls, gone, lost)
   await allWrite(controls, returningVms(controls, gone), COMES_BACK_MS)
 }
