@@ -3,7 +3,7 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
@@ -64,6 +64,20 @@ const stateOf = (pid: number): string | undefined => /\) (\w) /.exec(readFileSyn
 const until = (holds: () => void) => vi.waitFor(holds, { timeout: 30_000, interval: 10 })
 const ofPod: AgentAnswer = { isDryRun: false, isOnHost: false }
 const asking = { askAgent: () => Promise.resolve(agent), print: (line: string) => void printed.push(line) }
+
+/** Types the emergency page's command in a folder that is laid out like the installed guard. */
+async function typeReleaseCommand(): Promise<unknown> {
+  const installed = join(settings.stateDirectory, 'boot-guard')
+  mkdirSync(installed, { recursive: true })
+  symlinkSync(process.execPath, join(installed, 'node'))
+  symlinkSync(join(import.meta.dirname, '../cli/main.ts'), join(installed, 'roomfence.mjs'))
+  writeFileSync(join(installed, 'settings.json'), JSON.stringify(settings))
+  const [line = 'false'] =
+    /cd .* boot-guard --release/.exec(readFileSync(new URL('../../docs/emergency.md', import.meta.url), 'utf8')) ?? []
+  const child = spawn('sh', ['-c', line.replace('/var/lib/roomfence', settings.stateDirectory)], { stdio: 'ignore' })
+  return (await once(child, 'exit'))[0]
+}
+
 describe('the boot guard', () => {
   const guard = (): { readonly ready: Promise<void>; readonly end: Promise<GuardEnd> } => {
     let isReady = (): void => undefined
@@ -155,7 +169,7 @@ describe('the boot guard', () => {
     expect(printed[0]).toContain('/roomfence.mjs boot-guard --release')
     const held = startPod('held')
     await until(() => expect(stateOf(held)).toBe('T'))
-    expect(await releaseHeld(settings, asking)).toBe(true)
+    expect(await typeReleaseCommand()).toBe(0)
     expect(await end).toBe('released')
     expect(stateOf(held)).not.toBe('T')
     agent = ofPod

@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, describe, expect, inject, test } from 'vitest'
 import { type Controls, createControls, expectedVms } from '../../src/demo/run/controls.ts'
 import { createEndings } from '../../src/demo/run/endings.ts'
-import { allWrite, bringBack, safeToUnfence, untilFenced } from '../../src/demo/run/outcomes.ts'
+import { allWrite, safeToUnfence, untilBack, untilReturned, vmsOn } from '../../src/demo/run/outcomes.ts'
 import { startProgress } from '../../src/demo/run/progress.ts'
 import { type Demo, KUBECONFIG, setUp } from '../../src/demo/run/setup.ts'
 import { offerCommands } from '../../src/demo/run/stay.ts'
@@ -72,7 +72,7 @@ exit $code
 function asTyped(text: string): string {
   // Their definition goes at the end.
   const fences = demo.store.resource('fences') ? demo.store.list('fences') : []
-  const fence = fences.at(-1)?.metadata.name ?? 'fence-7'
+  const fence = fences.at(0)?.metadata.name ?? 'fence-7'
   return text.replaceAll('fence-7', fence).replaceAll('--by NAME', '--by ada').replaceAll('/var/lib/roomfence/hooks', folder)
 }
 
@@ -100,22 +100,62 @@ const hasPermits = (): boolean =>
 
 const namesInRoom = (): readonly string[] => demo.rooms.nodesOf(ROOM).map(({ name }) => name)
 
+const statuses = () => [...controls.progress.statuses().values()]
+
+/** Blocks expect a cluster that has finished whatever happened before. */
+async function untilWell(): Promise<void> {
+  const isWell = (): boolean =>
+    hasPermits() &&
+    statuses().every(
+      ({ members, storage }) =>
+        members.every(({ standing }) => standing === 'voting') && storage.volumes.every(({ unconfirmedBy }) => unconfirmedBy.length === 0),
+    )
+  await controls.until('every node to vote and to be in sync', isWell, WITHIN_MS)
+}
+
+const isOutOfService = (node: string): boolean =>
+  JSON.stringify(demo.store.get('nodes', undefined, node)).includes('node.kubernetes.io/out-of-service')
+
 const prepare: Readonly<Record<Scene, () => Promise<unknown>>> = {
-  well: async () => {
-    await controls.until('every node to have a permit', () => hasPermits(), WITHIN_MS)
-    await allWrite(controls, expectedVms(controls), WITHIN_MS)
-  },
   'room-b is lost': async () => {
-    await bringBack(controls, ROOM)
+    await allWrite(controls, expectedVms(controls), WITHIN_MS)
+    await untilWell()
+    const nodes = new Set(namesInRoom())
+    const lost = vmsOn(controls, nodes)
     await controls.powerOff(ROOM)
-    await untilFenced(controls, namesInRoom())
+    await untilBack(controls, lost, nodes)
+    await controls.until('the room to be out of service', () => namesInRoom().every(isOutOfService), WITHIN_MS)
   },
   'room-b runs again': async () => {
     await controls.powerOn(ROOM)
     await safeToUnfence(controls, namesInRoom())
   },
-  'room-b is back': async () => bringBack(controls, ROOM),
+  'room-b is back': async () => {
+    await untilReturned(controls, namesInRoom())
+    await untilWell()
+  },
+  well: untilWell,
   'the end': async () => type('kubectl apply -f deploy/crds/ -f deploy/ -f deploy/init/'),
+}
+
+const alerts = readFileSync(join(root, 'deploy/alerts/roomfence.rules.yaml'), 'utf8')
+const alertCommands = [...new Set(alerts.match(/(?<=description: .*`)(?:roomfence|kubectl) [^`]+/g))]
+const filledIn = (command: string): string => asTyped(command.replace('FENCE', 'fence-7').replace('ROOM', 'room-a').replace('NODE', 'b3'))
+
+/** The commands of alerts that only read are typed during and after a fence. printed-commands.test.ts has those that end other conditions. */
+function typeAlertCommands(scene: Scene): void {
+  if (scene === 'room-b is lost' || scene === 'well')
+    test.each(alertCommands.filter((command) => !command.includes('--by')))('an alert: %s', async (command) => {
+      const { code, output } = await type(filledIn(command))
+      expect([code, output.trim() === ''], output).toEqual([0, false])
+    })
+  if (scene === 'room-b runs again')
+    test('the command of status and of the alert un-fences a node', async () => {
+      const command = alertCommands.find((one) => one.includes('unfence')) ?? ''
+      expect((await type('roomfence status')).output).toMatch(new RegExp(command.replace('NODE', '[b\\d,]*b3')))
+      await type(filledIn(command))
+      expect(await controls.until('b3 to be un-fenced', () => !controls.fenced().has('b3'), WITHIN_MS)).toBe(true)
+    })
 }
 
 describe.skipIf(!existsSync(kubectl))('blocks of commands in the pages', () => {
@@ -160,6 +200,7 @@ describe.skipIf(!existsSync(kubectl))('blocks of commands in the pages', () => {
         await prepare[scene]()
         expect(controls.wrongs).toEqual([])
       })
+      typeAlertCommands(scene)
       const here = blocks.filter((block) => block.scene === scene && block.notRun === undefined)
       test.each(here.map((block): [string, Block] => [`${block.page}:${block.line}`, block]))('%s', async (_, { text }) => {
         const { code, output } = await type(asTyped(text))

@@ -1,6 +1,7 @@
 /** Blocks of commands in the pages, and what the pages say of them to the test: comments that no reader sees. Pure. */
 
-export const SCENES = ['well', 'room-b is lost', 'room-b runs again', 'room-b is back', 'the end'] as const
+/** The loss comes first, while room B still has its VMs. */
+export const SCENES = ['room-b is lost', 'room-b runs again', 'room-b is back', 'well', 'the end'] as const
 export type Scene = (typeof SCENES)[number]
 
 export interface Block {
