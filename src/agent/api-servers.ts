@@ -1,9 +1,9 @@
-/** Which API servers an agent uses, where each room has one of its own. Pure. */
+/** Chooses the API servers that an agent uses when each room has its own. Pure. */
 import type { Configuration } from '../config/schema.ts'
 import type { Membership } from '../protocol/membership.ts'
 
 export interface AgentPlace {
-  /** Undefined before it is known, as is the membership. */
+  /** Undefined until it is known, like the membership. */
   readonly room: string | undefined
   readonly membership: Membership | undefined
 }

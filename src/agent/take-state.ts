@@ -6,7 +6,7 @@ import { memberOf } from '../protocol/membership.ts'
 import { nowMs, PROCESS_ZERO_MS, sleep } from '../time/clock.ts'
 import { type OpenState, openState } from './state/kept-state.ts'
 
-/** Longer than the host agent takes to end in order. */
+/** Longer than the host agent needs to shut down. */
 const GIVEN_WITHIN_MS = 30_000
 const TRY_EVERY_MS = 100
 
@@ -42,7 +42,7 @@ export async function takeStateOnHost({ stateDirectory, node }: Configuration, b
   const { durable } = opened
   const own = durable?.membership && memberOf(durable.membership, nodeId(node))
   const hasPodHadPermit = durable?.bootId === boot
-  // What a fenced node had killed before the boot says nothing of what the kubelet has started since: an operator may have released it.
+  // A kill from before the boot does not cover pods that started since, because an operator may have released the boot guard.
   if (own && !hasPodHadPermit) return own.standing === 'fenced' ? { ...opened, durable: { ...durable, killedEpoch: -1 } } : opened
   await Promise.all([opened.store.close(), opened.replicaStore.close()])
   throw new NotNeeded(own ? 'the agent of this node’s pod has had a permit since the boot' : 'this node is no member')

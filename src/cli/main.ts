@@ -269,7 +269,7 @@ addTrials(program)
 
 /** An agent without a usable configuration stays up and keeps its workloads paused. Any other error ends the command. */
 async function stayInert(cause: unknown): Promise<void> {
-  // The boot guard goes on without the host agent.
+  // The boot guard continues without the host agent.
   if (called.name() !== 'agent' || called.opts<{ untilPod?: boolean }>().untilPod === true) fail(cause)
   const { startInert } = await import('../agent/start.ts')
   await untilSignal(startInert(called.opts<{ config: string }>().config, process.env, cause))

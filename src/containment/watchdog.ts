@@ -46,7 +46,7 @@ export interface Watchdog {
   readonly options: string | undefined
   /** Where the kernel shows the seconds left; not every driver has it. */
   readonly timeLeftFile: string
-  /** Of the open device, for the thread that pets. */
+  /** The open device's file descriptor, for the petting thread. */
   readonly descriptor: number
   /** False with `nowayout`: then only a reboot ends it. */
   readonly mayDisarm: boolean

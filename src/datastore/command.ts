@@ -1,4 +1,4 @@
-/** A datastore of another kind, by a configured program: `PROGRAM read` prints a reading as JSON, `PROGRAM promote` and so on do it. Adapter. */
+/** Controls another kind of datastore through a program: `PROGRAM read` prints JSON, and `PROGRAM promote` and the like act. Adapter. */
 import * as z from 'zod/mini'
 import { runProgram } from '../exec/program.ts'
 import type { Action, Instance, InstanceReading } from './instance.ts'

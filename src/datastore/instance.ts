@@ -1,4 +1,4 @@
-/** The datastore's instance on this node, as each adapter shows it. */
+/** The interface of this node's datastore instance. */
 
 /** A standby that is further behind than this is still catching up. */
 export const CAUGHT_UP_BYTES = 16 * 1024 * 1024
@@ -40,25 +40,25 @@ export interface Inspection {
 /** The result of one read. */
 export interface InstanceReading {
   readonly role: 'primary' | 'standby'
-  /** How much of the write-ahead log is here, bytes from its beginning; of a standby: on its disk. */
+  /** The position in the write-ahead log, in bytes. On a standby it is the flushed position. */
   readonly position: number
-  /** Of a primary: how much of the log the other instance has on its disk. Undefined: it does not follow this one. */
+  /** On a primary: the position that the standby has flushed. Undefined if it is not connected. */
   readonly followedTo: number | undefined
-  /** Of a primary: no write is acknowledged that the other instance does not have, and that has been so for some seconds. */
+  /** On a primary: every write has waited for the standby, for several seconds. */
   readonly isLocked: boolean
-  /** Of a standby: the log comes in from the other instance at this moment. */
+  /** On a standby: it is streaming from the other instance. */
   readonly isFollowing: boolean
-  /** Why `isLocked` does not hold, for operators; empty: it does. */
+  /** Why `isLocked` is false, or empty. */
   readonly weakness: string
-  /** It waits for others before it acknowledges a write; of a standby: it would as a primary. */
+  /** Replication is configured as synchronous. On a standby this applies after a promotion. */
   readonly isWaiting: boolean
   /** `release` was done here, and `lock` not since. */
   readonly isReleased: boolean
   /** `pause` or `close` was done here, and `open` not since. */
   readonly isClosed: boolean
-  /** Of a closed one: some are still connected from before, and may write. */
+  /** On a closed instance: earlier sessions remain, and may write. */
   readonly hasOldSessions: boolean
-  /** How old the newest write is that is here, by the clock of whoever made it; undefined: nobody knows. */
+  /** The age of the newest write by the writer's clock, if known. */
   readonly newestAgoMs: number | undefined
   /** Other programs that would promote here. */
   readonly otherTools: readonly string[]
@@ -80,9 +80,9 @@ export type Action = (typeof ACTIONS)[number]
 
 /** Every action is idempotent. Its result is read back, not assumed. */
 export interface Instance {
-  /** Rejects where the instance does not answer in time: with a NotRunning where nobody can be connected to it. */
+  /** Rejects on a timeout, or with NotRunning if no client can be connected. */
   readonly read: () => Promise<InstanceReading>
-  /** @param mayGoOn asked once more right before the instance is told, since the way there may take a while */
+  /** @param mayGoOn checked again just before the action, because connecting may take time */
   readonly act: (action: Action, mayGoOn: () => boolean) => Promise<void>
 }
 

@@ -69,9 +69,9 @@ interface Row
   readonly loadedAt: number
   /** It waits for work, and has read the settings before. */
   readonly isCheckpointerAwake: boolean
-  /** Also where the setting is in its file, and was never loaded. */
+  /** Also true if the setting is in the file but not loaded yet. */
   readonly isReleased: boolean
-  // What this user may not see is null.
+  // Null if this user may not read it.
   readonly newestAgoMs: OrNull<number>
   readonly standbys: readonly { readonly name: string; readonly state: string; readonly sync: string; readonly flushed: OrNull<number> }[]
 }
@@ -92,7 +92,7 @@ const COMMANDS: Readonly<Record<Action, readonly string[]>> = {
   promote: [`select pg_promote(true, ${PROMOTION_SECONDS}) as "isPromoted"`],
   release: ["alter system set synchronous_standby_names = ''", 'select pg_reload_conf()'],
   lock: ['alter system reset synchronous_standby_names', 'select pg_reload_conf()'],
-  // PostgreSQL takes both for the same; deploy/datastore/hold-datastore.sh takes this one back.
+  // PostgreSQL treats both values alike. deploy/datastore/hold-datastore.sh reverts this one.
   pause: closeWith('yes'),
   close: closeWith('on'),
   open: ['alter system reset default_transaction_read_only', 'select pg_reload_conf()'],
@@ -138,8 +138,8 @@ function createInspecting(options: PostgresOptions): () => InstanceReading['insp
 }
 
 /**
- * Whether writes wait by the settings as they are. Sessions go by a flag that the checkpointer alone sets, and it reads no settings while it waits for a disk
- * (PostgreSQL's syncrep.c, UpdateSharedMemoryConfig).
+ * Whether the current settings have taken effect. Sessions follow a flag that only the checkpointer sets, and it reads no settings while it
+ * waits for a disk (PostgreSQL's syncrep.c, UpdateSharedMemoryConfig).
  */
 export function watchCheckpointer(): (row: Pick<Row, 'isSettled' | 'loadedAt' | 'isCheckpointerAwake'>) => boolean {
   let takenAt: number | undefined
@@ -169,7 +169,7 @@ async function connectedTo<T>(connectionString: string, timeoutMs: number, work:
     query_timeout: timeoutMs,
     stream: () => socket,
   })
-  // What goes wrong between two queries is seen by the next one.
+  // The next query reports an error that occurs while idle.
   client.on('error', () => {})
   try {
     await client.connect()

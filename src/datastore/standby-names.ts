@@ -22,7 +22,7 @@ function listOf(text: string): readonly string[] | undefined {
   }
 }
 
-/** Undefined: nothing is waited for, or it is written in a way that this program does not know. */
+/** Undefined if the setting is empty or cannot be parsed. */
 function parseStandbyNames(setting: string): Wanted | undefined {
   const counted = /^\s*(?:(?:FIRST|ANY)\s+)?(\d+)\s*\((.*)\)\s*$/is.exec(setting)
   const names = listOf(counted?.[2] ?? setting)

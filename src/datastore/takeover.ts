@@ -26,7 +26,7 @@ export interface KeptDatastore {
   readonly approvedFence: number
   /** The last fence for which the takeover is complete. */
   readonly releasedFence: number
-  /** The epoch in which an operator asked for writes that do not wait for the other instance; -1: nobody asks. */
+  /** The epoch in which an operator allowed writes without the other instance, or -1. */
   readonly releaseAskedIn: number
 }
 
@@ -120,7 +120,7 @@ function isLeftBehind({ membership, self, reading, kept }: TakeoverFacts): boole
   return reading.role === 'primary' && reading.followedTo === undefined && own !== undefined && !isSinceFence(own, lastNewest(kept))
 }
 
-/** Until an operator ends it, or this node is fenced. */
+/** A release lasts until an operator ends it or this node is fenced. */
 export const isReleaseAsked = ({ membership, self, kept }: Pick<TakeoverFacts, 'membership' | 'self' | 'kept'>): boolean =>
   wasSinceFence(memberOf(membership, self), kept.releaseAskedIn)
 
@@ -140,7 +140,7 @@ export function isOld({
   return lastFence > newest && lastFence > kept.sinceEpoch
 }
 
-/** A primary that has every write: the other instance follows it, or says that it has not gone on since this one had them. */
+/** Whether this primary has every write: the other instance follows it, or reports no writes of its own since. */
 export function isNewest({ membership, self, reading, heard, kept }: TakeoverFacts): boolean {
   if (memberOf(membership, self)?.standing === 'fenced' || reading.role !== 'primary') return false
   if (reading.followedTo !== undefined) return true

@@ -7,9 +7,9 @@ import { lacksWal } from './preconditions.ts'
 import { isCaughtUp, isOld, isSinceFence, OLDEST_STATEMENT_MS, type TakeoverFacts } from './takeover.ts'
 
 export interface VoteFacts extends Pick<TakeoverFacts, 'membership' | 'self' | 'other' | 'heard' | 'kept' | 'nowMs'> {
-  /** Undefined: the instance does not answer, or was not looked at yet. */
+  /** Undefined if the instance does not answer or has not been read yet. */
   readonly reading: InstanceReading | undefined
-  /** The last fence of this node when an operator said that it votes all the same; undefined: nobody said so. */
+  /** The fence for which an operator allowed this node to vote anyway, if any. */
   readonly excusedFence: number | undefined
 }
 
@@ -18,7 +18,7 @@ export function voteWait(facts: VoteFacts): string | undefined {
   const { membership, self, other, reading, heard, excusedFence } = facts
   const own = memberOf(membership, self)
   if (!own || own.standing === 'voting' || own.lastFence === excusedFence) return undefined
-  // The instance here is all that is left: what becomes of it is decided without a vote.
+  // This is the only remaining instance, so it does not delay the vote.
   if (isOut(memberOf(membership, other))) return undefined
   if (!reading) return 'the datastore’s instance here does not answer'
   if (reading.role === 'standby') return standbyWait(facts, reading, own)
@@ -29,7 +29,7 @@ export function voteWait(facts: VoteFacts): string | undefined {
 
 const isOut = (member: Member | undefined): boolean => !member || member.standing === 'fenced' || member.isInMaintenance
 
-/** A standby cannot know what it lacks: the primary's node says it. */
+/** Only the primary's node knows what a standby lacks. */
 function standbyWait({ self, other, heard, nowMs }: VoteFacts, reading: InstanceReading, own: Member): string | undefined {
   if (!heard || nowMs - heard.atMs > OLDEST_STATEMENT_MS || heard.statement.role !== 'primary')
     return `no datastore’s primary is heard of on ${other}`
@@ -41,8 +41,8 @@ function standbyWait({ self, other, heard, nowMs }: VoteFacts, reading: Instance
 }
 
 /**
- * Whether a node waits for another one of its room, which has an instance: the first who vote again carry the vote of the whole room, and that would win
- * without its datastore.
+ * Whether a node waits for its room's datastore node. The first returning voters carry the whole room's vote, so the room could otherwise
+ * win without its datastore.
  */
 export function waitsForInstanceNode(state: State, instanceNodes: readonly string[], nowMs: number): boolean {
   const { self, durable, process } = state

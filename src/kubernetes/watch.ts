@@ -189,7 +189,7 @@ async function isSetBack<T>(options: CollectionOptions<T>, known: string, stoppi
   return isEarlier(page?.metadata?.resourceVersion ?? '', known)
 }
 
-/** Reads one watch to its end. Returns where to go on; rejects when a list is needed or the connection failed. */
+/** Reads one watch to its end, and returns the version to resume from. Rejects if a list is needed or the connection failed. */
 async function watchOnce<T>(
   options: CollectionOptions<T>,
   take: (line: WatchLine) => void,
@@ -228,7 +228,7 @@ async function watchOnce<T>(
         status: 0,
         reason: 'Silent',
       })
-    // What came in is kept: a broken connection goes on from the last event seen, so nothing is lost and nothing listed twice.
+    // A broken watch resumes from its last event, which needs no new list.
     if (isKubeError(error, 'unavailable') && resourceVersion !== from) return resourceVersion
     throw error
   } finally {

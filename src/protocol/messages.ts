@@ -38,7 +38,7 @@ export interface Statement {
   readonly isApiReachable: boolean
   /** This node only decides and records. Another node executes a fence if it can. */
   readonly isDryRun: boolean
-  /** This node would notice a room that goes on by itself: it heard all of them since it booted, or that is long ago. */
+  /** This node would notice a room that continues alone: it has heard every room since its boot, or booted long ago. */
   readonly isInformed: boolean
   /**
    * How long this node may pet its watchdog without a permit while volumes are open; the timed proof adds it. Absent: an agent before format 3,

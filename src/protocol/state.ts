@@ -35,7 +35,7 @@ export interface LostWatchdog {
   readonly graceMs?: number | undefined
 }
 
-/** On disk. Each change is a new object, so that an adapter may write it while the protocol goes on. */
+/** The saved state. Each change creates a new object, so that it can be written while the protocol continues. */
 export interface Durable {
   readonly membership: Membership | undefined
   /** For the epoch after `membership`; undefined: none. */

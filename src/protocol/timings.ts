@@ -34,7 +34,7 @@ export interface Timings {
   readonly clockRateError: number
   /** I/O that may still reach storage after a reset. */
   readonly ioResidueMs: number
-  /** An agent whose own tick came this late accuses nobody. */
+  /** An agent whose tick was this late suspects no other node. */
   readonly lateMs: number
   /** A call to the API server that was not answered within this is given up, by the server as well. */
   readonly apiCallMs: number

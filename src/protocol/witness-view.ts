@@ -188,7 +188,7 @@ export function isHalfOfNodes(membership: Membership, has: (member: Member) => b
   return present * 2 >= all
 }
 
-/** Whether the register lacks the present epoch, and too few nodes are here to write it there: then the witness acks nobody. */
+/** Whether the register lacks the present epoch, and too few nodes remain to update it. The witness then acks no node. */
 export function isWitnessUntaught(state: State): boolean {
   const { membership } = state.durable
   const { register } = state.process.witness

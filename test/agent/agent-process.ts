@@ -15,7 +15,7 @@ export interface SpawnedAgent {
 }
 
 export interface AgentProcess extends SpawnedAgent {
-  /** Of /metrics, /healthz and /readyz, on 127.0.0.1. */
+  /** The port of /metrics, /healthz and /readyz on 127.0.0.1. */
   readonly observePort: number
   readonly status: () => Promise<Readonly<Record<string, unknown>>>
   /** Processor time that it has used, all threads together. */

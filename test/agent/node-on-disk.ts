@@ -21,7 +21,7 @@ export interface NodeOnDisk {
 
 export interface NodeOptions {
   readonly node: string
-  /** Absent: a server that nobody reaches. */
+  /** Defaults to an unreachable server. */
   readonly server?: { readonly url: string; readonly caPem: string; readonly token: string }
   /** Further fields of the configuration. */
   readonly more?: Readonly<Record<string, unknown>>

@@ -59,7 +59,7 @@ const benches: Readonly<Record<string, () => Promise<void>>> = {
   takeover: async () => benchTakeover(print),
   /** What a dead API server costs that is the first in the list. */
   'dead-server': async () => benchDeadServer(print),
-  /** What a forged packet costs an agent that looks at it. */
+  /** The cost of checking a forged packet. */
   packets: async () => {
     const [receiver, key] = [nodeId('b1'), keyOf(randomBytes(48))]
     const forged = forgedPacket(receiver, key)

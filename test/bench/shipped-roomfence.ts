@@ -27,7 +27,7 @@ export const startShippedRoomfence = async (
   const run = [process.execPath, ...profiling, ...program] as const
   const ofNodes = async () => () => ({ server: controlPlane.url, configuration: { failover: { drbdDrivers: [], ...failover } } })
   const roomfence = await startRoomfence(controlPlane, nodes, preferredRoom, { run, ...(failover !== undefined && { ofNodes }) })
-  // a fence's timed proof needs every node's watchdog to have been told of and acked: moments, but not none
+  // The timed proof needs every watchdog statement to be acked first.
   await sleep(stretched(SETTLED_MS))
   if (profiles === undefined) return roomfence
   const stop = async (): Promise<void> => {

@@ -23,7 +23,7 @@ export interface AgentOptions {
 }
 
 export interface Agents {
-  /** Of a node whose agent runs or ran; undefined before the first start. */
+  /** The agent's process, or undefined before its first start. */
   program(node: string): Program | undefined
   /** Grows over restarts of the agent. */
   logFile(node: string): string

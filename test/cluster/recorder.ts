@@ -1,4 +1,4 @@
-/** Writes down what happens in the cluster while a room is dead, from the API alone: who ran when, what was killed, what was put where. */
+/** Records, through the API alone, where pods ran and which were killed while a room is dead. */
 import type { ApiClient } from '../support/api-client.ts'
 import { type Node, nodesPath, type Pod, podsPath, type VirtualMachineInstance, vmisPath } from './api/objects.ts'
 import type { FakeNodes } from './nodes/fake-nodes.ts'

@@ -167,7 +167,7 @@ export const startRoomfence = async (
     room === preferredRoom && !isEachRoomLost ? preferredWatchdogSeconds : watchdogSeconds,
   )
   const witnessAccess = { kind: 'http', url: `https://${host}:${witnessPort}`, timeoutMs: Math.round(stretched(1_000)) }
-  /** Of an agent in either form. */
+  /** The configuration that both forms of the agent share. */
   const common = (node: NodePlace) => ({
     paths: [{ name: 'node', listenHost: host, listenPort: udpPorts.get(node.name), advertiseHost: host }],
     timings: timings(),

@@ -1,9 +1,6 @@
-/**
- * Rules of the dialect that oxlint has none of its own for, as a plugin of it (.oxlintrc.json): names of booleans and of constants, null, and
- * String() in templates. Each looks at the syntax alone.
- */
+/** An oxlint plugin with this project's syntax rules: names of booleans and constants, null, and String() in templates. */
 
-/** What is used of a node of the syntax tree; its `type` says which of the rest it has. */
+/** The fields of a syntax node that the rules use. */
 interface SyntaxNode {
   readonly type: string
   readonly parent: SyntaxNode

@@ -1,4 +1,4 @@
-/** What the linter is told, and what it would say without its exceptions. */
+/** The linter's configuration, and its findings without the exceptions. */
 import { execFileSync } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'

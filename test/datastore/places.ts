@@ -19,7 +19,7 @@ export interface InstanceState {
   isClosed: boolean
   /** Until its next start. */
   isPaused: boolean
-  /** When it was told last to wait for the other one, and how long some of its processes took to hear that. */
+  /** When replication was last made synchronous, and how long that took to apply. */
   lockedAt: number
   lockTakes: number
 }
@@ -35,9 +35,9 @@ export interface AgentState {
   heard: rules.HeardStatement | undefined
   sequence: number
   readonly sent: Sent
-  /** Its status says that the instance is to be made anew. */
+  /** Its status asks for a rebuild of the instance. */
   isOld: boolean
-  /** It waits for what it told its instance. */
+  /** It waits for an action on its instance. */
   isActing: boolean
   lastAction: Action | undefined
   /** No permit yet since its node's boot. */
@@ -51,7 +51,7 @@ export interface Place {
   readonly agent: AgentState
   hasPower: boolean
   unfencedAt: number
-  /** An operator vouched that it does not start before it is made anew. */
+  /** An operator promised that it does not start before it is rebuilt. */
   isHeld: boolean
 }
 

@@ -1,6 +1,6 @@
 /**
- * The datastore as a replicated log, in a world of two nodes: an instance and an agent each, with the rules of src/datastore/takeover.ts. Cuts, crashes, fences
- * and operators come by chance, and one thing is judged: who acknowledges a write has every write that was acknowledged before.
+ * Models the datastore as a log on two nodes, with the rules of src/datastore/takeover.ts and random faults. An instance that acknowledges
+ * a write must have all earlier acknowledged writes.
  */
 import type { Action, InstanceReading } from '../../src/datastore/instance.ts'
 import type * as statements from '../../src/datastore/other-statement.ts'
@@ -42,7 +42,7 @@ export class World {
   private isLinked = true
   private cutAt = -Infinity
   private chosenAt = 0
-  /** Who goes on when the link is cut. */
+  /** The node that wins a link cut. */
   private favoured = 'a1'
   private readonly later: Later[] = []
   private readonly acknowledged = new Set<number>()
@@ -51,7 +51,7 @@ export class World {
   private readonly done: Partial<Record<Action | 'acknowledged' | 'approved' | 'left' | 'asked', number>> = {}
 
   private readonly rules: Rules
-  /** What happened, for whoever reads a failure. */
+  /** The events, printed on a failure. */
   private readonly story: string[] = []
 
   private readonly isSynchronous: boolean
@@ -122,7 +122,7 @@ export class World {
       instance.waiting.clear()
       if (instance.isPaused) Object.assign(instance, { isClosed: false, isPaused: false })
     }
-    // Somebody changes it by hand, and no agent is there to see it. After the cut nobody could know: that is in docs/limits.md.
+    // A manual change while no agent runs. After a cut it cannot be detected (docs/limits.md).
     const isUnseen = !agent.isUp && this.now - agent.seenAt > 12 && this.isLinked
     const isFollowed = instance.isUp && instance.role === 'primary' && this.other(place).instance.role === 'standby'
     if (isUnseen && isFollowed && !this.isFenced(place) && this.maybe(0.1)) {
@@ -142,7 +142,7 @@ export class World {
     agent.aliveAt = -Infinity
   }
 
-  /** The others fence whoever they do not hear, if they may. */
+  /** Fences an unheard node, if that is allowed. */
   private fence(place: Place): void {
     const rest = this.other(place)
     if (this.isFenced(place) || this.isFenced(rest) || !rest.hasPower || !rest.agent.isUp) return
@@ -174,7 +174,7 @@ export class World {
     this.tellStory(`un-fence of ${place.name}`)
   }
 
-  /** An operator makes the instance of a room that was lost anew from that of the other room, as its status says. */
+  /** An operator rebuilds the lost room's instance, as its status advises. */
   private rebuild(place: Place): void {
     const source = this.other(place)
     if (!this.isLinked || !place.hasPower || !source.instance.isUp || source.instance.role !== 'primary') return
@@ -194,7 +194,7 @@ export class World {
     this.tellStory(`${place.name} made anew`)
   }
 
-  /** An operator sees that the other node is off, and goes on with what is here: what that lacks is given up. */
+  /** An operator confirms that the other node is off, and accepts the loss of missing writes. */
   private approve(place: Place): void {
     const lost = this.other(place)
     const fence = memberOf(place.agent.membership, nodeId(lost.name))
@@ -206,7 +206,7 @@ export class World {
     this.tellStory(`${place.name} approved`)
   }
 
-  /** An operator lets writes go on without the other instance, or ends that. */
+  /** An operator allows or forbids writes without the other instance. */
   private askRelease({ name, agent, instance }: Place): void {
     if (!agent.isUp || instance.role !== 'primary') return
     const isOn = agent.kept.releaseAskedIn < 0
@@ -225,7 +225,7 @@ export class World {
     instance.log.push(write)
     instance.has.add(write)
     if (!this.waits(instance)) this.acknowledge(place, write)
-    // A client that does not wait any longer: the write stays, and nobody was told that it holds.
+    // The client times out. The write remains, but is never acknowledged.
     else if (this.maybe(0.9)) instance.waiting.add(write)
   }
 
@@ -292,7 +292,7 @@ export class World {
     }
   }
 
-  /** One look of a node's agent, as the shell does it: read, remember, say, decide, and tell the instance a little later. */
+  /** One cycle of an agent: read, remember, report, decide, and act after a delay. */
   private look(place: Place): void {
     const { agent, instance } = place
     const lost = this.other(place)

@@ -85,10 +85,7 @@ export interface Bed {
   /** All at one moment; the whole lost room by default. */
   powerOff(nodes?: readonly string[]): Promise<void>
   powerOn(nodes?: readonly string[]): Promise<void>
-  /**
-   * For scenes that look at who deleted what: the embedded world's own eviction comes a hundred times sooner than Kubernetes' (3.5 s after a power loss),
-   * on a busy machine before the engine. Off from now on. In the real world it comes 40 s after the loss.
-   */
+  /** Disables the embedded eviction. It starts after 3.5 s instead of 40 s, and could delete pods before the engine does. */
   withoutEviction(): void
   /** Starts the engine; by default for the whole lost room, everything proved, every volume up to date, under an epoch of its own. */
   failover(options?: FailoverOptions): ObservedFailover
@@ -99,7 +96,7 @@ export interface Bed {
   unfence(committed: CommittedFence, options?: Partial<UnfenceInput>): Promise<UnfenceResult>
   /** A client of ServiceAccount `roomfence/<name>` with these rights alone. */
   clientWith(serviceAccount: 'few-rights' | 'other', rules: readonly RbacRule[]): Promise<KubeClient>
-  /** The engine's client through a proxy of its own, where faults can be set; nobody else goes that way. */
+  /** A client with its own proxy, in which faults can be injected. */
   throughProxy(): Promise<{ readonly client: KubeClient; readonly proxy: ApiProxy }>
   fence(id: string): Promise<FenceObject>
   /** The recorded workload of that name in this scene's namespace. */
@@ -220,7 +217,7 @@ export async function openBed(world: World, namespace: string): Promise<Bed> {
         onProgress?.(event)
       },
     })
-    // Who looks at `done` hears of a failure there; nobody else needs to.
+    // Callers see a failure through `done`.
     started.done.catch(() => undefined)
     const one = { committed, failover: started, events, writes, done: started.done }
     observed.push(one)

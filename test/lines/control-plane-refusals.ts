@@ -160,7 +160,7 @@ async function startSilentServer(): Promise<{ readonly url: string; close(): voi
 
 async function runWebhook(bed: Bed): Promise<RefusalsObserved['webhook']> {
   const { api, namespace, world } = bed
-  // By name the guarded ones come first.
+  // The guarded pods sort first.
   await addDeadPods(bed, 'guarded', 10, { labels: { guarded: 'yes' } })
   await addDeadPods(bed, 'unguarded', 4)
   const { client, proxy } = await bed.throughProxy()

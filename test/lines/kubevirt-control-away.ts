@@ -43,7 +43,7 @@ async function perform(bed: Bed): Promise<ControlAway> {
   const fenceWhileAway = (await bed.fence(observed.committed.id)).status?.phase ?? ''
   const eventWhileAway = [...observed.events]
   control.startApi()
-  // Once virt-controller runs it looks at each instance by itself, and none may be left to touch.
+  // A running virt-controller reconciles every instance, so none may be left to touch.
   await bed.until('an instance was touched', () => observed.writes.some(isTouch))
   await bed.log.settled()
   await control.startController()

@@ -37,7 +37,7 @@ export async function kubevirtControl(bed: Bed): Promise<KubeVirtControl> {
 
 type Programs = Omit<KubeVirtControl, 'holder'>
 
-/** A virt-controller that stood by goes on leading when the scene is over: to start the usual one again would take time, and nobody misses it. */
+/** The standby virt-controller stays the leader after the scene, which saves a restart. */
 function real(bed: Bed, holder: () => Promise<string>): Programs {
   const controlPlane = bed.world.real?.controlPlane
   const { kubevirt } = controlPlane ?? {}

@@ -26,7 +26,7 @@ import { DEAD_ROOM, LIVING_ROOM } from './world.ts'
 interface Instances extends ObservedFailover {
   readonly result: FailoverResult
   readonly status: NonNullable<FenceObject['status']>
-  /** Of the instances before, by name. */
+  /** The uids of the instances before the fault, by name. */
   readonly uids: ReadonlyMap<string, string>
   readonly poolVms: ReadonlyMap<string, string>
   readonly launcherOf: ReadonlyMap<string, string>

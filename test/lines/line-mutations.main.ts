@@ -17,7 +17,7 @@ const root = fileURLToPath(new URL('../../', import.meta.url))
 const copies = Number(process.env['COPIES'] ?? 2)
 const LONGEST_RUN_MS = 300_000
 
-/** What is read of the test runner's report. */
+/** The fields of the test runner's report that are used. */
 interface Report {
   readonly testResults: readonly {
     readonly assertionResults: readonly { readonly title: string; readonly status: string; readonly failureMessages: readonly string[] }[]

@@ -103,7 +103,7 @@ export interface VmRequest {
   readonly name: string
   readonly room?: string | undefined
   readonly runStrategy?: 'Always' | 'RerunOnFailure' | 'Manual' | 'Once' | 'Halted' | 'WaitAsReceiver'
-  /** Of its disk `<name>`; `none`: it has no disk. ReadWriteMany by default. */
+  /** The access mode of its disk, or `none`. Defaults to ReadWriteMany. */
   readonly disk?: AccessMode | 'none'
   readonly labels?: Readonly<Record<string, string>>
   readonly annotations?: Readonly<Record<string, string>>

@@ -68,7 +68,7 @@ export const scene = <T>(of: SceneOf<T>): Scene => ({
 /** Where the line is shown in that world, when not by its own check there. */
 export const elsewhere = (of: Scene, line: Line<unknown>, world: WorldName): Elsewhere | undefined => line[world] ?? of[world]
 
-/** On a machine that has much else to do. */
+/** Long enough for a busy machine. */
 const LONGEST_RUN_MS = 600_000
 
 export interface Worlds {

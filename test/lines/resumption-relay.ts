@@ -1,7 +1,4 @@
-/**
- * A relay of executors of one fence: each is killed at the first write at which none was killed before, once just before it and once just after it, when
- * the API server has done it and the executor has not seen the answer. The next one has the cluster and the Fence object and nothing else.
- */
+/** Kills a fence's executor once before and once after each of its writes. Each successor starts from the cluster and the Fence object alone. */
 import { expect } from 'vitest'
 import type { KubeClient } from '../../src/kubernetes/client.ts'
 import { nodeId } from '../../src/protocol/ids.ts'
@@ -19,7 +16,7 @@ interface Death {
 interface Relay {
   readonly executors: readonly ObservedFailover[]
   readonly deaths: readonly Death[]
-  /** Uids of before the fence, by name. */
+  /** The uids before the fence, by name. */
   readonly uids: ReadonlyMap<string, string>
   readonly fence: FenceObject
   /** When the first executor wrote that it began. */
@@ -30,10 +27,10 @@ class KilledError extends Error {}
 
 /** Far more than there are writes: a relay that does not get on is a failure. */
 const MOST_EXECUTORS = 300
-/** The relay goes on without that write then, and its line says that it is missing. */
+/** After this time the scene continues, and reports the write as missing. */
 const LONGEST_HOLD_MS = 60_000
 
-/** The write in words that stay the same for the executor who does it again. Writes of the record differ by what was done last. */
+/** A name for the write that is the same for every executor. Status writes are named by their last step. */
 function nameOf(verb: string, path: string, body: unknown, lastDone: string): string {
   if (path.includes('/roomfence.io/')) return verb === 'create' ? 'make the Fence' : `record, after: ${lastDone}`
   const [name = '', kind = ''] = path
@@ -49,7 +46,7 @@ function nameOf(verb: string, path: string, body: unknown, lastDone: string): st
   return `${verb} ${kind} ${name}`
 }
 
-/** The executor's client: its writes go on until the one at which it is killed, and nothing of it after that. */
+/** A client that stops writing at the point where its executor is killed. */
 function mortal(client: KubeClient, deaths: Death[], done: { last: string }): KubeClient {
   let isDead = false
   const die = (death: Death): never => {

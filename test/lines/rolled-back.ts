@@ -1,7 +1,4 @@
-/**
- * The API server comes back older than the fence, as after etcd was restored from a backup: in the middle of it, with one workload blocked, and all others
- * done. A control plane of its own: its other programs go on from versions that are no more, and are started again.
- */
+/** Restores etcd from a backup in the middle of a fence. The scene has its own control plane, because all of its programs must restart. */
 import { cpSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect } from 'vitest'
@@ -36,7 +33,7 @@ function timeMachine(world: World): TimeMachine {
   }
 }
 
-/** etcd's directory, copied while etcd stands still, is what etcd finds after a crash at that moment. */
+/** A copy of a stopped etcd's directory equals its state after a crash. */
 function realTimeMachine(world: World, controlPlane: ControlPlane): TimeMachine {
   const data = join(controlPlane.keeper.directory, 'etcd')
   const copy = `${data}-before`

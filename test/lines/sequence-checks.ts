@@ -7,9 +7,9 @@ import { LIVING_ROOM } from './world.ts'
 
 /** What the scene `room-lost` hands to its lines. */
 export interface Room extends ObservedFailover {
-  /** Of pods and instances before the loss, by name: the last of a name. */
+  /** The last uid of each pod and instance before the loss, by name. */
   readonly uids: ReadonlyMap<string, string>
-  /** Of the Fence object, when all had settled. */
+  /** The Fence's final status. */
   readonly status: NonNullable<FenceObject['status']>
   /** The same fence by another agent, when there was nothing left to do. */
   readonly again: ObservedFailover

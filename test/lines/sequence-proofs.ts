@@ -29,7 +29,7 @@ interface Observed extends ObservedFailover {
   /** While the late node had no proof. */
   readonly waiting: NonNullable<FenceObject['status']>
   readonly keysWhileWaiting: readonly string[]
-  /** Of the late node's leader Lease: without the proof, and at the end. */
+  /** The holders of the late node's Lease, before the proof and at the end. */
   readonly holders: readonly (string | undefined)[]
   readonly lateUids: ReadonlyMap<string, string>
   readonly lateUidsWhileWaiting: ReadonlyMap<string, string | undefined>

@@ -86,10 +86,7 @@ async function fill(bed: Bed): Promise<void> {
     await bed.podsRun(app, DEAD_ROOM, count)
 }
 
-/**
- * Somebody else is quicker three times: a taint beside ours, a pod that is gone, a pod that is another one by now. And news of two new instances comes a
- * moment late, as from a busy API server: until then a VM that comes back by itself looks like one that nobody starts.
- */
+/** Injects three races: a foreign taint, a deleted pod and a replaced pod. It also delays the watch events of two new instances. */
 function withRivals(bed: Bed, client: KubeClient): KubeClient {
   const { api, namespace } = bed
   const [first = ''] = bed.nodesOf()
@@ -130,7 +127,7 @@ function withRivals(bed: Bed, client: KubeClient): KubeClient {
   }
 }
 
-/** The name of the instance that a line of the watch tells of, when its news are to come late. */
+/** The name of the instance in a watch event that must be delayed. */
 function lateInstance(line: string): string | undefined {
   const { type, object } = JSON.parse(line) as {
     readonly type: string
@@ -201,7 +198,7 @@ async function perform(bed: Bed): Promise<Room> {
   return { ...started, uids, status: settled, again }
 }
 
-/** Pods of the lost room that are to stay and that Kubernetes would still evict: somebody else's write came in between, and ours is made again a moment later. */
+/** The held pods that Kubernetes could still evict, because a conflict has delayed our write. */
 async function leftEvictable(bed: Bed): Promise<readonly string[]> {
   const pods = await bed.api.list<AnyObject>(`/api/v1/namespaces/${bed.namespace}/pods`)
   return pods.flatMap(({ metadata: { name }, spec }) => {

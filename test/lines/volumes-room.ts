@@ -26,7 +26,7 @@ interface Status {
 
 interface Observed extends ObservedFailover {
   readonly result: FailoverResult
-  /** Of every status that was written: what was attached. */
+  /** The attachments in every status that was written. */
   readonly seen: ReadonlyMap<string, Attachment>
   readonly late: Status
   /** Whether a pod with the kept volume ran elsewhere while it was attached. */
@@ -41,7 +41,7 @@ interface Observed extends ObservedFailover {
 const ATTACHMENTS_PATH = '/apis/storage.k8s.io/v1/volumeattachments'
 const KEEPER = 'example.com/keeps'
 
-/** A claim that was deleted and is about to be made again: its first volume is kept, and goes on naming it. By name that one is the last. */
+/** Leaves a released volume that still names a recreated claim, and that sorts last. */
 async function leaveReleasedVolume(bed: Bed): Promise<void> {
   const { api, namespace } = bed
   await createClaim(api, { namespace, name: 'renewed', volume: 'renewed-before', accessMode: 'ReadWriteMany' })

@@ -11,7 +11,7 @@ type Tree = { readonly [field: string]: unknown }
 
 export interface SimulatedNode {
   readonly name: string
-  /** Of 127.0.0.0/8, for this node alone: the nodes share one host, and its ports. */
+  /** This node's own loopback address, because all nodes share one host. */
   readonly address: string
   /** Its files stand for /dev (`watchdog`), and for what the kernel says (`boot_id`, `watchdog-timeout`, `proc-drbd`, `usermode_helper`). */
   readonly directory: string

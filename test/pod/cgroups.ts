@@ -33,7 +33,7 @@ function cgroup2Folder(): string {
 export interface NodeCgroup {
   /** Stands for the node's /sys/fs/cgroup. */
   readonly folder: string
-  /** Of a container below the root of any hierarchy, for runc. */
+  /** The container's cgroup path for runc. */
   containerPath(podUid: string, container: string): string
   /** Folders of the pod in every hierarchy in which a runtime may make them. */
   podFolders(podUid: string): readonly string[]
@@ -41,7 +41,7 @@ export interface NodeCgroup {
   workloadFolder(podUid: string): string
   /** Every process of the pod at once, containers and all. */
   kill(podUid: string): void
-  /** Of a pod that is no container, and has ended. */
+  /** Removes the cgroup of a finished pod that is not a container. */
   remove(podUid: string): Promise<void>
 }
 

@@ -37,7 +37,7 @@ export interface PreparedPod {
 const script = join(import.meta.dirname, 'run-container.sh')
 const SECCOMP_FILE = '/usr/share/containers/seccomp.json'
 
-/** To be called before each start: the kubelet's files of the pod are made anew. */
+/** Recreates the kubelet's files for the pod. Call it before each start. */
 export function preparePod(options: PodOnNode): PreparedPod {
   const { lab, pod, image, uid, node, sources, directory, standIns = [], command } = options
   const container = onlyContainer(pod).name

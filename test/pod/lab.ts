@@ -8,7 +8,6 @@ import { join } from 'node:path'
 import { hierarchyFolders, type NodeCgroup, nodeCgroup } from './cgroups.ts'
 import { needed } from './needed.ts'
 
-/** Of a lab that is open. */
 export interface LabPlaces {
   readonly name: string
   /** runc's `--root`. Not in the test's folder, which may be gone before the containers are. */
@@ -36,7 +35,7 @@ export function openPodLab(): PodLab {
   const lab = `${LAB_PREFIX}${randomBytes(4).toString('hex')}`
   const places = labPlaces(lab)
   mkdirSync(places.state)
-  // All nodes together are one group, which else has no more of the processors than one busy process beside it.
+  // Without a higher weight, all nodes together would get the CPU share of one process.
   for (const folder of hierarchyFolders().filter((path) => existsSync(join(path, 'cpu.shares')))) {
     mkdirSync(join(folder, lab))
     writeFileSync(join(folder, lab, 'cpu.shares'), '262144')

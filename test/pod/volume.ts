@@ -18,7 +18,7 @@ const NAME = 'vol-1'
 export interface SimulatedVolume {
   /** As a virtual machine does it. */
   open(node: string): Promise<void>
-  /** What is written there stands still. */
+  /** Whether I/O on this node is suspended. */
   isFrozen(node: string): boolean
   powerOff(node: string): Promise<void>
   close(): Promise<void>

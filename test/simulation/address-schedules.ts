@@ -16,8 +16,8 @@ export const renumberedRoom: DirectedSchedule = (seed) =>
   })
 
 /**
- * b1 is away for a while, and a copy of its state directory speaks for it in room a. It comes back, and all hear both. Then the rooms are cut from each other, and
- * both begin anew: each room would count the vote of its own b1.
+ * A copy of b1's state runs in room a while b1 is away. Then b1 returns, the link is cut, and both restart. Each room would count the vote
+ * of its own b1.
  */
 export const copiedState: DirectedSchedule = (seed) =>
   scheduleOf(seed, {

@@ -26,7 +26,7 @@ const cutOffWithItsApi = (seed: number, afterwards: readonly Fault[] = []): Sche
     isLeftUnrepaired: true,
   })
 
-/** Room a is cut off with a primary that replicates asynchronously. Its node secures it, so room b goes on by itself in the end. */
+/** Room a is cut off with an asynchronous primary. Its node secures that instance, so room b eventually takes over. */
 export const securedPrimary: DirectedSchedule = (seed) =>
   scheduleOf(seed, {
     options: { datastore: { ...datastore, isSynchronous: false, mayGiveUpMs: 10_000 } },

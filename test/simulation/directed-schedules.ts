@@ -64,14 +64,14 @@ export const mend = (from: string, ...to: readonly string[]): readonly Fault[] =
 /** `lateMs` 0: as always again. */
 export const filter = (message: Traffic, from: readonly string[], to: readonly string[], lateMs: number | 'lost'): readonly Fault[] =>
   from.flatMap((a) => to.map((b): Fault => ({ kind: 'filter', from: a, to: b, message, lateMs })))
-/** From the look at the permit to the pet almost a watchdog passes, and after the pet it never comes back. */
+/** The agent stalls for almost a watchdog timeout between the permit check and the pet, and hangs afterwards. */
 const stall: Fault = { kind: 'stall', target: '@self', forMs: ALMOST_MS, thenMs: LONG_MS }
 export const lastPets: NonNullable<Story['strikes']> = [
   ['last-pet', 1, stall],
   ['last-pet', 2, stall],
 ]
 
-/** The one node of a room decides for it, and its kernel drops all heartbeats for a little longer than a silence that accuses. Nothing else connects the rooms. */
+/** A room's only node drops all heartbeats for slightly longer than the detection time. The rooms have no other connection. */
 export const overrunRoom: DirectedSchedule = (seed) =>
   scheduleOf(seed, {
     options: { vms: 0, nodesOfRooms: [1, 2] },
@@ -169,7 +169,7 @@ export const registerWentBack: DirectedSchedule = (seed) =>
     untilMs: 18_000,
   })
 
-/** Cut off and replaced, room b comes back with what it has paused, is un-fenced at once, and does not reach the API server that would tell its kubelet. */
+/** Room b returns with paused VMs that were replaced. It is un-fenced at once, but its kubelets reach no API server. */
 export const backWithItsPaused: DirectedSchedule = (seed) =>
   scheduleOf(seed, {
     planned: [
@@ -199,9 +199,7 @@ export const quarantineUnheard: DirectedSchedule = (seed) =>
     untilMs: 22_000,
   })
 
-/**
- * As above, with a slow API server and no proof but the word of a kill: what a2 orders at the very end of its permit is still under way when room b runs.
- */
+/** As above, with a slow API server and only a kill as proof. A call that a2 makes at the end of its permit arrives when room b runs again. */
 export const quarantineWhileUnderWay: DirectedSchedule = (seed) =>
   scheduleOf(seed, {
     options: { watchdogMs: undefined },
@@ -241,7 +239,7 @@ export const bothSwap: DirectedSchedule = (seed) =>
     untilMs: 14_000,
   })
 
-/** The witness took room a's fence, and room a can tell it no more that it was chosen: room b goes on reading. */
+/** The witness accepted room a's fence but never learns that it was chosen, and room b keeps reading. */
 export const readsOnAfterSwap: DirectedSchedule = (seed) =>
   scheduleOf(seed, {
     planned: [[5_000 + 10 * seed, ...cut('a', 'b'), ...cut('b', 'api')]],
@@ -266,7 +264,7 @@ const killedInSecondStop =
 export const killedAtTheBrink = killedInSecondStop(0)
 export const killedWithWritesInFlight = killedInSecondStop(2_000)
 
-/** Room b is heard no more but hears, except what would tell it of its fence. */
+/** Room b is unheard. It receives everything except the news of its fence. */
 export const deafEars: DirectedSchedule = (seed) =>
   scheduleOf(seed, {
     options: { hasWitness: false },
@@ -289,8 +287,8 @@ export const lateAcks: DirectedSchedule = (seed) =>
   })
 
 /**
- * The host of the only node of room a stands still for longer than the detection; what was sent to it meanwhile is lost. Everything else is well. No volumes: DRBD's
- * connections would tell that the others live.
+ * Room a's only host stalls for longer than the detection time, and loses incoming packets. It has no DRBD connection to show that the
+ * others are alive.
  */
 export const hostStoodStill: DirectedSchedule = (seed) =>
   scheduleOf(seed, {
@@ -358,10 +356,7 @@ export const slowReader: DirectedSchedule = (seed) =>
     untilMs: 20_000,
   })
 
-/**
- * Room a takes its fence to the witness and accepts it, but only a1 learns that it was chosen. Room b is heard again by a2 and a3, who could go on
- * acking it, and learn four seconds later.
- */
+/** Only a1 learns that room a's fence was chosen. a2 and a3 hear room b again, and could ack it until they learn the fence four seconds later. */
 export const acksAfterAccepting: DirectedSchedule = (seed) =>
   scheduleOf(seed, {
     options: threeAndThree,

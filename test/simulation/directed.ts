@@ -51,7 +51,7 @@ const noKillBeforeUnfence: readonly Edit[] = [
   edit('protocol/veto.ts#unfenceVeto', 'statement.killedEpoch < before.lastFence', 'statement.killedEpoch < -1'),
 ]
 
-/** Without it a node that did not learn an epoch has no timed proof from who did, whatever else is wrong with that. */
+/** This rule must be removed too, or it would prevent the timed proof for a node that missed an epoch. */
 const oldStatementOfWatchdog: readonly Edit[] = [
   edit('protocol/lost-watchdogs.ts#knownWatchdog', 'isStatedInTime || isOfFormerVotes', 'epoch > -Infinity'),
   edit('protocol/lost-watchdogs.ts#knownWatchdog', '!isStatedInTime', 'epoch === -Infinity'),
@@ -206,7 +206,7 @@ export const directed: readonly DirectedMutation[] = [
     seeds: 12,
   },
   {
-    // Each of the two rules alone is covered by the other: who has not said its kill is not un-fenced, and who is un-fenced without it kills first.
+    // Each of these rules covers the other: an un-fence needs a stated kill, and a node that is un-fenced without one kills first.
     name: 'a node is un-fenced without having killed, and does not kill for a fence that it skipped',
     edits: [
       ...noKillBeforeUnfence,

@@ -4,7 +4,7 @@ import { edit } from '../support/mutation.ts'
 import { type DirectedMutation, reordered } from './mutant.ts'
 import { rememberedAs } from './remembered.ts'
 
-/** What was remembered, in another order of what happens at one time. */
+/** A kept schedule with another order of simultaneous events. */
 function anewAs(name: string, seed: number): Schedule {
   const { options, ...rest } = rememberedAs(name)
   return { ...rest, options: { ...options, seed } }

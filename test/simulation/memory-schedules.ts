@@ -1,10 +1,7 @@
 /** Stories of what was said, born or installed long ago, and is asked for again. */
 import { cut, type DirectedSchedule, mend, scheduleOf } from './directed-schedules.ts'
 
-/**
- * While room b is fenced a1's agent leaves in good order: the majority of that time acks that its watchdog is closed. Room b comes back and votes, remembers
- * the watchdog of before, and fences a1, whose VMs run on.
- */
+/** a1's agent exits and withdraws its watchdog while room b is fenced. Room b returns with the old statement and fences a1, whose VMs still run. */
 export const watchdogOfBefore: DirectedSchedule = (seed) =>
   scheduleOf(seed, {
     options: { vms: 1, storage: { volumes: [{ home: 'a1', replicas: ['a1', 'a2'] }], hasQuorum: false, upMs: [0, 0] } },
@@ -43,7 +40,7 @@ export const taughtWithoutMemory: DirectedSchedule = (seed) =>
     isLeftUnrepaired: true,
   })
 
-/** The witness is restored, comes back as another incarnation, and is restored again, to a backup of before that, just when room a has won. */
+/** The witness is restored and gets a new incarnation. Just after room a has won, it is restored to a still older backup. */
 export const bornTwice: DirectedSchedule = (seed) =>
   scheduleOf(seed, {
     options: { nodesOfRooms: [1, 1], vms: 2 },
@@ -58,7 +55,7 @@ export const bornTwice: DirectedSchedule = (seed) =>
     isLeftUnrepaired: true,
   })
 
-/** Room b is un-fenced and votes; then a1, one of the two whose votes let it, loses its disk, and all agents are restarted: nobody can say again what is installed. */
+/** Room b votes again. Then a1, which voted for that, loses its disk and all agents restart, so the installation cannot be confirmed again. */
 export const installedLongAgo: DirectedSchedule = (seed) =>
   scheduleOf(seed, {
     options: { nodesOfRooms: [2, 1], hasWitness: false, vms: 3 },

@@ -168,7 +168,7 @@ export const mutations: readonly Mutation[] = [
     firstSeed: 10,
   },
   {
-    // Who is un-fenced waits in any case, so the mutant does not.
+    // The quarantine would hide this mutation, so it is removed too.
     name: 'the restart grace frees a contained node',
     edits: [
       edit(

@@ -1,4 +1,4 @@
-/** What would happen if a BMC's word counted for a little more, or an order to it for a little less. */
+/** Mutations that trust a BMC's answer too much, or a pending power order too little. */
 import { edit } from '../support/mutation.ts'
 import type { DirectedMutation } from './mutant.ts'
 import { answerOfAnotherLife, switchedOffLate } from './power-schedules.ts'

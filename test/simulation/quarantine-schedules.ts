@@ -4,10 +4,7 @@ import { type DirectedSchedule, quarantineUnheard, quarantineWhileUnderWay } fro
 
 const cut = (from: string, to: string, path?: number): Fault => ({ kind: 'cut', from, to, isOneWay: false, path })
 
-/**
- * Room b is un-fenced, a2 does not know, and with the rest of its permit it orders what ran there elsewhere; but it is stopped between its look at the
- * permit and the call, for less than its watchdog lets it, and the API server is slow by then.
- */
+/** a2 has not learned room b's un-fence, and moves its VMs at the end of its permit. A stall and a slow API server delay that call. */
 export const quarantineWhileStopped: DirectedSchedule = (seed) => {
   const { options, planned, strikes, untilMs } = quarantineWhileUnderWay(seed)
   return {
@@ -20,8 +17,8 @@ export const quarantineWhileStopped: DirectedSchedule = (seed) => {
 }
 
 /**
- * Room b is un-fenced, and its kubelet starts what is bound there, paused. In that moment a2, who does not know, deletes that pod, and it starts on a3, whose
- * DRBD does not reach b. Room b has lost the API server meanwhile: it waits until whatever is done for its fence has ended, and thaws what it has.
+ * Room b is un-fenced, and starts a bound pod paused. a2 has not learned that, and moves the pod to a3, whose DRBD does not reach room b.
+ * Room b loses the API server, and must not thaw the pod after its quarantine.
  */
 export const quarantineWithoutApi: DirectedSchedule = (seed) => {
   const story = quarantineUnheard(seed)

@@ -13,7 +13,7 @@ export interface Remembered {
   readonly schedule: Schedule
 }
 
-/** What is as in `usual` is left out. */
+/** Omits the values that equal those in `usual`. */
 interface Line extends Omit<Remembered, 'schedule'> {
   readonly options: Omit<WorldOptions, 'timings' | 'brakes'> & { readonly timings?: Partial<Timings>; readonly brakes?: Partial<Brakes> }
   readonly planned: readonly (readonly [atMs: number, fault: Partial<Fault>])[]

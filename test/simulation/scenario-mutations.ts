@@ -83,7 +83,7 @@ export const scenarioMutations: readonly ScenarioMutation[] = [
     scenario: 'node-replaced',
   },
   {
-    // Who does not know the next epoch has no say in it, either: each rule covers the other.
+    // A node that does not know the next epoch cannot vote in it, so each rule covers the other.
     name: 'a newer format is used before all speak it',
     edits: [
       edit('protocol/agreement.ts#speaks', '(setupFrom(state, member, nowMs)?.formats.most ?? FIRST_FORMAT) >= format', 'format > 0'),

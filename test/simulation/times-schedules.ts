@@ -1,4 +1,4 @@
-/** Stories of times that all agree to change, while somebody lives on who has not heard of it. */
+/** Schedules in which the agreed timings change without one live node learning of it. */
 import type { Fault } from '../../src/sim/schedule/schedule.ts'
 import { cut, type DirectedSchedule, filter, lastPets, mend, scheduleOf } from './directed-schedules.ts'
 
@@ -49,10 +49,7 @@ export const longerBeforeLoss: DirectedSchedule = (seed) =>
     untilMs: 36_000,
   })
 
-/**
- * Room b is fenced and back. a2 hears neither that all go by a shorter permit now, nor that room b is un-fenced; by the end of its longer one it orders what ran
- * there elsewhere.
- */
+/** a2 misses both the change to a shorter permit and room b's un-fence. It moves room b's VMs at the end of its longer permit. */
 export const shorterBeforeUnfence: DirectedSchedule = (seed) =>
   scheduleOf(seed, {
     options: { watchdogMs: undefined },

@@ -68,7 +68,7 @@ export interface ApiClient {
     },
   ): Promise<void>
   watch<T extends ApiObject>(path: string, onEvent?: (type: WatchType, object: T) => void): WatchedObjects<T>
-  /** The same server as somebody else (impersonation, which the admin may). */
+  /** A client that impersonates another user. */
   as(user: string, groups: readonly string[], extra: Readonly<Record<string, string>>): ApiClient
   /** Ends every watch and kept connection. */
   close(): void

@@ -6,7 +6,7 @@ import { Agent, request } from 'node:https'
 export interface Connection {
   readonly url: string
   readonly caPem: string
-  /** Of a user in `system:masters`. */
+  /** The token of a user in `system:masters`. */
   readonly token: string
 }
 

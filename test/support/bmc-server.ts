@@ -1,4 +1,4 @@
-/** A BMC that speaks Redfish on this host, over plain HTTP where it has no certificate, and whatever else a test wants of it. */
+/** A configurable Redfish BMC on loopback. Without a certificate it uses plain HTTP. */
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import { createServer as createSecureServer } from 'node:https'
 import type { AddressInfo } from 'node:net'

@@ -14,7 +14,7 @@ export interface Page {
   readonly evaluate: (expression: string) => Promise<unknown>
   /** PNG, as high as the page is, or so many pixels at most. */
   readonly screenshot: (mostHeight: number) => Promise<Buffer>
-  /** As who sees no colours sees it. */
+  /** Renders the page in greyscale. */
   readonly withoutColours: () => Promise<void>
 }
 

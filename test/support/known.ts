@@ -23,7 +23,7 @@ export const volume = {
 
 export const setup = (more: object = {}) => ({ kind: 'setup', formats: SPOKEN, times: agreedOf(defaultTimings), ...more }) as const
 
-/** What a1 knows when all is well. */
+/** What a1 knows in a healthy cluster. */
 export function healthy(membership = first): { readonly made: Agent; readonly known: Known } {
   const made = agent('a1', { durable: { membership } })
   const peers = ['a2', 'b1', 'b2']

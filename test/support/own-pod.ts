@@ -5,7 +5,7 @@ import { join } from 'node:path'
 /** For `containment.podUid`. */
 export const OWN_POD_UID = 'agent'
 
-/** Of this process: for an agent that runs in it, or that it starts without a group of its own. */
+/** This process's group, for an agent that has none of its own. */
 function ownGroup(): number {
   const stat = readFileSync('/proc/self/stat', 'utf8')
   return Number(stat.slice(stat.lastIndexOf(')') + 2).split(' ')[2])

@@ -6,7 +6,7 @@ export type Scene = (typeof SCENES)[number]
 
 export interface Block {
   readonly page: string
-  /** Of its first line, from 1 on. */
+  /** The number of its first line, starting at 1. */
   readonly line: number
   readonly text: string
   readonly scene: Scene

@@ -10,7 +10,7 @@ import type { Access } from './api-client.ts'
 export interface ProxyFault {
   /** By default all requests. `path` is without its query; a watch has method WATCH. */
   readonly appliesTo?: (request: { readonly method: string; readonly path: string }) => boolean
-  /** Waits before the request goes on. */
+  /** Delays the request. */
   readonly latencyMs?: number
   /** Answered with this instead of being sent on. */
   readonly answer?: { readonly status: 429 | 500 | 503 | 504; readonly retryAfterSeconds?: number }

@@ -5,7 +5,7 @@ import type { SurvivorView } from '../../src/storage/drbd/survivor-view.ts'
 import { readFileSync } from 'node:fs'
 import { parseStatus } from '../../src/storage/drbd/status.ts'
 
-/** Of a peer that was lost while all was well. */
+/** The memory of a peer that was in sync when it was lost. */
 export const wellRemembered: PeerMemory = {
   wasUpToDate: true,
   isVouched: true,
@@ -18,7 +18,7 @@ export const wellRemembered: PeerMemory = {
 export const remembered = (peers: Iterable<string>, change: Partial<PeerMemory> = {}): ReplicaMemory =>
   new Map([...peers].map((peer) => [peer, { ...wellRemembered, ...change }]))
 
-/** A reading by a node that votes; each peer that is connected says that all is well. */
+/** A reading on a voter, whose connected peers all confirm its replica. */
 export const readingOf = (resource: Resource, readAtMs: number, change: Partial<Reading> = {}): Reading => ({
   resource,
   readAtMs,

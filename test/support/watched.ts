@@ -9,7 +9,7 @@ const AT_MS = 60_000
 
 export interface WatchedOptions {
   readonly membership?: Membership
-  /** By node; who is not here was heard just now. */
+  /** By node. A node without an entry was just heard. */
   readonly silentMs?: Readonly<Record<string, number>>
   readonly hasPermit?: boolean
   readonly fences?: readonly Fence[]

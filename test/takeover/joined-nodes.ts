@@ -22,7 +22,7 @@ export function joinedNodes(parts: Readonly<Record<string, FakeNodes>>): FakeNod
     partition: async (where) => each(where, async (nodes, its) => nodes.partition(its)),
     powerOn: async (where) => each(where, async (nodes, its) => nodes.powerOn(its)),
     state,
-    // Of all at once: each part sees only its own room.
+    // Checks all rooms together, because each part sees only its own.
     runningTwice: () => runningTwice(state()),
     addHooks: (hooks) => {
       for (const nodes of all) nodes.addHooks(hooks)

@@ -36,7 +36,7 @@ export interface Postgres extends PostgresPlace {
   readonly asSuperuser: (text: string) => Promise<readonly QueryResultRow[]>
   /** Makes the first instance, with kine's user and database. */
   readonly initialise: () => Promise<void>
-  /** Makes it anew as a standby of the other one, and starts it. */
+  /** Rebuilds it as a standby of the other instance, and starts it. */
   readonly follow: () => Promise<void>
   readonly start: () => Promise<void>
   /** A power cut. */

@@ -30,7 +30,7 @@ interface Opened {
 export interface Replicas extends HostVolumes {
   /** What the agent of this node has to know: `drbd` of its configuration. */
   readonly configurationOf: (node: string) => object
-  /** Of a room or a node, for the moment in which it has no power any more. */
+  /** Cuts the power of a room or a node. */
   readonly powerOff: (where: string) => Promise<void>
   /** Before its agents start. */
   readonly powerOn: (where: string) => Promise<void>

@@ -26,17 +26,14 @@ export interface ControlRoom {
   readonly name: RoomName
   readonly postgres: Postgres
   readonly client: ApiClient
-  /** Resolves when its agent has asked for the instance to be made anew, and it is. */
+  /** Waits until its agent requests a rebuild, and performs it. */
   readonly makeAnew: () => Promise<void>
   /** That alone; `startApiServer` and `powerOn` start it again. */
   readonly killApiServer: () => Promise<void>
   readonly startApiServer: () => Promise<void>
   /** Its control plane node and all others lose their power, or that one alone. */
   readonly powerOff: (node?: string) => Promise<void>
-  /**
-   * They boot; the instance of the datastore starts as it was, and nobody has looked at it before. An agent is the pod of a DaemonSet: its kubelet knows of it
-   * only once an API server answers.
-   */
+  /** Boots the nodes with the datastore as it was. Their agents start only once an API server answers. */
   readonly powerOn: (node?: string) => Promise<void>
   /** Its hosts boot, each with its host agent, and no API server can start: until `startCluster`. */
   readonly bootHosts: () => Promise<readonly Program[]>
@@ -81,7 +78,7 @@ async function startDatastore(keeper: ProcessKeeper, network: Network) {
   return postgres
 }
 
-/** Made by the agent where the room's instance is to be made anew: a unit of the host would look for it. */
+/** The file with which the agent requests a rebuild from the host. */
 const oldFile = (directory: string, room: RoomName): string => join(directory, `${room}.old`)
 
 interface OwnOfRooms {
@@ -251,7 +248,7 @@ export async function startRooms(leaderFlags: readonly string[] = []): Promise<R
         await startPrograms(room)
       },
       powerOff: async (node) => {
-        // What was connected hears nothing of it: no reset comes out of a room without power.
+        // A room without power sends no TCP resets.
         if (node === undefined) network.isolate(room)
         await Promise.all([
           postgres[room].kill(),

@@ -1,4 +1,4 @@
-/** The committed fence that the failover is given for an epoch, from the membership that was learned. Pure. */
+/** Builds the failover's input for one epoch from the membership. Pure. */
 import { fenceId } from '../../failover/fence/names.ts'
 import type { FenceEvidence } from '../../failover/fence/fence.ts'
 import type { CommittedFence } from '../../failover/fence/committed-fence.ts'
@@ -12,7 +12,7 @@ export function fenceReason({ cause }: Membership): string | undefined {
   return cause.kind === 'forced' ? `${cause.by} confirmed ${cause.nodes.join(', ')} dead` : undefined
 }
 
-/** Epochs whose fences still stand and are executed by us. */
+/** The epochs of the active fences that roomfence executes. */
 export const fencingEpochs = (membership: Membership, singleNodes: 'on' | 'off'): ReadonlySet<number> =>
   new Set(
     membership.members

@@ -37,9 +37,9 @@ export interface ExecutingOptions {
 
 export interface Executing {
   readonly start: (committed: CommittedFence) => void
-  /** Whether it is under way, or over and not to be executed again. */
+  /** Whether the fence is being executed, or has finished. */
   readonly isTaken: (epoch: number) => boolean
-  /** Whether this agent executed it to its end, and has no reason to do so again. */
+  /** Whether this agent completed the fence, and need not execute it again. */
   readonly isExecuted: (epoch: number) => boolean
   /** Allows a finished fence to be executed again. */
   readonly again: (epoch: number) => void
@@ -58,7 +58,7 @@ export interface Executing {
 export function createExecuting(options: ExecutingOptions): Executing {
   const running = new Map<number, Failover>()
   const finished = new Set<number>()
-  /** Those of the finished ones that were executed to the end. */
+  /** The finished fences that ran to completion. */
   const completed = new Set<number>()
   const statuses = new Map<number, FenceStatus>()
   const storages = plugins.flatMap(({ storage }) => storage?.(options) ?? [])

@@ -1,4 +1,4 @@
-/** Gauges of what the present fences wait for, from their Fence objects' status as this agent executes them. */
+/** Gauges of what the active fences wait for, taken from their status. */
 import type { FenceStatus } from '../../failover/fence/fence.ts'
 import { fenceId } from '../../failover/fence/names.ts'
 import { type UnfenceBackoff, waitsForMs } from '../../failover/brakes/flapping.ts'

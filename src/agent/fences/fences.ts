@@ -1,4 +1,4 @@
-/** What the coordinator's agent does on the cluster for each fence: failover, and un-fence where an operator asks for it. Adapter shell. */
+/** The coordinator's work for each fence: the failover, and the un-fence on request. Adapter shell. */
 import type { Configuration } from '../../config/schema.ts'
 import type { Confirmations } from '../../evidence/confirmations.ts'
 import type { StorageEntry } from '../../evidence/storage-report.ts'
@@ -50,7 +50,7 @@ export interface Fences {
   /** This agent has just written a request, so handle it without waiting for the next poll. */
   readonly onRequestWritten: () => void
   readonly underWay: () => readonly string[]
-  /** What the fences that this agent executes need an operator for. */
+  /** Why this agent's fences need an operator. */
   readonly operatorNeeds: () => readonly OperatorNeed[]
   /** What each fenced node waits for before it comes back. */
   readonly returns: () => readonly RecordedReturn[]
@@ -69,7 +69,7 @@ const coordinates = (state: State, nowMs: number): boolean => coordinator(state,
 const leavesTaints = (now: Membership, before: Membership | undefined): boolean =>
   now.cause.kind === 'no-op' || (before !== undefined && fencedNodes(before).some((node) => memberOf(now, node)?.standing !== 'fenced'))
 
-/** Which of the fenced nodes have a proof, to be compared with what it was. */
+/** The fenced nodes that have a proof, in a form that can be compared for changes. */
 function proofsNow(membership: Membership, state: State, nowMs: number): string {
   return fencedNodes(membership)
     .map((node) => nodeProof(state, node, nowMs).isProved)

@@ -1,4 +1,4 @@
-/** The coordinator watches the Nodes that are fenced for what operators ask by annotation, and gives it on. Adapter shell. */
+/** Watches fenced Nodes for operator annotations, and passes the requests on. Runs on the coordinator. Adapter shell. */
 import { fenceId, UNFENCE_ANNOTATION } from '../../failover/fence/names.ts'
 import { evictingTaints, isFenceLost, taintText } from '../../failover/fence/taints.ts'
 import { writeReply } from '../../failover/unfence/annotations.ts'
@@ -17,28 +17,28 @@ export interface LookOptions {
   readonly nowMs: () => number
   readonly executing: Pick<Executing, 'isExecuted' | 'again' | 'statuses'>
   readonly unfencing: Pick<Unfencing, 'isUnderWay' | 'start'>
-  /** A request that was expected may be there now. */
+  /** Checks again for an expected request. */
   readonly lookAgain: () => void
   readonly signal: AbortSignal
   readonly log: Log
 }
 
 export interface Look {
-  /** Asked about twice a second. */
+  /** Called about twice a second. */
   readonly review: (membership: Membership) => void
-  /** Until the next review: another agent looks. */
+  /** Stops watching until the next review, because another agent coordinates. */
   readonly stop: () => void
-  /** Somebody asked just now: it is looked for as soon as the watch shows it. */
+  /** A request was just written. It is handled as soon as the watch shows it. */
   readonly expectRequest: () => void
 }
 
-/** Also without a change: what was refused is tried again. Requests for many nodes that come within it are one un-fence. */
+/** Rejected requests are retried at this interval. Requests that arrive within it become one un-fence. */
 const LOOK_EVERY_MS = 1_000
 
 export function createLook(options: LookOptions): Look {
   const { client, nowMs, signal } = options
   let nodes: Collection<NodeView> | undefined
-  /** Whose Nodes are watched. */
+  /** The names of the watched Nodes. */
   let watched = ''
   let lookedAtMs = -Infinity
   let isLooking = false
@@ -52,7 +52,7 @@ export function createLook(options: LookOptions): Look {
     options.lookAgain()
   }
 
-  /** A room may stay fenced for days: its Nodes are not read again and again. */
+  /** A room may stay fenced for days, so its Nodes are watched instead of polled. */
   const watch = (fenced: readonly NodeId[]): void => {
     const names = new Set<string>(fenced)
     if (watched === fenced.join()) return
@@ -103,7 +103,7 @@ async function lookAtFenced(membership: Membership, views: ReadonlyMap<string, N
     if (standing !== 'fenced' || unfencing.isUnderWay(node) || !view) continue
     noticeLostTaint(member, membership.clusterId, view, options)
     options.noticeEviction(member, view)
-    // The others are heard all the same.
+    // A failure must not block the requests of other nodes.
     const request = await hearOperator(member, view, options).catch((error: unknown) =>
       log.debug({ node, error }, `could not reply to the operator request on ${node}`),
     )
@@ -126,10 +126,7 @@ function noticeLostTaint({ node, lastFence }: Member, clusterId: ClusterId, view
   executing.again(lastFence)
 }
 
-/**
- * Somebody else evicts what is on a fenced node, held or not: said once for each taint, and the fence is looked at once more, since it may have been over
- * and has to tell what becomes of that.
- */
+/** Reports once per taint that another controller evicts a fenced node's pods. A finished fence is executed again to record the effect. */
 function createEvictionNotice({ executing, log }: LookOptions): Looking['noticeEviction'] {
   const known = new Map<NodeId, string>()
   return ({ node, lastFence }, { taints }) => {
@@ -146,7 +143,7 @@ function createEvictionNotice({ executing, log }: LookOptions): Looking['noticeE
   }
 }
 
-/** One that is not understood gets its reply on the Node, as those do that are rejected later. */
+/** A malformed request is answered on the Node, like a rejected one. */
 async function hearOperator({ node, lastFence }: Member, view: NodeView, options: LookOptions): Promise<NodeUnfence | undefined> {
   const { client, log } = options
   const value = view.annotations[UNFENCE_ANNOTATION]

@@ -1,4 +1,4 @@
-/** What an agent without a membership says of whom it hears, while `roomfence init` asks. Until then nothing is sent and nothing listed. */
+/** Answers the roll call of `roomfence init` with the peers that this agent hears. Before that, an agent without a membership sends nothing. */
 import type { Message } from '../../protocol/messages.ts'
 import type { NodeId } from '../../protocol/ids.ts'
 import type { Self, State } from '../../protocol/state.ts'
@@ -9,17 +9,17 @@ export interface AnsweringOptions {
   readonly nowMs: () => number
   readonly state: () => State
   readonly introduce: (agents: readonly CalledAgent[]) => void
-  /** When a packet of that node came last, whether it hears us or not; -Infinity: never. */
+  /** When the node's last packet arrived, or -Infinity. */
   readonly arrivedAtMs: (node: NodeId) => number
   readonly send: (to: NodeId, message: Message) => void
-  /** What fails of this node alone. */
+  /** The local checks that fail. */
   readonly failing: () => readonly string[]
 }
 
-/** An init that was killed left its call behind: nobody reads the answers any more. */
+/** A killed `init` leaves its roll call behind, so the answers end after this time. */
 const ANSWER_FOR_MS = 60_000
 
-/** Asked once a second. @returns undefined where there is nothing to say, or nothing yet */
+/** Called once a second. @returns undefined if there is nothing to report yet */
 export type AnswerRollCall = (call: RollCall | undefined) => RollCallAnswer | undefined
 
 export function createAnswering({ self, nowMs, state, introduce, arrivedAtMs, send, failing }: AnsweringOptions): AnswerRollCall {
@@ -35,12 +35,12 @@ export function createAnswering({ self, nowMs, state, introduce, arrivedAtMs, se
       introduce(others)
     }
     if (now - sinceMs > ANSWER_FOR_MS) return undefined
-    // A node that is no member asks to be one: that is what it does later, too.
+    // Sends the same join request as any node that is not a member.
     for (const { node } of others) send(node, { kind: 'join', room: self.room, addresses: self.addresses })
     const { process, timings } = state()
     const heardAtMs = (node: NodeId): number => Math.max(arrivedAtMs(node), process.contacts.get(node)?.heardAtMs ?? -Infinity)
     const unheard = others.map(({ node }) => node).filter((node) => now - heardAtMs(node) > timings.detectMs)
-    // The others have to learn of the call first.
+    // The other agents need time to see the roll call.
     return unheard.length > 0 && now - sinceMs < timings.detectMs ? undefined : { id, unheard, failing: failing() }
   }
 }

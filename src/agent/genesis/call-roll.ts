@@ -9,7 +9,7 @@ import { type CalledAgent, doAllHear, type Hearing, hearingOf, type RollCall, RO
 
 const LOOK_EVERY_MS = 500
 
-/** @returns what each said last: they all hear one another, or `withinMs` is over. Rejects with `KubeError`. */
+/** @returns the last answers, once all agents hear each other or `withinMs` has passed. Rejects with `KubeError`. */
 export async function callRoll(
   client: KubeClient,
   namespace: string,

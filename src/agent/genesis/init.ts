@@ -26,12 +26,12 @@ export interface InitOptions {
   readonly namespace: string
   readonly roomLabel: string
   readonly preferredRoom: string
-  /** Only these; undefined: every node that has the room label. */
+  /** Defaults to every node with the room label. */
   readonly nodes?: readonly string[]
-  /** Claims of checks that fail and that an operator accepts, by name; it is recorded. */
+  /** The failed checks that an operator accepts. They are recorded with the operator's name. */
   readonly accepted?: { readonly lines: readonly string[]; readonly by: string }
   readonly print: (line: string) => void
-  /** So long the agents have to hear one another. */
+  /** How long to wait for the agents to hear each other. */
   readonly hearWithinMs?: number
 }
 
@@ -45,7 +45,7 @@ class InitError extends Error {
 }
 
 const WITNESS_INCARNATION = 'w0'
-/** An agent looks for the call once a second, and misses nobody before it listened for `detectMs`. */
+/** An agent polls for the roll call once a second, and listens for `detectMs` before it reports a missing peer. */
 const HEAR_WITHIN_MS = 30_000
 
 /**
@@ -94,7 +94,7 @@ async function createCluster(options: InitOptions, before: Membership | undefine
   const witness = options.witness ? WITNESS_INCARNATION : undefined
   const wanted = readable(genesis(clusterId(randomUUID()), nodes, room(options.preferredRoom), witness, agreedBy(nodes)))
   await requireChecks(options, await requireHearing(options, nodes))
-  // The witness first: without it the cluster's own object would name a voter that does not exist.
+  // Write to the witness first, or genesis could name a voter that does not exist.
   const made = await giveToWitness(options, wanted)
   if (before) await removeGenesis(options, before)
   try {
@@ -141,7 +141,7 @@ async function removeGenesis({ client, namespace, print }: InitOptions, before: 
 
 type ReadyNode = GenesisNode & Pick<AgentIdentity, 'setup'>
 
-/** The newest format that all speak, and the times that all say; undefined: the first format, in which each goes by its own. */
+/** The newest common format and the common timings. Undefined means format 1, in which each node uses its own timings. */
 function agreedBy(nodes: readonly ReadyNode[]): { readonly format: number; readonly times: AgreedTimes } | undefined {
   const setups = nodes.flatMap(({ node, setup }) => (setup ? [{ node, ...setup }] : []))
   const [first] = setups
@@ -160,7 +160,7 @@ function agreedBy(nodes: readonly ReadyNode[]): { readonly format: number; reado
   return format > 1 ? { format, times: first.times } : undefined
 }
 
-/** By the rules of those who will read it. Genesis is never changed, and parts of it stood on Nodes, where others may have written. */
+/** Validates genesis with the agents' parser. It can never be changed, and parts of it come from Node annotations. */
 function readable(made: Membership): Membership {
   try {
     return parseMembership(JSON.parse(JSON.stringify(made)))
@@ -192,7 +192,7 @@ async function readyNodes({ client, roomLabel, nodes: only }: InitOptions): Prom
   return ready
 }
 
-/** From genesis on who hears no majority is paused, and a room that is not heard is fenced. */
+/** After genesis, a node without a majority is paused and an unheard room is fenced. */
 async function requireHearing(
   { client, namespace, print, hearWithinMs = HEAR_WITHIN_MS }: InitOptions,
   nodes: readonly GenesisNode[],
@@ -214,7 +214,7 @@ open UDP ${ports.join(', ')} between all nodes in both directions (firewalls, se
 
 const FIT = 'every node can do its part'
 
-/** What is wrong now would be found out by the first failure. */
+/** These problems would otherwise appear only at the first failure. */
 async function requireChecks({ client, roomLabel, accepted, print }: InitOptions, hearings: readonly Hearing[]): Promise<void> {
   const ofCluster = (await preflight(client, roomLabel, false)).flatMap(({ claim, findings }) =>
     findings.filter(({ level }) => level === 'fail').map(({ reason, next }) => ({ claim, text: `${reason}; next: ${next}` })),
@@ -234,7 +234,7 @@ fix that, or continue anyway, which is recorded: roomfence init ... --by NAME ${
   )
 }
 
-/** @returns what the witness has now: also that of an init that ended before it could write the cluster's own object. */
+/** @returns the witness's genesis, which may come from an earlier, interrupted `init`. */
 async function giveToWitness({ witness, print }: InitOptions, membership: Membership): Promise<Membership> {
   if (!witness) return membership
   const answer = await witness.create({

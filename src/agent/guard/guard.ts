@@ -37,7 +37,7 @@ export interface Guard extends Pick<Sight, 'blindness'>, Pick<Resetting, 'reboot
 export interface GuardOptions extends ContainingOptions {
   /** Until when the datastore instance is known to be secured; Infinity if there is none. */
   readonly elseSecuredUntilMs: () => number
-  /** Undefined: no API server is asked. */
+  /** Undefined if no API server is used. */
   readonly client: KubeClient | undefined
 }
 

@@ -9,7 +9,7 @@ import { isOut } from '../../protocol/running.ts'
 import type { Input, State } from '../../protocol/state.ts'
 
 export interface Testing {
-  /** Nothing may be petted meanwhile. */
+  /** The watchdog is not petted while this is true. */
   readonly isRunning: () => boolean
   /** What the command shows before it asks for confirmation. */
   readonly tested: () => WatchdogTested

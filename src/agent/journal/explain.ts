@@ -1,4 +1,4 @@
-/** What is known of one fence: its object, and what this agent logged around it. */
+/** Describes one fence from its object and this agent's log. */
 import { readFence } from '../../failover/fence/fence-object.ts'
 import type { Fence } from '../../failover/fence/fence.ts'
 import { fenceId } from '../../failover/fence/names.ts'

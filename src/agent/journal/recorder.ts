@@ -8,19 +8,19 @@ import { type RecordingTitle, recordedVerdictOf, written } from './recording.ts'
 /** A new part starts at a time or size limit. Two parts are kept. */
 const PART_MS = 30_000
 const MOST_CHARACTERS = 4_000_000
-/** Recordings on disk: the newest. */
+/** The number of recordings that are kept. */
 const KEPT = 5
 const ENDING = '.recording'
 /** The estimated size of an input that is not serialized yet. */
 const UNWRITTEN = 500
-/** Lines written in one go: a millisecond's work. */
+/** Lines per write, which takes about a millisecond. */
 const AT_ONCE = 200
 
 /** An input, serialized or not. */
 type Line = string | readonly [atMs: number, input: Input]
 
 interface Part {
-  /** Before its first input. */
+  /** The state before the first input. */
   readonly state: string
   readonly sinceMs: number
   readonly lines: Line[]

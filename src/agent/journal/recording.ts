@@ -28,9 +28,9 @@ export interface Replayed {
   readonly title: RecordingTitle
   /** How long the recording is. */
   readonly lengthMs: number
-  /** What the protocol said on the way, with the time before the verdict. */
+  /** The protocol's notes, each with its time before the verdict. */
   readonly notes: readonly { readonly beforeMs: number; readonly code: NoteCode; readonly text: string }[]
-  /** Undefined: it decides nothing. */
+  /** Undefined if the replay reaches no verdict. */
   readonly verdict: RecordedVerdict | undefined
   readonly isSame: boolean
 }
@@ -63,7 +63,7 @@ export const recordedVerdictOf = (membership: Membership): RecordedVerdict => ({
 /** Lines before the inputs. */
 const BEFORE = 2
 
-/** @throws an error that names the line from which on it cannot be read */
+/** @throws an error that names the first unreadable line */
 export function replay(text: string): Replayed {
   const lines = text.split('\n')
   const title = titleOf(lines[0] ?? '')

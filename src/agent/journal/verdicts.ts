@@ -8,14 +8,14 @@ import type { NoteCode, State } from '../../protocol/state.ts'
 
 export interface Veto {
   readonly at: string
-  /** With the epoch that it was about, where it is known. */
+  /** Includes the epoch, if known. */
   readonly text: string
 }
 
 export interface Verdicts {
   readonly onMessage: (from: NodeId, message: Message) => void
   readonly onNote: (code: NoteCode, text: string) => void
-  /** For the log of a learned epoch and for its Fence; undefined where it fences nobody. */
+  /** The evidence for an epoch's log entry and Fence. Undefined if it fences no node. */
   readonly about: (membership: Membership, before: Membership | undefined) => FenceEvidence | undefined
   readonly lastVeto: () => Veto | undefined
 }

@@ -1,12 +1,12 @@
-/** Tells the protocol when packets for this agent were dropped on its own host: then others may only seem silent. Adapter shell. */
+/** Reports packets that this host dropped, because peers may then only appear silent. Adapter shell. */
 import type { Input } from '../../protocol/state.ts'
 
 export interface Deafness {
-  /** Asked often. */
+  /** Called frequently. */
   readonly review: () => void
 }
 
-/** @param dropped counts up */
+/** @param dropped a counter */
 export function createDeafness(dropped: () => number, feed: (input: Input) => void): Deafness {
   let known = 0
   return {

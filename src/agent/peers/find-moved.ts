@@ -1,4 +1,4 @@
-/** Looks on the Nodes where those are whom this agent misses: they may have moved (docs/protocol/membership.md, "Addresses"). Adapter shell. */
+/** Reads the Nodes of silent peers, whose addresses may have changed (docs/protocol/membership.md, "Addresses"). Adapter shell. */
 import { createPoll } from '../../time/poll.ts'
 import type { KubeClient } from '../../kubernetes/client.ts'
 import { nodeView, paths } from '../../kubernetes/resources.ts'

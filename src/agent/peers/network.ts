@@ -113,7 +113,7 @@ export async function createNetwork({ configuration, node, incarnation, keys, me
   }
 }
 
-/** Once for each address. */
+/** Reports each address once. */
 function movedReporter(metrics: Metrics, log: Log): (from: NodeId, seen: string, known: readonly string[]) => void {
   const reported = new Set<string>()
   return (from, seen, known) => {

@@ -18,7 +18,7 @@ export interface PeerProbesOptions {
 export interface PeerProbes {
   readonly review: (peers: readonly Peer[], probe: (to: NodeId) => void) => void
   readonly onEcho: (echo: Echo) => void
-  /** By `peer path`: since when none came back. */
+  /** Since when no probe was answered, by `peer path`. */
   readonly unansweredSinceMs: ReadonlyMap<string, number>
   readonly clockRates: ReadonlyMap<string, ClockRate>
 }
@@ -32,7 +32,7 @@ export function createPeerProbes({ nowMs, heardOnMs }: PeerProbesOptions): PeerP
     review: (peers, probe) => {
       const atMs = nowMs()
       const due = peers.filter(({ node }) => atMs - (probedAtMs.get(node) ?? -Infinity) >= EVERY_MS)
-      // Not all at once.
+      // Spread the probes over time.
       for (const { node, addresses } of due.slice(0, Math.ceil(peers.length / 20))) {
         probedAtMs.set(node, atMs)
         for (const { path } of addresses) {

@@ -1,4 +1,4 @@
-/** `roomfence drill ROOM`: the failover of a room that is not lost, by the planner that makes the real ones. Nothing is changed. Adapter shell. */
+/** `roomfence drill ROOM`: plans a healthy room's failover with the real planner, and changes nothing. Adapter shell. */
 import type { Advice } from '../../protocol/advice.ts'
 import type { Configuration } from '../../config/schema.ts'
 import { capacityAfterLoss } from '../../failover/brakes/capacity.ts'
@@ -29,7 +29,7 @@ export interface Drill {
   /** In order. */
   readonly moves: readonly { readonly stage: string; readonly workloads: readonly string[] }[]
   readonly blocked: readonly { readonly workload: string; readonly reason: string }[]
-  /** Pods that no node would have a place for. */
+  /** Pods that would fit on no node. */
   readonly unplaced: readonly string[]
 }
 
@@ -104,7 +104,7 @@ const movesOf = ({ stages }: Plan): Drill['moves'] =>
     }))
     .filter(({ workloads }) => workloads.length > 0)
 
-/** Until it is certain that nothing there writes: at once in freeze mode, else when permits and watchdogs have run out. */
+/** The time until a proof holds: none in freeze mode, otherwise until permits and watchdogs have expired. */
 function proofWithinMs(state: State, lost: readonly Member[], { storage: { volumes } }: Known): number | undefined {
   const graceMs = Math.max(
     0,

@@ -37,7 +37,7 @@ export interface HomecomingInput {
   readonly fences: readonly Pick<Fence, 'spec' | 'status'>[]
   readonly instances: readonly RunningInstance[]
   readonly members: readonly Member[]
-  /** Whether its replicas follow again. */
+  /** Whether the node's replicas are in sync again. */
   readonly isInSync: (node: string) => boolean
 }
 

@@ -34,7 +34,7 @@ const waitingStatus = ({ nodes, sinceMs, reason, next }: Waiting, nowMs: number)
   next,
 })
 
-/** As it comes out of the JSON on the control socket. */
+/** The status as the control socket returns it. */
 export type AgentStatus = ReturnType<typeof statusOf>
 
 interface ShellStatus extends Known {

@@ -1,4 +1,4 @@
-/** What operators ask for by annotations of Nodes. Pure. */
+/** Parses operator requests in Node annotations. Pure. */
 import type { NodeId } from '../../protocol/ids.ts'
 
 export interface NodeUnfence {
@@ -23,7 +23,7 @@ export function unfenceRequest(value: string, fence: string): Pick<NodeUnfence, 
 /** One part of an annotation's value. */
 const oneToken = (name: string): string => name.replaceAll(/[\s,]+/g, '-')
 
-/** What `unfenceRequest` reads, as operators write it by hand. */
+/** Builds the value that `unfenceRequest` parses. */
 export const unfenceValue = (by: string, isForced: boolean): string => `true${isForced ? ',force' : ''},${oneToken(by)}`
 
 /** The request that an annotation of this Node makes; undefined as for `unfenceRequest`. */
@@ -32,7 +32,7 @@ export function unfenceOnNode(node: NodeId, value: string, fence: string): NodeU
   return asked && { kind: 'unfence', rooms: [], nodes: [node], ...asked }
 }
 
-/** Requests for single Nodes that differ in nothing but the Node, as one. */
+/** Merges requests that differ only in their Node. */
 export function together(requests: readonly NodeUnfence[]): readonly NodeUnfence[] {
   const groups = Map.groupBy(requests, (request) => JSON.stringify({ ...request, nodes: [] }))
   return [...groups.values()].flatMap(([first, ...others]) =>

@@ -1,4 +1,4 @@
-/** The operator's end of the control socket: what this node's agent says, and what comes of a request, until an epoch has it. */
+/** The client of the control socket. It reads from the local agent, and follows a request until it takes effect. */
 import { request as startRequest } from 'node:http'
 import * as z from 'zod/mini'
 import { agentDirectory } from '../../config/last-valid.ts'
@@ -25,18 +25,17 @@ export interface RequestOptions {
 
 const LONGEST_CALL_MS = 10_000
 
-/** What the agent with this state directory answers there. Rejects where it does not. */
+/** Reads a path from the agent with this state directory. Rejects if it does not answer. */
 export const readAgent = async (stateDirectory: string, path: string, limitMs = LONGEST_CALL_MS): Promise<unknown> =>
   call(controlSocket(stateDirectory), { method: 'GET', path, limitMs })
 
-/** All that it knows and waits for. */
 export const readStatus = async (stateDirectory: string, limitMs?: number): Promise<unknown> =>
   readAgent(stateDirectory, '/status', limitMs)
 
-/** The request is not rejected, and not done: docs/operations.md, "Exit codes". */
+/** The request is still pending (docs/operations.md, "Exit codes"). */
 const STILL_OPEN = 3
 
-/** @returns the process's exit code: 0 an epoch has what was asked for, 1 it was rejected, 3 it did not come to that yet. */
+/** @returns the exit code: 0 if done, 1 if rejected, 3 if still pending. */
 export async function requestAndWait({ config, request, waitMs, print }: RequestOptions): Promise<number> {
   const socket = controlSocket(agentDirectory(config, process.env))
   const { kind, ...body } = request

@@ -1,4 +1,4 @@
-/** The control socket: what an operator may ask of this node's agent where no API server answers. HTTP on a Unix socket that only root may open. Adapter. */
+/** The control socket, which works without an API server. It serves HTTP on a Unix socket that only root may open. Adapter. */
 import { chmodSync, rmSync } from 'node:fs'
 import { createServer, type IncomingMessage } from 'node:http'
 import { join } from 'node:path'
@@ -9,7 +9,7 @@ import { requestTypes } from './list.ts'
 
 export interface ControlOptions {
   readonly path: string
-  /** What can be read, by the first part of its path, and given the second: `/explain/fence-7`. */
+  /** Read handlers by first path segment. Each receives the second segment, as in `/explain/fence-7`. */
   readonly reads: Readonly<Record<string, (subject: string) => unknown>>
   readonly reply: (request: OperatorRequest) => RequestReply
   readonly log: Log
@@ -25,10 +25,9 @@ const LONGEST_BODY = 64 * 1024
 
 const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error))
 
-/** Where a request of this kind is sent to. */
 export const pathOf = (kind: OperatorRequest['kind']): string => `/${kind}`
 
-/** Without its socket an agent still does all else, so a failure is logged and no more. */
+/** The agent works without its socket, so a failure is only logged. */
 export async function startControl({ path, reads, reply, log }: ControlOptions): Promise<Control> {
   const server = createServer((request, response) => {
     const answer = (code: number, value: unknown): void => {
@@ -61,7 +60,7 @@ export async function startControl({ path, reads, reply, log }: ControlOptions):
       (error: unknown) => answer(400, { isAccepted: false, reason: messageOf(error) }),
     )
   })
-  // Left over from a process that was killed: this process holds the directory's lock, so nobody listens there.
+  // A killed process left this socket. It is unused, because this process holds the directory's lock.
   rmSync(path, { force: true })
   const problem = await new Promise<Error | undefined>((resolve) => {
     server.once('error', resolve)

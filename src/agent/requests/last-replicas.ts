@@ -1,8 +1,8 @@
-/** What a maintenance would take away: volumes whose only good replicas are on the nodes that go, as far as the storage reports go. Pure. */
+/** Finds the volumes that would lose their last good replica in a maintenance. Pure. */
 import type { NodeId } from '../../protocol/ids.ts'
 import type { Membership } from '../../protocol/membership.ts'
 
-/** What a node reports of one of its DRBD connections, as far as it matters here. */
+/** The relevant fields of a reported DRBD connection. */
 export interface ReplicaReport {
   readonly resource: string
   readonly peer: string

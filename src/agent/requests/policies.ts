@@ -1,4 +1,4 @@
-/** Whether the admission policies of deploy/ are in force: they alone say who wrote what into the cluster. */
+/** Checks that the shipped admission policies are in force. Only they verify the author of a request. */
 import { refusalReason } from '../../failover/run/rbac.ts'
 import type { CallOptions, KubeClient } from '../../kubernetes/client.ts'
 import { isKubeError } from '../../kubernetes/errors.ts'
@@ -24,7 +24,7 @@ export const POLICIES = [
 const nameOf = (object: unknown): string => textAt(object, 'metadata', 'name')
 const LABEL_SELECTOR = 'app.kubernetes.io/name=roomfence'
 
-/** @returns the names of those that are missing, or let pass what they should deny */
+/** @returns the names of the policies that are missing or not enforced */
 export async function missingPolicies(client: KubeClient, call: CallOptions): Promise<readonly string[]> {
   const [policies, bindings] = await Promise.all([
     client.list(paths.admissionPolicies, {
@@ -45,16 +45,16 @@ export async function missingPolicies(client: KubeClient, call: CallOptions): Pr
 }
 
 export interface PolicyLook {
-  /** Asked about twice a second; asks the API server every few minutes. */
+  /** Called about twice a second. It reads from the API server every few minutes. */
   readonly review: () => void
-  /** Undefined: nobody could say yet. */
+  /** Undefined until the first successful read. */
   readonly missing: () => readonly string[] | undefined
 }
 
 const EVERY_MS = 300_000
 const AGAIN_MS = 30_000
 
-/** For `roomfence check` and the metric. Whoever believes a confirmation looks in that very moment. */
+/** For `roomfence check` and the metric. A confirmation reads the policies again itself. */
 export function createPolicyLook({
   client,
   nowMs,

@@ -1,4 +1,4 @@
-/** Replies to what operators write into the cluster: whether it is to be believed at all, and then what speaks against it. Pure. */
+/** Answers requests in cluster objects: first whether they can be trusted, then whether they can be accepted. Pure. */
 import { type Fence, type WrittenConfirmation } from '../../failover/fence/fence.ts'
 import { fenceId } from '../../failover/fence/names.ts'
 import { type NodeId, nodeId } from '../../protocol/ids.ts'
@@ -11,27 +11,27 @@ import { type OperatorRequest, reject, type RequestReply } from './request.ts'
 import { requestTypes } from './list.ts'
 import { evidenceOfLife } from './checks.ts'
 
-/** What is known beside the state. */
+/** Facts from outside the protocol state. */
 export interface Circumstances {
   readonly nowMs: number
-  /** RFC 3339, by the wall: objects are dated by it. */
+  /** The wall-clock time in RFC 3339, for comparison with object timestamps. */
   readonly isoTime: string
-  /** Admission policies that are not there: without them anybody may have written this in any name. */
+  /** While a policy is missing, the author's name may be forged. */
   readonly missingPolicies: readonly string[]
 }
 
-/** `OperatorRequest` as it was made. */
+/** An `OperatorRequest` object. */
 export interface WrittenRequest {
-  /** What it asks for, or why nobody can tell. */
+  /** The request, or why it cannot be parsed. */
   readonly asked: OperatorRequest | string
-  /** Undefined: for any. */
+  /** Undefined if the request applies to any epoch. */
   readonly epoch: number | undefined
   readonly clusterId: string | undefined
   /** RFC 3339, by the API server. */
   readonly createdAt: string
 }
 
-/** The fields of its `spec` that say what is asked for. */
+/** The fields of `spec` that describe the request. */
 export interface Asked {
   readonly verb: string
   readonly rooms: readonly string[]
@@ -55,7 +55,7 @@ export function requestOf({ verb, rooms, nodes, isForced, by }: Asked): Operator
 const LONGEST_AGO_MS = 600_000
 const BY_SOCKET = 'or use the command on a node'
 
-/** Who asks has just looked: what nobody has read meanwhile is of another moment, and a date to come would be of all of them. */
+/** A request describes what its author just saw. An old one may be outdated, and one with a future date would never expire. */
 function whyNotBelieved(at: string, { isoTime, missingPolicies }: Circumstances): string | undefined {
   const agoMs = Date.parse(isoTime) - Date.parse(at)
   if (!(Math.abs(agoMs) <= LONGEST_AGO_MS))
@@ -64,7 +64,7 @@ function whyNotBelieved(at: string, { isoTime, missingPolicies }: Circumstances)
   return `nobody checks who writes this: the admission policies ${missingPolicies.join(', ')} are not in force. kubectl apply -f deploy/15-admission.yaml, ${BY_SOCKET}`
 }
 
-/** To the confirmation on a Fence that stands: it wants its proof alone. */
+/** Answers a confirmation on an active Fence, which only adds a proof. */
 export function replyOnFence(
   state: State,
   { spec }: Pick<Fence, 'spec'>,
@@ -85,7 +85,7 @@ export function replyOnFence(
   return { isAccepted: true, nodes: named, text: `the confirmation of ${by} is the proof of the fence of ${named.join(', ')}` }
 }
 
-/** @returns undefined: this agent may have missed an epoch, or has no majority, and leaves the reply to one that has */
+/** @returns undefined if this agent may have missed an epoch or has no majority, so that another agent answers */
 export function replyToRequest(
   state: State,
   { asked, epoch, clusterId, createdAt }: WrittenRequest,

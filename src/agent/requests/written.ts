@@ -1,4 +1,4 @@
-/** Finds what operators ask for by objects of the cluster, replies there, once, and does what is accepted. One agent does. Adapter shell. */
+/** Finds requests in cluster objects, answers each once, and executes the accepted ones. Only one agent does this. Adapter shell. */
 import { readFence, writeConfirmationReply } from '../../failover/fence/fence-object.ts'
 import type { Fence, WrittenReply } from '../../failover/fence/fence.ts'
 import { fenceId } from '../../failover/fence/names.ts'
@@ -26,7 +26,7 @@ export interface WrittenOptions extends OpenRequestsOptions {
 export interface Written {
   /** The control socket adds its requests here too. */
   readonly open: OpenRequests
-  /** Asked about twice a second. */
+  /** Called about twice a second. */
   readonly review: () => void
 }
 
@@ -36,10 +36,10 @@ interface RequestObject extends WrittenRequest {
   readonly hasReply: boolean
 }
 
-/** A fence that waits for a proof may wait for this one; of any other, only a reply is wanted. */
+/** A fence without a proof may be waiting for a confirmation, so it is read more often. */
 const WAITING_EVERY_MS = 1_000
 const PROVED_EVERY_MS = 10_000
-/** Each is read anew, and a room may stay fenced for days, in as many fences as it has nodes. */
+/** Spaces out the reads. A room may stay fenced for days, with one fence per node. */
 const A_FENCE_MS = 100
 const AGAIN_MS = 2_000
 
@@ -59,7 +59,10 @@ const requestObject = (object: unknown): RequestObject => ({
   hasReply: textAt(object, 'status', 'reply') !== '',
 })
 
-/** The coordinator, also while it has no permit: a confirmation may be what ends that. Who has not listened for so long cannot say who is silent. */
+/**
+ * The coordinator reads requests even without a permit, because a confirmation may restore it. It must have listened long enough to know
+ * which nodes are silent.
+ */
 const isReader = (state: State, nowMs: number): boolean =>
   state.process.isApiReachable &&
   nowMs - state.process.awakeSinceMs >= state.timings.detectMs &&
@@ -75,7 +78,7 @@ export function createWritten(options: WrittenOptions): Written {
 
   const reply = async (membership: Membership): Promise<void> => {
     const failed: unknown[] = []
-    /** One that cannot be replied to keeps no other from being heard. */
+    /** A failed reply must not block other requests. */
     const beside = async (work: Promise<void>): Promise<void> => work.catch((error: unknown) => void failed.push(error))
     for (const request of requests?.items().values() ?? [])
       if (!request.hasReply) await beside(replyOn(request, open.begin, options).then((replied) => requests?.put(replied)))
@@ -111,7 +114,7 @@ export function createWritten(options: WrittenOptions): Written {
   }
 }
 
-/** The epochs of the fences whose time has come. */
+/** The epochs of the fences that are due to be read. */
 function fencesToRead({ members }: Membership, sinceMs: number, { state, nowMs }: WrittenOptions): readonly number[] {
   const fenced = members.filter(({ standing }) => standing === 'fenced')
   const epochs = [...new Set(fenced.map(({ lastFence }) => lastFence))]
@@ -130,7 +133,7 @@ const written = (reply: RequestReply, { state }: WrittenOptions): WrittenReply =
   repliedBy: state().self.node,
 })
 
-/** The reply is there before anything follows from it: whoever reads the request next finds it, and does nothing. */
+/** The reply is written before the request takes effect, so that no other agent executes it again. */
 async function replyOn(request: RequestObject, begin: OpenRequests['begin'], options: WrittenOptions): Promise<RequestObject> {
   const { client, state, isoTime, signal, log, reported } = options
   const reply = replyToRequest(state(), request, await circumstances(options), reported)
@@ -148,7 +151,7 @@ async function hearFence(epoch: number, { clusterId }: Membership, options: Writ
   if (fence?.spec.clusterId === clusterId) await hearConfirmation(fence, options)
 }
 
-/** An accepted one holds for as long as its fence: an agent that was restarted has forgotten it, and takes it from here. */
+/** An accepted confirmation lasts as long as its fence. A restarted agent reads it from here. */
 async function hearConfirmation(fence: Fence, options: WrittenOptions): Promise<void> {
   const { client, state, nowMs, signal, log, feed } = options
   const { confirmation, status } = fence

@@ -1,4 +1,4 @@
-/** What this agent keeps on disk, checked when it is read: its incarnation and the protocol's durable part. */
+/** Parses and validates the saved state: the agent's incarnation and the protocol's durable part. */
 import { parseAccepted, parseMembership } from '../../evidence/membership-schema.ts'
 import { formatOf, SPOKEN } from '../../protocol/formats.ts'
 import { bootId, epoch, type Incarnation, incarnation, nodeId } from '../../protocol/ids.ts'
@@ -8,7 +8,7 @@ import type { Ballot, ConfirmedDeath, PowerOrder } from '../../protocol/messages
 import type { Durable, LostWatchdog } from '../../protocol/state.ts'
 import { type Fields, fieldsOf, textField, wholeField } from '../../disk/fields.ts'
 
-/** The files that this program reads are those of the formats that it speaks. Absent: the first, as in the membership. */
+/** Only supported formats are read. A missing value means format 1. */
 function checkFormat(format: unknown): void {
   if (format === undefined || (typeof format === 'number' && format >= SPOKEN.least && format <= SPOKEN.most)) return
   throw new Error(`it is in format ${JSON.stringify(format)}, and this program reads ${SPOKEN.least} to ${SPOKEN.most}`)
@@ -29,7 +29,7 @@ function ballotOf(value: unknown): Ballot {
   }
 }
 
-/** Absent: none, or a state of an earlier version. */
+/** A missing list counts as empty, because earlier versions did not write it. */
 function listOf<Item>(fields: Fields, field: string, itemOf: (item: Fields) => Item): readonly Item[] {
   const value = fields[field]
   if (value === undefined) return []
@@ -74,10 +74,10 @@ export function parseKeptState(value: unknown): KeptState {
       promised: fields['promised'] === null ? undefined : ballotOf(fields['promised']),
       accepted: fields['accepted'] === null ? undefined : parseAccepted(fields['accepted']),
       round: wholeField(fields, 'round'),
-      // A state written before this was kept: it is found out again.
+      // Earlier versions did not save this, so it is determined again.
       installedEpoch: 'installedEpoch' in fields ? wholeField(fields, 'installedEpoch') : -1,
       killedEpoch: wholeField(fields, 'killedEpoch'),
-      // A state written before there was such a wait: who runs by it is not paused anew.
+      // Earlier versions had no quarantine. A node that already runs must not be paused by the upgrade.
       freedEpoch: wholeField(fields, 'freedEpoch' in fields ? 'freedEpoch' : 'killedEpoch'),
       witnessSeen: seen && { incarnation: textField(seen, 'incarnation'), version: wholeField(seen, 'version') },
       bootId: bootId(textField(fields, 'bootId')),
@@ -95,7 +95,7 @@ function formatField(membership: Membership | undefined): { readonly format?: nu
   return format > 1 ? { format } : {}
 }
 
-/** In the format that all use: so the version before reads it until a newer one is agreed. It leaves the lists unread. */
+/** Writes the agreed format, so that a rollback can read the file. Earlier versions ignore the lists. */
 export const keptStateAsJson = ({ incarnation: own, durable }: KeptState): unknown => ({
   ...formatField(durable?.membership),
   incarnation: own,

@@ -1,4 +1,4 @@
-/** Opens what this agent keeps on disk: the protocol's state and what is remembered of replicas, each in a directory of its own. */
+/** Opens the protocol state and the replica memory, each in its own directory. */
 import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import type { DurableError } from '../../disk/durable-error.ts'
@@ -12,16 +12,13 @@ export interface OpenState {
   readonly store: DurableStore<KeptState>
   readonly replicaStore: DurableStore<KeptReplicas>
   readonly kept: KeptReplicas
-  /** Why nothing is remembered of replicas, where there was something: none of them is trusted until its peer was connected again. */
+  /** Why the replica memory was lost. No replica is trusted until its peer has reconnected. */
   readonly forgotten: DurableError | undefined
   readonly own: Incarnation
   readonly durable: Durable | undefined
 }
 
-/**
- * @param onWanted another agent tries to open it
- * @throws DurableError: `corrupt` and `lost` mean that nobody knows what this node promised.
- */
+/** @param onWanted called when another agent tries to open it @throws DurableError: with `corrupt` and `lost`, this node's promises are unknown. */
 export async function openState(stateDirectory: string, boot: Boot, onWanted?: () => void): Promise<OpenState> {
   const store = await openDurableStore<KeptState>({
     directory: join(stateDirectory, 'protocol'),

@@ -9,7 +9,7 @@ import type { Address, Membership } from '../../protocol/membership.ts'
 import type { Setup } from '../../protocol/messages.ts'
 import type { RollCallAnswer } from './roll-call.ts'
 
-/** What an agent says of itself on its Node, for `roomfence init` and for operators. */
+/** The annotation in which an agent describes itself, for `roomfence init` and for operators. */
 export const AGENT_ANNOTATION = 'roomfence.io/agent'
 const NOT_OF_AN_AGENT = `its annotation ${AGENT_ANNOTATION} is not what an agent writes`
 export const GENESIS_NAME = 'roomfence-genesis'
@@ -18,7 +18,7 @@ export const genesisPath = (namespace: string): string => `/api/v1/namespaces/${
 export interface AgentIdentity {
   readonly incarnation: Incarnation
   readonly addresses: readonly Address[]
-  /** What the first membership is made of; absent: the agent speaks the first format alone. */
+  /** The input for genesis. Absent if the agent supports only format 1. */
   readonly setup?: Omit<Setup, 'kind'>
   /** The membership in its state directory. Absent if it has none, and in earlier versions. */
   readonly cluster?: { readonly id: string; readonly epoch: number }

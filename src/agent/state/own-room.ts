@@ -1,4 +1,4 @@
-/** The room of this node: what all agreed on, and the label of its Node before that, and while the node may be moved. Adapter. */
+/** Determines this node's room: from the membership, or from its label before genesis and during maintenance. Adapter. */
 import pRetry from 'p-retry'
 import type { KubeClient } from '../../kubernetes/client.ts'
 import type { Log } from '../../observe/log.ts'
@@ -20,7 +20,7 @@ export interface Labelled {
   readonly log: Log
 }
 
-/** Without its room an agent can say nothing: it asks for as long as it takes. */
+/** Retries indefinitely, because an agent cannot work without its room. */
 export async function learnOwnRoom(durable: Durable | undefined, { client, node, roomLabel, log }: Labelled): Promise<Room> {
   const known = durable?.membership && memberOf(durable.membership, node)
   if (known) return known.room
@@ -37,10 +37,8 @@ export async function learnOwnRoom(durable: Durable | undefined, { client, node,
 }
 
 /**
- * While nothing runs here and an operator works on this node, it is where its label says. It may have been off when that began: so this is asked for as long
- * as it is so, and not at the start alone.
- *
- * @returns what is asked about twice a second
+ * During maintenance the room follows the label. The node may have been off when that began, so the label is polled. @returns a function to
+ * call about twice a second
  */
 export function createFollowLabel(
   { client, node, roomLabel, log }: Labelled,

@@ -1,4 +1,4 @@
-/** The roll call of `roomfence init`: whom does each agent hear, before anything depends on that (docs/protocol/membership.md, "Genesis"). */
+/** The roll call of `roomfence init`, which checks that all agents hear each other (docs/protocol/membership.md, "Genesis"). */
 import { firstNames } from '../../protocol/first-names.ts'
 import * as z from 'zod/mini'
 import type { KubeClient } from '../../kubernetes/client.ts'
@@ -9,28 +9,27 @@ import type { Address } from '../../protocol/membership.ts'
 export const ROLL_CALL_NAME = 'roomfence-roll-call'
 export const rollCallPath = (namespace: string): string => `/api/v1/namespaces/${namespace}/configmaps/${ROLL_CALL_NAME}`
 
-/** Who is called. */
 export interface CalledAgent {
   readonly node: NodeId
   readonly addresses: readonly Address[]
 }
 
 export interface RollCall {
-  /** Another one for each: what an agent heard before it was asked is no answer. */
+  /** Unique for each call, so that earlier answers do not count. */
   readonly id: string
   readonly agents: readonly CalledAgent[]
 }
 
-/** What an agent replies on its Node, inside of its identity; written again when it changes. */
+/** An agent's answer, which is part of its Node annotation. */
 export interface RollCallAnswer {
   readonly id: string
-  /** Those that were called and from which nothing came for `detectMs`. */
+  /** The called agents that were silent for `detectMs`. */
   readonly unheard: readonly string[]
-  /** Lines of `roomfence check` about the node alone that fail there, with the reason. */
+  /** The local checks that fail, each with its reason. */
   readonly failing?: readonly string[]
 }
 
-/** What one agent said, as init reads it; undefined: nothing yet. */
+/** One agent's answer as `init` reads it, if there is one yet. */
 export interface Hearing {
   readonly node: string
   readonly unheard: readonly string[] | undefined
@@ -41,7 +40,7 @@ const address = z.object({ path: z.string(), host: z.string(), port: z.int() })
 const rollCall = z.object({ id: z.string(), agents: z.array(z.object({ node: z.string(), addresses: z.array(address) })) })
 const answer = z.object({ rollCall: z.object({ id: z.string(), unheard: z.array(z.string()), failing: z.optional(z.array(z.string())) }) })
 
-/** Undefined: none is made now. Rejects with `KubeError`, or an Error of the schema. */
+/** Undefined if no roll call is active. Rejects with `KubeError` or a schema error. */
 export async function readRollCall(client: KubeClient, namespace: string): Promise<RollCall | undefined> {
   try {
     const { data } = (await client.get(rollCallPath(namespace))) as { readonly data?: { readonly call?: string } }
@@ -67,7 +66,7 @@ export const doAllHear = (hearings: readonly Hearing[]): boolean => hearings.eve
 
 const MOST_NAMES = 8
 
-/** One line for each agent that misses somebody or says nothing. */
+/** One line for each agent that misses a peer or has not answered. */
 export function unheardTable(hearings: readonly Hearing[]): string {
   const lines = hearings
     .filter(({ unheard }) => unheard?.length !== 0)

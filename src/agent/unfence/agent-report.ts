@@ -1,20 +1,16 @@
-/** What a node's own agent says now, for the checks of an un-fence. Pure reading. */
+/** Summarizes a node's current statements for the checks of an un-fence. Pure. */
 import type { StorageEntry } from '../../evidence/storage-report.ts'
 import type { AgentReport } from '../../failover/unfence/checks.ts'
 import type { NodeId } from '../../protocol/ids.ts'
 import { memberOf } from '../../protocol/membership.ts'
 import type { State } from '../../protocol/state.ts'
 
-/** Whoever is connected here is a tie-breaker: what survivors have written since is not known to this replica. */
+/** Whether no surviving replica is connected. A tie-breaker does not count, because it has none of the newer writes. */
 const isApart = (ends: readonly StorageEntry[]): boolean =>
   ends.some(({ isConnected, isClient }) => !isConnected && !isClient) &&
   !ends.some(({ isConnected, isOwnUpToDate, isPeerUpToDate }) => isConnected && (isPeerUpToDate || !isOwnUpToDate))
 
-/**
- * Undefined while the node is not heard in its present incarnation: what an earlier one stated is no statement of this one.
- *
- * @param entries what it says of its replicas; undefined where it says nothing of them
- */
+/** Undefined unless the node is heard in its present incarnation. @param entries its storage report, if any */
 export function agentReport(
   state: State,
   entries: readonly StorageEntry[] | undefined,
@@ -27,7 +23,7 @@ export function agentReport(
     return undefined
   const { killedEpoch } = contact.statement
   const fenced = new Set<string>(state.durable.membership?.members.flatMap((one) => (one.standing === 'fenced' ? [one.node] : [])))
-  // One entry a connection: a replica resyncs from any one of its peers, and the dead ones among them say nothing against it.
+  // There is one entry per connection. A replica can resync from any peer, so dead peers do not count against it.
   const resources =
     entries &&
     [...Map.groupBy(entries, ({ resource }) => resource)].map(([name, ends]) => ({

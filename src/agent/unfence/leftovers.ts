@@ -1,4 +1,4 @@
-/** When the coordinator looks for taints of ours that no fence has any more: what an un-fence that was not finished left to do. Adapter shell. */
+/** Schedules the removal of taints that an interrupted un-fence left behind. Adapter shell. */
 import { isAnyClosed } from '../../failover/fence/network-fence.ts'
 import type { Configuration } from '../../config/schema.ts'
 import { fenceId } from '../../failover/fence/names.ts'
@@ -10,7 +10,7 @@ import type { NodeId } from '../../protocol/ids.ts'
 import type { State } from '../../protocol/state.ts'
 
 export interface Leftovers {
-  /** Asked often: looks now and then, and soon after `expect`. */
+  /** Called frequently. It checks periodically, and soon after `expect`. */
   readonly review: (isMine: boolean) => void
   readonly expect: () => void
 }
@@ -31,7 +31,7 @@ export function createLeftovers(options: {
   const { client, clock, isUnderWay, signal, log } = options
   const isClosingStorage = isAnyClosed(options.configuration.networkFence.classes)
   let wasMine = false
-  /** What is not taken away yet: a storage that cannot be opened keeps its node, and no later look. */
+  /** Nodes that are still being released. Blocked storage delays only its own node. */
   const found = new Set<NodeId>()
   let lookAtMs = Infinity
   const expect = (): void => {

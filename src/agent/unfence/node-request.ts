@@ -1,10 +1,10 @@
-/** An un-fence that was asked for on the control socket: written on the Node, where the coordinator looks for it and answers. */
+/** Writes an un-fence request from the control socket to the Node, where the coordinator answers it. */
 import { writeRequest } from '../../failover/unfence/annotations.ts'
 import type { KubeClient } from '../../kubernetes/client.ts'
 import type { Log } from '../../observe/log.ts'
 import type { NodeId } from '../../protocol/ids.ts'
 
-/** Once: whoever asks says it again. @returns the coordinator's reply, as soon as it is there */
+/** Tries once, because the client repeats its request. @returns the coordinator's reply, once there is one */
 export async function writeUnfenceRequest(
   node: NodeId,
   value: string,

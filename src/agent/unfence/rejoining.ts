@@ -1,4 +1,4 @@
-/** Lets fenced nodes come back by themselves, and says what the others wait for: in the log, the Fence object, events and the status. Adapter shell. */
+/** Un-fences nodes automatically, and reports what the remaining ones wait for. Adapter shell. */
 import type { Configuration } from '../../config/schema.ts'
 import type { RecordedReturn } from '../../failover/fence/fence.ts'
 import { fenceId } from '../../failover/fence/names.ts'
@@ -28,14 +28,14 @@ export interface RejoiningOptions {
 }
 
 export interface Rejoining {
-  /** Asked often, by every agent: whoever coordinates next knows since when a node is steady. Only the coordinator un-fences and writes. */
+  /** Called frequently on every agent, so that the next coordinator knows how long a node was stable. Only the coordinator acts. */
   readonly review: (isMine: boolean) => void
   readonly waiting: () => readonly RecordedReturn[]
   /** Updates `waiting` with the replies to operators' un-fences, which are on the Nodes. Called only when someone asks for the status. */
   readonly readReplies: () => Promise<void>
 }
 
-/** An un-fence that was rejected reads the cluster anew each time: twice as long after each. */
+/** Each rejected un-fence reads the cluster, so the interval doubles. */
 const AGAIN_MS = 15_000
 const LONGEST_AGAIN_MS = 300_000
 const NOTE_AGAIN_MS = 5_000
@@ -70,7 +70,7 @@ export function createRejoining(options: RejoiningOptions): Rejoining {
     rejections.set(node, { text: rejectionOf(result), againMs, againAtMs: clock.nowMs() + againMs })
   }
 
-  /** A wait keeps the time of its first moment for as long as it is the same one. */
+  /** A wait keeps its start time while its reason is unchanged. */
   const describe = (): void => {
     const isGone = (node: NodeId): boolean => !returns.some((one) => one.node === node)
     for (const node of [...waits.keys(), ...rejections.keys()])

@@ -1,7 +1,4 @@
-/**
- * When the kubelets of fenced nodes renewed their Leases: they do so every ten seconds, and an operator who asks for an un-fence need not wait for the next time.
- * Read only for nodes that are back. Adapter shell.
- */
+/** Reads the Leases of returning nodes in advance, so that an un-fence need not wait ten seconds for a renewal. Adapter shell. */
 import { NODE_LEASE_NAMESPACE } from '../../failover/plan/leases.ts'
 import { FRESH_MS } from '../../failover/unfence/facts.ts'
 import type { KubeClient } from '../../kubernetes/client.ts'
@@ -9,13 +6,13 @@ import { leaseView, paths } from '../../kubernetes/resources.ts'
 import type { NodeId } from '../../protocol/ids.ts'
 
 export interface Renewals {
-  /** Asked often. @param nodes whose agents are heard */
+  /** Called frequently. @param nodes the nodes whose agents are heard */
   readonly review: (nodes: readonly NodeId[]) => void
-  /** What the Lease said some time ago, but no longer than `FRESH_MS`: a kubelet that lives has renewed it since. Undefined: nobody looked. */
+  /** An earlier renewal time, read at most `FRESH_MS` ago, which a live kubelet has changed since. Undefined if there is none. */
   readonly before: (node: NodeId) => string | undefined
 }
 
-/** A little more than between two renewals: so each has one between two looks. */
+/** Slightly longer than the kubelet's renewal interval. */
 const READ_EVERY_MS = 12_000
 
 interface Look {
@@ -45,7 +42,7 @@ export function createRenewals(options: {
     review: (nodes) => {
       if (nodes.length === 0 || signal.aborted || nowMs() - readAtMs < READ_EVERY_MS) return
       readAtMs = nowMs()
-      // Without it an un-fence takes some seconds more.
+      // A failure only delays an un-fence by a few seconds.
       read(new Set(nodes)).catch(() => {})
     },
     before: (node) => fresh().flatMap(({ renewTimes }) => renewTimes.get(node) ?? [])[0],

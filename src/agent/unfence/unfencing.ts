@@ -1,4 +1,4 @@
-/** Un-fencing on the cluster, which the coordinator does, from a request to the end (src/failover/unfence). Adapter shell. */
+/** Runs un-fences on the coordinator (src/failover/unfence). Adapter shell. */
 import { isAnyClosed } from '../../failover/fence/network-fence.ts'
 import type { Configuration } from '../../config/schema.ts'
 import type { StorageEntry } from '../../evidence/storage-report.ts'
@@ -27,21 +27,21 @@ export interface UnfencingOptions {
 }
 
 export interface Unfencing {
-  /** Of these nodes, fenced in `epoch`, by the name of who asked. */
+  /** Un-fences nodes that were fenced in `epoch`, at an operator's request. */
   readonly start: (epoch: number, nodes: readonly NodeId[], isForced: boolean, by: string) => Promise<void>
-  /** Of a node that comes back by itself. Resolves with what came of it; undefined: it failed, and may be tried again. */
+  /** Un-fences a node automatically. Resolves with undefined after an error that may be retried. */
   readonly startByItself: (epoch: number, node: NodeId) => Promise<UnfenceResult | undefined>
   readonly isUnderWay: (node: NodeId) => boolean
-  /** Asked often: now and then, and soon after `expectLeftovers`, taints are looked for that no fence has any more. */
+  /** Called frequently. It removes leftover taints periodically, and soon after `expectLeftovers`. */
   readonly review: (isMine: boolean) => void
-  /** An un-fence was learned, which is what an epoch that was asked for is waited for by; or the API server is back and may have been set back in time. */
+  /** Called when an un-fence is learned, or when the API server returns and may have been rolled back. */
   readonly expectLeftovers: () => void
 }
 
 const CHOOSE_WITHIN_MS = 20_000
 const AGAIN_MS = 2_000
 const BY_ITSELF = 'roomfence'
-/** A request counts for as long as a heartbeat does: it is made again so many times in that. */
+/** A request expires after `detectMs`, so it is repeated this often within that time. */
 const REQUESTS_IN_TIME = 3
 
 export function createUnfencing(options: UnfencingOptions): Unfencing {
@@ -56,7 +56,7 @@ export function createUnfencing(options: UnfencingOptions): Unfencing {
   }
   const waits = new Set<AbortController>()
   const logged = new Map<string, string>()
-  /** A request that stays rejected, or cannot be checked, is looked at every few seconds, and is one line in the log. */
+  /** A rejected request is checked every few seconds, but logged only once. */
   const logNew = (nodes: readonly NodeId[], outcome: string, about: object, text: string): void => {
     const names = nodes.join(', ')
     if (logged.get(names) !== outcome) log.warn(about, `un-fence of ${names}: ${text}`)
@@ -100,7 +100,7 @@ export function createUnfencing(options: UnfencingOptions): Unfencing {
         if (result?.outcome !== 'unfenced') await clock.sleep((isBackingOff ? 5 : 1) * AGAIN_MS, signal)
       })
     },
-    // An operator who asks meanwhile does not wait for more than this one look at the cluster.
+    // There is no pause afterwards, so an operator's request waits for one check at most.
     startByItself: async (epoch, node) =>
       once({ epoch, nodes: [node], isForced: false, by: BY_ITSELF, isRequested: false }, async () => {}),
     isUnderWay,
@@ -120,7 +120,7 @@ interface UnfenceCall {
   readonly nodes: readonly NodeId[]
   readonly isForced: boolean
   readonly by: string
-  /** By an operator, who gets a reply on the Node. */
+  /** An operator requested it, and gets a reply on the Node. */
   readonly isRequested: boolean
 }
 
@@ -147,7 +147,7 @@ async function unfenceOnce({ epoch, nodes, isForced, by, isRequested }: UnfenceC
     isClosingStorage: isAnyClosed(configuration.networkFence.classes),
     hasEvents: configuration.failover.events,
     onProgress: (event) => {
-      // That is the result, too, which is logged once.
+      // A rejection is logged as the result.
       if (event.kind !== 'rejected') log.info({ fence: fenceId(epoch), ...event }, `un-fence of ${nodes.join(', ')}: ${event.kind}`)
     },
   })
@@ -172,6 +172,6 @@ async function chooseEpoch(nodes: readonly NodeId[], by: string, options: Choosi
     await learned
   }
   const { lastVeto } = options.state().process
-  // One that was there before may have been about anything.
+  // An earlier veto may concern another proposal.
   return { isChosen: false, reason: lastVeto !== undefined && lastVeto !== before ? lastVeto : 'no majority agreed in time' }
 }

@@ -1,11 +1,10 @@
-/** The replies to an operator who decides on the datastore's instance here. Pure. */
+/** Answers operator requests about the local datastore instance. Pure. */
 import { forbiddingPrecondition } from '../preconditions.ts'
 import { isOld, lossOf, type TakeoverFacts, type TakeoverStep } from '../takeover.ts'
 import type { NodeId } from '../../protocol/ids.ts'
 import { memberOf } from '../../protocol/membership.ts'
 import type { YesOrNo } from '../../protocol/yes-or-no.ts'
 
-/** In the form of every reply to an operator. */
 export type TakeoverReply = YesOrNo<
   'isAccepted',
   {
@@ -25,7 +24,7 @@ export function replyToApproval(step: TakeoverStep, facts: TakeoverFacts | undef
   const forbidding = forbiddingPrecondition(facts.reading, facts.heard?.statement)
   if (forbidding) return { isAccepted: false, reason: `${forbidding.reason}: ${forbidding.next}` }
   const { other, self, isOtherOff } = facts
-  // Without its last statement the other instance may go on acknowledging writes for as long as it runs.
+  // Without its last statement, the other instance may acknowledge writes for as long as it runs.
   if (!isOtherOff) return { isAccepted: false, reason: `nobody has confirmed that ${other} is off: ${step.next}` }
   const text = `the datastore goes on with the instance of ${self}, by ${by}, and gives up ${lossOf(facts)}. Keep that of ${other} from starting until it is rebuilt as a standby`
   return { isAccepted: true, nodes: [], text, approvedFence: lost.lastFence }

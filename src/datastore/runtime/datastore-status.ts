@@ -1,4 +1,4 @@
-/** What the status page says of the datastore's instance on this node. Pure. */
+/** The status of the local datastore instance. Pure. */
 import type { InstanceReading } from '../instance.ts'
 import { type ReadinessProblem, readinessProblems } from '../readiness.ts'
 import { isReleaseAsked, type TakeoverFacts, type TakeoverStep } from '../takeover.ts'
@@ -8,11 +8,11 @@ export interface DatastoreStatus {
   /** The node with the other instance. */
   readonly other: string
   readonly role: 'primary' | 'standby' | 'unknown'
-  /** Why nothing is known of the instance here; null: it answers. */
+  /** Why the local instance cannot be read, or null. */
   readonly problem: OrNull<string>
   /** Both instances have every acknowledged write, as the primary's node says. */
   readonly isInSync: boolean
-  /** Why not, where this node knows it; null: it is in sync, or the other node knows. */
+  /** Why they are not in sync. Null if they are, or if only the other node knows. */
   readonly weakness: OrNull<string>
   /** It acknowledges writes without the other instance. */
   readonly isReleased: boolean
@@ -21,7 +21,7 @@ export interface DatastoreStatus {
   readonly otherTools: readonly string[]
   /** What the takeover waits for, or null. */
   readonly waits: OrNull<{ readonly reason: string; readonly next: string }>
-  /** Why this node does not vote yet; null: not for the datastore. */
+  /** Why the datastore delays this node's vote, or null. */
   readonly voteWait: OrNull<string>
   /** The preconditions of a takeover that either instance does not meet. Absent while the instance here cannot be read. */
   readonly unmet?: readonly ReadinessProblem[]

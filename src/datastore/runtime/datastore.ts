@@ -59,7 +59,7 @@ export interface Datastore {
   readonly securedUntilMs: () => number
   /** An operator accepts the loss of writes for the current fence. */
   readonly useDatastore: (by: string) => TakeoverReply
-  /** An operator lets writes go on without the other instance, or ends that. */
+  /** Allows or forbids writes without the other instance. */
   readonly releaseDatastore: (isOn: boolean, by: string) => TakeoverReply
   readonly voting: Pick<Voting, 'wait'>
   readonly stop: () => Promise<void>
@@ -247,7 +247,7 @@ export function createDatastore(options: DatastoreOptions): Datastore | undefine
     if (reading.isFollowing) followedAtMs = nowMs()
     facts = { ...nodesNow(state(), place, { followedAtMs, heard }, nowMs()), membership: decidedOn, reading, kept: memory.current() }
     if (isSecured(facts)) securedAtMs = beganAtMs
-    // Without a permit this node may just be un-fenced, and the other one does not know it yet.
+    // Without a permit, the other node may not have learned of this node's un-fence yet.
     if (hasPermit(state(), nowMs())) facts = await rememberNewest(facts, memory)
     const before = step
     step = takeoverStep(facts)
@@ -304,7 +304,7 @@ function takeRequests(
   }
 }
 
-/** Either instance has every acknowledged write, as the primary's node says. */
+/** Whether the primary's node reports that both instances have every acknowledged write. */
 const isVouchedFor = ({ statement }: Look, heard: OtherStatement | undefined, self: NodeId, nowMs: number): boolean =>
   typeof statement?.vouchesFor === 'string' || (heard?.statement.vouchesFor === self && nowMs - heard.atMs < IN_SYNC_MS)
 
@@ -320,7 +320,7 @@ function showReading(metrics: Metrics, reading: InstanceReading | undefined, isI
   metrics.datastoreInSync.set(isInSync ? 1 : 0)
 }
 
-/** What this agent knows beside what it reads and hears of the instances. */
+/** The facts about the two nodes, apart from their instances. */
 function nodesNow(
   state: State,
   { other, lastAction, mayGiveUpMs, sent }: Place,

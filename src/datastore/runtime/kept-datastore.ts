@@ -27,9 +27,8 @@ function parseKeptDatastore(value: unknown): KeptDatastore {
 }
 
 /**
- * What cannot be read is forgotten: then an operator decides what it would have.
- *
- * @param epoch the present one: fences until then are older than a new memory, which says that this instance went on for them
+ * An unreadable file is discarded, which leaves its decisions to an operator. @param epoch the present one. A new memory counts all earlier
+ * fences as taken over.
  */
 async function openMemory(stateDirectory: string, epoch: number, log: Log): Promise<DatastoreMemory> {
   const store = await openDurableStore<KeptDatastore>({

@@ -6,9 +6,9 @@ import type { State } from '../../protocol/state.ts'
 import type { TakeoverReply } from './approval.ts'
 
 export interface Voting {
-  /** Why this node does not vote yet; undefined: it may. */
+  /** Why this node may not vote yet, or undefined. */
   readonly wait: () => string | undefined
-  /** Undefined: it waits for nothing. */
+  /** Returns undefined if the vote is not delayed. */
   readonly excuse: (by: string) => TakeoverReply | undefined
 }
 

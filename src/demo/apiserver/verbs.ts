@@ -154,7 +154,7 @@ function write(store: Store, resource: Resource, call: Call, next: KubeObject, p
   const isInstance = resource.plural === 'virtualmachineinstances'
   if (isInstance) checkInstanceUpdate(next, previous, isSame)
   checkObject(resource, target, next)
-  // Through `status` nothing but the status changes: what else a writer sends is not looked at.
+  // A write to `status` ignores all other fields.
   const changes = isJsonObject(resource.schema) && subresource === undefined ? forbiddenChanges(resource.schema, next, previous) : []
   if (changes.length > 0) throw invalid(resource, next.metadata.name, changes)
   const object = isInstance ? withoutForeignStatus(next, previous) : next

@@ -43,7 +43,7 @@ export interface ClusterOptions {
   readonly clock?: Clock
   /** Without it neither virt-controller nor virt-handlers are there; true by default. */
   readonly hasKubeVirt?: boolean
-  /** Left out: all. */
+  /** Defaults to all. */
   readonly controllers?: readonly ControllerName[]
   /** Receives errors that a controller will retry. */
   readonly report?: (controller: string, message: string) => void

@@ -1,4 +1,4 @@
-/** What a node's directory looks like in the demo, for everyone who reads or writes there. */
+/** The layout of a demo node's directory. */
 import { join } from 'node:path'
 
 export interface NodePaths {

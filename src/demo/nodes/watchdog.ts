@@ -12,7 +12,7 @@ export const disarmed: WatchdogState = { pettedAtMs: undefined, lastByte: undefi
 const magicClose = 'V'.charCodeAt(0)
 const LATE_SHARE = 0.4
 
-/** One look at the device: what was read, and whether somebody still has it open. Armed by the first byte, disarmed by `V` and a close. */
+/** Advances the watchdog by one read of its device. The first byte arms it, and `V` followed by a close disarms it. */
 export function stepWatchdog(
   state: WatchdogState,
   seen: { readonly bytes: Uint8Array; readonly isOpen: boolean },

@@ -37,7 +37,7 @@ export async function untilBack(controls: Controls, lost: ReadonlySet<string>, n
   if (!isDone) controls.wrong(`not back: ${expected.filter((vm) => !isBack(vm)).join(', ')}`)
 }
 
-/** Waits until these nodes' agents have killed what ran there and their nodes are Ready: what an operator looks at before an un-fence. */
+/** Waits until the nodes are Ready and have killed their workloads, as an operator does before an un-fence. */
 export async function safeToUnfence(controls: Controls, nodes: readonly string[]): Promise<void> {
   const { demo } = controls
   const isKilled = (node: string): boolean => {

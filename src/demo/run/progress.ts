@@ -87,7 +87,7 @@ function textOf(path: string): string {
   }
 }
 
-/** What a line of an agent's log means to whoever watches. */
+/** Turns an agent's log line into a line of the demo's output. */
 function showLine(node: string, line: LogLine, { show, showChange }: Showing): void {
   const message = typeof line['msg'] === 'string' ? line['msg'] : ''
   const event = line['event']

@@ -100,7 +100,7 @@ function keysOf(controls: Controls): ReadonlyMap<string, Key> {
   ])
 }
 
-/** One key after the other, from a terminal at once, else as they are read. */
+/** Handles keys in order. On a terminal they need no Enter. */
 function untilQuit(keys: ReadonlyMap<string, Key>, { show }: Controls): Promise<void> {
   const { stdin } = process
   const isTerminal = stdin.isTTY

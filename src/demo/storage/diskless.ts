@@ -162,7 +162,7 @@ function receive(device: Device, answer: Answer): void {
   } else if (answer.type === 'relay') {
     device.relay = answer
     change(device)
-    // With both replicas there, or without freeze mode, DRBD goes on by itself.
+    // DRBD resumes by itself if both replicas are connected, or without freeze mode.
     if (answer.connection === 'Connected' || !isLocked(device)) void openAgain(device)
   }
 }

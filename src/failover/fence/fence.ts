@@ -144,7 +144,7 @@ export interface OperatorNeed {
 export interface WrittenConfirmation {
   readonly nodes: readonly string[]
   readonly by: string
-  /** RFC 3339. With `by`, it tells this one from the next. */
+  /** RFC 3339. Together with `by`, it identifies the confirmation. */
   readonly at: string
 }
 

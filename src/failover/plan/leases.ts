@@ -51,7 +51,7 @@ export function mergeLeases({ snapshot, committed }: PlanInput): FenceStatus['le
   const found = leasesOfNodes(committed.nodes, snapshot.pods, snapshot.leases).filter(
     (lease) => !isKnown.has(`${fullName(lease)} ${lease.holder}`),
   )
-  // Who leads by now is in the lease itself: a holder that changed needs no release.
+  // A Lease whose holder has changed needs no release.
   const holders = new Map(snapshot.leases.map((lease) => [fullName(lease), lease.holder]))
   return [...known, ...found].map((lease) => {
     const holder = holders.get(fullName(lease))

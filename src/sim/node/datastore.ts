@@ -239,7 +239,7 @@ function act(world: World, datastore: SimDatastore, instance: SimInstance, actio
   const { nowMs } = world.timeline
   world.count(`datastore ${action}`)
   world.note(`the datastore on ${world.nodes[instance.node]?.name}: ${action}, ${instance.log.length} writes`)
-  // An operator may go on with a primary that was closed as the old one, or force an epoch in which it never was.
+  // An operator may keep using an old primary, or force an epoch in which it was never replaced.
   const isChosen = action === 'promote' || action === 'release' || (action === 'open' && otherInstance(datastore, instance).isHeld)
   if (isChosen && datastore.current !== instance) {
     datastore.current.api = { placement: [...world.api.placement], taints: [...world.api.taints], fences: new Map(world.api.fences) }

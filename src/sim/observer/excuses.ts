@@ -41,7 +41,7 @@ const waiting = (state: State): readonly NodeId[] => {
 const isWaitedFor = (world: World, { name }: SimNode): boolean =>
   world.nodes.some((node) => node.state !== undefined && mayRun(world, node) && waiting(node.state).includes(name))
 
-/** Of the node itself. */
+/** Reasons that concern the VM's own node. */
 const ownExcuses: readonly OwnExcuse[] = [
   { name: 'dry run', holds: (_, { brakes }) => brakes.isDryRun },
   {
@@ -60,7 +60,7 @@ const ownExcuses: readonly OwnExcuse[] = [
   },
 ]
 
-/** Of a peer. */
+/** Reasons that concern a peer. */
 const excuses: readonly Excuse[] = [
   {
     name: 'fencing is suspended',

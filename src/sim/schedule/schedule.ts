@@ -124,7 +124,7 @@ export type Fault =
   /** `isOverruled` also switches on nodes that were declared dead. */
   | { readonly kind: 'power-on'; readonly target: string; readonly isOverruled?: boolean }
   | { readonly kind: 'crash'; readonly target: string; readonly backMs: number }
-  /** `isDeaf`: the whole host stands still, and what is sent to it meanwhile is lost. `isGuest`: it is a guest that is paused, with its clock and its watchdog. */
+  /** `isDeaf`: the whole host stalls and loses incoming packets. `isGuest`: a hypervisor pauses it, with its clock and watchdog. */
   | { readonly kind: 'stop'; readonly target: string; readonly forMs: number; readonly isDeaf?: boolean; readonly isGuest?: boolean }
   /** Its kernel drops what other nodes send it: the receive queue of its heartbeats is full. */
   | { readonly kind: 'overrun'; readonly target: string; readonly forMs: number }

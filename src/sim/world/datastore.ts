@@ -129,7 +129,7 @@ export function append(instance: SimInstance, write: number): void {
 
 const ENTRY_BYTES = 100
 
-/** @param settledMs how long a setting must have been so before every process of the instance goes by it */
+/** @param settledMs how long a setting takes to reach every process of the instance */
 export function readingOf(
   datastore: SimDatastore,
   instance: SimInstance,

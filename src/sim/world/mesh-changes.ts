@@ -133,7 +133,7 @@ export function loseNetwork(mesh: Mesh, side: MeshSide, untilMs: number): void {
   }
 }
 
-/** The disk below a replica dies: DRBD goes on through its peers. */
+/** A replica's disk fails, and DRBD continues through its peers. */
 export function failDisk(mesh: Mesh, node: number): void {
   const side = meshSideOn(mesh, node)
   if (side?.part !== 'replica') return

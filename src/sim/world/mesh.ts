@@ -81,7 +81,7 @@ export interface Mesh extends WriteHistory {
   adjusted: Pick<Mesh, 'sides' | 'isMigrating'>
   /** Counts DRBD events, on which agents read again. */
   changes: number
-  /** DRBD itself let a writer go on alone, or begin from old data: others may have written as well. */
+  /** DRBD let a writer continue alone or start from old data, so the replicas may have diverged. */
   hasWrittenAlone: boolean
   /** The next Outdated replica that meets a frozen Primary is skipped by it. */
   isRaceDue: boolean

@@ -1,4 +1,4 @@
-/** Calls to an API server as fast as it answers them, from a thread of its own: nothing is parsed, nothing else waits there. */
+/** Calls an API server as fast as it answers, from a separate thread that parses nothing. */
 import { Worker } from 'node:worker_threads'
 import { podsPath } from '../../cluster/api/objects.ts'
 import type { Access, ApiObject } from '../../support/api-client.ts'
@@ -15,7 +15,7 @@ export interface Burst {
   readonly concurrency: number
 }
 
-/** Of this very pod, by force. */
+/** A forced deletion of exactly this pod. */
 export const removal = ({ namespace = '', name, uid }: ApiObject['metadata']): BurstCall => ({
   method: 'DELETE',
   path: `${podsPath(namespace)}/${name}`,

@@ -12,7 +12,7 @@ import type { ClusterSize } from './cluster-objects.ts'
 import { type SceneOptions, startScene } from './scene.ts'
 
 export interface CoordinatorBenchOptions extends ClusterSize {
-  /** Of Node. */
+  /** Flags for Node. */
   readonly flags: readonly string[]
   /** How long the fence is watched at most. */
   readonly minutes: number

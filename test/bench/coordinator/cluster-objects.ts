@@ -109,7 +109,7 @@ export interface Replaced {
   readonly others: number
 }
 
-/** What goes is made anew on a survivor. */
+/** Recreates deleted pods on a survivor. */
 export function replaceWhatGoes(store: Store, survivors: readonly string[]): () => Replaced {
   const vmsAtMs: number[] = []
   let others = 0
@@ -142,7 +142,7 @@ export interface Kubelets {
   readonly bringBack: () => void
 }
 
-/** As real ones do, each at a moment of its own. */
+/** The kubelets renew their Leases at different times, as real ones do. */
 export function startKubelets(store: Store, names: readonly string[], isToBeLost: (name: string) => boolean): Kubelets {
   let isLost = false
   const setReady = (name: string, status: string): void => {

@@ -39,7 +39,7 @@ export interface SceneOptions {
 const OWN = 'n000'
 /** The agent counts what would find a place after ten seconds. */
 const SETTLED_MS = 15_000
-/** Who votes has listened for longer than the detection takes. */
+/** A voter must have listened for longer than the detection time. */
 const LISTENED_MS = 5_000
 
 async function startServer(size: ClusterSize): Promise<Served & Pick<Scene, 'order' | 'report'> & { readonly process: ChildProcess }> {

@@ -9,7 +9,7 @@ export interface ProcessCost {
 
 const CLOCK_TICKS_A_SECOND = 100
 
-/** Of a process that lives, from `/proc/<pid>/status` and `stat` (proc(5)). */
+/** Reads a live process's cost from `/proc/<pid>/status` and `stat`. */
 export function processCost(pid: number): ProcessCost {
   const status = readFileSync(`/proc/${pid}/status`, 'utf8')
   const stat = readFileSync(`/proc/${pid}/stat`, 'utf8')
@@ -32,7 +32,7 @@ export function kubernetesCalls(metrics: string): ReadonlyMap<string, number> {
   return new Map(found)
 }
 
-/** What was added between two looks, the most first, as `120 PATCH ok, 40 GET ok`; total before it. */
+/** The calls between two readings: the total, then the counts in descending order. */
 export function callsBetween(before: ReadonlyMap<string, number>, after: ReadonlyMap<string, number>): string {
   const added = [...after]
     .map(([name, count]) => ({ name, count: count - (before.get(name) ?? 0) }))

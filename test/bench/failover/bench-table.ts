@@ -17,7 +17,7 @@ export interface Spread {
   readonly count: number
   readonly back: number
   readonly firstMs: number | undefined
-  /** Of all, those that did not come back counted as the latest: undefined when fewer than half and one did. */
+  /** VMs that did not return count as the slowest. Undefined unless more than half returned. */
   readonly medianMs: number | undefined
   /** Undefined when one did not come back. */
   readonly lastMs: number | undefined

@@ -1,4 +1,4 @@
-/** The rounds: the same power loss, answered by roomfence, by a script that knows all at once, by an operator's taint, by nobody. */
+/** The rounds: the same power loss, handled by roomfence, by an immediate script, by an operator's taint, or not at all. */
 import type { ApiObject } from '../../support/api-client.ts'
 import { nodesPath, type Pod, podsPath } from '../../cluster/api/objects.ts'
 import { KUBEVIRT_VERSION } from '../../cluster/control-plane/kubevirt.ts'
@@ -51,7 +51,7 @@ const nothing: Answer = {
   stop: async () => {},
 }
 
-/** As the documentation of Kubernetes has an operator do it, with kubectl; but with no minute of thought and no look at the machine. */
+/** The manual procedure of the Kubernetes documentation, without any time for inspection. */
 const taintByHand = (bed: Bed): Answer => {
   const tainted = new Map<string, number>()
   return {
@@ -72,7 +72,7 @@ const taintByHand = (bed: Bed): Answer => {
 
 const AT_ONCE = 16
 
-/** What the control plane itself needs: nobody has to notice anything, and nothing is proved. */
+/** The time that the control plane itself needs, without detection or proof. */
 const atOnce = ({ controlPlane, deadNodes }: Bed): Answer => {
   const { client, url, caPem, adminToken } = controlPlane
   let isDone = false

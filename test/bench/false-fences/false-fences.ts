@@ -32,7 +32,7 @@ const loss = (share: number) => (): readonly Planned[] => {
   )
 }
 
-/** Each agent by itself stands still for a while, again and again. */
+/** Each agent stalls repeatedly and independently. */
 const stops =
   (forMs: readonly [number, number], pauseMs: readonly [number, number]) =>
   (random: Random, untilMs: number): readonly Planned[] =>
@@ -87,7 +87,7 @@ export interface Alarms {
   readonly vetoes: number
 }
 
-/** Of one cluster; each hour has a seed of its own. */
+/** Simulates one cluster, with one seed per hour. */
 export function alarmsIn(trouble: Trouble, timings: Timings, hours: number): Alarms {
   const counts = new Map<string, number>()
   for (let seed = 1; seed <= Math.ceil(hours); seed++) {
@@ -112,7 +112,7 @@ const scheduleOf = (trouble: Trouble, timings: Timings, seed: number, untilMs: n
     vms: NODES.length,
     isFreezeMode: false,
     timings,
-    // Who stands still there does so with all threads. The one that pets goes on while the agent's own does not.
+    // A simulated stall stops all threads, whereas the real petting thread keeps running.
     watchdogMs: undefined,
     tickMs: 100,
     rebootMs: [5_000, 40_000],

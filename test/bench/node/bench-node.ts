@@ -20,9 +20,9 @@ import { withoutAgent } from '../../support/metrics-page.ts'
 
 export interface NodeBenchOptions {
   readonly nodes: readonly number[]
-  /** Of looking at an agent at rest. */
+  /** How long the idle agent is measured. */
   readonly seconds: number
-  /** Of Node. */
+  /** Flags for Node. */
   readonly flags: readonly string[]
   /** Whether other pods use all processors meanwhile, and have requested what the agent has not. */
   readonly busy?: true

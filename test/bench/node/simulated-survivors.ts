@@ -16,7 +16,7 @@ export interface Survivors {
   hear(node: NodeId, received: Pick<Received, 'from' | 'incarnation' | 'message'>): void
   /** A node of the other room, which lives yet, says this to all. */
   hearFromLost(from: GenesisNode, message: Message): void
-  /** Nobody of the other room answers any more. */
+  /** Silences the other room. */
   loseOthers(): void
   /** They boot, with the disks that they had, and run the protocol as well. */
   bringBack(others: readonly GenesisNode[]): void
@@ -34,7 +34,7 @@ const WATCHDOG_MS = 5_000
 export interface SurvivorsOptions {
   readonly membership: Membership
   readonly nodes: readonly GenesisNode[]
-  /** Of the last heartbeat that was sent in their names. */
+  /** The sequence number of the last heartbeat that was sent for them. */
   readonly sequence: number
   /** To the one node of this room that is a real agent. */
   readonly sendToAgent: (from: NodeId, message: AgentMessage) => void

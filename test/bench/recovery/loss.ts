@@ -16,7 +16,7 @@ import { withTieBreakers } from '../../../src/sim/schedule/storage-worlds.ts'
 
 export interface Loss {
   readonly seed: number
-  /** Of rooms a, which is preferred, and b. */
+  /** The sizes of the preferred room a, and of room b. */
   readonly nodesOfRooms: readonly [number, number]
   /** A room, or one node of it. All VMs run there. */
   readonly lost: string

@@ -38,7 +38,7 @@ const single: Kinds = {
   'no DRBD, and a BMC': { ...NODES, vms: 0, timedByMs: 5_000, hasBmcs: true },
 }
 
-/** Of `runs` losses, the share of those that took no longer. */
+/** The time within which this share of the runs ended. */
 function quantile(times: readonly number[], share: number): number {
   const sorted = times.toSorted((a, b) => a - b)
   return sorted[Math.min(sorted.length - 1, Math.ceil(share * sorted.length) - 1)] ?? NaN
@@ -72,7 +72,7 @@ function bar(recoveries: readonly Recovery[]): string {
 
 const LARGE = 10
 
-/** Of large rooms half as many. */
+/** Large rooms get half as many runs. */
 const recoveriesOf = (loss: Kinds[string], runs: number): readonly Recovery[] =>
   Array.from({ length: Math.ceil(loss.nodesOfRooms[0] >= LARGE ? runs / 2 : runs) }, (_, index) => perform({ ...loss, seed: index + 1 }))
 

@@ -18,13 +18,13 @@ export interface SoakOptions {
   readonly mostPackets: number
   /** See makeTrouble. */
   readonly trouble?: true
-  /** What was seen so far is written there every minute. */
+  /** The file that receives the interim results every minute. */
   readonly report: string
   /** How an agent is run, without its arguments. */
   readonly program: readonly string[]
 }
 
-/** Of one agent, from its metrics and its watchdog. */
+/** One agent's figures, from its metrics and its watchdog. */
 export interface Figures {
   readonly memoryMb: number
   readonly startedAt: number
@@ -42,9 +42,9 @@ const HMAC_BYTES = 32
 const WATCHDOG_SECONDS = 5
 const LOOK_MS = 5_000
 const SCRAPE_WITHIN_MS = 3_000
-/** Of the looks at an agent: a scrape may be lost on a busy machine. */
+/** The share of scrapes that must succeed. Some are lost on a busy machine. */
 const LEAST_ANSWERED = 0.9
-/** Of the wanted packets: the machine may have had other work. */
+/** The share of the planned packets that must be sent. */
 const LEAST_SENT = 0.5
 /** In a row, before an agent counts as gone. */
 const MOST_MISSED = 12
@@ -61,7 +61,7 @@ const configurationOf = (directory: string, node: string) =>
     readonly keys: { readonly file: string }
   }
 
-/** Has the right key id and an HMAC of nobody. */
+/** Has the right key id and an invalid HMAC. */
 export function forgedPacket(receiver: NodeId, key: Key): Buffer {
   const packet = {
     sender: nodeId('a1'),
@@ -128,7 +128,7 @@ function failures(node: string, figures: readonly Figures[], looks: number): rea
   ]
 }
 
-/** Of the whole time. */
+/** The problems of the whole run. */
 export function complaints(node: string, figures: readonly Figures[], looks: number): readonly string[] {
   const [before, after] = memoryOf(figures)
   const isUnanswered = figures.length > 0 && figures.length < looks * LEAST_ANSWERED

@@ -1,4 +1,4 @@
-/** `npm run bench -- soak --trouble`: lost packets, busy processors, and agents that stand still, on the demo's nodes. None of it is a reason to fence. */
+/** `npm run bench -- soak --trouble`: packet loss, busy CPUs and stalled agents on the demo's nodes. None of them may cause a fence. */
 import { Worker } from 'node:worker_threads'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { DemoNode } from '../../../src/demo/nodes/node.ts'
@@ -6,7 +6,7 @@ import type { Demo } from '../../../src/demo/run/setup.ts'
 
 const LOSS_PERCENT = 30
 const BUSY_THREADS = 2
-/** No processor is ever idle, and other work beside it goes on. */
+/** Keeps a CPU busy at low priority. */
 const BUSY = "require('node:os').setPriority(19); for (;;);"
 /** One agent after the other. */
 const STILL_EVERY_MS = 10_000

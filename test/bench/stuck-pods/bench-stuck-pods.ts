@@ -59,7 +59,7 @@ const podOn = (name: string, index: number, nodeName: string): object => ({
   spec: { nodeName, containers: [{ name: 'main', image: 'registry.example/pause:1' }] },
 })
 
-/** Bound to the dead room and deleted as everything deletes, with nobody there who would end them. */
+/** Creates pods in the dead room and deletes them normally, so that they stay Terminating. */
 async function makeStuckPods({ controlPlane, access, nodes }: Bed, namespace: string, count: number): Promise<readonly Pod[]> {
   const { client } = controlPlane
   const hosts = nodes.nodes.flatMap(({ name, room }) => (room === dead ? [name] : []))
@@ -78,7 +78,7 @@ async function makeStuckPods({ controlPlane, access, nodes }: Bed, namespace: st
 
 interface Clearing {
   readonly aSecond: number
-  /** Of the API server's processor time, for each pod. */
+  /** The API server's CPU time per pod. */
   readonly serverMs: number
 }
 

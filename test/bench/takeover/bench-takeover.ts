@@ -1,7 +1,4 @@
-/**
- * How long a control plane stands still whose room is lost, on real PostgreSQL, kine and kube-apiserver: from the power loss, and from the fence. And when that
- * room's virtual machines run again, on real KubeVirt controllers.
- */
+/** Measures the control plane's outage and the VMs' restart after a room loss, on real PostgreSQL, kine, kube-apiserver and KubeVirt controllers. */
 import { readFileSync } from 'node:fs'
 import { fencedAtMs, missingFrom, writeThrough } from '../../takeover/api-writer.ts'
 import { returnOfMachines, startMachines, untilMachinesRunIn } from '../../takeover/moving-vms.ts'
@@ -14,7 +11,7 @@ const seconds = (ms: number): string => `${(ms / 1_000).toFixed(2)} s`
 
 const PAGE = 'docs/protocol/datastore.md'
 
-/** With the leaders' default times, and with those that the page has for who wants another leader sooner. */
+/** Runs with the default leader election timings, and with the documented shorter ones. */
 export async function benchTakeover(print: (line: string) => void): Promise<void> {
   const blocks = allBlocks(PAGE, readFileSync(PAGE, 'utf8'))
   const shorter = blocks.find(({ text }) => text.startsWith('--leader-elect'))?.text.split(/\s+/)

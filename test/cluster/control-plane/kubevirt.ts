@@ -15,7 +15,7 @@ export interface KubeVirtOptions {
   readonly configuration?: Readonly<Record<string, unknown>>
   /** Further flags of virt-controller. */
   readonly controllerFlags?: readonly string[]
-  /** By which virt-api reaches an API server, in place of the first one: it has to outlive that. */
+  /** The API server that virt-api uses, if it must outlive the first one. */
   readonly serverOfApi?: string
 }
 

@@ -33,7 +33,7 @@ export interface HostVolumes {
   /** Rejects with what forbids the node to write it. */
   readonly open: (node: string, podUid: string, volume: string) => Promise<void>
   readonly close: (podUid: string) => void
-  /** False: what the pod writes stands still, or fails. */
+  /** False if the pod's writes stall or fail. */
   readonly canWrite: (podUid: string) => boolean
 }
 

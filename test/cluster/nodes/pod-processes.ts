@@ -13,7 +13,7 @@ import { OWN_POD_UID } from '../../support/own-pod.ts'
 export type ProcessState = 'running' | 'paused' | 'gone'
 
 export interface PodProcesses {
-  /** `onDeath` is told when the processes end without `end` having been asked for. */
+  /** `onDeath` is called if the processes exit without a call of `end`. */
   start(kubeletDirectory: string, podUid: string, volumes: readonly PersistentVolume[], onDeath: () => void): void
   /** SIGKILL; then the directory goes unless `keepsDirectory`, as after a power cut. */
   end(kubeletDirectory: string, podUid: string, isDirectoryKept?: boolean): Promise<void>

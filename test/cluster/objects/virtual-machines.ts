@@ -14,7 +14,7 @@ export interface VmRequest {
   /** Where the scheduler puts it while that room has a node for it. */
   readonly room: string
   readonly accessMode?: AccessMode
-  /** Of its disk; by default any node may run it. */
+  /** The nodes with a replica of its disk. Defaults to all. */
   readonly replicaNodes?: readonly string[]
   readonly evictionStrategy?: 'LiveMigrate' | 'None'
   readonly labels?: Readonly<Record<string, string>>

@@ -6,7 +6,7 @@ export type AccessMode = 'ReadWriteMany' | 'ReadWriteOnce'
 
 export interface VolumeRequest {
   readonly namespace: string
-  /** Of the claim. */
+  /** The claim's name. */
   readonly name: string
   /** The volume is `pv-<volume>`, its handle (the DRBD resource) `vol-<volume>`; by default named like the claim. */
   readonly volume?: string

@@ -1,4 +1,4 @@
-/** Contract of who may do what: authentication, roles, and the words of a refusal; and of the paths that are no resources. */
+/** The contract for authentication, roles, refusal messages and non-resource paths. */
 import { beforeAll, describe, expect, test } from 'vitest'
 import { at, call, type Connection, createNamespace, eventually, failure, textAt } from '../../support/api-connection.ts'
 

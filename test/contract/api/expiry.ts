@@ -1,4 +1,4 @@
-/** Contract of versions that are forgotten. Only for a server that can be told to forget: a real one does so by time and load. */
+/** The contract for compacted versions. It needs a server that compacts on request. */
 import { describe, expect, test } from 'vitest'
 import { at, call, type Connection, createNamespace, failure, textAt, watch } from '../../support/api-connection.ts'
 

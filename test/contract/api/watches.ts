@@ -1,4 +1,4 @@
-/** Contract of watches: what starts them, what they tell, how they end. */
+/** The contract for watches: their start, their events and their end. */
 import { beforeAll, describe, expect, test } from 'vitest'
 import {
   at,

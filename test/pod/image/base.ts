@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { type Buildah, isInstalled, run, type Print } from './run.ts'
 
 const SYSTEM_PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin'
-/** Of a minimal system while it is made. */
+/** The disk space needed to build a minimal system. */
 const NEEDED_BYTES = 1024 ** 3
 
 export const suiteOf = (image: string): string => {

@@ -38,7 +38,7 @@ export async function podImage(): Promise<PodImage> {
   const found = unpacked(folder)
   if (found !== undefined) return found
   mkdirSync(imageFolder(), { recursive: true })
-  // One build at a time, whoever asks; the second finds what the first has made.
+  // Only one build runs at a time, and later ones reuse its result.
   const builder = spawn('flock', [join(imageFolder(), 'lock'), process.execPath, join(import.meta.dirname, 'image.main.ts')], {
     stdio: ['ignore', 'ignore', 'inherit'],
   })

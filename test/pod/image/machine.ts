@@ -5,7 +5,6 @@ import { existsSync } from 'node:fs'
 export interface MachineSources {
   /** The Debian archive in apt's configuration. Empty if there is none. */
   readonly debian: string
-  /** Of the Dockerfile. */
   readonly buildArguments: Readonly<Record<string, string>>
   /** Certificates to trust, PEM. */
   readonly caFile: string | undefined

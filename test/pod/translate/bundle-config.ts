@@ -19,7 +19,7 @@ export interface Translation {
   readonly identity: PodIdentity
   /** Where the API server answers inside the cluster. */
   readonly apiServer: { readonly host: string; readonly port: number }
-  /** Of each volume by name: what is mounted, without place and mode. */
+  /** The mount source of each volume, by name. */
   readonly volumes: ReadonlyMap<string, Pick<OciMount, 'type' | 'source'> & { readonly options: readonly string[] }>
   /** Mounted besides: the kubelet's files of the pod, and what a test runs of a node's kernel. */
   readonly further: readonly OciMount[]
@@ -78,7 +78,7 @@ function userOf(image: ImageConfig, { runAsUser, runAsGroup, runAsNonRoot, fsGro
   return { ...user, ...(fsGroup === undefined ? {} : { additionalGids: [fsGroup] }) }
 }
 
-/** Of a container's own, before its volumes. */
+/** A container's standard mounts, which precede its volumes. */
 const ownMounts = (isPrivileged: boolean): readonly OciMount[] => {
   const mode = isPrivileged ? 'rw' : 'ro'
   const closed = ['nosuid', 'noexec', 'nodev']

@@ -13,7 +13,7 @@ export interface VolumeSources {
   /** The host's folders that a pod may ask for, and what stands for each. */
   readonly hostPaths: Readonly<Record<string, string>>
   readonly claims?: Readonly<Record<string, string>>
-  /** Of the pod's service account. */
+  /** The service account's token. */
   readonly token: string
   readonly caPem: string
 }

@@ -17,7 +17,7 @@ const byDefault = `
   .trim()
   .split(/\s+/)
 
-/** Of the line `CapBnd:` of /proc/self/status. A machine may itself be a container, and cannot give what it does not have. */
+/** Parses `CapBnd:` of /proc/self/status. A host that is itself a container has fewer capabilities to give. */
 export const capabilitiesIn = (status: string): readonly string[] => {
   const bits = BigInt(`0x${/^CapBnd:\s*([0-9a-f]+)$/m.exec(status)?.[1] ?? '0'}`)
   return all.filter((_, number) => (bits >> BigInt(number)) & 1n)

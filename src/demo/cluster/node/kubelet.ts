@@ -59,7 +59,7 @@ function onChange(worker: PodWorker, { type, plural, object }: Change): void {
   }
 }
 
-/** Follows the host: after a boot, or when the API can be reached again, the node makes itself known and looks at everything. */
+/** Registers the node and syncs its pods after a boot, or when the API server is reachable again. */
 function createHostFollower(worker: PodWorker, reporter: NodeReporter, virtHandler: VirtHandler | undefined) {
   const { context, host, locals, hasApi, lookAgain } = worker
   let isConnected = false

@@ -33,9 +33,8 @@ export const isCurrent = (report: Pick<CompleteReport, 'epoch'>, now: Membership
   now === undefined || report.epoch >= now.epoch
 
 /**
- * What is kept when `now` was learned, for each peer that it fences since `before`: the epoch before its fence, if its last statement holds until then.
- * A peer is unlocked towards this node only where this node is fenced. So an epoch that changes something else, and that the peer did not live to speak
- * in, takes nothing back.
+ * Records, for each newly fenced peer with a valid statement, the epoch before its fence. A peer unlocks towards this node only if this
+ * node is fenced, so other epochs do not invalidate its statement.
  */
 export function keepStatements(kept: EpochsOfPeers, now: Membership, before: Membership | undefined, facts: StatementFacts): EpochsOfPeers {
   const fenced = new Set<string>(fencedNodes(now))
@@ -62,7 +61,7 @@ export function keepStatements(kept: EpochsOfPeers, now: Membership, before: Mem
   return next
 }
 
-/** Nothing was forgotten or made anew between the statement and the loss. */
+/** Whether the statement is recent, and concerns the connection that was lost. */
 function isOfLastConnection({ receivedAtMs }: CompleteReport, memory: PeerMemory | undefined): boolean {
   if (memory === undefined) return true
   const isRecent = memory.lostAtMs === undefined || receivedAtMs >= memory.lostAtMs - OLDEST_STATEMENT_MS

@@ -37,7 +37,7 @@ export interface KeptReplicas {
   /** The fence of a peer for which the replica here was found to be the newest. */
   readonly settled: EpochsOfPeers
   readonly approved: ReadonlyMap<string, Approval>
-  /** By fenced node: when it was acked last before that fence. A voter that restarts does not know it any more. */
+  /** The last ack of each fenced node before its fence. It is saved because a restarted voter forgets it. */
   readonly acked: ReadonlyMap<string, KeptAck>
   /** DRBD's quorum option by resource, as it was before this agent set it off. */
   readonly quorum: ReadonlyMap<string, string>

@@ -18,7 +18,7 @@ export function proofOfNode(state: State, node: NodeId, nowMs: number, scope?: P
   return { isProved: true, proof: proof.kind === 'timed' ? { kind: 'timed', sinceMs: proof.sinceMs } : { kind: proof.kind } }
 }
 
-/** The proof of the node, else of exactly these resources. */
+/** The node's proof, or otherwise the proof for exactly these resources. */
 export function proofOfWorkload(ofNode: ProofAnswer, facts: StorageFacts | undefined, resources: readonly string[]): ProofAnswer {
   if (ofNode.isProved) return ofNode
   const storage = facts ? storageProof(facts, resources) : { isProved: false as const, reason: 'no membership' }
@@ -26,7 +26,7 @@ export function proofOfWorkload(ofNode: ProofAnswer, facts: StorageFacts | undef
   return { ...ofNode, reason: `${ofNode.reason}; no storage proof: ${storage.reason}` }
 }
 
-/** The proof of the node, else that each storage of the workload refuses it: DRBD by its freeze mode, the others as their drivers say. */
+/** The node's proof, or otherwise a proof that each of the workload's volumes rejects its writes. */
 export function proofOfClosed(ofNode: ProofAnswer, ofDrbd: ProofAnswer | undefined, closed: readonly YesOrNo<'isProved'>[]): ProofAnswer {
   if (ofNode.isProved) return ofNode
   if (ofDrbd?.isProved === false) return ofDrbd

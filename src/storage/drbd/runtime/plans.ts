@@ -40,7 +40,7 @@ export interface Plans {
   readonly end: () => void
 }
 
-/** A plan that takes more commands goes on at the next review. */
+/** A longer plan continues at the next review. */
 const MOST_COMMANDS = 12
 
 interface Failures {
