@@ -8,6 +8,7 @@ import { type Collection, startCollection } from '../../kubernetes/watch.ts'
 import type { Log } from '../../observe/log.ts'
 import { type ClusterId, type NodeId, nodeId } from '../../protocol/ids.ts'
 import { fencedNodes, type Member, type Membership } from '../../protocol/membership.ts'
+import { createPoll } from '../../time/poll.ts'
 import { type NodeUnfence, together, unfenceOnNode } from '../requests/annotations.ts'
 import type { Unfencing } from '../unfence/unfencing.ts'
 import type { Executing } from './executing.ts'
@@ -40,15 +41,19 @@ export function createLook(options: LookOptions): Look {
   let nodes: Collection<NodeView> | undefined
   /** The names of the watched Nodes. */
   let watched = ''
-  let lookedAtMs = -Infinity
-  let isLooking = false
-  let isDue = false
   let expectedUntilMs = -Infinity
   const noticeEviction = createEvictionNotice(options)
+  const look = (membership: Membership, views: ReadonlyMap<string, NodeView>): Promise<void> =>
+    lookAtFenced(membership, views, { ...options, noticeEviction })
+  const poll = createPoll(look, {
+    nowMs,
+    everyMs: LOOK_EVERY_MS,
+    onError: (error) => options.log.error({ error }, 'cannot check the fenced Nodes'),
+  })
 
   const onChange = (): void => {
     if (nowMs() > expectedUntilMs) return
-    isDue = true
+    poll.makeDue()
     options.lookAgain()
   }
 
@@ -66,24 +71,15 @@ export function createLook(options: LookOptions): Look {
   }
   signal.addEventListener('abort', () => watch([]))
 
-  const look = async (membership: Membership, views: ReadonlyMap<string, NodeView>): Promise<void> => {
-    isLooking = true
-    isDue = false
-    await lookAtFenced(membership, views, { ...options, noticeEviction })
-    isLooking = false
-    lookedAtMs = nowMs()
-    if (isDue) options.lookAgain()
-  }
-
   return {
     review: (membership) => {
       if (signal.aborted) return
       watch(fencedNodes(membership))
-      if (nodes?.isFresh() === true && !isLooking && (isDue || nowMs() - lookedAtMs > LOOK_EVERY_MS)) void look(membership, nodes.items())
+      if (nodes?.isFresh() === true) poll.runIfDue(membership, nodes.items())
     },
     stop: () => watch([]),
     expectRequest: () => {
-      isDue = true
+      poll.makeDue()
       expectedUntilMs = nowMs() + LOOK_EVERY_MS
     },
   }

@@ -4,6 +4,7 @@ import { FRESH_MS } from '../../failover/unfence/facts.ts'
 import type { KubeClient } from '../../kubernetes/client.ts'
 import { leaseView, paths } from '../../kubernetes/resources.ts'
 import type { NodeId } from '../../protocol/ids.ts'
+import { createPoll } from '../../time/poll.ts'
 
 export interface Renewals {
   /** Called frequently. @param nodes the nodes whose agents are heard */
@@ -27,7 +28,6 @@ export function createRenewals(options: {
 }): Renewals {
   const { client, nowMs, signal } = options
   let looks: readonly Look[] = []
-  let readAtMs = -Infinity
   const fresh = (): readonly Look[] => looks.filter(({ atMs }) => nowMs() - atMs <= FRESH_MS)
   const read = async (nodes: ReadonlySet<string>): Promise<void> => {
     const atMs = nowMs()
@@ -38,12 +38,11 @@ export function createRenewals(options: {
     const { items } = await client.list(paths.leasesIn(NODE_LEASE_NAMESPACE), { project, signal })
     looks = [...fresh(), { atMs, renewTimes: new Map(items) }]
   }
+  // A failure only delays an un-fence by a few seconds.
+  const poll = createPoll(read, { nowMs, everyMs: READ_EVERY_MS, onError: () => {} })
   return {
     review: (nodes) => {
-      if (nodes.length === 0 || signal.aborted || nowMs() - readAtMs < READ_EVERY_MS) return
-      readAtMs = nowMs()
-      // A failure only delays an un-fence by a few seconds.
-      read(new Set(nodes)).catch(() => {})
+      if (nodes.length > 0 && !signal.aborted) poll.runIfDue(new Set(nodes))
     },
     before: (node) => fresh().flatMap(({ renewTimes }) => renewTimes.get(node) ?? [])[0],
   }

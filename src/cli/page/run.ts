@@ -1,4 +1,5 @@
 /** `roomfence ui`: a separate process that polls the agent, so browsers put no load on the agent. Adapter. */
+import { createPoll } from '../../time/poll.ts'
 import { X509Certificate } from 'node:crypto'
 import { fstatSync } from 'node:fs'
 import { isIPv6 } from 'node:net'
@@ -44,13 +45,10 @@ async function look(stateDirectory: string): Promise<Readonly<Record<string, str
 }
 
 function showEverySecond(server: PageServer, stateDirectory: string): () => void {
-  let isLooking = false
+  const show = async (): Promise<void> => server.show(await look(stateDirectory))
+  const poll = createPoll(show, { nowMs: () => performance.now(), everyMs: 0, onError: (error) => server.show(unanswered(String(error))) })
   const timer = setInterval(() => {
-    if (isLooking || !server.hasWatchers()) return
-    isLooking = true
-    void look(stateDirectory)
-      .then(server.show)
-      .finally(() => (isLooking = false))
+    if (server.hasWatchers()) poll.runIfDue()
   }, LOOK_EVERY_MS)
   return () => clearInterval(timer)
 }
