@@ -13,8 +13,8 @@ const SOFTDOG = '/var/lib/roomfence/softdog'
 /** What these nodes need beyond the page. `killMs` is raised to the watchdog's timeout, because system calls are slow. */
 const config = {
   watchdog: { device: '/host/dev/watchdog1', timeoutFile: `${SOFTDOG}/timeout`, nowayoutFile: `${SOFTDOG}/nowayout`, inGuest: 'allow' },
-  // The scenarios follow each other immediately.
-  failover: { unfenceBackoffMs: 0 },
+  // The scenarios follow each other immediately, and cordon nodes to place the VMs.
+  failover: { unfenceBackoffMs: 0, capacityEveryMs: 10_000 },
   timings: { permitMs: stretched(defaultTimings.permitMs), detectMs: stretched(defaultTimings.detectMs), killMs: stretched(5_000) },
 }
 
