@@ -70,6 +70,7 @@ function connectionOf(world: World, mesh: Mesh, side: MeshSide, end: MeshEnd): C
     peerNodeId: end.peer,
     connectionState: end.connection,
     losses: end.losses,
+    lossesAtConnect: end.losses - (end.connection === 'Connected' ? 0 : 1),
     resyncs: end.peerResyncs,
     peerRole: seen ? (linkedPeer(mesh, side, end)?.isPrimary ? 'Primary' : 'Secondary') : 'Unknown',
     volumes: [

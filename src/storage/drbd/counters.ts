@@ -5,12 +5,24 @@ import type { Resource } from './model.ts'
 export type Counters = ReadonlyMap<string, number>
 
 /** The counter that an event increments, if any. */
-export function counterOf({ object, fields }: Event): string | undefined {
+function counterOf({ object, fields }: Event): string | undefined {
   const name = fields.get('name')
   const peer = fields.get('peer-node-id')
   if (object === 'connection' && (fields.get('connection') ?? 'Connected') !== 'Connected') return `loss ${name} ${peer}`
   if (object === 'peer-device' && fields.get('peer-disk') === 'Inconsistent') return `resync ${name} ${peer}`
   return object === 'device' && fields.get('disk') === 'Inconsistent' ? `resync ${name}` : undefined
+}
+
+/** Updates the counters for an event. @returns whether one was incremented. */
+export function count(counters: Map<string, number>, event: Event): boolean {
+  const { object, fields } = event
+  const connection = `${fields.get('name')} ${fields.get('peer-node-id')}`
+  const losses = counters.get(`loss ${connection}`)
+  if (object === 'connection' && fields.get('connection') === 'Connected' && losses !== undefined)
+    counters.set(`connect ${connection}`, losses)
+  const counter = counterOf(event)
+  if (counter !== undefined) counters.set(counter, (counters.get(counter) ?? 0) + 1)
+  return counter !== undefined
 }
 
 /**
@@ -21,8 +33,14 @@ export function withCounters(resource: Resource, before: Counters, after: Counte
   const own = after.get(`resync ${resource.name}`)
   const connections = resource.connections.map((connection) => {
     const losses = before.get(`loss ${resource.name} ${connection.peerNodeId}`)
+    const lossesAtConnect = after.get(`connect ${resource.name} ${connection.peerNodeId}`)
     const resyncs = after.get(`resync ${resource.name} ${connection.peerNodeId}`)
-    return { ...connection, ...(losses !== undefined && { losses }), ...(resyncs !== undefined && { resyncs }) }
+    return {
+      ...connection,
+      ...(losses !== undefined && { losses }),
+      ...(lossesAtConnect !== undefined && { lossesAtConnect }),
+      ...(resyncs !== undefined && { resyncs }),
+    }
   })
   return { ...resource, connections, ...(own !== undefined && { resyncs: own }) }
 }

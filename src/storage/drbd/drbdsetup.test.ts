@@ -164,6 +164,7 @@ describe('DRBD on this node', () => {
       `2026-11-23T06:32:40.1+00:00 change connection name:pvc-0f1c5a52-7a0e-4b7e-9c53-2f9d1c6a7b01 peer-node-id:1 conn-name:node-b1 connection:${state} role:Secondary\n`
     put('more', flap('NetworkFailure') + flap('Connected'))
     await until(() => expect(losses()?.[0]).toEqual(['Connected', 1]))
+    await until(() => expect(JSON.stringify(drbd.snapshot())).toContain('"lossesAtConnect":1'))
   })
 
   test('a connection that is lost while DRBD is asked has not flapped: what was true of it until then still counts', async () => {

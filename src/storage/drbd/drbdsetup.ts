@@ -95,7 +95,7 @@ export function createDrbd(configuration: DrbdConfiguration, clock: { readonly n
   const following = createFollowing({
     program,
     onChange: () => void refresh(),
-    onCount: (counter) => counters.set(counter, (counters.get(counter) ?? 0) + 1),
+    counters,
   })
 
   void refresh()
@@ -158,7 +158,7 @@ interface Following {
   readonly stop: () => void
 }
 
-function createFollowing(options: Pick<FollowerOptions, 'program' | 'onChange' | 'onCount'>): Following {
+function createFollowing(options: Pick<FollowerOptions, 'program' | 'onChange' | 'counters'>): Following {
   let problem: string | undefined
   let stopFollowing: (() => void) | undefined
   return {

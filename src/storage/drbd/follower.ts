@@ -2,7 +2,7 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { applyEvent, type EventsState, noEvents, parseEvent } from './events2.ts'
 import type { Resource } from './model.ts'
-import { counterOf } from './counters.ts'
+import { count } from './counters.ts'
 
 export interface FollowerOptions {
   readonly program: string
@@ -11,8 +11,8 @@ export interface FollowerOptions {
   readonly restartAtMostMs: number
   /** The state changed, or may have changed unnoticed. */
   readonly onChange: () => void
-  /** Something happened that the next reading may no longer show. */
-  readonly onCount: (counter: string) => void
+  /** Updated for every event. */
+  readonly counters: Map<string, number>
   /** Why events2 does not run; undefined once it has announced the whole state. For operators. */
   readonly onProblem: (reason: string | undefined) => void
 }
@@ -57,10 +57,7 @@ export function followEvents(options: FollowerOptions): () => void {
         for (const line of lines) {
           const event = parseEvent(line)
           state = applyEvent(state, event)
-          const counter = counterOf(event)
-          if (counter === undefined) continue
-          hasCounted = true
-          options.onCount(counter)
+          if (count(options.counters, event)) hasCounted = true
         }
         // A line without end would otherwise fill the memory.
         if (rest.length > 64 * 1024) parseEvent(rest)

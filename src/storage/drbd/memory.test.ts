@@ -35,6 +35,13 @@ describe('memory', () => {
     expect([isSameMemory(good, remember(good, readingOf(healthy, 7))), isSameMemory(good, distrust(good))]).toEqual([true, false])
   })
 
+  test('keeps a confirmation after a loss, but not after another connection that no reading saw', () => {
+    const healthy = recorded('healthy.status-9.22.txt')
+    const good = remember(new Map(), readingOf(healthy, 5))
+    const lost = (lossesAtConnect: number) => withConnections(healthy, { connectionState: 'Connecting', losses: 6, lossesAtConnect })
+    expect([0, 3].map((losses) => remember(good, readingOf(lost(losses), 9)).get('node-b1')?.isVouched)).toEqual([true, false])
+  })
+
   test('trusts nothing that was said of a connection that went down and came back between two readings', () => {
     const healthy = recorded('healthy.status-9.22.txt')
     const good = remember(new Map(), readingOf(healthy, 5))

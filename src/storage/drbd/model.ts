@@ -90,6 +90,8 @@ export interface Connection {
   readonly volumes: readonly PeerVolume[]
   /** How many disconnects events2 has shown to this process. Reveals a loss between two readings. */
   readonly losses?: number
+  /** The value of `losses` when the connection last came up. Reveals a whole connection between two readings. */
+  readonly lossesAtConnect?: number
   /** How often events2 reported the peer's disk as Inconsistent. A short resync fits between two readings. */
   readonly resyncs?: number
 }

@@ -62,7 +62,7 @@ const NOT_UP = {
 } satisfies Partial<StorageEntry>
 
 /** Older agents may reject a report with flags that they do not know. */
-const FORMAT_WITH_DISK_FLAGS = 3
+export const FORMAT_WITH_DISK_FLAGS = 3
 
 function shownEntries({ ownRoom, kept, isDone }: OwnReplicas, snapshot: KnownDrbd, membership: Membership): readonly StorageEntry[] {
   const fenced = new Set<string>(fencedNodes(membership))
