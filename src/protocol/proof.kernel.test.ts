@@ -40,11 +40,13 @@ it.each([
 it.each([
   [2, false],
   [3, true],
-])('a consent in format %s covers the kernel (%s), and never after the node took its kill back', (format, isCovered) => {
+])('a consent in format %s covers the kernel (%s), and never after the node took its kill back or was rolled back', (format, isCovered) => {
   const consented = nextEpoch({ ...first, format }, { members: withStanding(first, [b1], 'fenced'), consented: [b1], cause: fence.cause })
   const membership = nextEpoch(consented, { format: 3, cause: { kind: 'format', by: 'ada' } })
   const survivor = agent('a1', { durable: { membership } })
   expect(holding(survivor)).toEqual([true, isCovered])
   survivor.hear('b1', heartbeat(membership, 1, { killedEpoch: -1, graceMs: 0 }), 0)
+  expect(holding(survivor)).toEqual([true, false])
+  survivor.hear('b1', heartbeat(membership, 2, { killedEpoch: 1, graceMs: undefined }), 0)
   expect(holding(survivor)).toEqual([true, false])
 })

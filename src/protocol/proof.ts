@@ -90,6 +90,8 @@ export type ProofScope = 'workloads' | 'kernel'
 /** A consent covers the kernel if it was given in format 3, unless the node has taken its kill back since, as after a reboot. */
 function isKernelConsent(state: State, { fenceVotes }: Membership, { node, lastFence }: Member): boolean {
   const { statement, epoch } = contactOf(state, node)
+  // A node that was rolled back states no grace period, and does not check its volumes.
+  if (statement && statement.graceMs === undefined) return false
   if (statement && epoch >= lastFence && statement.killedEpoch < lastFence) return false
   return (fenceVotes.find((fence) => fence.epoch === lastFence)?.format ?? 1) >= GRACE_FORMAT
 }
