@@ -1,4 +1,7 @@
 /** LINSTOR and the storage administrator: they bring volumes up, adjust them, and repair what no agent may decide. */
+import { formatOf } from '../../protocol/formats.ts'
+import { FORMAT_WITH_DISK_FLAGS } from '../../storage/drbd/replicas/own-replicas.ts'
+import { resourceName } from '../world/volumes.ts'
 import { violate } from '../observer/violations.ts'
 import { isFencedInTruth } from '../observer/writers.ts'
 import { adjustMesh, copyAnew, replaceEvicted } from '../world/mesh-changes.ts'
@@ -36,6 +39,7 @@ export function turnMeshes(world: World, known: Omit<MeshEvents, 'isRaceLost' | 
     turnMesh(mesh, events)
     decideSplits(world, mesh, events)
     invalidateSkipped(mesh, events)
+    if (world.isRepaired) invalidateUnreported(world, mesh, events)
     // An evicted node that has returned.
     const given = mesh.sides.find((side) => isGivenUp(mesh, side))
     const node = given && world.nodes[given.node]
@@ -98,6 +102,21 @@ function invalidateSkipped(mesh: Mesh, { nowMs, resyncMs }: MeshEvents): void {
     for (const end of ends)
       if (end.isSkipped && end.connection === 'Connected' && nowMs - end.skippedAtMs > INVALIDATED_AFTER_MS)
         copyAnew(mesh, end.peer, nowMs + resyncMs())
+}
+
+/** Before format 3, an agent cannot report a skipped replica to its peer. It alerts, and an operator resyncs that replica. */
+function invalidateUnreported(world: World, mesh: Mesh, { nowMs, resyncMs }: MeshEvents): void {
+  if (formatOf(world.observer.latest ?? world.genesis) >= FORMAT_WITH_DISK_FLAGS) return
+  for (const source of mesh.sides) {
+    const node = world.nodes[source.node]
+    const memory = node?.storage?.kept.memory.get(resourceName(mesh.vm))
+    if (!node?.state || source.disk !== 'UpToDate' || !contains(source.head, mesh.acknowledged)) continue
+    for (const target of linkedPeers(mesh, source)) {
+      const { gap, gapChangedAtMs = -Infinity } = memory?.get(world.nodes[target.node]?.name ?? '') ?? {}
+      if (gap === 'peer' && target.disk === 'UpToDate' && node.state.process.lastTickMs - gapChangedAtMs > INVALIDATED_AFTER_MS)
+        copyAnew(mesh, target.node, nowMs + resyncMs())
+    }
+  }
 }
 
 /** Volumes come up one by one, some time after the boot. */

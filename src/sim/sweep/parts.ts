@@ -103,6 +103,7 @@ export function summarise({ commit, total, measuredSeeds, coverage }: Part): rea
     `faults: ${faultsOf(total)}`,
     ...countedAs(total, 'trouble: ', 'schedules with trouble of an ordinary year'),
     ...countedAs(total, 'array: ', 'late writes to the array within documented limits'),
+    ...countedAs(total, 'stale start: ', 'stale starts within documented limits'),
     ...countedAs(total, 'stands still: ', 'VMs of healthy nodes stood still while'),
     ...(measuredSeeds > 0
       ? [`branches of src/protocol: ${covered} of ${blocks} (${percent(covered, blocks)}), counted in ${measuredSeeds} of them`]

@@ -198,6 +198,7 @@ export function replaceEvicted(mesh: Mesh, node: number, untilMs: number): void 
   }
   // A replica in use is not removed.
   if (side.isPrimary) return
+  if (contains(side.head, mesh.acknowledged) && !others.some(({ head }) => contains(head, side.head))) mesh.evictedHead = side.head
   removeSide(mesh, node)
   const made = newMeshSide(node, part, part === 'replica' ? 'Inconsistent' : 'Diskless', mesh.hasQuorum)
   made.syncedAtMs = untilMs

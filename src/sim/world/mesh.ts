@@ -85,6 +85,8 @@ export interface Mesh extends WriteHistory {
   hasWrittenAlone: boolean
   /** The next Outdated replica that meets a frozen Primary is skipped by it. */
   isRaceDue: boolean
+  /** The newest write that existed only on a replica which LINSTOR evicted and replaced. */
+  evictedHead?: Write | undefined
 }
 
 export interface MeshLayout {

@@ -49,10 +49,20 @@ export function readOn(volume: Mesh, node: number, isOrdered: boolean, isFenced:
   const hasGap = feed?.isGapHidden === true || isOpenWithGap
   // DRBD does not wait for an evicted peer.
   const isGivenUp = ({ node: other }: Mesh['sides'][number]): boolean => !volume.sides.some((one) => endTo(one, other))
-  const isWithoutNewer = volume.sides.some((one) => isGivenUp(one) && !contains(feed?.head, one.head))
+  const isWithoutNewer =
+    !contains(feed?.head, volume.evictedHead) || volume.sides.some((one) => isGivenUp(one) && !contains(feed?.head, one.head))
+  // A failover does not choose the node. Only freeze mode or DRBD's quorum stops a start on one that is cut off from a good replica.
+  const isUnguarded = ({ node: other, head }: Mesh['sides'][number]): boolean =>
+    contains(head, volume.acknowledged) &&
+    !isFenced(other) &&
+    !volume.hasFencing(node, other) &&
+    side !== undefined &&
+    endTo(side, other)?.connection !== 'Connected'
+  const isCutOff = (!isOrdered || (!volume.isFreezeMode && !volume.hasQuorum)) && volume.sides.some(isUnguarded)
   const excuses = [
     [hasGap, 'DRBD has hidden a gap'],
     [isEarly, 'a newer replica was not there yet'],
+    [isCutOff, 'its node was cut off from a good replica, without freeze mode'],
     [isWithoutNewer, 'LINSTOR has given up the newest replica'],
   ] as const
   return { head: feed?.head, state: feed?.disk ?? 'none', fault: excuses.find(([isSo]) => isSo)?.[1] }
