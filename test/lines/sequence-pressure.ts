@@ -21,6 +21,8 @@ interface Pressed extends ObservedFailover {
   /** When the client saw the first 429, and began its next delete. The proxy's times would include delays of a busy machine. */
   readonly refusedAtMs: number
   readonly resumedAtMs: number
+  /** The client's deletes. */
+  readonly calls: readonly { readonly startedAtMs: number; readonly endedAtMs: number }[]
 }
 
 async function perform(bed: Bed): Promise<Pressed> {
@@ -46,15 +48,20 @@ async function perform(bed: Bed): Promise<Pressed> {
   await bed.powerOff()
   let refusedAtMs = Infinity
   let resumedAtMs = Infinity
+  const calls: Pressed['calls'][number][] = []
   const timedDelete: typeof client.delete = async (path, options) => {
-    if (refusedAtMs !== Infinity) resumedAtMs = Math.min(resumedAtMs, performance.now())
-    return client.delete(path, options).catch((error: unknown) => {
-      if (error instanceof KubeError && error.retryAfterMs !== undefined) refusedAtMs = Math.min(refusedAtMs, performance.now())
-      throw error
-    })
+    const startedAtMs = performance.now()
+    if (refusedAtMs !== Infinity) resumedAtMs = Math.min(resumedAtMs, startedAtMs)
+    return client
+      .delete(path, options)
+      .catch((error: unknown) => {
+        if (error instanceof KubeError && error.retryAfterMs !== undefined) refusedAtMs = Math.min(refusedAtMs, performance.now())
+        throw error
+      })
+      .finally(() => calls.push({ startedAtMs, endedAtMs: performance.now() }))
   }
   const observed = await bed.failedOver({ client: { ...client, delete: timedDelete }, config: { maxConcurrency: 12 } })
-  return { ...observed, deletes: proxy.requests.filter(isDelete), refusedAtMs, resumedAtMs }
+  return { ...observed, deletes: proxy.requests.filter(isDelete), calls, refusedAtMs, resumedAtMs }
 }
 
 export const orderPressure = scene({
@@ -79,12 +86,12 @@ export const orderPressure = scene({
       id: 'order-concurrency-bounded-and-halved',
       part: 'order/concurrency',
       claim: 'calls under way at once are bounded, and a 429 halves their number',
-      check: ({ deletes, resumedAtMs }) => {
-        const isLater = ({ atMs }: ProxiedRequest): boolean => atMs >= resumedAtMs
-        const before = Math.max(...deletes.filter((request) => !isLater(request)).map(({ together }) => together))
-        // those begun before the first of them is answered: with each that succeeds there may be more again
-        const later = deletes.filter(isLater).map(({ atMs }) => atMs)
-        const after = later.filter((atMs) => atMs < Math.min(...later) + LATENCY_MS).length
+      check: ({ calls, resumedAtMs }) => {
+        const inFlightAt = (atMs: number): number => calls.filter((call) => call.startedAtMs <= atMs && atMs < call.endedAtMs).length
+        const before = Math.max(...calls.map(({ startedAtMs }) => inFlightAt(startedAtMs)))
+        // Each success raises the limit again, so count only the calls that start before the first answer.
+        const later = calls.filter(({ startedAtMs }) => startedAtMs >= resumedAtMs)
+        const after = later.filter(({ startedAtMs }) => later.every(({ endedAtMs }) => startedAtMs < endedAtMs)).length
         expect(before).toBeGreaterThan(4)
         expect(before).toBeLessThanOrEqual(12)
         expect(after).toBeGreaterThan(0)
