@@ -2,7 +2,7 @@ import { defineConfig } from 'vitest/config'
 
 /** The tests that start real programs. Each npm script `test:NAME` selects one suite through ROOMFENCE_SUITE. */
 const suites = {
-  plays: 'test/demo/{scenarios,npm-package}.test.ts',
+  plays: 'test/demo/{other-scenarios,npm-package}.test.ts',
   docs: 'test/docs/*.test.ts',
   seen: 'test/seen/*.test.ts',
   pod: 'test/pod/*.test.ts',

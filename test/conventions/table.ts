@@ -211,6 +211,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'src/protocol',
     'src/storage',
     'src/storage/drbd/replicas',
+    'src/time',
   ],
   'src/agent': [
     'src/agent/fences',
@@ -330,6 +331,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'src/sim',
     'src/storage/hook',
     'src/storage/linstor',
+    'src/time',
     'src/tls',
     'src/witness',
   ],

@@ -1,4 +1,4 @@
-/** What roomfence is for, with the real agents as processes: a room without power, and a cut between two that live. All else is in scenarios.test.ts. */
+/** What roomfence is for, with the real agents as processes: a room without power, and a cut between two that live. All else is in other-scenarios.test.ts. */
 import { describe, expect, test } from 'vitest'
 import { runScenario } from './run-scenario.ts'
 

@@ -81,6 +81,8 @@ export const arrayMutations: readonly DirectedMutation[] = [
     "a released node's consent covers its kernel",
     oldLoser(maintenance),
     edit('protocol/proof.ts#isKernelConsent', '?? 1) >= GRACE_FORMAT', '?? 1) >= 1'),
+    // This rule covers the other one while the node's statement is remembered.
+    edit('protocol/proof.ts#isKernelConsent', 'statement.graceMs === undefined', 'false'),
   ),
   twoWriters(
     'the plan takes any proof for storage other than DRBD',
