@@ -9,7 +9,9 @@ import { setCopy } from './workloads.ts'
 const RENEWALS_PER_RESTART = 6
 
 export function recordExit(world: World, node: SimNode): void {
-  if (node.guard === 'none' && reachesApi(world, node)) node.exitedInBoot = node.boot
+  if (node.guard !== 'none') return
+  node.exitedAtMs = world.timeline.nowMs
+  if (reachesApi(world, node)) node.exitedInBoot = node.boot
 }
 
 export function startInertAgent(world: World, node: SimNode): void {

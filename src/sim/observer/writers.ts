@@ -25,12 +25,24 @@ export function checkWriters(world: World, vm: number): void {
   }
 }
 
+/** An agent that started while the writer had none may not know that it kept writing (docs/limits.md). */
+function forgottenExit({ nodes }: World, volume: Mesh, index: number): string | undefined {
+  const startedAtMs = nodes[index]?.startedAtMs ?? 0
+  const wasAbsent = (peer: SimNode | undefined): boolean =>
+    peer?.exitedAtMs !== undefined &&
+    peer.exitedAtMs < startedAtMs &&
+    (peer.startedAtMs < peer.exitedAtMs || peer.startedAtMs > startedAtMs)
+  const isForgotten =
+    !volume.isFreezeMode && volume.sides.some(({ node, head }) => contains(head, volume.binding) && wasAbsent(nodes[node]))
+  return isForgotten ? 'the survivor restarted while the writer had no agent' : undefined
+}
+
 /** @param isOrdered by a failover, and not by Kubernetes itself. */
 export function checkStart(world: World, volume: Mesh, index: number, isOrdered: boolean): void {
   const name = world.nodes[index]?.name
   // A start from an outdated API server has no excuse either.
   const isOurs = isOrdered || world.api.placement[volume.vm] !== index
-  const { head, state, fault } = readOn(volume, index, isOurs, (node) => isFencedInTruth(world, node))
+  const { head, state, fault = forgottenExit(world, volume, index) } = readOn(volume, index, isOurs, (node) => isFencedInTruth(world, node))
   // Judge by the content, because DRBD's disk state can be wrong.
   const { acknowledged, binding } = volume
   const missed = world.options.isFreezeMode && !contains(head, acknowledged) ? acknowledged : binding

@@ -86,6 +86,8 @@ export interface SimNode {
   hasConsented: boolean
   /** The boot in which, according to its Node, its agent exited and left the workloads running. */
   exitedInBoot?: number | undefined
+  /** When its agent last exited and left its workloads running, in true time. */
+  exitedAtMs?: number
   /** Orders statements, so that an overtaken one is ignored (docs/wire-format.md). */
   sentCount: number
   readonly heardOf: Map<number, { readonly life: number; readonly order: number }>
