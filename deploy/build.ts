@@ -130,7 +130,12 @@ export async function buildPackage(outdir: string): Promise<Metafile> {
     'pet-worker': 'src/containment/pet-worker.ts',
     'http-worker': 'src/observe/http-worker.ts',
     'version-before': 'src/demo/run/version-before.ts',
-    ...Object.fromEntries(['nodes/supervisor', 'storage/kernel', 'storage/events2', 'vm/vm'].map((name) => [name, `src/demo/${name}.ts`])),
+    ...Object.fromEntries(
+      ['nodes/supervisor', 'storage/kernel', 'storage/driven-kernel', 'storage/events2', 'vm/vm'].map((name) => [
+        name,
+        `src/demo/${name}.ts`,
+      ]),
+    ),
   }
   await build({ ...options, entryPoints: helpers })
   const entryPoints = { roomfence: 'src/cli/main.ts', 'sweep-worker': 'src/sim/sweep/sweep-worker.ts' }

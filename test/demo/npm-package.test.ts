@@ -8,6 +8,7 @@ import { promisify } from 'node:util'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { parse } from 'yaml'
 import { freeTcpPort } from '../../src/demo/link/ports.ts'
+import { programsIn } from '../../src/demo/nodes/programs.ts'
 import { call } from '../support/api-connection.ts'
 import { createFailoverBed } from '../support/failover-bed.ts'
 import { until } from '../support/timing.ts'
@@ -43,6 +44,11 @@ test('the tarball is small, needs no other package, and brings the kubectl plugi
   expect(statSync(tarball()).size).toBeLessThan(1_500_000)
   expect(readdirSync(join(folder, 'global/bin'))).toEqual(['kubectl-roomfence', 'roomfence'])
   expect(readdirSync(join(folder, 'global/lib/node_modules/roomfence'))).not.toContain('node_modules')
+})
+
+test('it has every program that the demo starts', () => {
+  const programs = { ...programsIn(join(folder, 'global/lib/node_modules/roomfence/dist/package')) }
+  expect(Object.values(programs).filter((file) => !existsSync(file))).toEqual([])
 })
 
 test('npx runs the main job in an empty folder', async () => {

@@ -18,7 +18,7 @@ export interface Programs {
   readonly vm: string
 }
 
-function programsIn(directory: string): Programs {
+export function programsIn(directory: string): Programs {
   return {
     supervisor: join(directory, 'nodes', 'supervisor.mjs'),
     kernel: join(directory, 'storage', 'kernel.mjs'),
