@@ -23,7 +23,7 @@ try {
         encoding: 'utf8',
       })
       writeFileSync(path, before)
-      const isCaught = stderr.includes('AssertionError')
+      const isCaught = /AssertionError|Snapshot .* mismatched/.test(stderr)
       process.stdout.write(`${isCaught ? 'caught  ' : 'SURVIVED'} ${edit.place}: ${edit.find}\n`)
       if (!isCaught) process.exitCode = 1
     }

@@ -5,6 +5,7 @@ const caughtBy = (test: string, file: string, changes: Readonly<Record<string, s
   Object.entries(changes).map(([find, replace]) => ({ test, edit: edit(file, find, replace) }))
 
 const REAL = 'test/kernel/real-volumes'
+const NEXT_STEP = 'src/storage/drbd/replicas/next-step'
 const SELF_RESET = 'src/protocol/self-reset'
 
 export const ruleMutations = [
@@ -55,4 +56,24 @@ export const ruleMutations = [
   }),
   ...caughtBy('src/failover/plan/plan.array', 'failover/plan/plan.ts', { 'outOfService.releasing.has(node)': 'false' }),
   ...caughtBy('src/failover/plan/plan.shutdown', 'failover/plan/vm.ts', { ' && record.phaseBefore !== NODE_SHUTDOWN_PHASE': '' }),
+  ...caughtBy('src/storage/drbd/runtime/host', 'storage/drbd/execute.ts#runLine', { '!isWrongNamespace(refused)': 'true' }),
+  ...caughtBy('src/storage/drbd/runtime/storage-status', 'storage/drbd/runtime/storage-status.ts#storageStatus', {
+    "'Primary' || isDiskless(resource)": "'Primary'",
+  }),
+  ...caughtBy('src/storage/drbd/runtime/plans', 'storage/drbd/runtime/plans.ts#stepsOfEpoch', { 'plannedIn !== epoch()': 'false' }),
+  ...caughtBy(NEXT_STEP, 'storage/drbd/replicas/views.ts#isInGrace', { 'nowMs - learnedAtMs < GRACE_MS': 'false' }),
+  ...caughtBy(NEXT_STEP, 'storage/drbd/tie-breaker.ts#planTieBreakerLeaving', { 'leaving.has(one.peer)': 'false' }),
+  ...caughtBy(NEXT_STEP, 'storage/drbd/replicas/releases.ts#createReleases', { 'suspended.fencing ||': '', 'hasPod ||': '' }),
+  ...caughtBy('src/storage/drbd/memory.test', 'storage/drbd/memory.ts#whileAway', { 'before.isVouched &&': 'false &&' }),
+  ...caughtBy('src/storage/drbd/version', 'storage/drbd/version.ts#judgeVersion', { "isBefore(version, '9.1.7')": 'false' }),
+  ...caughtBy('src/storage/longhorn/judge', 'storage/longhorn/judge.ts#noteModes', { 'dataIds.get(name) ??': '' }),
+  ...caughtBy('src/storage/network-fence/closed-storage.proof', 'storage/network-fence/ceph-namespaces.ts#cephNamespaceProblem', {
+    'items.length > 0': 'false',
+  }),
+  ...caughtBy('src/preflight/linstor-lines', 'preflight/linstor-lines.ts', {
+    'placeCount < 2 ||': '',
+    'resource.isBalanced &&': 'false &&',
+    "FREEZING, protocol: 'C'": 'FREEZING',
+  }),
+  ...caughtBy('src/agent/unfence/agent-report', 'agent/unfence/agent-report.ts#agentReport', { '&& isDetached !== true': '' }),
 ]
