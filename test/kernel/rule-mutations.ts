@@ -56,6 +56,7 @@ export const ruleMutations = [
   }),
   ...caughtBy('src/failover/plan/plan.array', 'failover/plan/plan.ts', { 'outOfService.releasing.has(node)': 'false' }),
   ...caughtBy('src/failover/plan/plan.shutdown', 'failover/plan/vm.ts', { ' && record.phaseBefore !== NODE_SHUTDOWN_PHASE': '' }),
+  ...caughtBy('src/agent/guard/petting', 'agent/guard/petting.ts#createPetting', { '!watchdog || !mayPetNow()': '!watchdog' }),
   ...caughtBy('src/storage/drbd/runtime/host', 'storage/drbd/execute.ts#runLine', { '!isWrongNamespace(refused)': 'true' }),
   ...caughtBy('src/storage/drbd/runtime/storage-status', 'storage/drbd/runtime/storage-status.ts#storageStatus', {
     "'Primary' || isDiskless(resource)": "'Primary'",

@@ -10,7 +10,8 @@ import { createMetrics } from '../../observe/metrics.ts'
 import { defaultTimings } from '../../protocol/timings.ts'
 import { createPetting } from './petting.ts'
 
-function openWith(files: Readonly<Record<string, string>>) {
+function openWith(files: Readonly<Record<string, string>>, stallMs = 0) {
+  let nowMs = 0
   const folder = mkdtempSync(join(tmpdir(), 'roomfence-petting-'))
   const device = join(folder, 'device')
   execFileSync('mkfifo', [device])
@@ -26,9 +27,16 @@ function openWith(files: Readonly<Record<string, string>>) {
     configuration: {
       stateDirectory: folder,
       timings: defaultTimings,
-      watchdog: { kind: 'device', device, timeoutFile: join(folder, 'timeout') },
+      watchdog: {
+        kind: 'device',
+        get device() {
+          nowMs = stallMs
+          return device
+        },
+        timeoutFile: join(folder, 'timeout'),
+      },
     } as never,
-    nowMs: () => 0,
+    nowMs: () => nowMs,
     state: () => made.state,
     feed: (input) => void made.give(input, 0),
     log: createLog('fatal', 'b1'),
@@ -42,8 +50,9 @@ function openWith(files: Readonly<Record<string, string>>) {
     closeSync(reader)
     rmSync(folder, { recursive: true })
   })
+  nowMs = 0
   petting.review()
-  return { petting, write, statedMs: () => made.state.process.watchdogMs }
+  return { made, petting, write, statedMs: () => made.state.process.watchdogMs }
 }
 
 test('a watchdog whose time left does not fall is not stated', async () => {
@@ -60,6 +69,14 @@ test('a watchdog is stated once its time left has fallen', async () => {
     write('timeleft', String(--seconds))
     expect(statedMs()).toBe(600_000)
   }, 20_000)
+})
+
+test('a watchdog that was opened after a long stall is stated only once it may be petted again', () => {
+  const { made, petting, statedMs } = openWith({}, 60_000)
+  expect([petting.isArmed(), statedMs()]).toEqual([true, undefined])
+  ackedBy(made, ['a1', 'a2', 'b2'], 60_000)
+  petting.review()
+  expect(statedMs()).toBe(4_000)
 })
 
 const tested = (result: object) => ({

@@ -59,6 +59,7 @@ export function createPetting(options: PettingOptions): Petting {
   const { onFailure, onEnd } = reporterOf(log, metrics)
   const petter = isWanted ? createPetter({ nowMs, onFailure, onEnd }) : undefined
   let watchdog: Watchdog | undefined
+  let isStarted = false
   let triedAtMs = -Infinity
 
   const mayPetNow = (): boolean => mayPetUntilMs(state(), nowMs(), verifiedAtMs()) > nowMs()
@@ -74,21 +75,22 @@ export function createPetting(options: PettingOptions): Petting {
   const open = (): void => {
     triedAtMs = nowMs()
     try {
-      const opened = openWatchdog(configuration.watchdog)
-      if (!opened) return
-      watchdog = opened
+      watchdog ??= openWatchdog(configuration.watchdog)
+      // After a stall just before the open, peers would count this watchdog from an ack that it never covered.
+      if (!watchdog || !mayPetNow()) return
+      isStarted = true
       problem = undefined
       limit()
-      if (petter) startAndState(opened, petter, testing, { ...options, onProblem: (found) => (problem = found) })
+      if (petter) startAndState(watchdog, petter, testing, { ...options, onProblem: (found) => (problem = found) })
     } catch (error) {
       problem = error instanceof Error ? error.message : String(error)
       log.error({ error }, `no watchdog, so no timed proof for this node: ${problem}`)
     }
   }
 
+  const isDue = (): boolean => watchdog !== undefined || nowMs() - triedAtMs >= OPEN_AGAIN_MS
   /** A verified containment is enough to open the watchdog. So a node in quarantine has stated one, and a paused node survives an agent restart. */
-  const mayOpen = (): boolean =>
-    !watchdog && isWanted && nowMs() - triedAtMs >= OPEN_AGAIN_MS && !state().process.isLeaving && !isBlind() && mayPetNow()
+  const mayOpen = (): boolean => !isStarted && isWanted && isDue() && !state().process.isLeaving && !isBlind() && mayPetNow()
 
   return {
     limit,

@@ -37,9 +37,12 @@ export function pet(world: World, node: SimNode, life: number, watchdogMs: numbe
   whenAwake(world, node, () => {
     node.hasRest = false
     if (node.life !== life) return
-    const isNew = !node.hasOpenWatchdog
+    const isNew = !node.hasOpenWatchdog || node.isWatchdogUnstated === true
     petWatchdog(world, node, watchdogMs)
-    // Like the shipped agent, state the watchdog at its first pet.
-    if (isNew) world.feed(node, { kind: 'watchdog', timeoutMs: watchdogMs })
+    // Like the shipped agent, state the watchdog at its first pet, unless a stall has outlasted the right to pet.
+    const atMs = localMs(world, node)
+    node.isWatchdogUnstated =
+      isNew && node.state !== undefined && mayPetUntilMs(node.state, atMs, instanceSecuredUntilMs(world, node)) <= atMs
+    if (isNew && !node.isWatchdogUnstated) world.feed(node, { kind: 'watchdog', timeoutMs: watchdogMs })
   })
 }

@@ -76,6 +76,7 @@ export interface SimNode {
   watchdogPlan: number
   /** This life of the agent has opened the watchdog: its death pets once more. */
   hasOpenWatchdog: boolean
+  isWatchdogUnstated?: boolean
   /** True ms; Infinity: not armed. */
   watchdogFiresAtMs: number
   watchdogRate: number
