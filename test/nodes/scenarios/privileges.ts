@@ -8,10 +8,11 @@ import type { Lab } from '../lab/real-nodes.ts'
 import { agentPage, type NodeScenario, taintKeysOf } from './state.ts'
 import { prepareOn, unfenceAll } from './steps.ts'
 
-/** Needed only with DRBD 9, which these nodes lack. */
+/** Needed only with DRBD 9, which these nodes lack, or before the first start. */
 const TESTED_ELSEWHERE: Readonly<Record<string, string>> = {
   'agent /run/lock': 'test:pod thaws a volume through it',
   'agent /host/proc': 'leads to the network namespace of a Piraeus satellite',
+  'boot-guard /etc/roomfence/config': 'a new node has no saved configuration to fall back on',
 }
 
 const UNIT = '/etc/systemd/system/roomfence-boot-guard.service'
