@@ -120,6 +120,9 @@ const prepare: Readonly<Record<Scene, () => Promise<unknown>>> = {
   'room-b is lost': async () => {
     await allWrite(controls, expectedVms(controls), WITHIN_MS)
     await untilWell()
+    // A replica that has not connected yet is not listed as unconfirmed.
+    await controls.sleep(5_000)
+    await untilWell()
     const nodes = new Set(namesInRoom())
     const lost = vmsOn(controls, nodes)
     await controls.powerOff(ROOM)
