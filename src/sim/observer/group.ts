@@ -1,6 +1,5 @@
 /** Which nodes are in contact, by the true state of nodes and links. */
 import { memberOf, type Membership, nodeVoter, witnessVoter } from '../../protocol/membership.ts'
-import { knowsAddress } from '../world/addresses.ts'
 import type { SimNode, World } from '../world/world.ts'
 import { isRegisterRemembered } from './lost.ts'
 
@@ -24,8 +23,6 @@ export function groupAround(
     (node) => node === center || (isSettled(node.wellSinceMs) && isSettled(network.contactSinceMs(center.index, node.index))),
   )
   if (!nodes.every((a) => nodes.every((b) => a === b || isSettled(network.contactSinceMs(a.index, b.index))))) return undefined
-  // Two nodes that both changed their address are not in contact until an API server introduces them.
-  if (nodes.some((node) => node !== center && !knowsAddress(node, center) && !knowsAddress(center, node))) return undefined
   const voters = new Set<string>()
   for (const node of nodes) if (memberOf(membership, node.name)?.standing !== 'fenced') voters.add(nodeVoter(node.name, node.incarnation))
   const isWitnessGood =

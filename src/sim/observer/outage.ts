@@ -16,6 +16,7 @@ import { checkKilledByReset } from './kills.ts'
 import { violate } from './violations.ts'
 import { isDecidedBy } from '../../protocol/forced.ts'
 import { isResetForVolumes } from './array.ts'
+import { knowsAddress } from '../world/addresses.ts'
 
 /** After this long in contact, no earlier permit, retry or vote shift can still take effect. */
 const settledMs = (world: World): number => {
@@ -46,6 +47,8 @@ export function checkOutage(world: World, victim: SimNode, what: string, epoch?:
   const around = groupAround(world, victim, membership, isSettled)
   if (!around) return
   const { nodes: group, voters } = around
+  // Two nodes that both changed their address are not in contact until an API server introduces them.
+  if (group.some((node) => node !== victim && !knowsAddress(node, victim) && !knowsAddress(victim, node))) return
   // A witness that both sides reach has to choose one.
   const outside = new Set<string>()
   for (const { node: name, incarnation } of membership.members) {
