@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, describe, expect, inject, test } from 'vitest'
 import { type Controls, createControls, expectedVms } from '../../src/demo/run/controls.ts'
 import { createEndings } from '../../src/demo/run/endings.ts'
-import { allWrite, safeToUnfence, untilBack, untilReturned, vmsOn } from '../../src/demo/run/outcomes.ts'
+import { allWrite, loseRoom, safeToUnfence, untilReturned } from '../../src/demo/run/outcomes.ts'
 import { startProgress } from '../../src/demo/run/progress.ts'
 import { type Demo, KUBECONFIG, setUp } from '../../src/demo/run/setup.ts'
 import { offerCommands } from '../../src/demo/run/stay.ts'
@@ -123,10 +123,7 @@ const prepare: Readonly<Record<Scene, () => Promise<unknown>>> = {
     // A replica that has not connected yet is not listed as unconfirmed.
     await controls.sleep(5_000)
     await untilWell()
-    const nodes = new Set(namesInRoom())
-    const lost = vmsOn(controls, nodes)
-    await controls.powerOff(ROOM)
-    await untilBack(controls, lost, nodes)
+    await loseRoom(controls, ROOM)
     await controls.until('the room to be out of service', () => namesInRoom().every(isOutOfService), WITHIN_MS)
   },
   'room-b runs again': async () => {

@@ -10,12 +10,12 @@ import {
   bringBack,
   COMES_BACK_MS,
   everyNode,
+  loseRoom,
   nodesIn,
   roomA,
   safeToUnfence,
   sameCopies,
   untilBack,
-  untilFenced,
   untilReturned,
   vmsOn,
 } from './outcomes.ts'
@@ -41,13 +41,6 @@ async function harmless(controls: Controls, what: string, work: () => Promise<un
   if (controls.fenced().size > 0) controls.wrong(`a node was fenced although only ${what}`)
   if (controls.progress.logged().some(({ line }) => String(line['msg']).startsWith('REBOOTING')))
     controls.wrong(`a node tried to reset itself although only ${what}`)
-}
-
-async function loseRoomB(controls: Controls): Promise<void> {
-  const nodes = new Set(nodesIn(controls, B))
-  const lost = vmsOn(controls, nodes)
-  await controls.powerOff(B)
-  if (await untilFenced(controls, [...nodes])) await untilBack(controls, lost, nodes)
 }
 
 async function rotateKey(controls: Controls): Promise<void> {
@@ -86,15 +79,15 @@ async function oldFence(controls: Controls): Promise<void> {
   controls.show('*** an earlier installation has left its fence-1')
   const spec = { epoch: 1, clusterId: randomUUID(), nodes: ['a1'], rooms: [], reason: 'a drill', dryRun: false }
   controls.demo.store.create('fences', { metadata: { name: 'fence-1' }, spec })
-  await loseRoomB(controls)
+  await loseRoom(controls, B)
 }
 
 async function fencedTwice(controls: Controls): Promise<void> {
   const nodes = nodesIn(controls, B)
-  await loseRoomB(controls)
+  await loseRoom(controls, B)
   await controls.powerOn(B)
   await bringBack(controls, B)
-  await loseRoomB(controls)
+  await loseRoom(controls, B)
   await controls.powerOn(B)
   await safeToUnfence(controls, nodes)
   controls.unfence(nodes)

@@ -37,6 +37,14 @@ export async function untilBack(controls: Controls, lost: ReadonlySet<string>, n
   if (!isDone) controls.wrong(`not back: ${expected.filter((vm) => !isBack(vm)).join(', ')}`)
 }
 
+/** Cuts a room's power, and waits until its VMs write elsewhere. */
+export async function loseRoom(controls: Controls, room: string): Promise<void> {
+  const nodes = new Set(nodesIn(controls, room))
+  const lost = vmsOn(controls, nodes)
+  await controls.powerOff(room)
+  if (await untilFenced(controls, [...nodes])) await untilBack(controls, lost, nodes)
+}
+
 /** Waits until the nodes are Ready and have killed their workloads, as an operator does before an un-fence. */
 export async function safeToUnfence(controls: Controls, nodes: readonly string[]): Promise<void> {
   const { demo } = controls

@@ -2,7 +2,7 @@
 import { SPOKEN } from '../../protocol/formats.ts'
 import { moveNode, setPermit } from './agent-configurations.ts'
 import type { Controls, Scenario } from './controls.ts'
-import { A, allWrite, B, COMES_BACK_MS, everyNode, nodesIn, sameCopies, untilBack, untilFenced, vmsOn } from './outcomes.ts'
+import { A, allWrite, B, COMES_BACK_MS, everyNode, loseRoom, nodesIn, sameCopies, vmsOn } from './outcomes.ts'
 import { installVersion, type Version } from './program.ts'
 
 const SPEAKS: Readonly<Record<Version, number>> = { before: 1, present: SPOKEN.most }
@@ -89,11 +89,7 @@ async function move(controls: Controls): Promise<void> {
   }
   await allWrite(controls, running, COMES_BACK_MS)
   sameCopies(controls, before, 'nodes got other addresses')
-  const away = new Set(nodesIn(controls, A))
-  const lost = vmsOn(controls, away)
-  await controls.powerOff(A)
-  if (!(await untilFenced(controls, [...away]))) return
-  await untilBack(controls, lost, away)
+  await loseRoom(controls, A)
 }
 
 /** Rolls out a longer permit, one agent at a time. The agreed value changes once, when all have it. */
