@@ -15,6 +15,7 @@ export function containNode(world: World, node: SimNode, level: ContainmentLevel
   const { life, boot, timings } = { ...node, timings: world.options.timings }
   const plan = ++node.containment
   node.isReleaseDue = false
+  if (level === 'pause') finishKill(world, node)
   const isStale = (): boolean => node.boot !== boot || node.life !== life || node.containment !== plan || !node.state
   const later = (lowMs: number, highMs: number, act: () => void): void =>
     world.timeline.in(world.random.between(lowMs, highMs), () => {
@@ -55,6 +56,14 @@ export function containNode(world: World, node: SimNode, level: ContainmentLevel
     node.guard = level
     next(0)
   })
+}
+
+/** A pause never weakens a kill. If an un-fence interrupts one, the workloads whose devices it has demoted still die. */
+function finishKill(world: World, node: SimNode): void {
+  for (const copy of world.copies.slice()) {
+    const volume = world.volumes[copy.vm]
+    if (copy.node === node.index && copy.state === 'paused' && volume && !isOpenOn(volume, node.index)) kill(world, copy, 'demoted')
+  }
 }
 
 function pauseOne(world: World, node: SimNode, copy: Copy): void {
