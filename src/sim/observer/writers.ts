@@ -25,12 +25,17 @@ export function checkWriters(world: World, vm: number): void {
   }
 }
 
-/** An agent that started while the writer had none may not know that it kept writing (docs/limits.md). */
+/** An agent that started while the writer had none does not know that it kept writing, unless it has read the exit on the Node (docs/limits.md). */
 function forgottenExit({ nodes }: World, volume: Mesh, index: number): string | undefined {
-  const startedAtMs = nodes[index]?.startedAtMs ?? 0
+  const { startedAtMs = 0, state } = nodes[index] ?? {}
+  const isRead = ({ name }: SimNode): boolean => {
+    const contact = state?.process.contacts.get(name)
+    return contact !== undefined && (contact.absence?.hasExited === true || contact.exitEndedAtMs > -Infinity)
+  }
   const wasAbsent = (peer: SimNode | undefined): boolean =>
     peer?.exitedAtMs !== undefined &&
     peer.exitedAtMs < startedAtMs &&
+    !isRead(peer) &&
     (peer.startedAtMs < peer.exitedAtMs || peer.startedAtMs > startedAtMs)
   const isForgotten =
     !volume.isFreezeMode && volume.sides.some(({ node, head }) => contains(head, volume.binding) && wasAbsent(nodes[node]))

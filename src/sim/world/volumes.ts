@@ -49,8 +49,11 @@ export function readOn(volume: Mesh, node: number, isOrdered: boolean, isFenced:
   const hasGap = feed?.isGapHidden === true || isOpenWithGap
   // DRBD does not wait for an evicted peer.
   const isGivenUp = ({ node: other }: Mesh['sides'][number]): boolean => !volume.sides.some((one) => endTo(one, other))
+  // Once the volume has been written without the evicted writes, a start must find those newer writes.
+  const isEvictedNewest = volume.evictedHead !== undefined && contains(volume.evictedHead, volume.acknowledged)
   const isWithoutNewer =
-    !contains(feed?.head, volume.evictedHead) || volume.sides.some((one) => isGivenUp(one) && !contains(feed?.head, one.head))
+    (isEvictedNewest && !contains(feed?.head, volume.evictedHead)) ||
+    volume.sides.some((one) => isGivenUp(one) && !contains(feed?.head, one.head))
   // A failover does not choose the node. Only freeze mode or DRBD's quorum stops a start on one that is cut off from a good replica.
   const isUnguarded = ({ node: other, head }: Mesh['sides'][number]): boolean =>
     contains(head, volume.acknowledged) &&
