@@ -18,10 +18,15 @@ export const hasExited = ({ absence, statement }: Contact): boolean => absence?.
 export const mayRunWithoutAgent = (contact: Contact): boolean =>
   hasExited(contact) || (contact.statement?.isRestarting === true && contact.exitEndedAtMs <= contact.heardAtMs)
 
-/** Whether its agent announced its exit less than `restartMs` ago. An agent that started later counts from when it read the announcement on the Node. */
+/**
+ * Whether its agent announced its exit less than `restartMs` ago, or the successor is still starting. An agent that started later counts from when it read
+ * the announcement on the Node.
+ */
 export function isRestarting({ process, timings }: State, node: NodeId, nowMs: number): boolean {
   const contact = process.contacts.get(node)
-  if (contact?.statement) return contact.statement.isRestarting && nowMs - contact.heardAtMs < timings.restartMs
+  if (contact?.statement?.isRestarting === true) return nowMs - contact.heardAtMs < timings.restartMs
+  // A starting agent may stall on a busy node. Only a DRBD connection would then show that the node is alive.
+  if (contact?.statement) return nowMs - contact.exitEndedAtMs < timings.detectNodeMs && contact.storageAtMs < contact.exitEndedAtMs
   return contact?.absence?.hasExited === true && nowMs - contact.absence.firstReadAtMs < timings.restartMs
 }
 

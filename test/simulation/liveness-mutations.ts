@@ -46,6 +46,12 @@ export const livenessMutations: readonly ScenarioMutation[] = [
     isFreezeMode: true,
   },
   {
+    name: 'a room is fenced when its only agent stalls while it starts',
+    edits: [edit('protocol/agentless.ts#isRestarting', 'nowMs - contact.exitEndedAtMs < timings.detectNodeMs', 'false')],
+    scenario: 'new-agent-stalls',
+    isFreezeMode: true,
+  },
+  {
     name: 'an unheard node is never stranded',
     edits: [edit('protocol/contact.ts#unheardSinceMs', '? Infinity : contact.heardAtMs', '? Infinity : Infinity')],
     scenario: 'state-disk-full',
