@@ -66,6 +66,24 @@ test('a node without an agent may write after its fence, until it is off or the 
   expect(untilMs()).toBe(NOW + 70_000)
 })
 
+test.each([
+  [undefined, NOW + 30_000],
+  [5_000, -Infinity],
+])('a node with a watchdog of %s ms that reports its kill may have written until %s', (watchdogMs, untilMs) => {
+  const membership = fencing(first, 'b1')
+  const made = survivorOf('b1')
+  for (const name of ['a1', 'a2', 'b2'].map(nodeId))
+    addDoors(
+      made.state,
+      nodeVoter(name, lifeOf(name)),
+      [{ node: b1, ackedAgoMs: 0, installedAgoMs: 0, watchdogMs, isOfFormerVotes: false }],
+      NOW,
+    )
+  Object.assign(made.state.epoch.fences.get(b1) ?? {}, { witnessDoorAtMs: NOW })
+  made.hear('b1', heartbeat(membership, 1, { killedEpoch: 1 }), NOW + 30_000)
+  expect(agentlessUntilMs(made.state, membership, b1)).toBe(untilMs)
+})
+
 test('nobody else is asked about', () => {
   expect(lastAck(survivorOf('b1').state, nodeId('a2'))).toBeUndefined()
 })

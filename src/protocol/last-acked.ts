@@ -3,6 +3,7 @@ import { mayRunWithoutAgent } from './agentless.ts'
 import type { NodeId } from './ids.ts'
 import { consentedNodes, memberOf, type Membership, nodeVoter, weightsOf } from './membership.ts'
 import { permitUntilMs } from './permit.ts'
+import { stopsAtMs } from './proof.ts'
 import type { State } from './state.ts'
 import { forcedConfirmation, isFencedByRecovery } from './forced.ts'
 
@@ -43,13 +44,16 @@ export function lastAck(state: State, node: NodeId): LastAck | undefined {
   return atMs === Infinity ? unknown : { atMs: Math.min(atMs, fence.learnedAtMs), isWhole: true }
 }
 
-/** Until when a fenced node may have written without an agent, or -Infinity. Its workloads do not stop when the acks do. */
-export function agentlessUntilMs({ process, epoch }: State, membership: Membership, node: NodeId): number {
+/** Until when a fenced node may have written without a working agent, or -Infinity. Its workloads then do not stop when the acks do. */
+export function agentlessUntilMs(state: State, membership: Membership, node: NodeId): number {
+  const { process, epoch } = state
   const contact = process.contacts.get(node)
   const fence = epoch.fences.get(node)
   if (!contact || !fence) return -Infinity
   const hasKilled = (contact.statement?.killedEpoch ?? -1) >= (memberOf(membership, node)?.lastFence ?? 0)
   if (consentedNodes(membership).has(node)) return -Infinity
+  // A kill does not say when the workloads stopped. Without a watchdog, the agent may have hung until then.
+  if (hasKilled && stopsAtMs(state, node, -Infinity) === Infinity) return contact.heardAtMs
   return !hasKilled && mayRunWithoutAgent(contact) ? (fence.offSeenAtMs ?? process.lastTickMs) : contact.exitEndedAtMs
 }
 

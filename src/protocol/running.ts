@@ -112,8 +112,11 @@ export function onBound(state: State, out: Outbox, lastFence: number, nowMs: num
   reviewContainment(state, out, nowMs)
 }
 
+/** The node kills its workloads, for a fence that stands or for one that it asks for. */
+export const isKilling = (state: State): boolean => mustKill(state) || hasConsented(state) || wantsFence(state)
+
 function targetLevel(state: State, nowMs: number): ContainmentLevel {
-  if (mustKill(state) || hasConsented(state) || wantsFence(state)) return 'kill'
+  if (isKilling(state)) return 'kill'
   if (!state.durable.membership) return state.process.isFreshBoot ? 'pause' : 'none'
   // A room that was declared dead and boots may have all the acks of its old epoch before it hears of the forced one.
   if (state.process.isFreshBoot && !state.process.hasHadPermit && nowMs - state.process.startedAtMs < state.timings.detectMs) return 'pause'

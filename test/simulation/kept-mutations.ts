@@ -78,4 +78,22 @@ export const keptMutations: readonly DirectedMutation[] = [
     caughtBy: 'P5 nothing forgotten',
     ...replayed('hostile 850600360'),
   },
+  {
+    name: 'a node that has consented to its fence trusts its replicas again',
+    edits: [edit('storage/drbd/replicas/kept.ts#mayTrustReplicas', '&& !isKilling(state)', '')],
+    caughtBy: 'P4 no stale start',
+    ...replayed('array 916021653'),
+  },
+  {
+    name: 'a node without a watchdog is believed to have stopped writing when its permit ended',
+    edits: [edit('protocol/last-acked.ts#agentlessUntilMs', 'stopsAtMs(state, node, -Infinity) === Infinity', 'false')],
+    caughtBy: 'P4 no stale start',
+    ...replayed('array 916022040'),
+  },
+  {
+    name: 'a diskless writer waits for the report of a node without an agent',
+    edits: [edit('storage/drbd/doubt.ts#doubtOfDiskless', 'agentless.has(peer) &&', 'false &&')],
+    caughtBy: 'P7 no stall',
+    ...replayed('ordinary 921001172'),
+  },
 ]

@@ -53,6 +53,7 @@ export const quietView = (resource: Resource, shown: SurvivorView['shown']): Sur
   approvedBy: undefined,
   formerQuorum: undefined,
   goodReplicas: nobody,
+  agentless: nobody,
   staleReadsUntilMs: undefined,
   nowMs: 100,
 })

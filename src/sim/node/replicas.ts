@@ -7,7 +7,15 @@ import { mayDiverge } from '../../storage/drbd/replicas/divergence.ts'
 import { isInSync } from '../../storage/drbd/replicas/in-sync.ts'
 import { judgementOf } from '../../storage/drbd/replicas/judgement.ts'
 import { isCurrent, keepStatements, wasFenced } from '../../storage/drbd/replicas/freeze-statements.ts'
-import { afterReading, distrustAll, marksAfter, marksBefore, marksOfApproval, withoutLostDisks } from '../../storage/drbd/replicas/kept.ts'
+import {
+  afterReading,
+  distrustAll,
+  marksAfter,
+  marksBefore,
+  marksOfApproval,
+  mayTrustReplicas,
+  withoutLostDisks,
+} from '../../storage/drbd/replicas/kept.ts'
 import { blockedConnections, nextStep } from '../../storage/drbd/replicas/next-step.ts'
 import { awaitedResources, connectedNodes, ownEntries } from '../../storage/drbd/replicas/own-replicas.ts'
 import { leavingNodes, livingNodes, peerStatements, REPORT_AGE_MS, reportedBy } from '../../storage/drbd/replicas/reports.ts'
@@ -15,7 +23,7 @@ import { afterAcks, afterTakeovers, approve } from '../../storage/drbd/replicas/
 import { goodReplicas, type StorageFacts, storageProof } from '../../storage/drbd/replicas/storage-proof.ts'
 import { hasConsented } from '../../protocol/consent.ts'
 import type { NodeId } from '../../protocol/ids.ts'
-import { type Member, memberOf, type Membership } from '../../protocol/membership.ts'
+import type { Member, Membership } from '../../protocol/membership.ts'
 import { nodeProof } from '../../protocol/proof.ts'
 import { isOut, isReliable } from '../../protocol/running.ts'
 import type { State } from '../../protocol/state.ts'
@@ -117,7 +125,7 @@ function read({ world, node, storage, state, membership, nowMs }: Look): void {
   if (node.stuckReadsUntilMs > world.timeline.nowMs) return
   storage.snapshot = readDrbd(world, node, storage.snapshot, nowMs)
   if (storage.snapshot.kind !== 'known') return
-  const mayTrust = memberOf(membership, node.name)?.standing === 'voting'
+  const mayTrust = mayTrustReplicas(state)
   const statementsOf = peerStatements(storage.lastReports, membership, node.name, nowMs)
   const { kept } = storage
   const { memory } = afterReading(kept.memory, storage.snapshot, storage.seen, ({ name }) => ({ mayTrust, ...statementsOf(name) }))

@@ -48,7 +48,7 @@ export interface Reading {
   readonly resource: Resource
   readonly shown?: ShownResource | undefined
   readonly readAtMs: number
-  /** This node votes. Before that, it may still see a connection that the peer has already cut, so it must not regain trust in its replica. */
+  /** See `mayTrustReplicas`. A node without a vote may still see a connection that the peer has already cut. */
   readonly mayTrust: boolean
   readonly statementOf: (peer: string) => PeerStatement | undefined
   /** Whether the peer reports that it no longer has the resource, which means that it was removed deliberately. */

@@ -1,4 +1,6 @@
 /** How commands and readings change the persisted state of replicas. Pure. */
+import { isKilling } from '../../../protocol/running.ts'
+import type { State } from '../../../protocol/state.ts'
 import type { DrbdCommand } from '../commands.ts'
 import type { KnownDrbd } from '../drbdsetup.ts'
 import { distrust, isSameMemory, type Reading, remember } from '../memory.ts'
@@ -12,6 +14,9 @@ export const distrustAll = (kept: KeptReplicas): KeptReplicas => ({
   memory: new Map([...kept.memory].map(([name, peers]) => [name, distrust(peers)])),
   approved: new Map(),
 })
+
+/** Whether a reading may restore that trust. A node that consents to its fence still votes, but its peers are about to continue without it. */
+export const mayTrustReplicas = (state: State): boolean => state.epoch.own?.standing === 'voting' && !isKilling(state)
 
 /** Excludes a resource that is just coming up, which briefly has neither disk nor connection. */
 const hasLostDisk = (resource: Resource): boolean =>

@@ -14,11 +14,11 @@ import type { Received } from '../../../evidence/transport.ts'
 import type { FreezeJudgement } from '../freeze-mode.ts'
 import type { Log } from '../../../observe/log.ts'
 import type { NodeId } from '../../../protocol/ids.ts'
-import { type Member, type Membership, memberOf } from '../../../protocol/membership.ts'
+import type { Member, Membership } from '../../../protocol/membership.ts'
 import type { State } from '../../../protocol/state.ts'
 import type { KeptReplicas } from '../replicas/kept-replicas.ts'
 import { isCurrent, keepStatements, wasFenced } from '../replicas/freeze-statements.ts'
-import { afterReading, withoutLostDisks } from '../replicas/kept.ts'
+import { afterReading, mayTrustReplicas, withoutLostDisks } from '../replicas/kept.ts'
 import { createMemory, type Memory } from './memory.ts'
 import type { PlanFacts } from '../replicas/views.ts'
 import { awaitedResources, freshSnapshot, replicasIn } from '../replicas/own-replicas.ts'
@@ -107,7 +107,7 @@ export function createKnowledge({ drbd: configuration, nowMs, state, store, kept
       if (!snapshot) return
       firstReadAtMs = Math.min(firstReadAtMs, snapshot.readAtMs)
       const now = membership()
-      const mayTrust = now !== undefined && memberOf(now, state().self.node)?.standing === 'voting'
+      const mayTrust = mayTrustReplicas(state())
       const statementsOf = now ? peerStatements(lastReports, now, state().self.node, nowMs()) : NO_STATEMENTS
       const after = afterReading(memory.current().memory, snapshot, seen, ({ name }) => ({ mayTrust, ...statementsOf(name) }))
       memory.remember(after.memory, after.isWriteRequired)
