@@ -1,5 +1,6 @@
 /** What this agent tells the cluster about itself through its Node: that it has started, has exited, or is inert. Adapter shell. */
 import pRetry from 'p-retry'
+import { bootGuardMismatch } from '../boot-guard/leftover.ts'
 import type { Known } from '../conditions/known.ts'
 import { failingHere } from '../conditions/report.ts'
 import { UNKNOWN_NODE } from '../config/remains.ts'
@@ -27,6 +28,7 @@ export const announceStart = async (
     client,
     self,
     namespace: configuration.cluster.namespace,
+    leftoverBootGuard: bootGuardMismatch(configuration, process.argv[1] ?? ''),
     introduce: network.introduce,
     arrivedAtMs: network.arrivedAtMs,
     send: (to, message) => network.transport.send(to, message),

@@ -2,7 +2,7 @@
 import { bootGuardMismatch } from '../boot-guard/leftover.ts'
 import { type CheckFinding, warn } from '../conditions/check-line.ts'
 import type { State } from '../protocol/state.ts'
-import { mismatches, readRegister, readStored } from './genesis/stored-state.ts'
+import { bootGuardLeftover, mismatches, readRegister, readStored } from './genesis/stored-state.ts'
 import type { Surroundings } from './surroundings.ts'
 
 const API_WITHIN_MS = 3_000
@@ -14,13 +14,7 @@ export async function storedFindings(
   const { namespace } = configuration.cluster
   const findings: CheckFinding[] = []
   const guard = bootGuardMismatch(configuration, process.argv[1] ?? '')
-  if (guard !== undefined)
-    findings.push(
-      warn(
-        `the boot guard on this host is left over: ${guard}`,
-        'enable bootGuard in the chart and restart this agent, or remove the guard: docs/remove.md',
-      ),
-    )
+  if (guard !== undefined) findings.push(bootGuardLeftover(configuration.node, guard))
   const stored = await Promise.all([
     readStored(plainClient, namespace, { timeoutMs: API_WITHIN_MS }).catch((error: unknown) => {
       findings.push(warn(`the cluster's objects could not be read: ${String(error)}`, 'repeat the check when the API server answers'))

@@ -1,5 +1,5 @@
 /** Shipped agents beside the leftovers of an earlier installation, with a witness that is added later, and with a peer whose agent has exited. */
-import { readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { parse, stringify } from 'yaml'
@@ -76,9 +76,12 @@ test('new disks get a new cluster despite old objects, and a later init changes 
   await bed.client.delete(genesisPath('roomfence'), { uid: textAt(genesis, 'metadata', 'uid') })
   await b1.stop()
   rmSync(b1.state, { recursive: true })
+  mkdirSync(join(b1.state, 'boot-guard'), { recursive: true })
+  writeFileSync(join(b1.state, 'boot-guard', 'settings.json'), '{}')
   await b1.start()
   await b1.hasPermit()
-  expect(await init()).toContain('nothing was changed')
+  expect(await init()).toMatch(/nothing was changed[^]*the boot guard on b1 is left over/)
+  expect(JSON.stringify(await readAgent(b1.state, '/check'))).toContain('the boot guard on b1 is left over')
   expect(await readGenesis(bed.client, 'roomfence')).toBeUndefined()
 })
 

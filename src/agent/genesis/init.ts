@@ -15,7 +15,7 @@ import { AGENT_ANNOTATION, type AgentIdentity, GENESIS_NAME, genesisPath, parseI
 import { preflight } from '../../preflight/preflight.ts'
 import { doAllHear, type Hearing, unheardTable } from '../state/roll-call.ts'
 import { findRunningCluster, type RunningCluster } from './running-cluster.ts'
-import { mismatches, readRegister, readStored } from './stored-state.ts'
+import { mismatches, readLeftoverBootGuards, readRegister, readStored } from './stored-state.ts'
 import { firstNames } from '../../protocol/first-names.ts'
 import { nowMs, sleep } from '../../time/clock.ts'
 import { textAt } from '../../kubernetes/reading.ts'
@@ -61,7 +61,8 @@ export async function initialise(options: InitOptions): Promise<Pick<RunningClus
     print(`cluster ${running.clusterId} exists already, and its agents last reported epoch ${running.epoch}: nothing was changed`)
   const cluster = running ?? (await createCluster(options, before))
   const stored = (await Promise.all([readStored(client, namespace), readRegister(witness)])).flat()
-  for (const { reason, next } of mismatches(stored, cluster, namespace)) print(`warning: ${reason}; next: ${next}`)
+  const leftovers = [...mismatches(stored, cluster, namespace), ...(await readLeftoverBootGuards(client))]
+  for (const { reason, next } of leftovers) print(`warning: ${reason}; next: ${next}`)
   return cluster
 }
 

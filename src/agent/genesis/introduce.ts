@@ -14,6 +14,8 @@ import { type AnsweringOptions, createAnswering } from './answer-roll-call.ts'
 export interface IntroduceOptions extends AnsweringOptions {
   readonly client: KubeClient
   readonly namespace: string
+  /** See `AgentIdentity`. */
+  readonly leftoverBootGuard: string | undefined
   readonly feed: (input: Input) => void
   readonly sleep: (ms: number) => Promise<void>
   readonly signal: AbortSignal
@@ -59,12 +61,12 @@ async function findMembership(
 
 /** Runs until the agent stops. */
 export async function introduceAgent(options: IntroduceOptions): Promise<void> {
-  const { client, self, state, namespace, nowMs, send, log, signal } = options
+  const { client, self, state, namespace, nowMs, send, log, signal, leftoverBootGuard } = options
   const answerRollCall = createAnswering(options)
   let published: AgentIdentity | undefined
   let peers: readonly NodeAgent[] = []
   const publish = async (more: Pick<AgentIdentity, 'rollCall'> = {}): Promise<void> => {
-    const identity = { ...identityOf(state()), ...more }
+    const identity = { ...identityOf(state()), ...(leftoverBootGuard !== undefined && { leftoverBootGuard }), ...more }
     const mayWait = published?.cluster !== undefined && nowMs() - state().epoch.learnedAtMs < PUBLISH_EPOCH_AFTER_MS
     if (mayWait || JSON.stringify(identity) === JSON.stringify(published)) return
     await publishIdentity(client, self.node, identity)

@@ -58,6 +58,19 @@ export async function readRegister(witness: Partial<Pick<WitnessClient, 'request
   return answer?.kind === 'register' ? [{ ...answer.register.membership, kind: 'register', name: 'of the witness' }] : []
 }
 
+/** @param difference see `bootGuardMismatch` */
+export const bootGuardLeftover = (node: string, difference: string): Mismatch => ({
+  level: 'warn',
+  reason: `the boot guard on ${node} is left over: ${difference}`,
+  next: `enable bootGuard in the chart and restart the agent of ${node}, or remove the guard: docs/remove.md`,
+})
+
+/** The boot guards that the agents reported when they started. */
+export async function readLeftoverBootGuards(client: KubeClient): Promise<readonly Mismatch[]> {
+  const { items } = await client.list(paths.nodes, { project: nodeView })
+  return agentsOn(items).flatMap(({ node, leftoverBootGuard }) => (leftoverBootGuard === undefined ? [] : [bootGuardLeftover(node, leftoverBootGuard)]))
+}
+
 const REMOVAL: Readonly<Record<StoredItem['kind'], (names: string, namespace: string) => string>> = {
   genesis: (name, namespace) => `kubectl -n ${namespace} delete configmap ${name}`,
   Fence: (names) => `kubectl delete fence ${names}`,

@@ -24,6 +24,8 @@ export interface AgentIdentity {
   readonly cluster?: { readonly id: string; readonly epoch: number }
   /** The boot in which the agent exited and left the workloads running; empty if it has not. Absent in earlier versions. */
   readonly exitedIn?: string
+  /** How the boot guard on its host differs from this installation, if it does. */
+  readonly leftoverBootGuard?: string
   /** Only while `roomfence init` asks. */
   readonly rollCall?: RollCallAnswer
 }
@@ -81,7 +83,7 @@ const setupSchema = z.object({ formats: z.object({ least: z.int(), most: z.int()
 export function parseIdentity(value: string | undefined): AgentIdentity | string {
   if (value === undefined) return 'its agent has not started yet (no annotation roomfence.io/agent)'
   try {
-    const { incarnation, addresses, setup, cluster, exitedIn } = JSON.parse(value) as Partial<AgentIdentity>
+    const { incarnation, addresses, setup, cluster, exitedIn, leftoverBootGuard } = JSON.parse(value) as Partial<AgentIdentity>
     if (typeof incarnation !== 'string' || !Array.isArray(addresses)) return NOT_OF_AN_AGENT
     return {
       incarnation,
@@ -89,6 +91,7 @@ export function parseIdentity(value: string | undefined): AgentIdentity | string
       ...(setup && { setup: z.parse(setupSchema, setup) }),
       ...(cluster && { cluster: z.parse(z.object({ id: z.string(), epoch: z.int() }), cluster) }),
       ...(typeof exitedIn === 'string' && { exitedIn }),
+      ...(typeof leftoverBootGuard === 'string' && { leftoverBootGuard }),
     }
   } catch {
     return NOT_OF_AN_AGENT
