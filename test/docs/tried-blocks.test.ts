@@ -120,9 +120,6 @@ const prepare: Readonly<Record<Scene, () => Promise<unknown>>> = {
   'room-b is lost': async () => {
     await allWrite(controls, expectedVms(controls), WITHIN_MS)
     await untilWell()
-    // A replica that has not connected yet is not listed as unconfirmed.
-    await controls.sleep(5_000)
-    await untilWell()
     await loseRoom(controls, ROOM)
     await controls.until('the room to be out of service', () => namesInRoom().every(isOutOfService), WITHIN_MS)
   },
@@ -142,10 +139,10 @@ const alerts = readFileSync(join(root, 'deploy/alerts/roomfence.rules.yaml'), 'u
 const alertCommands = [...new Set(alerts.match(/(?<=description: .*`)(?:roomfence|kubectl) [^`]+/g))]
 const filledIn = (command: string): string => asTyped(command.replace('FENCE', 'fence-7').replace('ROOM', 'room-a').replace('NODE', 'b3'))
 
-/** The commands of alerts that only read are typed during and after a fence. printed-commands.test.ts has those that end other conditions. */
+/** alert-commands.test.ts has the roomfence commands that only read, and printed-commands.test.ts has those that end other conditions. */
 function typeAlertCommands(scene: Scene): void {
   if (scene === 'room-b is lost' || scene === 'well')
-    test.each(alertCommands.filter((command) => !command.includes('--by')))('an alert: %s', async (command) => {
+    test.each(alertCommands.filter((command) => command.startsWith('kubectl')))('an alert: %s', async (command) => {
       const { code, output } = await type(filledIn(command))
       expect([code, output.trim() === ''], output).toEqual([0, false])
     })

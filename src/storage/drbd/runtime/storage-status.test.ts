@@ -16,6 +16,11 @@ test('a dry run warns of each volume that will stand still for a lost peer', () 
   expect([...warnings(true, false), ...warnings(false, true)]).toEqual([])
 })
 
+test('a replica is unconfirmed by a peer that has not connected yet', () => {
+  const alone = recordedStatus('lost-peer')
+  expect(storageStatus(snapshotOf(alone), [], [], [], new Map(), false).volumes).toMatchObject([{ unconfirmedBy: ['b1'] }])
+})
+
 test('a tie-breaker has no replica to confirm', () => {
   const idle = recordedStatus('tiebreaker-idle.b2')
   expect(storageStatus(snapshotOf(idle), [], [], [], keptAfter(idle).memory, false).volumes).toMatchObject([{ unconfirmedBy: [] }])

@@ -3,7 +3,7 @@ import type { Alarm } from '../alarms.ts'
 import type { DrbdSnapshot } from '../drbdsetup.ts'
 import type { FreezeJudgement } from '../freeze-mode.ts'
 import type { ReplicaMemory } from '../memory.ts'
-import { isConnectedUpToDate, isDiskless } from '../model.ts'
+import { isConnectedUpToDate, isDiskless, isDisklessPeer, type Resource } from '../model.ts'
 import type { StorageNote } from '../../../evidence/storage-notes.ts'
 import { JSON_NULL, type OrNull } from '../../../protocol/json.ts'
 import type { KeptReplicas } from '../replicas/kept-replicas.ts'
@@ -60,7 +60,7 @@ export function storageStatus(
         hasFreezeMode: judgement?.isOn === true,
         reasons: judgement?.reasons ?? [],
         warnings: [...(judgement?.warnings ?? []), ...(judgement?.isOn === true && isDryRun ? [FOR_NOBODY_UNLOCKS] : [])],
-        unconfirmedBy: role === 'Primary' || isDiskless(resource) ? [] : unconfirmed(memory.get(name)),
+        unconfirmedBy: role === 'Primary' || isDiskless(resource) ? [] : unconfirmed(resource, memory.get(name)),
         currentPeers: connections
           .filter(isConnectedUpToDate)
           .map(({ peer }) => peer)
@@ -72,7 +72,10 @@ export function storageStatus(
   }
 }
 
-const unconfirmed = (peers: ReplicaMemory = new Map()): readonly string[] =>
-  [...peers]
+/** Includes replicas that have never been connected, about which nothing is remembered. */
+const unconfirmed = ({ connections }: Resource, peers: ReplicaMemory = new Map()): readonly string[] => [
+  ...[...peers]
     .filter(([, known]) => lacksWrites(known) || (known.lostAtMs === undefined && !(known.wasUpToDate && known.isVouched)))
-    .map(([peer]) => peer)
+    .map(([peer]) => peer),
+  ...connections.filter((connection) => !peers.has(connection.peer) && !isDisklessPeer(connection)).map(({ peer }) => peer),
+]
