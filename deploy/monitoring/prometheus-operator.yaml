@@ -169,7 +169,7 @@ spec:
           annotations:
             runbook_url: docs/runbook.md#roomfencecontainmentnotverified
             summary: '{{ $labels.agent_node }} could not verify its {{ $labels.level }}, and was not reset'
-            description: 'A node could not verify a pause or kill, and was not reset. Its workloads may run twice. Do: power the node off. Later, use `roomfence check` to see why it was not reset.'
+            description: 'A node could not verify a pause or kill, and was not reset. Its workloads may run twice. Do: power the node off. Later, `roomfence events` there shows why it was not reset.'
         - alert: RoomfenceContainmentBlind
           expr: roomfence_containment_blind == 1
           for: 1m

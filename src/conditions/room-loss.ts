@@ -59,7 +59,7 @@ function obstaclesOf(loss: Loss, facts: LossFacts): readonly Advice[] {
     return [
       {
         reason: `${node} has no permit, so it cannot tell`,
-        next: 'ask on another node: roomfence status. If none has one: see "permitWait"',
+        next: 'run roomfence status on a node that has a permit. If none has one, follow the step for the missing permit',
       },
     ]
   if (remaining.length === 0) return [nobodyRemaining(loss)]
