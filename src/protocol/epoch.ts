@@ -59,6 +59,8 @@ export interface FenceView {
   witnessDoorAtMs: number | undefined
   /** An upper bound on the witness's last ack. Undefined until the witness reports it with its door closed. */
   witnessAckedAtMs: number | undefined
+  /** Since when the node's heartbeats state its kill for this fence, or undefined. */
+  killSeenAtMs: number | undefined
   /** Since when the BMC has reported Off without interruption, or undefined. */
   offSeenAtMs: number | undefined
   /** After this time, workloads from before the fence certainly cannot write. */
@@ -154,6 +156,7 @@ export function newFence(learnedAtMs: number, floorMs: number, votesSinceEpoch?:
     doors: new Map(),
     witnessDoorAtMs: undefined,
     witnessAckedAtMs: undefined,
+    killSeenAtMs: undefined,
     offSeenAtMs: undefined,
     offFromMs: undefined,
     learnedAtMs,

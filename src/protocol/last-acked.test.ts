@@ -81,6 +81,7 @@ test.each([
     )
   Object.assign(made.state.epoch.fences.get(b1) ?? {}, { witnessDoorAtMs: NOW })
   made.hear('b1', heartbeat(membership, 1, { killedEpoch: 1 }), NOW + 30_000)
+  made.hear('b1', heartbeat(membership, 2, { killedEpoch: 1 }), NOW + 40_000)
   expect(agentlessUntilMs(made.state, membership, b1)).toBe(untilMs)
 })
 

@@ -44,6 +44,13 @@ export function lastAck(state: State, node: NodeId): LastAck | undefined {
   return atMs === Infinity ? unknown : { atMs: Math.min(atMs, fence.learnedAtMs), isWhole: true }
 }
 
+/** Called for each heartbeat, with the kill that it states. */
+export function noteKill({ durable: { membership }, epoch }: State, node: NodeId, killedEpoch: number, nowMs: number): void {
+  const fence = epoch.fences.get(node)
+  if (!fence || !membership) return
+  fence.killSeenAtMs = killedEpoch >= (memberOf(membership, node)?.lastFence ?? 0) ? (fence.killSeenAtMs ?? nowMs) : undefined
+}
+
 /** Until when a fenced node may have written without a working agent, or -Infinity. Its workloads then do not stop when the acks do. */
 export function agentlessUntilMs(state: State, membership: Membership, node: NodeId): number {
   const { process, epoch } = state
@@ -53,7 +60,7 @@ export function agentlessUntilMs(state: State, membership: Membership, node: Nod
   const hasKilled = (contact.statement?.killedEpoch ?? -1) >= (memberOf(membership, node)?.lastFence ?? 0)
   if (consentedNodes(membership).has(node)) return -Infinity
   // A kill does not say when the workloads stopped. Without a watchdog, the agent may have hung until then.
-  if (hasKilled && stopsAtMs(state, node, -Infinity) === Infinity) return contact.heardAtMs
+  if (hasKilled && stopsAtMs(state, node, -Infinity) === Infinity) return fence.killSeenAtMs ?? contact.heardAtMs
   return !hasKilled && mayRunWithoutAgent(contact) ? (fence.offSeenAtMs ?? process.lastTickMs) : contact.exitEndedAtMs
 }
 

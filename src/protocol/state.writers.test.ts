@@ -122,6 +122,7 @@ const writers: Readonly<Record<string, Readonly<Record<string, readonly string[]
     doors: ['proof'],
     witnessDoorAtMs: ['proposer', 'witness-view'],
     witnessAckedAtMs: ['witness-view'],
+    killSeenAtMs: ['last-acked'],
     offSeenAtMs: ['power'],
     offFromMs: ['power'],
   },

@@ -9,6 +9,7 @@ import { isInformed } from './cold-start.ts'
 import { contactOf, isCopied, isMember } from './contact.ts'
 import { proposeNext } from './proposal.ts'
 import { beforeStep, brokenInvariant } from './invariants.ts'
+import { noteKill } from './last-acked.ts'
 import { declareConflict, learn, noteInstalled, teach } from './learning.ts'
 import { note, type Outbox, persisted, persistFailed, retryPersist, send } from './outbox.ts'
 import { addGrant } from './permit.ts'
@@ -331,6 +332,7 @@ function onHeartbeat(state: State, out: Outbox, from: NodeId, incarnation: Incar
   const contact = contactOf(state, from)
   if (mayRunWithoutAgent(contact)) contact.exitEndedAtMs = nowMs
   contact.statement = heartbeat.statement
+  noteKill(state, from, heartbeat.statement.killedEpoch, nowMs)
   contact.absence = undefined
   contact.epoch = heartbeat.epoch
   contact.digest = heartbeat.digest

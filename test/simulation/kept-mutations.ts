@@ -90,10 +90,4 @@ export const keptMutations: readonly DirectedMutation[] = [
     caughtBy: 'P4 no stale start',
     ...replayed('array 916022040'),
   },
-  {
-    name: 'a diskless writer waits for the report of a node without an agent',
-    edits: [edit('storage/drbd/doubt.ts#doubtOfDiskless', 'agentless.has(peer) &&', 'false &&')],
-    caughtBy: 'P7 no stall',
-    ...replayed('ordinary 921001172'),
-  },
 ]

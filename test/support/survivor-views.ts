@@ -53,7 +53,6 @@ export const quietView = (resource: Resource, shown: SurvivorView['shown']): Sur
   approvedBy: undefined,
   formerQuorum: undefined,
   goodReplicas: nobody,
-  agentless: nobody,
   staleReadsUntilMs: undefined,
   nowMs: 100,
 })

@@ -68,7 +68,9 @@ export const bootGuardLeftover = (node: string, difference: string): Mismatch =>
 /** The boot guards that the agents reported when they started. */
 export async function readLeftoverBootGuards(client: KubeClient): Promise<readonly Mismatch[]> {
   const { items } = await client.list(paths.nodes, { project: nodeView })
-  return agentsOn(items).flatMap(({ node, leftoverBootGuard }) => (leftoverBootGuard === undefined ? [] : [bootGuardLeftover(node, leftoverBootGuard)]))
+  return agentsOn(items).flatMap(({ node, leftoverBootGuard }) =>
+    leftoverBootGuard === undefined ? [] : [bootGuardLeftover(node, leftoverBootGuard)],
+  )
 }
 
 const REMOVAL: Readonly<Record<StoredItem['kind'], (names: string, namespace: string) => string>> = {

@@ -95,10 +95,13 @@ function excuseOf(world: World, state: State, volume: Mesh, index: number): stri
   const blockedBy = volume.sides
     .map(({ node }) => waitsForOperator(world.nodes[node]?.storage, volume.vm))
     .find((reason) => reason !== undefined)
-  for (const other of missedOn(volume, index)) {
+  // A diskless writer also waits for the agent of each replica that it reads from.
+  const replicas = replicaNodesOf(volume)
+  const unreported = replicas.includes(index) ? [] : replicas.filter((other) => world.nodes[other]?.state === undefined)
+  for (const other of [...missedOn(volume, index), ...unreported]) {
     const peer = world.nodes[other]
     // A diskless peer is waited for only when it is fenced.
-    if (!replicaNodesOf(volume).includes(other) && !isFencedInTruth(world, other)) continue
+    if (!replicas.includes(other) && !isFencedInTruth(world, other)) continue
     const excuse = peer && excuseFor(world, state, peer, blockedBy)
     if (excuse !== undefined) return excuse
   }

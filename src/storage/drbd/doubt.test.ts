@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { quietView, readingOf, remembered } from '../../../test/support/survivor-views.ts'
-import { type PeerMemory, type PeerStatement, remember, type ReplicaMemory } from './memory.ts'
+import { type PeerStatement, remember, type ReplicaMemory } from './memory.ts'
 import type { Connection, Resource } from './model.ts'
 import { parseShow } from './show.ts'
 import { parseStatus } from './status.ts'
@@ -236,17 +236,6 @@ describe('a writer without a disk of its own', () => {
       command: { kind: 'resume-io', minor: 1000 },
     })
     expect(planSurvivor(view)).toMatchObject({ kind: 'wait', reason: expect.stringMatching(/^diskless here/) })
-  })
-
-  test('needs no report from a node without an agent, if it has sent every write to that replica', () => {
-    const agentless = { ...view, agentless: new Set(['a1']) }
-    const stepWith = (a1: Partial<PeerMemory>, resource = diskless) =>
-      planSurvivor({ ...agentless, resource, memory: new Map([...remembered(b1), ...remembered(['a1'], { lostAtMs: undefined, ...a1 })]) })
-    expect(stepWith({})).toMatchObject({ kind: 'run', command: { kind: 'resume-io' } })
-    const waits = { kind: 'wait', reason: expect.stringContaining('start the agent of a1') }
-    expect(stepWith({ connectedAtMs: 50 })).toMatchObject(waits)
-    expect(stepWith({ gap: 'peer' })).toMatchObject(waits)
-    expect(stepWith({}, { ...diskless, role: 'Secondary' })).toMatchObject(waits)
   })
 
   test('not without the proof that orders a start elsewhere', () => {

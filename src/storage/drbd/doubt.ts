@@ -12,7 +12,7 @@ const MOST_LOST_MS = 10_000
 export function doubtAboutData(view: SurvivorView, lost: readonly string[]): NextStep | undefined {
   const { volumes, name } = view.resource
   if (volumes.length === 0) return { kind: 'wait', reason: `${name} has no volume here` }
-  if (volumes.every(({ isClient }) => isClient)) return doubtOfDiskless(view, lost)
+  if (volumes.every(({ isClient }) => isClient)) return doubtOfDiskless(view)
   const bad = volumes.find(({ diskState }) => diskState !== 'UpToDate')
   const isBlackedOut = (peer: string): boolean =>
     wasFrozenBeforeBoot(view.memory.get(peer)) && wasFrozen(view, peer) && areOthersThere(view)
@@ -118,20 +118,13 @@ function doubtOfDisk(view: SurvivorView, { volume, diskState }: Volume): NextSte
 }
 
 /** A diskless node reads from any connected replica, so each of them must be the newest. */
-function doubtOfDiskless(view: SurvivorView, lost: readonly string[]): NextStep | undefined {
-  const { resource, goodReplicas, fenced, agentless } = view
+function doubtOfDiskless({ resource, goodReplicas, fenced }: SurvivorView): NextStep | undefined {
   const read = resource.connections.filter((connection) => !fenced.has(connection.peer) && isConnectedUpToDate(connection))
-  const doubtful = read.find(({ peer }) => !goodReplicas.has(peer) && !(agentless.has(peer) && hasEveryWrite(view, peer, lost)))
+  const doubtful = read.find(({ peer }) => !goodReplicas.has(peer))
   if (read.length > 0 && doubtful === undefined) return undefined
-  const awaited = doubtful === undefined ? 'a connected survivor' : doubtful.peer
-  const next = agentless.has(awaited) ? `; start the agent of ${awaited}, or switch that node off` : ''
-  return { kind: 'wait', reason: `diskless here: waiting until the replica of ${awaited} is found to be the newest${next}` }
-}
-
-/** A writer needs no report about a replica to which it has sent every write since before it lost the other peers. */
-function hasEveryWrite({ resource, memory }: SurvivorView, peer: string, lost: readonly string[]): boolean {
-  const { connectedAtMs = Infinity, gap } = memory.get(peer) ?? {}
-  return (
-    resource.role === 'Primary' && gap === undefined && lost.every((other) => connectedAtMs < (memory.get(other)?.lostAtMs ?? -Infinity))
-  )
+  const agent = doubtful === undefined ? 'the agent of a connected survivor' : `the agent of ${doubtful.peer}`
+  return {
+    kind: 'wait',
+    reason: `diskless here: waiting until ${agent} finds its replica to be the newest; if that agent is missing, start it`,
+  }
 }

@@ -40,6 +40,8 @@ describe('memory', () => {
     const good = remember(new Map(), readingOf(healthy, 5))
     const lost = (lossesAtConnect: number) => withConnections(healthy, { connectionState: 'Connecting', losses: 6, lossesAtConnect })
     expect([0, 3].map((losses) => remember(good, readingOf(lost(losses), 9)).get('node-b1')?.isVouched)).toEqual([true, false])
+    const followed = remember(new Map(), readingOf(healthy, 5, { mayTrust: false }))
+    expect([0, 3].map((losses) => remember(followed, readingOf(lost(losses), 9)).get('node-b1')?.hasFollowed)).toEqual([true, false])
   })
 
   test('trusts nothing that was said of a connection that went down and came back between two readings', () => {

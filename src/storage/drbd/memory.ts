@@ -137,7 +137,8 @@ function whileConnected(known: PeerMemory, peer: string, { resource, readAtMs, m
 function whileAway(before: PeerMemory, peer: string, { resource, readAtMs, statementOf }: Reading): PeerMemory {
   // The peer's confirmation does not cover a later connection that no reading saw.
   const { lossesAtConnect = 0 } = resource.connections.find((one) => one.peer === peer) ?? {}
-  const known = before.isVouched && lossesAtConnect > (before.losses ?? Infinity) ? { ...before, isVouched: false } : before
+  const isUnseen = (before.isVouched || before.hasFollowed === true) && lossesAtConnect > (before.losses ?? Infinity)
+  const known = isUnseen ? { ...before, isVouched: false, hasFollowed: false } : before
   if (known.lostAtMs === undefined)
     return { ...known, lostAtMs: known.connectedAtMs === undefined ? -Infinity : readAtMs, hasPeerNoticed: false }
   const statement = statementOf(peer)

@@ -25,8 +25,6 @@ export interface SurvivorView extends ConnectionView {
   readonly formerQuorum: string | undefined
   /** Unfenced nodes whose replica opens the data gate. A diskless survivor depends on them. */
   readonly goodReplicas: ReadonlySet<string>
-  /** Nodes whose agent has exited, so that they report nothing about their replicas. */
-  readonly agentless: ReadonlySet<string>
   /** Until then a lost Primary may still answer reads (its ping-int + ping-timeout since the cut); undefined: stale reads don't matter. */
   readonly staleReadsUntilMs: number | undefined
   readonly nowMs: number

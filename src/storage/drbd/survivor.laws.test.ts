@@ -105,7 +105,6 @@ describe('whatever the state, a planner', () => {
       approvedBy: fc.constant(undefined),
       formerQuorum: fc.constantFrom(undefined, 'majority'),
       goodReplicas: nodes,
-      agentless: nodes,
       staleReadsUntilMs: fc.option(fc.nat(200), { nil: undefined }),
       nowMs: fc.constant(100),
     }),

@@ -1,6 +1,5 @@
 /** Builds the input of the DRBD planners from the protocol state, the peers' reports and the agent's memory. Pure. */
 import type { StorageReports } from '../../../evidence/storage-report.ts'
-import { hasExited } from '../../../protocol/agentless.ts'
 import { hasConsented } from '../../../protocol/consent.ts'
 import type { NodeId } from '../../../protocol/ids.ts'
 import { fencedNodes, type Member, memberOf, type Membership } from '../../../protocol/membership.ts'
@@ -150,7 +149,6 @@ export function survivorView(facts: PlanFacts, membership: Membership, resource:
     settled: settledPeers(kept.settled.get(name), membership),
     formerQuorum: kept.quorum.get(name),
     goodReplicas: isClient ? facts.goodReplicas(name) : NOBODY,
-    agentless: isClient ? new Set([...state.process.contacts].flatMap(([node, contact]) => (hasExited(contact) ? [node] : []))) : NOBODY,
     staleReadsUntilMs:
       staleReads === 'wait' ? learnedAtMs + longestLostReadsMs(resource, shown, view.fenced) - state.timings.detectMs : undefined,
     nowMs,
