@@ -116,6 +116,7 @@ program
   .option('--seconds <number>', 'of looking at each', aNumber(1, 3_600), 20)
   .addOption(flagsOfNode)
   .option('--busy', 'other pods use all processors, and have requested what the agent has not')
+  .addOption(new Option('--against <commit>', 'measure that commit at the same time, and print the ratios').conflicts('busy'))
   .action(async (options: NodeBenchOptions) => benchNode(options, print))
 
 program

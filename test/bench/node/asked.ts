@@ -10,12 +10,13 @@ export interface RequestCount {
   readonly stop: () => void
 }
 
-export function countRequests(): RequestCount {
+/** @param server its URL. Without it, all servers count. */
+export function countRequests(server?: string): RequestCount {
   const asked = new Map<string, number>()
   const listen = (message: unknown): void => {
-    const { method = '', url = '' } = (message as { readonly request: IncomingMessage }).request
+    const { method = '', url = '', socket } = (message as { readonly request: IncomingMessage }).request
     const { pathname, searchParams } = new URL(url, 'http://server')
-    if (pathname === '/readyz') return
+    if (pathname === '/readyz' || server?.endsWith(`:${socket.localPort}`) === false) return
     const what = `${searchParams.get('watch') === 'true' ? 'WATCH' : method} ${pathname}`
     asked.set(what, (asked.get(what) ?? 0) + 1)
   }

@@ -1,6 +1,6 @@
 /** `npm run bench -- node`: what one agent costs its node. The agent is the bundle as the image runs it, its peers and the API server are simulated. */
 import { spawn } from 'node:child_process'
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { cpus, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -13,7 +13,7 @@ import { makeCpuCgroup, makeMemoryCgroup, type MemoryCgroup } from '../../suppor
 import { until } from '../../support/timing.ts'
 import { columns } from '../failover/bench-table.ts'
 import { processCost } from '../failover/agent-cost.ts'
-import { buildProgram, end, makeWatchdog } from './shipped-agent.ts'
+import { allocatorSettings, buildProgram, end, makeWatchdog } from './shipped-agent.ts'
 import { countRequests } from './asked.ts'
 import { type SimulatedPeers, simulatePeers, roomOf } from './simulated-peers.ts'
 import { withoutAgent } from '../../support/metrics-page.ts'
@@ -26,6 +26,8 @@ export interface NodeBenchOptions {
   readonly flags: readonly string[]
   /** Whether other pods use all processors meanwhile, and have requested what the agent has not. */
   readonly busy?: true
+  /** A commit whose agent is measured at the same time, in a cluster of its own. */
+  readonly against?: string
 }
 
 const PODS_A_NODE = 10
@@ -100,11 +102,13 @@ interface Measured {
   readonly seconds: number
   readonly directory: string
   readonly program: readonly string[]
+  /** As `NAME=VALUE`. */
+  readonly allocator: readonly string[]
   readonly cgroup: MemoryCgroup | undefined
   readonly rivals: Rivals | undefined
 }
 
-async function measure({ count, seconds, directory, program, cgroup, rivals }: Measured): Promise<Figures> {
+async function measure({ count, seconds, directory, program, allocator, cgroup, rivals }: Measured): Promise<Figures> {
   const names = Array.from({ length: count }, (_, index) => `n${String(index).padStart(3, '0')}`)
   const server = await startServer(names)
   const keyFile = join(directory, 'key')
@@ -125,6 +129,8 @@ async function measure({ count, seconds, directory, program, cgroup, rivals }: M
   const [command, ...words] = [
     ...(cgroup?.prefix ?? []),
     ...(rivals?.prefixOfAgent ?? []),
+    'env',
+    ...allocator,
     process.execPath,
     ...program,
     'agent',
@@ -145,7 +151,7 @@ async function measure({ count, seconds, directory, program, cgroup, rivals }: M
       return { ...processCost(pid), packets, atMs: performance.now() }
     }
     const before = await look()
-    const requests = countRequests()
+    const requests = countRequests(server.url)
     peers?.longestSilenceMs()
     await sleep(seconds * 1_000)
     const after = await look()
@@ -212,27 +218,44 @@ const row = (one: Figures): readonly string[] => [
   `${(one.silenceMs / 1_000).toFixed(1)} s`,
 ]
 
-export async function benchNode({ nodes, seconds, flags, busy }: NodeBenchOptions, print: (line: string) => void): Promise<void> {
+async function measureIn(
+  parent: string,
+  measured: Pick<Measured, 'count' | 'seconds' | 'program' | 'allocator'>,
+  isBusy: boolean,
+): Promise<Figures> {
+  const directory = mkdtempSync(join(parent, 'agent-'))
+  writeFileSync(join(directory, 'key'), 'k3y-of-a-bench-with-enough-different-bytes-0123456789', { mode: 0o600 })
+  const cgroup = makeMemoryCgroup()
+  const rivals = isBusy ? await startRivals() : undefined
+  try {
+    return await measure({ ...measured, directory, cgroup, rivals })
+  } finally {
+    await rivals?.stop()
+    cgroup?.remove()
+  }
+}
+
+const ratio = (own: number | undefined, other: number | undefined): string => (own && other ? (own / other).toFixed(2) : '-')
+
+export async function benchNode({ nodes, seconds, flags, busy, against }: NodeBenchOptions, print: (line: string) => void): Promise<void> {
   const directory = mkdtempSync(join(tmpdir(), 'roomfence-bench-'))
   try {
-    const program = await buildProgram(directory, flags)
-    const figures: Figures[] = []
-    for (const count of nodes) {
-      const own = join(directory, String(count))
-      mkdirSync(own)
-      writeFileSync(join(own, 'key'), 'k3y-of-a-bench-with-enough-different-bytes-0123456789', { mode: 0o600 })
-      const cgroup = makeMemoryCgroup()
-      const rivals = busy ? await startRivals() : undefined
-      try {
-        figures.push(await measure({ count, seconds, directory: own, program, cgroup, rivals }))
-      } finally {
-        await rivals?.stop()
-        cgroup?.remove()
-      }
+    const versions: Pick<Measured, 'program' | 'allocator'>[] = []
+    for (const commit of against ? [undefined, against] : [undefined])
+      versions.push({ program: await buildProgram(directory, flags, commit), allocator: allocatorSettings(commit) })
+    const pairs: Figures[][] = []
+    for (const count of nodes)
+      pairs.push(await Promise.all(versions.map(async (version) => measureIn(directory, { count, seconds, ...version }, busy === true))))
+    const rows = pairs.flatMap((pair) => pair.map((one, index) => [index === 0 ? 'this' : (against ?? ''), ...row(one)]))
+    for (const line of columns([['version', ...heading], ...rows])) print(line)
+    for (const [own, other] of pairs) {
+      if (!own) continue
+      print(`${own.nodes} nodes, API calls: ${[...own.asked].map(([what, times]) => `${times} ${what}`).join(', ') || 'probes alone'}`)
+      if (other)
+        print(
+          `${own.nodes} nodes, against ${against}: processor ${ratio(own.cpuShare, other.cpuShare)}, working set ${ratio(own.workingSetMb, other.workingSetMb)}`,
+        )
     }
-    for (const line of columns([heading, ...figures.map(row)])) print(line)
-    for (const one of figures)
-      print(`${one.nodes} nodes, API calls: ${[...one.asked].map(([what, times]) => `${times} ${what}`).join(', ') || 'probes alone'}`)
   } finally {
     rmSync(directory, { recursive: true, force: true })
   }
