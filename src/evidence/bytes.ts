@@ -85,9 +85,12 @@ export interface ByteReader {
 
 const strictUtf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
-export function decodedUtf8(bytes: Uint8Array): string {
+export function decodedUtf8(bytes: Buffer, from = 0, to = bytes.length): string {
+  // Every packet has several names. The lenient decoder needs no view of the bytes, and marks what it cannot decode.
+  const text = bytes.toString('utf8', from, to)
+  if (!text.includes('\ufffd')) return text
   try {
-    return strictUtf8.decode(bytes)
+    return strictUtf8.decode(bytes.subarray(from, to))
   } catch {
     throw new MalformedBytes('no UTF-8')
   }
@@ -95,21 +98,24 @@ export function decodedUtf8(bytes: Uint8Array): string {
 
 export function reader(bytes: Buffer): ByteReader {
   let at = 0
-  const raw = (size: number): Buffer => {
+  /** @returns where the next `size` bytes are */
+  const next = (size: number): number => {
     if (at + size > bytes.length) throw new MalformedBytes('too short')
     at += size
-    return bytes.subarray(at - size, at)
+    return at - size
   }
+  const byte = (): number => bytes.readUInt8(next(1))
+  const raw = (size: number): Buffer => bytes.subarray(next(size), at)
   return {
-    byte: () => raw(1).readUInt8(),
-    short: () => raw(2).readUInt16BE(),
-    count: () => raw(6).readIntBE(0, 6),
+    byte,
+    short: () => bytes.readUInt16BE(next(2)),
+    count: () => bytes.readIntBE(next(6), 6),
     real: () => {
-      const value = raw(8).readDoubleBE()
+      const value = bytes.readDoubleBE(next(8))
       if (!Number.isFinite(value)) throw new MalformedBytes('no finite number')
       return value
     },
-    text: () => decodedUtf8(raw(raw(1).readUInt8())),
+    text: () => decodedUtf8(bytes, next(byte()), at),
     raw,
     rest: () => raw(bytes.length - at),
     isAtEnd: () => at === bytes.length,

@@ -166,7 +166,7 @@ export function decodePacket(bytes: Buffer, receiver: NodeId, keys: readonly Key
     let at = HEADER
     const [sender = '', incarnation = '', path = ''] = nameLengths.map((length) => {
       at += length
-      return decodedUtf8(bytes.subarray(at - length, at))
+      return decodedUtf8(bytes, at - length, at)
     })
     const senderNonce = bytes.toString('hex', 8, 16) as Nonce
     const decoded = decodeMessage(kind, bytes.subarray(at, end), versions?.isFirstRelease(senderNonce))
