@@ -12,7 +12,7 @@ const CAUSES: readonly (readonly [RegExp, string])[] = [
   [/^\s*```/m, 'a Markdown code fence (```)'],
   [/[\u00a0\u2007\u202f]/, 'a no-break space instead of a space'],
   [/^ *\t/m, 'a tab as indentation'],
-  [/[“”‘’]/, 'typographic quotes'],
+  [/[\u201C\u201D\u2018\u2019]/, 'typographic quotes'],
 ]
 
 const CAUSE_BY_CODE: Partial<Record<YAMLError['code'], string>> = {

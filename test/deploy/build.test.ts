@@ -33,6 +33,10 @@ describe('the bundle', () => {
     expect(stdout).toMatch(/\bagent\b[^]*\bwitness\b[^]*\binit\b/)
   })
 
+  test('has only ASCII, because one other character makes V8 keep the whole source at twice its size', () => {
+    expect(readFileSync(join(folder, 'roomfence.mjs'), 'utf8').match(/.{0,40}\P{ASCII}/gu) ?? []).toEqual([])
+  })
+
   test('says the version of the package', () => {
     const { version } = JSON.parse(readFileSync(new URL('../../package.json', import.meta.url), 'utf8')) as { version: string }
     expect(run(['--version'])).toMatchObject({ status: 0, stdout: `${version}\n` })
