@@ -139,8 +139,8 @@ export const flags = (values: Readonly<Record<string, string | number | boolean>
   Object.entries(values).map(([name, value]) => `--${name}=${value}`)
 
 /** `purpose` becomes a part of the directory's name. */
-export const keepProcesses = (purpose: string): ProcessKeeper => {
-  const directory = mkdtempSync(join(tmpdir(), `roomfence-${purpose}-`))
+export const keepProcesses = (purpose: string, parent = tmpdir()): ProcessKeeper => {
+  const directory = mkdtempSync(join(parent, `roomfence-${purpose}-`))
   const groups = join(directory, 'groups')
   for (const folder of [groups, join(directory, 'logs')]) mkdirSync(folder)
   const reaper = startReaper(directory)

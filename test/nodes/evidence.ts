@@ -1,4 +1,4 @@
-/** Keeps what explains a failed scenario: the nodes' journals, the logs of agents and control plane, and the cluster's objects. */
+/** Keeps what explains a failed scenario: the nodes' journals, the logs of all pods and of the control plane, and the cluster's objects. */
 import { cpSync, mkdtempSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -12,13 +12,11 @@ const QUERIES = {
 }
 
 /** @returns the folder */
-export async function keepEvidence({ cluster, machines, runs }: Lab): Promise<string> {
+export async function keepEvidence({ cluster, runs }: Lab): Promise<string> {
   const folder = mkdtempSync(join(tmpdir(), 'roomfence-nodes-evidence-'))
   cpSync(join(cluster.keeper.directory, 'logs'), folder, { recursive: true })
   writeFileSync(join(folder, 'runs.json'), JSON.stringify({ timeOriginMs: performance.timeOrigin, runs: runs() }, undefined, 2))
   for (const [file, query] of Object.entries(QUERIES))
     writeFileSync(join(folder, file), await cluster.kubectl(...query.split(' '), '--request-timeout=20s').catch(String))
-  for (const { name, shell } of machines)
-    writeFileSync(join(folder, `${name}-pods.log`), await shell('tail -n +1 /var/log/pods/*/*/*.log').catch(String))
   return folder
 }

@@ -17,6 +17,8 @@ import { authorityFiles, type CredentialFiles } from './certificates.ts'
 import { type KubeVirt, type KubeVirtOptions, ownHostName, startKubeVirt } from './kubevirt.ts'
 
 export interface ControlPlaneOptions {
+  /** Where its temporary directory is made. */
+  readonly parentDirectory?: string
   /** Where its API server listens; a free port by default. */
   readonly port?: number
   /** Where the API server finds an etcd, in place of one of this control plane. */
@@ -91,7 +93,7 @@ const withKey = ({ certificateFile, keyFile }: CredentialFiles): Record<string, 
 export const startControlPlane = async (options: ControlPlaneOptions = {}): Promise<ControlPlane> => {
   const wantsKubeVirt = Boolean(options.kubevirt)
   const programs = await controlPlanePrograms(wantsKubeVirt)
-  const keeper = keepProcesses('control-plane')
+  const keeper = keepProcesses('control-plane', options.parentDirectory)
   try {
     return await start(options, programs, keeper)
   } catch (error) {

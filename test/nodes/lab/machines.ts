@@ -7,6 +7,7 @@ import type { ProcessKeeper, Program } from '../../cluster/processes.ts'
 import { run } from '../../pod/image/run.ts'
 import { stretched } from '../../support/timing.ts'
 import type { SharedDisk } from '../vm/disks.ts'
+import { keepPodLogs, type Reset, watchConsole } from './machine-logs.ts'
 import { HOST, type NodePlace } from './network.ts'
 
 interface MachineOptions {
@@ -14,6 +15,8 @@ interface MachineOptions {
   readonly systemDisk: string
   readonly sharedDisks: readonly SharedDisk[]
   readonly kubeconfigFile: string
+  /** Ends the timers of the machine. */
+  readonly stopped: AbortSignal
 }
 
 export interface Machine extends NodePlace {
@@ -21,6 +24,8 @@ export interface Machine extends NodePlace {
   readonly powerOn: () => void
   /** The node loses its page cache, as in a power cut. */
   readonly powerOff: () => Promise<void>
+  /** The cause of each reset so far, as the kernel reported it. */
+  readonly resets: readonly Reset[]
   /** Stops or continues the whole machine, as a hypervisor can. */
   readonly signal: (signal: 'SIGSTOP' | 'SIGCONT') => void
   /** Runs a command as root. @throws with its output if it fails */
@@ -29,8 +34,11 @@ export interface Machine extends NodePlace {
 
 export const SHELL_PORT = 2323
 const SUCCESS = 'the command succeeded\n'
-/** The journal goes to the console, so that it outlives the machine. */
-const KERNEL_ARGUMENTS = `mem=1536M root=/dev/ubda rw con=null con0=null,fd:1 loglevel=4 init=/lib/systemd/systemd
+/**
+ * The journal goes to the console, so that it outlives the machine.
+ * This kernel's own reboot sometimes hangs. So with `noreboot` it only ends, and the lab starts it again, as a reset line would.
+ */
+const KERNEL_ARGUMENTS = `mem=1536M root=/dev/ubda rw con=null con0=null,fd:1 loglevel=4 noreboot init=/lib/systemd/systemd
   systemd.show_status=0 systemd.journald.forward_to_console=1`.split(/\s+/)
 
 /** Every system call in a node switches between two processes of this host. That is much faster on one CPU. */
@@ -58,11 +66,12 @@ KUBELET_DIRECTORY=/var/lib/kubelet
 WATCHDOG_SECONDS=${Math.ceil(stretched(5))}
 `
 
-export async function makeMachine({ keeper, systemDisk, sharedDisks, kubeconfigFile }: MachineOptions, node: NodePlace): Promise<Machine> {
+export async function makeMachine(options: MachineOptions, node: NodePlace): Promise<Machine> {
+  const { keeper, systemDisk, sharedDisks, kubeconfigFile, stopped } = options
   const { name, address } = node
   const folder = join(keeper.directory, name)
   const shared = join(folder, 'shared')
-  mkdirSync(shared, { recursive: true })
+  mkdirSync(join(shared, 'pods'), { recursive: true })
   writeFileSync(join(shared, 'node.env'), environmentOf(node))
   writeFileSync(join(shared, 'hosts'), `127.0.0.1 localhost\n${address} ${name}\n${HOST} witness.example.com\n`)
   copyFileSync(kubeconfigFile, join(shared, 'kubeconfig'))
@@ -74,19 +83,25 @@ export async function makeMachine({ keeper, systemDisk, sharedDisks, kubeconfigF
   const cpu = CPUS[started++ % CPUS.length]
   let running: Program | undefined
   const isOn = (): boolean => running?.isRunning() === true
+  const logFile = join(keeper.directory, 'logs', `${name}.log`)
+  const powerOn = (): void => {
+    if (isOn() || stopped.aborted) return
+    const pinned = ['--cpu-list', String(cpu), 'linux.uml', ...args]
+    running = keeper.start({ name, command: 'taskset', args: pinned, env: { TMPDIR: '/dev/shm' }, logFile })
+  }
+  const powerOff = async (): Promise<void> => running?.kill()
+  const resets: Reset[] = []
+  watchConsole(logFile, stopped, (cause) => {
+    resets.push(cause)
+    void powerOff().then(powerOn)
+  })
+  keepPodLogs(join(shared, 'pods'), join(keeper.directory, 'logs', name), stopped)
   return {
     ...node,
     isOn,
-    powerOn: () => {
-      if (!isOn())
-        running = keeper.start({
-          name,
-          command: 'taskset',
-          args: ['--cpu-list', String(cpu), 'linux.uml', ...args],
-          env: { TMPDIR: '/dev/shm' },
-        })
-    },
-    powerOff: async () => running?.kill(),
+    powerOn,
+    powerOff,
+    resets,
     signal: (signal) => void (running && process.kill(running.pid, signal)),
     shell: (command) => runOn(node, command),
   }

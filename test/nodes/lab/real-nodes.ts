@@ -42,6 +42,8 @@ export async function startLab(systemDisk: string, nodesPerRoom: number, print: 
   const places = nodePlaces(nodesPerRoom)
   await layNetwork(places)
   const cluster = await startControlPlane({
+    // A node has one thread for all its disks, so one flush to a busy disk of this host would stall it for seconds.
+    parentDirectory: '/dev/shm',
     port: API_PORT,
     kubevirt: LAUNCHER_ROOT !== '' && KUBEVIRT,
     flags: { apiServer: ['--bind-address=0.0.0.0', '--kubelet-preferred-address-types=InternalIP'] },
@@ -51,7 +53,9 @@ export async function startLab(systemDisk: string, nodesPerRoom: number, print: 
   const { keeper } = cluster
   const kubeconfigFile = cluster.kubeconfigWith(cluster.adminToken, `https://${HOST}`)
   const sharedDisks = await makeSharedDisks(join(keeper.directory, 'storage'))
-  const machines = await Promise.all(places.map((node) => makeMachine({ keeper, systemDisk, sharedDisks, kubeconfigFile }, node)))
+  const stopping = new AbortController()
+  const options = { keeper, systemDisk, sharedDisks, kubeconfigFile, stopped: stopping.signal }
+  const machines = await Promise.all(places.map((node) => makeMachine(options, node)))
   for (const machine of machines) machine.powerOn()
   const disks = sharedDisks.map(openRecords)
   const polling = setInterval(() => {
@@ -67,6 +71,7 @@ export async function startLab(systemDisk: string, nodesPerRoom: number, print: 
     takeDamage: () => disks.flatMap((disk) => disk.takeDamage()),
     until: (what, isDone) => waitFor(print, what, isDone),
     stop: async () => {
+      stopping.abort()
       await cluster.stop().finally(() => clearInterval(polling))
       for (const disk of disks) disk.close()
     },

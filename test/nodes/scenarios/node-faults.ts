@@ -18,6 +18,7 @@ const resetAfter = (name: string, command: string): NodeScenario => ({
     const boot = await bootIdOf(a1)
     const runsOnNode = (): number => lab.runs().filter(({ node }) => node === a1.name).length
     const before = runsOnNode()
+    const resetsBefore = a1.resets.length
     const result = await failOver(lab, a1, async () => {
       await toApiServer('room-b').cut()
       await a1.shell(command)
@@ -26,6 +27,7 @@ const resetAfter = (name: string, command: string): NodeScenario => ({
       await lab.until('the agent of a1 knows of its fence', async () => (await agentPage(a1, 'readyz')).includes('fenced'))
       await toApiServer('room-b').heal()
     })
+    assert.deepEqual(a1.resets.slice(resetsBefore), ['watchdog'], 'a1 must be reset once, by its watchdog')
     assert.equal(runsOnNode(), before, 'a guest wrote on a1 after the reset, without a permit')
     return `${result}; ${await unfenceAll(lab, [a1])}`
   },
