@@ -11,13 +11,13 @@ const PACKAGES = {
   'qemu-system-x86_64': 'qemu-system-x86',
   'mkfs.ext4': 'e2fsprogs',
   as: 'binutils',
-  debootstrap: 'debootstrap',
   ethtool: 'ethtool',
   ip: 'iproute2',
+  mmdebstrap: 'mmdebstrap',
   nft: 'nftables',
   openssl: 'openssl',
 }
-const MEMORY_BYTES = 3 * 1024 ** 3
+const MEMORY_BYTES = 5 * 1024 ** 3
 
 export const missingNodePackages = (): readonly string[] =>
   Object.entries(PACKAGES).flatMap(([program, name]) => (spawnSync('/bin/sh', ['-c', `command -v ${program}`]).status === 0 ? [] : [name]))
@@ -39,6 +39,7 @@ export function missing(): string | undefined {
   const packages = missingNodePackages()
   if (packages.length > 0) return `programs are missing: apt-get install --no-install-recommends ${packages.join(' ')}`
   const { blocks, bsize } = statfsSync('/dev/shm')
-  if (blocks * bsize < MEMORY_BYTES) return 'the memory of the nodes needs 3 GB in /dev/shm: mount -o remount,exec,size=6G /dev/shm'
+  if (blocks * bsize < MEMORY_BYTES)
+    return 'the memory and disks of the nodes need 5 GB in /dev/shm: mount -o remount,exec,size=10G /dev/shm'
   return needed() ?? bootFailure()
 }

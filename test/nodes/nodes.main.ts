@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { loadavg } from 'node:os'
 import { Option } from 'commander'
-import { createProgram } from '../../src/cli/options.ts'
+import { createProgram, wholeNumber } from '../../src/cli/options.ts'
 import { controlPlanePrograms, helmProgram } from '../cluster/build/programs.ts'
 import { LAUNCHER_ROOT } from './build/images.ts'
 import { systemDisk } from './build/system.ts'
@@ -29,15 +29,17 @@ const options = createProgram('test:nodes')
   )
   .addOption(new Option('--all', 'run every scenario').conflicts('only'))
   .addOption(new Option('--nodes-per-room <count>', 'each node needs about one core').choices(['1', '2']).default('1'))
+  .option('--rounds <count>', 'repeat the scenarios on the same nodes', wholeNumber(1, 100), 1)
   .option('--stay', 'keep the nodes up afterwards, until Ctrl-C')
   .parse()
-  .opts<{ only: readonly string[]; all?: true; nodesPerRoom: string; stay?: true }>()
+  .opts<{ only: readonly string[]; all?: true; nodesPerRoom: string; rounds: number; stay?: true }>()
 
 /** Stops at the first failure, because each scenario needs a healthy cluster. */
 async function runScenarios(lab: Lab): Promise<void> {
   const chosen = options.all ? ALL_SCENARIOS : options.only.flatMap((wanted) => ALL_SCENARIOS.filter(({ name }) => name === wanted))
-  const baselines = chosen.filter((scenario) => BASELINES.includes(scenario))
-  for (const { name, run } of [...baselines, installation, ...chosen.filter((scenario) => !baselines.includes(scenario))]) {
+  const repeated = Array.from({ length: options.rounds }, () => chosen).flat()
+  const baselines = repeated.filter((scenario) => BASELINES.includes(scenario))
+  for (const { name, run } of [...baselines, installation, ...repeated.filter((scenario) => !baselines.includes(scenario))]) {
     print(name)
     const startedMs = performance.now()
     const result = await run(lab)

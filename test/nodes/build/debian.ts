@@ -5,16 +5,16 @@ import { type Print, run } from '../../pod/image/run.ts'
 import { cached, inWorkFolder } from './cached.ts'
 
 const SUITE = 'bookworm'
-const PACKAGES = 'systemd,systemd-sysv,dbus,kmod,iproute2,procps,containerd,runc,containernetworking-plugins'
+const PACKAGES = 'systemd,systemd-sysv,dbus,kmod,iproute2,procps,e2fsprogs,containerd,runc,containernetworking-plugins'
 
 /** @returns a tar archive */
 export async function debianArchive(print: Print): Promise<string> {
   const folder = await cached('debian', { files: [], texts: [SUITE, PACKAGES] }, print, (to) =>
     inWorkFolder(async (work) => {
-      print(`debian: running debootstrap for ${SUITE}`)
-      const args = ['--variant=minbase', `--include=${PACKAGES}`, SUITE, work, machineSources(SUITE).debian]
-      await run('unshare', ['--mount', 'debootstrap', ...args])
-      await run('tar', ['--create', '--file', join(to, 'system.tar'), '--exclude=*.deb', '--directory', work, '.'])
+      print(`debian: running mmdebstrap for ${SUITE}`)
+      const options = ['--variant=essential', `--include=${PACKAGES}`, '--hook-dir=/usr/share/mmdebstrap/hooks/merged-usr']
+      await run('unshare', ['--mount', 'mmdebstrap', ...options, SUITE, work, machineSources(SUITE).debian])
+      await run('tar', ['--create', '--file', join(to, 'system.tar'), '--directory', work, '.'])
     }),
   )
   return join(folder, 'system.tar')

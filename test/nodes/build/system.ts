@@ -35,7 +35,7 @@ export async function systemDisk(print: Print): Promise<string> {
       await run('chroot', [system, 'depmod', kernel])
       cpSync(OWN_FILES, system, { recursive: true })
       cpSync(realpathSync(kubelet), join(system, 'usr/local/bin/kubelet'))
-      // debootstrap copied these from this host.
+      // mmdebstrap copied these from this host.
       for (const file of ['etc/hostname', 'etc/resolv.conf']) rmSync(join(system, file), { force: true })
       await run('touch', [join(system, 'etc/resolv.conf')])
       await run('chroot', [system, 'systemctl', 'enable', ...ENABLED])

@@ -10,12 +10,19 @@ import type { Lab } from './real-nodes.ts'
 const PAGE = 'docs/install.md'
 const SOFTDOG = '/var/lib/roomfence/softdog'
 
-/** What these nodes need beyond the page. `killMs` is raised to the watchdog's timeout, because system calls are slow. */
+/** What these nodes need beyond the page. */
 const config = {
   watchdog: { device: '/host/dev/watchdog1', timeoutFile: `${SOFTDOG}/timeout`, nowayoutFile: `${SOFTDOG}/nowayout`, inGuest: 'allow' },
   // The scenarios follow each other immediately, and cordon nodes to place the VMs.
   failover: { unfenceBackoffMs: 0, capacityEveryMs: 10_000 },
-  timings: { permitMs: stretched(defaultTimings.permitMs), detectMs: stretched(defaultTimings.detectMs), killMs: stretched(5_000) },
+  timings: {
+    permitMs: stretched(defaultTimings.permitMs),
+    detectMs: stretched(defaultTimings.detectMs),
+    // Raised to the watchdog's timeout, because system calls are slow.
+    killMs: stretched(5_000),
+    // Shortens the quarantine after each un-fence from 42 s to 16 s. No proof depends on it.
+    apiCallMs: stretched(4_000),
+  },
 }
 
 function blockWith(part: string): string {
