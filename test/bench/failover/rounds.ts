@@ -149,6 +149,14 @@ const answers: Readonly<Record<Round, (bed: Bed, options: FailoverBenchOptions) 
   kubernetes: () => nothing,
 }
 
+const PROGRAMS = ['kube-apiserver', 'etcd', 'kube-controller-manager', 'kube-scheduler', 'virt-controller', 'virt-api']
+
+const cpuSecondsOf = ({ controlPlane }: Bed): ReadonlyMap<string, number> =>
+  new Map([
+    ...PROGRAMS.map((name) => [name, processCost(controlPlane.program(name).pid).cpuSeconds] as const),
+    ['this benchmark with its simulated nodes', processCost(process.pid).cpuSeconds],
+  ])
+
 /** Leaves the cluster as it found it. */
 export const runRound = async (
   bed: Bed,
@@ -163,8 +171,7 @@ export const runRound = async (
   const recorder = await startRecorder(client, bed.nodes, namespace)
   const recording = await startRecording(client, namespace, new Set(bed.deadNodes))
   try {
-    const cpuOf = (): number => processCost(bed.controlPlane.program('kube-apiserver').pid).cpuSeconds
-    const cpuBefore = cpuOf()
+    const cpuBefore = cpuSecondsOf(bed)
     recorder.start(dead)
     const lost = recording.start()
     await bed.nodes.powerOff({ room: dead })
@@ -192,6 +199,7 @@ export const runRound = async (
       await sleep(LOOK_EVERY_MS)
     }
     const watchedMs = recording.sinceMs()
+    const cpu = [...cpuSecondsOf(bed)].map(([name, now]) => `${name} ${(now - (cpuBefore.get(name) ?? 0)).toFixed(1)}`)
     const notReady = [...recording.notReady()].map(([name, atMs]) => `${name} ${seconds(atMs)}`)
     const killed = recorder.killed()
     const putBack = recorder.putOnDeadNodes()
@@ -206,7 +214,7 @@ export const runRound = async (
         `Kubernetes called the nodes NotReady after: ${notReady.join(', ') || 'not yet'}`,
         ...(killed.length === 0 ? [] : [`pods on living nodes deleted meanwhile: ${killed.join(', ')}`]),
         ...(putBack.length === 0 ? [] : [`pods put on dead nodes: ${putBack.join(', ')}`]),
-        `kube-apiserver: ${(cpuOf() - cpuBefore).toFixed(1)} s of processor in ${seconds(watchedMs)}`,
+        `seconds of CPU in ${seconds(watchedMs)}: ${cpu.join(', ')}`,
       ],
     }
   } finally {
