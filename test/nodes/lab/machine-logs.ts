@@ -6,7 +6,7 @@ import { join } from 'node:path'
 const RESET_MESSAGES = { watchdog: 'softdog: Initiating system reboot', sysrq: 'sysrq: Resetting' }
 export type Reset = keyof typeof RESET_MESSAGES
 
-function every(periodMs: number, stopped: AbortSignal, work: () => void): void {
+export function every(periodMs: number, stopped: AbortSignal, work: () => void): void {
   const timer = setInterval(work, periodMs)
   stopped.addEventListener('abort', () => clearInterval(timer))
 }

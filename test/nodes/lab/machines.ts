@@ -1,4 +1,5 @@
 /** A node's machine: User Mode Linux, a real kernel that runs as a group of processes. */
+import { createSocket } from 'node:dgram'
 import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { join } from 'node:path'
@@ -7,8 +8,8 @@ import type { ProcessKeeper, Program } from '../../cluster/processes.ts'
 import { run } from '../../pod/image/run.ts'
 import { stretched } from '../../support/timing.ts'
 import type { SharedDisk } from '../vm/disks.ts'
-import { keepPodLogs, type Reset, watchConsole } from './machine-logs.ts'
-import { HOST, type NodePlace } from './network.ts'
+import { every, keepPodLogs, type Reset, watchConsole } from './machine-logs.ts'
+import { API_NAME, HOST, type NodePlace } from './network.ts'
 
 interface MachineOptions {
   readonly keeper: ProcessKeeper
@@ -33,13 +34,14 @@ export interface Machine extends NodePlace {
 }
 
 export const SHELL_PORT = 2323
+const DISCARD_PORT = 9
 const SUCCESS = 'the command succeeded\n'
 /**
  * The journal goes to the console, so that it outlives the machine.
  * This kernel's own reboot sometimes hangs. So with `noreboot` it only ends, and the lab starts it again, as a reset line would.
  */
-const KERNEL_ARGUMENTS = `mem=1536M root=/dev/ubda rw con=null con0=null,fd:1 loglevel=4 noreboot init=/lib/systemd/systemd
-  systemd.show_status=0 systemd.journald.forward_to_console=1`.split(/\s+/)
+const KERNEL_ARGUMENTS = `mem=1536M root=/dev/ubda rw rootflags=noinit_itable con=null con0=null,fd:1 loglevel=4 noreboot
+  init=/lib/systemd/systemd systemd.show_status=0 systemd.journald.forward_to_console=1`.split(/\s+/)
 
 /** Every system call in a node switches between two processes of this host. That is much faster on one CPU. */
 const CPUS = (/Cpus_allowed_list:\s*(\S+)/.exec(readFileSync('/proc/self/status', 'utf8'))?.[1] ?? '0').split(',').flatMap((range) => {
@@ -56,6 +58,15 @@ async function runOn({ name, address }: NodePlace, command: string): Promise<str
   return output.slice(0, -SUCCESS.length).trim()
 }
 
+/**
+ * The kernel looks at all its devices whenever one of them signals it. On a node without traffic, a write to the disk was seen to wait
+ * 10 s, about until the kubelet's next packet. So the node gets a packet several times a second.
+ */
+function keepAwake(address: string, stopped: AbortSignal): void {
+  const socket = createSocket({ type: 'udp4', signal: stopped })
+  every(200, stopped, () => socket.send('', DISCARD_PORT, address, () => {}))
+}
+
 const environmentOf = ({ name, room, address, gateway, podNetwork }: NodePlace): string => `NAME=${name}
 ROOM=${room}
 ADDRESS=${address}
@@ -68,12 +79,12 @@ WATCHDOG_SECONDS=${Math.ceil(stretched(5))}
 
 export async function makeMachine(options: MachineOptions, node: NodePlace): Promise<Machine> {
   const { keeper, systemDisk, sharedDisks, kubeconfigFile, stopped } = options
-  const { name, address } = node
+  const { name, address, gateway } = node
   const folder = join(keeper.directory, name)
   const shared = join(folder, 'shared')
   mkdirSync(join(shared, 'pods'), { recursive: true })
   writeFileSync(join(shared, 'node.env'), environmentOf(node))
-  writeFileSync(join(shared, 'hosts'), `127.0.0.1 localhost\n${address} ${name}\n${HOST} witness.example.com\n`)
+  writeFileSync(join(shared, 'hosts'), `127.0.0.1 localhost\n${address} ${name}\n${gateway} ${API_NAME}\n${HOST} witness.example.com\n`)
   copyFileSync(kubeconfigFile, join(shared, 'kubeconfig'))
   await run('cp', ['--sparse=always', '--reflink=auto', systemDisk, join(folder, 'disk')])
   // The flag "c" opens a disk without a lock.
@@ -95,6 +106,7 @@ export async function makeMachine(options: MachineOptions, node: NodePlace): Pro
     resets.push(cause)
     void powerOff().then(powerOn)
   })
+  keepAwake(address, stopped)
   keepPodLogs(join(shared, 'pods'), join(keeper.directory, 'logs', name), stopped)
   return {
     ...node,

@@ -5,6 +5,8 @@ import { run } from '../../pod/image/run.ts'
 /** The cluster address of the API server. The host has it, so nodes need no kube-proxy. */
 export const HOST = '10.96.0.1'
 export const API_PORT = 443
+/** The kubelets reach the API server by this name, at their gateway. So a scenario can cut off the pods alone. */
+export const API_NAME = 'kubernetes.default.svc'
 const WITNESS_PORT = 9811
 
 export interface NodePlace {
@@ -63,4 +65,6 @@ const filtered = (table: string, hook: string, rule: string): Link => ({
 export const betweenRooms = filtered('rooms', 'forward', 'iifname room-a oifname room-b drop; iifname room-b oifname room-a drop')
 export const toWitness = filtered('witness', 'input', `tcp dport ${WITNESS_PORT} drop`)
 /** Connections are refused rather than dropped, so clients return soon after the link heals. */
-export const toApiServer = (room: string): Link => filtered('api', 'input', `iifname ${room} tcp dport ${API_PORT} reject with tcp reset`)
+const refusedApi = (match: string): Link => filtered('api', 'input', `${match} tcp dport ${API_PORT} reject with tcp reset`)
+export const toApiServer = (room: string): Link => refusedApi(`iifname ${room}`)
+export const podsToApiServer = (room: string): Link => refusedApi(`iifname ${room} ip daddr ${HOST}`)

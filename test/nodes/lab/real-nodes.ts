@@ -7,7 +7,7 @@ import { LAUNCHER_IMAGE, LAUNCHER_ROOT } from '../build/images.ts'
 import { makeSharedDisks } from '../vm/disks.ts'
 import { type GuestRun, openRecords } from '../vm/records.ts'
 import { type Machine, makeMachine } from './machines.ts'
-import { API_PORT, HOST, layNetwork, nodePlaces } from './network.ts'
+import { API_NAME, API_PORT, layNetwork, nodePlaces } from './network.ts'
 import { openWorkstation, type Workstation } from './workstation.ts'
 
 export interface Lab {
@@ -51,7 +51,7 @@ export async function startLab(systemDisk: string, nodesPerRoom: number, print: 
   // That DaemonSet is for simulated nodes.
   if (cluster.kubevirt) await cluster.kubectl('--namespace=kubevirt', 'delete', 'ds/virt-handler')
   const { keeper } = cluster
-  const kubeconfigFile = cluster.kubeconfigWith(cluster.adminToken, `https://${HOST}`)
+  const kubeconfigFile = cluster.kubeconfigWith(cluster.adminToken, `https://${API_NAME}`)
   const sharedDisks = await makeSharedDisks(join(keeper.directory, 'storage'))
   const stopping = new AbortController()
   const options = { keeper, systemDisk, sharedDisks, kubeconfigFile, stopped: stopping.signal }

@@ -1,6 +1,6 @@
 /** Faults of one node or of its agent. */
 import assert from 'node:assert/strict'
-import { toApiServer } from '../lab/network.ts'
+import { podsToApiServer } from '../lab/network.ts'
 import { VMS } from '../vm/disks.ts'
 import { agentPage, bootIdOf, hasKilled, isReady, mayRun, type NodeScenario, writingRuns } from './state.ts'
 import { failOver, prepareOn, unfenceAll } from './steps.ts'
@@ -8,8 +8,8 @@ import { failOver, prepareOn, unfenceAll } from './steps.ts'
 const AGENT = "'^/app/node .*roomfence.mjs agent'"
 
 /**
- * The watchdog must reset the node. The other room cannot reach the API server until the node is back, so the VMs are still bound to the node
- * when it boots. The boot guard must keep them from writing.
+ * The watchdog must reset the node. The other room's agents cannot reach the API server until the node is back, so the VMs are still bound to
+ * the node when it boots. The boot guard must keep them from writing.
  */
 const resetAfter = (name: string, command: string): NodeScenario => ({
   name,
@@ -20,12 +20,12 @@ const resetAfter = (name: string, command: string): NodeScenario => ({
     const before = runsOnNode()
     const resetsBefore = a1.resets.length
     const result = await failOver(lab, a1, async () => {
-      await toApiServer('room-b').cut()
+      await podsToApiServer('room-b').cut()
       await a1.shell(command)
       await lab.until('both guests have stopped', () => writingRuns(lab).length === 0)
       await lab.until('a1 was reset', async () => (await bootIdOf(a1)) !== boot)
       await lab.until('the agent of a1 knows of its fence', async () => (await agentPage(a1, 'readyz')).includes('fenced'))
-      await toApiServer('room-b').heal()
+      await podsToApiServer('room-b').heal()
     })
     assert.deepEqual(a1.resets.slice(resetsBefore), ['watchdog'], 'a1 must be reset once, by its watchdog')
     assert.equal(runsOnNode(), before, 'a guest wrote on a1 after the reset, without a permit')
