@@ -72,14 +72,16 @@ async function runLab(disk: string): Promise<void> {
 /** Everything is downloaded first, because the namespace has no route to the outside. */
 async function buildAndIsolate(): Promise<void> {
   const reason = missing()
-  if (reason !== undefined) {
-    process.stderr.write(`test:nodes cannot run here: ${reason}\n`)
-    process.exitCode = 1
-    return
-  }
-  await Promise.all([controlPlanePrograms(LAUNCHER_ROOT !== '', print), helmProgram()])
+  if (reason !== undefined) throw new Error(reason)
+  await controlPlanePrograms(LAUNCHER_ROOT !== '', print)
+  await helmProgram()
   process.execve?.('/usr/bin/unshare', ['unshare', '--net', ...process.argv], { ...process.env, [DISK]: await systemDisk(print) })
 }
 
+function refuse(error: Error): void {
+  process.stderr.write(`test:nodes cannot run here: ${error.message}\n`)
+  process.exitCode = 1
+}
+
 const disk = process.env[DISK]
-await (disk === undefined ? buildAndIsolate() : runLab(disk))
+await (disk === undefined ? buildAndIsolate().catch(refuse) : runLab(disk))

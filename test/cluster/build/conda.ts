@@ -4,6 +4,8 @@ import { existsSync, mkdirSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { cacheDirectory } from './cache.ts'
 
+const GET_MICROMAMBA = 'bash <(curl -L https://micro.mamba.pm/install.sh)'
+
 // A prefix cannot be renamed into place, so a marker shows that it is complete.
 const INSTALL = `prefix=$1; shift
 [ -e "$prefix/complete" ] && exit
@@ -24,7 +26,7 @@ export const condaPrograms = (
   if (existsSync(join(prefix, 'complete'))) return join(prefix, 'bin')
   const wanted = packages.map((name) => `${name}=${version}`)
   if (spawnSync('micromamba', ['--version']).status !== 0)
-    throw new Error(`these tests need ${wanted.join(', ')} from conda-forge: put micromamba on PATH, or ${alternative}`)
+    throw new Error(`these tests need ${wanted.join(', ')} from conda-forge: put micromamba on PATH (${GET_MICROMAMBA}), or ${alternative}`)
   process.stderr.write(`installing ${wanted.join(', ')} from conda-forge (once)\n`)
   mkdirSync(dirname(prefix), { recursive: true })
   const { status, stderr } = spawnSync('flock', [`${prefix}.lock`, 'sh', '-c', INSTALL, 'sh', prefix, ...wanted], { encoding: 'utf8' })

@@ -99,12 +99,13 @@ const binaryName = ({ source, module = '', ldflags, programs }: Build): string =
   return `${module === '' ? source : programs[0]}-${hash}`
 }
 
+const GET_GO = 'micromamba create --name go --channel conda-forge go=1.26; micromamba activate go'
 const ALTERNATIVE = 'set KUBEBUILDER_ASSETS to a folder that has them; ROOMFENCE_SKIP_CLUSTER=1 skips these tests outside CI'
 
 const compile = async (build: Build, target: string, print: (line: string) => void): Promise<void> => {
   if (spawnSync('go', ['version']).status !== 0)
     throw new Error(
-      `the cluster tests need ${build.programs.join(', ')}: put Go 1.26 or newer on PATH and they are built once (${build.duration}), ` +
+      `the cluster tests need ${build.programs.join(', ')}: put Go 1.26 or newer on PATH (${GET_GO}) and they are built once (${build.duration}), ` +
         `or ${ALTERNATIVE}`,
     )
   print(`building ${build.programs.join(', ')} (${build.duration}, once)`)

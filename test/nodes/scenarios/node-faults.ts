@@ -50,7 +50,7 @@ export const outOfMemory: NodeScenario = {
   },
 }
 
-/** Shows why `watchdog.inGuest` defaults to `refuse`: damage is measured here, and is no failure. */
+/** No watchdog runs in a paused machine, so it may write when it continues. Damage is measured here, and is no failure. */
 export const machinePaused: NodeScenario = {
   name: 'machine-paused',
   run: async (lab) => {
