@@ -51,7 +51,7 @@ async function runScenarios(lab: Lab): Promise<void> {
 async function stay({ workstation, machines }: Lab): Promise<void> {
   print(`The nodes stay up until Ctrl-C. For a shell with kubectl and Helm:
     nsenter --net --target ${process.pid} env -i ${workstation.environment.join(' ')} bash
-  From there, for a root shell on a node:
+  From there, for a root shell on a node (apt-get install netcat-openbsd):
 ${machines.map(({ name, address }) => `    nc ${address} ${SHELL_PORT}    # ${name}`).join('\n')}`)
   await Promise.race([once(process, 'SIGINT'), once(process, 'SIGTERM')])
 }
