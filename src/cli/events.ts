@@ -1,6 +1,5 @@
 /** The text output of `roomfence events` and `explain`. Pure. */
 import type { Explained } from '../agent/journal/explain.ts'
-import { flappingNote } from '../failover/brakes/flapping.ts'
 import type { Fence } from '../failover/fence/fence.ts'
 import type { LogLine } from '../agent/journal/kept-log.ts'
 import { inColumns } from './columns.ts'
@@ -53,7 +52,7 @@ export function explanationText({ fence, problem, events }: Explained): string {
   return [
     `${fence.name}: ${status.phase}${status.message === '' ? '' : `, ${status.message}`}`,
     `Why: ${spec.reason}`,
-    ...(status.flapping ? [`Flapping: ${flappingNote(status.flapping)}`] : []),
+    ...(status.flapping ? [`Fenced again soon after an un-fence. The next one is accepted from ${status.flapping.unfenceNotBefore}.`] : []),
     ...evidenceLines(spec.evidence),
     `Executed by ${status.carriedOutBy}, whose agent logged the most of it.`,
     '',

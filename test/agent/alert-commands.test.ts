@@ -82,7 +82,7 @@ const situations: Readonly<Record<string, Situation>> = {
     cluster: unfencedEarlier,
     alerts: {
       RoomfenceNodesFenced: [/^roomfence_fenced_nodes 1/m, /^Why: /m],
-      RoomfenceFlapping: [/^roomfence_unfence_backoff_seconds\{node="b1"\} [1-9]/m, /fenced again after 1 fence/],
+      RoomfenceFlapping: [/^roomfence_unfence_backoff_seconds\{node="b1"\} [1-9]/m, /Fenced again soon after an un-fence/],
     },
   },
   'the agent finds an internal error': {

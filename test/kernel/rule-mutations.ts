@@ -65,7 +65,10 @@ export const ruleMutations = [
   ...caughtBy(NEXT_STEP, 'storage/drbd/replicas/views.ts#isInGrace', { 'nowMs - learnedAtMs < GRACE_MS': 'false' }),
   ...caughtBy(NEXT_STEP, 'storage/drbd/tie-breaker.ts#planTieBreakerLeaving', { 'leaving.has(one.peer)': 'false' }),
   ...caughtBy(NEXT_STEP, 'storage/drbd/replicas/releases.ts#createReleases', { 'suspended.fencing ||': '', 'hasPod ||': '' }),
-  ...caughtBy('src/storage/drbd/memory.test', 'storage/drbd/memory.ts#whileAway', { 'before.isVouched &&': 'false &&' }),
+  ...caughtBy('src/storage/drbd/memory.test', 'storage/drbd/memory.ts#whileAway', {
+    'before.isVouched ||': '',
+    '|| before.hasFollowed === true': '',
+  }),
   ...caughtBy('src/storage/drbd/version', 'storage/drbd/version.ts#judgeVersion', { "isBefore(version, '9.1.7')": 'false' }),
   ...caughtBy('src/storage/longhorn/judge', 'storage/longhorn/judge.ts#noteModes', { 'dataIds.get(name) ??': '' }),
   ...caughtBy('src/storage/network-fence/closed-storage.proof', 'storage/network-fence/ceph-namespaces.ts#cephNamespaceProblem', {

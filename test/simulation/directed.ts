@@ -82,7 +82,7 @@ export const directed: readonly DirectedMutation[] = [
     edits: [
       edit('protocol/running.ts#mayRunUntilMs', 'isInQuarantine(state) || hasConsented(state) ||', 'isInQuarantine(state) ||'),
       edit(
-        'protocol/running.ts#targetLevel',
+        'protocol/running.ts#isKilling',
         'mustKill(state) || hasConsented(state) || wantsFence(state)',
         'mustKill(state) || wantsFence(state)',
       ),

@@ -122,7 +122,7 @@ export const mutations: readonly Mutation[] = [
   },
   {
     name: 'an agent with a conflict or a fence of its own still thaws: the kill is skipped',
-    edits: [edit('protocol/running.ts#targetLevel', "if (mustKill(state) || hasConsented(state) || wantsFence(state)) return 'kill'", '')],
+    edits: [edit('protocol/running.ts#targetLevel', "if (isKilling(state)) return 'kill'", '')],
     caughtBy: 'P6 it ends',
     firstSeed: 1,
   },
