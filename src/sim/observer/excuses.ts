@@ -8,8 +8,7 @@ import type { State } from '../../protocol/state.ts'
 import { memberOf } from '../../protocol/membership.ts'
 import { isWitnessUntaught } from '../../protocol/witness-view.ts'
 import { readClock } from '../world/clock.ts'
-import { knowsAddress } from '../world/addresses.ts'
-import { placementSeenBy, reachesApi } from '../world/links.ts'
+import { placementSeenBy } from '../world/links.ts'
 import type { SimNode, World } from '../world/world.ts'
 import { isUndecidable } from './lost.ts'
 import { hasExited, isAgentless, isRestarting } from '../../protocol/agentless.ts'
@@ -52,15 +51,6 @@ const ownExcuses: readonly OwnExcuse[] = [
   {
     name: 'the witness missed an epoch, and too few nodes are back to write it there',
     holds: (_, state) => isWitnessUntaught(state),
-  },
-  {
-    name: 'it and a peer both changed their address, and no API server introduces them',
-    holds: (world, { self }) => {
-      const own = world.nodeByName.get(self.node)
-      if (!own || own.address === 0) return false
-      const isApart = (peer: SimNode): boolean => peer !== own && !knowsAddress(own, peer) && !knowsAddress(peer, own)
-      return world.nodes.some((peer) => isApart(peer) && !(reachesApi(world, own) && reachesApi(world, peer)))
-    },
   },
   { name: 'a value that nobody can choose or rule out waits for an operator', holds: (world) => isUndecidable(world) },
   {
