@@ -60,6 +60,8 @@ export interface NodeView extends Named {
   readonly taints: readonly Taint[]
   readonly bootId: string
   readonly isReady: boolean
+  /** Its kubelet uses a volume of a built-in plug-in, such as iSCSI or FC. Those have no VolumeAttachment. */
+  readonly hasInTreeVolumes?: true
   readonly allocatable: { readonly cpu: string; readonly memory: string; readonly pods: string }
 }
 
@@ -182,6 +184,7 @@ const annotationsOf = (object: unknown): { readonly [key: string]: string } =>
 
 export function nodeView(object: unknown): NodeView {
   const ready = listAt(object, 'status', 'conditions').find((condition) => textAt(condition, 'type') === 'Ready')
+  const isInTree = (volume: unknown): boolean => !String(volume).startsWith('kubernetes.io/csi/')
   return {
     ...named(object),
     labels: mapAt(object, 'metadata', 'labels'),
@@ -189,6 +192,7 @@ export function nodeView(object: unknown): NodeView {
     taints: listAt(object, 'spec', 'taints') as readonly Taint[],
     bootId: textAt(object, 'status', 'nodeInfo', 'bootID'),
     isReady: textAt(ready, 'status') === 'True',
+    ...(listAt(object, 'status', 'volumesInUse').some(isInTree) && { hasInTreeVolumes: true }),
     allocatable: {
       cpu: textAt(object, 'status', 'allocatable', 'cpu'),
       memory: textAt(object, 'status', 'allocatable', 'memory'),

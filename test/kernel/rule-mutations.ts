@@ -51,10 +51,15 @@ export const ruleMutations = [
   ...caughtBy('src/agent/guard/bound-pods', 'agent/guard/bound-pods.ts', { '[randomUUID(), JSON_NULL]': '[]' }),
   ...caughtBy('src/boot-guard/boot-guard', 'boot-guard/peer-agents.ts', { "=== 'ECONNREFUSED'": "!== ''" }),
   ...caughtBy('src/failover/plan/plan.array', 'failover/plan/out-of-service.ts', {
-    "proofs.node(node, 'kernel')": 'proofs.node(node)',
-    'releasing.add(node)': ';',
+    ": proofs.node(node, 'kernel')": ': proofs.node(node)',
+    'withVolumes.push(node)': ';',
+    'snapshot.nodes.get(node)?.hasInTreeVolumes': 'false',
+    'bootId !== view.bootId': 'false',
   }),
-  ...caughtBy('src/failover/plan/plan.array', 'failover/plan/plan.ts', { 'outOfService.releasing.has(node)': 'false' }),
+  ...caughtBy('src/failover/plan/plan.array', 'failover/plan/plan.ts', {
+    'node === name': 'false',
+    'hasInTreeVolumes === true': 'uid === ""',
+  }),
   ...caughtBy('src/failover/plan/plan.shutdown', 'failover/plan/vm.ts', { ' && record.phaseBefore !== NODE_SHUTDOWN_PHASE': '' }),
   ...caughtBy('src/agent/guard/petting', 'agent/guard/petting.ts#createPetting', { '!watchdog || !mayPetNow()': '!watchdog' }),
   ...caughtBy('src/storage/drbd/runtime/host', 'storage/drbd/execute.ts#runLine', { '!isWrongNamespace(refused)': 'true' }),

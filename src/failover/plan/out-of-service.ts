@@ -52,7 +52,6 @@ export function outOfServiceNodes(
     if (!waitingFor.has(node)) waitingFor.set(node, reason)
   }
   const vulnerable = new Map<string, string>()
-  const releasing = new Set<string>()
   const deletesPodsBy = snapshot.medik8s?.deletesPodsBy
   for (const verdict of verdicts) {
     const { pod, classified } = verdict
@@ -73,15 +72,17 @@ export function outOfServiceNodes(
     } else if (deletesPodsBy !== undefined && (verdict.kind === 'blocked' || classified.isToStay))
       blocks(pod.nodeName, `${fullName(pod)} is ${what}, and Medik8s may delete it (${deletesPodsBy}): its volume would be free at once`)
   }
+  const withVolumes = committed.nodes.filter((node) => snapshot.nodes.get(node)?.hasInTreeVolumes)
   for (const attachment of snapshot.volumeAttachments) {
     const volume = snapshot.volumes.get(attachment.persistentVolume)
     const node = attachment.nodeName as CommittedFence['nodes'][number]
     const isDrbd = volume !== undefined && volume.handle !== '' && config.drbdDrivers.includes(volume.driver)
     const answer = isDrbd ? proofs.workload(node, [volume.handle]) : proofs.node(node, 'kernel')
     if (!answer.isProved) blocks(node, `volume ${attachment.persistentVolume} is attached: ${answer.reason}`)
-    // The taint makes Kubernetes detach a volume that is still mounted. A kubelet that is alive unmounts it first, which is always safe.
-    else if (!isDrbd && answer.proof.kind === 'killed' && snapshot.nodes.get(node)?.isReady === true) releasing.add(node)
+    else if (!isDrbd) withVolumes.push(node)
   }
+  // The taint makes Kubernetes detach a volume that is still mounted. A kubelet that is alive unmounts it first, which is always safe.
+  const releasing = new Set<string>(withVolumes.filter((node) => isKubeletAlive(node, { snapshot, proofs })))
   for (const node of releasing) blocks(node, 'its kubelet is alive, and releases its volumes itself')
   let dueInMs: number | undefined
   for (const [node, reason] of vulnerable) {
@@ -91,6 +92,18 @@ export function outOfServiceNodes(
     blocks(node, reason)
   }
   return { eligible: committed.nodes.filter((node) => snapshot.nodes.has(node) && !waitingFor.has(node)), waitingFor, releasing, dueInMs }
+}
+
+/**
+ * A dead node stays Ready for up to a minute, so that alone shows nothing. A node that has rebooted since its fence mounts the volumes of
+ * its pods again, even while the boot guard holds them. The timed proof does not cover those mounts.
+ */
+function isKubeletAlive(node: CommittedFence['nodes'][number], { snapshot, proofs }: Pick<PlanInput, 'snapshot' | 'proofs'>): boolean {
+  const view = snapshot.nodes.get(node)
+  const answer = proofs.node(node, 'kernel')
+  if (view?.isReady !== true || !answer.isProved) return false
+  const { bootId = '' } = snapshot.recorded.nodes.find(({ name }) => name === node) ?? {}
+  return answer.proof.kind === 'killed' || (answer.proof.kind === 'timed' && bootId !== '' && bootId !== view.bootId)
 }
 
 /** Kubernetes would evict it within five minutes. It never evicts DaemonSet pods or static pods. */

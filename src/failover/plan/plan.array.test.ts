@@ -1,7 +1,9 @@
 import { expect, test } from 'vitest'
 import { inputOnArray, planOnArray } from '../../../test/support/array-plan.ts'
+import { type NodeView, nodeView } from '../../kubernetes/resources.ts'
 import type { Proofs } from '../fence/proofs.ts'
 import { fencedTaint, outOfServiceTaint } from '../fence/taints.ts'
+import type { PlanInput } from './plan-input.ts'
 import { planFailover } from './plan.ts'
 
 const killed = { isProved: true, proof: { kind: 'killed' } } as const
@@ -18,8 +20,48 @@ test('a live kubelet releases the volume itself, and a dead one has it detached 
   expect(planOnArray(() => ({ isProved: true, proof: { kind: 'power' } }), true).isDetached).toBe(true)
 })
 
-test('the fence stays open until a live kubelet has released the volume', () => {
-  const input = inputOnArray(() => killed, true, { pods: [], vmis: new Map() })
+/** The same volume through a built-in plug-in, which only the Node's status shows. */
+function inTree(input: PlanInput, volumesInUse = ['kubernetes.io/fc/[till]']): PlanInput {
+  const { hasInTreeVolumes } = nodeView({ status: { volumesInUse } })
+  const nodes = new Map(
+    [...input.snapshot.nodes].map(([name, node]) => [name, name === 'b1' && hasInTreeVolumes ? { ...node, hasInTreeVolumes } : node]),
+  )
+  return { ...input, snapshot: { ...input.snapshot, nodes, volumeAttachments: [] } }
+}
+const plugins = [
+  ['CSI', (input: PlanInput) => input],
+  ['in-tree', (input: PlanInput) => inTree(input)],
+] as const
+const isDetached = (input: PlanInput): boolean =>
+  planFailover(input).stages.some(({ steps }) => steps.some(({ key }) => key === 'taint b1 node.kubernetes.io/out-of-service'))
+
+test.each(plugins)('after a timed proof, a kubelet that has booted since releases its %s volume itself', (_, through) => {
+  const input = through(inputOnArray(() => ({ isProved: true, proof: { kind: 'timed', sinceMs: 0 } }), true))
+  const recorded = planFailover(input).status
+  const inBoot = (change: Partial<NodeView>): PlanInput => {
+    const nodes = new Map([...input.snapshot.nodes].map(([name, node]) => [name, { ...node, ...change }]))
+    return { ...input, snapshot: { ...input.snapshot, recorded, nodes } }
+  }
+  expect([{}, { bootId: 'new' }, { bootId: 'new', isReady: false }].map((change) => isDetached(inBoot(change)))).toEqual([
+    true,
+    false,
+    true,
+  ])
+})
+
+test('a CSI volume in the status of a Node is judged by its VolumeAttachment alone', () => {
+  expect(
+    isDetached(
+      inTree(
+        inputOnArray(() => killed, true),
+        ['kubernetes.io/csi/linstor.csi.linbit.com^till'],
+      ),
+    ),
+  ).toBe(true)
+})
+
+test.each(plugins)('the fence stays open until a live kubelet has released its %s volume', (_, through) => {
+  const input = through(inputOnArray(() => killed, true, { pods: [], vmis: new Map() }))
   const taintsOf = (name: string) => [fencedTaint(input.committed.epoch), ...(name === 'b1' ? [] : [outOfServiceTaint])]
   const nodes = new Map([...input.snapshot.nodes].map(([name, node]) => [name, { ...node, taints: taintsOf(name) }]))
   const plan = planFailover({ ...input, nowMs: 60_000, sinceMs: new Map([['settled', 0]]), snapshot: { ...input.snapshot, nodes } })

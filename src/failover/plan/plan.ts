@@ -56,6 +56,9 @@ export function planFailover(given: PlanInput): Plan {
   const stages = stagesOf(input, { overtaken, verdicts, eligible, cleared, waves, leases, vmSteps: followed.steps })
   const attachments = followAttachments(input, verdicts, ageMs)
   const unplaced = unplacedWorkloads(input, ageMs)
+  const isReleasing = [...outOfService.releasing].some(
+    (name) => snapshot.nodes.get(name)?.hasInTreeVolumes === true || attachments.left.some(({ node }) => node === name),
+  )
   const reached = nextStatus(input, {
     stages,
     verdicts,
@@ -64,7 +67,7 @@ export function planFailover(given: PlanInput): Plan {
     leases,
     volumeAttachments: attachments.left,
     unplaced: unplaced.all,
-    isOpen: attachments.isYoung || unplaced.isYoung || attachments.left.some(({ node }) => outOfService.releasing.has(node)),
+    isOpen: attachments.isYoung || unplaced.isYoung || isReleasing,
     overtaken,
     ageMs,
   })

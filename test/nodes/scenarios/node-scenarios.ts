@@ -5,7 +5,7 @@ import { kubeVirtPowerLoss } from './kubevirt-vm.ts'
 import { agentHung, agentKilled, hostShutdown, machinePaused, outOfMemory } from './node-faults.ts'
 import { powerLoss, taintBaseline } from './power-loss.ts'
 import { privileges } from './privileges.ts'
-import { bootWithoutApi, confirmDeadOnHost, linkCut } from './room-faults.ts'
+import { bootWithoutApi, confirmDeadOnHost, earlyReturn, linkCut } from './room-faults.ts'
 
 /** These run before the installation. */
 export const BASELINES = [taintBaseline(false), taintBaseline(true)]
@@ -21,6 +21,7 @@ export const ALL_SCENARIOS = [
   noMajority,
   ...MAIN_SCENARIOS,
   powerLoss(true),
+  earlyReturn,
   agentHung,
   confirmDeadOnHost,
   machinePaused,

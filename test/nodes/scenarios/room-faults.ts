@@ -1,7 +1,10 @@
 /** Faults of a whole room, or of the link between the rooms. */
+import assert from 'node:assert/strict'
+import { FENCED_TAINT_KEY } from '../../../src/failover/fence/names.ts'
 import { upgradeWith } from '../lab/install.ts'
+import type { Machine } from '../lab/machines.ts'
 import { betweenRooms, toApiServer, toWitness } from '../lab/network.ts'
-import { hasKilled, holdsForAll, machinesIn, mayRun, type NodeScenario } from './state.ts'
+import { hasKilled, holdsForAll, machinesIn, mayRun, type NodeScenario, taintKeysOf } from './state.ts'
 import { failOver, prepareOn, unfenceAll } from './steps.ts'
 
 export const linkCut: NodeScenario = {
@@ -12,6 +15,27 @@ export const linkCut: NodeScenario = {
     return `${result}; ${await unfenceAll(lab, machinesIn(lab, 'room-b'))}`
   },
 }
+
+/** The node reboots behind the cut before its timed proof, so its kubelet mounts the volumes of its held pods again. */
+export const earlyReturn: NodeScenario = {
+  name: 'early-return',
+  run: async (lab) => {
+    const [a1, b1] = [lab.machine('a1'), await prepareOn(lab, 'b1')]
+    const result = await failOver(lab, b1, async () => {
+      await betweenRooms.cut()
+      await b1.powerOff()
+      await lab.until('b1 is fenced', async () => (await taintKeysOf(lab, b1)).includes(FENCED_TAINT_KEY))
+      b1.powerOn()
+      await lab.until('b1 has mounted the file system again', () => hasMounted(b1))
+      await lab.until('a1 has mounted it', () => hasMounted(a1))
+      assert.ok(!(await hasMounted(b1)), 'the file system is mounted on two nodes')
+    })
+    await betweenRooms.heal()
+    return `${result}; ${await unfenceAll(lab, [b1])}`
+  },
+}
+
+const hasMounted = async (machine: Machine): Promise<boolean> => (await machine.shell('cat /proc/mounts')).includes('/dev/ubdc ')
 
 /** No node has an instance, but hosts get a host agent only where a datastore is configured. */
 const DATASTORE = { kind: 'command', instances: { 'database-1': 'one', 'database-2': 'two' }, program: ['false'] }
