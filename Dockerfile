@@ -57,8 +57,8 @@ RUN printf '#!/bin/sh\nexec /app/node --optimize-for-size --v8-pool-size=1 /app/
 # The compile cache halves the start time and saves 10 MB. V8 accepts it only with the same flags and writes it only when the program exits, so the agent
 # is run with a missing file. Node keeps one cache for each user: root runs the agent, and 65532 runs witness and init.
 ENV NODE_COMPILE_CACHE=/app/cache
-# Fixed thresholds make glibc return the memory that V8's compilers have freed.
-ENV MALLOC_TRIM_THRESHOLD_=65536 MALLOC_MMAP_THRESHOLD_=65536 MALLOC_TOP_PAD_=0
+# These make glibc return or reuse the memory that V8's compilers have freed.
+ENV MALLOC_TRIM_THRESHOLD_=131072 MALLOC_ARENA_MAX=2
 RUN install -d -m 1777 cache \
  && for user in 0 65532; do \
       ! setpriv --reuid "$user" --regid "$user" --clear-groups \
