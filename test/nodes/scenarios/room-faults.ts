@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { FENCED_TAINT_KEY } from '../../../src/failover/fence/names.ts'
 import { upgradeWith } from '../lab/install.ts'
 import type { Machine } from '../lab/machines.ts'
-import { betweenRooms, toApiServer, toWitness } from '../lab/network.ts'
+import { betweenRooms, podsToApiServer, toApiServer, toWitness } from '../lab/network.ts'
 import { hasKilled, holdsForAll, machinesIn, mayRun, type NodeScenario, taintKeysOf } from './state.ts'
 import { failOver, prepareOn, unfenceAll } from './steps.ts'
 
@@ -25,8 +25,11 @@ export const earlyReturn: NodeScenario = {
       await betweenRooms.cut()
       await b1.powerOff()
       await lab.until('b1 is fenced', async () => (await taintKeysOf(lab, b1)).includes(FENCED_TAINT_KEY))
+      // A slow boot must not miss the failover.
+      await podsToApiServer(a1.room).cut()
       b1.powerOn()
       await lab.until('b1 has mounted the file system again', () => hasMounted(b1))
+      await podsToApiServer(a1.room).heal()
       await lab.until('a1 has mounted it', () => hasMounted(a1))
       assert.ok(!(await hasMounted(b1)), 'the file system is mounted on two nodes')
     })
