@@ -53,6 +53,7 @@ const API_PROBE_TIMEOUT_MS = 5_000
 const SLOW_REVIEW_MS = 300
 const CONDITIONS_EVERY_MS = 3_000
 const LEAVE_WITHIN_MS = 10_000
+const SAVE_WITHIN_MS = 5_000
 const OUT_WITHIN_MS = 10_000
 /** Time for the last packets to leave before the sockets close. */
 const LAST_PACKETS_MS = 20
@@ -331,6 +332,9 @@ async function stopInOrder(
   loop.feed({ kind: 'leaving', isHostStopping: isWithHost })
   if (isWithHost) await leaveWithHost(parts, log)
   const isLeft = await guard.leave(LEAVE_WITHIN_MS)
+  // The announcement of the exit waits for the disk like any message. Without it, the peers would take this node for dead.
+  const savedByMs = nowMs() + (isLeft ? SAVE_WITHIN_MS : 0)
+  while (loop.state().disk.unsent.length > 0 && nowMs() < savedByMs) await sleep(TICK_MS)
   if (!isWithHost) keyRing.handOver()
   const statement = statementOf(loop.state(), nowMs())
   if (isReliable(loop.state()))

@@ -1,11 +1,13 @@
 /** Shipped agents beside the leftovers of an earlier installation, with a witness that is added later, and with a peer whose agent has exited. */
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { type FileHandle, open } from 'node:fs/promises'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { parse, stringify } from 'yaml'
 import { runAgent } from '../../src/agent/agent.ts'
 import { initialise } from '../../src/agent/genesis/init.ts'
-import { readAgent, readStatus } from '../../src/agent/requests/client.ts'
+import { readAgent, readStatus, requestAndWait } from '../../src/agent/requests/client.ts'
 import { genesisPath, readGenesis } from '../../src/agent/state/membership-source.ts'
 import { loadConfiguration } from '../../src/config/load.ts'
 import { textAt } from '../../src/kubernetes/reading.ts'
@@ -34,7 +36,7 @@ async function startNode({ server, client }: FailoverBed, node: string, timings:
   await start()
   const status = async () => (await readStatus(state)) as { readonly epoch: number; readonly permitRemainingSeconds: number }
   const hasPermit = async () => soon(async () => expect((await status()).permitRemainingSeconds).toBeGreaterThan(0))
-  return { directory, state, start, stop, remove, status, hasPermit }
+  return { directory, state, file, start, stop, remove, status, hasPermit }
 }
 
 async function startCluster(timings: object, prepare: (bed: FailoverBed) => Promise<unknown> = async () => {}) {
@@ -110,8 +112,27 @@ test('a witness that is configured later gets a vote without a command', async (
   )
 })
 
+test('an agent that exits during a slow save still announces its exit', async () => {
+  const { a1, b1 } = await startCluster({})
+  const suspend = async (isSuspended: boolean) =>
+    requestAndWait({ config: a1.file, request: { kind: 'suspend-fencing', isSuspended, by: 'ada' }, waitMs: 30_000, print: () => {} })
+  expect(await suspend(true)).toBe(0)
+  const handle = await open(a1.file)
+  await handle.close()
+  const slowDisk = vi.spyOn(Object.getPrototypeOf(handle) as FileHandle, 'sync').mockImplementation(async () => sleep(300))
+  onTestFinished(() => slowDisk.mockRestore())
+  const resumed = suspend(false)
+  // It has learned the epoch, and is saving it.
+  await vi.waitFor(async () => expect(await b1.status()).toMatchObject({ epoch: 2 }), { timeout: 60_000, interval: 20 })
+  await b1.stop()
+  slowDisk.mockRestore()
+  await resumed
+  await sleep(6_000)
+  expect(await a1.status()).toMatchObject({ epoch: 2 })
+})
+
 test('a node whose agent has exited is reported and not fenced, until a successor starts inert', async () => {
-  const { bed, a1, b1 } = await startCluster({ restartMs: 6_000 })
+  const { bed, a1, b1 } = await startCluster({ restartMs: 10_000 })
   const lease = paths.lease('kube-node-lease', 'b1')
   const renewing = setInterval(
     () => void bed.client.patchMerge(lease, { spec: { renewTime: new Date().toISOString().replace('Z', '000Z') } }).catch(() => {}),
@@ -121,7 +142,7 @@ test('a node whose agent has exited is reported and not fenced, until a successo
   await b1.stop()
   const exitedAtMs = performance.now()
   await soon(async () => expect(JSON.stringify(await a1.status())).toContain('b1 is alive and has no agent'))
-  await soon(() => expect(performance.now() - exitedAtMs).toBeGreaterThan(8_000))
+  await soon(() => expect(performance.now() - exitedAtMs).toBeGreaterThan(12_000))
   expect(await a1.status()).toMatchObject({ epoch: 0 })
   writeFileSync(join(b1.state, 'protocol', 'protocol.state'), 'damaged')
   await b1.start()

@@ -48,6 +48,7 @@ export const ruleMutations = [
     "options.feed({ kind: 'woke' })": '',
   }),
   ...caughtBy('src/agent/guard/host-stopping', 'agent/guard/host-stopping.ts', { '(isAnnounced && ': '(' }),
+  ...caughtBy('test/agent/reinstallation', 'agent/agent.ts', { 'isLeft ? SAVE_WITHIN_MS : 0': '0' }),
   ...caughtBy('src/agent/guard/bound-pods', 'agent/guard/bound-pods.ts', { '[randomUUID(), JSON_NULL]': '[]' }),
   ...caughtBy('src/boot-guard/boot-guard', 'boot-guard/peer-agents.ts', { "=== 'ECONNREFUSED'": "!== ''" }),
   ...caughtBy('src/failover/plan/plan.array', 'failover/plan/out-of-service.ts', {
