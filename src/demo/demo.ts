@@ -217,4 +217,6 @@ async function warmUp(controls: Controls): Promise<void> {
   if (controls.wrongs.length > 0) return
   controls.show(`${expected.length} VMs write, every node has a permit`)
   await controls.sleep(2_500)
+  // A connection may have dropped during the pause.
+  await controls.until('every replica to be confirmed by its writer', areConfirmed, 30_000)
 }

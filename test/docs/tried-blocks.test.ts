@@ -119,6 +119,8 @@ const isOutOfService = (node: string): boolean =>
 const prepare: Readonly<Record<Scene, () => Promise<unknown>>> = {
   'room-b is lost': async () => {
     await allWrite(controls, expectedVms(controls), WITHIN_MS)
+    // On a busy machine, connections may drop once more while the cluster settles.
+    await controls.sleep(5_000)
     await untilWell()
     await loseRoom(controls, ROOM)
     await controls.until('the room to be out of service', () => namesInRoom().every(isOutOfService), WITHIN_MS)
