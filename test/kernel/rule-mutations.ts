@@ -61,6 +61,7 @@ export const ruleMutations = [
     'node === name': 'false',
     'hasInTreeVolumes === true': 'uid === ""',
   }),
+  ...caughtBy('src/failover/run/taint-node', 'failover/run/taint-node.ts', { 'bootId !== node.bootId': 'false' }),
   ...caughtBy('src/failover/plan/plan.shutdown', 'failover/plan/vm.ts', { ' && record.phaseBefore !== NODE_SHUTDOWN_PHASE': '' }),
   ...caughtBy('src/agent/guard/petting', 'agent/guard/petting.ts#createPetting', { '!watchdog || !mayPetNow()': '!watchdog' }),
   ...caughtBy('src/storage/drbd/runtime/host', 'storage/drbd/execute.ts#runLine', { '!isWrongNamespace(refused)': 'true' }),

@@ -22,7 +22,10 @@ export async function keepPodsAway(
   const { membership } = state.durable
   if (membership === undefined || !wantsFence(state) || hasConsented(state)) return
   const { clusterId, epoch } = membership
-  await taintNode(client, state.self.node, fencedTaint(epoch + 1), { epoch: epoch + 1, clusterId }, { signal, timeoutMs }).catch(
-    (error: unknown) => log.info({ error }, 'this node is not tainted yet: pods may be started here until it is fenced'),
-  )
+  await taintNode(
+    client,
+    { node: state.self.node, taint: fencedTaint(epoch + 1) },
+    { epoch: epoch + 1, clusterId },
+    { signal, timeoutMs },
+  ).catch((error: unknown) => log.info({ error }, 'this node is not tainted yet: pods may be started here until it is fenced'))
 }

@@ -78,6 +78,7 @@ const outOfServiceSteps = ({ snapshot }: PlanInput, { eligible }: Findings): rea
       key: outOfServiceKey(node),
       node,
       taint: outOfServiceTaint,
+      bootId: snapshot.nodes.get(node)?.bootId,
       why: 'every storage workload on it has its proof',
     }))
 

@@ -13,8 +13,9 @@ interface StepBase {
 }
 
 export type Step = StepBase &
+  /** With `bootId`, it applies only while the node is in that boot. */
   (
-    | { readonly kind: 'taint'; readonly node: string; readonly taint: Taint }
+    | { readonly kind: 'taint'; readonly node: string; readonly taint: Taint; readonly bootId?: string | undefined }
     /** Excludes the node from Medik8s. */
     | { readonly kind: 'exclude'; readonly node: string }
     | { readonly kind: 'tolerate'; readonly pod: PodView; readonly tolerations: readonly Toleration[] }

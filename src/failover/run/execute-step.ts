@@ -26,7 +26,7 @@ export async function executeStep(step: Step, { client, fence, signal, config, c
   const call = { signal, timeoutMs: config.apiCallMs }
   switch (step.kind) {
     case 'taint':
-      return taintNode(client, step.node, step.taint, fence, call)
+      return taintNode(client, step, fence, call)
     case 'exclude':
       return excludeNode(client, step.node, fence, call)
     case 'release-lease':

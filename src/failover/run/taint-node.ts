@@ -1,10 +1,11 @@
 /** What a fence puts on its nodes. Adapter. */
 import type { KubeClient } from '../../kubernetes/client.ts'
 import { isKubeError } from '../../kubernetes/errors.ts'
-import { type NodeView, nodeView, paths, type Taint } from '../../kubernetes/resources.ts'
+import { type NodeView, nodeView, paths } from '../../kubernetes/resources.ts'
 import { EXCLUDE_LABEL, mayExclude } from '../fence/medik8s.ts'
 import { EXCLUDED_ANNOTATION } from '../fence/names.ts'
 import { type FencedIn, fencedEpoch, isUnfencedSince, withTaint } from '../fence/taints.ts'
+import type { Step } from '../plan/steps.ts'
 import { type CallLimits, type StepOutcome, unlessReplaced } from './outcome.ts'
 
 /** A node carries the taint of a later fence: this one is out of date and must do nothing more. */
@@ -17,8 +18,15 @@ export class SupersededError extends Error {
 
 const TAINT_ATTEMPTS = 10
 
+type Tainting = Pick<Extract<Step, { kind: 'taint' }>, 'node' | 'taint' | 'bootId'>
+
 /** Retries on conflicts, because other controllers also write taints during an outage. */
-export async function taintNode(client: KubeClient, name: string, taint: Taint, fence: FencedIn, call: CallLimits): Promise<StepOutcome> {
+export async function taintNode(
+  client: KubeClient,
+  { node: name, taint, bootId }: Tainting,
+  fence: FencedIn,
+  call: CallLimits,
+): Promise<StepOutcome> {
   for (let attempt = 1; ; attempt++) {
     let node: NodeView
     try {
@@ -33,6 +41,8 @@ export async function taintNode(client: KubeClient, name: string, taint: Taint, 
     if (isUnfencedSince(node.annotations, fence)) return 'replaced'
     const taints = withTaint(node.taints, taint)
     if (taints === node.taints) return 'done'
+    // After an outage of the API server, the plan may predate a reboot in which the kubelet has mounted the volumes again.
+    if (bootId !== undefined && bootId !== node.bootId) return 'replaced'
     try {
       await client.patchMerge(paths.node(name), { metadata: { resourceVersion: node.resourceVersion }, spec: { taints } }, call)
       return 'done'

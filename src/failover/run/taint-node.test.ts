@@ -1,0 +1,19 @@
+import { expect, onTestFinished, test } from 'vitest'
+import { createFailoverBed, roomB } from '../../../test/support/failover-bed.ts'
+import { exampleInput } from '../../../test/support/failover-examples.ts'
+import { nodeView, paths } from '../../kubernetes/resources.ts'
+import { isOutOfService } from '../fence/taints.ts'
+import { planFailover } from '../plan/plan.ts'
+import { taintNode } from './taint-node.ts'
+
+test('a node is not put out of service by a plan that predates its boot', async () => {
+  const bed = await createFailoverBed()
+  onTestFinished(async () => bed.close())
+  const step = planFailover(exampleInput()).stages.find(({ name }) => name === 'out of service')?.steps[0]
+  if (step?.kind !== 'taint') throw new Error('the plan puts no node out of service')
+  const read = async () => nodeView(await bed.client.get(paths.node(step.node)))
+  const call = { signal: new AbortController().signal, timeoutMs: 30_000 }
+  expect([await taintNode(bed.client, step, roomB, call), isOutOfService((await read()).taints)]).toEqual(['replaced', false])
+  const current = { ...step, bootId: (await read()).bootId }
+  expect([await taintNode(bed.client, current, roomB, call), isOutOfService((await read()).taints)]).toEqual(['done', true])
+})
