@@ -13,9 +13,14 @@ interface StepBase {
 }
 
 export type Step = StepBase &
-  /** With `bootId`, it applies only while the node is in that boot. */
   (
-    | { readonly kind: 'taint'; readonly node: string; readonly taint: Taint; readonly bootId?: string | undefined }
+    | {
+        readonly kind: 'taint'
+        readonly node: string
+        readonly taint: Taint
+        /** If set, the taint applies only while the node is in this boot. */
+        readonly bootId?: string | undefined
+      }
     /** Excludes the node from Medik8s. */
     | { readonly kind: 'exclude'; readonly node: string }
     | { readonly kind: 'tolerate'; readonly pod: PodView; readonly tolerations: readonly Toleration[] }
