@@ -12,11 +12,17 @@ export interface KernelWrites {
 }
 
 /**
- * The kubelet also mounts volumes for pods that are held, after a boot or in quarantine. A reset would only make it mount them again.
+ * The kubelet also mounts volumes for pods that are held, after a boot or in quarantine. A reset would only make it mount them again, so
+ * the failover waits for the unmount instead.
  *
  * @param isHeldSinceBoot the boot guard held every pod, and the node has had no permit in this boot
+ * @param mayKeepHeldMounts false while the survivors may rely on this node's reset
  */
-export function trackKernelWrites({ mayHaveRun }: Pick<Grip, 'mayHaveRun'>, isHeldSinceBoot: boolean): KernelWrites {
+export function trackKernelWrites(
+  { mayHaveRun }: Pick<Grip, 'mayHaveRun'>,
+  isHeldSinceBoot: boolean,
+  mayKeepHeldMounts = (): boolean => true,
+): KernelWrites {
   /** The kubelet may mount before it creates the cgroup. Such a pod is checked again at each look. */
   const unstarted = new Map<string, 'frozen' | 'no-cgroup'>()
   let isClean = isHeldSinceBoot
@@ -31,7 +37,7 @@ export function trackKernelWrites({ mayHaveRun }: Pick<Grip, 'mayHaveRun'>, isHe
     },
     pending: (open) => {
       isClean = open.length === 0 || (isClean && open.every(({ podUid }) => podUid === undefined || unstarted.has(podUid)))
-      return isClean ? [] : open
+      return isClean && mayKeepHeldMounts() ? [] : open
     },
     onResume: () => {
       isClean = false

@@ -18,6 +18,8 @@ export interface PodsOptions {
   readonly drbd?: Drbd
   /** The boot guard held every pod, and the node has had no permit in this boot. */
   readonly isHeldSinceBoot?: boolean
+  /** See `trackKernelWrites`. */
+  readonly mayKeepHeldMounts?: () => boolean
   readonly kernelFiles?: KernelFiles | undefined
   readonly volumeMemory?: VolumeMemory
 }
@@ -42,7 +44,7 @@ export function podsInGrip(grip: Grip, configuration: ContainmentConfiguration, 
   let demote = createDemotion(drbd)
   let open: readonly OpenVolume[] = []
   const findVolumes = openVolumeFinder(configuration, options.kernelFiles, options.volumeMemory)
-  const writes = trackKernelWrites(grip, isHeldSinceBoot)
+  const writes = trackKernelWrites(grip, isHeldSinceBoot, options.mayKeepHeldMounts)
   const find = workloadFinder({ ...configuration, isServing })
   const workloads = async () => (await find()).filter(({ podUid }) => podUid !== configuration.podUid && isExempt?.(podUid) !== true)
   /** A pod that serves storage mounts it in its own namespace, which ends with its last process. */

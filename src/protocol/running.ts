@@ -28,6 +28,10 @@ function ackedUntilMs({ durable: { membership }, epoch }: State): number {
 
 export const isAcked = (state: State, nowMs: number): boolean => ackedUntilMs(state) > nowMs
 
+/** In a boot without a permit, the survivors wait for the kubelet. In any other they rely on the timed proof, which starts at the last ack. */
+export const mayKeepHeldMounts = (state: State, nowMs: number): boolean =>
+  state.durable.bootId !== state.self.bootId || isAcked(state, nowMs)
+
 function grantedUntilMs(state: State): number {
   const membership = state.durable.membership
   if (!membership || state.process.broken || state.epoch.hasConflict || !state.epoch.isUnderstood || mustKill(state)) return -Infinity

@@ -6,7 +6,7 @@ import { type ContainmentResult, isUnmounting } from '../../containment/verifica
 import type { Drbd } from '../../storage/drbd/drbdsetup.ts'
 import type { Log } from '../../observe/log.ts'
 import type { Metrics } from '../../observe/metrics.ts'
-import { hasPermit } from '../../protocol/running.ts'
+import { hasPermit, mayKeepHeldMounts } from '../../protocol/running.ts'
 import type { ContainmentLevel } from '../../protocol/process.ts'
 import type { Input, State } from '../../protocol/state.ts'
 import type { ServingPods } from './serving-pods.ts'
@@ -62,6 +62,7 @@ export function createContaining(options: WithServing): Containing {
     lookEveryMs: LOOK_EVERY_MS,
     nowMs,
     isHeldSinceBoot: state().process.isFreshBoot && isOfThisBoot(heldBootFile(configuration.stateDirectory)),
+    mayKeepHeldMounts: () => mayKeepHeldMounts(state(), nowMs()),
     volumeMemory: createVolumeMemory(configuration.stateDirectory, state().self.bootId),
     kernelFiles: options.kernelFiles,
     isServing: options.isServing,

@@ -12,7 +12,7 @@ import type { Configuration } from '../../config/schema.ts'
 import type { Drbd } from '../../storage/drbd/drbdsetup.ts'
 import { createLog } from '../../observe/log.ts'
 import { createMetrics } from '../../observe/metrics.ts'
-import { type Agent, agent, fencing, first } from '../../../test/support/protocol-states.ts'
+import { ackedBy, type Agent, agent, fencing, first } from '../../../test/support/protocol-states.ts'
 import { createOwnPod, OWN_POD_UID } from '../../../test/support/own-pod.ts'
 import { nodeId } from '../../protocol/ids.ts'
 import { withMaintenance } from '../../protocol/membership.ts'
@@ -331,6 +331,38 @@ describe('a pod on a network file system', () => {
     guard.contain(level)
     await vi.waitFor(() => expect(fed[1]).toEqual({ kind: 'contained', level, isVerified: false, isUnmounting: true }), { timeout: 30_000 })
   })
+})
+
+test.each([
+  ['has had no permit in this boot', 'boot2', [], true],
+  ['is acked by a majority, as in quarantine', 'boot1', ['a1', 'a2', 'b2'], true],
+  ['is believed to reset itself', 'boot1', [], false],
+])('a volume that is mounted after the pause, on a node that %s', async (_, boot, voters, isVerified) => {
+  const directory = createDirectory()
+  const made = agent('b1', { boot })
+  ackedBy(made, voters, 0)
+  const kernelFiles = { mountinfo: join(directory, 'mountinfo'), sysfs: join(directory, 'sys') }
+  const kubelet = `90 1 8:1 / ${directory}/kubelet rw shared:1 - ext4 /dev/sda1 rw\n`
+  writeFileSync(kernelFiles.mountinfo, kubelet)
+  const fed: boolean[] = []
+  const startedMs = performance.now()
+  const guard = createGuard({
+    ...optionsOf(configurationOf(directory, { kind: 'none' })),
+    kernelFiles,
+    // The acks do not expire.
+    nowMs: () => Math.min(performance.now() - startedMs, isVerified ? 100 : Infinity),
+    elseSecuredUntilMs: () => Infinity,
+    state: () => made.state,
+    feed: (input: Input) => void (input.kind === 'contained' && fed.push(input.isVerified)),
+  })
+  endings.push(() => guard.stop())
+  guard.contain('pause')
+  await vi.waitFor(() => expect(fed).toEqual([true]), { timeout: 30_000 })
+  writeFileSync(kernelFiles.mountinfo, `${kubelet}91 90 8:16 / ${directory}/kubelet/plugins/kubernetes.io/fc/lun rw - ext4 /dev/sdb rw\n`)
+  await vi.waitFor(() => expect(guard.openVolumes()).toHaveLength(1), { timeout: 30_000 })
+  fed.length = 0
+  guard.contain('kill')
+  await vi.waitFor(() => expect(fed[0]).toBe(isVerified), { timeout: 10_000 })
 })
 
 describe('a kill that could not be verified in time', () => {
