@@ -60,6 +60,8 @@ export interface NodeView extends Named {
   readonly taints: readonly Taint[]
   readonly bootId: string
   readonly isReady: boolean
+  /** Its kubelet reports that it is not ready, for example before the network plug-in runs. It mounts volumes nevertheless. */
+  readonly isUnready?: true
   /** Its kubelet uses a volume of a built-in plug-in, such as iSCSI or FC. Those have no VolumeAttachment. */
   readonly hasInTreeVolumes?: true
   readonly allocatable: { readonly cpu: string; readonly memory: string; readonly pods: string }
@@ -192,6 +194,7 @@ export function nodeView(object: unknown): NodeView {
     taints: listAt(object, 'spec', 'taints') as readonly Taint[],
     bootId: textAt(object, 'status', 'nodeInfo', 'bootID'),
     isReady: textAt(ready, 'status') === 'True',
+    ...(textAt(ready, 'status') === 'False' && { isUnready: true }),
     ...(listAt(object, 'status', 'volumesInUse').some(isInTree) && { hasInTreeVolumes: true }),
     allocatable: {
       cpu: textAt(object, 'status', 'allocatable', 'cpu'),

@@ -8,7 +8,7 @@ import { parse, stringify } from 'yaml'
 import { runAgent } from '../../src/agent/agent.ts'
 import { initialise } from '../../src/agent/genesis/init.ts'
 import { readAgent, readStatus, requestAndWait } from '../../src/agent/requests/client.ts'
-import { genesisPath, readGenesis } from '../../src/agent/state/membership-source.ts'
+import { agentsOn, genesisPath, readGenesis } from '../../src/agent/state/membership-source.ts'
 import { loadConfiguration } from '../../src/config/load.ts'
 import { textAt } from '../../src/kubernetes/reading.ts'
 import { nodeView, paths } from '../../src/kubernetes/resources.ts'
@@ -110,6 +110,21 @@ test('a witness that is configured later gets a vote without a command', async (
       /\{"incarnation":"w1","version".*"incarnation":"w1","isVoting":true/,
     ),
   )
+})
+
+test('after a reboot, the Node names the earlier boot until there is a permit', async () => {
+  const { bed, a1, b1 } = await startCluster({})
+  const permittedIn = async () => agentsOn([nodeView(await bed.client.get(paths.node('b1')))])[0]?.permittedIn
+  const bootFile = join(b1.directory, 'boot_id')
+  const earlier = readFileSync(bootFile, 'utf8')
+  await Promise.all([a1.stop(), b1.stop()])
+  writeFileSync(bootFile, 'next-boot')
+  await b1.start()
+  await sleep(1_000)
+  expect(await permittedIn()).toBe(earlier)
+  await a1.start()
+  await b1.hasPermit()
+  await vi.waitFor(async () => expect(await permittedIn()).toBe('next-boot'), { timeout: 20_000, interval: 250 })
 })
 
 test('an agent that exits during a slow save still announces its exit', async () => {

@@ -5,6 +5,7 @@ const caughtBy = (test: string, file: string, changes: Readonly<Record<string, s
   Object.entries(changes).map(([find, replace]) => ({ test, edit: edit(file, find, replace) }))
 
 const REAL = 'test/kernel/real-volumes'
+const HELD = 'src/failover/plan/held-mounts'
 const NEXT_STEP = 'src/storage/drbd/replicas/next-step'
 const SELF_RESET = 'src/protocol/self-reset'
 
@@ -55,12 +56,33 @@ export const ruleMutations = [
     ": proofs.node(node, 'kernel')": ': proofs.node(node)',
     'withVolumes.push(node)': ';',
     'snapshot.nodes.get(node)?.hasInTreeVolumes': 'false',
-    'bootId !== view.bootId': 'false',
+    'hasRebooted(node, input) || ': '',
   }),
-  ...caughtBy('src/failover/plan/plan.array', 'failover/plan/plan.ts', {
+  ...caughtBy('src/failover/plan/plan.array', 'failover/plan/attachments.ts', {
     'node === name': 'false',
     'hasInTreeVolumes === true': 'uid === ""',
+    "kind === 'ready' || kind === 'stuck')": 'true)',
   }),
+  ...caughtBy(HELD, 'failover/plan/held-mounts.ts', {
+    ' || node?.isUnready === true': '',
+    'isReporting(node) || ': '',
+    ' || !isOff(proofs.node(name as NodeId))': '',
+    "phase === 'Pending'": 'false',
+    "verdict.proof === 'network' || ": '',
+    '!drbdDrivers.includes(driver)': 'true',
+  }),
+  ...caughtBy(HELD, 'failover/plan/out-of-service.ts', { ', ...holding.map(({ pod }) => pod.nodeName)': '' }),
+  ...caughtBy(HELD, 'failover/plan/stages.ts', {
+    'isGraceful: true, ': '',
+    'backInServiceSteps(input, findings)': '[]',
+    'if (verdict.isLeftToKubelet) return [clearStep(verdict)]': '',
+  }),
+  ...caughtBy('src/agent/guard/guard.test', 'protocol/running.ts#mayKeepHeldMounts', {
+    'state.durable.bootId !== state.self.bootId': 'false',
+    'isAcked(state, nowMs)': 'false',
+  }),
+  ...caughtBy('src/agent/guard/guard.test', 'containment/kernel-writes.ts', { ' && mayKeepHeldMounts()': '' }),
+  ...caughtBy('test/agent/reinstallation', 'agent/genesis/introduce.ts', { ' || published.permittedIn !== identity.permittedIn': '' }),
   ...caughtBy('src/failover/run/taint-node', 'failover/run/taint-node.ts', { 'bootId !== node.bootId': 'false' }),
   ...caughtBy('src/failover/plan/plan.shutdown', 'failover/plan/vm.ts', { ' && record.phaseBefore !== NODE_SHUTDOWN_PHASE': '' }),
   ...caughtBy('src/agent/guard/petting', 'agent/guard/petting.ts#createPetting', { '!watchdog || !mayPetNow()': '!watchdog' }),

@@ -92,7 +92,7 @@ export const arrayMutations: readonly DirectedMutation[] = [
   twoWriters(
     'a Lease is released on any proof',
     onArray([maintenance]),
-    edit('failover/plan/stages.ts#isOff', "answer.proof.kind === 'power'", 'true'),
+    edit('failover/fence/proofs.ts#isOff', "answer.proof.kind === 'power'", 'true'),
   ),
   twoWriters(
     'a host that wakes up keeps its grants',

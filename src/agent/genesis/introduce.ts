@@ -31,10 +31,10 @@ const PUBLISH_EPOCH_AFTER_MS = 60_000
 
 export function identityOf(state: State, hasExited = false): AgentIdentity {
   const { incarnation, addresses, bootId } = state.self
-  const { membership } = state.durable
+  const { membership, bootId: permittedIn } = state.durable
   const { formats, times } = setupOf(state)
   const cluster = membership && { id: membership.clusterId, epoch: membership.epoch }
-  return { incarnation, addresses, setup: { formats, times }, ...(cluster && { cluster }), exitedIn: hasExited ? bootId : '' }
+  return { incarnation, addresses, setup: { formats, times }, ...(cluster && { cluster }), exitedIn: hasExited ? bootId : '', permittedIn }
 }
 
 /**
@@ -67,7 +67,8 @@ export async function introduceAgent(options: IntroduceOptions): Promise<void> {
   let peers: readonly NodeAgent[] = []
   const publish = async (more: Pick<AgentIdentity, 'rollCall'> = {}): Promise<void> => {
     const identity = { ...identityOf(state()), ...(leftoverBootGuard !== undefined && { leftoverBootGuard }), ...more }
-    const mayWait = published?.cluster !== undefined && nowMs() - state().epoch.learnedAtMs < PUBLISH_EPOCH_AFTER_MS
+    const isPressing = published?.cluster === undefined || published.permittedIn !== identity.permittedIn
+    const mayWait = !isPressing && nowMs() - state().epoch.learnedAtMs < PUBLISH_EPOCH_AFTER_MS
     if (mayWait || JSON.stringify(identity) === JSON.stringify(published)) return
     await publishIdentity(client, self.node, identity)
     published = identity

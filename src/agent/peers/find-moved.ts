@@ -1,5 +1,6 @@
 /** Reads the Nodes of silent peers, whose addresses may have changed (docs/protocol/membership.md, "Addresses"). Adapter shell. */
 import { createPoll } from '../../time/poll.ts'
+import { AGENT_ANNOTATION } from '../../failover/fence/names.ts'
 import type { KubeClient } from '../../kubernetes/client.ts'
 import { nodeView, paths } from '../../kubernetes/resources.ts'
 import type { Log } from '../../observe/log.ts'
@@ -8,7 +9,7 @@ import { nodeId } from '../../protocol/ids.ts'
 import { hasPermit } from '../../protocol/running.ts'
 import type { State } from '../../protocol/state.ts'
 import type { Network } from './network.ts'
-import { AGENT_ANNOTATION, parseIdentity } from '../state/membership-source.ts'
+import { parseIdentity } from '../state/membership-source.ts'
 
 export interface FindMovedOptions {
   readonly client: KubeClient

@@ -1,6 +1,7 @@
 /** What agents and `roomfence init` exchange through the API server: a node's room, genesis, and each agent's identity on its Node. */
 import * as z from 'zod/mini'
 import { parseMembership, timesSchema } from '../../evidence/membership-schema.ts'
+import { AGENT_ANNOTATION } from '../../failover/fence/names.ts'
 import type { KubeClient } from '../../kubernetes/client.ts'
 import { isKubeError } from '../../kubernetes/errors.ts'
 import { nodeView, type NodeView, paths } from '../../kubernetes/resources.ts'
@@ -9,8 +10,6 @@ import type { Address, Membership } from '../../protocol/membership.ts'
 import type { Setup } from '../../protocol/messages.ts'
 import type { RollCallAnswer } from './roll-call.ts'
 
-/** The annotation in which an agent describes itself, for `roomfence init` and for operators. */
-export const AGENT_ANNOTATION = 'roomfence.io/agent'
 const NOT_OF_AN_AGENT = `its annotation ${AGENT_ANNOTATION} is not what an agent writes`
 export const GENESIS_NAME = 'roomfence-genesis'
 export const genesisPath = (namespace: string): string => `/api/v1/namespaces/${namespace}/configmaps/${GENESIS_NAME}`
@@ -24,6 +23,8 @@ export interface AgentIdentity {
   readonly cluster?: { readonly id: string; readonly epoch: number }
   /** The boot in which the agent exited and left the workloads running; empty if it has not. Absent in earlier versions. */
   readonly exitedIn?: string
+  /** The last boot in which the node had a permit. Absent in earlier versions. */
+  readonly permittedIn?: string
   /** How the boot guard on its host differs from this installation, if it does. */
   readonly leftoverBootGuard?: string
   /** Only while `roomfence init` asks. */
@@ -83,7 +84,7 @@ const setupSchema = z.object({ formats: z.object({ least: z.int(), most: z.int()
 export function parseIdentity(value: string | undefined): AgentIdentity | string {
   if (value === undefined) return 'its agent has not started yet (no annotation roomfence.io/agent)'
   try {
-    const { incarnation, addresses, setup, cluster, exitedIn, leftoverBootGuard } = JSON.parse(value) as Partial<AgentIdentity>
+    const { incarnation, addresses, setup, cluster, exitedIn, permittedIn, leftoverBootGuard } = JSON.parse(value) as Partial<AgentIdentity>
     if (typeof incarnation !== 'string' || !Array.isArray(addresses)) return NOT_OF_AN_AGENT
     return {
       incarnation,
@@ -91,6 +92,7 @@ export function parseIdentity(value: string | undefined): AgentIdentity | string
       ...(setup && { setup: z.parse(setupSchema, setup) }),
       ...(cluster && { cluster: z.parse(z.object({ id: z.string(), epoch: z.int() }), cluster) }),
       ...(typeof exitedIn === 'string' && { exitedIn }),
+      ...(typeof permittedIn === 'string' && { permittedIn }),
       ...(typeof leftoverBootGuard === 'string' && { leftoverBootGuard }),
     }
   } catch {

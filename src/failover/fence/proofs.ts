@@ -16,6 +16,8 @@ export type Proof =
 /** `readyInMs` is set if the proof will hold after that time without further input. */
 export type ProofAnswer = YesOrNo<'isProved', { readonly proof: Proof }, { readonly readyInMs?: number }>
 
+export const isOff = (answer: ProofAnswer): boolean => answer.isProved && (answer.proof.kind === 'power' || answer.proof.kind === 'human')
+
 export interface Proofs {
   /** The whole node has stopped: timed, killed, power or human. */
   node(node: NodeId, scope?: ProofScope): ProofAnswer

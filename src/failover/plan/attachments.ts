@@ -2,6 +2,7 @@
 import type { RecordedAttachment } from '../fence/fence.ts'
 import { fullName } from '../fence/names.ts'
 import { isOutOfService } from '../fence/taints.ts'
+import { hasOtherStorage } from './held-mounts.ts'
 import type { AgeMs, PlanInput } from './plan-input.ts'
 import type { PodVerdict } from './pod-verdict.ts'
 import { volumesByClaim } from './snapshot.ts'
@@ -56,3 +57,18 @@ export const attachmentNote = ({ name, node, reason, blocks, accessModes }: Reco
   `VolumeAttachment ${name} on ${node}: ${reason}; ${accessModes.join(', ') || 'access modes unknown'}: ${
     blocks ? 'no other node can attach the volume until it is gone' : 'other nodes can attach the volume meanwhile'
   }`
+
+/** The nodes whose kubelet still has a volume to release. The fence stays open for them, because the kubelet may die. */
+export function unreleasedNodes(
+  { snapshot, config }: PlanInput,
+  releasing: ReadonlySet<string>,
+  verdicts: readonly PodVerdict[],
+  { left }: Attachments,
+): readonly string[] {
+  return [...releasing].filter((name) => {
+    const pods = verdicts.filter((verdict) => verdict.pod.nodeName === name && hasOtherStorage(verdict, config))
+    if (pods.some(({ isLeftToKubelet }) => isLeftToKubelet) || left.some(({ node }) => node === name)) return true
+    // The Node does not say whose volumes these are, so they may belong to a pod that stays.
+    return snapshot.nodes.get(name)?.hasInTreeVolumes === true && pods.every(({ kind }) => kind === 'ready' || kind === 'stuck')
+  })
+}

@@ -14,6 +14,8 @@ export interface Standstill {
   readonly verdicts: readonly PodVerdict[]
   /** Nodes that say that they were un-fenced after this fence. */
   readonly overtaken: ReadonlyMap<string, string>
+  /** Nodes whose kubelet still has a volume to release. */
+  readonly unreleased: readonly string[]
   readonly stuck: readonly string[]
 }
 
@@ -21,7 +23,7 @@ const nobody: OperatorNeed = { waitingFor: '', next: '' }
 
 /** Returns only the most urgent need. */
 export function operatorNeed(input: PlanInput, standstill: Standstill, ageMs: AgeMs): OperatorNeed {
-  const need = firstNeed(input, standstill, (subject) => ageMs(`operator ${subject}`) >= OPERATOR_AFTER_MS)
+  const need = firstNeed(input, standstill, (subject, afterMs = OPERATOR_AFTER_MS) => ageMs(`operator ${subject}`) >= afterMs)
   const { operator: recorded } = input.snapshot.recorded
   if (need || recorded.next === '') return need ?? nobody
   // An agent that takes the fence over has not observed the earlier wait.
@@ -41,8 +43,8 @@ const keepingVolumes = ({ snapshot, config: { closedDrivers = [] } }: PlanInput)
 
 function firstNeed(
   input: PlanInput,
-  { workloads, verdicts, overtaken, stuck }: Standstill,
-  isOld: (subject: string) => boolean,
+  { workloads, verdicts, overtaken, unreleased, stuck }: Standstill,
+  isOld: (subject: string, afterMs?: number) => boolean,
 ): OperatorNeed | undefined {
   const { committed, proofs } = input
   const hasOtherStorage = (name: string): boolean =>
@@ -71,6 +73,12 @@ function firstNeed(
     return {
       waitingFor: `nothing proves that ${unproved.join(', ')} stopped, and no proof comes by itself`,
       next: `check that they are off; then: roomfence confirm-dead --node ${unproved.join(',')} --by NAME`,
+    }
+  const mounting = unreleased.filter((name) => isOld(`unmount ${name}`, input.config.volumeAttachmentDeadlineMs)).sort(compareText)
+  if (mounting.length > 0)
+    return {
+      waitingFor: `shared volumes may be mounted on ${mounting.join(', ')}, and the kubelet has not released them`,
+      next: `repair the kubelet, or switch the node off; then: roomfence confirm-dead --node ${mounting.join(',')} --by NAME`,
     }
   const blocked = verdicts.filter(({ kind, pod }) => kind === 'blocked' && isOld(pod.uid))
   const [first] = blocked

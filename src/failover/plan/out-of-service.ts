@@ -6,6 +6,7 @@ import type { PodView } from '../../kubernetes/resources.ts'
 import { fullName } from '../fence/names.ts'
 import type { CommittedFence } from '../fence/committed-fence.ts'
 import { immuneTolerations, isOutOfService } from '../fence/taints.ts'
+import { hasRebooted, isReporting, mayHoldMounts } from './held-mounts.ts'
 import type { AgeMs, PlanInput } from './plan-input.ts'
 import type { PodVerdict } from './pod-verdict.ts'
 import type { Step } from './steps.ts'
@@ -30,7 +31,7 @@ export interface OutOfService {
   readonly eligible: readonly string[]
   /** Why each remaining node stays in service. */
   readonly waitingFor: ReadonlyMap<string, string>
-  /** Nodes that stay in service while their kubelet releases volumes. The fence stays open, because the kubelet may still die. */
+  /** Nodes that stay in service, or return to it, while their kubelet releases volumes. */
   readonly releasing: ReadonlySet<string>
   /** The remaining wait for pods to become immune, on nodes that are otherwise ready. */
   readonly dueInMs: number | undefined
@@ -41,12 +42,13 @@ const LONGEST_IMMUNITY_MS = 2_000
 
 /** Every pod and attachment with storage needs its proof. Pods that must stay must be immune and not terminating. */
 export function outOfServiceNodes(
-  { committed, snapshot, proofs, config, refused }: PlanInput,
+  input: PlanInput,
   verdicts: readonly PodVerdict[],
   /** Nodes that were un-fenced since, with the reason. */
   overtaken: ReadonlyMap<string, string>,
   ageMs: AgeMs,
 ): OutOfService {
+  const { committed, snapshot, proofs, config, refused } = input
   const waitingFor = new Map(overtaken)
   const blocks = (node: string, reason: string): void => {
     if (!waitingFor.has(node)) waitingFor.set(node, reason)
@@ -82,8 +84,9 @@ export function outOfServiceNodes(
     else if (!isDrbd) withVolumes.push(node)
   }
   // The taint makes Kubernetes detach a volume that is still mounted. A kubelet that is alive unmounts it first, which is always safe.
-  const releasing = new Set<string>(withVolumes.filter((node) => isKubeletAlive(node, { snapshot, proofs })))
-  for (const node of releasing) blocks(node, 'its kubelet is alive, and releases its volumes itself')
+  const holding = verdicts.filter((verdict) => !['skipped', 'stuck'].includes(verdict.kind) && mayHoldMounts(verdict, input))
+  const releasing = new Set([...withVolumes.filter((node) => isKubeletAlive(node, input)), ...holding.map(({ pod }) => pod.nodeName)])
+  for (const node of releasing) blocks(node, 'its kubelet has to release its volumes')
   let dueInMs: number | undefined
   for (const [node, reason] of vulnerable) {
     const leftMs = LONGEST_IMMUNITY_MS - ageMs(`immunity ${node}`)
@@ -94,16 +97,11 @@ export function outOfServiceNodes(
   return { eligible: committed.nodes.filter((node) => snapshot.nodes.has(node) && !waitingFor.has(node)), waitingFor, releasing, dueInMs }
 }
 
-/**
- * A dead node stays Ready for up to a minute, so that alone shows nothing. A node that has rebooted since its fence mounts the volumes of
- * its pods again, even while the boot guard holds them. The timed proof does not cover those mounts.
- */
-function isKubeletAlive(node: CommittedFence['nodes'][number], { snapshot, proofs }: Pick<PlanInput, 'snapshot' | 'proofs'>): boolean {
-  const view = snapshot.nodes.get(node)
-  const answer = proofs.node(node, 'kernel')
-  if (view?.isReady !== true || !answer.isProved) return false
-  const { bootId = '' } = snapshot.recorded.nodes.find(({ name }) => name === node) ?? {}
-  return answer.proof.kind === 'killed' || (answer.proof.kind === 'timed' && bootId !== '' && bootId !== view.bootId)
+/** A `killed` proof comes from a live node. */
+function isKubeletAlive(node: CommittedFence['nodes'][number], input: PlanInput): boolean {
+  const answer = input.proofs.node(node, 'kernel')
+  const isKilled = answer.isProved && answer.proof.kind === 'killed'
+  return answer.isProved && (hasRebooted(node, input) || (isKilled && isReporting(input.snapshot.nodes.get(node))))
 }
 
 /** Kubernetes would evict it within five minutes. It never evicts DaemonSet pods or static pods. */

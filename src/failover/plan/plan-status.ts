@@ -58,19 +58,20 @@ interface StatusParts extends Pick<FenceStatus, 'workloads' | 'nodes' | 'leases'
   readonly isOpen: boolean
   /** Nodes that claim a later un-fence which this agent has not learned. */
   readonly overtaken: Standstill['overtaken']
+  readonly unreleased: Standstill['unreleased']
   readonly ageMs: AgeMs
 }
 
 export function nextStatus(input: PlanInput, parts: StatusParts): FenceStatus {
   const { snapshot, committed, isoTime, frozenVolumes } = input
   const { recorded } = snapshot
-  const { workloads, verdicts, stages, overtaken } = parts
+  const { workloads, verdicts, stages, overtaken, unreleased } = parts
   const held = workloads.filter((workload) => workload.state === 'held').length
   const waiting = verdicts.filter((verdict) => verdict.kind === 'waiting' || verdict.kind === 'blocked').length
   const stuck = [...frozenVolumes(committed.nodes), ...endangered(input, verdicts), ...stuckThings(verdicts, parts.volumeAttachments)]
   const acting =
     stages.some((stage) => stage.steps.length > 0) || workloads.some((workload) => workload.state === 'ordered') || parts.isOpen
-  const operator = operatorNeed(input, { workloads, verdicts, overtaken, stuck }, parts.ageMs)
+  const operator = operatorNeed(input, { workloads, verdicts, overtaken, unreleased, stuck }, parts.ageMs)
   // A dry run stays in `Recorded`.
   const phase = committed.isDryRun
     ? 'Recorded'

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest'
 import { inputOnArray, planOnArray } from '../../../test/support/array-plan.ts'
-import { type NodeView, nodeView } from '../../kubernetes/resources.ts'
+import { exampleLauncher } from '../../../test/support/failover-examples.ts'
+import { nodeView } from '../../kubernetes/resources.ts'
 import type { Proofs } from '../fence/proofs.ts'
 import { fencedTaint, outOfServiceTaint } from '../fence/taints.ts'
 import type { PlanInput } from './plan-input.ts'
@@ -37,16 +38,12 @@ const isDetached = (input: PlanInput): boolean =>
 
 test.each(plugins)('after a timed proof, a kubelet that has booted since releases its %s volume itself', (_, through) => {
   const input = through(inputOnArray(() => ({ isProved: true, proof: { kind: 'timed', sinceMs: 0 } }), true))
-  const recorded = planFailover(input).status
-  const inBoot = (change: Partial<NodeView>): PlanInput => {
-    const nodes = new Map([...input.snapshot.nodes].map(([name, node]) => [name, { ...node, ...change }]))
-    return { ...input, snapshot: { ...input.snapshot, recorded, nodes } }
+  const permittedIn = (boot: string): PlanInput => {
+    const annotations = { 'roomfence.io/agent': JSON.stringify({ permittedIn: boot }) }
+    const nodes = new Map([...input.snapshot.nodes].map(([name, node]) => [name, { ...node, annotations }]))
+    return { ...input, snapshot: { ...input.snapshot, nodes, pods: [] } }
   }
-  expect([{}, { bootId: 'new' }, { bootId: 'new', isReady: false }].map((change) => isDetached(inBoot(change)))).toEqual([
-    true,
-    false,
-    true,
-  ])
+  expect(['boot-b1', 'earlier'].map((boot) => isDetached(permittedIn(boot)))).toEqual([true, false])
 })
 
 test('a CSI volume in the status of a Node is judged by its VolumeAttachment alone', () => {
@@ -66,4 +63,10 @@ test.each(plugins)('the fence stays open until a live kubelet has released its %
   const nodes = new Map([...input.snapshot.nodes].map(([name, node]) => [name, { ...node, taints: taintsOf(name) }]))
   const plan = planFailover({ ...input, nowMs: 60_000, sinceMs: new Map([['settled', 0]]), snapshot: { ...input.snapshot, nodes } })
   expect([plan.stages, plan.status.phase]).toEqual([[], 'Acting'])
+})
+
+test('the in-tree volume of an opted-out pod does not keep the fence of a live node open', () => {
+  const pods = [exampleLauncher('till', { annotations: { 'roomfence.io/opt-out': 'true' } })]
+  const { subjects } = planFailover(inTree(inputOnArray(() => killed, true, { pods })))
+  expect(subjects).not.toContain('operator unmount b1')
 })

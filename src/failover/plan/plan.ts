@@ -3,7 +3,7 @@
  * is idempotent and any agent can continue it. Pure.
  */
 import type { FenceStatus } from '../fence/fence.ts'
-import { followAttachments } from './attachments.ts'
+import { followAttachments, unreleasedNodes } from './attachments.ts'
 import { classifyPods } from './classify.ts'
 import { type FollowedVms, followVms } from './follow-vms.ts'
 import { mergeLeases } from './leases.ts'
@@ -52,13 +52,11 @@ export function planFailover(given: PlanInput): Plan {
   const deletedNow = new Set(waves.flat().map((verdict) => verdict.pod.uid))
   const followed = followVms(input, recordWorkloads(input, pods, verdicts, deletedNow), ageMs)
   const leases = mergeLeases(input)
-  const { eligible } = outOfService
-  const stages = stagesOf(input, { overtaken, verdicts, eligible, cleared, waves, leases, vmSteps: followed.steps })
+  const { eligible, releasing } = outOfService
+  const stages = stagesOf(input, { overtaken, verdicts, eligible, releasing, cleared, waves, leases, vmSteps: followed.steps })
   const attachments = followAttachments(input, verdicts, ageMs)
   const unplaced = unplacedWorkloads(input, ageMs)
-  const isReleasing = [...outOfService.releasing].some(
-    (name) => snapshot.nodes.get(name)?.hasInTreeVolumes === true || attachments.left.some(({ node }) => node === name),
-  )
+  const unreleased = unreleasedNodes(input, releasing, verdicts, attachments)
   const reached = nextStatus(input, {
     stages,
     verdicts,
@@ -67,7 +65,8 @@ export function planFailover(given: PlanInput): Plan {
     leases,
     volumeAttachments: attachments.left,
     unplaced: unplaced.all,
-    isOpen: attachments.isYoung || unplaced.isYoung || isReleasing,
+    isOpen: attachments.isYoung || unplaced.isYoung || unreleased.length > 0,
+    unreleased,
     overtaken,
     ageMs,
   })

@@ -14,6 +14,8 @@ export interface PodVerdict {
   readonly isProved: boolean
   readonly proof: Proof['kind'] | 'none'
   readonly readyInMs?: number
+  /** See held-mounts.ts. */
+  readonly isLeftToKubelet?: true
 }
 
 /** Ties are broken by name, so that all agents get the same order. */

@@ -10,7 +10,7 @@ import type { PlanInput } from './plan-input.ts'
 import { byPriority, type PodVerdict } from './pod-verdict.ts'
 import type { Snapshot } from './snapshot.ts'
 import type { Stage, Step } from './steps.ts'
-import type { ProofAnswer } from '../fence/proofs.ts'
+import { isOff } from '../fence/proofs.ts'
 
 export interface Findings {
   /** Nodes that were un-fenced since. */
@@ -18,6 +18,8 @@ export interface Findings {
   readonly verdicts: readonly PodVerdict[]
   /** Nodes that may be put out of service. */
   readonly eligible: readonly string[]
+  /** Nodes that must not be out of service. */
+  readonly releasing: ReadonlySet<string>
   /** The verdicts on pods that may be cleared at all at this moment. */
   readonly cleared: readonly PodVerdict[]
   readonly waves: readonly (readonly PodVerdict[])[]
@@ -32,6 +34,7 @@ export function stagesOf(input: PlanInput, findings: Findings): readonly Stage[]
     { name: 'left alone by Medik8s', isBarrier: false, steps: exclusionSteps(input, overtaken) },
     { name: 'immunity', isBarrier: false, steps: immunitySteps(verdicts.filter(({ pod }) => !overtaken.has(pod.nodeName))) },
     { name: 'out of service', isBarrier: false, steps: outOfServiceSteps(input, findings) },
+    { name: 'back in service', isBarrier: false, steps: backInServiceSteps(input, findings) },
     { name: 'leader leases', isBarrier: false, steps: leaseSteps(input, findings) },
     { name: 'control pods', isBarrier: false, steps: clearSteps(cleared, ['control']) },
     ...waves.map((wave, index): Stage => ({ name: `VM wave ${index + 1}`, isBarrier: false, steps: wave.map(clearStep) })),
@@ -82,9 +85,14 @@ const outOfServiceSteps = ({ snapshot }: PlanInput, { eligible }: Findings): rea
       why: 'every storage workload on it has its proof',
     }))
 
-/** Containment leaves static pods and Deployments running, so a leader outlives every other proof. Its Lease expires by itself. */
-const isOff = (answer: ProofAnswer): boolean => answer.isProved && (answer.proof.kind === 'power' || answer.proof.kind === 'human')
+const backInServiceKey = (node: string): string => `back in service ${node}`
 
+const backInServiceSteps = ({ snapshot }: PlanInput, { releasing, overtaken }: Findings): readonly Step[] =>
+  [...releasing]
+    .filter((node) => !overtaken.has(node) && hasTaint(snapshot.nodes.get(node)?.taints ?? [], outOfServiceTaint))
+    .map((node) => ({ kind: 'back-in-service', key: backInServiceKey(node), node, why: 'its kubelet may have mounted volumes again' }))
+
+/** Containment leaves static pods and Deployments running, so a leader outlives every other proof. Its Lease expires by itself. */
 const leaseSteps = ({ proofs }: PlanInput, { leases, overtaken }: Findings): readonly Step[] =>
   leases
     .filter((lease) => !overtaken.has(lease.node))
@@ -102,6 +110,7 @@ const clearStep = (verdict: PodVerdict): Step => ({
   pod: verdict.pod,
   proof: verdict.proof,
   needs: outOfServiceKey(verdict.pod.nodeName),
+  ...(verdict.isLeftToKubelet && { isGraceful: true, needs: backInServiceKey(verdict.pod.nodeName) }),
   vm: verdict.classified.podClass === 'launcher' ? fullName(verdict.classified.vmi ?? verdict.pod) : undefined,
   why: verdict.reason,
 })
@@ -117,6 +126,8 @@ function jobSteps(verdicts: readonly PodVerdict[]): readonly Step[] {
   const ready = verdicts.filter((verdict) => verdict.kind === 'ready' && verdict.classified.podClass === 'job').sort(byPriority)
   return ready.flatMap((verdict): readonly Step[] => {
     const key = `fail ${verdict.pod.uid}`
+    // The API server removes an ended pod at once, without its kubelet.
+    if (verdict.isLeftToKubelet) return [clearStep(verdict)]
     const hasEnded = verdict.pod.phase === 'Failed' || verdict.pod.phase === 'Succeeded'
     const fail: Step = {
       kind: 'fail-pod',

@@ -21,12 +21,20 @@ export type Step = StepBase &
         /** If set, the taint applies only while the node is in this boot. */
         readonly bootId?: string | undefined
       }
+    /** Removes our out-of-service taint. */
+    | { readonly kind: 'back-in-service'; readonly node: string }
     /** Excludes the node from Medik8s. */
     | { readonly kind: 'exclude'; readonly node: string }
     | { readonly kind: 'tolerate'; readonly pod: PodView; readonly tolerations: readonly Toleration[] }
     | { readonly kind: 'release-lease'; readonly lease: RecordedLease }
     | { readonly kind: 'fail-pod'; readonly pod: PodView }
-    | { readonly kind: 'delete-pod'; readonly pod: PodView; readonly proof: Proof['kind'] | 'none'; readonly vm: string | undefined }
+    | {
+        readonly kind: 'delete-pod'
+        readonly pod: PodView
+        readonly proof: Proof['kind'] | 'none'
+        readonly vm: string | undefined
+        readonly isGraceful?: true
+      }
     | { readonly kind: 'vm'; readonly workload: RecordedWorkload; readonly action: VmAction }
   )
 

@@ -2,6 +2,7 @@
 import { fullName } from '../fence/names.ts'
 import { isUnfencedSince, unfencedSinceReason } from '../fence/taints.ts'
 import type { ClassifiedPod } from './classify.ts'
+import { leftToKubelet } from './held-mounts.ts'
 import type { PlanInput } from './plan-input.ts'
 import { decidePod, type PodVerdict } from './pod-verdict.ts'
 
@@ -27,7 +28,7 @@ const readyWithoutProof = ({ committed, snapshot, proofs }: PlanInput): Readonly
 export function judgePods(pods: readonly ClassifiedPod[], input: PlanInput, overtaken: ReadonlyMap<string, string>): readonly PodVerdict[] {
   const alive = readyWithoutProof(input)
   const verdicts = pods.map((classified): PodVerdict => {
-    const verdict = decidePod(classified, input)
+    const verdict = leftToKubelet(decidePod(classified, input), input)
     const reason =
       overtaken.get(classified.pod.nodeName) ?? (classified.proofNeeded.kind === 'none' ? alive.get(classified.pod.nodeName) : undefined)
     if (reason === undefined || verdict.kind === 'skipped') return verdict

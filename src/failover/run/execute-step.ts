@@ -9,7 +9,7 @@ import type { Step } from '../plan/steps.ts'
 import type { FailoverClock } from './clock.ts'
 import { executeVmStep } from './execute-vm-step.ts'
 import { type StepOutcome, unlessReplaced } from './outcome.ts'
-import { excludeNode, taintNode } from './taint-node.ts'
+import { excludeNode, putBackInService, taintNode } from './taint-node.ts'
 
 export interface StepCalls {
   readonly client: KubeClient
@@ -27,6 +27,8 @@ export async function executeStep(step: Step, { client, fence, signal, config, c
   switch (step.kind) {
     case 'taint':
       return taintNode(client, step, fence, call)
+    case 'back-in-service':
+      return putBackInService(client, step.node, call)
     case 'exclude':
       return excludeNode(client, step.node, fence, call)
     case 'release-lease':
@@ -50,7 +52,11 @@ export async function executeStep(step: Step, { client, fence, signal, config, c
       )
     case 'delete-pod':
       return unlessReplaced(
-        client.delete(paths.pod(step.pod.namespace, step.pod.name), { uid: step.pod.uid, gracePeriodSeconds: 0, ...call }),
+        client.delete(paths.pod(step.pod.namespace, step.pod.name), {
+          uid: step.pod.uid,
+          gracePeriodSeconds: step.isGraceful ? 1 : 0,
+          ...call,
+        }),
       )
     case 'vm':
       return executeVmStep(client, step, clock.isoTime(), { signal, timeoutMs: Math.min(config.apiCallMs, KUBEVIRT_TIMEOUT_MS) })

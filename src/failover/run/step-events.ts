@@ -229,6 +229,7 @@ function emitTaint(step: Step & { readonly kind: 'taint' }, { committed, clock, 
 function subjectOf(step: Step): string {
   switch (step.kind) {
     case 'taint':
+    case 'back-in-service':
     case 'exclude':
       return step.node
     case 'release-lease':

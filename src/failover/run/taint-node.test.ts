@@ -2,11 +2,11 @@ import { expect, onTestFinished, test } from 'vitest'
 import { createFailoverBed, roomB } from '../../../test/support/failover-bed.ts'
 import { exampleInput } from '../../../test/support/failover-examples.ts'
 import { nodeView, paths } from '../../kubernetes/resources.ts'
-import { isOutOfService } from '../fence/taints.ts'
+import { fencedTaint, isOutOfService } from '../fence/taints.ts'
 import { planFailover } from '../plan/plan.ts'
-import { taintNode } from './taint-node.ts'
+import { putBackInService, taintNode } from './taint-node.ts'
 
-test('a node is not put out of service by a plan that predates its boot', async () => {
+test('a node is not put out of service by a plan that predates its boot, and stays fenced when it is put back', async () => {
   const bed = await createFailoverBed()
   onTestFinished(async () => bed.close())
   const step = planFailover(exampleInput()).stages.find(({ name }) => name === 'out of service')?.steps[0]
@@ -16,4 +16,6 @@ test('a node is not put out of service by a plan that predates its boot', async 
   expect([await taintNode(bed.client, step, roomB, call), isOutOfService((await read()).taints)]).toEqual(['replaced', false])
   const current = { ...step, bootId: (await read()).bootId }
   expect([await taintNode(bed.client, current, roomB, call), isOutOfService((await read()).taints)]).toEqual(['done', true])
+  await taintNode(bed.client, { node: step.node, taint: fencedTaint(7) }, roomB, call)
+  expect([await putBackInService(bed.client, step.node, call), (await read()).taints]).toMatchObject(['done', [fencedTaint(7)]])
 })

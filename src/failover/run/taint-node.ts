@@ -4,7 +4,7 @@ import { isKubeError } from '../../kubernetes/errors.ts'
 import { type NodeView, nodeView, paths } from '../../kubernetes/resources.ts'
 import { EXCLUDE_LABEL, mayExclude } from '../fence/medik8s.ts'
 import { EXCLUDED_ANNOTATION } from '../fence/names.ts'
-import { type FencedIn, fencedEpoch, isUnfencedSince, withTaint } from '../fence/taints.ts'
+import { type FencedIn, fencedEpoch, hasTaint, isUnfencedSince, outOfServiceTaint, withTaint } from '../fence/taints.ts'
 import type { Step } from '../plan/steps.ts'
 import { type CallLimits, type StepOutcome, unlessReplaced } from './outcome.ts'
 
@@ -50,6 +50,13 @@ export async function taintNode(
       if (!isKubeError(error, 'conflict') || attempt >= TAINT_ATTEMPTS) throw error
     }
   }
+}
+
+/** `replaced` means that the Node changed meanwhile. */
+export async function putBackInService(client: KubeClient, name: string, call: CallLimits): Promise<StepOutcome> {
+  const { resourceVersion, taints } = nodeView(await client.get(paths.node(name), call))
+  const kept = taints.filter((taint) => !hasTaint([taint], outOfServiceTaint))
+  return unlessReplaced(client.patchMerge(paths.node(name), { metadata: { resourceVersion }, spec: { taints: kept } }, call))
 }
 
 /** Sets Medik8s' exclude label. `replaced` means that a remediation has begun, or that the label exists. */

@@ -121,6 +121,7 @@ function execute(world: World, node: SimNode, { epoch }: PlanInput['committed'],
     case 'delete-pod':
       return deletePod(world, node, step.pod.uid)
     case 'vm':
+    case 'back-in-service':
     case 'exclude':
     case 'fail-pod':
     case 'release-lease':

@@ -1,0 +1,127 @@
+import { expect, test } from 'vitest'
+import { inputOnArray } from '../../../test/support/array-plan.ts'
+import { exampleLauncher, examplePod } from '../../../test/support/failover-examples.ts'
+import { nodeView, type PodView } from '../../kubernetes/resources.ts'
+import type { Proof } from '../fence/proofs.ts'
+import { fencedTaint, outOfServiceTaint } from '../fence/taints.ts'
+import type { PlanInput } from './plan-input.ts'
+import { planFailover } from './plan.ts'
+
+/** Node b1 had its last permit in the boot `old`, and has one pod whose volume is on an array. */
+const start = {
+  proof: 'timed' as Exclude<Proof['kind'], 'human'>,
+  isGateOpen: true,
+  reportedBoot: 'old',
+  ready: 'True' as 'True' | 'False' | 'Unknown',
+  isOutOfService: false,
+  pod: 'bound' as 'bound' | 'terminating' | 'gone',
+  isAttached: true,
+  /** The machine itself, which the plan cannot see. */
+  kubelet: 'off' as 'off' | 'connected' | 'cut off',
+  isMounted: false,
+}
+type Cluster = typeof start
+
+function inputOf(cluster: Cluster, podChange: Partial<PodView> = {}): PlanInput {
+  const input = inputOnArray(() => ({ isProved: true, proof: { kind: cluster.proof, sinceMs: 0 } }), true)
+  const b1 = nodeView({
+    metadata: { name: 'b1', annotations: { 'roomfence.io/agent': '{"permittedIn":"old"}' } },
+    spec: { taints: [fencedTaint(7), ...(cluster.isOutOfService ? [outOfServiceTaint] : [])] },
+    status: { nodeInfo: { bootID: cluster.reportedBoot }, conditions: [{ type: 'Ready', status: cluster.ready }] },
+  })
+  const pod = exampleLauncher('till', { isTerminating: cluster.pod === 'terminating', tolerations: immune, ...podChange })
+  return {
+    ...input,
+    committed: { ...input.committed, nodes: input.committed.nodes.slice(0, 1) },
+    dataGate: () => (cluster.isGateOpen ? { isOpen: true } : { isOpen: false, reason: 'no replica' }),
+    snapshot: {
+      ...input.snapshot,
+      nodes: new Map([['b1', b1]]),
+      pods: cluster.pod === 'gone' ? [] : [pod],
+      volumeAttachments: cluster.isAttached ? input.snapshot.volumeAttachments : [],
+    },
+  }
+}
+
+const immune = [{ operator: 'Exists', effect: 'NoExecute' }]
+
+const changesOf = (input: PlanInput): readonly Partial<Cluster>[] =>
+  planFailover(input)
+    .stages.flatMap(({ steps }) => steps)
+    .flatMap((step): Partial<Cluster>[] => {
+      if (step.kind === 'delete-pod') return [{ pod: step.isGraceful ? 'terminating' : 'gone' }]
+      if (step.kind === 'taint' || step.kind === 'back-in-service') return [{ isOutOfService: step.kind === 'taint' }]
+      return []
+    })
+
+/** Everything that can happen next. Kubernetes also detaches by force six minutes after the pod of a silent node is gone. */
+function successorsOf(now: Cluster): readonly Cluster[] {
+  const isConnected = now.kubelet === 'connected'
+  const events: readonly (readonly [boolean, Partial<Cluster>])[] = [
+    [true, changesOf(inputOf(now))[0] ?? {}],
+    [true, { isGateOpen: true }],
+    [now.kubelet !== 'connected', { kubelet: 'connected', reportedBoot: 'new', ready: 'False' }],
+    [isConnected, { ready: 'True' }],
+    [isConnected, { kubelet: 'cut off' }],
+    [true, { kubelet: 'off', isMounted: false }],
+    [!isConnected, { ready: 'Unknown' }],
+    [isConnected && now.pod === 'bound' && now.isAttached, { isMounted: true }],
+    [isConnected && now.pod !== 'bound', { isMounted: false, pod: 'gone' }],
+    [now.pod === 'terminating' && now.isOutOfService && now.ready !== 'True', { pod: 'gone' }],
+    [now.pod === 'gone' && (!now.isMounted || now.isOutOfService || now.ready !== 'True'), { isAttached: false }],
+  ]
+  return events.flatMap(([isPossible, change]) => (isPossible ? [{ ...now, ...change }] : []))
+}
+
+test.each(['timed', 'killed'] as const)('in no order of events does a %s proof free a volume that a rebooted node has mounted', (proof) => {
+  const first: Cluster = { ...start, proof, isGateOpen: false }
+  const reached = new Map([[JSON.stringify(first), first]])
+  for (const cluster of reached.values()) for (const next of successorsOf(cluster)) reached.set(JSON.stringify(next), next)
+  const states = [...reached.values()]
+  expect(states.filter(({ isMounted, pod }) => isMounted && pod === 'gone')).toEqual([])
+  expect(states.some(({ isMounted, isOutOfService }) => isMounted && isOutOfService)).toBe(true)
+  expect(states.some(({ reportedBoot, isAttached }) => reportedBoot === 'new' && !isAttached)).toBe(true)
+})
+
+const forced: readonly Partial<Cluster>[] = [{ isOutOfService: true }, { pod: 'gone' }]
+const graceful: readonly Partial<Cluster>[] = [{ pod: 'terminating' }]
+const rebooted = { ...start, reportedBoot: 'new' }
+
+test.each<[string, Partial<Cluster>, Partial<PodView>, readonly Partial<Cluster>[]]>([
+  ['the last boot had a permit', {}, {}, forced],
+  ['the node has rebooted', rebooted, {}, graceful],
+  ['it was out of service already', { ...rebooted, isOutOfService: true }, {}, [{ isOutOfService: false }, ...graceful]],
+  ['it has fallen silent since', { ...rebooted, ready: 'Unknown' }, {}, graceful],
+  ['the pod is terminating', { ...rebooted, pod: 'terminating' }, {}, []],
+  ['the pod is gone, and its volume still attached', { ...rebooted, pod: 'gone' }, {}, []],
+  ['it was switched off since', { ...rebooted, ready: 'Unknown', proof: 'power', pod: 'terminating' }, {}, forced],
+  ['it was switched off, and is starting again', { ...rebooted, ready: 'False', proof: 'power' }, {}, graceful],
+  ['the storage refuses it', { ...rebooted, proof: 'network' }, {}, [{ pod: 'gone' }]],
+  ['a pod has not started', {}, { phase: 'Pending' }, graceful],
+  ['a pod has not started, and the node is silent', { ready: 'Unknown', pod: 'terminating' }, { phase: 'Pending' }, forced],
+  ['a pod has not started, and the node is off', { proof: 'power' }, { phase: 'Pending' }, forced],
+])('when %s', (_, cluster, pod, changes) => {
+  expect(changesOf(inputOf({ ...start, ...cluster }, pod))).toEqual(changes)
+})
+
+test('a pod with only DRBD volumes does not wait for a rebooted kubelet', () => {
+  const input = inputOf(rebooted)
+  expect(changesOf({ ...input, config: { ...input.config, drbdDrivers: ['array.example.com'] } })).toEqual(forced)
+})
+
+test('a pod of a Job is not marked as failed, because the API server would then remove it at once', () => {
+  const input = inputOf(rebooted)
+  const pods = [examplePod('job', { owner: { kind: 'Job', name: 'job', uid: 'job' }, volumes: exampleLauncher('till').volumes })]
+  const steps = planFailover({ ...input, snapshot: { ...input.snapshot, pods } }).stages.find(({ name }) => name === 'jobs')?.steps
+  expect(steps).toMatchObject([{ kind: 'delete-pod', isGraceful: true }])
+})
+
+test('a kubelet that does not unmount needs an operator after a minute', () => {
+  const input = inputOf({ ...rebooted, pod: 'terminating', isAttached: false })
+  const statusAfter = (nowMs: number) => planFailover({ ...input, nowMs, sinceMs: new Map([['operator unmount b1', 0]]) }).status
+  expect(statusAfter(59_000).phase).toBe('Acting')
+  expect(statusAfter(60_000)).toMatchObject({
+    phase: 'NeedsOperator',
+    operator: { next: expect.stringContaining('confirm-dead --node b1') },
+  })
+})

@@ -1,0 +1,52 @@
+/**
+ * The kubelet mounts volumes even for pods that are held before their first process, and those mounts write too. No proof but a power-off
+ * covers them, so the kubelet must end such a pod itself (docs/protocol/proofs.md, "Mounts of held pods"). Pure.
+ */
+import { textAt } from '../../kubernetes/reading.ts'
+import type { NodeView } from '../../kubernetes/resources.ts'
+import type { NodeId } from '../../protocol/ids.ts'
+import { AGENT_ANNOTATION } from '../fence/names.ts'
+import { isOff } from '../fence/proofs.ts'
+import type { PlanInput } from './plan-input.ts'
+import type { PodVerdict } from './pod-verdict.ts'
+
+type Evidence = Pick<PlanInput, 'snapshot' | 'proofs' | 'config'>
+
+/** A dead node also looks like this for up to a minute. */
+export const isReporting = (node: NodeView | undefined): boolean => node?.isReady === true || node?.isUnready === true
+
+/** Empty if the agent does not state it. */
+function lastPermittedBoot({ annotations }: NodeView): string {
+  try {
+    return textAt(JSON.parse(annotations[AGENT_ANNOTATION] ?? '{}'), 'permittedIn')
+  } catch {
+    return ''
+  }
+}
+
+/** The kubelet has reported a boot without a permit, and that boot may still last. It reports before it mounts an attached volume. */
+export function hasRebooted(name: string, { snapshot, proofs }: Evidence): boolean {
+  const node = snapshot.nodes.get(name)
+  if (node === undefined || ['', node.bootId].includes(lastPermittedBoot(node))) return false
+  return isReporting(node) || !isOff(proofs.node(name as NodeId))
+}
+
+/** DRBD refuses the writes of a fenced node. */
+export const hasOtherStorage = ({ classified }: PodVerdict, { drbdDrivers }: PlanInput['config']): boolean =>
+  classified.unknownClaims.length > 0 || classified.volumes.some(({ driver }) => !drbdDrivers.includes(driver))
+
+/** In a boot that had a permit, only a pod that has not started can be held. Its node resets itself long before the Node shows as silent. */
+export function mayHoldMounts(verdict: PodVerdict, evidence: Evidence): boolean {
+  const { nodeName, phase } = verdict.pod
+  if (verdict.proof === 'network' || !hasOtherStorage(verdict, evidence.config)) return false
+  if (hasRebooted(nodeName, evidence)) return true
+  return phase === 'Pending' && isReporting(evidence.snapshot.nodes.get(nodeName)) && !isOff(evidence.proofs.node(nodeName as NodeId))
+}
+
+/** Such a pod is deleted gracefully. The kubelet removes it after the unmount. */
+export function leftToKubelet(verdict: PodVerdict, evidence: Evidence): PodVerdict {
+  if (verdict.kind !== 'ready' || !mayHoldMounts(verdict, evidence)) return verdict
+  const reason = `the kubelet of ${verdict.pod.nodeName} may have mounted its volumes since the fence, and has to unmount them`
+  const left = { ...verdict, isLeftToKubelet: true } as const
+  return verdict.pod.isTerminating ? { ...left, kind: 'waiting', isProved: false, reason } : left
+}
