@@ -6,18 +6,21 @@ import { join } from 'node:path'
 const RESET_MESSAGES = { watchdog: 'softdog: Initiating system reboot', sysrq: 'sysrq: Resetting' }
 export type Reset = keyof typeof RESET_MESSAGES
 
+export const resetIn = (line: string): Reset | undefined =>
+  (Object.keys(RESET_MESSAGES) as Reset[]).find((cause) => line.includes(RESET_MESSAGES[cause]))
+
 export function every(periodMs: number, stopped: AbortSignal, work: () => void): void {
   const timer = setInterval(work, periodMs)
   stopped.addEventListener('abort', () => clearInterval(timer))
 }
 
-export function watchConsole(file: string, stopped: AbortSignal, onReset: (cause: Reset) => void): void {
+export function watchConsole(file: string, stopped: AbortSignal, onLine: (line: string) => void): void {
   const descriptor = openSync(file, 'a+')
   let unfinishedLine = ''
   every(200, stopped, () => {
     const lines = (unfinishedLine + readFileSync(descriptor, 'latin1')).split('\n')
     unfinishedLine = lines.pop() ?? ''
-    for (const [cause, message] of Object.entries(RESET_MESSAGES)) if (lines.some((line) => line.includes(message))) onReset(cause as Reset)
+    for (const line of lines) onLine(line)
   })
   stopped.addEventListener('abort', () => closeSync(descriptor))
 }

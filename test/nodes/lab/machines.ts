@@ -8,7 +8,7 @@ import type { ProcessKeeper, Program } from '../../cluster/processes.ts'
 import { run } from '../../pod/image/run.ts'
 import { stretched } from '../../support/timing.ts'
 import type { SharedDisk } from '../vm/disks.ts'
-import { every, keepPodLogs, type Reset, watchConsole } from './machine-logs.ts'
+import { every, keepPodLogs, type Reset, resetIn, watchConsole } from './machine-logs.ts'
 import { API_NAME, HOST, type NodePlace } from './network.ts'
 
 interface MachineOptions {
@@ -27,6 +27,8 @@ export interface Machine extends NodePlace {
   readonly powerOff: () => Promise<void>
   /** The cause of each reset so far, as the kernel reported it. */
   readonly resets: readonly Reset[]
+  /** Whether the shared file system is mounted, as the kernel reported it. */
+  readonly hasMounted: () => boolean
   /** Stops or continues the whole machine, as a hypervisor can. */
   readonly signal: (signal: 'SIGSTOP' | 'SIGCONT') => void
   /** Runs a command as root. @throws with its output if it fails */
@@ -40,7 +42,7 @@ const SUCCESS = 'the command succeeded\n'
  * The journal goes to the console, so that it outlives the machine.
  * This kernel's own reboot sometimes hangs. So with `noreboot` it only ends, and the lab starts it again, as a reset line would.
  */
-const KERNEL_ARGUMENTS = `mem=1536M root=/dev/ubda rw rootflags=noinit_itable con=null con0=null,fd:1 loglevel=4 noreboot
+const KERNEL_ARGUMENTS = `mem=1536M root=/dev/ubda rw rootflags=noinit_itable con=null con0=null,fd:1 loglevel=7 noreboot
   init=/lib/systemd/systemd systemd.show_status=0 systemd.journald.forward_to_console=1`.split(/\s+/)
 
 /** Every system call in a node switches between two processes of this host. That is much faster on one CPU. */
@@ -95,14 +97,20 @@ export async function makeMachine(options: MachineOptions, node: NodePlace): Pro
   let running: Program | undefined
   const isOn = (): boolean => running?.isRunning() === true
   const logFile = join(keeper.directory, 'logs', `${name}.log`)
+  let isMounted = false
   const powerOn = (): void => {
     if (isOn() || stopped.aborted) return
+    isMounted = false
     const pinned = ['--cpu-list', String(cpu), 'linux.uml', ...args]
     running = keeper.start({ name, command: 'taskset', args: pinned, env: { TMPDIR: '/dev/shm' }, logFile })
   }
   const powerOff = async (): Promise<void> => running?.kill()
   const resets: Reset[] = []
-  watchConsole(logFile, stopped, (cause) => {
+  watchConsole(logFile, stopped, (line) => {
+    const [, change] = /EXT4-fs \(ubdc\): (mounted|unmounting) filesystem/.exec(line) ?? []
+    if (change !== undefined) isMounted = change === 'mounted'
+    const cause = resetIn(line)
+    if (cause === undefined) return
     resets.push(cause)
     void powerOff().then(powerOn)
   })
@@ -114,6 +122,7 @@ export async function makeMachine(options: MachineOptions, node: NodePlace): Pro
     powerOn,
     powerOff,
     resets,
+    hasMounted: () => isMounted && isOn(),
     signal: (signal) => void (running && process.kill(running.pid, signal)),
     shell: (command) => runOn(node, command),
   }

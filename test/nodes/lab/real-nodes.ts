@@ -58,7 +58,10 @@ export async function startLab(systemDisk: string, nodesPerRoom: number, print: 
   const machines = await Promise.all(places.map((node) => makeMachine(options, node)))
   for (const machine of machines) machine.powerOn()
   const disks = sharedDisks.map(openRecords)
+  const doubleMounts: string[] = []
   const polling = setInterval(() => {
+    const mounting = machines.filter((machine) => machine.hasMounted()).map(({ name }) => name)
+    if (mounting.length > 1) doubleMounts[0] = `the file system was mounted on ${mounting.join(' and ')} at once`
     for (const disk of disks) disk.poll(performance.now())
   }, 50)
   return {
@@ -68,7 +71,7 @@ export async function startLab(systemDisk: string, nodesPerRoom: number, print: 
     machines,
     machine: (name) => machines.find((one) => one.name === name) as Machine,
     runs: () => disks.flatMap((disk) => disk.runs()),
-    takeDamage: () => disks.flatMap((disk) => disk.takeDamage()),
+    takeDamage: () => [...disks.flatMap((disk) => disk.takeDamage()), ...doubleMounts.splice(0)],
     until: (what, isDone) => waitFor(print, what, isDone),
     stop: async () => {
       stopping.abort()

@@ -9,7 +9,7 @@ const AGENT = "'^/app/node .*roomfence.mjs agent'"
 
 /**
  * The watchdog must reset the node. The other room's agents cannot reach the API server until the node is back, so the VMs are still bound to
- * the node when it boots. The boot guard must keep them from writing.
+ * the node when it boots. The boot guard must keep them from writing, and the failover must wait for the unmount.
  */
 const resetAfter = (name: string, command: string): NodeScenario => ({
   name,
@@ -25,6 +25,7 @@ const resetAfter = (name: string, command: string): NodeScenario => ({
       await lab.until('both guests have stopped', () => writingRuns(lab).length === 0)
       await lab.until('a1 was reset', async () => (await bootIdOf(a1)) !== boot)
       await lab.until('the agent of a1 knows of its fence', async () => (await agentPage(a1, 'readyz')).includes('fenced'))
+      await lab.until('a1 has mounted the file system again', a1.hasMounted)
       await podsToApiServer('room-b').heal()
     })
     assert.deepEqual(a1.resets.slice(resetsBefore), ['watchdog'], 'a1 must be reset once, by its watchdog')
@@ -57,7 +58,7 @@ export const machinePaused: NodeScenario = {
     const b1 = await prepareOn(lab, 'b1')
     const result = await failOver(lab, b1, () => b1.signal('SIGSTOP'))
     b1.signal('SIGCONT')
-    return `${result}; ${await unfenceAll(lab, [b1])}; ${lab.takeDamage().length} records overwritten when it continued`
+    return `${result}; ${await unfenceAll(lab, [b1])}; ${lab.takeDamage().filter((one) => one.includes('record')).length} records overwritten when it continued`
   },
 }
 

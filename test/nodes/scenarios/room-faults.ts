@@ -1,8 +1,6 @@
 /** Faults of a whole room, or of the link between the rooms. */
-import assert from 'node:assert/strict'
 import { FENCED_TAINT_KEY } from '../../../src/failover/fence/names.ts'
 import { upgradeWith } from '../lab/install.ts'
-import type { Machine } from '../lab/machines.ts'
 import { betweenRooms, podsToApiServer, toApiServer, toWitness } from '../lab/network.ts'
 import { hasKilled, holdsForAll, machinesIn, mayRun, type NodeScenario, taintKeysOf } from './state.ts'
 import { failOver, prepareOn, unfenceAll } from './steps.ts'
@@ -28,17 +26,13 @@ export const earlyReturn: NodeScenario = {
       // A slow boot must not miss the failover.
       await podsToApiServer(a1.room).cut()
       b1.powerOn()
-      await lab.until('b1 has mounted the file system again', () => hasMounted(b1))
+      await lab.until('b1 has mounted the file system again', b1.hasMounted)
       await podsToApiServer(a1.room).heal()
-      await lab.until('a1 has mounted it', () => hasMounted(a1))
-      assert.ok(!(await hasMounted(b1)), 'the file system is mounted on two nodes')
     })
     await betweenRooms.heal()
     return `${result}; ${await unfenceAll(lab, [b1])}`
   },
 }
-
-const hasMounted = async (machine: Machine): Promise<boolean> => (await machine.shell('cat /proc/mounts')).includes('/dev/ubdc ')
 
 /** No node has an instance, but hosts get a host agent only where a datastore is configured. */
 const DATASTORE = { kind: 'command', instances: { 'database-1': 'one', 'database-2': 'two' }, program: ['false'] }

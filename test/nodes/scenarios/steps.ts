@@ -22,6 +22,7 @@ export async function placeVms(lab: Lab, name: string): Promise<Machine> {
     await lab.until(`both guests write on ${name}`, areThere)
     await lab.cluster.kubectl('uncordon', others)
   }
+  assert.ok(lab.machine(name).hasMounted(), `the console of ${name} does not show its mount`)
   return lab.machine(name)
 }
 
