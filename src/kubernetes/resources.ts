@@ -54,6 +54,9 @@ interface Namespaced extends Named {
   readonly namespace: string
 }
 
+/** The annotation in which an agent describes itself on its Node. */
+export const AGENT_ANNOTATION = 'roomfence.io/agent'
+
 export interface NodeView extends Named {
   readonly labels: { readonly [key: string]: string }
   readonly annotations: { readonly [key: string]: string }

@@ -112,13 +112,15 @@ test('a witness that is configured later gets a vote without a command', async (
   )
 })
 
-test('after a reboot, the Node names the earlier boot until there is a permit', async () => {
+test.each([false, true])('after a reboot, the Node names the earlier boot until there is a permit (state lost: %s)', async (isLost) => {
   const { bed, a1, b1 } = await startCluster({})
   const permittedIn = async () => agentsOn([nodeView(await bed.client.get(paths.node('b1')))])[0]?.permittedIn
   const bootFile = join(b1.directory, 'boot_id')
   const earlier = readFileSync(bootFile, 'utf8')
+  await soon(async () => expect(await permittedIn()).toBe(earlier))
   await Promise.all([a1.stop(), b1.stop()])
   writeFileSync(bootFile, 'next-boot')
+  if (isLost) rmSync(b1.state, { recursive: true })
   await b1.start()
   await sleep(1_000)
   expect(await permittedIn()).toBe(earlier)

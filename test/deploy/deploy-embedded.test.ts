@@ -1,8 +1,8 @@
 /** deploy/ on the embedded API server: accepted, and its rights are enough for what the agent and init ask for, and for no more. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { initialise } from '../../src/agent/genesis/init.ts'
+import { AGENT_ANNOTATION } from '../../src/kubernetes/resources.ts'
 import { publishIdentity, readGenesis, readRoom } from '../../src/agent/state/membership-source.ts'
-import { AGENT_ANNOTATION } from '../../src/failover/fence/names.ts'
 import { readRollCall } from '../../src/agent/state/roll-call.ts'
 import { type ApiServer, startApiServer } from '../../src/demo/apiserver/server.ts'
 import { createKubeClient, type KubeClient } from '../../src/kubernetes/client.ts'

@@ -152,11 +152,7 @@ export const mutations: readonly LineMutation[] = [
     'transaction-superseded': ['taintNode', 'fencedBy !== undefined && fencedBy > fence.epoch', 'fencedBy === -1'],
   }),
   ...inFile('src/failover/run/execute-step.ts', {
-    'order-deletes-name-the-uid': [
-      'executeStep',
-      '{ uid: step.pod.uid, gracePeriodSeconds: 0, ...call }',
-      '{ uid: step.pod.uid, ...call }',
-    ],
+    'order-deletes-name-the-uid': ['executeStep', 'gracePeriodSeconds: step.isGraceful ? 1 : 0,', ''],
     'kubevirt-virt-api-hangs': [
       'executeStep',
       "case 'delete-pod':",

@@ -1,9 +1,8 @@
 /** Asks all agents which peers they hear, for `roomfence init`, and waits until everybody hears everybody. Adapter shell. */
 import { randomUUID } from 'node:crypto'
-import { AGENT_ANNOTATION } from '../../failover/fence/names.ts'
 import type { KubeClient } from '../../kubernetes/client.ts'
 import { isKubeError } from '../../kubernetes/errors.ts'
-import { nodeView, paths } from '../../kubernetes/resources.ts'
+import { AGENT_ANNOTATION, nodeView, paths } from '../../kubernetes/resources.ts'
 import { nowMs, sleep } from '../../time/clock.ts'
 import { type CalledAgent, doAllHear, type Hearing, hearingOf, type RollCall, ROLL_CALL_NAME, rollCallPath } from '../state/roll-call.ts'
 

@@ -1,10 +1,9 @@
 /** `roomfence init`: creates epoch 0, unless the agents already belong to a cluster (docs/protocol/membership.md, "Genesis"). */
 import { randomUUID } from 'node:crypto'
 import { parseMembership } from '../../evidence/membership-schema.ts'
-import { AGENT_ANNOTATION } from '../../failover/fence/names.ts'
 import type { KubeClient } from '../../kubernetes/client.ts'
 import { isKubeError } from '../../kubernetes/errors.ts'
-import { nodeView, paths } from '../../kubernetes/resources.ts'
+import { AGENT_ANNOTATION, nodeView, paths } from '../../kubernetes/resources.ts'
 import { clusterId, nodeId, room } from '../../protocol/ids.ts'
 import { genesis, type GenesisNode } from '../../protocol/genesis.ts'
 import { digestOf, type Membership } from '../../protocol/membership.ts'

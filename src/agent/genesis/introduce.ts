@@ -31,10 +31,12 @@ const PUBLISH_EPOCH_AFTER_MS = 60_000
 
 export function identityOf(state: State, hasExited = false): AgentIdentity {
   const { incarnation, addresses, bootId } = state.self
-  const { membership, bootId: permittedIn } = state.durable
+  const { membership, bootId: savedBoot } = state.durable
+  // An empty state directory starts with the current boot id, although the node has had no permit.
+  const permitted = (state.process.hasHadPermit || savedBoot !== bootId) && { permittedIn: savedBoot }
   const { formats, times } = setupOf(state)
   const cluster = membership && { id: membership.clusterId, epoch: membership.epoch }
-  return { incarnation, addresses, setup: { formats, times }, ...(cluster && { cluster }), exitedIn: hasExited ? bootId : '', permittedIn }
+  return { incarnation, addresses, setup: { formats, times }, ...(cluster && { cluster }), exitedIn: hasExited ? bootId : '', ...permitted }
 }
 
 /**

@@ -1,8 +1,7 @@
 /** Reads the Nodes of silent peers, whose addresses may have changed (docs/protocol/membership.md, "Addresses"). Adapter shell. */
 import { createPoll } from '../../time/poll.ts'
-import { AGENT_ANNOTATION } from '../../failover/fence/names.ts'
 import type { KubeClient } from '../../kubernetes/client.ts'
-import { nodeView, paths } from '../../kubernetes/resources.ts'
+import { AGENT_ANNOTATION, nodeView, paths } from '../../kubernetes/resources.ts'
 import type { Log } from '../../observe/log.ts'
 import { isHeard } from '../../protocol/contact.ts'
 import { nodeId } from '../../protocol/ids.ts'

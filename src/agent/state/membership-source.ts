@@ -1,10 +1,9 @@
 /** What agents and `roomfence init` exchange through the API server: a node's room, genesis, and each agent's identity on its Node. */
 import * as z from 'zod/mini'
 import { parseMembership, timesSchema } from '../../evidence/membership-schema.ts'
-import { AGENT_ANNOTATION } from '../../failover/fence/names.ts'
 import type { KubeClient } from '../../kubernetes/client.ts'
 import { isKubeError } from '../../kubernetes/errors.ts'
-import { nodeView, type NodeView, paths } from '../../kubernetes/resources.ts'
+import { AGENT_ANNOTATION, nodeView, type NodeView, paths } from '../../kubernetes/resources.ts'
 import { type Incarnation, type NodeId, nodeId, room, type Room } from '../../protocol/ids.ts'
 import type { Address, Membership } from '../../protocol/membership.ts'
 import type { Setup } from '../../protocol/messages.ts'
@@ -23,7 +22,7 @@ export interface AgentIdentity {
   readonly cluster?: { readonly id: string; readonly epoch: number }
   /** The boot in which the agent exited and left the workloads running; empty if it has not. Absent in earlier versions. */
   readonly exitedIn?: string
-  /** The last boot in which the node had a permit. Absent in earlier versions. */
+  /** The last boot in which the node had a permit. An agent that does not know it leaves the published one. */
   readonly permittedIn?: string
   /** How the boot guard on its host differs from this installation, if it does. */
   readonly leftoverBootGuard?: string
@@ -41,8 +40,8 @@ export async function readRoom(client: KubeClient, node: NodeId, roomLabel: stri
 }
 
 export async function publishIdentity(client: KubeClient, node: NodeId, identity: AgentIdentity): Promise<void> {
-  const text = JSON.stringify(identity)
   const view = nodeView(await client.get(paths.node(node)))
+  const text = JSON.stringify({ ...identity, permittedIn: identity.permittedIn ?? agentsOn([view])[0]?.permittedIn })
   if (view.annotations[AGENT_ANNOTATION] === text) return
   await client.patchMerge(paths.node(node), { metadata: { annotations: { [AGENT_ANNOTATION]: text } } })
 }

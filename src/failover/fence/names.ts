@@ -12,8 +12,6 @@ export const FENCED_TAINT_KEY = 'roomfence.io/fenced'
 export const OUT_OF_SERVICE_TAINT_KEY = 'node.kubernetes.io/out-of-service'
 /** The value that makes an out-of-service taint ours; one with another value is never touched. */
 export const OUT_OF_SERVICE_TAINT_VALUE = 'roomfence'
-/** The annotation in which an agent describes itself on its Node. */
-export const AGENT_ANNOTATION = 'roomfence.io/agent'
 export const OPT_OUT_ANNOTATION = 'roomfence.io/opt-out'
 export const PRIORITY_ANNOTATION = 'roomfence.io/priority'
 export const UNFENCE_ANNOTATION = 'roomfence.io/unfence'

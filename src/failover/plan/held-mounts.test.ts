@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { inputOnArray } from '../../../test/support/array-plan.ts'
-import { exampleLauncher, examplePod } from '../../../test/support/failover-examples.ts'
+import { exampleLauncher } from '../../../test/support/failover-examples.ts'
 import { nodeView, type PodView } from '../../kubernetes/resources.ts'
 import type { Proof } from '../fence/proofs.ts'
 import { fencedTaint, outOfServiceTaint } from '../fence/taints.ts'
@@ -54,7 +54,7 @@ const changesOf = (input: PlanInput): readonly Partial<Cluster>[] =>
       return []
     })
 
-/** Everything that can happen next. Kubernetes also detaches by force six minutes after the pod of a silent node is gone. */
+/** Everything that can happen next. The forced detach after six minutes is a documented limit, and is left out. */
 function successorsOf(now: Cluster): readonly Cluster[] {
   const isConnected = now.kubelet === 'connected'
   const events: readonly (readonly [boolean, Partial<Cluster>])[] = [
@@ -68,7 +68,7 @@ function successorsOf(now: Cluster): readonly Cluster[] {
     [isConnected && now.pod === 'bound' && now.isAttached, { isMounted: true }],
     [isConnected && now.pod !== 'bound', { isMounted: false, pod: 'gone' }],
     [now.pod === 'terminating' && now.isOutOfService && now.ready !== 'True', { pod: 'gone' }],
-    [now.pod === 'gone' && (!now.isMounted || now.isOutOfService || now.ready !== 'True'), { isAttached: false }],
+    [now.pod === 'gone' && (!now.isMounted || now.isOutOfService), { isAttached: false }],
   ]
   return events.flatMap(([isPossible, change]) => (isPossible ? [{ ...now, ...change }] : []))
 }
@@ -91,7 +91,7 @@ test.each<[string, Partial<Cluster>, Partial<PodView>, readonly Partial<Cluster>
   ['the last boot had a permit', {}, {}, forced],
   ['the node has rebooted', rebooted, {}, graceful],
   ['it was out of service already', { ...rebooted, isOutOfService: true }, {}, [{ isOutOfService: false }, ...graceful]],
-  ['it has fallen silent since', { ...rebooted, ready: 'Unknown' }, {}, graceful],
+  ['it has fallen silent since', { ...rebooted, ready: 'Unknown' }, {}, []],
   ['the pod is terminating', { ...rebooted, pod: 'terminating' }, {}, []],
   ['the pod is gone, and its volume still attached', { ...rebooted, pod: 'gone' }, {}, []],
   ['it was switched off since', { ...rebooted, ready: 'Unknown', proof: 'power', pod: 'terminating' }, {}, forced],
@@ -109,11 +109,26 @@ test('a pod with only DRBD volumes does not wait for a rebooted kubelet', () => 
   expect(changesOf({ ...input, config: { ...input.config, drbdDrivers: ['array.example.com'] } })).toEqual(forced)
 })
 
-test('a pod of a Job is not marked as failed, because the API server would then remove it at once', () => {
-  const input = inputOf(rebooted)
-  const pods = [examplePod('job', { owner: { kind: 'Job', name: 'job', uid: 'job' }, volumes: exampleLauncher('till').volumes })]
-  const steps = planFailover({ ...input, snapshot: { ...input.snapshot, pods } }).stages.find(({ name }) => name === 'jobs')?.steps
-  expect(steps).toMatchObject([{ kind: 'delete-pod', isGraceful: true }])
+test('an attachment that is being removed does not keep the node in service', () => {
+  const input = inputOf({ ...rebooted, pod: 'gone' })
+  const volumeAttachments = input.snapshot.volumeAttachments.map((one) => ({ ...one, isTerminating: true }))
+  expect(changesOf({ ...input, snapshot: { ...input.snapshot, volumeAttachments } })).toEqual([{ isOutOfService: true }])
+})
+
+test('a forced delete on a node that is out of service needs a check of its boot id', () => {
+  const [check, deletion] = planFailover(inputOf({ ...start, isOutOfService: true })).stages.flatMap(({ steps }) => steps)
+  expect([check, deletion]).toMatchObject([{ kind: 'same-boot', bootId: 'old' }, { needs: check?.key }])
+})
+
+test('a VM whose pod is terminating keeps its proof, and delays the next wave', () => {
+  const input = inputOf({ ...rebooted, pod: 'terminating' })
+  const { snapshot } = input
+  const pods = [...snapshot.pods, exampleLauncher('next', { volumes: exampleLauncher('till').volumes })]
+  const recorded = planFailover(input).status
+  const config = { ...input.config, waveReadinessGate: true }
+  const plan = planFailover({ ...input, config, snapshot: { ...snapshot, pods, recorded } })
+  expect(plan.status.workloads[0]).toMatchObject({ name: 'till', state: 'waiting', proof: 'timed' })
+  expect(plan.stages).toEqual([])
 })
 
 test('a kubelet that does not unmount needs an operator after a minute', () => {

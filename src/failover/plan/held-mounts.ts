@@ -3,9 +3,8 @@
  * covers them, so the kubelet must end such a pod itself (docs/protocol/proofs.md, "Mounts of held pods"). Pure.
  */
 import { textAt } from '../../kubernetes/reading.ts'
-import type { NodeView } from '../../kubernetes/resources.ts'
+import { AGENT_ANNOTATION, type NodeView } from '../../kubernetes/resources.ts'
 import type { NodeId } from '../../protocol/ids.ts'
-import { AGENT_ANNOTATION } from '../fence/names.ts'
 import { isOff } from '../fence/proofs.ts'
 import type { PlanInput } from './plan-input.ts'
 import type { PodVerdict } from './pod-verdict.ts'
@@ -43,10 +42,11 @@ export function mayHoldMounts(verdict: PodVerdict, evidence: Evidence): boolean 
   return phase === 'Pending' && isReporting(evidence.snapshot.nodes.get(nodeName)) && !isOff(evidence.proofs.node(nodeName as NodeId))
 }
 
-/** Such a pod is deleted gracefully. The kubelet removes it after the unmount. */
+/** Such a pod is deleted gracefully, and the kubelet removes it after the unmount. On a silent node, that would start a forced detach. */
 export function leftToKubelet(verdict: PodVerdict, evidence: Evidence): PodVerdict {
   if (verdict.kind !== 'ready' || !mayHoldMounts(verdict, evidence)) return verdict
   const reason = `the kubelet of ${verdict.pod.nodeName} may have mounted its volumes since the fence, and has to unmount them`
   const left = { ...verdict, isLeftToKubelet: true } as const
-  return verdict.pod.isTerminating ? { ...left, kind: 'waiting', isProved: false, reason } : left
+  const isDue = !verdict.pod.isTerminating && isReporting(evidence.snapshot.nodes.get(verdict.pod.nodeName))
+  return isDue ? left : { ...left, kind: 'waiting', isProved: false, reason }
 }

@@ -74,18 +74,18 @@ function firstNeed(
       waitingFor: `nothing proves that ${unproved.join(', ')} stopped, and no proof comes by itself`,
       next: `check that they are off; then: roomfence confirm-dead --node ${unproved.join(',')} --by NAME`,
     }
-  const mounting = unreleased.filter((name) => isOld(`unmount ${name}`, input.config.volumeAttachmentDeadlineMs)).sort(compareText)
-  if (mounting.length > 0)
-    return {
-      waitingFor: `shared volumes may be mounted on ${mounting.join(', ')}, and the kubelet has not released them`,
-      next: `repair the kubelet, or switch the node off; then: roomfence confirm-dead --node ${mounting.join(',')} --by NAME`,
-    }
   const blocked = verdicts.filter(({ kind, pod }) => kind === 'blocked' && isOld(pod.uid))
   const [first] = blocked
   if (first)
     return {
       waitingFor: `${blocked.length} pods are blocked; ${fullName(first.pod)}: ${first.reason}`,
       next: `bring ${nodesOf(blocked).join(', ')} back; if that cannot be: docs/runbook.md, "A workload is blocked"`,
+    }
+  const mounting = unreleased.filter((name) => isOld(`unmount ${name}`, input.config.volumeAttachmentDeadlineMs)).sort(compareText)
+  if (mounting.length > 0)
+    return {
+      waitingFor: `shared volumes may be mounted on ${mounting.join(', ')}, and the kubelet has not released them`,
+      next: `repair the kubelet; if you cannot, switch the node off and then run: roomfence confirm-dead --node ${mounting.join(',')} --by NAME`,
     }
   const left = nodesOf(waiting).filter((name) => overtaken.has(name))
   if (left.length > 0 && isOld('overtaken'))

@@ -81,7 +81,7 @@ export function outOfServiceNodes(
     const isDrbd = volume !== undefined && volume.handle !== '' && config.drbdDrivers.includes(volume.driver)
     const answer = isDrbd ? proofs.workload(node, [volume.handle]) : proofs.node(node, 'kernel')
     if (!answer.isProved) blocks(node, `volume ${attachment.persistentVolume} is attached: ${answer.reason}`)
-    else if (!isDrbd) withVolumes.push(node)
+    else if (!isDrbd && !attachment.isTerminating) withVolumes.push(node)
   }
   // The taint makes Kubernetes detach a volume that is still mounted. A kubelet that is alive unmounts it first, which is always safe.
   const holding = verdicts.filter((verdict) => !['skipped', 'stuck'].includes(verdict.kind) && mayHoldMounts(verdict, input))

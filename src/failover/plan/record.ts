@@ -162,5 +162,5 @@ function bringUpToDate(recorded: RecordedWorkload, verdicts: readonly PodVerdict
       : { ...workload, state: 'waiting', proof, reason: 'waits for the wave before it' }
   }
   const state: WorkloadState = open.kind === 'blocked' ? 'held' : open.kind === 'skipped' ? 'skipped' : 'waiting'
-  return { ...workload, state, reason: open.reason }
+  return { ...workload, state, reason: open.reason, ...(open.isLeftToKubelet && open.proof !== 'none' && { proof: open.proof }) }
 }

@@ -5,6 +5,7 @@ import { fullName, OUT_OF_SERVICE_TAINT_KEY } from '../fence/names.ts'
 import type { CommittedFence } from '../fence/committed-fence.ts'
 import { fencedTaint, hasTaint, isOutOfService, outOfServiceTaint } from '../fence/taints.ts'
 import type { ClassifiedPod } from './classify.ts'
+import { hasOtherStorage } from './held-mounts.ts'
 import { immunitySteps } from './out-of-service.ts'
 import type { PlanInput } from './plan-input.ts'
 import { byPriority, type PodVerdict } from './pod-verdict.ts'
@@ -34,6 +35,7 @@ export function stagesOf(input: PlanInput, findings: Findings): readonly Stage[]
     { name: 'left alone by Medik8s', isBarrier: false, steps: exclusionSteps(input, overtaken) },
     { name: 'immunity', isBarrier: false, steps: immunitySteps(verdicts.filter(({ pod }) => !overtaken.has(pod.nodeName))) },
     { name: 'out of service', isBarrier: false, steps: outOfServiceSteps(input, findings) },
+    { name: 'same boot', isBarrier: false, steps: sameBootSteps(input, findings) },
     { name: 'back in service', isBarrier: false, steps: backInServiceSteps(input, findings) },
     { name: 'leader leases', isBarrier: false, steps: leaseSteps(input, findings) },
     { name: 'control pods', isBarrier: false, steps: clearSteps(cleared, ['control']) },
@@ -85,6 +87,14 @@ const outOfServiceSteps = ({ snapshot }: PlanInput, { eligible }: Findings): rea
       why: 'every storage workload on it has its proof',
     }))
 
+/** The taint step checks the boot id too. It is not planned for a node that is out of service already. */
+function sameBootSteps({ snapshot, config }: PlanInput, { cleared }: Findings): readonly Step[] {
+  const forced = cleared.filter((verdict) => verdict.kind === 'ready' && !verdict.isLeftToKubelet && hasOtherStorage(verdict, config))
+  return [...snapshot.nodes]
+    .filter(([node, { taints }]) => isOutOfService(taints) && forced.some(({ pod }) => pod.nodeName === node))
+    .map(([node, { bootId }]) => ({ kind: 'same-boot', key: outOfServiceKey(node), node, bootId, why: 'this plan may predate a reboot' }))
+}
+
 const backInServiceKey = (node: string): string => `back in service ${node}`
 
 const backInServiceSteps = ({ snapshot }: PlanInput, { releasing, overtaken }: Findings): readonly Step[] =>
@@ -104,13 +114,15 @@ const leaseSteps = ({ proofs }: PlanInput, { leases, overtaken }: Findings): rea
       why: `its holder ${lease.holder} stopped with node ${lease.node}`,
     }))
 
+const nodeStepKey = ({ pod, isLeftToKubelet }: PodVerdict): string => (isLeftToKubelet ? backInServiceKey : outOfServiceKey)(pod.nodeName)
+
 const clearStep = (verdict: PodVerdict): Step => ({
   kind: 'delete-pod',
   key: `delete ${verdict.pod.uid}`,
   pod: verdict.pod,
   proof: verdict.proof,
-  needs: outOfServiceKey(verdict.pod.nodeName),
-  ...(verdict.isLeftToKubelet && { isGraceful: true, needs: backInServiceKey(verdict.pod.nodeName) }),
+  needs: nodeStepKey(verdict),
+  ...(verdict.isLeftToKubelet && { isGraceful: true }),
   vm: verdict.classified.podClass === 'launcher' ? fullName(verdict.classified.vmi ?? verdict.pod) : undefined,
   why: verdict.reason,
 })
@@ -126,14 +138,12 @@ function jobSteps(verdicts: readonly PodVerdict[]): readonly Step[] {
   const ready = verdicts.filter((verdict) => verdict.kind === 'ready' && verdict.classified.podClass === 'job').sort(byPriority)
   return ready.flatMap((verdict): readonly Step[] => {
     const key = `fail ${verdict.pod.uid}`
-    // The API server removes an ended pod at once, without its kubelet.
-    if (verdict.isLeftToKubelet) return [clearStep(verdict)]
     const hasEnded = verdict.pod.phase === 'Failed' || verdict.pod.phase === 'Succeeded'
     const fail: Step = {
       kind: 'fail-pod',
       key,
       pod: verdict.pod,
-      needs: outOfServiceKey(verdict.pod.nodeName),
+      needs: nodeStepKey(verdict),
       why: 'a Job counts a pod only when it has ended',
     }
     const clear = clearStep(verdict)

@@ -21,6 +21,8 @@ export type Step = StepBase &
         /** If set, the taint applies only while the node is in this boot. */
         readonly bootId?: string | undefined
       }
+    /** Only reads the Node. */
+    | { readonly kind: 'same-boot'; readonly node: string; readonly bootId: string }
     /** Removes our out-of-service taint. */
     | { readonly kind: 'back-in-service'; readonly node: string }
     /** Excludes the node from Medik8s. */

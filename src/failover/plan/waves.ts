@@ -27,8 +27,11 @@ export function vmWaves(
   for (let from = 0; from < vms.length; from += config.waveSize) waves.push(vms.slice(from, from + config.waveSize).flat())
   if (!config.waveReadinessGate) return waves
   const present = new Set(verdicts.map((verdict) => verdict.classified.vmi?.uid))
+  const ending = new Set(
+    verdicts.flatMap(({ isLeftToKubelet, pod, classified }) => (isLeftToKubelet && pod.isTerminating ? [classified.vmi?.uid] : [])),
+  )
   const isStarting = recorded.some(
-    (workload) => workload.state === 'ordered' && !present.has(workload.uid) && ageMs(`wave ${workload.uid}`) < config.waveReadyMs,
+    ({ state, uid }) => (ending.has(uid) || (state === 'ordered' && !present.has(uid))) && ageMs(`wave ${uid}`) < config.waveReadyMs,
   )
   // A wave that was begun is finished whatever its first VMs do: its pods are recorded as ordered before any is deleted.
   const begun = new Set(recorded.flatMap((workload) => (workload.state === 'ordered' ? [workload.uid] : [])))

@@ -9,7 +9,7 @@ import type { Step } from '../plan/steps.ts'
 import type { FailoverClock } from './clock.ts'
 import { executeVmStep } from './execute-vm-step.ts'
 import { type StepOutcome, unlessReplaced } from './outcome.ts'
-import { excludeNode, putBackInService, taintNode } from './taint-node.ts'
+import { checkBoot, excludeNode, putBackInService, taintNode } from './taint-node.ts'
 
 export interface StepCalls {
   readonly client: KubeClient
@@ -27,6 +27,8 @@ export async function executeStep(step: Step, { client, fence, signal, config, c
   switch (step.kind) {
     case 'taint':
       return taintNode(client, step, fence, call)
+    case 'same-boot':
+      return checkBoot(client, step, call)
     case 'back-in-service':
       return putBackInService(client, step.node, call)
     case 'exclude':

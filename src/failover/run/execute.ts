@@ -216,7 +216,7 @@ function remember(memory: Memory, stages: readonly Stage[], round: OpenRound, no
 }
 
 /** Later steps depend on this one, so `replaced` counts as a failure: the node has no taint, or the pod is not immune. */
-const isConditionOfOthers = ({ kind }: Step): boolean => kind === 'taint' || kind === 'back-in-service' || kind === 'tolerate'
+const isConditionOfOthers = ({ kind }: Step): boolean => ['taint', 'same-boot', 'back-in-service', 'tolerate'].includes(kind)
 
 /** Moves failed pod steps to the end, oldest failure first, so that refused deletes cannot starve the others. Taints keep their place. */
 function failedLast(stages: readonly Stage[], failedAtMs: ReadonlyMap<string, number>): readonly Stage[] {

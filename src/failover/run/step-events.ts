@@ -229,6 +229,7 @@ function emitTaint(step: Step & { readonly kind: 'taint' }, { committed, clock, 
 function subjectOf(step: Step): string {
   switch (step.kind) {
     case 'taint':
+    case 'same-boot':
     case 'back-in-service':
     case 'exclude':
       return step.node

@@ -4,7 +4,7 @@ import { exampleInput } from '../../../test/support/failover-examples.ts'
 import { nodeView, paths } from '../../kubernetes/resources.ts'
 import { fencedTaint, isOutOfService } from '../fence/taints.ts'
 import { planFailover } from '../plan/plan.ts'
-import { putBackInService, taintNode } from './taint-node.ts'
+import { checkBoot, putBackInService, taintNode } from './taint-node.ts'
 
 test('a node is not put out of service by a plan that predates its boot, and stays fenced when it is put back', async () => {
   const bed = await createFailoverBed()
@@ -16,6 +16,7 @@ test('a node is not put out of service by a plan that predates its boot, and sta
   expect([await taintNode(bed.client, step, roomB, call), isOutOfService((await read()).taints)]).toEqual(['replaced', false])
   const current = { ...step, bootId: (await read()).bootId }
   expect([await taintNode(bed.client, current, roomB, call), isOutOfService((await read()).taints)]).toEqual(['done', true])
+  expect([await checkBoot(bed.client, step, call), await checkBoot(bed.client, current, call)]).toEqual(['replaced', 'done'])
   await taintNode(bed.client, { node: step.node, taint: fencedTaint(7) }, roomB, call)
   expect([await putBackInService(bed.client, step.node, call), (await read()).taints]).toMatchObject(['done', [fencedTaint(7)]])
 })

@@ -52,6 +52,10 @@ export async function taintNode(
   }
 }
 
+export async function checkBoot(client: KubeClient, { node, bootId }: Omit<Tainting, 'taint'>, call: CallLimits): Promise<StepOutcome> {
+  return nodeView(await client.get(paths.node(node), call)).bootId === bootId ? 'done' : 'replaced'
+}
+
 /** `replaced` means that the Node changed meanwhile. */
 export async function putBackInService(client: KubeClient, name: string, call: CallLimits): Promise<StepOutcome> {
   const { resourceVersion, taints } = nodeView(await client.get(paths.node(name), call))

@@ -51,7 +51,7 @@ function executeNext(world: World, node: SimNode): boolean {
     if (isExecuted(world, committed)) continue
     const plan = planNow(world, node, state, committed)
     const recorded = world.api.fences.get(epoch)
-    const step = plan.stages.flatMap(({ steps }) => steps).find(({ kind }) => kind !== 'vm')
+    const step = plan.stages.flatMap(({ steps }) => steps).find(({ kind }) => kind !== 'vm' && kind !== 'same-boot')
     // Workloads are recorded before any of them is touched.
     if (step && JSON.stringify(recorded?.workloads) !== JSON.stringify(plan.status.workloads)) {
       writeToApi(world, node, {
@@ -121,6 +121,7 @@ function execute(world: World, node: SimNode, { epoch }: PlanInput['committed'],
     case 'delete-pod':
       return deletePod(world, node, step.pod.uid)
     case 'vm':
+    case 'same-boot':
     case 'back-in-service':
     case 'exclude':
     case 'fail-pod':
