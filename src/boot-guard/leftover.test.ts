@@ -25,4 +25,8 @@ test('a boot guard of an older version, a newer version or another installation 
   expect(withGuard({}, 'older')).toContain('another version')
   expect(withGuard({ form: 'newer' })).toContain('cannot read')
   expect(withGuard({ kubeletDirectory: '/other' })).toContain('it watches /other')
+  withGuard({})
+  rmSync(versionFileIn(directory))
+  mkdirSync(versionFileIn(directory))
+  expect(bootGuardMismatch(configuration, file)).toContain('cannot read')
 })

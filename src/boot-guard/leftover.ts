@@ -13,8 +13,8 @@ export function bootGuardMismatch({ stateDirectory, containment }: Configuration
   try {
     const { kubeletDirectory } = readSettings(file)
     if (kubeletDirectory !== containment.kubeletDirectory) return `it watches ${kubeletDirectory}, not ${containment.kubeletDirectory}`
+    return isProgramOnHost(directory, bundle) ? undefined : 'it is from another version than this agent'
   } catch {
-    return 'this version cannot read its settings'
+    return 'this version cannot read its files'
   }
-  return isProgramOnHost(directory, bundle) ? undefined : 'it is from another version than this agent'
 }
