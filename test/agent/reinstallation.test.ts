@@ -126,6 +126,9 @@ test.each([false, true])('after a reboot, the Node names the earlier boot until 
   expect(await permittedIn()).toBe(earlier)
   await a1.start()
   await b1.hasPermit()
+  // No kubelet has reported that boot.
+  expect(JSON.stringify(await readAgent(b1.state, '/check'))).toContain('but its agent reads next-boot')
+  expect(JSON.stringify(await readAgent(a1.state, '/check'))).not.toContain('but its agent reads')
   await vi.waitFor(async () => expect(await permittedIn()).toBe('next-boot'), { timeout: 20_000, interval: 250 })
 })
 

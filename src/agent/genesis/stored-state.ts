@@ -73,6 +73,13 @@ export async function readLeftoverBootGuards(client: KubeClient): Promise<readon
   )
 }
 
+/** The failover compares the two ids to see whether a node has rebooted. The host agent adds a suffix to its own. */
+export function otherBootId(node: string, ofAgent: string, ofKubelet: string): readonly Mismatch[] {
+  if (ofAgent.startsWith(ofKubelet)) return []
+  const reason = `Node ${node} shows the boot id ${ofKubelet}, but its agent reads ${ofAgent}: after a fence, its pods on storage other than DRBD would wait for an operator`
+  return [{ level: 'warn', reason, next: 'make sure that its kubelet runs, and that bootIdFile is the file that the kubelet reads' }]
+}
+
 const REMOVAL: Readonly<Record<StoredItem['kind'], (names: string, namespace: string) => string>> = {
   genesis: (name, namespace) => `kubectl -n ${namespace} delete configmap ${name}`,
   Fence: (names) => `kubectl delete fence ${names}`,
