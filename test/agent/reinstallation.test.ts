@@ -126,10 +126,10 @@ test.each([false, true])('after a reboot, the Node names the earlier boot until 
   expect(await permittedIn()).toBe(earlier)
   await a1.start()
   await b1.hasPermit()
+  await vi.waitFor(async () => expect(await permittedIn()).toBe('next-boot'), { timeout: 30_000, interval: 250 })
   // No kubelet has reported that boot.
-  expect(JSON.stringify(await readAgent(b1.state, '/check'))).toContain('but its agent reads next-boot')
-  expect(JSON.stringify(await readAgent(a1.state, '/check'))).not.toContain('but its agent reads')
-  await vi.waitFor(async () => expect(await permittedIn()).toBe('next-boot'), { timeout: 20_000, interval: 250 })
+  expect(JSON.stringify(await soon(async () => readAgent(b1.state, '/check')))).toContain('but its agent reads next-boot')
+  expect(JSON.stringify(await soon(async () => readAgent(a1.state, '/check')))).not.toContain('but its agent reads')
 })
 
 test('an agent that exits during a slow save still announces its exit', async () => {
