@@ -43,6 +43,12 @@ export const startBed = async (print: (line: string) => void): Promise<Bed> => {
   const setCordon = async (names: readonly string[], unschedulable: boolean | null): Promise<void> => {
     for (const name of names) await client.patch(nodesPath(name), { spec: { unschedulable } })
   }
+  const untaint = async (name: string): Promise<boolean> => {
+    const { spec, metadata } = await client.get<Node>(nodesPath(name))
+    const taints = spec.taints?.filter(({ key }) => !key.startsWith('roomfence.io/') && key !== 'node.kubernetes.io/out-of-service') ?? []
+    await client.patch(nodesPath(name), { metadata: { resourceVersion: metadata.resourceVersion }, spec: { taints } })
+    return true
+  }
   const untilPlain = async (): Promise<void> => {
     await until('all nodes are Ready without taints', 180_000, async () => {
       const wrong = (await client.list<Node>(nodesPath())).filter(
@@ -99,15 +105,8 @@ export const startBed = async (print: (line: string) => void): Promise<Bed> => {
     },
     restore: async (namespace) => {
       await nodes.powerOn({ room: dead })
-      for (const name of nodes.nodes.map((node) => node.name)) {
-        const { spec, metadata } = await client.get<Node>(nodesPath(name))
-        const ours = (key: string): boolean => key.startsWith('roomfence.io/') || key === 'node.kubernetes.io/out-of-service'
-        if (spec.taints?.some(({ key }) => ours(key)))
-          await client.patch(nodesPath(name), {
-            metadata: { resourceVersion: metadata.resourceVersion },
-            spec: { taints: spec.taints.filter(({ key }) => !ours(key)) },
-          })
-      }
+      // The returning kubelet and the controller manager write the same Nodes, so a patch may conflict.
+      for (const { name } of nodes.nodes) await until(`${name} has lost the taints of the round`, 60_000, async () => untaint(name))
       await client.remove(`/api/v1/namespaces/${namespace}`)
       await until(
         `namespace ${namespace} is gone`,
