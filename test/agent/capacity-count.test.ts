@@ -75,7 +75,7 @@ test('the coordinator shows what the loss of each room would move, and asks the 
   expect(valueOf(text, 'moving_cpu_cores')).toBe('40')
   expect(valueOf(text, 'free_cpu_cores')).toBe('24')
   expect(valueOf(text, 'unplaced_pods')).toBe('2')
-  // It writes its Node at most twice: its addresses at the start, and then the boot in which it has a permit.
+  // It writes its Node twice: its addresses at the start, and then the boot in which it has a permit.
   const asked = proxy.requests.map(({ method, path }) => `${method} ${path}`).filter((request) => !request.endsWith('/api/v1/nodes/a1'))
   // Whom it does not hear, and may not fence, an operator may confirm dead on its Node or by an object, which counts where the policies are in force.
   const ofOperators = [
@@ -99,5 +99,5 @@ test('the coordinator shows what the loss of each room would move, and asks the 
     'GET /readyz',
   ])
   const onOwnNode = () => proxy.requests.filter(({ path }) => path === '/api/v1/nodes/a1').map(({ method }) => method)
-  await expect.poll(() => onOwnNode().join(' '), { timeout: 30_000 }).toMatch(/^GET PATCH( GET PATCH)?$/)
+  await expect.poll(() => onOwnNode().join(' '), { timeout: 30_000 }).toBe('GET PATCH GET PATCH')
 })
