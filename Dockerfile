@@ -51,9 +51,10 @@ COPY --from=build /runtime/ ./
 COPY --from=build /build/dist/ ./
 COPY LICENSE ./LICENSE
 # For people: kubectl exec POD -- roomfence ...
-RUN printf '#!/bin/sh\nexec /app/node --optimize-for-size --v8-pool-size=1 /app/roomfence.mjs "$@"\n' > /usr/local/bin/roomfence \
+RUN printf '#!/bin/sh\nexec /app/node --optimize-for-size --v8-pool-size=1 --no-concurrent-recompilation --no-concurrent-sparkplug /app/roomfence.mjs "$@"\n' > /usr/local/bin/roomfence \
  && chmod 0755 /usr/local/bin/roomfence
-# The flags make V8 favour memory over speed, which saves 27 MB with 200 nodes.
+# The first two flags make V8 favour memory over speed, which saves 27 MB with 200 nodes. The others prevent a deadlock at exit
+# (src/boot-guard/node-flags.ts).
 # The compile cache halves the start time and saves 10 MB. V8 accepts it only with the same flags and writes it only when the program exits, so the agent
 # is run with a missing file. Node keeps one cache for each user: root runs the agent, and 65532 runs witness and init.
 ENV NODE_COMPILE_CACHE=/app/cache
@@ -62,12 +63,12 @@ ENV MALLOC_TRIM_THRESHOLD_=131072 MALLOC_ARENA_MAX=2
 RUN install -d -m 1777 cache \
  && for user in 0 65532; do \
       ! setpriv --reuid "$user" --regid "$user" --clear-groups \
-        ./node --optimize-for-size --v8-pool-size=1 roomfence.mjs agent --config /nonexistent 2>/dev/null || exit 1; \
+        /usr/local/bin/roomfence agent --config /nonexistent 2>/dev/null || exit 1; \
     done \
  && test "$(ls cache | wc -l)" = 2 \
  && chmod 0755 cache && chmod -R a+rX,go-w cache
 # Nothing writes here at run time: the root file system is read-only in every manifest. The witness and init run as any user; the agent has to
 # be root, because cgroup.freeze and cgroup.kill, /dev/watchdog, /proc/sysrq-trigger and the kubelet's directory belong to root on the host.
 USER 65532:65532
-ENTRYPOINT ["/app/node", "--optimize-for-size", "--v8-pool-size=1", "/app/roomfence.mjs"]
+ENTRYPOINT ["/app/node", "--optimize-for-size", "--v8-pool-size=1", "--no-concurrent-recompilation", "--no-concurrent-sparkplug", "/app/roomfence.mjs"]
 CMD ["--help"]

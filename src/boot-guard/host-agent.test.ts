@@ -6,6 +6,7 @@ import { afterEach, beforeEach, expect, test } from 'vitest'
 import { stringify } from 'yaml'
 import { loadConfiguration } from '../config/load.ts'
 import { hasHostAgent, hostAgentUnit, keepHostAgent } from './host-agent.ts'
+import { SAFE_EXIT_FLAGS } from './node-flags.ts'
 import { programVersion, versionFileIn } from './program.ts'
 
 const program = import.meta.filename
@@ -82,11 +83,12 @@ test('no secret stays on a host that needs no host agent', async () => {
 test('it gives the agent of the pod a minute after a boot, and is back at once after a crash', () => {
   const guard = join(folder, 'boot-guard')
   mkdirSync(guard)
-  for (const name of ['node', 'sleep']) writeFileSync(join(guard, name), `#!/bin/sh\necho ${name} "$1"\n`, { mode: 0o755 })
+  for (const name of ['node', 'sleep']) writeFileSync(join(guard, name), `#!/bin/sh\necho ${name} "$@"\n`, { mode: 0o755 })
   const [, command = ''] = /^ExecStart=\/bin\/sh -c '(.+)'$/m.exec(hostAgentUnit(folder, 'guard.service')) ?? []
   const env = { PATH: `${guard}:${process.env['PATH'] ?? ''}`, RUNTIME_DIRECTORY: folder }
   const begin = (): string => spawnSync('/bin/sh', ['-c', command], { encoding: 'utf8', env }).stdout
-  expect([begin(), begin()]).toEqual([`sleep 60\nnode ${guard}/roomfence.mjs\n`, `node ${guard}/roomfence.mjs\n`])
+  const started = `node ${SAFE_EXIT_FLAGS} ${guard}/roomfence.mjs agent --until-pod --config ${guard}/agent/roomfence.yaml\n`
+  expect([begin(), begin()]).toEqual([`sleep 60\n${started}`, started])
 })
 
 test('there is none where the host has no boot guard, or that of another version', async () => {

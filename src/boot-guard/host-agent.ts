@@ -3,6 +3,7 @@ import { access, mkdir, readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Configuration } from '../config/schema.ts'
 import { replaceContent } from '../disk/replace-file.ts'
+import { SAFE_EXIT_FLAGS } from './node-flags.ts'
 import { isProgramOnHost } from './program.ts'
 import { type BootGuardSettings, readSettings } from './settings.ts'
 
@@ -24,7 +25,7 @@ export const hasHostAgent = (stateDirectory: string): Promise<boolean> =>
 export const hostAgentUnit = (stateDirectory: string, guardUnit: string): string => {
   const program = join(stateDirectory, 'boot-guard')
   const configuration = configurationIn(folderIn(stateDirectory))
-  const start = `exec ${program}/node ${program}/roomfence.mjs agent --until-pod --config ${configuration}`
+  const start = `exec ${program}/node ${SAFE_EXIT_FLAGS} ${program}/roomfence.mjs agent --until-pod --config ${configuration}`
   return `# Written by roomfence. Taken away with it.
 [Unit]
 Description=roomfence: the agent itself, after a boot without an API server to start its pod

@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import { installBootGuard, UNITS } from './install.ts'
+import { SAFE_EXIT_FLAGS } from './node-flags.ts'
 import { type BootGuardSettings, readSettings } from './settings.ts'
 import { readHostFacts } from './host-facts.ts'
 
@@ -44,6 +45,7 @@ test('the program, its settings and enabled units are there, and are replaced on
     const wants = join(units, 'multi-user.target.wants')
     expect(readFileSync(join(wants, readlinkSync(join(wants, unit))), 'utf8')).toBe(readFileSync(join(units, unit), 'utf8'))
   }
+  expect(readFileSync(join(units, 'roomfence-boot-guard.service'), 'utf8')).toContain(`/node ${SAFE_EXIT_FLAGS} /`)
   const { ino } = statSync(installed('node'))
   await install(units)
   expect(statSync(installed('node')).ino).toBe(ino)

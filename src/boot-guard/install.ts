@@ -5,6 +5,7 @@ import { dirname, join } from 'node:path'
 import { replaceContent, replaceFile } from '../disk/replace-file.ts'
 import { HOST_AGENT_UNIT, hostAgentUnit } from './host-agent.ts'
 import { HOST_STOP_UNIT, hostStopScript, hostStopUnit } from './host-stop.ts'
+import { SAFE_EXIT_FLAGS } from './node-flags.ts'
 import { isProgramOnHost, programVersion, versionFileIn } from './program.ts'
 import type { BootGuardSettings } from './settings.ts'
 import { sleepMaskedFile } from './host-facts.ts'
@@ -50,7 +51,7 @@ StartLimitBurst=3
 [Service]
 Type=notify
 NotifyAccess=all
-ExecStart=${directory}/node ${directory}/roomfence.mjs boot-guard --settings ${directory}/settings.json
+ExecStart=${directory}/node ${SAFE_EXIT_FLAGS} ${directory}/roomfence.mjs boot-guard --settings ${directory}/settings.json
 # The kubelet does not wait for longer than this.
 TimeoutStartSec=30
 Restart=on-failure

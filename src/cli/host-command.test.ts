@@ -3,6 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, expect, test } from 'vitest'
+import { SAFE_EXIT_FLAGS } from '../boot-guard/node-flags.ts'
 import { writeHostCommand } from './host-command.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'roomfence-host-command-'))
@@ -25,7 +26,7 @@ test('it asks the host agent where that may run instead', async () => {
   const link = join(folder, 'link')
   symlinkSync(file, link)
   const typed = (...words: readonly string[]) => spawnSync(link, words, { encoding: 'utf8' }).stdout
-  const program = `${guard}/roomfence.mjs`
+  const program = `${SAFE_EXIT_FLAGS} ${guard}/roomfence.mjs`
   expect(typed('use-datastore', '--by', 'ada b')).toBe(`${program} use-datastore --by ada b --config ${guard}/agent/roomfence.yaml\n`)
   expect(typed('--help')).toBe(`${program} --help\n`)
 })

@@ -1,5 +1,6 @@
 /** Writes a script that runs roomfence on the host without a container tool such as crictl. */
 import { join } from 'node:path'
+import { SAFE_EXIT_FLAGS } from '../boot-guard/node-flags.ts'
 import type { Configuration } from '../config/schema.ts'
 import { replaceContent } from '../disk/replace-file.ts'
 
@@ -34,7 +35,7 @@ done
 guard=$(dirname "$(readlink -f "$0")")/boot-guard
 if [ -e "$guard/agent/roomfence.yaml" ]; then
   [ -z "$config" ] || set -- "$@" --config "$guard/agent/roomfence.yaml"
-  exec "$guard/node" "$guard/roomfence.mjs" "$@"
+  exec "$guard/node" ${SAFE_EXIT_FLAGS} "$guard/roomfence.mjs" "$@"
 fi
 echo "roomfence: the agent's container does not run on this host" >&2
 exit 1
