@@ -4,8 +4,6 @@ import type { Reporter, TestCase, TestModule } from 'vitest/node'
 
 /** Longer than any test or hook may take. */
 const LIMIT_MS = Number(process.env['ROOMFENCE_STALL_MS'] ?? 16 * 60_000)
-/** `.ci/run` knows this exit code. */
-const STALLED = 3
 
 function descendantsOf(pid: string, processes: readonly string[]): readonly string[] {
   const children = processes.filter((line) => line.split(/\s+/)[1] === pid)
@@ -23,7 +21,7 @@ function endRun(file: string): void {
       // It has ended meanwhile.
     }
   }
-  process.exit(STALLED)
+  process.exit(1)
 }
 
 export default class StallReporter implements Reporter {
