@@ -1,4 +1,4 @@
-import { expect, it, vi } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { first } from '../../../test/support/protocol-states.ts'
 import type { KubeClient } from '../../kubernetes/client.ts'
 import { KubeError, type KubeErrorCode } from '../../kubernetes/errors.ts'
@@ -39,7 +39,7 @@ function takeAway(networkFences: () => readonly object[]): ReadonlySet<string> {
     onFound: () => {},
     signal: stopping.signal,
   }).catch(() => {})
-  setTimeout(() => stopping.abort(), 2_000)
+  onTestFinished(() => stopping.abort())
   return clean
 }
 
