@@ -35,15 +35,14 @@ interface StepEventsOptions {
 }
 
 interface StepEventsContext extends StepEventsOptions {
-  /** Whether this combination has not been reported before. */
-  readonly isNew: (...parts: readonly string[]) => boolean
+  /** Whether this has not been reported before. A countdown in the reason does not make it new. */
+  readonly isNew: (subject: string, reason?: string) => boolean
 }
 
 export function createStepEvents(options: StepEventsOptions): StepEvents {
   const reported = new Set<string>()
-  /** A countdown in a reason does not make it new. */
-  const isNew = (...parts: readonly string[]): boolean => {
-    const key = parts.join('|').replace(/\d+/g, '#')
+  const isNew = (subject: string, reason = ''): boolean => {
+    const key = `${subject}|${reason.replace(/\d+/g, '#')}`
     if (reported.has(key)) return false
     reported.add(key)
     return true
@@ -65,7 +64,7 @@ export function createStepEvents(options: StepEventsOptions): StepEvents {
       emitDone(step, outcome, context)
     },
     stepFailed: (step, error, reason) => {
-      if (!isNew('failed', step.key, reason)) return
+      if (!isNew(`failed ${step.key}`, reason)) return
       const atMs = options.clock.nowMs()
       options.onProgress({ kind: 'step-failed', step: step.kind, subject: subjectOf(step), code: error.code, reason, atMs })
       if (!isDelete(step) || isTransient(error)) return
@@ -87,7 +86,7 @@ function workloadSubject({ kind, namespace, name, uid }: RecordedWorkload, vms: 
 function emitWorkloads(status: FenceStatus, before: FenceStatus, vms: Snapshot['vms'], context: StepEventsContext): void {
   const statesBefore = new Map(before.workloads.map((workload) => [workload.uid, workload.state]))
   for (const workload of status.workloads) {
-    if (statesBefore.get(workload.uid) !== workload.state && context.isNew('state', workload.uid, workload.state, workload.reason))
+    if (statesBefore.get(workload.uid) !== workload.state && context.isNew(`${workload.state} workload ${workload.uid}`, workload.reason))
       emitWorkload(workload, workloadSubject(workload, vms), context)
   }
 }
@@ -139,7 +138,7 @@ function emitDoubled(started: readonly RecordedWorkload[], { pods, vms, vmis }: 
   const there = new Set([...pods, ...vmis.values()].map(({ uid }) => uid))
   for (const workload of started) {
     const { uid, node, newNode } = workload
-    if (!there.has(uid) || !isNew('doubled', uid)) continue
+    if (!there.has(uid) || !isNew(`doubled ${uid}`)) continue
     const where = newNode === '' ? 'elsewhere' : `on ${newNode}`
     const reason = `the API server was set back in time: it shows the instance on ${node} again, and another one may still run ${where}, unknown to it`
     onProgress({ kind: 'doubled', workload: fullName(workload), node: newNode, reason, atMs: clock.nowMs() })
@@ -150,9 +149,9 @@ function emitDoubled(started: readonly RecordedWorkload[], { pods, vms, vmis }: 
 function emitVerdicts(verdicts: readonly PodVerdict[], { clock, onProgress, isNew }: StepEventsContext): void {
   const atMs = clock.nowMs()
   for (const { kind, pod, reason, readyInMs } of verdicts) {
-    if (kind === 'skipped' && isNew('skipped', pod.uid, reason)) onProgress({ kind: 'skipped', workload: fullName(pod), reason, atMs })
-    if (kind === 'stuck' && isNew('stuck', pod.uid, reason)) onProgress({ kind: 'blocked', workload: fullName(pod), reason, atMs })
-    if (kind === 'waiting' && isNew('waiting', pod.uid, reason)) {
+    if (kind === 'skipped' && isNew(`skipped ${pod.uid}`, reason)) onProgress({ kind: 'skipped', workload: fullName(pod), reason, atMs })
+    if (kind === 'stuck' && isNew(`stuck ${pod.uid}`, reason)) onProgress({ kind: 'blocked', workload: fullName(pod), reason, atMs })
+    if (kind === 'waiting' && isNew(`waiting ${pod.uid}`, reason)) {
       const ready = readyInMs === undefined ? {} : { readyInMs }
       onProgress({ kind: 'waiting-for-proof', node: pod.nodeName, workload: fullName(pod), reason, ...ready, atMs })
     }
@@ -162,9 +161,9 @@ function emitVerdicts(verdicts: readonly PodVerdict[], { clock, onProgress, isNe
 function emitUnplaced(plan: Plan, { committed, clock, onProgress, events, isNew }: StepEventsContext): void {
   const atMs = clock.nowMs()
   for (const { workload, reason } of plan.unplaced)
-    if (isNew('unplaced', workload, reason)) onProgress({ kind: 'vm-unplaced', vm: workload, reason, atMs })
+    if (isNew(`unplaced ${workload}`, reason)) onProgress({ kind: 'vm-unplaced', vm: workload, reason, atMs })
   for (const { kind, namespace, name, pod, uid, reason } of plan.status.unplaced) {
-    if (!isNew('unplaced', uid, reason)) continue
+    if (!isNew(`unplaced ${uid}`, reason)) continue
     if (kind === 'Pod') onProgress({ kind: 'pod-unplaced', pod: `${namespace}/${name}`, reason, atMs })
     const subject: EventSubject = { apiVersion: 'v1', kind: 'Pod', namespace, name: pod, uid }
     events.write({ subject, type: 'Warning', reason: 'FenceUnplaced', action: 'Place', note: `after fence ${committed.id}: ${reason}` })
@@ -192,7 +191,7 @@ function emitAttachments({ volumeAttachments, nodes }: FenceStatus, { clock, onP
   const atMs = clock.nowMs()
   for (const attachment of volumeAttachments) {
     const { name, node } = attachment
-    if (!attachment.isLate || !isNew('attachment', name)) continue
+    if (!attachment.isLate || !isNew(`attachment ${name}`)) continue
     const note = attachmentNote(attachment)
     onProgress({ kind: 'volume-attachment-stuck', volumeAttachment: name, node, reason: note, atMs })
     const uid = nodes.find((recorded) => recorded.name === node)?.uid ?? ''
