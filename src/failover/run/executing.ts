@@ -7,6 +7,7 @@ import type { FailoverConfig } from '../plan/config.ts'
 import type { FailoverClock } from './clock.ts'
 import type { EventWriter } from './events.ts'
 import type { Observation } from './observation.ts'
+import type { Pace } from './pace.ts'
 import type { FailoverProgress } from './progress.ts'
 import type { StepEvents } from './step-events.ts'
 
@@ -27,11 +28,9 @@ export interface FailoverInput {
   readonly beforeWrite?: (subject: string) => void
 }
 
-export interface ExecutorSurroundings {
+export interface ExecutorSurroundings extends Pick<Pace, 'rest' | 'poke'> {
   readonly observation: Observation
   readonly events: EventWriter
-  readonly rest: (ms: number) => Promise<void>
-  readonly poke: () => void
   readonly signal: AbortSignal
 }
 

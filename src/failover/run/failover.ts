@@ -3,7 +3,6 @@
  * run it at once, because every step is idempotent and has a uid or version precondition.
  */
 import { isTransient, KubeError } from '../../kubernetes/errors.ts'
-import { sleepUnless } from '../../kubernetes/watch.ts'
 import { worstFlapping } from '../brakes/flapping.ts'
 import { ensureFence, readPastFences, writeFenceStatus } from '../fence/fence-object.ts'
 import { emptyFenceStatus, type Fence, pastFence } from '../fence/fence.ts'
@@ -17,6 +16,7 @@ import { isWebhookFailure } from './concurrency.ts'
 import { startEventWriter } from './events.ts'
 import { SupersededError } from './taint-node.ts'
 import { startObservation } from './observation.ts'
+import { createPace, recordEveryMs } from './pace.ts'
 import type { FailoverResult } from './progress.ts'
 import { refusalReason } from './rbac.ts'
 import { withRefusedDeletes } from './refused-deletes.ts'
@@ -32,35 +32,17 @@ export interface Failover {
   stop(): void
 }
 
-const RECORD_EVERY_MS = 1_000
+const RETRY_AFTER_MS = 1_000
 const LEASES_EVERY_MS = 5_000
 
 export function startFailover(input: FailoverInput): Failover {
   const { clock, committed, config } = input
   const stopping = new AbortController()
-  let wake = (): void => {}
-  let isPoked = false
-  const poke = (): void => {
-    isPoked = true
-    wake()
-  }
-  /** Sleeps until poked or stopped. A minimum sleep merges a burst of watch events into one plan. */
-  const rest = async (ms: number): Promise<void> => {
-    await sleepUnless(20, stopping.signal)
-    if (!isPoked && ms > 20) {
-      const waking = new AbortController()
-      wake = () => {
-        waking.abort()
-      }
-      await clock.sleep(ms - 20, AbortSignal.any([waking.signal, stopping.signal]))
-      wake = () => {}
-    }
-    isPoked = false
-  }
+  const { rest, poke, onWatchEvent } = createPace(clock, stopping.signal)
   const observation = startObservation({
     client: input.client,
     nodes: committed.nodes,
-    onChange: poke,
+    onChange: onWatchEvent,
     onNotSeen: (path, reason) => {
       input.onProgress({ kind: 'not-seen', path, reason, atMs: clock.nowMs() })
     },
@@ -184,7 +166,7 @@ async function lookPlanAndAct(on: Execution, executor: Executor): Promise<Failov
     on.leasesAtMs = clock.nowMs()
   }
   if (!observation.isFresh()) {
-    await on.rest(config.lookEveryMs)
+    await on.rest(config.lookEveryMs, 0)
     return undefined
   }
   const { flapping, done } = on
@@ -264,7 +246,8 @@ function planNow(on: Execution, snapshot: Snapshot): Plan {
  */
 async function record(on: Execution, fence: Fence, plan: Plan): Promise<boolean> {
   const { client, clock, beforeWrite } = on.input
-  const isPressing = plan.stages.length > 0 || plan.status.phase !== on.written.phase || clock.nowMs() - on.writtenAtMs > RECORD_EVERY_MS
+  const isDue = clock.nowMs() - on.writtenAtMs > recordEveryMs(plan.status.workloads.length)
+  const isPressing = plan.stages.length > 0 || plan.status.phase !== on.written.phase || isDue
   const isBehind = isChanged(on.written, plan.status)
   if (isBehind && isPressing) {
     beforeWrite?.('fence status')
@@ -290,9 +273,8 @@ async function restAfter(on: Execution, plan: Plan, round: Round, isLeftForLater
     return
   }
   on.backoffMs = FIRST_BACKOFF_MS
-  const mayRestMs =
-    round.failed.length > 0 || isLeftForLater ? RECORD_EVERY_MS : Math.min(config.lookEveryMs, plan.lookAgainInMs ?? Infinity)
-  await on.rest(round.isCut ? 0 : mayRestMs)
+  const longestMs = round.failed.length > 0 || isLeftForLater ? RETRY_AFTER_MS : config.lookEveryMs
+  await on.rest(round.isCut ? 0 : Math.min(longestMs, plan.lookAgainInMs ?? Infinity), plan.status.workloads.length)
 }
 
 function refusalOf(committed: CommittedFence): string | undefined {
