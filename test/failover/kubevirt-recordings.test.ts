@@ -70,6 +70,7 @@ function followed(
         vm,
         vmi,
         fencedNodes: new Set(['room-b-n1', 'room-b-n2', 'room-b-n3', 'room-b-n4']),
+        controllerIdleMs: Infinity,
         clearedForMs: (t - clearedAtS) * 1_000,
       },
       { ...defaultFailoverConfig, onceVms: 'restart' },

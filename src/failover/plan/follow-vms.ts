@@ -20,6 +20,7 @@ export function followVms(input: PlanInput, workloads: readonly RecordedWorkload
   const fencedNodes = new Set<string>(committed.nodes)
   const podOwners = new Set(snapshot.pods.map((pod) => pod.owner?.uid))
   const replacements = replacementsBySet(snapshot, workloads)
+  const ended = workloads.filter((workload) => workload.kind !== 'Pod' && hasEnded(workload, snapshot)).length
   const steps: Step[] = []
   const unplaced: { workload: string; reason: string }[] = []
   const next = workloads.map((workload): RecordedWorkload => {
@@ -28,7 +29,9 @@ export function followVms(input: PlanInput, workloads: readonly RecordedWorkload
     const vmi = snapshot.vmis.get(name)
     const replacement = workload.set === undefined || vmi?.uid === workload.uid ? undefined : replacements.get(workload.set)?.shift()
     const clearedForMs = ageMs(`cleared ${workload.uid}`)
-    const followUp = followVm({ record: workload, vm: snapshot.vms.get(name), vmi, replacement, fencedNodes, clearedForMs }, config)
+    const controllerIdleMs = ageMs(`ended instances ${ended}`)
+    const vm = snapshot.vms.get(name)
+    const followUp = followVm({ record: workload, vm, vmi, replacement, fencedNodes, clearedForMs, controllerIdleMs }, config)
     if (followUp.isUnplaced === true) unplaced.push({ workload: name, reason: followUp.reason })
     // If someone else deleted the pod, do not speed up the restart.
     if (followUp.action?.kind === 'touch-vmi' && workload.proof === '') return { ...workload, reason: followUp.reason }
@@ -47,6 +50,11 @@ export function followVms(input: PlanInput, workloads: readonly RecordedWorkload
     return { ...workload, state, reason, newNode, ...(replacedBy === undefined ? {} : { replacedBy }) }
   })
   return { workloads: next, steps, unplaced }
+}
+
+function hasEnded(workload: RecordedWorkload, { vmis }: Snapshot): boolean {
+  const vmi = vmis.get(fullName(workload))
+  return vmi?.uid !== workload.uid || isFinal(vmi.phase)
 }
 
 /** Per replica set, the new instances that are not yet matched to a lost one, running ones first. */

@@ -118,9 +118,54 @@ describe('the instances of a set', () => {
   })
 })
 
+describe('instances that are still Running without their pods', () => {
+  const names = ['one', 'two', 'three']
+  /** Plans at each time, with that many instances Failed. Returns the VMs that each plan touches. */
+  function touchedAt(moments: readonly (readonly [nowMs: number, failed: number])[]): readonly (readonly string[])[] {
+    let sinceMs = new Map<string, number>()
+    return moments.map(([nowMs, failed]) => {
+      const vmis = new Map(names.map((name, index) => [`apps/${name}`, exampleVmi(name, index < failed ? { phase: 'Failed' } : {})]))
+      const recorded = { ...emptyFenceStatus, workloads: names.map((name) => exampleRecord(name)) }
+      const plan = planFailover(exampleInput({ vms: names, snapshot: { pods: [], vmis, recorded }, nowMs, sinceMs }))
+      sinceMs = new Map([...plan.subjects].map((subject) => [subject, sinceMs.get(subject) ?? nowMs]))
+      return steps(plan).flatMap((step) => (step.kind === 'vm' ? [step.workload.name] : []))
+    })
+  }
+
+  test('are touched after touchAfterMs if virt-controller ends none of them', () => {
+    expect(
+      touchedAt([
+        [0, 0],
+        [4_999, 0],
+        [5_000, 0],
+      ]),
+    ).toEqual([[], [], names])
+  })
+
+  test('are not touched while virt-controller works through the others', () => {
+    expect(
+      touchedAt([
+        [0, 0],
+        [4_000, 1],
+        [8_000, 2],
+        [12_999, 2],
+        [13_000, 2],
+      ]),
+    ).toEqual([[], [], [], [], ['three']])
+  })
+})
+
 describe('an instance whose pod went by other hands', () => {
   test('is waited for without a touch, and reported when it would need a start', () => {
-    const input = exampleInput({ vms: ['one'], snapshot: { pods: [] }, nowMs: 60_000, sinceMs: new Map([['cleared vmi-one', 0]]) })
+    const input = exampleInput({
+      vms: ['one'],
+      snapshot: { pods: [] },
+      nowMs: 60_000,
+      sinceMs: new Map([
+        ['cleared vmi-one', 0],
+        ['ended instances 0', 0],
+      ]),
+    })
     const waiting = planFailover(input)
     expect(waiting.status.workloads).toMatchObject([{ state: 'ordered', proof: '' }])
     expect(steps(waiting).filter(({ kind }) => kind === 'vm')).toEqual([])

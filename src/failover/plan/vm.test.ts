@@ -25,6 +25,7 @@ function follow(
       replacement: more.replacement,
       fencedNodes: new Set(['b1', 'b2']),
       clearedForMs: more.clearedForMs ?? 0,
+      controllerIdleMs: Infinity,
     },
     { ...defaultFailoverConfig, onceVms: more.onceVms ?? 'leave' },
   )

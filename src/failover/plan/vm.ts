@@ -35,6 +35,8 @@ export interface VmSituation {
   readonly fencedNodes: ReadonlySet<string>
   /** How long its pods have been gone, as far as this agent saw. */
   readonly clearedForMs: number
+  /** How long ago virt-controller last ended an old instance of this fence. */
+  readonly controllerIdleMs: number
 }
 
 /** Recorded instead of its phase: the instance was being deleted when the fence was recorded. */
@@ -67,7 +69,7 @@ export function followVm(situation: VmSituation, config: FailoverConfig): VmFoll
   if (vm.isTerminating) return settled('stopped', 'its VirtualMachine is being deleted')
   if (vmi !== undefined && vmi.uid !== record.uid) return followNewInstance(vmi, vm, wait, settled)
   if (vmi !== undefined && !isFinal(vmi.phase)) {
-    return vmi.isTerminating ? wait('its old instance is being deleted') : waitForController(vmi, clearedForMs, config)
+    return vmi.isTerminating ? wait('its old instance is being deleted') : waitForController(vmi, situation, config)
   }
   if (vmi?.phase === 'Succeeded' && vm.runStrategy !== 'Always' && record.phaseBefore !== NODE_SHUTDOWN_PHASE)
     return settled('stopped', 'its guest had shut down by itself')
@@ -80,14 +82,14 @@ type Wait = (reason: string, action?: VmAction) => VmFollowUp
 type Settled = (state: 'stopped' | 'failed', reason: string) => VmFollowUp
 
 /** Waits without a limit, because a Manual VM can start only when virt-controller is back. A long wait is reported. */
-function waitForController(vmi: VirtualMachineInstanceView, clearedForMs: number, config: FailoverConfig): VmFollowUp {
-  const action = touch(vmi, clearedForMs, config)
+function waitForController(vmi: VirtualMachineInstanceView, situation: VmSituation, config: FailoverConfig): VmFollowUp {
+  const action = touch(vmi, situation, config)
   return {
     state: 'ordered',
     reason: 'virt-controller has not made its old instance Failed yet, though its pod is gone',
     newNode: '',
     ...(action === undefined ? {} : { action }),
-    ...(clearedForMs > config.vmDeadlineMs ? { isUnplaced: true } : {}),
+    ...(situation.clearedForMs > config.vmDeadlineMs ? { isUnplaced: true } : {}),
   }
 }
 
@@ -96,8 +98,13 @@ function survivorOf(vmi: VirtualMachineInstanceView | undefined, fencedNodes: Re
   return vmi === undefined || vmi.phase !== 'Running' || vmi.nodeName === '' || fencedNodes.has(vmi.nodeName) ? undefined : vmi.nodeName
 }
 
-/** Backs off, because each touch passes KubeVirt's webhooks and virt-controller may only be busy. */
-function touch(vmi: VirtualMachineInstanceView, clearedForMs: number, config: FailoverConfig): VmAction | undefined {
+/** Each touch passes KubeVirt's webhooks. So touches back off, and they wait while virt-controller works through other instances. */
+function touch(
+  vmi: VirtualMachineInstanceView,
+  { clearedForMs, controllerIdleMs }: VmSituation,
+  config: FailoverConfig,
+): VmAction | undefined {
+  if (controllerIdleMs < config.touchAfterMs) return undefined
   const count = touchesOf(vmi.annotations[TOUCH_ANNOTATION])
   return clearedForMs >= config.touchAfterMs * 2 ** count ? { kind: 'touch-vmi', count } : undefined
 }
@@ -111,14 +118,10 @@ function touchesOf(text: string | undefined): number {
 }
 
 /** An instance without a VirtualMachine is replaced only if it belongs to a replica set. */
-function followLoneInstance(
-  { record, vmi, replacement, fencedNodes, clearedForMs }: VmSituation,
-  wait: Wait,
-  settled: Settled,
-  config: FailoverConfig,
-): VmFollowUp {
+function followLoneInstance(situation: VmSituation, wait: Wait, settled: Settled, config: FailoverConfig): VmFollowUp {
+  const { record, vmi, replacement, fencedNodes } = situation
   if (vmi !== undefined && vmi.uid === record.uid && !isFinal(vmi.phase)) {
-    return vmi.isTerminating ? wait('it is being deleted') : waitForController(vmi, clearedForMs, config)
+    return vmi.isTerminating ? wait('it is being deleted') : waitForController(vmi, situation, config)
   }
   if (record.set === undefined)
     return settled('failed', 'an instance without a VirtualMachine: nothing starts it again, so create it again if it is needed')
