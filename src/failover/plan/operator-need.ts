@@ -47,7 +47,7 @@ function firstNeed(
   isOld: (subject: string, afterMs?: number) => boolean,
 ): OperatorNeed | undefined {
   const { committed, proofs } = input
-  const hasOtherStorage = (name: string): boolean =>
+  const needsKernelProof = (name: string): boolean =>
     keepingVolumes(input).includes(name) ||
     verdicts.some(
       ({ pod, classified: { proofNeeded: needed } }) =>
@@ -56,7 +56,7 @@ function firstNeed(
     )
   const hasDate = (name: string): boolean => {
     const node = committed.nodes.find((one) => one === name)
-    const answer = node && proofs.node(node, hasOtherStorage(name) ? 'kernel' : 'workloads')
+    const answer = node && proofs.node(node, needsKernelProof(name) ? 'kernel' : 'workloads')
     return !answer || answer.isProved || answer.readyInMs !== undefined
   }
   const twice = workloads.find((one) => one.state === 'moved' && one.newNode !== '' && !hasDate(one.node) && mayRunTwice(input, one))
