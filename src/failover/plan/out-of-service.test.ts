@@ -89,6 +89,31 @@ describe('a node with a blocked VM', () => {
   })
 })
 
+describe('a pod that waits for a proof with no known end', () => {
+  const never: ProofAnswer = { isProved: false, reason: 'collecting from the voters when they last acked b1' }
+  const input = withBlocked(evictedLate, { proofs: { node: () => never, workload: () => never } })
+  const tolerated = (plan: Plan) => steps(plan).flatMap((step) => (step.kind === 'tolerate' ? [step.pod.name] : []))
+  const all = ['launcher-stale', 'launcher-fresh', 'launcher-beside']
+
+  test('is made immune after five seconds, and its node stays in service', () => {
+    const first = planFailover(input)
+    expect([tolerated(first), outOfService(first), deleted(first), first.lookAgainInMs]).toEqual([[], [], [], 5_000])
+    const sinceMs = new Map([...first.subjects].map((subject) => [subject, input.nowMs]))
+    const after = (ms: number) => planFailover({ ...input, sinceMs, nowMs: input.nowMs + ms })
+    expect([tolerated(after(4_999)), tolerated(after(5_000)), outOfService(after(5_000))]).toEqual([[], all, []])
+  })
+
+  test('does not delay the immunity of a blocked pod', () => {
+    const workload: PlanInput['proofs']['workload'] = (_node, [resource]) =>
+      resource === 'drbd-stale' ? { isProved: true, proof: { kind: 'storage' } } : never
+    expect(tolerated(planFailover({ ...input, proofs: { node: () => never, workload } }))).toEqual(['launcher-stale'])
+  })
+
+  test('is shown as made immune by a dry run, which plans only once', () => {
+    expect(tolerated(planFailover({ ...input, committed: { ...input.committed, isDryRun: true } }))).toEqual(all)
+  })
+})
+
 describe('a node whose storage refuses it', () => {
   const never: ProofAnswer = { isProved: false, reason: 'no watchdog' }
   const driver = 'rbd.csi.example.com'

@@ -17,10 +17,19 @@ const tolerateKey = (pod: PodView): string => `tolerate ${pod.uid}`
 const isToBeImmune = ({ kind, readyInMs, classified }: PodVerdict): boolean =>
   classified.isToStay || kind === 'blocked' || (kind === 'waiting' && (readyInMs === undefined || readyInMs > 60_000))
 
-export function immunitySteps(verdicts: readonly PodVerdict[]): readonly Step[] {
+const FIRST_PROOFS_MS = 5_000
+
+/** Proofs usually arrive just after the fence. Patching every waiting pod before that would only delay the restarts. */
+export function firstProofsInMs({ config }: PlanInput, verdicts: readonly PodVerdict[], ageMs: AgeMs): number | undefined {
+  if (!verdicts.some((verdict) => verdict.kind === 'waiting' && isToBeImmune(verdict))) return undefined
+  const leftMs = Math.min(FIRST_PROOFS_MS, config.lookEveryMs) - ageMs('first proofs')
+  return leftMs > 0 ? leftMs : undefined
+}
+
+export function immunitySteps(verdicts: readonly PodVerdict[], isAwaitingProofs: boolean): readonly Step[] {
   return verdicts.flatMap((verdict): readonly Step[] => {
     const { pod } = verdict
-    if (!isToBeImmune(verdict) || pod.isTerminating) return []
+    if (!isToBeImmune(verdict) || pod.isTerminating || (isAwaitingProofs && verdict.kind === 'waiting')) return []
     const tolerations = immuneTolerations(pod.tolerations)
     if (tolerations === undefined) return []
     return [{ kind: 'tolerate', key: tolerateKey(pod), pod, tolerations, why: `kept from Kubernetes' own eviction: ${verdict.reason}` }]

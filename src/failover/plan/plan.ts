@@ -7,7 +7,7 @@ import { followAttachments, unreleasedNodes } from './attachments.ts'
 import { classifyPods } from './classify.ts'
 import { type FollowedVms, followVms } from './follow-vms.ts'
 import { mergeLeases } from './leases.ts'
-import { outOfServiceNodes } from './out-of-service.ts'
+import { firstProofsInMs, outOfServiceNodes } from './out-of-service.ts'
 import type { AgeMs, PlanInput } from './plan-input.ts'
 import { nextStatus, nodeRecords } from './plan-status.ts'
 import type { PodVerdict } from './pod-verdict.ts'
@@ -53,7 +53,19 @@ export function planFailover(given: PlanInput): Plan {
   const followed = followVms(input, recordWorkloads(input, pods, verdicts, deletedNow), ageMs)
   const leases = mergeLeases(input)
   const { eligible, releasing } = outOfService
-  const stages = stagesOf(input, { overtaken, verdicts, eligible, releasing, cleared, waves, leases, vmSteps: followed.steps })
+  const proofsInMs = firstProofsInMs(input, verdicts, ageMs)
+  const isAwaitingProofs = proofsInMs !== undefined && !input.committed.isDryRun
+  const stages = stagesOf(input, {
+    overtaken,
+    verdicts,
+    isAwaitingProofs,
+    eligible,
+    releasing,
+    cleared,
+    waves,
+    leases,
+    vmSteps: followed.steps,
+  })
   const attachments = followAttachments(input, verdicts, ageMs)
   const unplaced = unplacedWorkloads(input, ageMs)
   const unreleased = unreleasedNodes(input, releasing, verdicts, attachments)
@@ -76,7 +88,7 @@ export function planFailover(given: PlanInput): Plan {
     stages,
     status: settlesInMs === undefined ? reached : { ...reached, phase: 'Acting', finishedAt: '' },
     subjects,
-    lookAgainInMs: soonest([...readyInMs, settlesInMs, outOfService.dueInMs]),
+    lookAgainInMs: soonest([...readyInMs, settlesInMs, outOfService.dueInMs, proofsInMs]),
     verdicts,
     unplaced: followed.unplaced,
   }

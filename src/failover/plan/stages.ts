@@ -17,6 +17,8 @@ export interface Findings {
   /** Nodes that were un-fenced since. */
   readonly overtaken: ReadonlyMap<string, string>
   readonly verdicts: readonly PodVerdict[]
+  /** Waiting pods are not made immune yet. */
+  readonly isAwaitingProofs: boolean
   /** Nodes that may be put out of service. */
   readonly eligible: readonly string[]
   /** Nodes that must not be out of service. */
@@ -29,11 +31,18 @@ export interface Findings {
 }
 
 export function stagesOf(input: PlanInput, findings: Findings): readonly Stage[] {
-  const { overtaken, verdicts, cleared, waves } = findings
+  const { overtaken, verdicts, cleared, waves, isAwaitingProofs } = findings
   const stages: readonly Stage[] = [
     { name: 'fenced taints', isBarrier: true, steps: fencedTaintSteps(input, overtaken) },
     { name: 'left alone by Medik8s', isBarrier: false, steps: exclusionSteps(input, overtaken) },
-    { name: 'immunity', isBarrier: false, steps: immunitySteps(verdicts.filter(({ pod }) => !overtaken.has(pod.nodeName))) },
+    {
+      name: 'immunity',
+      isBarrier: false,
+      steps: immunitySteps(
+        verdicts.filter(({ pod }) => !overtaken.has(pod.nodeName)),
+        isAwaitingProofs,
+      ),
+    },
     { name: 'out of service', isBarrier: false, steps: outOfServiceSteps(input, findings) },
     { name: 'same boot', isBarrier: false, steps: sameBootSteps(input, findings) },
     { name: 'back in service', isBarrier: false, steps: backInServiceSteps(input, findings) },
