@@ -44,7 +44,7 @@ async function steps(setting: Setting): Promise<readonly Step[]> {
         spec: { nodeName: 'b1', containers: [{ name: 'c', image: 'registry.example/c:1' }] },
       }),
     )
-  const [held, job, lost] = [await podOnB1('held'), await podOnB1('job'), await podOnB1('lost')]
+  const [held, job, lost, mounted] = [await podOnB1('held'), await podOnB1('job'), await podOnB1('lost'), await podOnB1('mounted')]
   const { metadata } = await admin.get(`${INSTANCES_PATH}/vmi-b`)
   const workload = { ...exampleRecord('vmi-b', { namespace: 'default' }), uid: metadata.uid }
   const machine = exampleRecord('vm', { namespace: 'default' })
@@ -52,6 +52,9 @@ async function steps(setting: Setting): Promise<readonly Step[]> {
     { kind: 'taint', key: 'fenced', why: '', node: 'b1', taint: fencedTaint(12) },
     { kind: 'tolerate', key: 'tolerate', why: '', pod: held, tolerations: immuneTolerations(held.tolerations) ?? [] },
     { kind: 'taint', key: 'out of service', why: '', node: 'b1', taint: outOfServiceTaint },
+    { kind: 'back-in-service', key: 'back in service', why: '', node: 'b1' },
+    { kind: 'delete-pod', key: 'graceful delete', why: '', pod: mounted, proof: 'timed', vm: undefined, isGraceful: true },
+    { kind: 'taint', key: 'out of service again', why: '', node: 'b1', taint: outOfServiceTaint },
     {
       kind: 'release-lease',
       key: 'lease',
