@@ -23,7 +23,7 @@ import { withRefusedDeletes } from './refused-deletes.ts'
 import { withRefusedTaints } from './refused-taints.ts'
 import { createStepEvents } from './step-events.ts'
 import { backOff, FIRST_BACKOFF_MS, recover } from './troubles.ts'
-import { emptyResult, isChanged, resultOf, staleReason, startedElsewhere, withStartsRequested } from './written-fence.ts'
+import { emptyResult, isChanged, isUrgent, resultOf, staleReason, startedElsewhere, withStartsRequested } from './written-fence.ts'
 
 export interface Failover {
   readonly done: Promise<FailoverResult>
@@ -247,7 +247,7 @@ function planNow(on: Execution, snapshot: Snapshot): Plan {
 async function record(on: Execution, fence: Fence, plan: Plan): Promise<boolean> {
   const { client, clock, beforeWrite } = on.input
   const isDue = clock.nowMs() - on.writtenAtMs > recordEveryMs(plan.status.workloads.length)
-  const isPressing = plan.stages.length > 0 || plan.status.phase !== on.written.phase || isDue
+  const isPressing = plan.stages.length > 0 || isDue || isUrgent(on.written, plan.status)
   const isBehind = isChanged(on.written, plan.status)
   if (isBehind && isPressing) {
     beforeWrite?.('fence status')

@@ -43,6 +43,6 @@ test('a stopped failover does not rest', async () => {
   expect(await restedMs(createPace(clock, AbortSignal.abort()), 5_000, 200)).toBe(0)
 })
 
-test('observations are recorded every second for a few workloads, and at least every ten seconds', () => {
-  expect([0, 20, 100, 200, 20_000].map(recordEveryMs)).toEqual([1_000, 1_000, 5_000, 10_000, 10_000])
+test('observations are recorded every second for a few workloads, and at least every five seconds', () => {
+  expect([0, 20, 100, 200, 20_000].map(recordEveryMs)).toEqual([1_000, 1_000, 2_500, 5_000, 5_000])
 })

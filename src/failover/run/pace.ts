@@ -7,10 +7,10 @@ const SHORTEST_REST_MS = 20
 const within = (ms: number, leastMs: number, mostMs: number): number => Math.min(mostMs, Math.max(leastMs, ms))
 
 /** Watch events within this time share one plan. */
-export const mergeMs = (workloads: number): number => within(2.5 * workloads, SHORTEST_REST_MS, 500)
+const mergeMs = (workloads: number): number => within(2.5 * workloads, SHORTEST_REST_MS, 500)
 
 /** The shortest time between two writes of the Fence that precede no action. */
-export const recordEveryMs = (workloads: number): number => within(50 * workloads, 1_000, 10_000)
+export const recordEveryMs = (workloads: number): number => within(25 * workloads, 1_000, 5_000)
 
 export interface Pace {
   /** Sleeps for `ms`, or until there is a reason to plan again. */
@@ -37,7 +37,8 @@ export function createPace(clock: FailoverClock, stopping: AbortSignal): Pace {
       poked = new AbortController()
       watched = new AbortController()
     },
-    poke: () => poked.abort(),
-    onWatchEvent: () => watched.abort(),
+    // Without a reason, each call would build an exception with a stack trace.
+    poke: () => poked.abort('poked'),
+    onWatchEvent: () => watched.abort('watched'),
   }
 }

@@ -49,7 +49,17 @@ export function withStartsRequested(status: FenceStatus, startAsked: ReadonlySet
 export const isChanged = (before: FenceStatus, after: FenceStatus): boolean =>
   !isSameJson({ ...before, updatedAt: '' }, { ...after, updatedAt: '' })
 
-/** Ignores key order and undefined values. It must be fast: with 200 VMs it runs twenty times a second. */
+const mustBeKnown = ({ phase, operator, workloads }: FenceStatus): readonly unknown[] => [
+  phase,
+  operator.next,
+  workloads.filter(({ startAsked }) => startAsked).length,
+  workloads.filter(({ state }) => state === 'moved').length,
+]
+
+/** Whether an operator or the next coordinator needs this change at once. */
+export const isUrgent = (before: FenceStatus, after: FenceStatus): boolean => !isSameJson(mustBeKnown(before), mustBeKnown(after))
+
+/** Ignores key order and undefined values. It runs for every plan, so it must be fast. */
 function isSameJson(one: unknown, other: unknown): boolean {
   if (typeof one !== 'object' || typeof other !== 'object' || one === null || other === null) return one === other
   if (Array.isArray(one) !== Array.isArray(other)) return false
