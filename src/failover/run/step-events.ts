@@ -180,7 +180,7 @@ function emitFlapping({ flapping, nodes }: FenceStatus, { committed, clock, onPr
 
 /** Writes one Event per need, on the Fence and on each of its nodes. */
 function emitOperator({ operator, nodes }: FenceStatus, before: Fence, { clock, onProgress, events, isNew }: StepEventsContext): void {
-  if (operator.next === '' || operator.next === before.status.operator.next || !isNew('operator', operator.next)) return
+  if (operator.next === '' || operator.next === before.status.operator.next || !isNew(`operator ${operator.next}`)) return
   onProgress({ kind: 'operator-needed', reason: operator.waitingFor, next: operator.next, atMs: clock.nowMs() })
   const fence = { apiVersion: 'roomfence.io/v1', kind: 'Fence', name: before.name, uid: before.uid }
   for (const subject of [fence, ...nodes.map(({ name }) => nodeSubject(name, name))])
