@@ -109,6 +109,14 @@ describe('a pod that waits for a proof with no known end', () => {
     expect(tolerated(planFailover({ ...input, proofs: { node: () => never, workload } }))).toEqual(['launcher-stale'])
   })
 
+  test('does not delay the immunity of a proved pod of the same VM, for which all deletes wait', () => {
+    const target = exampleLauncher('one', { name: 'target', uid: 'target', nodeName: 'b2', tolerations: evictedLate })
+    const pods = [exampleLauncher('one', { tolerations: evictedLate }), target]
+    const workload: PlanInput['proofs']['workload'] = (node) => (node === 'b1' ? { isProved: true, proof: { kind: 'storage' } } : never)
+    const plan = planFailover(exampleInput({ vms: ['one'], snapshot: { pods }, proofs: { node: () => never, workload } }))
+    expect(tolerated(plan)).toEqual(['launcher-one'])
+  })
+
   test('is shown as made immune by a dry run, which plans only once', () => {
     expect(tolerated(planFailover({ ...input, committed: { ...input.committed, isDryRun: true } }))).toEqual(all)
   })

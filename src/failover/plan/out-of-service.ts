@@ -19,9 +19,12 @@ const isToBeImmune = ({ kind, readyInMs, classified }: PodVerdict): boolean =>
 
 const FIRST_PROOFS_MS = 5_000
 
+/** Such a pod keeps its node in service, whether it is immune or not. */
+const lacksProof = ({ kind, isProved }: PodVerdict): boolean => kind === 'waiting' && !isProved
+
 /** Proofs usually arrive just after the fence. Patching every waiting pod before that would only delay the restarts. */
 export function firstProofsInMs({ config }: PlanInput, verdicts: readonly PodVerdict[], ageMs: AgeMs): number | undefined {
-  if (!verdicts.some((verdict) => verdict.kind === 'waiting' && isToBeImmune(verdict))) return undefined
+  if (!verdicts.some((verdict) => lacksProof(verdict) && isToBeImmune(verdict))) return undefined
   const leftMs = Math.min(FIRST_PROOFS_MS, config.lookEveryMs) - ageMs('first proofs')
   return leftMs > 0 ? leftMs : undefined
 }
@@ -29,7 +32,7 @@ export function firstProofsInMs({ config }: PlanInput, verdicts: readonly PodVer
 export function immunitySteps(verdicts: readonly PodVerdict[], isAwaitingProofs: boolean): readonly Step[] {
   return verdicts.flatMap((verdict): readonly Step[] => {
     const { pod } = verdict
-    if (!isToBeImmune(verdict) || pod.isTerminating || (isAwaitingProofs && verdict.kind === 'waiting')) return []
+    if (!isToBeImmune(verdict) || pod.isTerminating || (isAwaitingProofs && lacksProof(verdict))) return []
     const tolerations = immuneTolerations(pod.tolerations)
     if (tolerations === undefined) return []
     return [{ kind: 'tolerate', key: tolerateKey(pod), pod, tolerations, why: `kept from Kubernetes' own eviction: ${verdict.reason}` }]
