@@ -230,7 +230,7 @@ const failover = group(
     ),
     touchAfterMs: milliseconds(
       5000,
-      'When to annotate an instance that is still Running without a pod, so that virt-controller reconciles it. The delay doubles each time. No instance is annotated while virt-controller ends others.',
+      'When to annotate an instance that is still Running without a pod, so that virt-controller reconciles it. The delay doubles each time. While virt-controller ends other instances, the first delay is up to 12 times as long.',
       100,
     ),
     startSafetyNetMs: milliseconds(15_000, 'When to start a RerunOnFailure VM that has neither an instance nor a queued start.', 100),

@@ -153,6 +153,16 @@ describe('instances that are still Running without their pods', () => {
       ]),
     ).toEqual([[], [], [], [], ['three']])
   })
+
+  test('are touched after a minute even if virt-controller still ends others', () => {
+    expect(
+      touchedAt([
+        [0, 0],
+        [59_999, 1],
+        [60_000, 2],
+      ]),
+    ).toEqual([[], [], ['three']])
+  })
 })
 
 describe('an instance whose pod went by other hands', () => {

@@ -98,13 +98,16 @@ function survivorOf(vmi: VirtualMachineInstanceView | undefined, fencedNodes: Re
   return vmi === undefined || vmi.phase !== 'Running' || vmi.nodeName === '' || fencedNodes.has(vmi.nodeName) ? undefined : vmi.nodeName
 }
 
+/** A multiple of `touchAfterMs`: one minute by default. */
+const MOST_POSTPONED = 12
+
 /** Each touch passes KubeVirt's webhooks. So touches back off, and they wait while virt-controller works through other instances. */
 function touch(
   vmi: VirtualMachineInstanceView,
   { clearedForMs, controllerIdleMs }: VmSituation,
   config: FailoverConfig,
 ): VmAction | undefined {
-  if (controllerIdleMs < config.touchAfterMs) return undefined
+  if (controllerIdleMs < config.touchAfterMs && clearedForMs < MOST_POSTPONED * config.touchAfterMs) return undefined
   const count = touchesOf(vmi.annotations[TOUCH_ANNOTATION])
   return clearedForMs >= config.touchAfterMs * 2 ** count ? { kind: 'touch-vmi', count } : undefined
 }
