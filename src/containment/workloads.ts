@@ -98,7 +98,7 @@ export async function driverIn(file: string): Promise<string> {
 }
 
 /** KubeVirt gives each launcher, migration targets too, an emptyDir for libvirt's sockets. */
-const isLauncher = async (directory: string): Promise<boolean> =>
+export const isLauncher = async (directory: string): Promise<boolean> =>
   (await namesIn(join(directory, 'volumes', 'kubernetes.io~empty-dir'))).includes('libvirt-runtime')
 
 /**

@@ -1,21 +1,36 @@
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterEach, expect, test, vi } from 'vitest'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { createFailoverBed, type FailoverBed } from '../../../test/support/failover-bed.ts'
 import { createLog } from '../../observe/log.ts'
 import { parseConfiguration } from '../../config/load.ts'
+import { readServing } from '../../containment/serving-file.ts'
 import { type ServingPods, watchServingPods } from './serving-pods.ts'
 
 const log = createLog('fatal', 'b1')
-const folder = mkdtempSync(join(tmpdir(), 'roomfence-serving-'))
+let folder = ''
 let bed: FailoverBed | undefined
 const watching: ServingPods[] = []
+beforeEach(() => {
+  folder = mkdtempSync(join(tmpdir(), 'roomfence-serving-'))
+})
 afterEach(async () => {
   for (const one of watching) one.stop()
   await bed?.close()
+  bed = undefined
   rmSync(folder, { recursive: true })
 })
+
+const configurationOfB1 = () =>
+  parseConfiguration(`
+node: b1
+paths: [{ name: node, listenHost: 127.0.0.1, listenPort: 1 }]
+keys: { file: /nonexistent }
+stateDirectory: ${folder}
+containment: { kubeletDirectory: ${folder}/kubelet }
+`)
 
 test('a pod that serves storage is known to its node by the API server, and is still known when that is away', async () => {
   bed = await createFailoverBed()
@@ -31,13 +46,7 @@ test('a pod that serves storage is known to its node by the API server, and is s
     return uid
   }
   const [serving, other] = [pod('share-manager', '/dev'), pod('logs', '/var/log')]
-  const configuration = parseConfiguration(`
-node: b1
-paths: [{ name: node, listenHost: 127.0.0.1, listenPort: 1 }]
-keys: { file: /nonexistent }
-stateDirectory: ${folder}
-containment: { kubeletDirectory: ${folder}/kubelet }
-`)
+  const configuration = configurationOfB1()
   const first = watchServingPods({ configuration, client: bed.client, log })
   watching.push(first)
   await vi.waitFor(() => expect(first.isServing(serving)).toBe(true), { timeout: 30_000 })
@@ -51,4 +60,22 @@ containment: { kubeletDirectory: ${folder}/kubelet }
     },
     { timeout: 30_000 },
   )
+})
+
+test('new launchers cause no list, and a new pod beside them does', async () => {
+  const list = vi.fn(async () => ({ items: [['other', true]] }))
+  const start = (): ServingPods => {
+    const started = watchServingPods({ configuration: configurationOfB1(), client: { list } as never, log })
+    watching.push(started)
+    return started
+  }
+  mkdirSync(join(folder, 'kubelet/pods/launcher/volumes/kubernetes.io~empty-dir/libvirt-runtime'), { recursive: true })
+  start()
+  await sleep(300)
+  expect(list).not.toHaveBeenCalled()
+
+  mkdirSync(join(folder, 'kubelet/pods/other'))
+  const next = start()
+  await vi.waitFor(async () => expect(await readServing(folder)).toEqual(['other']), { timeout: 30_000 })
+  expect([next.isServing('other'), next.isServing('launcher')]).toEqual([true, false])
 })

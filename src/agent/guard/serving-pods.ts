@@ -6,6 +6,7 @@ import { readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Configuration } from '../../config/schema.ts'
 import { readServing, writeServing } from '../../containment/serving-file.ts'
+import { isLauncher } from '../../containment/workloads.ts'
 import type { KubeClient } from '../../kubernetes/client.ts'
 import { mayServeStorage, paths, podView } from '../../kubernetes/resources.ts'
 import type { Log } from '../../observe/log.ts'
@@ -31,8 +32,15 @@ export function watchServingPods({ configuration, client, log }: ServingPodsOpti
   let known: ReadonlyMap<string, boolean> = new Map()
 
   const look = async (): Promise<void> => {
-    const here = (await readdir(join(containment.kubeletDirectory, 'pods'))).filter((uid) => uid !== containment.podUid)
-    if (client === undefined || here.every((uid) => known.has(uid))) return
+    const pods = join(containment.kubeletDirectory, 'pods')
+    const here = (await readdir(pods)).filter((uid) => uid !== containment.podUid)
+    const added = here.filter((uid) => !known.has(uid))
+    if (client === undefined || added.length === 0) return
+    // A launcher serves no storage. During a failover, new launchers would cause a large list every few seconds.
+    if ((await Promise.all(added.map((uid) => isLauncher(join(pods, uid))))).every(Boolean)) {
+      known = new Map(here.map((uid) => [uid, known.get(uid) === true]))
+      return
+    }
     const { items } = await client.list(paths.pods, {
       project: (object) => {
         const pod = podView(object)
