@@ -9,7 +9,7 @@ import { watchServingPods } from './serving-pods.ts'
 import { type Sight, watchSight } from './sight.ts'
 import { watchWorkloads } from './workload-facts.ts'
 import { watchSleep } from '../../containment/sleep.ts'
-import { clearShutdownMarker, isHostStopping } from './host-stopping.ts'
+import { clearShutdownMarker, isHostStopping, untilVolumesReleased } from './host-stopping.ts'
 import { watchStoppedGuests } from './stopped-guests.ts'
 
 export interface Guard extends Pick<Sight, 'blindness'>, Pick<Resetting, 'reboot' | 'lastReset'> {
@@ -29,6 +29,8 @@ export interface Guard extends Pick<Sight, 'blindness'>, Pick<Resetting, 'reboot
   /** Withdraws the watchdog, which needs a majority. Returns true if none is left armed. */
   readonly leave: (withinMs: number) => Promise<boolean>
   readonly isHostStopping: () => Promise<boolean>
+  /** Returns false if the kubelet has not reported that in time. */
+  readonly untilVolumesReleased: () => Promise<boolean>
   /** Starts the VMs again that the host's shutdown has ended. */
   readonly restartGuests: () => Promise<void>
   readonly stop: () => void
@@ -89,6 +91,7 @@ export function createGuard(options: GuardOptions): Guard {
     pauseAll: containing.pauseAll,
     leave: async (withinMs) => petting.leave(withinMs, containing.pauseAll),
     isHostStopping: async () => host !== undefined && isHostStopping(host),
+    untilVolumesReleased: async () => host === undefined || untilVolumesReleased(host),
     restartGuests: async () => guests?.restart(),
     stop: () => {
       resetting.stop()

@@ -5,7 +5,7 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import type { KubeClient } from '../../kubernetes/client.ts'
 import { paths } from '../../kubernetes/resources.ts'
 import { createLog } from '../../observe/log.ts'
-import { clearShutdownMarker, hostStoppingFile, isHostStopping } from './host-stopping.ts'
+import { clearShutdownMarker, hostStoppingFile, isHostStopping, untilVolumesReleased } from './host-stopping.ts'
 import { watchStoppedGuests } from './stopped-guests.ts'
 
 function hostWith(client: Partial<KubeClient>) {
@@ -34,6 +34,21 @@ test.each([
 ])('the Ready condition "%s" of %s is a shutdown: %s', async (message, bootID, isStopping) => {
   const get = async () => ({ status: { nodeInfo: { bootID }, conditions: [{ type: 'Ready', status: 'False', message }] } })
   expect(await isHostStopping(hostWith({ get }))).toBe(isStopping)
+})
+
+test('a stopping host waits until its Node shows no volume in use, also through an error', async () => {
+  const get = vi
+    .fn()
+    .mockResolvedValueOnce({ status: { volumesInUse: ['kubernetes.io/iscsi/disk'] } })
+    .mockRejectedValueOnce(new Error('no API server'))
+    .mockResolvedValue({ status: {} })
+  expect(await untilVolumesReleased(hostWith({ get }))).toBe(true)
+  expect(get).toHaveBeenCalledTimes(3)
+})
+
+test('a volume that stays in use delays the host only up to the limit', async () => {
+  const get = async () => ({ status: { volumesInUse: ['kubernetes.io/csi/driver^disk'] } })
+  expect(await untilVolumesReleased(hostWith({ get }), 50)).toBe(false)
 })
 
 test('RerunOnFailure VMs that ran here when the shutdown began are started again, although their instances are gone', async () => {

@@ -6,6 +6,7 @@ import { existsSync, readFileSync, rmSync } from 'node:fs'
 import type { KubeClient } from '../../kubernetes/client.ts'
 import { listAt, textAt } from '../../kubernetes/reading.ts'
 import { paths } from '../../kubernetes/resources.ts'
+import { sleepUnless } from '../../kubernetes/watch.ts'
 
 export interface ShutdownSigns {
   readonly stateDirectory: string
@@ -38,4 +39,22 @@ export async function isHostStopping(host: ShutdownSigns): Promise<boolean> {
     (condition) => textAt(condition, 'type') === 'Ready' && textAt(condition, 'message').includes('node is shutting down'),
   )
   return (isAnnounced && textAt(node, 'status', 'nodeInfo', 'bootID') === host.bootId) || hasShutdownMarker(host)
+}
+
+/** The kubelet updates its Node every ten seconds. */
+const REPORTED_WITHIN_MS = 12_000
+const ASK_EVERY_MS = 500
+
+/**
+ * Waits until the kubelet has reported that it uses no volume. If it stops before that, the failover waits until the Node is silent, which
+ * takes most of a minute. Returns false after the time limit.
+ */
+export async function untilVolumesReleased({ client, node }: ShutdownSigns, withinMs = REPORTED_WITHIN_MS): Promise<boolean> {
+  const signal = AbortSignal.timeout(withinMs)
+  while (!signal.aborted) {
+    const object = await client.get(paths.node(node), { signal }).catch(() => undefined)
+    if (object !== undefined && listAt(object, 'status', 'volumesInUse').length === 0) return true
+    await sleepUnless(ASK_EVERY_MS, signal)
+  }
+  return false
 }

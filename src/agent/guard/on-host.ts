@@ -27,6 +27,7 @@ export const guardOnHost = (node: string, { state, feed }: Pick<GuardOptions, 's
   pauseAll: async () => ({ isVerified: false, unverified: [{ podUid: 'node', reason: WHY }], atMs: 0, isSuperseded: false }),
   // It cannot consent, because it cannot verify a kill.
   isHostStopping: async () => false,
+  untilVolumesReleased: async () => true,
   restartGuests: async () => undefined,
   leave: async () => true,
 })
