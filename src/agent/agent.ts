@@ -330,11 +330,11 @@ async function stopInOrder(
   const isWithHost = !configuration.isDryRun && (await guard.isHostStopping())
   log.info(isWithHost ? 'stopping with the host: the workloads are killed, and the others fence this node' : 'stopping: the node runs on')
   loop.feed({ kind: 'leaving', isHostStopping: isWithHost })
-  const hadOpenVolumes = guard.openVolumes().length > 0
+  const wasHoldingVolumes = guard.openVolumes().length > 0
   if (isWithHost) await leaveWithHost(parts, log)
   const isLeft = await guard.leave(LEAVE_WITHIN_MS)
-  // The watchdog is closed first, because the kubelet may kill this agent while it waits.
-  if (isWithHost && hadOpenVolumes && isOut(loop.state()) && !(await guard.untilVolumesReleased()))
+  // Only with a closed watchdog, because nothing pets it any more.
+  if (isWithHost && isLeft && wasHoldingVolumes && isOut(loop.state()) && !(await guard.untilVolumesReleased()))
     log.warn('the kubelet still reports volumes in use, so the failover may wait until this Node is NotReady')
   // The announcement of the exit waits for the disk like any message. Without it, the peers would take this node for dead.
   const savedByMs = nowMs() + (isLeft ? SAVE_WITHIN_MS : 0)
