@@ -85,6 +85,7 @@ test.each(['timed', 'killed'] as const)('in no order of events does a %s proof f
 
 const forced: readonly Partial<Cluster>[] = [{ isOutOfService: true }, { pod: 'gone' }]
 const graceful: readonly Partial<Cluster>[] = [{ pod: 'terminating' }]
+const ending = { phase: 'Failed', deletionGracePeriodSeconds: 1 }
 const rebooted = { ...start, reportedBoot: 'new' }
 
 test.each<[string, Partial<Cluster>, Partial<PodView>, readonly Partial<Cluster>[]]>([
@@ -99,9 +100,18 @@ test.each<[string, Partial<Cluster>, Partial<PodView>, readonly Partial<Cluster>
   ['the storage refuses it', { ...rebooted, proof: 'network' }, {}, [{ pod: 'gone' }]],
   ['a pod has not started', {}, { phase: 'Pending' }, graceful],
   ['a pod has not started, and the node is silent', { ready: 'Unknown', pod: 'terminating' }, { phase: 'Pending' }, forced],
+  ['a pod had not started, and the kubelet is ending it', { pod: 'terminating' }, ending, []],
+  ['the kubelet was ending a pod, and the node is silent', { ready: 'Unknown', pod: 'terminating' }, ending, forced],
   ['a pod has not started, and the node is off', { proof: 'power' }, { phase: 'Pending' }, forced],
 ])('when %s', (_, cluster, pod, changes) => {
   expect(changesOf(inputOf({ ...start, ...cluster }, pod))).toEqual(changes)
+})
+
+test('the pod of a Job is not marked as failed, because the API server would then remove it before the unmount', () => {
+  const job = { owner: { kind: 'Job', name: 'batch', uid: 'batch' }, labels: {} }
+  const stepsOf = (cluster: Cluster) => planFailover(inputOf(cluster, job)).stages.flatMap(({ steps }) => steps)
+  expect(stepsOf(rebooted)).toMatchObject([{ kind: 'delete-pod', isGraceful: true }])
+  expect(stepsOf(start).map(({ kind }) => kind)).toEqual(['taint', 'fail-pod', 'delete-pod'])
 })
 
 test('a pod with only DRBD volumes does not wait for a rebooted kubelet', () => {

@@ -3,7 +3,7 @@
  * covers them, so the kubelet must end such a pod itself (docs/protocol/proofs.md, "Mounts of held pods"). Pure.
  */
 import { textAt } from '../../kubernetes/reading.ts'
-import { AGENT_ANNOTATION, type NodeView } from '../../kubernetes/resources.ts'
+import { AGENT_ANNOTATION, type NodeView, type PodView } from '../../kubernetes/resources.ts'
 import type { NodeId } from '../../protocol/ids.ts'
 import { isOff } from '../fence/proofs.ts'
 import type { PlanInput } from './plan-input.ts'
@@ -34,12 +34,19 @@ export function hasRebooted(name: string, { snapshot, proofs }: Evidence): boole
 export const hasOtherStorage = ({ classified }: PodVerdict, { drbdDrivers }: PlanInput['config']): boolean =>
   classified.unknownClaims.length > 0 || classified.volumes.some(({ driver }) => !drbdDrivers.includes(driver))
 
+/** The grace period of roomfence's graceful deletes. */
+export const GRACEFUL_SECONDS = 1
+
+/** After a graceful delete, the kubelet reports a Pending pod as Failed before it has unmounted. */
+const mayBeHeld = ({ phase, deletionGracePeriodSeconds }: PodView): boolean =>
+  phase === 'Pending' || deletionGracePeriodSeconds === GRACEFUL_SECONDS
+
 /** In a boot that had a permit, only a pod that has not started can be held. Its node resets itself long before the Node shows as silent. */
 export function mayHoldMounts(verdict: PodVerdict, evidence: Evidence): boolean {
-  const { nodeName, phase } = verdict.pod
+  const { nodeName } = verdict.pod
   if (verdict.proof === 'network' || !hasOtherStorage(verdict, evidence.config)) return false
   if (hasRebooted(nodeName, evidence)) return true
-  return phase === 'Pending' && isReporting(evidence.snapshot.nodes.get(nodeName)) && !isOff(evidence.proofs.node(nodeName as NodeId))
+  return mayBeHeld(verdict.pod) && isReporting(evidence.snapshot.nodes.get(nodeName)) && !isOff(evidence.proofs.node(nodeName as NodeId))
 }
 
 /** Such a pod is deleted gracefully, and the kubelet removes it after the unmount. On a silent node, that would start a forced detach. */

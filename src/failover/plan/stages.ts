@@ -146,6 +146,8 @@ const clearSteps = (verdicts: readonly PodVerdict[], classes: readonly Classifie
 function jobSteps(verdicts: readonly PodVerdict[]): readonly Step[] {
   const ready = verdicts.filter((verdict) => verdict.kind === 'ready' && verdict.classified.podClass === 'job').sort(byPriority)
   return ready.flatMap((verdict): readonly Step[] => {
+    // The API server removes an ended pod at once, without waiting for its kubelet to unmount.
+    if (verdict.isLeftToKubelet) return [clearStep(verdict)]
     const key = `fail ${verdict.pod.uid}`
     const hasEnded = verdict.pod.phase === 'Failed' || verdict.pod.phase === 'Succeeded'
     const fail: Step = {

@@ -5,6 +5,7 @@ import { paths } from '../../kubernetes/resources.ts'
 import type { RecordedLease } from '../fence/fence.ts'
 import type { FencedIn } from '../fence/taints.ts'
 import type { FailoverConfig } from '../plan/config.ts'
+import { GRACEFUL_SECONDS } from '../plan/held-mounts.ts'
 import type { Step } from '../plan/steps.ts'
 import type { FailoverClock } from './clock.ts'
 import { executeVmStep } from './execute-vm-step.ts'
@@ -56,7 +57,7 @@ export async function executeStep(step: Step, { client, fence, signal, config, c
       return unlessReplaced(
         client.delete(paths.pod(step.pod.namespace, step.pod.name), {
           uid: step.pod.uid,
-          gracePeriodSeconds: step.isGraceful ? 1 : 0,
+          gracePeriodSeconds: step.isGraceful ? GRACEFUL_SECONDS : 0,
           ...call,
         }),
       )
