@@ -208,7 +208,7 @@ export const quarantineWhileUnderWay: DirectedSchedule = (seed) =>
       [12_000, ...cut('a', 'api')],
       [13_000, ...mend('b', 'a', 'witness')],
       [15_000, { kind: 'unfence', target: 'b' }, { kind: 'api', how: 'slow' }],
-      [16_750, ...mend('a2', 'api')],
+      [15_000, ...mend('a2', 'api')],
     ],
     strikes: [['decided', 2, ...cut('a2', 'a1', 'b', 'witness')]],
     untilMs: 22_000,
