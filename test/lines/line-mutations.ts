@@ -152,7 +152,7 @@ export const mutations: readonly LineMutation[] = [
     'transaction-superseded': ['taintNode', 'fencedBy !== undefined && fencedBy > fence.epoch', 'fencedBy === -1'],
   }),
   ...inFile('src/failover/run/execute-step.ts', {
-    'order-deletes-name-the-uid': ['executeStep', 'gracePeriodSeconds: step.isGraceful ? 1 : 0,', ''],
+    'order-deletes-name-the-uid': ['executeStep', 'gracePeriodSeconds: step.isGraceful ? GRACEFUL_SECONDS : 0,', ''],
     'kubevirt-virt-api-hangs': [
       'executeStep',
       "case 'delete-pod':",

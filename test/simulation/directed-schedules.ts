@@ -200,7 +200,7 @@ export const quarantineUnheard: DirectedSchedule = (seed) =>
   })
 
 /** As above, with a slow API server and only a kill as proof. A call that a2 makes at the end of its permit arrives when room b runs again. */
-export const quarantineWhileUnderWay: DirectedSchedule = (seed) =>
+export const quarantineWhileUnderWay = (seed: number, apiBackAtMs = 15_000): ReturnType<DirectedSchedule> =>
   scheduleOf(seed, {
     options: { watchdogMs: undefined },
     planned: [
@@ -208,7 +208,7 @@ export const quarantineWhileUnderWay: DirectedSchedule = (seed) =>
       [12_000, ...cut('a', 'api')],
       [13_000, ...mend('b', 'a', 'witness')],
       [15_000, { kind: 'unfence', target: 'b' }, { kind: 'api', how: 'slow' }],
-      [15_000, ...mend('a2', 'api')],
+      [apiBackAtMs, ...mend('a2', 'api')],
     ],
     strikes: [['decided', 2, ...cut('a2', 'a1', 'b', 'witness')]],
     untilMs: 22_000,

@@ -6,7 +6,7 @@ const cut = (from: string, to: string, path?: number): Fault => ({ kind: 'cut', 
 
 /** a2 has not learned room b's un-fence, and moves its VMs at the end of its permit. A stall and a slow API server delay that call. */
 export const quarantineWhileStopped: DirectedSchedule = (seed) => {
-  const { options, planned, strikes, untilMs } = quarantineWhileUnderWay(seed)
+  const { options, planned, strikes, untilMs } = quarantineWhileUnderWay(seed, 16_750)
   return {
     options: { ...options, watchdogMs: 2_600 },
     planned: planned.map((one) => (one.fault.kind === 'api' ? { ...one, atMs: 17_000 } : one)).toSorted((a, b) => a.atMs - b.atMs),
