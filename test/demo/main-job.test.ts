@@ -2,7 +2,8 @@
 import { describe, expect, test } from 'vitest'
 import { runScenario } from './run-scenario.ts'
 
-describe.concurrent('a room is lost', () => {
+// One at a time: the start of two scenarios with ten agents can overload two cores.
+describe('a room is lost', () => {
   test('without power: its VMs write in the other one, and it returns', async () => {
     const { wrongs, lines, story } = await runScenario({})
     expect(wrongs).toEqual([])
