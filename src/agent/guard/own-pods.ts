@@ -4,9 +4,7 @@ import { FENCED_TAINT_KEY, OPT_OUT_ANNOTATION } from '../../failover/fence/names
 import type { KubeClient } from '../../kubernetes/client.ts'
 import { mayServeStorage, nodeView, paths, type PodView, podView } from '../../kubernetes/resources.ts'
 import { skipReason } from '../../failover/plan/classify.ts'
-
-/** Not 0: the pod object must stay until the kubelet has unmounted its volumes. */
-const GRACE_SECONDS = 1
+import { GRACEFUL_SECONDS } from '../../failover/plan/held-mounts.ts'
 
 const isOptedOut = ({ annotations }: PodView): boolean => (annotations[OPT_OUT_ANNOTATION] ?? 'false') !== 'false'
 
@@ -31,7 +29,7 @@ export async function deleteHolders(client: KubeClient, node: string, open: read
   )
   await Promise.all(
     holders.map(({ namespace, name, uid }) =>
-      client.delete(paths.pod(namespace, name), { uid, gracePeriodSeconds: GRACE_SECONDS, signal }),
+      client.delete(paths.pod(namespace, name), { uid, gracePeriodSeconds: GRACEFUL_SECONDS, signal }),
     ),
   )
 }

@@ -34,7 +34,7 @@ export function hasRebooted(name: string, { snapshot, proofs }: Evidence): boole
 export const hasOtherStorage = ({ classified }: PodVerdict, { drbdDrivers }: PlanInput['config']): boolean =>
   classified.unknownClaims.length > 0 || classified.volumes.some(({ driver }) => !drbdDrivers.includes(driver))
 
-/** The grace period of roomfence's graceful deletes. */
+/** The grace period of all graceful deletes. With 0, the pod object would be gone before the kubelet has unmounted its volumes. */
 export const GRACEFUL_SECONDS = 1
 
 /** After a graceful delete, the kubelet reports a Pending pod as Failed before it has unmounted. */
