@@ -50,7 +50,7 @@ test('each alert links to its runbook entry and keeps clusters apart', () => {
   }
 })
 
-test('promtool takes the rules, and finds each case as it says', { timeout: 180_000 }, (context) => {
+test('promtool takes the rules, and finds each case as it says', (context) => {
   const promtool = process.env['PROMTOOL'] || 'promtool'
   const run = (...parameters: string[]) => spawnSync(promtool, parameters, { cwd: root, encoding: 'utf8' })
   const checked = run('check', 'rules', RULES_FILE)

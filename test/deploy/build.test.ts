@@ -59,6 +59,7 @@ describe('the bundle', () => {
   })
 
   test('fills V8’s compile cache, with the very flags of the image', () => {
+    expect(flags).toEqual(['--optimize-for-size', '--v8-pool-size=1', '--no-concurrent-recompilation', '--no-concurrent-sparkplug'])
     const cache = join(folder, 'cache')
     run(['agent', '--config', '/nonexistent'], { NODE_COMPILE_CACHE: cache })
     expect(readdirSync(cache)).toHaveLength(1)

@@ -167,15 +167,7 @@ describe('instances that are still Running without their pods', () => {
 
 describe('an instance whose pod went by other hands', () => {
   test('is waited for without a touch, and reported when it would need a start', () => {
-    const input = exampleInput({
-      vms: ['one'],
-      snapshot: { pods: [] },
-      nowMs: 60_000,
-      sinceMs: new Map([
-        ['cleared vmi-one', 0],
-        ['ended instances 0', 0],
-      ]),
-    })
+    const input = exampleInput({ vms: ['one'], snapshot: { pods: [] }, nowMs: 60_000, sinceMs: new Map([['cleared vmi-one', 0]]) })
     const waiting = planFailover(input)
     expect(waiting.status.workloads).toMatchObject([{ state: 'ordered', proof: '' }])
     expect(steps(waiting).filter(({ kind }) => kind === 'vm')).toEqual([])
