@@ -4,6 +4,7 @@ import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { build, type BuildOptions, type Metafile, type Plugin } from 'esbuild'
+import { commit } from '../src/config/version.ts'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
 
@@ -153,7 +154,7 @@ const commonOptions = (): BuildOptions => ({
   format: 'esm',
   minify: true,
   legalComments: 'none',
-  define: { BUNDLE_VERSION: JSON.stringify(versionOfPackage()) },
+  define: { BUNDLE_VERSION: JSON.stringify(versionOfPackage()), BUNDLE_COMMIT: JSON.stringify(commit(root)) },
   // CommonJS packages inside an ES module still call `require`.
   banner: { js: `import { createRequire as requireFrom } from 'node:module'; const require = requireFrom(import.meta.url);` },
   logLevel: 'warning',

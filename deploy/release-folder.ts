@@ -20,7 +20,8 @@ export async function writeReleaseFiles(folder: string, helmProgram: string): Pr
   // The folder has the same name as in a checkout, so the commands in the docs work in both.
   cpSync(import.meta.dirname, join(folder, 'deploy'), { recursive: true, filter: isManifest })
   cpSync(join(import.meta.dirname, 'kubectl-roomfence'), join(folder, 'kubectl-roomfence'))
-  for (const name of ['docs', 'README.md', 'LICENSE']) cpSync(join(root, name), join(folder, name), { recursive: true })
+  for (const name of ['docs', 'README.md', 'CHANGELOG.md', 'SECURITY.md', 'LICENSE'])
+    cpSync(join(root, name), join(folder, name), { recursive: true })
 }
 
 /** In the format of `sha256sum --check`. */

@@ -4,7 +4,7 @@ import { mkdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { InvalidArgumentError } from 'commander'
 import { createProgram } from '../src/cli/options.ts'
-import { version } from '../src/config/version.ts'
+import { commit, version } from '../src/config/version.ts'
 import { exportImage } from '../test/pod/image/build.ts'
 import { root } from '../test/pod/image/inputs.ts'
 import { isInstalled } from '../test/pod/image/run.ts'
@@ -40,7 +40,7 @@ function buildWithEngine(
     ...(base === undefined ? [] : ['--build-arg', `BASE_IMAGE=${base}`, '--label', `org.opencontainers.image.base.name=${base}`]),
     ...(nodeImage === undefined ? [] : ['--build-arg', `NODE_IMAGE=${nodeImage}`]),
   ]
-  engine('build', ...pins, '--platform', 'linux/amd64', '--tag', tag, root)
+  engine('build', ...pins, '--build-arg', `ROOMFENCE_COMMIT=${commit()}`, '--platform', 'linux/amd64', '--tag', tag, root)
   if (folder === undefined) return
   // Docker 25 and newer write an OCI layout by default.
   engine('save', ...(builder.endsWith('podman') ? ['--format', 'oci-archive'] : []), '--output', join(folder, archive), tag)

@@ -2,7 +2,7 @@
 import { isAnyClosed } from '../failover/fence/network-fence.ts'
 import { hasHostAgent } from '../boot-guard/host-agent.ts'
 import type { Configuration } from '../config/schema.ts'
-import { version } from '../config/version.ts'
+import { commit, fullVersion, version } from '../config/version.ts'
 import { DurableError } from '../disk/durable-error.ts'
 import { type ApiProbe, startApiProbe } from '../evidence/api-probe.ts'
 import { networkFenceRules } from '../failover/run/rbac.ts'
@@ -66,10 +66,10 @@ export async function runAgent(
 ): Promise<RunningAgent> {
   const { stateDirectory, node } = configuration
   const keptLog = createKeptLog(stateDirectory)
-  const recorder = createRecorder({ stateDirectory, version: version(), node, isoTime, sleep })
+  const recorder = createRecorder({ stateDirectory, version: fullVersion(), node, isoTime, sleep })
   const log = createLog(configuration.log.level, configuration.node, keptLog.add)
   const metrics = createMetrics()
-  const description = { node: configuration.node, room: undefined, version: version(), isDryRun: configuration.isDryRun }
+  const description = { node: configuration.node, room: undefined, version: version(), commit: commit(), isDryRun: configuration.isDryRun }
   describeAgent(metrics, description)
   const thisBoot = readBootId(configuration)
   const isOnHost = giveWay !== undefined

@@ -2,7 +2,7 @@
 /** The commands. Each loads its code only when it runs, which keeps the agent small. */
 import { type Command, CommanderError } from 'commander'
 import type { Homecoming } from '../agent/queries/rebalance.ts'
-import { version } from '../config/version.ts'
+import { fullVersion } from '../config/version.ts'
 import type { InstallOptions } from './boot-guard.ts'
 import { configOption, createProgram, outputOption, wholeNumber } from './options.ts'
 import type { PageOptions } from './page/run.ts'
@@ -63,7 +63,7 @@ function fail(error: unknown, exitCode = 1): never {
 
 const program = createProgram('roomfence')
   .description('Safe room fencing for Kubernetes clusters stretched over two server rooms.')
-  .version(version())
+  .version(fullVersion())
   .hook('preAction', (_, command) => {
     called = command
   })
@@ -188,7 +188,7 @@ program
   .argument('<file>', 'what roomfence record printed')
   .action(async (file: string) => {
     const { runReplay } = await import('./replay.ts')
-    process.exit(runReplay(file, version()))
+    process.exit(runReplay(file, fullVersion()))
   })
 
 reading('drill', 'print what would happen if a room were lost now; changes nothing without --for-real')
@@ -212,7 +212,7 @@ reading('report', 'print a support report without secrets: version, configuratio
     const form = output === 'json' ? 'json' : 'yaml'
     process.exit(
       await answerAndPrint(
-        async () => report(config, version()),
+        async () => report(config, fullVersion()),
         form,
         () => '',
       ),

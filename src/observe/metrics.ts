@@ -44,13 +44,14 @@ export interface AgentDescription {
   /** Undefined: not known yet. */
   readonly room: string | undefined
   readonly version: string
+  readonly commit: string
   readonly isDryRun: boolean
 }
 
 /** Labels every series with the reporting agent. The labels `room` and `node` are reserved for the subject. */
-export function describeAgent({ registry, buildInfo, dryRun }: Metrics, { node, room, version, isDryRun }: AgentDescription): void {
+export function describeAgent({ registry, buildInfo, dryRun }: Metrics, { node, room, version, commit, isDryRun }: AgentDescription): void {
   registry.setDefaultLabels({ agent_node: node, ...(room === undefined ? {} : { agent_room: room }) })
-  buildInfo.set({ version }, 1)
+  buildInfo.set({ version, commit }, 1)
   dryRun.set(isDryRun ? 1 : 0)
 }
 
@@ -81,7 +82,7 @@ const conditionMetrics = ({ gauge }: Maker) => ({
 })
 
 const standingMetrics = ({ gauge }: Maker) => ({
-  buildInfo: gauge('build_info', '1, with the version of this agent.', ['version']),
+  buildInfo: gauge('build_info', '1, with the version and commit of this agent.', ['version', 'commit']),
   dryRun: gauge('dry_run', '1 while this agent only decides and records.'),
   epoch: gauge('epoch', 'Number of the membership that this node has learned; -1 before genesis.'),
   isInstalled: gauge('epoch_installed', '1 when majorities of the previous and the current votes are known to have learned the epoch.'),

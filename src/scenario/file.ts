@@ -2,6 +2,7 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { parse } from 'yaml'
 import * as z from 'zod/mini'
+import { SPOKEN } from '../protocol/formats.ts'
 
 /** A room (`a`), a node (`a1`), `witness` or `api`. */
 const target = z.string().check(z.minLength(1))
@@ -17,7 +18,7 @@ const onPath = z.optional(
   ),
 )
 /** The newest that a program speaks. */
-const format = between(1, 2)
+const format = between(SPOKEN.least, SPOKEN.most)
 const fault = z.discriminatedUnion('kind', [
   z.strictObject({
     kind: z.literal('cut'),

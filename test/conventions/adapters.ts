@@ -3,6 +3,7 @@
 /** Node's own modules, by folder: a folder that is not listed uses none. */
 export const nodeModulesOf: Readonly<Record<string, readonly string[]>> = {
   'src/config': ['fs'],
+  'src/config/version.ts': ['child_process', 'fs'],
   'src/exec': ['child_process'],
   'src/failover/fence/stored-status.ts': ['zlib'],
   'src/power/redfish/transport.ts': ['zlib'],

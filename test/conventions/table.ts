@@ -243,7 +243,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'src/witness',
   ],
   // The simulator is a second shell around the code that decides. It imports no adapter.
-  'src/scenario': [],
+  'src/scenario': ['src/protocol'],
   'src/sim/schedule': ['src/protocol'],
   'src/sim/world': [
     'src/datastore',
@@ -359,6 +359,7 @@ export const suitesMayImport: Readonly<Record<string, readonly string[]>> = {
   'test/conventions': ['test/kernel', 'test/simulation'],
   'test/lines': ['test/cluster'],
   'test/docs': ['test/cluster'],
+  'test/formats': ['test/released'],
   'test/nodes': ['test/cluster', 'test/pod'],
   'test/pod': ['test/cluster', 'test/deploy'],
   'test/power': ['test/agent', 'test/cluster'],

@@ -2,7 +2,7 @@
  * What each format has, and that no field comes without a format of its own (docs/wire-format.md, "Versions"). `fields.json` says of each field, and of the
  * bytes of each binary message, since which format it is so. UPDATE_FORMATS=1 enters what is new under the newest format.
  */
-import { readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { inflateRawSync } from 'node:zlib'
 import { expect, test } from 'vitest'
 import { encodeMessage, type WireKind } from '../../src/evidence/message-codec.ts'
@@ -10,6 +10,7 @@ import { SPOKEN } from '../../src/protocol/formats.ts'
 import { genesis } from '../../src/protocol/genesis.ts'
 import { clusterId, incarnation, nodeId, room } from '../../src/protocol/ids.ts'
 import { type Membership, nextEpoch, withStanding } from '../../src/protocol/membership.ts'
+import { releasedPath, releasedText, releases } from '../released/releases.ts'
 import { causes, files, membership, messages, refusals } from './examples.ts'
 import { forcedEpoch } from '../../src/protocol/forced.ts'
 
@@ -77,6 +78,16 @@ test('no field is there without the format that brought it', () => {
   const gone = Object.keys(known.since).filter((path) => !paths.includes(path))
   expect(gone, `format ${known.closed} is closed, and a field of it has gone: agents of the version before miss it`).toEqual([])
 })
+
+test.each(releases.filter((release) => existsSync(releasedPath(release, 'fields.json'))))(
+  'the formats of release %s are closed, and have exactly the released fields',
+  (release) => {
+    const { since } = JSON.parse(releasedText(release, 'fields.json')) as Known
+    const newest = Math.max(...Object.values(since))
+    expect(known.closed).toBeGreaterThanOrEqual(newest)
+    expect(Object.fromEntries(Object.entries(known.since).filter(([, format]) => format <= newest))).toEqual(since)
+  },
+)
 
 test('a membership of the first format stays so, whatever follows it', () => {
   const nodes = ['a1', 'b1'].map((name) => ({

@@ -10,12 +10,13 @@ import { openState } from '../../src/agent/state/kept-state.ts'
 import { parseConfiguration, parseWitnessConfiguration } from '../../src/config/load.ts'
 import { configurationSchema } from '../../src/config/schema.ts'
 import { leavesOf } from '../../src/config/shape.ts'
+import { version } from '../../src/config/version.ts'
 import { createMetrics } from '../../src/observe/metrics.ts'
 import { bootId } from '../../src/protocol/ids.ts'
 import { parseScenario } from '../../src/scenario/file.ts'
 import { replicasAsJson } from '../../src/storage/drbd/replicas/kept-replicas.ts'
 import { openKeptRegister } from '../../src/witness/kept-register.ts'
-import { FIRST_RELEASE, releasedLines, releasedPath, releasedText, releases, shippedConfiguration } from './releases.ts'
+import { FIRST_RELEASE, releasedLines, releasedPath, releasedText, releases, shippedConfiguration, versionOf } from './releases.ts'
 
 function temporaryFolder(): string {
   const folder = mkdtempSync(join(tmpdir(), 'roomfence-released-'))
@@ -32,6 +33,11 @@ describe.each(releases)('release %s', (release) => {
     cpSync(releasedPath(release, `state/${name}`), folder, { recursive: true })
     return folder
   }
+
+  test('has another version than this program, so that kubelets pull the new image', () => {
+    expect(versionOf(release)).toMatch(/^\d+\.\d+\.\d+$/)
+    expect(version()).not.toBe(versionOf(release))
+  })
 
   test('its configurations keep their values', () => {
     const shipped = shippedConfiguration(release).replaceAll('${NODE_NAME}', 'a1').replaceAll('${NODE_IP}', '192.0.2.1')

@@ -24,3 +24,7 @@ export function shippedConfiguration(release: string): string {
   const data = releasedManifests(release).find(({ kind }) => kind === 'ConfigMap')?.['data'] as Record<string, string>
   return data['roomfence.yaml'] ?? ''
 }
+
+/** The version of a release is the tag of the image that its DaemonSet runs. */
+export const versionOf = (release: string): string =>
+  /image: roomfence:(\S+)/.exec(releasedText(release, 'deploy/30-agent.yaml'))?.[1] ?? ''

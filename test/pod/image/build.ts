@@ -1,6 +1,7 @@
 /** Builds the image with buildah, as `docker build` would, and unpacks it. */
 import { copyFileSync, existsSync, mkdirSync, readdirSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
+import { commit } from '../../../src/config/version.ts'
 import { debianImage, dockerfileDefault, nodeImage, suiteOf } from './base.ts'
 import { imageFolder, podImage } from './image.ts'
 import { root } from './inputs.ts'
@@ -64,7 +65,7 @@ export async function buildImage(folder: string, print: Print): Promise<void> {
     '--tag',
     tagOf(folder),
   ]
-  const given = Object.entries({ ...buildArguments, BASE_IMAGE, NODE_IMAGE }).flatMap(([name, value]) => [
+  const given = Object.entries({ ...buildArguments, BASE_IMAGE, NODE_IMAGE, ROOMFENCE_COMMIT: commit() }).flatMap(([name, value]) => [
     '--build-arg',
     `${name}=${value}`,
   ])

@@ -15,6 +15,7 @@ export interface ImageConfig {
   readonly Entrypoint?: readonly string[]
   readonly Cmd?: readonly string[]
   readonly Env?: readonly string[]
+  readonly Labels?: Readonly<Record<string, string>>
   readonly User?: string
   readonly WorkingDir?: string
 }

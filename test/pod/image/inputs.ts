@@ -3,6 +3,7 @@ import { createHash } from 'node:crypto'
 import { readdirSync, readFileSync, statSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { commit } from '../../../src/config/version.ts'
 
 export const root = fileURLToPath(new URL('../../../', import.meta.url))
 
@@ -20,11 +21,11 @@ const filesOf = (path: string): readonly string[] => {
     .map((entry) => relative(root, join(entry.parentPath, entry.name)))
 }
 
-/** The Dockerfile, all that it may copy but tests, and how the base is made. */
+/** Covers the commit, the Dockerfile, the files that it may copy except tests, and the recipe of the base image. */
 export function imageHash(): string {
   const here = relative(root, import.meta.dirname)
   const files = ['Dockerfile', '.dockerignore', ...letIn(), `${here}/base.ts`].flatMap(filesOf).toSorted()
-  const hash = createHash('sha256')
+  const hash = createHash('sha256').update(commit())
   for (const file of files) {
     const text = readFileSync(join(root, file))
     hash.update(`${file} ${text.length}\n`).update(text)
