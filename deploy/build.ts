@@ -23,7 +23,7 @@ function builtinModule(path: string): string {
 const leftOut: Plugin = {
   name: 'left-out',
   setup(builder) {
-    builder.onResolve({ filter: /^\.\.\/(?:demo|sim)\// }, ({ path }) => ({ path, namespace: 'left-out' }))
+    builder.onResolve({ filter: /^\.\.\/testbed\// }, ({ path }) => ({ path, namespace: 'left-out' }))
     // Credential plugins: a pod has its service account, and they would be more than half of the bundle.
     builder.onResolve({ filter: /^@kubernetes\/client-node\/dist\/config\.js$/ }, ({ path }) => ({ path, namespace: 'no-plugins' }))
     builder.onLoad({ filter: /.*/, namespace: 'no-plugins' }, () => ({
@@ -130,16 +130,16 @@ export async function buildPackage(outdir: string): Promise<Metafile> {
   const helpers = {
     'pet-worker': 'src/containment/pet-worker.ts',
     'http-worker': 'src/observe/http-worker.ts',
-    'version-before': 'src/demo/run/version-before.ts',
+    'version-before': 'src/testbed/demo/run/version-before.ts',
     ...Object.fromEntries(
       ['nodes/supervisor', 'storage/kernel', 'storage/driven-kernel', 'storage/events2', 'vm/vm'].map((name) => [
         name,
-        `src/demo/${name}.ts`,
+        `src/testbed/stand-ins/${name}.ts`,
       ]),
     ),
   }
   await build({ ...options, entryPoints: helpers })
-  const entryPoints = { roomfence: 'src/cli/main.ts', 'sweep-worker': 'src/sim/sweep/sweep-worker.ts' }
+  const entryPoints = { roomfence: 'src/cli/main.ts', 'sweep-worker': 'src/testbed/sim/sweep/sweep-worker.ts' }
   const { metafile } = await build({ ...options, entryPoints, splitting: true, metafile: true, plugins: [withoutUndici] })
   writeFileSync(join(outdir, 'licences.txt'), licencesOf(Object.keys(metafile.inputs)))
   return metafile

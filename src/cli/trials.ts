@@ -1,8 +1,8 @@
 /** The commands that need no cluster: the demo and the simulator. */
 import { availableParallelism } from 'node:os'
 import { type Command, Option } from 'commander'
-import type { DemoCommand } from '../demo/demo.ts'
-import type { SimulateCommand } from '../sim/command.ts'
+import type { DemoCommand } from '../testbed/demo/demo.ts'
+import type { SimulateCommand } from '../testbed/sim/command.ts'
 import { wholeNumber } from './options.ts'
 
 const LAST_SEED = 999_999_999_999
@@ -69,7 +69,7 @@ function addDemo(program: Command): void {
     5  this machine is too slow to say anything`,
     )
     .action(async (options: DemoCommand) => {
-      const { demo } = await import('../demo/demo.ts')
+      const { demo } = await import('../testbed/demo/demo.ts')
       process.exit(await demo(options))
     })
 }
@@ -103,7 +103,7 @@ function addSimulator(program: Command): void {
     .option('--trace', "print each run's whole log", false)
     .option('--scenario <name>', 'run one scenario and print its log; "list" names them')
     .action(async (options: Omit<SimulateCommand, 'workers'>) => {
-      const { simulate } = await import('../sim/command.ts')
+      const { simulate } = await import('../testbed/sim/command.ts')
       process.exit(await simulate({ workers: availableParallelism(), ...options }))
     })
 }

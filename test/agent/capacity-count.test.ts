@@ -2,7 +2,7 @@
 import { afterEach, expect, test } from 'vitest'
 import { runAgent } from '../../src/agent/agent.ts'
 import { loadConfiguration } from '../../src/config/load.ts'
-import { startApiServer } from '../../src/demo/apiserver/server.ts'
+import { startApiServer } from '../../src/testbed/stand-ins/apiserver/server.ts'
 import { createTestbed } from '../support/cluster-testbed.ts'
 import { clusterId, type Incarnation, nodeId, room } from '../../src/protocol/ids.ts'
 import { genesis } from '../../src/protocol/genesis.ts'

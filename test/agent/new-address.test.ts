@@ -2,7 +2,7 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { expect, onTestFinished, test } from 'vitest'
 import { loadConfiguration } from '../../src/config/load.ts'
-import { freeUdpPort } from '../../src/demo/link/ports.ts'
+import { freeUdpPort } from '../../src/testbed/stand-ins/link/ports.ts'
 import { until } from '../support/timing.ts'
 import type { AgentProcess } from './agent-process.ts'
 import { started } from './started-agents.ts'

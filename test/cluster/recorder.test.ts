@@ -1,7 +1,7 @@
 /** What the recorder is there to see, it sees: each of its checks goes red when that happens, and only then. No control plane: an API server is enough. */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
-import { type ApiServer, startApiServer } from '../../src/demo/apiserver/server.ts'
-import { createStore } from '../../src/demo/apiserver/store.ts'
+import { type ApiServer, startApiServer } from '../../src/testbed/stand-ins/apiserver/server.ts'
+import { createStore } from '../../src/testbed/stand-ins/apiserver/store.ts'
 import { type ApiClient, apiClient } from '../support/api-client.ts'
 import { nodesPath, podsPath, vmisPath } from './api/objects.ts'
 import type { NodePlace } from './nodes/fake-nodes.ts'

@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process'
 import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { startWatchdog, type Watchdog } from '../../src/demo/nodes/watchdog.ts'
+import { startWatchdog, type Watchdog } from '../../src/testbed/stand-ins/nodes/watchdog.ts'
 import type { FakeNodes, NodePlace } from './nodes/fake-nodes.ts'
 
 export interface Watchdogs {

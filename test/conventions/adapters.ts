@@ -27,12 +27,13 @@ export const nodeModulesOf: Readonly<Record<string, readonly string[]>> = {
   'src/agent/requests': ['fs', 'http', 'path', 'util'],
   'src/agent': ['crypto', 'fs'],
   // The simulator itself has none: its command, which operators call, what spreads a sweep over cores and counts branches.
-  'src/sim/command.ts': ['child_process', 'fs'],
-  'src/sim/sweep/coverage.ts': ['inspector/promises'],
-  'src/sim/sweep/pool.ts': ['worker_threads'],
-  'src/sim/sweep/sweep-worker.ts': ['worker_threads'],
-  'src/scenario': ['fs'],
-  'src/demo': ['*'],
+  'src/testbed/sim/command.ts': ['child_process', 'fs'],
+  'src/testbed/sim/sweep/coverage.ts': ['inspector/promises'],
+  'src/testbed/sim/sweep/pool.ts': ['worker_threads'],
+  'src/testbed/sim/sweep/sweep-worker.ts': ['worker_threads'],
+  'src/testbed/scenario': ['fs'],
+  'src/testbed/demo': ['*'],
+  'src/testbed/stand-ins': ['*'],
   'src/cli': ['*'],
 }
 
@@ -85,9 +86,10 @@ export const adapters: readonly string[] = [
   'src/witness/http-client.ts',
   'src/witness/server.ts',
   // How long it took, and a first seed: never inside a schedule.
-  'src/sim/sweep/benchmark.ts',
-  'src/sim/command.ts',
-  'src/sim/sweep/progress.ts',
+  'src/testbed/sim/sweep/benchmark.ts',
+  'src/testbed/sim/command.ts',
+  'src/testbed/sim/sweep/progress.ts',
   'src/cli/',
-  'src/demo/',
+  'src/testbed/demo/',
+  'src/testbed/stand-ins/',
 ]

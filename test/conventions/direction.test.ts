@@ -16,13 +16,13 @@ describe('the direction of imports', () => {
   })
 
   test('leads from the simulator only to folders whose commits begin a new part of a sweep', () => {
-    const [, listed = ''] = /^const simulated = \[([^\]]+)\]/m.exec(textOf('src/sim/command.ts')) ?? []
+    const [, listed = ''] = /^const simulated = \[([^\]]+)\]/m.exec(textOf('src/testbed/sim/command.ts')) ?? []
     const simulated = [...listed.matchAll(/'([^']+)'/g)].map(([, folder]) => folder)
-    const imported = modulesIn('src/sim')
+    const imported = modulesIn('src/testbed/sim')
       .filter((file) => !file.endsWith('.test.ts'))
       .flatMap((file) => importsOf(textOf(file)).map((specifier) => posix.join(posix.dirname(file), specifier)))
       .filter((target) => target.startsWith('src/'))
-    expect(simulated).toContain('src/sim')
+    expect(simulated).toContain('src/testbed/sim')
     expect(imported.filter((target) => !simulated.some((folder) => target.startsWith(`${folder}/`)))).toEqual([])
   })
 
@@ -44,10 +44,20 @@ describe('a module that leaves the direction is seen', () => {
     ['a type alone', 'src/protocol/step.ts', `import type { X } from '../storage/drbd/model.ts'`, 'src/storage/drbd'],
     ['the protocol that imports Node', 'src/protocol/step.ts', `import { readFileSync } from 'node:fs'`, 'node:fs'],
     ['an adapter that imports the agent', 'src/evidence/transport.ts', `import {\n  x,\n  y,\n} from '../agent/loop.ts'`, 'src/agent'],
-    ['the product that imports the demo', 'src/agent/agent.ts', `export { x } from '../demo/link/tcp.ts'`, 'src/demo'],
-    ['the product that imports the simulator', 'src/failover/plan/plan.ts', `const x = await import('../../sim/world.ts')`, 'src/sim'],
+    ['the product that imports the demo', 'src/agent/agent.ts', `export { x } from '../testbed/demo/demo.ts'`, 'src/testbed/demo'],
+    [
+      'the product that imports the simulator',
+      'src/failover/plan/plan.ts',
+      `const x = await import('../../testbed/sim/world.ts')`,
+      'src/testbed/sim',
+    ],
     ['anyone who imports the commands', 'src/agent/agent.ts', `import '../cli/main.ts'`, 'src/cli'],
-    ['the observer that asks an agent', 'src/demo/observer/judge.ts', `import { step } from '../../protocol/step.ts'`, 'src/protocol'],
+    [
+      'the observer that asks an agent',
+      'src/testbed/stand-ins/observer/judge.ts',
+      `import { step } from '../../../protocol/step.ts'`,
+      'src/protocol',
+    ],
     ['a module that imports a test', 'src/witness/server.ts', `import { suite } from '../../test/contract/witness.ts'`, 'test/contract'],
     ['a new folder', 'src/helpers/x.ts', '', 'not in the table'],
   ]
@@ -59,7 +69,9 @@ describe('a module that leaves the direction is seen', () => {
 
   test('what the direction allows is left alone', () => {
     expect(wrongImports('src/agent/agent.ts', `import { step } from '../protocol/step.ts'\nimport { z } from 'zod'`)).toEqual([])
-    expect(wrongImports('src/storage/drbd/survivor.takeover.test.ts', `import { x } from '../../demo/storage/testbed.ts'`)).toEqual([])
+    expect(
+      wrongImports('src/storage/drbd/survivor.takeover.test.ts', `import { x } from '../../testbed/stand-ins/storage/pair.ts'`),
+    ).toEqual([])
     expect(importsOf(`// from 'here'\nconst text = "import x from 'y'"\n`)).toEqual([])
   })
 })

@@ -5,7 +5,7 @@ import { modulesIn, textOf } from './files.ts'
 const EXPORTED = /^export (?:abstract |async )?(?:function\*?|const|let|class|interface|type|enum) (\w+)/gm
 
 /** What ships: the simulator, the scenario files and the demo are a world of their own each. */
-const product = modulesIn('src').filter((file) => !/\.test\.ts$|^src\/(?:sim|demo|scenario)\//.test(file))
+const product = modulesIn('src').filter((file) => !/\.test\.ts$|^src\/testbed\//.test(file))
 
 const exportedBy = (text: string): ReadonlySet<string> => new Set([...text.matchAll(EXPORTED)].map(([, name = '']) => name))
 

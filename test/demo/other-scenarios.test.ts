@@ -4,8 +4,8 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { networkInterfaces } from 'node:os'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, test, vi } from 'vitest'
-import { mishaps } from '../../src/demo/run/mishaps.ts'
-import { scenarios } from '../../src/demo/run/scenarios.ts'
+import { mishaps } from '../../src/testbed/demo/run/mishaps.ts'
+import { scenarios } from '../../src/testbed/demo/run/scenarios.ts'
 import { runScenario } from './run-scenario.ts'
 
 const ofMainJob = new Set(['room-power', 'link-cut'])
@@ -21,7 +21,7 @@ describe.concurrent('the demo, with the real agents as processes', () => {
       expect((await runScenario({ scenario, freeze: false, small: true })).wrongs).toEqual([])
     })
 
-  /** Files that the simulator runs too; src/demo/run/translate.test.ts translates all that real processes can run. */
+  /** Files that the simulator runs too; src/testbed/demo/run/translate.test.ts translates all that real processes can run. */
   for (const scenario of ['witness-lost', 'one-path-of-two-lost'])
     test(`ends as its file says: ${scenario}`, async () => {
       const { wrongs, lines } = await runScenario({ scenario })

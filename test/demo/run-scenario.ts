@@ -1,7 +1,7 @@
 /** Runs one scenario with the bundle that ships. */
 import { inject } from 'vitest'
-import { runDemo } from '../../src/demo/demo.ts'
-import type { DemoResult } from '../../src/demo/run/result.ts'
+import { runDemo } from '../../src/testbed/demo/demo.ts'
+import type { DemoResult } from '../../src/testbed/demo/run/result.ts'
 
 const { program, compileCache } = inject('bundle')
 process.env['NODE_COMPILE_CACHE'] = compileCache

@@ -49,7 +49,7 @@ describe('the bundle', () => {
   })
 
   test('leaves the demo and the simulator in the checkout, and says so', () => {
-    expect(files.filter((file) => /^src\/(?:demo|sim)\//.test(file))).toEqual([])
+    expect(files.filter((file) => /^src\/testbed\//.test(file))).toEqual([])
     expect(files).toContain('src/agent/agent.ts')
     expect(run(['demo'])).toMatchObject({ status: 1, stderr: expect.stringContaining('run it from a checkout') as string })
   })

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import { createAuthority } from '../../src/tls/certificates.ts'
-import { freeTcpPort } from '../../src/demo/link/ports.ts'
+import { freeTcpPort } from '../../src/testbed/stand-ins/link/ports.ts'
 import { eventually } from '../support/cluster-testbed.ts'
 import { deployFolder } from './manifests.ts'
 

@@ -1,7 +1,7 @@
 /** The failover on the embedded API server with stand-ins for kubelet, scheduler, attach-detach and virt-controller: each line of docs/failover.md, "Executing the fence". */
 import { afterEach, describe, expect, test } from 'vitest'
-import { createVm, DEMO_NAMESPACE, requestStart } from '../../src/demo/cluster/fixtures.ts'
-import type { VirtualMachineInstance } from '../../src/demo/cluster/objects.ts'
+import { createVm, DEMO_NAMESPACE, requestStart } from '../../src/testbed/stand-ins/cluster/fixtures.ts'
+import type { VirtualMachineInstance } from '../../src/testbed/stand-ins/cluster/objects.ts'
 import type { FenceStatus } from '../../src/failover/fence/fence.ts'
 import type { Taint } from '../../src/kubernetes/resources.ts'
 import { rbacRules } from '../../src/failover/run/rbac.ts'

@@ -1,6 +1,6 @@
 /** KubeVirt's harder cases on the embedded cluster. */
 import { afterEach, describe, expect, test } from 'vitest'
-import { createVm, DEMO_NAMESPACE } from '../../src/demo/cluster/fixtures.ts'
+import { createVm, DEMO_NAMESPACE } from '../../src/testbed/stand-ins/cluster/fixtures.ts'
 import { createFailoverBed, eventually, type FailoverBed, roomB, testConfig } from '../support/failover-bed.ts'
 
 let bed: FailoverBed

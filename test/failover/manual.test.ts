@@ -1,6 +1,6 @@
 /** A Manual VM that the losing side kills itself, on the embedded cluster: it ran before the fence, so it runs after it, elsewhere or, where it was held, at home. */
 import { afterEach, describe, expect, test } from 'vitest'
-import { createVm, DEMO_NAMESPACE, requestStart } from '../../src/demo/cluster/fixtures.ts'
+import { createVm, DEMO_NAMESPACE, requestStart } from '../../src/testbed/stand-ins/cluster/fixtures.ts'
 import { createFailoverBed, eventually, type FailoverBed, startUnfenceOfRoomB } from '../support/failover-bed.ts'
 
 let bed: FailoverBed

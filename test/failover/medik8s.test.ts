@@ -1,6 +1,6 @@
 /** Medik8s beside the failover: on the embedded cluster, with Nodes as its real managers left them. */
 import { afterEach, describe, expect, test } from 'vitest'
-import { createVm, DEMO_NAMESPACE } from '../../src/demo/cluster/fixtures.ts'
+import { createVm, DEMO_NAMESPACE } from '../../src/testbed/stand-ins/cluster/fixtures.ts'
 import { EXCLUDE_LABEL } from '../../src/failover/fence/medik8s.ts'
 import { takeAwayLeftovers } from '../../src/failover/unfence/leftovers.ts'
 import { planFailover } from '../../src/failover/plan/plan.ts'

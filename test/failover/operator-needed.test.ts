@@ -1,7 +1,7 @@
 /** What a fence calls an operator for, on the embedded API server. */
 import { afterEach, beforeEach, expect, test } from 'vitest'
-import { createVm, DEMO_NAMESPACE } from '../../src/demo/cluster/fixtures.ts'
-import type { VirtualMachineInstance } from '../../src/demo/cluster/objects.ts'
+import { createVm, DEMO_NAMESPACE } from '../../src/testbed/stand-ins/cluster/fixtures.ts'
+import type { VirtualMachineInstance } from '../../src/testbed/stand-ins/cluster/objects.ts'
 import type { FenceStatus } from '../../src/failover/fence/fence.ts'
 import { KubeError } from '../../src/kubernetes/errors.ts'
 import { createFailoverBed, eventually, type FailoverBed, roomB, testClock } from '../support/failover-bed.ts'

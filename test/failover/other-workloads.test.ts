@@ -1,6 +1,6 @@
 /** The failover of what is no virtual machine, on the embedded API server: StatefulSets, Deployments, Jobs, Leases, a cluster without KubeVirt. */
 import { afterEach, describe, expect, test } from 'vitest'
-import { createVolume, DEMO_NAMESPACE } from '../../src/demo/cluster/fixtures.ts'
+import { createVolume, DEMO_NAMESPACE } from '../../src/testbed/stand-ins/cluster/fixtures.ts'
 import { allProved, createFailoverBed, eventually, type FailoverBed, testConfig } from '../support/failover-bed.ts'
 
 let bed: FailoverBed

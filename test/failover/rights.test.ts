@@ -1,6 +1,6 @@
 /** The rights in src/failover/run/rbac.ts are enough for a whole failover and un-fence, and deploy's CRD is the one the code writes. */
 import { afterEach, expect, test } from 'vitest'
-import { createVm, DEMO_NAMESPACE, requestStart } from '../../src/demo/cluster/fixtures.ts'
+import { createVm, DEMO_NAMESPACE, requestStart } from '../../src/testbed/stand-ins/cluster/fixtures.ts'
 import { type RbacRule, rbacRules } from '../../src/failover/run/rbac.ts'
 import { finishUnfence, type UnfenceEvent } from '../../src/failover/unfence/unfence.ts'
 import { epoch } from '../../src/protocol/ids.ts'

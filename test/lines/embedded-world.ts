@@ -1,5 +1,5 @@
 /** The embedded API server with its stand-ins of scheduler, controllers, kubelets and KubeVirt, at a hundredth of the real times, stretched: one for each scene. */
-import { startApiServer } from '../../src/demo/apiserver/server.ts'
+import { startApiServer } from '../../src/testbed/stand-ins/apiserver/server.ts'
 import { createTestbed } from '../support/cluster-testbed.ts'
 import { defaultFailoverConfig } from '../support/failover-examples.ts'
 import { stretched } from '../support/timing.ts'

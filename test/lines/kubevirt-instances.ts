@@ -1,6 +1,6 @@
 /** A room is lost with instances of every other kind: hot-plugged, migrating, starting, stopping, alone, of a pool and of a set. */
 import { expect } from 'vitest'
-import { BOOT_ANNOTATION } from '../../src/demo/cluster/node/virt-handler.ts'
+import { BOOT_ANNOTATION } from '../../src/testbed/stand-ins/cluster/node/virt-handler.ts'
 import type { FailoverResult } from '../../src/failover/run/progress.ts'
 import { isApiError } from '../support/api-client.ts'
 import type { Bed, FenceObject, FenceWorkload, ObservedFailover } from './bed.ts'

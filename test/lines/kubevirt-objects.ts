@@ -1,5 +1,5 @@
 /** KubeVirt's objects beyond single VMs, for both worlds: pools, sets, migrations, hot-plugged volumes. */
-import { amend } from '../../src/demo/cluster/objects.ts'
+import { amend } from '../../src/testbed/stand-ins/cluster/objects.ts'
 import type { ApiObject } from '../support/api-client.ts'
 import { createClaim } from '../cluster/objects/volumes.ts'
 import type { Bed } from './bed.ts'

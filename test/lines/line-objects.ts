@@ -1,7 +1,7 @@
 /** Workloads for both worlds, through the API alone: what prefers the room that will be lost runs there first. */
-import { BOOT_ANNOTATION } from '../../src/demo/cluster/node/virt-handler.ts'
+import { BOOT_ANNOTATION } from '../../src/testbed/stand-ins/cluster/node/virt-handler.ts'
 import { type ApiClient, type ApiObject, isApiError } from '../support/api-client.ts'
-import { CSI_DRIVER } from '../../src/demo/cluster/fixtures.ts'
+import { CSI_DRIVER } from '../../src/testbed/stand-ins/cluster/fixtures.ts'
 import { type AccessMode, createClaim } from '../cluster/objects/volumes.ts'
 
 export interface PodRequest {

@@ -2,7 +2,7 @@
 import { cpSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect } from 'vitest'
-import type { Snapshot } from '../../src/demo/apiserver/store.ts'
+import type { Snapshot } from '../../src/testbed/stand-ins/apiserver/store.ts'
 import type { FailoverResult } from '../../src/failover/run/progress.ts'
 import { apiClient, type ApiObject, isApiError } from '../support/api-client.ts'
 import type { ControlPlane } from '../cluster/control-plane/start.ts'

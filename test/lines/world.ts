@@ -1,6 +1,6 @@
 /** Where a line of the failover is run: a cluster of two rooms with an API server, embedded or real. What differs between the two, and nothing else. */
 import type { Testbed } from '../support/cluster-testbed.ts'
-import type { ApiServer } from '../../src/demo/apiserver/server.ts'
+import type { ApiServer } from '../../src/testbed/stand-ins/apiserver/server.ts'
 import type { FailoverConfig } from '../../src/failover/plan/config.ts'
 import type { Access } from '../support/api-client.ts'
 import type { ControlPlane } from '../cluster/control-plane/start.ts'

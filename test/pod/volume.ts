@@ -5,12 +5,12 @@
 import { copyFileSync, writeFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { createNetwork } from '../../src/demo/link/network.ts'
-import { showModule } from '../../src/demo/nodes/drbd-files.ts'
-import { nodePaths } from '../../src/demo/nodes/paths.ts'
-import { drbdsetupProgram } from '../../src/demo/storage/drbdsetup.ts'
-import { type Kernel, startKernel } from '../../src/demo/storage/kernel.ts'
-import { pairReplicas } from '../../src/demo/storage/pair.ts'
+import { createNetwork } from '../../src/testbed/stand-ins/link/network.ts'
+import { showModule } from '../../src/testbed/stand-ins/nodes/drbd-files.ts'
+import { nodePaths } from '../../src/testbed/stand-ins/nodes/paths.ts'
+import { drbdsetupProgram } from '../../src/testbed/stand-ins/storage/drbdsetup.ts'
+import { type Kernel, startKernel } from '../../src/testbed/stand-ins/storage/kernel.ts'
+import { pairReplicas } from '../../src/testbed/stand-ins/storage/pair.ts'
 import { STAND_IN_FOLDER, type SimulatedNode } from './agent.ts'
 
 const NAME = 'vol-1'
@@ -24,7 +24,9 @@ export interface SimulatedVolume {
   close(): Promise<void>
 }
 
-const sources = ['events2.ts', 'drbdsetup.ts'].map((file) => fileURLToPath(new URL(`../../src/demo/storage/${file}`, import.meta.url)))
+const sources = ['events2.ts', 'drbdsetup.ts'].map((file) =>
+  fileURLToPath(new URL(`../../src/testbed/stand-ins/storage/${file}`, import.meta.url)),
+)
 
 /** For agents in containers. */
 export function installDrbdsetup(directory: string): void {

@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { freeTcpPort } from '../../src/demo/link/ports.ts'
+import { freeTcpPort } from '../../src/testbed/stand-ins/link/ports.ts'
 import type { CertifiedKey } from '../../src/tls/certificates.ts'
 import { cacheDirectory } from '../cluster/build/cache.ts'
 

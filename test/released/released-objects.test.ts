@@ -1,6 +1,6 @@
 /** This version works with the Kubernetes objects of each release, as after `kubectl set image`. */
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { startApiServer } from '../../src/demo/apiserver/server.ts'
+import { startApiServer } from '../../src/testbed/stand-ins/apiserver/server.ts'
 import { ensureFence, readFence, writeFenceStatus } from '../../src/failover/fence/fence-object.ts'
 import { createKubeClient } from '../../src/kubernetes/client.ts'
 import { paths } from '../../src/kubernetes/resources.ts'

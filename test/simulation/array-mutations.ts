@@ -1,5 +1,5 @@
 /** Each rule about the kernel's writes, with the schedule in which its absence corrupts a volume. */
-import type { Fault, WorldOptions } from '../../src/sim/schedule/schedule.ts'
+import type { Fault, WorldOptions } from '../../src/testbed/sim/schedule/schedule.ts'
 import { type Edit, edit } from '../support/mutation.ts'
 import { cut, type DirectedSchedule, filter, lastPets, mend, scheduleOf } from './directed-schedules.ts'
 import type { DirectedMutation } from './mutant.ts'

@@ -1,8 +1,8 @@
 /** Sites whose volumes are on a storage array. Long sweeps: `npm run simulate -- --profile array`. */
 import { expect, it } from 'vitest'
 import { defaultTimings } from '../../src/protocol/timings.ts'
-import { runSchedule } from '../../src/sim/run/run.ts'
-import { generate } from '../../src/sim/schedule/generate.ts'
+import { runSchedule } from '../../src/testbed/sim/run/run.ts'
+import { generate } from '../../src/testbed/sim/schedule/generate.ts'
 import { onArray } from './array-mutations.ts'
 import { cut } from './directed-schedules.ts'
 

@@ -3,10 +3,10 @@
  * a node that fails once more: nobody who boots is fenced, and no two rooms write for themselves (docs/protocol/choosing.md, "Cold start").
  */
 import { describe, expect, it } from 'vitest'
-import type { Checkpoint } from '../../src/sim/run/expectation.ts'
-import { runSchedule } from '../../src/sim/run/run.ts'
-import { type Fault, hostileTimings, HOSTILE_WATCHDOG_MS, type Schedule, shippedBrakes } from '../../src/sim/schedule/schedule.ts'
-import type { World } from '../../src/sim/world/world.ts'
+import type { Checkpoint } from '../../src/testbed/sim/run/expectation.ts'
+import { runSchedule } from '../../src/testbed/sim/run/run.ts'
+import { type Fault, hostileTimings, HOSTILE_WATCHDOG_MS, type Schedule, shippedBrakes } from '../../src/testbed/sim/schedule/schedule.ts'
+import type { World } from '../../src/testbed/sim/world/world.ts'
 import { edit } from '../support/mutation.ts'
 import { buildMutant, type Simulator, withoutInvariants } from './mutant.ts'
 

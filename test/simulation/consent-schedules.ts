@@ -1,5 +1,5 @@
 /** Stories of a host that is shut down in order, and of what would happen if its consent meant a little more, or was given a little earlier. */
-import type { Fault } from '../../src/sim/schedule/schedule.ts'
+import type { Fault } from '../../src/testbed/sim/schedule/schedule.ts'
 import { cut, type DirectedSchedule, mend, scheduleOf } from './directed-schedules.ts'
 
 const shutDown = (target: string): Fault => ({ kind: 'shutdown', target, backMs: 60_000 })

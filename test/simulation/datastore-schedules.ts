@@ -1,6 +1,6 @@
 /** Schedules for the API server's datastore: each is the shortest story in which the absence of one rule hurts. */
 import { cut, type DirectedSchedule, filter, scheduleOf } from './directed-schedules.ts'
-import type { Fault, Schedule } from '../../src/sim/schedule/schedule.ts'
+import type { Fault, Schedule } from '../../src/testbed/sim/schedule/schedule.ts'
 
 const datastore = { nodes: ['a1', 'b1'], isSynchronous: true } as const
 

@@ -13,7 +13,7 @@ import {
   type Strike,
   type Traffic,
   type WorldOptions,
-} from '../../src/sim/schedule/schedule.ts'
+} from '../../src/testbed/sim/schedule/schedule.ts'
 
 export type DirectedSchedule = (seed: number) => Schedule
 

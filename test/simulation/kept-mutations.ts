@@ -1,5 +1,5 @@
 /** Mutations that a schedule misses which once failed and was kept (remembered.jsonl). */
-import type { Schedule } from '../../src/sim/schedule/schedule.ts'
+import type { Schedule } from '../../src/testbed/sim/schedule/schedule.ts'
 import { edit } from '../support/mutation.ts'
 import { type DirectedMutation, reordered } from './mutant.ts'
 import { rememberedAs } from './remembered.ts'

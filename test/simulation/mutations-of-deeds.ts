@@ -105,7 +105,7 @@ export const mutationsOfDeeds: readonly Mutation[] = [
     name: 'a fence that the API server forgot with a rollback is not written again',
     edits: [
       edit(
-        'sim/node/failover.ts#executeNext',
+        'testbed/sim/node/failover.ts#executeNext',
         'isExecuted(world, committed)',
         "world.counts.has('api rollbacks') || isExecuted(world, committed)",
       ),

@@ -260,7 +260,9 @@ export const mutations: readonly Mutation[] = [
   },
   {
     name: 'the register swaps without comparing',
-    edits: [edit('sim/world/witness.ts#answerRequest', 'request.expectedVersion !== register.version', 'request.expectedVersion < 0')],
+    edits: [
+      edit('testbed/sim/world/witness.ts#answerRequest', 'request.expectedVersion !== register.version', 'request.expectedVersion < 0'),
+    ],
     caughtBy: 'P2 single survivor',
     firstSeed: undefined,
   },

@@ -1,8 +1,8 @@
 /** A node that is a guest, paused by its hypervisor with its clock and its watchdog: why no watchdog may be stated there (docs/limits.md). */
 import { describe, expect, it } from 'vitest'
-import { runSchedule } from '../../src/sim/run/run.ts'
-import { HOSTILE_WATCHDOG_MS } from '../../src/sim/schedule/schedule.ts'
-import type { Property } from '../../src/sim/world/observations.ts'
+import { runSchedule } from '../../src/testbed/sim/run/run.ts'
+import { HOSTILE_WATCHDOG_MS } from '../../src/testbed/sim/schedule/schedule.ts'
+import type { Property } from '../../src/testbed/sim/world/observations.ts'
 import { scheduleOf } from './directed-schedules.ts'
 
 function brokenBy(watchdogMs: number | undefined, isFreezeMode: boolean): readonly Property[] {

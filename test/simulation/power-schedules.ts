@@ -1,5 +1,5 @@
 /** BMCs that answer of another life, and that do late what they were asked. */
-import type { BmcWorld, Fault } from '../../src/sim/schedule/schedule.ts'
+import type { BmcWorld, Fault } from '../../src/testbed/sim/schedule/schedule.ts'
 import { cut, type DirectedSchedule, mend, scheduleOf } from './directed-schedules.ts'
 
 const isolated = ['a', 'witness', 'api']

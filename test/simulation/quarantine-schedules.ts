@@ -1,5 +1,5 @@
 /** Stories of a room that is un-fenced while one survivor does not know of it. */
-import type { Fault, Planned } from '../../src/sim/schedule/schedule.ts'
+import type { Fault, Planned } from '../../src/testbed/sim/schedule/schedule.ts'
 import { type DirectedSchedule, quarantineUnheard, quarantineWhileUnderWay } from './directed-schedules.ts'
 
 const cut = (from: string, to: string, path?: number): Fault => ({ kind: 'cut', from, to, isOneWay: false, path })

@@ -4,10 +4,10 @@
  */
 import { Option } from 'commander'
 import { createProgram, wholeNumber } from '../../src/cli/options.ts'
-import { runSchedule } from '../../src/sim/run/run.ts'
-import { generate } from '../../src/sim/schedule/generate.ts'
-import type { Profile } from '../../src/sim/schedule/schedule.ts'
-import { shrink } from '../../src/sim/sweep/shrink.ts'
+import { runSchedule } from '../../src/testbed/sim/run/run.ts'
+import { generate } from '../../src/testbed/sim/schedule/generate.ts'
+import type { Profile } from '../../src/testbed/sim/schedule/schedule.ts'
+import { shrink } from '../../src/testbed/sim/sweep/shrink.ts'
 import { remember } from './remembered.ts'
 
 const program = createProgram('remember')

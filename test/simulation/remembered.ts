@@ -5,7 +5,7 @@
 import { appendFileSync, readFileSync } from 'node:fs'
 import type { Brakes } from '../../src/protocol/state.ts'
 import type { Timings } from '../../src/protocol/timings.ts'
-import { type Fault, hostileTimings, type Planned, type Schedule, type WorldOptions } from '../../src/sim/schedule/schedule.ts'
+import { type Fault, hostileTimings, type Planned, type Schedule, type WorldOptions } from '../../src/testbed/sim/schedule/schedule.ts'
 
 export interface Remembered {
   readonly name: string

@@ -1,7 +1,7 @@
 /** Agents of two versions in one cluster, node by node and back again. */
 import { describe, expect, it } from 'vitest'
-import { runSchedule } from '../../src/sim/run/run.ts'
-import type { Fault } from '../../src/sim/schedule/schedule.ts'
+import { runSchedule } from '../../src/testbed/sim/run/run.ts'
+import type { Fault } from '../../src/testbed/sim/schedule/schedule.ts'
 import { scheduleOf } from './directed-schedules.ts'
 
 const install = (target: string, newestFormat: number): Fault => ({ kind: 'install', target, newestFormat, backMs: 100 })

@@ -1,6 +1,6 @@
 /** Rules of an ordinary year, each proved by the scenario that needs it: that the shipped code runs it well is `scenarios.test.ts`. */
 import { expect, it } from 'vitest'
-import { findScenario } from '../../src/sim/run/scenarios.ts'
+import { findScenario } from '../../src/testbed/sim/run/scenarios.ts'
 import { buildMutant, withoutInvariants } from './mutant.ts'
 import { scenarioMutations } from './scenario-mutations.ts'
 

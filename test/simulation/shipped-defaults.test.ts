@@ -2,9 +2,9 @@
 import { expect, it } from 'vitest'
 import { parseConfiguration } from '../../src/config/load.ts'
 import { defaultTimings } from '../../src/protocol/timings.ts'
-import { shippedFailover } from '../../src/sim/node/failover-config.ts'
-import { findScenario } from '../../src/sim/run/scenarios.ts'
-import { shippedBrakes, shippedRejoin } from '../../src/sim/schedule/schedule.ts'
+import { shippedFailover } from '../../src/testbed/sim/node/failover-config.ts'
+import { findScenario } from '../../src/testbed/sim/run/scenarios.ts'
+import { shippedBrakes, shippedRejoin } from '../../src/testbed/sim/schedule/schedule.ts'
 
 const { timings, failover, containment, isDryRun } = parseConfiguration(`
 node: a1

@@ -3,9 +3,9 @@
  * schedules run. That the agent itself forgets none is `test/conventions/planner-inputs.test.ts`.
  */
 import { expect, it } from 'vitest'
-import { scenarioNames } from '../../src/scenario/file.ts'
-import { findScenario } from '../../src/sim/run/scenarios.ts'
-import { generate } from '../../src/sim/schedule/generate.ts'
+import { scenarioNames } from '../../src/testbed/scenario/file.ts'
+import { findScenario } from '../../src/testbed/sim/run/scenarios.ts'
+import { generate } from '../../src/testbed/sim/schedule/generate.ts'
 import { type Edit, edit } from '../support/mutation.ts'
 import { buildMutant } from './mutant.ts'
 

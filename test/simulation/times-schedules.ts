@@ -1,5 +1,5 @@
 /** Schedules in which the agreed timings change without one live node learning of it. */
-import type { Fault } from '../../src/sim/schedule/schedule.ts'
+import type { Fault } from '../../src/testbed/sim/schedule/schedule.ts'
 import { cut, type DirectedSchedule, filter, lastPets, mend, scheduleOf } from './directed-schedules.ts'
 
 const SHORT_MS = 2_000

@@ -1,9 +1,9 @@
 /** A small cluster for tests: hosts whose power and link can be switched, and a wait for what must become true. */
-import { createStore, type Store } from '../../src/demo/apiserver/store.ts'
-import { type Cluster, type ClusterOptions, startCluster } from '../../src/demo/cluster/controllers.ts'
-import type { NodeHost } from '../../src/demo/cluster/node/node-host.ts'
-import type { Pod as PodToStart } from '../../src/demo/nodes/node.ts'
-import type { Pod } from '../../src/demo/cluster/objects.ts'
+import { createStore, type Store } from '../../src/testbed/stand-ins/apiserver/store.ts'
+import { type Cluster, type ClusterOptions, startCluster } from '../../src/testbed/stand-ins/cluster/controllers.ts'
+import type { NodeHost } from '../../src/testbed/stand-ins/cluster/node/node-host.ts'
+import type { Pod as PodToStart } from '../../src/testbed/stand-ins/nodes/node.ts'
+import type { Pod } from '../../src/testbed/stand-ins/cluster/objects.ts'
 
 export interface TestHost extends NodeHost {
   setPower(isOn: boolean): void

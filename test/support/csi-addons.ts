@@ -1,6 +1,6 @@
 /** CSI-Addons as its manager and one driver answer: a storage that refuses the addresses of every NetworkFence, and takes its time. */
-import { CSI_DRIVER } from '../../src/demo/cluster/fixtures.ts'
-import type { Store } from '../../src/demo/apiserver/store.ts'
+import { CSI_DRIVER } from '../../src/testbed/stand-ins/cluster/fixtures.ts'
+import type { Store } from '../../src/testbed/stand-ins/apiserver/store.ts'
 
 const GROUP = 'csiaddons.openshift.io'
 export const FENCE_CLASS = 'rbd-fence'

@@ -1,7 +1,7 @@
 /** For the tests of failover: the embedded API server over two rooms of stand-ins, and a real client to it. */
 import { readFileSync } from 'node:fs'
 import { parse } from 'yaml'
-import { type ApiServer, startApiServer } from '../../src/demo/apiserver/server.ts'
+import { type ApiServer, startApiServer } from '../../src/testbed/stand-ins/apiserver/server.ts'
 import { createTestbed, eventually, type Testbed } from './cluster-testbed.ts'
 import { createKubeClient, type KubeClient } from '../../src/kubernetes/client.ts'
 import { sleepUnless } from '../../src/kubernetes/watch.ts'

@@ -4,12 +4,12 @@ import { connect, type Socket } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, vi } from 'vitest'
-import { createNetwork, type Network } from '../../src/demo/link/network.ts'
-import { runCommand } from '../../src/demo/storage/commands.ts'
-import type { Resource } from '../../src/demo/storage/device.ts'
-import { type Kernel, type KernelConfig, startKernel } from '../../src/demo/storage/kernel.ts'
-import { type PairOptions, pairReplicas } from '../../src/demo/storage/pair.ts'
-import type { ResourceState } from '../../src/demo/storage/state.ts'
+import { createNetwork, type Network } from '../../src/testbed/stand-ins/link/network.ts'
+import { runCommand } from '../../src/testbed/stand-ins/storage/commands.ts'
+import type { Resource } from '../../src/testbed/stand-ins/storage/device.ts'
+import { type Kernel, type KernelConfig, startKernel } from '../../src/testbed/stand-ins/storage/kernel.ts'
+import { type PairOptions, pairReplicas } from '../../src/testbed/stand-ins/storage/pair.ts'
+import type { ResourceState } from '../../src/testbed/stand-ins/storage/state.ts'
 
 export const closers: (() => unknown)[] = []
 

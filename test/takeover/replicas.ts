@@ -4,16 +4,16 @@
  */
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import type { Network } from '../../src/demo/link/network.ts'
-import { installDrbd, showModule } from '../../src/demo/nodes/drbd-files.ts'
-import { type NodePaths, nodePaths } from '../../src/demo/nodes/paths.ts'
-import type { Opener, Resource } from '../../src/demo/storage/device.ts'
-import { type Kernel, startKernel } from '../../src/demo/storage/kernel.ts'
-import { pairReplicas } from '../../src/demo/storage/pair.ts'
-import type { ResourceConfig } from '../../src/demo/storage/state.ts'
+import type { Network } from '../../src/testbed/stand-ins/link/network.ts'
+import { installDrbd, showModule } from '../../src/testbed/stand-ins/nodes/drbd-files.ts'
+import { type NodePaths, nodePaths } from '../../src/testbed/stand-ins/nodes/paths.ts'
+import type { Opener, Resource } from '../../src/testbed/stand-ins/storage/device.ts'
+import { type Kernel, startKernel } from '../../src/testbed/stand-ins/storage/kernel.ts'
+import { pairReplicas } from '../../src/testbed/stand-ins/storage/pair.ts'
+import type { ResourceConfig } from '../../src/testbed/stand-ins/storage/state.ts'
 import type { HostVolumes } from '../cluster/nodes/fake-host.ts'
 
-const EVENTS2 = fileURLToPath(new URL('../../src/demo/storage/events2.ts', import.meta.url))
+const EVENTS2 = fileURLToPath(new URL('../../src/testbed/stand-ins/storage/events2.ts', import.meta.url))
 
 /** Each belongs to the virtual machine of this name, and has a replica on this node of each room. */
 export const DISKS = [

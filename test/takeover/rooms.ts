@@ -4,7 +4,7 @@
  */
 import { existsSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { createNetwork, type Network } from '../../src/demo/link/network.ts'
+import { createNetwork, type Network } from '../../src/testbed/stand-ins/link/network.ts'
 import { type ControlPlane, startControlPlane } from '../cluster/control-plane/start.ts'
 import { type FakeNodes, type NodePlace, startFakeNodes } from '../cluster/nodes/fake-nodes.ts'
 import { freePort } from '../cluster/ports.ts'

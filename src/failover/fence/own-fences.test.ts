@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test } from 'vitest'
 import { createFailoverBed, eventually } from '../../../test/support/failover-bed.ts'
-import { createVm, DEMO_NAMESPACE } from '../../demo/cluster/fixtures.ts'
+import { createVm, DEMO_NAMESPACE } from '../../testbed/stand-ins/cluster/fixtures.ts'
 import { textAt } from '../../kubernetes/reading.ts'
 import { paths } from '../../kubernetes/resources.ts'
 import { readFence, readFences } from './fence-object.ts'

@@ -1,7 +1,7 @@
 /** A node leaves in order, against the demo's DRBD: b1 goes, a1 stays. */
 import { afterEach, expect, test } from 'vitest'
 import { closeAll, type End, open, pair, until, written } from '../../../test/support/storage-testbed.ts'
-import { statusObject } from '../../demo/storage/render.ts'
+import { statusObject } from '../../testbed/stand-ins/storage/render.ts'
 import { commandLine, type DrbdCommand, type NextStep } from './commands.ts'
 import { planLeaver, planStayer } from './leaving.ts'
 import type { Resource } from './model.ts'

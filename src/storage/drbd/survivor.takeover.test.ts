@@ -3,7 +3,7 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { performance } from 'node:perf_hooks'
 import { afterEach, describe, expect, test } from 'vitest'
-import { drbdsetupProgram } from '../../demo/storage/drbdsetup.ts'
+import { drbdsetupProgram } from '../../testbed/stand-ins/storage/drbdsetup.ts'
 import { closeAll, closers, type End, frozen, open, pair, until, written } from '../../../test/support/storage-testbed.ts'
 import { loserView, quietView, readingOf } from '../../../test/support/survivor-views.ts'
 import type { DrbdCommand, NextStep } from './commands.ts'
@@ -22,7 +22,11 @@ async function agentOf(end: End) {
   const folder = dirname(end.socket)
   mkdirSync(folder, { recursive: true })
   const program = join(folder, 'drbdsetup')
-  const events2 = [process.execPath, '--disable-warning=ExperimentalWarning', join(import.meta.dirname, '../../demo/storage/events2.ts')]
+  const events2 = [
+    process.execPath,
+    '--disable-warning=ExperimentalWarning',
+    join(import.meta.dirname, '../../testbed/stand-ins/storage/events2.ts'),
+  ]
   writeFileSync(program, drbdsetupProgram({ kernelSocket: end.socket, lockFolder: folder, events2 }), { mode: 0o755 })
   const procDrbd = join(folder, 'proc-drbd')
   const usermodeHelperFile = join(folder, 'usermode_helper')

@@ -1,6 +1,6 @@
 /** A simulated cluster for one agent: its objects, what KubeVirt and the ReplicaSets make of pods that go, and kubelets that say that they live. */
 import { randomUUID } from 'node:crypto'
-import type { Store } from '../../../src/demo/apiserver/store.ts'
+import type { Store } from '../../../src/testbed/stand-ins/apiserver/store.ts'
 import { roomOf } from '../node/simulated-peers.ts'
 
 export interface ClusterSize {

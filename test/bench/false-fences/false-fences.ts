@@ -3,10 +3,10 @@
  * there is so by mistake.
  */
 import { defaultTimings, type Timings } from '../../../src/protocol/timings.ts'
-import { AWAY_FACTOR } from '../../../src/sim/node/leaving.ts'
-import { runSchedule } from '../../../src/sim/run/run.ts'
-import { type Random, randomFrom } from '../../../src/sim/schedule/random.ts'
-import { type Planned, type Schedule, shippedBrakes, shippedRejoin } from '../../../src/sim/schedule/schedule.ts'
+import { AWAY_FACTOR } from '../../../src/testbed/sim/node/leaving.ts'
+import { runSchedule } from '../../../src/testbed/sim/run/run.ts'
+import { type Random, randomFrom } from '../../../src/testbed/sim/schedule/random.ts'
+import { type Planned, type Schedule, shippedBrakes, shippedRejoin } from '../../../src/testbed/sim/schedule/schedule.ts'
 import { columns } from '../failover/bench-table.ts'
 
 /** Times in seconds, but for the hours. */

@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { buildBundle } from '../../../deploy/build.ts'
-import { startWatchdog } from '../../../src/demo/nodes/watchdog.ts'
+import { startWatchdog } from '../../../src/testbed/stand-ins/nodes/watchdog.ts'
 
 const root = join(import.meta.dirname, '../../..')
 

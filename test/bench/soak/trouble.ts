@@ -1,8 +1,8 @@
 /** `npm run bench -- soak --trouble`: packet loss, busy CPUs and stalled agents on the demo's nodes. None of them may cause a fence. */
 import { Worker } from 'node:worker_threads'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { DemoNode } from '../../../src/demo/nodes/node.ts'
-import type { Demo } from '../../../src/demo/run/setup.ts'
+import type { DemoNode } from '../../../src/testbed/stand-ins/nodes/node.ts'
+import type { Demo } from '../../../src/testbed/demo/run/setup.ts'
 
 const LOSS_PERCENT = 30
 const BUSY_THREADS = 2

@@ -5,7 +5,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { CSI_DRIVER } from '../../../src/demo/cluster/fixtures.ts'
+import { CSI_DRIVER } from '../../../src/testbed/stand-ins/cluster/fixtures.ts'
 import { EXCLUDE_LABEL } from '../../../src/failover/fence/medik8s.ts'
 import type { ApiObject, WatchedObjects } from '../../support/api-client.ts'
 import { sleep, stretched, until } from '../../support/timing.ts'

@@ -1,9 +1,9 @@
-/** The machine under a simulated kubelet (src/demo/cluster/node): its power, its network, and the processes that it really runs. */
+/** The machine under a simulated kubelet (src/testbed/stand-ins/cluster/node): its power, its network, and the processes that it really runs. */
 import { randomUUID } from 'node:crypto'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { NodeHost } from '../../../src/demo/cluster/node/node-host.ts'
-import { type PersistentVolume, readAll, type View } from '../../../src/demo/cluster/objects.ts'
+import type { NodeHost } from '../../../src/testbed/stand-ins/cluster/node/node-host.ts'
+import { type PersistentVolume, readAll, type View } from '../../../src/testbed/stand-ins/cluster/objects.ts'
 import { sleep, stretched } from '../../support/timing.ts'
 import type { PodProcesses, ProcessState } from './pod-processes.ts'
 

@@ -1,15 +1,19 @@
 /**
- * Nodes on a real control plane whose kubelet, virt-handler and CSI attacher are the demo's (src/demo/cluster/node), in the test's own process.
+ * Nodes on a real control plane whose kubelet, virt-handler and CSI attacher are the demo's (src/testbed/stand-ins/cluster/node), in the test's own process.
  * Their power can be cut and their network parted by room or by node.
  */
 import { appendFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { CSI_DRIVER } from '../../../src/demo/cluster/fixtures.ts'
-import { type AttacherTimes, defaultAttacherTimes, startExternalAttacher } from '../../../src/demo/cluster/node/external-attacher.ts'
-import { type Kubelet, startKubelet } from '../../../src/demo/cluster/node/kubelet.ts'
-import { defaultNodeTimes, type NodeTimes } from '../../../src/demo/cluster/node/node-api.ts'
-import { isReady, readAll } from '../../../src/demo/cluster/objects.ts'
-import { systemClock } from '../../../src/demo/cluster/work-queue.ts'
+import { CSI_DRIVER } from '../../../src/testbed/stand-ins/cluster/fixtures.ts'
+import {
+  type AttacherTimes,
+  defaultAttacherTimes,
+  startExternalAttacher,
+} from '../../../src/testbed/stand-ins/cluster/node/external-attacher.ts'
+import { type Kubelet, startKubelet } from '../../../src/testbed/stand-ins/cluster/node/kubelet.ts'
+import { defaultNodeTimes, type NodeTimes } from '../../../src/testbed/stand-ins/cluster/node/node-api.ts'
+import { isReady, readAll } from '../../../src/testbed/stand-ins/cluster/objects.ts'
+import { systemClock } from '../../../src/testbed/stand-ins/cluster/work-queue.ts'
 import { type ApiClient, isApiError } from '../../support/api-client.ts'
 import { stretched, until } from '../../support/timing.ts'
 import type { LabPlaces } from '../../pod/lab.ts'

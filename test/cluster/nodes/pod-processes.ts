@@ -4,7 +4,7 @@
  */
 import { mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { PersistentVolume } from '../../../src/demo/cluster/objects.ts'
+import type { PersistentVolume } from '../../../src/testbed/stand-ins/cluster/objects.ts'
 import { groupStates, type ProcessKeeper, type Program } from '../processes.ts'
 import { isFrozen, type NodeCgroup } from '../../pod/cgroups.ts'
 import { OWN_POD_UID } from '../../support/own-pod.ts'

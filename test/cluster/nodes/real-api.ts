@@ -1,9 +1,9 @@
 /** A real kube-apiserver as the programs of a node use it: reads from copies that one watch a kind keeps for all nodes, writes by HTTP. */
-import { builtInResources, type Resource } from '../../../src/demo/apiserver/resources.ts'
-import type { KubeObject } from '../../../src/demo/apiserver/store.ts'
-import type { NewObject, NodeApi, Target } from '../../../src/demo/cluster/node/node-api.ts'
-import type { KindByPlural, Plural, View } from '../../../src/demo/cluster/objects.ts'
-import type { Change } from '../../../src/demo/cluster/work-queue.ts'
+import { builtInResources, type Resource } from '../../../src/testbed/stand-ins/apiserver/resources.ts'
+import type { KubeObject } from '../../../src/testbed/stand-ins/apiserver/store.ts'
+import type { NewObject, NodeApi, Target } from '../../../src/testbed/stand-ins/cluster/node/node-api.ts'
+import type { KindByPlural, Plural, View } from '../../../src/testbed/stand-ins/cluster/objects.ts'
+import type { Change } from '../../../src/testbed/stand-ins/cluster/work-queue.ts'
 import { type ApiClient, type ApiObject, isApiError } from '../../support/api-client.ts'
 
 /** Others write the same objects; more often than this in a row none of them does. */

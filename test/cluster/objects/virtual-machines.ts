@@ -1,5 +1,5 @@
 /** Virtual machines that the fake nodes run: one replicated block disk each, preferring one room. */
-import { BOOT_ANNOTATION } from '../../../src/demo/cluster/node/virt-handler.ts'
+import { BOOT_ANNOTATION } from '../../../src/testbed/stand-ins/cluster/node/virt-handler.ts'
 import type { ApiClient } from '../../support/api-client.ts'
 import { type VirtualMachine, vmsPath } from '../api/objects.ts'
 import { DEFAULT_ROOM_LABEL } from '../nodes/fake-nodes.ts'

@@ -1,6 +1,6 @@
 /** Persistent volumes made ahead with their claims: the tests have no provisioner. */
 import { type ApiClient, isApiError } from '../../support/api-client.ts'
-import { CSI_DRIVER } from '../../../src/demo/cluster/fixtures.ts'
+import { CSI_DRIVER } from '../../../src/testbed/stand-ins/cluster/fixtures.ts'
 
 export type AccessMode = 'ReadWriteMany' | 'ReadWriteOnce'
 

@@ -1,6 +1,6 @@
 /** The contract, against the embedded API server. test/cluster runs it against a real one. */
 import { afterAll, beforeAll, describe } from 'vitest'
-import { type ApiServer, startApiServer } from '../../../src/demo/apiserver/server.ts'
+import { type ApiServer, startApiServer } from '../../../src/testbed/stand-ins/apiserver/server.ts'
 import type { Connection } from '../../support/api-connection.ts'
 import { apiContract } from './contract.ts'
 import { expiryContract } from './expiry.ts'

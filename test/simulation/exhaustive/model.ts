@@ -8,8 +8,8 @@ import { bootId, clusterId, incarnation, type NodeId, nodeId, room } from '../..
 import { type NodeReturn, reviewReturns } from '../../../src/protocol/rejoin.ts'
 import { type Effect, type Input, newDurable, start, type State } from '../../../src/protocol/state.ts'
 import { step } from '../../../src/protocol/step.ts'
-import { hostileTimings, shippedBrakes } from '../../../src/sim/schedule/schedule.ts'
-import { answerRequest, createWitness, type SimWitness } from '../../../src/sim/world/witness.ts'
+import { hostileTimings, shippedBrakes } from '../../../src/testbed/sim/schedule/schedule.ts'
+import { answerRequest, createWitness, type SimWitness } from '../../../src/testbed/sim/world/witness.ts'
 
 export interface ModelNode {
   state: State

@@ -1,0 +1,38 @@
+/** Agents that are absent from live nodes: the exit that is recorded on the Node, an inert successor, and the peers' reads of the Lease. */
+import { nodesToRead } from '../../../protocol/agentless.ts'
+import { isAwake, reachesApi } from '../world/links.ts'
+import type { SimNode, World } from '../world/world.ts'
+import { localMs } from './process.ts'
+import { setCopy } from './workloads.ts'
+
+/** A kubelet renews its Lease every 10 s with the default timings. */
+const RENEWALS_PER_RESTART = 6
+
+export function recordExit(world: World, node: SimNode): void {
+  if (node.guard !== 'none') return
+  node.exitedAtMs = world.timeline.nowMs
+  if (reachesApi(world, node)) node.exitedInBoot = node.boot
+}
+
+export function startInertAgent(world: World, node: SimNode): void {
+  if (node.state || !isAwake(world, node)) return
+  world.note(`${node.name} starts an inert agent`)
+  node.guard = 'pause'
+  for (const copy of world.copies) if (copy.node === node.index && copy.state === 'running') setCopy(world, copy, 'paused', 'inert')
+  if (reachesApi(world, node)) node.exitedInBoot = undefined
+}
+
+/** As src/agent/peers/absent-agents.ts. A running agent also withdraws its predecessor's exit. */
+export function readAbsentPeers(world: World, node: SimNode): void {
+  const { state } = node
+  if (!state || !reachesApi(world, node)) return
+  node.exitedInBoot = undefined
+  for (const name of nodesToRead(state, localMs(world, node))) {
+    const peer = world.nodeByName.get(name)
+    if (!peer) continue
+    const renewals = (Math.min(world.timeline.nowMs, peer.unreadySinceMs) * RENEWALS_PER_RESTART) / state.timings.restartMs
+    // The Node shows a new boot id only once the kubelet is back.
+    if (peer.exitedInBoot !== peer.boot && isAwake(world, peer) && reachesApi(world, peer)) peer.exitedInBoot = undefined
+    world.feed(node, { kind: 'node-read', node: name, hasExited: peer.exitedInBoot !== undefined, renewTime: String(Math.floor(renewals)) })
+  }
+}

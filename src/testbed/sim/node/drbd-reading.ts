@@ -1,0 +1,109 @@
+/** What drbdsetup shows on a simulated node. */
+import type { KnownDrbd, DrbdSnapshot } from '../../../storage/drbd/drbdsetup.ts'
+import type { Connection, PeerVolume, Resource } from '../../../storage/drbd/model.ts'
+import type { ShownResource } from '../../../storage/drbd/show.ts'
+import { hasQuorum, linkedPeer, type Mesh, type MeshEnd, type MeshSide, meshSideOn } from '../world/mesh.ts'
+import { resourceName } from '../world/volumes.ts'
+import type { SimNode, World } from '../world/world.ts'
+
+/** Options are read less often than the status, so the two may disagree. */
+const SHOW_EVERY_MS = 2_000
+
+/** @param before the previous reading, whose options are reused for a while */
+export function readDrbd(world: World, node: SimNode, before: DrbdSnapshot, nowMs: number): DrbdSnapshot {
+  const up = world.volumes.flatMap((mesh) => {
+    const side = meshSideOn(mesh, node.index)
+    return side?.isUp ? [{ mesh, side }] : []
+  })
+  // The module is loaded with the first resource.
+  if (up.length === 0) return { kind: 'absent', readAtMs: nowMs }
+  const isShown = before.kind === 'known' && nowMs - before.shownAtMs < SHOW_EVERY_MS && before.shown.length === up.length
+  const options: Pick<KnownDrbd, 'shown' | 'shownAtMs'> = isShown
+    ? before
+    : { shownAtMs: nowMs, shown: up.map(({ mesh, side }) => shownOf(world, mesh, side)) }
+  return {
+    kind: 'known',
+    readAtMs: nowMs,
+    resources: up.map(({ mesh, side }) => resourceOf(world, mesh, side)),
+    shownAtMs: options.shownAtMs,
+    shown: options.shown,
+    usermodeHelper: world.options.storage?.withHelper?.includes(node.name) === true ? '/sbin/drbdadm' : 'disabled',
+    problems: [],
+  }
+}
+
+/** DRBD may know a node by another name than Kubernetes. */
+const nameOf = ({ nodes, options }: World, index: number): string => {
+  const name = nodes[index]?.name ?? ''
+  return options.storage?.peerNames?.[name] ?? name
+}
+
+function resourceOf(world: World, mesh: Mesh, side: MeshSide): Resource {
+  const isClient = side.part !== 'replica'
+  const diskState = side.isAsking && side.disk === 'UpToDate' ? 'Consistent' : side.disk
+  const isQuorate = hasQuorum(mesh, side)
+  return {
+    name: resourceName(mesh.vm),
+    role: side.isPrimary ? 'Primary' : 'Secondary',
+    suspended: { user: false, noData: false, fencing: side.isFrozen, quorum: side.isPrimary && !isQuorate },
+    forceIoFailures: false,
+    resyncs: side.resyncs,
+    volumes: [{ volume: 0, minor: 1000 + mesh.vm, diskState, isClient, hasQuorum: isQuorate, upperPending: undefined }],
+    connections: side.ends.map((end) => connectionOf(world, mesh, side, end)),
+  }
+}
+
+function connectionOf(world: World, mesh: Mesh, side: MeshSide, end: MeshEnd): Connection {
+  const peer = meshSideOn(mesh, end.peer)
+  // Until this kernel notices, it shows what it heard last.
+  const seen = end.connection === 'Connected' ? peer : undefined
+  const isPeerClient = peer !== undefined && peer.part !== 'replica'
+  const peerDiskState = isPeerClient
+    ? 'Diskless'
+    : seen && !end.isSkipped
+      ? seen.disk
+      : seen || end.isPeerOutdated
+        ? 'Outdated'
+        : 'DUnknown'
+  return {
+    peer: nameOf(world, end.peer),
+    peerNodeId: end.peer,
+    connectionState: end.connection,
+    losses: end.losses,
+    lossesAtConnect: end.losses - (end.connection === 'Connected' ? 0 : 1),
+    resyncs: end.peerResyncs,
+    peerRole: seen ? (linkedPeer(mesh, side, end)?.isPrimary ? 'Primary' : 'Secondary') : 'Unknown',
+    volumes: [
+      {
+        volume: 0,
+        replicationState: replicationOf(side, seen),
+        peerDiskState,
+        isPeerClient,
+        resyncSuspended: 'no',
+        outOfSyncKib: end.isSkipped && side.part === 'replica' && seen?.head !== side.head ? 4 : 0,
+      },
+    ],
+  }
+}
+
+function replicationOf(side: MeshSide, peer: MeshSide | undefined): PeerVolume['replicationState'] {
+  if (!peer) return 'Off'
+  if (side.disk === 'Inconsistent' && peer.disk === 'UpToDate') return 'SyncTarget'
+  return peer.disk === 'Inconsistent' && side.disk === 'UpToDate' ? 'SyncSource' : 'Established'
+}
+
+const shownOf = (world: World, mesh: Mesh, side: MeshSide): ShownResource => ({
+  name: resourceName(mesh.vm),
+  onSuspendedPrimaryOutdated: 'force-secondary',
+  quorum: side.hasQuorumOption ? 'majority' : 'off',
+  connections: side.ends.map(({ peer, isLocked }) => ({
+    peer: nameOf(world, peer),
+    peerNodeId: peer,
+    fencing: isLocked ? 'resource-and-stonith' : 'dont-care',
+    protocol: 'C',
+    pingIntMs: 1_000,
+    pingTimeoutMs: 500,
+    allowTwoPrimaries: mesh.isMigrating,
+    rrConflict: 'retry-connect',
+  })),
+})

@@ -1,0 +1,70 @@
+/** An orderly exit of the agent, with or without its host. It follows src/agent/agent.ts. */
+import { isOut, mayCloseWatchdog } from '../../../protocol/running.ts'
+import { statementOf } from '../../../protocol/step.ts'
+import type { SimNode, World } from '../world/world.ts'
+import { deliver } from './delivery.ts'
+import { crashAgent } from './life.ts'
+import { localMs } from './process.ts'
+import { hasLeftVolumes } from './replicas.ts'
+import { kill } from './workloads.ts'
+import { recordExit } from './absence.ts'
+
+const ASK_EVERY_MS = 50
+
+/** After an orderly exit, the agent stays away this many times longer. */
+export const AWAY_FACTOR = 8
+
+/** The workloads keep running. The watchdog stays armed unless its withdrawal is acked within `backMs`. */
+export function leave(world: World, node: SimNode, backMs: number): void {
+  whenAllowed(world, node, { isHostStopping: false, withinMs: backMs }, (isInOrder) => {
+    // The repair restarts absent agents, but misses one that was still stalled in its exit.
+    const awayMs = Math.min(backMs * AWAY_FACTOR, world.isRepaired ? world.options.timings.restartMs : Infinity)
+    crashAgent(world, node, isInOrder ? awayMs : 100)
+    if (isInOrder) node.hasConsented = true
+    if (isInOrder) recordExit(world, node)
+  })
+}
+
+/** The node kills and consents. It powers off when it is fenced or its time runs out. */
+export function shutDown(world: World, node: SimNode, powerOff: () => void): void {
+  const withinMs = world.options.timings.permitMs * 2
+  whenAllowed(world, node, { isHostStopping: true, withinMs }, powerOff)
+}
+
+/** A kubelet that shuts its node down gracefully, and starts nothing any more. */
+export function endPods(world: World, node: SimNode): void {
+  node.isShuttingDown = true
+  for (const copy of world.copies.slice()) if (copy.node === node.index) kill(world, copy, 'the host shuts down')
+}
+
+interface Ending {
+  readonly isHostStopping: boolean
+  readonly withinMs: number
+}
+
+function whenAllowed(world: World, node: SimNode, { isHostStopping, withinMs }: Ending, end: (isInOrder: boolean) => void): void {
+  world.feed(node, { kind: 'leaving', isHostStopping })
+  const { life } = node
+  const untilMs = world.timeline.nowMs + withinMs
+  node.wellSinceMs = Infinity
+  const ask = (): void => {
+    const { state } = node
+    if (node.life !== life || !state) return
+    const isLate = world.timeline.nowMs >= untilMs
+    const isAwake = node.stoppedUntilMs <= world.timeline.nowMs && !node.hasRest
+    // Wait for the fence, which may need this node's vote.
+    const isDone = !isHostStopping || (isOut(state) && hasLeftVolumes(world, node)) || isLate
+    if (isAwake && mayCloseWatchdog(state) && isDone) {
+      world.note(`${node.name} closes its watchdog and leaves`)
+      world.count('watchdogs closed')
+      node.watchdogPlan += 1
+      node.watchdogFiresAtMs = Infinity
+      node.hasOpenWatchdog = false
+      const statement = statementOf(state, localMs(world, node))
+      for (const { name } of world.nodes) if (name !== node.name) deliver(world, node, name, { kind: 'consent', statement })
+      end(true)
+    } else if (isLate) end(false)
+    else world.timeline.in(Math.min(ASK_EVERY_MS, untilMs - world.timeline.nowMs), ask)
+  }
+  world.timeline.in(Math.min(ASK_EVERY_MS, withinMs), ask)
+}

@@ -1,0 +1,118 @@
+/** Starts and crashes of a simulated agent, resets of its node, and the loss of its disk. */
+import { bootId } from '../../../protocol/ids.ts'
+import { memberOf } from '../../../protocol/membership.ts'
+import { hasPermit } from '../../../protocol/running.ts'
+import { start } from '../../../protocol/state.ts'
+import { noteRemembered } from '../observer/epochs.ts'
+import { checkReset } from '../observer/outage.ts'
+import { addressesOf } from '../world/addresses.ts'
+import { startStorage } from '../world/agent-storage.ts'
+import { afterPowerLoss, afterProcessCrash, createDisk } from '../world/disk.ts'
+import type { SimNode, World } from '../world/world.ts'
+import { localMs, noteWell } from './process.ts'
+import { startTimers } from './ticking.ts'
+import { petWatchdog } from './watchdog.ts'
+import { killCopiesAtReset } from './workloads.ts'
+
+export function startAgent(world: World, node: SimNode): void {
+  const { timeline, options } = world
+  node.life += 1
+  if (!node.hasBooted) node.bootedAtMs = localMs(world, node)
+  node.hasBooted = true
+  node.stoppedUntilMs = -Infinity
+  node.backlog = []
+  node.hasRest = false
+  node.isStarving = false
+  node.isPetDue = false
+  node.isCalling = false
+  node.waitingSinceMs.clear()
+  node.looksAgainAtMs = -Infinity
+  node.hasConsented = false
+  node.heardOf.clear()
+  node.introduced.clear()
+  node.startedAtMs = timeline.nowMs
+  node.returns = []
+  const bootNow = bootId(`${node.name}-boot${node.boot}`)
+  node.storage = startStorage(node.storage, bootNow, node.disk.synced?.membership, localMs(world, node))
+  if (node.disk.synced?.membership) noteRemembered(world, node.disk.synced.membership)
+  node.state = start({
+    self: {
+      node: node.name,
+      room: (node.disk.synced?.membership && memberOf(node.disk.synced.membership, node.name)?.room) ?? node.room,
+      incarnation: node.incarnation,
+      bootId: bootNow,
+      addresses: addressesOf(node),
+    },
+    formats: { least: 1, most: node.newestFormat },
+    timings: node.timings,
+    brakes: options.brakes,
+    durable: node.disk.synced ?? undefined,
+    nowMs: localMs(world, node),
+    bootedAtMs: node.bootedAtMs,
+    seed: world.random.integer(1, 1e9),
+  })
+  noteWell(world, node)
+  if (timeline.nowMs > 0) world.note(`${node.name} agent starts (boot ${node.boot}, incarnation ${node.incarnation})`)
+  if (node.disk.synced === undefined && node.lives === 1 && world.isGenesisMade)
+    world.feed(node, { kind: 'genesis', membership: world.genesis })
+  if (options.bmcs) world.feed(node, { kind: 'bmcs', nodes: world.nodes.map(({ name }) => name) })
+  world.feed(node, { kind: 'contained', level: node.guard, isVerified: true })
+  startTimers(world, node)
+}
+
+export function crashAgent(world: World, node: SimNode, backMs: number): void {
+  if (!node.state) return
+  world.note(`${node.name} agent crashes`)
+  // The kernel pets once when the process that holds the device dies (Linux, watchdog_release).
+  if (node.hasOpenWatchdog && node.watchdogFiresAtMs !== Infinity) petWatchdog(world, node, world.options.watchdogMs ?? 0)
+  node.hasOpenWatchdog = false
+  node.state = undefined
+  node.backlog = []
+  node.life += 1
+  node.wellSinceMs = Infinity
+  afterProcessCrash(node.disk, world.random)
+  const { life, boot } = node
+  // A suspended host starts no process.
+  const asleepMs = world.array?.sleepingBoot.get(node.index) === boot ? node.deafUntilMs - world.timeline.nowMs : 0
+  world.timeline.in(Math.max(backMs, asleepMs), () => {
+    if (node.life === life && node.boot === boot && node.isPowered) startAgent(world, node)
+  })
+}
+
+export function resetNode(world: World, node: SimNode, reason: string): void {
+  checkReset(world, node, reason, node.state !== undefined && hasPermit(node.state, localMs(world, node)))
+  killCopiesAtReset(world, node)
+  node.state = undefined
+  node.backlog = []
+  node.life += 1
+  node.boot += 1
+  node.watchdogPlan += 1
+  node.watchdogFiresAtMs = Infinity
+  node.hasOpenWatchdog = false
+  node.starveLeft = 0
+  node.isStarving = false
+  node.hasBooted = false
+  node.isShuttingDown = false
+  node.hasConsented = false
+  node.guard = 'pause'
+  node.stuckUntilMs = -Infinity
+  node.pausedUntilMs = -Infinity
+  node.wellSinceMs = Infinity
+  afterPowerLoss(node.disk)
+  if (!node.isPowered) return
+  const { boot } = node
+  const [low, high] = world.options.rebootMs
+  world.timeline.in(world.random.between(low, high), () => {
+    if (node.isPowered && node.boot === boot && !node.state) startAgent(world, node)
+  })
+}
+
+/** The node returns with an empty state directory, as a new incarnation. */
+export function loseDisk(world: World, node: SimNode): void {
+  world.note(`${node.name} loses its disk`)
+  resetNode(world, node, 'disk lost')
+  node.disk = createDisk()
+  node.storage = undefined
+  node.lives += 1
+  node.incarnation = `${node.name}-${node.lives}` as SimNode['incarnation']
+}

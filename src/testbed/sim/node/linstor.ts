@@ -1,0 +1,142 @@
+/** LINSTOR and the storage administrator: they bring volumes up, adjust them, and repair what no agent may decide. */
+import { formatOf } from '../../../protocol/formats.ts'
+import { FORMAT_WITH_DISK_FLAGS } from '../../../storage/drbd/replicas/own-replicas.ts'
+import { resourceName } from '../world/volumes.ts'
+import { violate } from '../observer/violations.ts'
+import { isFencedInTruth } from '../observer/writers.ts'
+import { adjustMesh, copyAnew, replaceEvicted } from '../world/mesh-changes.ts'
+import { type MeshEvents, turnMesh } from '../world/mesh-kernel.ts'
+import { endTo, feedOf, linkedPeers, type Mesh, type MeshSide } from '../world/mesh.ts'
+import { contains } from '../world/writes.ts'
+import { reachesApi } from '../world/links.ts'
+import type { World } from '../world/world.ts'
+
+/** How often DRBD lost this race in recordings. */
+const RACE_SHARE = 1 / 12
+const INVALIDATED_AFTER_MS = 10_000
+const DECIDED_AFTER_MS = 20_000
+
+export function turnMeshes(world: World, known: Omit<MeshEvents, 'isRaceLost' | 'split' | 'givenUp'>): void {
+  const events: MeshEvents = {
+    ...known,
+    isRaceLost: () => world.storageRandom.chance(RACE_SHARE),
+    split: (mesh) => {
+      world.count('split brains')
+      if (mesh.isFreezeMode && !mesh.hasWrittenAlone) violate(world, 'lost-write', `vm${mesh.vm}: split brain in freeze mode`)
+    },
+    givenUp: (mesh, loser, kept) => {
+      world.count('replicas that were given up')
+      // One of the two has to be.
+      if (!mesh.isFreezeMode && mesh.hasWrittenAlone) return
+      if (contains(kept.head, mesh.binding) || !contains(loser.head, mesh.binding)) return
+      const [at, by] = [loser, kept].map(({ node }) => world.nodes[node]?.name)
+      violate(world, 'P4 no stale start', `vm${mesh.vm}: ${at} gives up writes that are not on ${by}, and were acknowledged for long`)
+    },
+  }
+  for (const mesh of world.volumes) {
+    for (const side of mesh.sides) if (!side.isUp) bringUp(world, mesh, side)
+    runSatellites(world, mesh)
+    turnMesh(mesh, events)
+    decideSplits(world, mesh, events)
+    invalidateSkipped(mesh, events)
+    if (world.isRepaired) invalidateUnreported(world, mesh, events)
+    // An evicted node that has returned.
+    const given = mesh.sides.find((side) => isGivenUp(mesh, side))
+    const node = given && world.nodes[given.node]
+    if (given?.isUp && node && reachesApi(world, node)) replaceEvicted(mesh, given.node, events.nowMs + events.resyncMs())
+  }
+}
+
+/** Resolves a split brain as an administrator would: keep the replica in use, or else that of the surviving room. */
+function loserOf(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): MeshSide | 'neither' {
+  // A disconnected writer still determines which data its guest depends on.
+  const isInUse = (side: MeshSide): boolean =>
+    mesh.sides.some((one) => one.isPrimary && (one === side || one.claim === side.claim || linkedPeers(mesh, side).includes(one)))
+  const [isAInUse, isBInUse] = [isInUse(a), isInUse(b)]
+  if (isAInUse && isBInUse) return unreadOf(mesh, a, b, events)
+  const hasAll = isAInUse || (!isBInUse && contains(a.head, mesh.binding))
+  const [kept, loser] = hasAll ? [a, b] : [b, a]
+  if (!contains(kept.head, mesh.binding)) {
+    mesh.binding = kept.head
+    mesh.shared = kept.head
+  }
+  return loser
+}
+
+/** With one writer connected to both, resync the replica that it does not read. With two writers, one must close first. */
+function unreadOf(mesh: Mesh, a: MeshSide, b: MeshSide, { nowMs, resyncMs }: MeshEvents): MeshSide | 'neither' {
+  const writers = mesh.sides.filter(({ isPrimary }) => isPrimary)
+  const [writer] = writers
+  const source = writer && feedOf(mesh, writer)
+  if (!source || writers.length > 1) return 'neither'
+  const loser = source === a || (source !== b && a.head === source.head) ? b : a
+  copyAnew(mesh, loser.node, nowMs + resyncMs())
+  return loser
+}
+
+/** Resolves the split brains that agents leave alone, because neither side is fenced. */
+function decideSplits(world: World, mesh: Mesh, events: MeshEvents): void {
+  const { nowMs, passes } = events
+  for (const [i, a] of mesh.sides.entries())
+    for (const b of mesh.sides.slice(i + 1)) {
+      const [atA, atB] = [endTo(a, b.node), endTo(b, a.node)]
+      if (!atA || !atB || nowMs - Math.min(atA.splitAtMs, atB.splitAtMs) < DECIDED_AFTER_MS || !passes(a.node, b.node)) continue
+      if (!a.isUp || !b.isUp) continue
+      if (isFencedInTruth(world, a.node) || isFencedInTruth(world, b.node)) continue
+      const loser = loserOf(mesh, a, b, events)
+      if (loser === 'neither') continue
+      for (const end of [atA, atB]) {
+        end.connection = 'Connecting'
+        end.isGivenUpBy = undefined
+      }
+      ;(loser === a ? atA : atB).isGivenUpBy = 'an administrator'
+    }
+}
+
+const isGivenUp = ({ sides }: Mesh, { node }: MeshSide): boolean =>
+  sides.some((other) => other.node !== node && !other.ends.some(({ peer }) => peer === node))
+
+/** An operator does what the alarm says. */
+function invalidateSkipped(mesh: Mesh, { nowMs, resyncMs }: MeshEvents): void {
+  for (const { ends } of mesh.sides)
+    for (const end of ends)
+      if (end.isSkipped && end.connection === 'Connected' && nowMs - end.skippedAtMs > INVALIDATED_AFTER_MS)
+        copyAnew(mesh, end.peer, nowMs + resyncMs())
+}
+
+/** Before format 3, an agent cannot report a skipped replica to its peer. It alerts, and an operator resyncs that replica. */
+function invalidateUnreported(world: World, mesh: Mesh, { nowMs, resyncMs }: MeshEvents): void {
+  if (formatOf(world.observer.latest ?? world.genesis) >= FORMAT_WITH_DISK_FLAGS) return
+  for (const source of mesh.sides) {
+    const node = world.nodes[source.node]
+    const memory = node?.storage?.kept.memory.get(resourceName(mesh.vm))
+    if (!node?.state || source.disk !== 'UpToDate' || !contains(source.head, mesh.acknowledged)) continue
+    for (const target of linkedPeers(mesh, source)) {
+      const { gap, gapChangedAtMs = -Infinity } = memory?.get(world.nodes[target.node]?.name ?? '') ?? {}
+      if (gap === 'peer' && target.disk === 'UpToDate' && node.state.process.lastTickMs - gapChangedAtMs > INVALIDATED_AFTER_MS)
+        copyAnew(mesh, target.node, nowMs + resyncMs())
+    }
+  }
+}
+
+/** Volumes come up one by one, some time after the boot. */
+function bringUp(world: World, mesh: Mesh, side: MeshSide): void {
+  const node = world.nodes[side.node]
+  if (!node?.isPowered || !node.hasBooted) return
+  const [low, high] = world.options.storage?.upMs ?? [0, 0]
+  if (side.upAtMs === Infinity) side.upAtMs = world.timeline.nowMs + world.storageRandom.between(low, high)
+  side.isUp = world.timeline.nowMs >= side.upAtMs
+  if (side.isUp) mesh.changes += 1
+}
+
+/** Satellites run `drbdadm adjust` when they start, at every diskless attach and detach, and when a migration begins or ends. */
+function runSatellites(world: World, mesh: Mesh): void {
+  const isChanged = mesh.adjusted.sides !== mesh.sides || mesh.adjusted.isMigrating !== mesh.isMigrating
+  if (isChanged) mesh.adjusted = { sides: mesh.sides, isMigrating: mesh.isMigrating }
+  for (const side of mesh.sides) {
+    const node = world.nodes[side.node]
+    const isStarting = side.isUp && world.timeline.nowMs >= (side.withoutNetworkUntilMs ?? Infinity)
+    if (isStarting) side.withoutNetworkUntilMs = undefined
+    if (isStarting || (isChanged && node && reachesApi(world, node))) adjustMesh(mesh, side.node)
+  }
+}

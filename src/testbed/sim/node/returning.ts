@@ -1,0 +1,38 @@
+/** Automatic un-fencing by the shipped rule, with the checks that the simulator can answer. */
+import { coordinator } from '../../../protocol/contact.ts'
+import { fencedNodes } from '../../../protocol/membership.ts'
+import { reviewReturns } from '../../../protocol/rejoin.ts'
+import { hasPermit, isReliable } from '../../../protocol/running.ts'
+import { reachesApi } from '../world/links.ts'
+import { type Mesh, mayOpenMesh } from '../world/mesh.ts'
+import type { SimNode, World } from '../world/world.ts'
+import { localMs } from './process.ts'
+
+export function letReturn(world: World, node: SimNode): void {
+  const { state } = node
+  const { rejoin } = world.options
+  const membership = state?.durable.membership
+  if (!rejoin || !state || !membership) return
+  if (fencedNodes(membership).length === 0 && node.returns.length === 0) return
+  const nowMs = localMs(world, node)
+  node.returns = reviewReturns(state, node.returns, rejoin, nowMs)
+  const due = node.returns.filter(({ waitsFor }) => waitsFor === undefined)
+  if (due.length === 0 || !isReliable(state) || !reachesApi(world, node)) return
+  if (!hasPermit(state, nowMs) || coordinator(state, nowMs) !== node.name) return
+  for (const { node: name } of due) {
+    const one = world.nodeByName.get(name)
+    if (state.requests.unfence.has(name) || !one || !isWell(world, one)) continue
+    world.count('returns by themselves')
+    world.feed(node, { kind: 'unfence', nodes: [name], by: 'roomfence' })
+  }
+}
+
+/** Ready, and without a pod that another node can take. */
+function isWell(world: World, node: SimNode): boolean {
+  if (!node.isPowered || !node.hasBooted || !reachesApi(world, node)) return false
+  return world.volumes.every((volume) => world.api.placement[volume.vm] !== node.index || !mayOpenElsewhere(world, volume, node.index))
+}
+
+/** A replica on another fenced node is no place for the pod: the real failover holds it, and a held pod does not block the un-fence. */
+const mayOpenElsewhere = ({ api }: World, volume: Mesh, node: number): boolean =>
+  volume.sides.some((side) => side.node !== node && !api.taints.has(side.node) && mayOpenMesh(volume, side.node))

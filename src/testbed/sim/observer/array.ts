@@ -1,0 +1,74 @@
+/** P1 and P4 on the array, judged by what reaches it, and what must hold there after the repair. */
+import { formatOf } from '../../../protocol/formats.ts'
+import { memberOf } from '../../../protocol/membership.ts'
+import { nodeProof } from '../../../protocol/proof.ts'
+import { GRACE_FORMAT } from '../../../protocol/self-reset.ts'
+import { type ArrayMount, dirtyMountsOn, type SimArray } from '../world/array.ts'
+import { readClock } from '../world/clock.ts'
+import type { SimNode, World } from '../world/world.ts'
+import { violate } from './violations.ts'
+
+export const runsRelease = ({ state }: SimNode): boolean => state !== undefined && state.formats.most < GRACE_FORMAT
+
+export function landWrite(world: World, mount: ArrayMount): void {
+  const { volume, writer } = mount
+  if (writer === 0 || writer <= volume.excusedWriter) return
+  const name = world.nodes[mount.node]?.name
+  if (writer < volume.lastWriter) violate(world, 'P1 single writer', `old writes of ${name} overwrite newer data on ${volume.name}`)
+  else if (mount.hasLanded && writer > volume.lastWriter)
+    violate(world, 'P4 no stale start', `${name} finds older data on ${volume.name} than it wrote`)
+  volume.lastWriter = writer
+  mount.hasLanded = true
+}
+
+export function excuseWrites(world: World, holder: SimNode, limit: string): void {
+  for (const { volume, writer } of dirtyMountsOn(world.array, holder))
+    if (volume.excusedWriter < writer) {
+      volume.excusedWriter = writer
+      world.count(`array: ${limit}`)
+    }
+}
+
+/** No agent may hold a proof for the kernel of a node that still has writes. */
+export function checkKernelProofs(world: World, array: SimArray, holder: SimNode): void {
+  const truth = memberOf(world.observer.latest ?? world.genesis, holder.name)
+  if (truth?.standing !== 'fenced' || !dirtyMountsOn(array, holder).some(({ writer, volume }) => writer > volume.excusedWriter)) return
+  for (const node of world.nodes) {
+    const { state } = node
+    const known = state?.durable.membership && memberOf(state.durable.membership, holder.name)
+    if (!state || known?.lastFence !== truth.lastFence) continue
+    const proof = nodeProof(state, holder.name, readClock(node.clock, world.timeline.nowMs), runsRelease(node) ? 'workloads' : 'kernel')
+    if (!proof.isProved) continue
+    if (proof.kind === 'timed' && array.sleepingBoot.get(holder.index) === holder.boot)
+      return excuseWrites(world, holder, 'a suspended host outlived its timed proof')
+    if (runsRelease(node)) continue
+    if (proof.kind === 'timed' && array.rolledBack.has(holder.index)) return excuseWrites(world, holder, 'a node was rolled back unheard')
+    violate(world, 'P1 single writer', `${node.name} has a proof for the kernel of ${holder.name} (${proof.kind}), which still has writes`)
+  }
+}
+
+/** A node that is contained with open volumes has to be reset. Its watchdog may fire just after the permit has returned. */
+export const isResetForVolumes = ({ array, timeline, options }: World, node: SimNode): boolean =>
+  array !== undefined && timeline.nowMs - (array.containedAtMs[node.index] ?? -Infinity) <= (options.watchdogMs ?? options.timings.killMs)
+
+/**
+ * Before format 3 there is no grace period, so survivors that wait for an operator reset themselves (docs/limits.md).
+ * @returns whether one of them has done so since this call.
+ */
+export function watchEarlyResets(world: World, lostRoom: string): () => boolean {
+  if (!world.array || formatOf(world.observer.latest ?? world.genesis) >= GRACE_FORMAT) return () => false
+  const survivors = world.nodes.filter(({ room }) => room !== lostRoom).map((node) => ({ node, boot: node.boot }))
+  const name = 'stands still: survivors without a majority reset themselves before format 3'
+  return () => {
+    if (!world.counts.has(name) && survivors.some(({ node, boot }) => node.boot !== boot)) world.count(name)
+    return world.counts.has(name)
+  }
+}
+
+/** @param lostRoom where no pod may be left */
+export function idleOnArray({ array, nodes }: World, lostRoom?: string): string | undefined {
+  const isRunning = ({ node, pod, volume, isAlive, writer }: ArrayMount): boolean =>
+    isAlive && writer > 0 && pod === volume.pod && nodes[node]?.room !== lostRoom
+  const idle = array?.volumes.find((volume) => !array.mounts.some((mount) => mount.volume === volume && isRunning(mount)))
+  return idle && `no pod writes ${idle.name}`
+}

@@ -1,0 +1,89 @@
+/** P1 and P4: only one copy of a VM can write, and it starts with every acknowledged write. */
+import { memberOf } from '../../../protocol/membership.ts'
+import { hasPermit } from '../../../protocol/running.ts'
+import type { Effect } from '../../../protocol/state.ts'
+import { readClock } from '../world/clock.ts'
+import { canWrite } from '../world/copies.ts'
+import { contains } from '../world/writes.ts'
+import type { Mesh } from '../world/mesh.ts'
+import { readOn } from '../world/volumes.ts'
+import type { Copy, SimNode, World } from '../world/world.ts'
+import { violate } from './violations.ts'
+
+export function isFencedInTruth({ nodes, observer }: World, index: number): boolean {
+  const name = nodes[index]?.name
+  return observer.latest !== undefined && name !== undefined && memberOf(observer.latest, name)?.standing === 'fenced'
+}
+
+export function checkWriters(world: World, vm: number): void {
+  let first: Copy | undefined
+  for (const copy of world.copies) {
+    if (copy.vm !== vm || !canWrite(world, copy)) continue
+    if (first && first.node !== copy.node)
+      violate(world, 'P1 single writer', `vm${vm} can write on ${world.nodes[first.node]?.name} and on ${world.nodes[copy.node]?.name}`)
+    first = copy
+  }
+}
+
+/** An agent that started while the writer had none does not know that it kept writing, unless it has read the exit on the Node (docs/limits.md). */
+function forgottenExit({ nodes }: World, volume: Mesh, index: number): string | undefined {
+  const { startedAtMs = 0, state } = nodes[index] ?? {}
+  const isRead = ({ name }: SimNode): boolean => {
+    const contact = state?.process.contacts.get(name)
+    return contact !== undefined && (contact.absence?.hasExited === true || contact.exitEndedAtMs > -Infinity)
+  }
+  const wasAbsent = (peer: SimNode | undefined): boolean =>
+    peer?.exitedAtMs !== undefined &&
+    peer.exitedAtMs < startedAtMs &&
+    !isRead(peer) &&
+    (peer.startedAtMs < peer.exitedAtMs || peer.startedAtMs > startedAtMs)
+  const isForgotten =
+    !volume.isFreezeMode && volume.sides.some(({ node, head }) => contains(head, volume.binding) && wasAbsent(nodes[node]))
+  return isForgotten ? 'the survivor restarted while the writer had no agent' : undefined
+}
+
+/** @param isOrdered by a failover, and not by Kubernetes itself. */
+export function checkStart(world: World, volume: Mesh, index: number, isOrdered: boolean): void {
+  const name = world.nodes[index]?.name
+  // A start from an outdated API server has no excuse either.
+  const isOurs = isOrdered || world.api.placement[volume.vm] !== index
+  const { head, state, fault = forgottenExit(world, volume, index) } = readOn(volume, index, isOurs, (node) => isFencedInTruth(world, node))
+  // Judge by the content, because DRBD's disk state can be wrong.
+  const { acknowledged, binding } = volume
+  const missed = world.options.isFreezeMode && !contains(head, acknowledged) ? acknowledged : binding
+  // Without a disk it has read nothing yet.
+  if (state === 'none' || contains(head, missed)) return
+  if (fault !== undefined) {
+    world.count(`stale start: ${fault}`)
+    volume.hasWrittenAlone = true
+  } else
+    violate(
+      world,
+      'P4 no stale start',
+      `vm${volume.vm} starts on ${name} from a replica without a write that was acknowledged (${state}, write ${head?.depth ?? 0} of ${missed?.depth})`,
+    )
+}
+
+/** Workloads may be resumed only with a permit. */
+export function checkRelease(world: World, node: SimNode, effects: readonly Effect[]): void {
+  for (const effect of effects)
+    if (
+      effect.kind === 'contain' &&
+      effect.level === 'none' &&
+      node.state &&
+      !hasPermit(node.state, readClock(node.clock, world.timeline.nowMs))
+    )
+      violate(world, 'P1 single writer', `${node.name} frees what it has contained without a permit`)
+}
+
+export function checkDeclaredStopped(world: World, index: number): void {
+  for (const copy of world.copies)
+    if (copy.node === index && canWrite(world, copy))
+      violate(world, 'P1 single writer', `${world.nodes[index]?.name} was declared out of service while vm${copy.vm} could write there`)
+}
+
+export function checkNoWriterLeft(world: World, vm: number): void {
+  for (const copy of world.copies)
+    if (copy.vm === vm && canWrite(world, copy))
+      violate(world, 'P1 single writer', `vm${vm} was ordered elsewhere while its copy on ${world.nodes[copy.node]?.name} could write`)
+}

@@ -1,0 +1,193 @@
+/** Makes a schedule from a seed: its world, its faults, and the adversary's strikes. The same seed gives the same schedule. */
+import { defaultTimings } from '../../../protocol/timings.ts'
+import { faultOf } from './draw-fault.ts'
+import { addEpisodes, strikeOf } from './episodes.ts'
+import { datastoreOf, withDatastore } from './datastore-worlds.ts'
+import { linstorWorldOf, storageFaultsOf, storageWorldOf } from './storage-worlds.ts'
+import { addOrdinaryTrouble } from './year.ts'
+import { type Random, randomFrom } from './random.ts'
+import { mayChangeMembers, memberChangesOf, updatesOf, versionOf, withCopy } from './members.ts'
+import { rollOutsOf } from './roll-outs.ts'
+import {
+  hostileTimings,
+  HOSTILE_WATCHDOG_MS,
+  type Moment,
+  shippedBrakes,
+  ORDINARY_WATCHDOG_MS,
+  type Planned,
+  type Profile,
+  shippedRejoin,
+  type Schedule,
+  type Strike,
+  type WorldOptions,
+} from './schedule.ts'
+import { absencesOf } from './absences.ts'
+import { withArray } from './array-worlds.ts'
+
+type Drawn = Exclude<Profile, 'array' | 'steady' | 'linstor'>
+
+/** Each moment with its usual number of occurrences, from which a strike picks one. */
+const moments: readonly (readonly [Moment, number])[] = [
+  ['proposing', 6],
+  ['finishing', 4],
+  ['promise', 20],
+  ['accept', 20],
+  ['accepted', 20],
+  ['swap', 10],
+  ['swapped', 10],
+  ['chosen', 3],
+  ['decided', 6],
+  ['decided', 6],
+  ['learned', 20],
+  ['persist', 40],
+  ['persisted', 40],
+  ['permit-lost', 8],
+  ['permit-ending', 4],
+  ['pausing', 8],
+  ['killing', 6],
+  ['thawing', 6],
+  ['petting', 300],
+  ['last-pet', 3],
+  ['tainting', 6],
+  ['ordering', 6],
+  ['starting', 10],
+  ['installed', 20],
+  ['half-paused', 6],
+]
+
+export function generate(seed: number, profile: Profile): Schedule {
+  if (profile === 'array') return withArray(generate(seed, 'steady'))
+  if (profile === 'steady') return draw(seed, 'hostile', true)
+  if (profile === 'linstor') return draw(seed, 'hostile', false, linstorWorldOf)
+  const datastore = datastoreOf(seed)
+  const schedule = draw(seed, profile, datastore !== undefined)
+  return datastore ? withDatastore(schedule, datastore) : schedule
+}
+
+/** @param isSteady members, versions and the two replicas of each volume stay as they are. */
+function draw(seed: number, profile: Drawn, isSteady: boolean, storageOf = storageWorldOf): Schedule {
+  const random = randomFrom(Math.imul(seed, 7919) + (profile === 'hostile' ? 13 : 29))
+  const drawn = { ...worldOf(seed, profile, random), ...(isSteady ? {} : versionOf(seed)) }
+  const rooms = ['a', 'b', 'c'].slice(0, drawn.nodesOfRooms.length)
+  const nodes = rooms.flatMap((room, r) => Array.from({ length: drawn.nodesOfRooms[r] ?? 0 }, (_, i) => `${room}${i + 1}`))
+  const storage = isSteady ? undefined : storageOf(seed, nodes, drawn)
+  const options = storage ? { ...drawn, storage } : drawn
+  const startMs = random.between(2_000, 5_000)
+  let untilMs = startMs + (profile === 'hostile' ? random.between(12_000, 50_000) : random.between(60_000, 240_000))
+  // Some bugs show only after a long healthy period.
+  const isCalm = profile === 'hostile' && random.chance(0.15)
+  const planned: Planned[] = []
+  let atMs = startMs
+  while (atMs < untilMs) {
+    planned.push({ atMs: Math.round(atMs), fault: faultOf(random, options, rooms, nodes, profile) })
+    const isBurst = random.chance(0.5)
+    if (isCalm) atMs += random.between(2_000, 14_000)
+    else if (profile === 'hostile') atMs += isBurst ? random.between(0, 600) : random.between(400, 5_000)
+    else atMs += isBurst ? random.between(0, 2_000) : random.between(2_000, 40_000)
+  }
+  const strikes: Strike[] = Array.from({ length: random.integer(0, profile === 'hostile' ? 6 : 3) }, () => {
+    const [moment, times] = random.pick(moments)
+    return { moment, nth: nthOf(random, times), fault: strikeOf(random, options) }
+  })
+  if (profile === 'hostile') untilMs = addEpisodes({ random, options, rooms, nodes, planned, strikes, startMs, untilMs })
+  const ordinary = random.chance(0.5)
+    ? addOrdinaryTrouble({ random, options, rooms, nodes, planned, strikes, startMs, untilMs })
+    : undefined
+  untilMs = ordinary?.untilMs ?? untilMs
+  if (random.chance(0.2)) declareDead(random, rooms, planned, startMs, untilMs)
+  if (profile === 'hostile' && random.chance(0.25)) slowApi(random, planned, startMs, untilMs)
+  // In format 1 all nodes must be configured with the same timings.
+  const rollOuts =
+    options.newestFormat === 1 ? updatesOf(seed, nodes, startMs, untilMs) : rollOutsOf(seed, nodes, options.timings, startMs, untilMs)
+  planned.push(...rollOuts)
+  const isChanging = !isSteady && mayChangeMembers(seed, options)
+  if (isChanging) planned.push(...memberChangesOf(seed, nodes, startMs, untilMs))
+  planned.push(...storageFaultsOf(seed, nodes, options, startMs, untilMs))
+  if (profile === 'ordinary') planned.push(...absencesOf(seed, [...rooms, ...nodes], startMs, untilMs))
+  planned.sort((a, b) => a.atMs - b.atMs)
+  const schedule: Schedule = {
+    options,
+    planned,
+    strikes,
+    ...(ordinary && { trouble: ordinary.trouble }),
+    untilMs: Math.round(untilMs),
+    finale: finaleOf(random, rooms),
+    finaleHow: profile === 'hostile' && random.chance(0.6) ? 'cut' : 'power',
+  }
+  return isChanging ? withCopy(seed, nodes, schedule) : schedule
+}
+
+/** Adds periods of slow API writes, often around an un-fence. */
+function slowApi(random: Random, planned: Planned[], startMs: number, untilMs: number): void {
+  const unfences = planned.filter(({ fault }) => fault.kind === 'unfence')
+  for (let left = random.integer(1, 3); left > 0; left--) {
+    const fromMs =
+      unfences.length > 0 && random.chance(0.6) ? random.pick(unfences).atMs - random.between(0, 2_500) : random.between(startMs, untilMs)
+    planned.push(
+      { atMs: Math.round(Math.max(0, fromMs)), fault: { kind: 'api', how: 'slow' } },
+      { atMs: Math.round(fromMs + random.between(500, 8_000)), fault: { kind: 'api', how: 'quick' } },
+    )
+  }
+}
+
+function worldOf(seed: number, profile: Drawn, random: Random): WorldOptions {
+  const isHostile = profile === 'hostile'
+  const rooms = random.chance(0.85) ? 2 : 3
+  const most = random.chance(0.15) ? 5 : 3
+  return {
+    seed,
+    nodesOfRooms: Array.from({ length: rooms }, () => random.integer(1, rooms === 3 ? random.pick([2, 2, 3]) : most)),
+    hasWitness: random.chance(0.8),
+    paths: random.chance(0.7) ? 1 : 2,
+    vms: 4,
+    isFreezeMode: random.chance(0.4),
+    ...(isHostile
+      ? hostileWorld(random)
+      : { timings: defaultTimings, watchdogMs: ORDINARY_WATCHDOG_MS, rebootMs: random.chance(0.05) ? [5_000, 600_000] : [5_000, 40_000] }),
+    ...(random.chance(0.04) ? { watchdogMs: undefined } : {}),
+    tickMs: isHostile ? 50 : 100,
+    brakes: shippedBrakes,
+    ...(random.chance(0.3) ? { waveSize: random.integer(1, 3) } : {}),
+    preferredRoom: random.chance(0.35) ? 'b' : 'a',
+    ...rejoinOf(seed, isHostile),
+  }
+}
+
+/** Draws the policy for automatic returns from its own random stream. */
+function rejoinOf(seed: number, isHostile: boolean): Pick<WorldOptions, 'rejoin'> {
+  const random = randomFrom(Math.imul(seed, 15_485_863) + 11)
+  if (random.chance(0.4)) return {}
+  const rejoinAfterMs = isHostile ? random.integer(300, 4_000) : shippedRejoin.rejoinAfterMs
+  return { rejoin: { ...shippedRejoin, rooms: random.chance(0.4) ? 'automatic' : 'manual', rejoinAfterMs } }
+}
+
+/** Uses tight and varying margins, so that no slack hides a mistake. */
+function hostileWorld(random: Random): Pick<WorldOptions, 'timings' | 'watchdogMs' | 'rebootMs' | 'petsAPeriod' | 'areClocksAtEdge'> {
+  const killMs = random.pick([500, 500, 150])
+  const ioResidueMs = random.pick([400, 400, 800])
+  return {
+    timings: { ...hostileTimings, killMs, ioResidueMs },
+    watchdogMs: random.pick([HOSTILE_WATCHDOG_MS, HOSTILE_WATCHDOG_MS, HOSTILE_WATCHDOG_MS, 700, 2_600]),
+    rebootMs: [1_500, random.chance(0.15) ? 40_000 : 8_000],
+    petsAPeriod: random.pick([5, 12]),
+    areClocksAtEdge: true,
+  }
+}
+
+/** Prefers early occurrences, which are sure to happen. */
+const nthOf = (random: Random, times: number): number => 1 + Math.floor(times * random.next() ** 2)
+
+/** A room that is lost in the end. */
+const finaleOf = (random: Random, rooms: readonly string[]): string | undefined => (random.chance(0.6) ? random.pick(rooms) : undefined)
+
+/** A room loses power, and an operator confirms it dead several times. */
+function declareDead(random: Random, rooms: readonly string[], planned: Planned[], startMs: number, untilMs: number): void {
+  const target = random.pick(rooms)
+  let atMs = Math.round(random.between(startMs, untilMs))
+  planned.push({ atMs, fault: { kind: 'power-off', target } })
+  if (random.chance(0.5)) planned.push({ atMs: Math.max(0, atMs - random.integer(0, 3_000)), fault: { kind: 'witness', how: 'down' } })
+  for (let left = random.integer(1, 4); left > 0; left--) {
+    atMs += random.integer(300, 3_000)
+    if (atMs < untilMs) planned.push({ atMs, fault: { kind: 'confirm-dead', target } })
+  }
+}

@@ -1,0 +1,57 @@
+/** A simulated state directory. It can fill up, slow down or die, and a power loss drops writes in flight. */
+import type { Durable } from '../../../protocol/state.ts'
+import type { Random } from '../schedule/random.ts'
+import type { Timeline } from './timeline.ts'
+
+interface Write {
+  readonly durable: Durable
+  /** Called with whether it is on disk. */
+  readonly done: (isWritten: boolean) => void
+}
+
+export interface SimDisk {
+  /** What a read after a power loss gives: the last write that was fsynced. A torn one after it is recognised by its checksum. */
+  synced: Durable | undefined
+  /** The write in flight, which may survive a process crash. */
+  inFlight: Durable | undefined
+  /** The newest queued write, which replaces earlier ones. */
+  waiting: Write | undefined
+  how: 'good' | 'slow' | 'full'
+  /** About how long a slow save takes; undefined: less than a second. */
+  saveMs?: number | undefined
+}
+
+export const createDisk = (): SimDisk => ({ synced: undefined, inFlight: undefined, waiting: undefined, how: 'good' })
+
+/** One at a time, as the shipped store writes (src/disk/durable-store.ts). */
+export function writeDisk(disk: SimDisk, write: Write, timeline: Timeline, random: Random): void {
+  if (disk.inFlight !== undefined) {
+    disk.waiting = write
+    return
+  }
+  if (disk.how === 'full') {
+    timeline.in(random.between(0.2, 2), () => write.done(false))
+    return
+  }
+  disk.inFlight = write.durable
+  const [lowMs, highMs] = disk.saveMs === undefined ? [20, 900] : [0.8 * disk.saveMs, disk.saveMs]
+  timeline.in(disk.how === 'slow' ? random.between(lowMs, highMs) : random.between(0.5, 8), () => {
+    // The agent has crashed meanwhile.
+    if (disk.inFlight !== write.durable) return
+    disk.inFlight = undefined
+    const next = disk.waiting
+    disk.waiting = undefined
+    if (next !== undefined) writeDisk(disk, next, timeline, random)
+    write.done(true)
+  })
+}
+
+export function afterProcessCrash(disk: SimDisk, random: Random): void {
+  if (disk.inFlight && random.chance(0.5)) disk.synced = disk.inFlight
+  afterPowerLoss(disk)
+}
+
+export function afterPowerLoss(disk: SimDisk): void {
+  disk.inFlight = undefined
+  disk.waiting = undefined
+}

@@ -1,0 +1,217 @@
+/** External changes to a DRBD volume: commands, reboots, disk failures and LINSTOR. */
+import type { DrbdCommand } from '../../../storage/drbd/commands.ts'
+import {
+  closeMesh,
+  endTo,
+  isReadByWriter,
+  linkedPeer,
+  linkedPeers,
+  type Mesh,
+  type MeshSide,
+  mayOpenMesh,
+  meshSideOn,
+  newEnd,
+  newMeshSide,
+  openMesh,
+} from './mesh.ts'
+import { loseEnd } from './mesh-kernel.ts'
+import { contains, type Write } from './writes.ts'
+
+const FULL_RESYNC_MS = 2_000
+
+const nobody = { frozen: () => undefined }
+
+/** @returns whether it was done. */
+export function runMeshCommand(mesh: Mesh, side: MeshSide, command: DrbdCommand, nowMs: number): boolean {
+  mesh.changes += 1
+  const end = 'peerNodeId' in command ? endTo(side, command.peerNodeId) : undefined
+  switch (command.kind) {
+    case 'disconnect-force':
+      if (end?.connection === 'Connected') loseEnd(mesh, side, end, nobody)
+      if (end) end.connection = 'StandAlone'
+      return end !== undefined
+    case 'disconnect':
+      return leaveMesh(mesh, side, command.peerNodeId)
+    case 'unlock':
+    case 'relock':
+      if (end) end.isLocked = command.kind === 'relock'
+      return end !== undefined
+    case 'connect':
+      if (side.withoutNetworkUntilMs !== undefined) return false
+      if (end?.connection === 'StandAlone') {
+        end.connection = 'Connecting'
+        // Discarding stays in effect until the next connection, even across a disconnect.
+        if (command.isGivingUp === true) end.isGivenUpBy = 'its agent'
+      }
+      return end !== undefined
+    case 'invalidate':
+      if (!end || linkedPeer(mesh, side, end)?.disk !== 'UpToDate') return false
+      copyAnew(mesh, side.node, nowMs + FULL_RESYNC_MS)
+      return true
+    case 'resume-io':
+      side.isFrozen = false
+      return true
+    case 'quorum-off':
+    case 'quorum-back':
+      side.hasQuorumOption = command.kind === 'quorum-back'
+      return true
+    case 'take':
+      if (!mayOpenMesh(mesh, side.node)) return false
+      openMesh(mesh, side.node)
+      return true
+    case 'release':
+    case 'secondary-force':
+    default:
+      closeMesh(mesh, side.node)
+      return true
+  }
+}
+
+/** A plain disconnect from a Primary outdates the leaving replica, and the peers know it. */
+function leaveMesh(mesh: Mesh, side: MeshSide, peer: number): boolean {
+  const other = linkedPeers(mesh, side).find(({ node }) => node === peer)
+  const own = endTo(side, peer)
+  const back = other && endTo(other, side.node)
+  if (!own || !back || side.isPrimary) return false
+  const isOutdated = side.disk === 'Outdated' || linkedPeers(mesh, side).some(({ isPrimary }) => isPrimary)
+  if (isOutdated && side.part === 'replica') side.disk = 'Outdated'
+  own.connection = 'StandAlone'
+  back.connection = 'Connecting'
+  back.isPeerOutdated = isOutdated
+  return true
+}
+
+/** A reset restores the configured options. In freeze mode, DRBD no longer knows whether the disk is current. */
+export function rebootMesh(mesh: Mesh, node: number): boolean {
+  const side = meshSideOn(mesh, node)
+  if (!side) return false
+  closeMesh(mesh, node)
+  const isSure = side.ends.every((end) => !end.isLocked || end.isPeerOutdated || meshSideOn(mesh, end.peer)?.part !== 'replica')
+  if (side.disk === 'UpToDate' && !isSure) side.disk = 'Consistent'
+  for (const end of side.ends) {
+    const peer = meshSideOn(mesh, end.peer)
+    // A crashed writer resyncs its activity log at the next connection.
+    if (end.isSkipped && peer) peer.claim = generationAt(peer.claim, peer.head?.depth ?? 0)
+    end.isSkipped = false
+    end.isBlocked = false
+    end.connection = 'Connecting'
+    end.silentSinceMs = Infinity
+  }
+  side.isUp = false
+  side.upAtMs = Infinity
+  setAsConfigured(mesh, side)
+  return true
+}
+
+/** DRBD's view of where the replica stopped. Its data may have an earlier gap. */
+function generationAt(claim: Write | undefined, depth: number): Write | undefined {
+  let at = claim
+  while (at !== undefined && at.depth > depth) at = at.before
+  return at
+}
+
+function setAsConfigured(mesh: Mesh, side: MeshSide): void {
+  for (const end of side.ends) end.isLocked = mesh.hasFencing(side.node, end.peer)
+  side.hasQuorumOption = mesh.hasQuorum
+}
+
+/** `drbdadm adjust`, which LINSTOR may run at any time. It restores the configured connections and options. */
+export function adjustMesh(mesh: Mesh, node: number): void {
+  const side = meshSideOn(mesh, node)
+  if (!side?.isUp || side.withoutNetworkUntilMs !== undefined) return
+  mesh.changes += 1
+  setAsConfigured(mesh, side)
+  for (const end of side.ends) if (end.connection === 'StandAlone') end.connection = 'Connecting'
+}
+
+/** The satellite's network namespace ends, and DRBD disconnects all its connections by force. */
+export function loseNetwork(mesh: Mesh, side: MeshSide, untilMs: number): void {
+  side.withoutNetworkUntilMs = untilMs
+  for (const end of side.ends) {
+    if (end.connection === 'Connected') loseEnd(mesh, side, end, nobody)
+    end.connection = 'StandAlone'
+  }
+}
+
+/** A replica's disk fails, and DRBD continues through its peers. */
+export function failDisk(mesh: Mesh, node: number): void {
+  const side = meshSideOn(mesh, node)
+  if (side?.part !== 'replica') return
+  side.disk = 'Diskless'
+  side.head = undefined
+}
+
+/** A full resync, after a disk replacement or `drbdsetup invalidate`. */
+export function copyAnew(mesh: Mesh, node: number, untilMs: number): void {
+  const side = meshSideOn(mesh, node)
+  if (side?.part !== 'replica') return
+  mesh.changes += 1
+  side.disk = 'Inconsistent'
+  side.head = undefined
+  side.claim = undefined
+  side.syncedAtMs = untilMs
+  for (const other of mesh.sides) {
+    const end = endTo(other, node)
+    if (end) end.isSkipped = false
+  }
+}
+
+function addSide(mesh: Mesh, side: MeshSide): void {
+  for (const other of mesh.sides) {
+    other.ends = [...other.ends, newEnd(mesh, other.node, side.node, 'Connecting')]
+    side.ends.push(newEnd(mesh, side.node, other.node, 'Connecting'))
+  }
+  mesh.sides = [...mesh.sides, side]
+}
+
+export function attachUser(mesh: Mesh, node: number): void {
+  if (meshSideOn(mesh, node) === undefined) addSide(mesh, newMeshSide(node, 'user', 'Diskless', mesh.hasQuorum))
+}
+
+const removeSide = (mesh: Mesh, node: number): void => {
+  mesh.sides = mesh.sides.filter((side) => side.node !== node)
+  for (const other of mesh.sides) other.ends = other.ends.filter(({ peer }) => peer !== node)
+}
+
+export function detachUser(mesh: Mesh, node: number): void {
+  const side = meshSideOn(mesh, node)
+  if (side?.part === 'user' && !side.isPrimary) removeSide(mesh, node)
+}
+
+/** LINSTOR evicts an absent node from its peers' configuration. The node keeps its data. */
+export function evict(mesh: Mesh, node: number): void {
+  for (const other of mesh.sides) if (other.node !== node) other.ends = other.ends.filter(({ peer }) => peer !== node)
+}
+
+/** A node that was given up is back: LINSTOR makes a new replica there, or an administrator restores the one that has the newest data. */
+export function replaceEvicted(mesh: Mesh, node: number, untilMs: number): void {
+  const side = meshSideOn(mesh, node)
+  if (!side || mesh.sides.every((other) => other === side || endTo(other, node))) return
+  const { part } = side
+  const others = mesh.sides.filter((other) => other !== side && other.part === 'replica')
+  const isNewest =
+    part === 'replica' && others.every((other) => contains(side.claim, other.claim) && !isReadByWriter(mesh, other) && !other.isPrimary)
+  if (isNewest) {
+    for (const other of mesh.sides)
+      if (other !== side && !endTo(other, node)) other.ends = [...other.ends, newEnd(mesh, other.node, node, 'Connecting')]
+    return
+  }
+  // A replica in use is not removed.
+  if (side.isPrimary) return
+  if (contains(side.head, mesh.acknowledged) && !others.some(({ head }) => contains(head, side.head))) mesh.evictedHead = side.head
+  removeSide(mesh, node)
+  const made = newMeshSide(node, part, part === 'replica' ? 'Inconsistent' : 'Diskless', mesh.hasQuorum)
+  made.syncedAtMs = untilMs
+  addSide(mesh, made)
+}
+
+/** A recorded DRBD race: after the replica has met another one first, the frozen writer considers it Outdated although it is connected. */
+export function loseRace(mesh: Mesh, node: number): void {
+  const side = meshSideOn(mesh, node)
+  const writer = side && linkedPeers(mesh, side).find(({ isPrimary }) => isPrimary)
+  const ends = side && writer ? [endTo(writer, node), endTo(side, writer.node)] : []
+  if (!side || !writer || side.part !== 'replica' || ends.some((end) => end?.isLocked !== true)) return
+  for (const [i, end] of ends.entries()) if (end) loseEnd(mesh, i === 0 ? writer : side, end, nobody)
+  side.disk = 'Outdated'
+  mesh.isRaceDue = true
+}
