@@ -135,6 +135,20 @@ describe('in quiet times', () => {
     expect(fed).toContainEqual(expect.objectContaining({ kind: 'power-seen', node: b1, isOff: false }))
   })
 
+  it('a broken system in a chassis does not hide the others', async () => {
+    server.systems = { two: systemOf('two'), one: systemOf('one') }
+    server.answers.set('GET /redfish/v1/Systems/two', (response) => json(response, {}, 503))
+    await look()
+    expect(bmcs.status()).toEqual([{ node: b1, problem: undefined }])
+  })
+
+  it('reports the error of a broken system if no other system is the node', async () => {
+    server.systems = { two: systemOf('two', { UUID: 'f0f0f0f0-0042-3510-8058-b9c04f4b4e31' }), one: systemOf('one') }
+    server.answers.set('GET /redfish/v1/Systems/one', (response) => json(response, {}, 503))
+    await look()
+    expect(bmcs.status()[0]?.problem).toContain('503')
+  })
+
   it.each([
     ['is another one', () => (systemUuids['b1'] = '4c4c4544-0042-3510-8058-b9c04f4b4e99'), 'none of its 1 machines is the node'],
     ['has the UUID of another node', () => (systemUuids['b2'] = UUID), 'the same UUID as b2'],

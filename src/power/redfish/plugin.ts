@@ -85,8 +85,11 @@ async function findSystem(node: string, bmc: Bmc, all: readonly NodeMachine[]): 
   const own = all.find((one) => one.node === node)
   const reason = own ? unknowable(own, all) : 'there is no Node of that name'
   if (!own || reason !== undefined) return `${reason ?? ''}: power.serials can say which machine it is`
-  const systems = await bmc.systems()
+  const errors: unknown[] = []
+  const systems = await bmc.systems((error) => errors.push(error))
   const [system, ...more] = systems.filter((machine) => isMachineOf(own, machine))
+  // The node may be the system that cannot be read. Unlike a mismatch, an error keeps the binding that was verified before.
+  if (!system && errors.length > 0) throw errors[0]
   if (!system) return `none of its ${systems.length} machines is the node`
   if (more.length > 0) return `${more.length + 1} of its machines have the identity of the node`
   const owner = otherOwner(own, system, all)

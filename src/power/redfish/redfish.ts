@@ -18,7 +18,8 @@ export interface System extends Machine {
 export type ResetOutcome = { readonly kind: 'accepted' | 'open' } | { readonly kind: 'refused'; readonly reason: string }
 
 export interface Bmc {
-  readonly systems: () => Promise<readonly System[]>
+  /** Leaves out a system that cannot be read, and passes its error to `onUnreadable`. It rejects if no system can be read. */
+  readonly systems: (onUnreadable?: (error: unknown) => void) => Promise<readonly System[]>
   readonly system: (path: string) => Promise<System>
   /** @param mayRepeat checked before an order is repeated because the BMC was not ready for it */
   readonly reset: (system: System, type: 'ForceOff' | 'On', mayRepeat?: () => boolean) => Promise<ResetOutcome>
@@ -194,12 +195,18 @@ export function createBmc(options: RedfishOptions): Bmc {
   }
   return {
     system,
-    systems: async () => {
+    systems: async (onUnreadable) => {
       const members = await membersOf(send, linkOf((await read(send, ROOT))['Systems']) || `${ROOT}Systems`)
-      const found: (System | undefined)[] = []
+      const found: System[] = []
+      const errors: unknown[] = []
       // Concurrent requests hang some BMCs.
-      for (const path of members.slice(0, MOST_SYSTEMS)) found.push(await unlessAbsent(system(path)))
-      return found.filter((one) => one !== undefined)
+      for (const path of members.slice(0, MOST_SYSTEMS)) {
+        const one = await unlessAbsent(system(path)).catch((error: unknown) => void errors.push(error))
+        if (one) found.push(one)
+      }
+      if (found.length === 0 && errors.length > 0) throw errors[0]
+      for (const error of errors) onUnreadable?.(error)
+      return found
     },
     // After an error, the BMC may still have received the order.
     reset: async (...given) => reset(...given).catch(() => ({ kind: 'open' })),
