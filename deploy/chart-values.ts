@@ -112,7 +112,7 @@ export const chartSchema = z.strictObject({
         'a value of the room label, or empty',
       ),
       accept: field(z.array(z.string()), 'Failed checks to ignore, as `init` prints them.', 'a list of texts'),
-      acceptedBy: text('Your name, recorded with `init.accept`.', /^[^\s]*$/, 'a name'),
+      acceptedBy: text('Your name, recorded with `init.accept`.', /^[^\n\r\t]{0,253}$/, 'at most 253 characters'),
     },
     'Genesis, once, as a hook after `helm install`.',
   ),
@@ -246,16 +246,24 @@ function flat(schema: Json): Json {
   return { type: 'object', properties: { ...properties, kind: { enum: kinds } }, required: ['kind'], additionalProperties: false }
 }
 
+/** Helm reads an unquoted `on` or `off` as a boolean, which the template turns back into text. */
+const orBoolean = (schema: Json | undefined, key: string): Json => ({
+  ...schema,
+  properties: { ...schema?.properties, [key]: { anyOf: [schema?.properties?.[key] as Json, { type: 'boolean' }] } },
+})
+
 /** The agent's schema without the fields that the chart sets. */
 function configSchema(): Json {
   const agent = z.toJSONSchema(configurationSchema, { io: 'input', override: described }) as Json
   const config = without(agent, 'node', 'cluster', 'keys', 'witness', 'stateDirectory')
-  const { watchdog, containment, ...others } = config.properties as Record<string, Json>
+  const { watchdog, containment, drbd, failover, ...others } = config.properties as Record<string, Json>
   return {
     type: 'object',
     description: 'The agent’s own configuration: docs/configuration.md.',
     properties: {
       ...others,
+      drbd: orBoolean(drbd, 'nft'),
+      failover: orBoolean(failover, 'singleNodes'),
       watchdog: flat(watchdog ?? {}),
       containment: without(containment, 'kubeletDirectory', 'cgroupRoot', 'podUid'),
     },

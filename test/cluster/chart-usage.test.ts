@@ -63,6 +63,12 @@ describe.skipIf(isClusterSkipped())('using the chart', () => {
     expect(() => render(values)).toThrow(advice)
   })
 
+  test('off needs no quotes, and a name can have a space', () => {
+    const all = render('config: { drbd: { nft: off }, failover: { singleNodes: off } }\ninit: { accept: [a], acceptedBy: Ada Lovelace }')
+    expect(configurationOf(all)).toMatchObject({ drbd: { nft: 'off' }, failover: { singleNodes: 'off' } })
+    expect(listAt(listAt(podOf(all, 'roomfence-init'), 'spec', 'containers')[0], 'args')).toContain('Ada Lovelace')
+  })
+
   test('required labels reach every object and pod', () => {
     const all = render('commonLabels: { cost: 4711000 }\npodLabels: { owner: platform }\nopenshift: { enabled: true }')
     expect(all.filter((one) => at(one, 'metadata', 'labels', 'cost') !== '4711000')).toEqual([])

@@ -3,6 +3,11 @@
 {{- $_ := set $config.containment "kubeletDirectory" .Values.host.kubeletDirectory }}
 {{- $_ = set $config.containment "cgroupRoot" "/host/cgroup" }}
 {{- if eq $config.watchdog.kind "none" }}{{ $_ = set $config "watchdog" (dict "kind" "none") }}{{ end }}
+{{- /* Helm reads an unquoted on or off as a boolean. */}}
+{{- range $group, $key := dict "drbd" "nft" "failover" "singleNodes" }}
+{{- $value := dig $group $key "" $config }}
+{{- if kindIs "bool" $value }}{{ $_ = set (get $config $group) $key (ternary (ternary "nft" "on" (eq $key "nft")) "off" $value) }}{{ end }}
+{{- end }}
 # The configuration of all agents (docs/configuration.md). The DaemonSet sets ${NODE_NAME} and ${NODE_IP} for each node.
 apiVersion: v1
 kind: ConfigMap
