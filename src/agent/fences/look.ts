@@ -10,6 +10,7 @@ import { type ClusterId, type NodeId, nodeId } from '../../protocol/ids.ts'
 import { fencedNodes, type Member, type Membership } from '../../protocol/membership.ts'
 import { createPoll } from '../../time/poll.ts'
 import { type NodeUnfence, together, unfenceOnNode } from '../requests/annotations.ts'
+import { NAME_RULE } from '../requests/request.ts'
 import type { Unfencing } from '../unfence/unfencing.ts'
 import type { Executing } from './executing.ts'
 
@@ -146,7 +147,10 @@ async function hearOperator({ node, lastFence }: Member, view: NodeView, options
   if (value === undefined) return undefined
   const fence = fenceId(lastFence)
   const request = unfenceOnNode(node, value, fence)
-  const reply = `rejected: this is ${fence}: kubectl annotate --overwrite node ${node} ${UNFENCE_ANNOTATION}=${fence},YOUR-NAME`
-  if (!request) await writeReply(client, node, reply, () => log.warn({ node, value }, `${UNFENCE_ANNOTATION} on ${node}: ${reply}`))
+  const reply = `rejected: this is ${fence}, and ${NAME_RULE}: kubectl annotate --overwrite node ${node} ${UNFENCE_ANNOTATION}=${fence},YOUR-NAME`
+  if (!request)
+    await writeReply(client, node, reply, () =>
+      log.warn({ node, value: value.slice(0, 300) }, `${UNFENCE_ANNOTATION} on ${node}: ${reply}`),
+    )
   return request
 }

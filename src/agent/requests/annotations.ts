@@ -1,5 +1,6 @@
 /** Parses operator requests in Node annotations. Pure. */
 import type { NodeId } from '../../protocol/ids.ts'
+import { authorName } from './request.ts'
 
 export interface NodeUnfence {
   readonly kind: 'unfence'
@@ -9,19 +10,38 @@ export interface NodeUnfence {
   readonly by: string
 }
 
+const isKeyword = (word: string): boolean => /^(?:true|force|fence-\d+)$/.test(word)
+const wordsOf = (text: string): readonly string[] => text.split(/\s+/).filter((word) => word !== '')
+
 /**
- * @param value `true` or the fence's name, optionally `force`, and the operator's name, in any order: `fence-7,force,ada`
- * @returns undefined if the value is meant for another fence or requests nothing
+ * `force` skips safety checks, so it counts only where it cannot be part of a name or a remark: in a field of keywords alone, or among the
+ * keywords at the start of a value without commas.
  */
-export function unfenceRequest(value: string, fence: string): Pick<NodeUnfence, 'isForced' | 'by'> | undefined {
-  const words = value.split(/[\s,]+/).filter((word) => word !== '')
-  const names = words.filter((word) => !['true', 'force', fence].includes(word))
-  if (names.length === words.length || names.some((word) => /^fence-\d+$/.test(word))) return undefined
-  return { isForced: words.includes('force'), by: names.join(' ') || 'annotation' }
+function isForcedBy(value: string): boolean {
+  const fields = value.split(',').map(wordsOf)
+  if (fields.length > 1) return fields.some((words) => words.includes('force') && words.every(isKeyword))
+  const words = fields.flat()
+  return words.includes('force') && words.slice(0, words.indexOf('force')).every(isKeyword)
 }
 
-/** One part of an annotation's value. */
-const oneToken = (name: string): string => name.replaceAll(/[\s,]+/g, '-')
+/**
+ * @param value `true` or the fence's name, optionally `force`, and the operator's name, in any order: `fence-7,force,ada`
+ * @returns undefined if the value is meant for another fence, requests nothing, or has an invalid name
+ */
+export function unfenceRequest(value: string, fence: string): Pick<NodeUnfence, 'isForced' | 'by'> | undefined {
+  const isForced = isForcedBy(value)
+  const words = wordsOf(value.replaceAll(',', ' '))
+  const names = words.filter((word) => !(word === 'true' || word === fence || (word === 'force' && isForced)))
+  if (names.length === words.length || names.some((word) => /^fence-\d+$/.test(word))) return undefined
+  const by = names.join(' ') || 'annotation'
+  return authorName.safeParse(by).success ? { isForced, by } : undefined
+}
+
+/** One field of an annotation's value. A name that is also a keyword gets quotes. */
+function oneToken(name: string): string {
+  const token = name.replaceAll(/[\s,]+/g, '-')
+  return isKeyword(token) ? `"${token}"` : token
+}
 
 /** Builds the value that `unfenceRequest` parses. */
 export const unfenceValue = (by: string, isForced: boolean): string => `true${isForced ? ',force' : ''},${oneToken(by)}`

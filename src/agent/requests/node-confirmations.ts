@@ -17,7 +17,7 @@ import { type Membership, memberOf } from '../../protocol/membership.ts'
 import { nodeProof } from '../../protocol/proof.ts'
 import type { State } from '../../protocol/state.ts'
 import { missingPolicies, POLICIES } from './policies.ts'
-import type { OperatorRequest, RequestReply } from './request.ts'
+import { authorName, NAME_RULE, type OperatorRequest, type RequestReply } from './request.ts'
 import { replyToRequest } from './written-replies.ts'
 
 interface Options {
@@ -85,6 +85,7 @@ async function judge({ node, value, writtenAt }: Annotated, membership: Membersh
   const member = memberOf(membership, node)
   const subject = member?.standing === 'fenced' ? fenceId(member.lastFence) : `epoch-${epoch}`
   if (!wordsOf(value).includes(subject)) return { isAccepted: false, reason: `it does not name "${subject}"` }
+  if (!authorName.safeParse(authorOf(value)).success) return { isAccepted: false, reason: NAME_RULE }
   const missing = await missingPolicies(client, { signal }).catch((error: unknown) => {
     // The manifests of the first release have neither the policies nor the right to list them.
     if (isKubeError(error, 'forbidden') || isKubeError(error, 'not-found')) return POLICIES

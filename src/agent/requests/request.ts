@@ -106,7 +106,9 @@ export const defineRequest = <Fields>(type: ClusterRequestType<Fields> | NodeReq
 export const objectName = z.string().check(z.minLength(1), z.maxLength(253))
 const names = z.array(objectName).check(z.maxLength(2_000))
 
-export const authorField = { by: z.string().check(z.maxLength(253)) }
+export const NAME_RULE = 'a name has at most 253 characters and no control characters'
+export const authorName = z.string().check(z.regex(/^\P{Cc}{0,253}$/u, NAME_RULE))
+export const authorField = { by: authorName }
 export const nodeFields = { rooms: names, nodes: names, ...authorField }
 export const nodeOptions: NonNullable<RequestCommand<{ rooms: string[]; nodes: string[] }>['options']> = {
   rooms: ['--room <names>', 'whole rooms, separated by commas', []],
