@@ -28,3 +28,29 @@ test('Helm values get the command that checks them', async () => {
   await expect(check('config: { isDryRun: true }')).rejects.toThrow('helm template')
   await expect(check('')).rejects.toThrow('is empty')
 })
+
+test('an invalid file is not called valid', async () => {
+  expect((await check(`${VALID}isDryRn: true`))?.claim).toMatch(/is not valid$/)
+})
+
+test('a file over the limit is refused, even an endless one', async () => {
+  await expect(check(`${VALID}#${' '.repeat(1024 * 1024)}`)).rejects.toThrow('at most 1 MiB')
+  await expect(checkFile('/dev/zero')).rejects.toThrow('at most 1 MiB')
+})
+
+test('the CPU time of a check grows linearly with the number of keys', async () => {
+  const cpuFor = async (count: number) => {
+    const names = Array.from({ length: count }, (_, index) => `    host${index}: node${index}\n`).join('')
+    const before = process.cpuUsage()
+    expect(await check(`${VALID}drbd:\n  peerNames:\n${names}`)).toMatchObject({ outcome: 'pass' })
+    return process.cpuUsage(before).user
+  }
+  const small = await cpuFor(2_000)
+  // Quadratic growth would give a ratio of 256.
+  expect((await cpuFor(32_000)) / small).toBeLessThan(50)
+})
+
+test('a file with thousands of problems reports the first fifty', async () => {
+  const unknown = Array.from({ length: 5_000 }, (_, index) => `key${index}: 1\n`).join('')
+  expect((await check(`${VALID}${unknown}`))?.findings).toHaveLength(50)
+})

@@ -1,17 +1,23 @@
 /** `roomfence check --file`: validates a configuration before a rollout, without an agent or a cluster. */
-import { text as readAll } from 'node:stream/consumers'
 import { parseAllDocuments } from 'yaml'
-import { fail, warn } from '../conditions/check-line.ts'
+import { type CheckFinding, fail, warn } from '../conditions/check-line.ts'
 import { type CheckResult, judged } from '../conditions/report.ts'
 import { ConfigurationError } from '../config/errors.ts'
-import { checkConfiguration, parseWitnessConfiguration, readConfigurationText } from '../config/load.ts'
+import {
+  checkConfiguration,
+  decodeText,
+  MAX_CONFIGURATION_BYTES,
+  parseWitnessConfiguration,
+  readConfigurationText,
+} from '../config/load.ts'
+import { readLimitedStream } from '../disk/limited-read.ts'
 
 /** The DaemonSet sets these. */
 const EXAMPLE_POD = { NODE_NAME: 'example-node', NODE_IP: '192.0.2.1' }
 
 /** The text can be an agent's file, a witness's file, or manifests that contain the agents' ConfigMap. */
 function warningsOf(text: string): readonly string[] {
-  const documents = parseAllDocuments(text)
+  const documents = parseAllDocuments(text, { uniqueKeys: false, prettyErrors: false })
   if (documents[0]?.has('tlsCertFile') === true) {
     parseWitnessConfiguration(text, process.env)
     return []
@@ -22,16 +28,20 @@ function warningsOf(text: string): readonly string[] {
   return checkConfiguration(embedded ?? text, { ...EXAMPLE_POD, ...process.env }).warnings
 }
 
-export async function checkFile(file: string): Promise<readonly CheckResult[]> {
-  const text = file === '-' ? await readAll(process.stdin) : readConfigurationText(file)
-  if (text.trim() === '') throw new Error(`${file === '-' ? 'The input' : file} is empty.`)
-  const findings = () => {
-    try {
-      return warningsOf(text).map((warning) => warn(warning, 'agents accept this; see docs/configuration.md'))
-    } catch (error) {
-      if (!(error instanceof ConfigurationError)) throw error
-      return error.problems.map(({ path, seen, allowed }) => fail(`${path}: saw ${seen}`, `allowed: ${allowed}`))
-    }
+function findingsIn(text: string): readonly CheckFinding[] {
+  try {
+    return warningsOf(text).map((warning) => warn(warning, 'agents accept this; see docs/configuration.md'))
+  } catch (error) {
+    if (!(error instanceof ConfigurationError)) throw error
+    return error.problems.map(({ path, seen, allowed }) => fail(`${path}: saw ${seen}`, `allowed: ${allowed}`))
   }
-  return judged([{ group: 'configuration', claim: `${file === '-' ? 'the input' : file} is valid`, findings }], undefined)
+}
+
+export async function checkFile(file: string): Promise<readonly CheckResult[]> {
+  const text =
+    file === '-' ? decodeText(await readLimitedStream(process.stdin, 'The input', MAX_CONFIGURATION_BYTES)) : readConfigurationText(file)
+  if (text.trim() === '') throw new Error(`${file === '-' ? 'The input' : file} is empty.`)
+  const findings = findingsIn(text)
+  const claim = `${file === '-' ? 'the input' : file} is ${findings.some(({ level }) => level === 'fail') ? 'not valid' : 'valid'}`
+  return judged([{ group: 'configuration', claim, findings: () => findings }], undefined)
 }

@@ -7,6 +7,7 @@ import type { InstallOptions } from './boot-guard.ts'
 import { configOption, createProgram, outputOption, wholeNumber } from './options.ts'
 import type { PageOptions } from './page/run.ts'
 import type { PreflightArguments } from './preflight.ts'
+import { printable } from './printable.ts'
 import type { AnswerOptions } from './read-agent.ts'
 import { addPowerTest } from './power-command.ts'
 import { addSetupCommands } from './setup-commands.ts'
@@ -57,7 +58,7 @@ function fail(error: unknown, exitCode = 1): never {
   // An option value that the command itself rejected.
   if (error instanceof CommanderError) called.error(`error: ${error.message}`)
   const text = error instanceof Error ? `${error.name === 'Error' ? '' : `${error.name}: `}${error.message}` : String(error)
-  process.stderr.write(`roomfence: ${text}\n`)
+  process.stderr.write(`roomfence: ${printable(text)}\n`)
   process.exit(exitCode)
 }
 
@@ -248,7 +249,7 @@ program
 
 const requestCommands = addRequestCommands(program, async (call) => {
   const { requestAndWait } = await import('../agent/requests/client.ts')
-  const print = (line: string): void => void process.stdout.write(`${line}\n`)
+  const print = (line: string): void => void process.stdout.write(`${printable(line)}\n`)
   process.exit(await requestAndWait({ ...call, print }).catch((error: unknown) => fail(error, NOT_ASKED)))
 })
 for (const command of requestCommands) command.addHelpText('after', EXIT_CODES)

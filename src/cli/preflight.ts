@@ -1,5 +1,5 @@
 /** `roomfence check --pre`, from a workstation. */
-import { readFileSync } from 'node:fs'
+import { MIB, readLimited } from '../disk/limited-read.ts'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
 import type { CheckResult } from '../conditions/report.ts'
@@ -24,7 +24,8 @@ export async function runPreflight({
   linstor: url,
   linstorSecret: file,
 }: PreflightArguments): Promise<readonly CheckResult[]> {
-  const linstor = url === undefined ? undefined : linstorAt({ url, secret: file === undefined ? undefined : readFileSync(file, 'utf8') })
+  const linstor =
+    url === undefined ? undefined : linstorAt({ url, secret: file === undefined ? undefined : readLimited(file, MIB).toString() })
   const client = createKubeClient({ credentials: kubeconfigCredentials(kubeconfig, context) })
   try {
     return await preflight(client, roomLabel, true, linstor?.ask)

@@ -3,6 +3,7 @@ import { stringify } from 'yaml'
 import { readAgent } from '../agent/requests/client.ts'
 import { agentDirectory } from '../config/last-valid.ts'
 import type { Output } from './options.ts'
+import { printable } from './printable.ts'
 
 const NOT_ASKED = 2
 const AGAIN_MS = 2_000
@@ -33,10 +34,10 @@ export async function answerAndPrint<Answer>(
 ): Promise<number> {
   try {
     const answer = await ask()
-    process.stdout.write(`${before}${printed(answer, output, textOf)}`)
+    process.stdout.write(`${before}${printable(printed(answer, output, textOf))}`)
     return exitCodeOf(answer)
   } catch (error) {
-    process.stderr.write(`roomfence: ${error instanceof Error ? error.message : String(error)}\n`)
+    process.stderr.write(`roomfence: ${printable(error instanceof Error ? error.message : String(error))}\n`)
     return NOT_ASKED
   }
 }

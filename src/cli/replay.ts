@@ -1,6 +1,9 @@
 /** `roomfence replay`: runs the protocol on a recording and compares the decision. */
-import { readFileSync } from 'node:fs'
 import { type Replayed, replay } from '../agent/journal/recording.ts'
+import { MIB, readLimited } from '../disk/limited-read.ts'
+import { printable } from './printable.ts'
+
+const MAX_RECORDING_BYTES = 256 * MIB
 
 const seconds = (ms: number): string => (ms / 1000).toFixed(1)
 const verdictText = (verdict: Replayed['verdict']): string =>
@@ -24,7 +27,7 @@ function replayText({ title, lengthMs, notes, verdict, isSame }: Replayed, versi
 
 /** @returns the exit code, which is 1 if the decision differs */
 export function runReplay(file: string, version: string): number {
-  const replayed = replay(readFileSync(file, 'utf8'))
-  process.stdout.write(replayText(replayed, version))
+  const replayed = replay(readLimited(file, MAX_RECORDING_BYTES).toString())
+  process.stdout.write(printable(replayText(replayed, version)))
   return replayed.isSame ? 0 : 1
 }

@@ -10,8 +10,8 @@ export interface Problem {
 
 export const problemText = ({ path, seen, allowed }: Problem): string => `${path}: saw ${seen}; allowed: ${allowed}`
 
-/** `file`: cannot be read; `yaml`: has a syntax error; `fields`: has wrong values. */
-export type ConfigurationErrorCode = 'file' | 'yaml' | 'fields'
+/** `file`: cannot be read; `size`: is too large; `yaml`: has a syntax error; `fields`: has wrong values. */
+export type ConfigurationErrorCode = 'file' | 'size' | 'yaml' | 'fields'
 
 export class ConfigurationError extends Error {
   override readonly name = 'ConfigurationError'

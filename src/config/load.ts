@@ -1,6 +1,6 @@
 /** Loads a configuration from a file and the environment. One error lists all problems. */
-import { readFileSync } from 'node:fs'
 import type * as z from 'zod/mini'
+import { MIB, readLimited, TooLargeError } from '../disk/limited-read.ts'
 import { deriveTimings } from './derived-timings.ts'
 import { type Environment, withEnvironment } from './environment.ts'
 import { ConfigurationError, type Problem, shown } from './errors.ts'
@@ -12,6 +12,12 @@ import { type WitnessConfiguration, witnessSchema } from './witness-schema.ts'
 import { childrenOf, fieldAt, pathText, unwrap, valueAt } from './shape.ts'
 import { warningsAbout } from './warnings.ts'
 import { parseYamlFor } from './yaml-file.ts'
+
+/** Kubernetes has the same limit for a ConfigMap. */
+export const MAX_CONFIGURATION_BYTES = MIB
+/** A wrong file can have thousands of problems, and the first ones are enough to see that. */
+const MAX_PROBLEMS = 50
+const MAX_KEY_LENGTH = 253
 
 export interface Checked {
   readonly configuration: Configuration
@@ -40,9 +46,9 @@ function problemsOf(schema: z.core.$ZodType, issue: z.core.$ZodIssue, tree: unkn
   if (issue.code === 'unrecognized_keys') {
     const at = fieldAt(schema, issue.path)
     const known = at ? childrenOf(at).map((child) => child.key) : []
-    return issue.keys.map((key) => {
+    return issue.keys.slice(0, MAX_PROBLEMS).map((key) => {
       const meant = nearest(key, known)
-      const field = pathText([...issue.path, key])
+      const field = pathText([...issue.path, key.slice(0, MAX_KEY_LENGTH)])
       return {
         path: origin(field),
         seen: key.includes('\u00a0') ? 'a no-break space instead of a space' : 'an unknown field',
@@ -67,8 +73,10 @@ function checked<S extends z.ZodMiniType>(schema: S, text: string, environment: 
   const result = schema.safeParse(tree)
   // Values are shown as they were written, so that what ${NAME} stands for stays out of logs.
   const asWritten = (issue: z.core.$ZodIssue) => (sources.has(pathText(issue.path)) ? tree : parsed)
-  const fieldProblems = result.success ? [] : result.error.issues.flatMap((issue) => problemsOf(schema, issue, asWritten(issue), from))
-  const all = [...problems, ...fieldProblems]
+  const fieldProblems = result.success
+    ? []
+    : result.error.issues.slice(0, MAX_PROBLEMS).flatMap((issue) => problemsOf(schema, issue, asWritten(issue), from))
+  const all = [...problems, ...fieldProblems].slice(0, MAX_PROBLEMS)
   if (all.length > 0 || !result.success) throw new ConfigurationError('fields', origin, all)
   return frozen(result.data)
 }
@@ -98,13 +106,16 @@ export function parseWitnessConfiguration(
   return checked(witnessSchema, text, environment, origin)
 }
 
+/** PowerShell redirects output as UTF-16. */
+export const decodeText = (bytes: Buffer): string => bytes.toString(bytes[0] === 0xff && bytes[1] === 0xfe ? 'utf16le' : 'utf8')
+
 /** @throws ConfigurationError */
 export function readConfigurationText(file: string): string {
   try {
-    const bytes = readFileSync(file)
-    // PowerShell redirects output as UTF-16.
-    return bytes.toString(bytes[0] === 0xff && bytes[1] === 0xfe ? 'utf16le' : 'utf8')
+    return decodeText(readLimited(file, MAX_CONFIGURATION_BYTES))
   } catch (cause) {
+    if (cause instanceof TooLargeError)
+      throw new ConfigurationError('size', file, [{ path: file, seen: 'a file that is too large', allowed: 'at most 1 MiB' }], cause)
     const code = (cause as NodeJS.ErrnoException).code ?? String(cause)
     throw new ConfigurationError('file', file, [{ path: file, seen: code, allowed: 'a YAML file that this user may read' }], cause)
   }

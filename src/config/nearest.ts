@@ -23,6 +23,7 @@ export function nearest(seen: string, known: readonly string[], farthest = Math.
   let best: string | undefined
   let bestDistance = farthest + 1
   for (const candidate of known) {
+    if (Math.abs(seen.length - candidate.length) > farthest) continue
     const distance = editDistance(seen.toLowerCase(), candidate.toLowerCase())
     if (distance < bestDistance) {
       best = candidate

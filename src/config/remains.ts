@@ -39,7 +39,7 @@ export function remainsOf(text: string, environment: Environment): Configuration
 /** The parser recovers from most syntax errors, so the rest of the file is still usable. */
 function treeOf(text: string): unknown {
   try {
-    return parseDocument(text, { merge: true, logLevel: 'silent' }).toJS()
+    return parseDocument(text, { merge: true, uniqueKeys: false, logLevel: 'silent' }).toJS()
   } catch {
     return {}
   }

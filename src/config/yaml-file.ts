@@ -1,10 +1,11 @@
 /** Parses a YAML file, and reads each scalar as the type that its field has: `yes` is true for a switch, and `01` is text for a room. Pure. */
-import { parseDocument, type YAMLError } from 'yaml'
+import { type Document, isScalar, LineCounter, parseDocument, visit, type YAMLError } from 'yaml'
 import type * as z from 'zod/mini'
 import { ConfigurationError } from './errors.ts'
 import { fieldAt, leafKind, scalarAs, valueAt } from './shape.ts'
 
-const OPTIONS = { version: '1.2', merge: true, stringKeys: true } as const
+/** The parser's own check for repeated keys takes quadratic time, so `repeatedKeyOffset` replaces it. */
+const OPTIONS = { version: '1.2', merge: true, stringKeys: true, uniqueKeys: false, prettyErrors: false } as const
 const MOST_ALIASES = 20
 
 /** Checked on the line of the error and the line after it, where the parser often notices the problem. */
@@ -26,8 +27,12 @@ const CAUSE_BY_CODE: Partial<Record<YAMLError['code'], string>> = {
 }
 
 /** The message gives the position but never the line, which may contain a secret. */
-function syntaxError({ linePos, code }: YAMLError, text: string, origin: string): ConfigurationError {
-  const { line, col } = linePos?.[0] ?? { line: 1, col: 1 }
+function syntaxError(
+  code: YAMLError['code'],
+  { line, col }: ReturnType<LineCounter['linePos']>,
+  text: string,
+  origin: string,
+): ConfigurationError {
   const nearby = text
     .split('\n', line + 1)
     .slice(line - 1)
@@ -36,6 +41,21 @@ function syntaxError({ linePos, code }: YAMLError, text: string, origin: string)
   return new ConfigurationError('yaml', origin, [
     { path: `line ${line}, column ${col}`, seen, allowed: 'one YAML document with unique keys' },
   ])
+}
+
+function repeatedKeyOffset(document: Document): number | undefined {
+  let offset: number | undefined
+  visit(document, {
+    Map: (_, { items }) => {
+      const seen = new Set<unknown>()
+      for (const { key } of items) {
+        if (!isScalar(key)) continue
+        if (seen.has(key.value)) offset ??= key.range?.[0]
+        seen.add(key.value)
+      }
+    },
+  })
+  return offset
 }
 
 /** @param spelled the same tree with every scalar as text */
@@ -51,9 +71,12 @@ function typed(schema: z.core.$ZodType | undefined, value: unknown, spelled: unk
 
 /** @throws ConfigurationError */
 export function parseYamlFor(schema: z.core.$ZodType, text: string, origin: string): unknown {
-  const document = parseDocument(text, OPTIONS)
+  const lineCounter = new LineCounter()
+  const document = parseDocument(text, { ...OPTIONS, lineCounter })
   const [error] = [...document.errors, ...document.warnings]
-  if (error) throw syntaxError(error, text, origin)
+  if (error) throw syntaxError(error.code, lineCounter.linePos(error.pos[0]), text, origin)
+  const repeated = repeatedKeyOffset(document)
+  if (repeated !== undefined) throw syntaxError('DUPLICATE_KEY', lineCounter.linePos(repeated), text, origin)
   try {
     const limit = { maxAliasCount: MOST_ALIASES }
     return typed(schema, document.toJS(limit) ?? {}, parseDocument(text, { ...OPTIONS, schema: 'failsafe' }).toJS(limit))

@@ -2,7 +2,8 @@
  * The API server's address and credentials, from a kubeconfig or the service account. Loading all of `@kubernetes/client-node` costs about
  * 90 MB, so only its parsers are used, and its `KubeConfig` only for credential plugins.
  */
-import { existsSync, readFileSync, statSync } from 'node:fs'
+import { existsSync, statSync } from 'node:fs'
+import { MIB, readLimited } from '../disk/limited-read.ts'
 import { delimiter } from 'node:path'
 import { type Cluster, newClusters, newContexts, newUsers, type User } from '@kubernetes/client-node/dist/config_types.js'
 import { parse } from 'yaml'
@@ -244,9 +245,12 @@ function tokenFile(path: string): Credentials['authorization'] {
   }
 }
 
+/** A kubeconfig with a thousand clusters and their certificates is smaller. */
+const MAX_FILE_BYTES = 16 * MIB
+
 function readBytes(path: string, what: string): Buffer {
   try {
-    return readFileSync(path)
+    return readLimited(path, MAX_FILE_BYTES)
   } catch (error) {
     throw new CredentialsError(
       'unreadable',

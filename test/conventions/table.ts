@@ -14,7 +14,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   'src/tls': [],
   'src/config': ['src/disk', 'src/protocol'],
   'src/evidence': ['src/disk', 'src/protocol'],
-  'src/kubernetes': ['src/http'],
+  'src/kubernetes': ['src/disk', 'src/http'],
   'src/observe': ['src/http'],
   'src/storage/drbd': ['src/exec'],
   'src/storage/linstor': ['src/http'],

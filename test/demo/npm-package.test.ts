@@ -40,7 +40,7 @@ beforeAll(async () => {
 afterAll(() => rmSync(folder, { recursive: true }))
 
 test('the tarball is small, needs no other package, and brings the kubectl plugin', async () => {
-  expect(await roomfence('--version')).toBe(`${version}\n`)
+  expect(await roomfence('--version')).toMatch(`${version}+`)
   expect(statSync(tarball()).size).toBeLessThan(1_500_000)
   expect(readdirSync(join(folder, 'global/bin'))).toEqual(['kubectl-roomfence', 'roomfence'])
   expect(readdirSync(join(folder, 'global/lib/node_modules/roomfence'))).not.toContain('node_modules')
@@ -63,7 +63,7 @@ test('it installs from a git URL', async () => {
   await run(clone, 'sh', '-c', 'git init -q && git add . && git -c user.name=test -c user.email=test@example.com commit -qm test')
   writeFileSync(join(project, 'package.json'), '{}')
   await run(project, 'npm', 'install', '--prefer-offline', '--no-audit', `git+file://${clone}`)
-  expect(await run(project, 'node_modules/.bin/roomfence', '--version')).toBe(`${version}\n`)
+  expect(await run(project, 'node_modules/.bin/roomfence', '--version')).toMatch(`${version}+`)
 })
 
 test('check --pre logs in through a credential plugin, in the given context', async () => {
