@@ -121,8 +121,10 @@ export interface PersistentVolumeView extends Named {
   readonly accessModes: readonly string[]
   /** CSI driver, or the kind of another source (`nfs`, `local`). */
   readonly driver: string
-  /** `spec.csi.volumeHandle`: for LINSTOR the DRBD resource. Empty for other sources. */
+  /** `spec.csi.volumeHandle`. Empty for other sources. */
   readonly handle: string
+  /** The keys of `spec.csi.volumeAttributes`. */
+  readonly attributes?: readonly string[]
   /** On one node's own disk: no other node can ever write it. */
   readonly isNodeLocal: boolean
 }
@@ -318,6 +320,7 @@ export function persistentVolumeView(object: unknown): PersistentVolumeView {
     accessModes: texts(listAt(object, 'spec', 'accessModes')),
     driver: driver === '' ? (otherSource ?? 'unknown') : driver,
     handle: textAt(object, 'spec', 'csi', 'volumeHandle'),
+    attributes: Object.keys(mapAt(object, 'spec', 'csi', 'volumeAttributes')),
     isNodeLocal,
   }
 }

@@ -70,7 +70,7 @@ export const ruleMutations = [
     "phase === 'Pending'": 'false',
     ' && isReporting(evidence.snapshot.nodes.get(verdict.pod.nodeName))': '',
     "verdict.proof === 'network' || ": '',
-    '!drbdDrivers.includes(driver)': 'true',
+    "kind !== 'drbd'": 'true',
   }),
   ...caughtBy(HELD, 'failover/plan/out-of-service.ts', {
     ', ...holding.map(({ pod }) => pod.nodeName)': '',

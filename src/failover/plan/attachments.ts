@@ -46,7 +46,7 @@ export function followAttachments({ snapshot, config }: PlanInput, verdicts: rea
       isLate,
       reason: mayGo
         ? `${attachment.attacher} has not detached ${attachment.persistentVolume}${by}`
-        : `its node is not out of service yet, so nobody detaches ${attachment.persistentVolume}`,
+        : `its node is not out of service yet, so ${attachment.persistentVolume} stays attached`,
     })
   }
   left.sort((a, b) => (a.name < b.name ? -1 : 1))
@@ -60,13 +60,13 @@ export const attachmentNote = ({ name, node, reason, blocks, accessModes }: Reco
 
 /** The nodes whose kubelet still has a volume to release. The fence stays open for them, because the kubelet may die. */
 export function unreleasedNodes(
-  { snapshot, config }: PlanInput,
+  { snapshot }: PlanInput,
   releasing: ReadonlySet<string>,
   verdicts: readonly PodVerdict[],
   { left }: Attachments,
 ): readonly string[] {
   return [...releasing].filter((name) => {
-    const pods = verdicts.filter((verdict) => verdict.pod.nodeName === name && hasOtherStorage(verdict, config))
+    const pods = verdicts.filter((verdict) => verdict.pod.nodeName === name && hasOtherStorage(verdict))
     if (pods.some(({ isLeftToKubelet }) => isLeftToKubelet) || left.some(({ node }) => node === name)) return true
     // The Node does not say whose volumes these are, so they may belong to a pod that stays.
     return snapshot.nodes.get(name)?.hasInTreeVolumes === true && pods.every(({ kind }) => kind === 'ready' || kind === 'stuck')

@@ -7,10 +7,11 @@ import {
   type VirtualMachineView,
 } from '../../kubernetes/resources.ts'
 import { fullName, OPT_OUT_ANNOTATION, PRIORITY_ANNOTATION } from '../fence/names.ts'
-import type { VolumeName } from '../fence/proofs.ts'
 import { toleratesEverything, toleratesFence } from '../fence/taints.ts'
 import type { FailoverConfig, PodSelector } from './config.ts'
+import { finishedPods } from './finished.ts'
 import { type Snapshot, volumesByClaim } from './snapshot.ts'
+import { type Drivers, isShared, type SharedPath, type WritePath, writePathOf } from './write-path.ts'
 
 /** Pods are deleted in this order. `hotplug` pods come last, because garbage collection usually removes them. */
 export type PodClass = 'control' | 'launcher' | 'migration-target' | 'stateful' | 'job' | 'other' | 'hotplug'
@@ -32,8 +33,10 @@ export interface ClassifiedPod {
   /** It is opted out, or is skipped for its tolerations and must not run twice. It is also protected from eviction. */
   readonly isToStay: boolean
   readonly proofNeeded: ProofNeeded
-  /** Shared volumes it can write: what the data gate is asked about. */
-  readonly volumes: readonly VolumeName[]
+  /** See finished.ts. */
+  readonly isFinished: boolean
+  /** The shared volumes that it can write. */
+  readonly volumes: readonly SharedPath[]
   /** Writable claims without a known volume, whose data cannot be checked. */
   readonly unknownClaims: readonly string[]
   /** The instance it belongs to, for launchers, targets and hot-plug pods. */
@@ -56,9 +59,10 @@ export function classifyPods(
   const vmiByUid = new Map([...snapshot.vmis.values()].map((vmi) => [vmi.uid, vmi]))
   const byClaim = volumesByClaim(snapshot)
   const podByUid = new Map(snapshot.pods.map((pod) => [pod.uid, pod]))
+  const finished = finishedPods(snapshot.pods, vmiByUid)
   // Deleting a launcher also deletes its hot-plug pods, including those of volumes that were just unplugged.
   const attached = Map.groupBy(
-    snapshot.pods.filter((pod) => pod.owner?.kind === 'Pod'),
+    snapshot.pods.filter((pod) => pod.owner?.kind === 'Pod' && !finished.has(pod)),
     (pod) => pod.owner?.uid ?? '',
   )
   const classify = (pod: PodView): ClassifiedPod => {
@@ -66,16 +70,15 @@ export function classifyPods(
     const vmi = owningPod?.owner?.kind === 'VirtualMachineInstance' ? vmiByUid.get(owningPod.owner.uid) : undefined
     const vm = vmi === undefined ? undefined : snapshot.vms.get(fullName(vmi))
     const optedOut = [pod, vmi, vm].some((object) => isTrue(object?.annotations[OPT_OUT_ANNOTATION]))
-    const podClass = classOf(pod, vmi, config)
+    const isFinished = finished.has(pod)
+    const ownClass = classOf(pod, vmi, config)
+    // A finished launcher is left over from a migration, and does not stand for its VM.
+    const podClass = isFinished && ownClass === 'launcher' ? 'migration-target' : ownClass
     const volumes = [pod, ...(attached.get(pod.uid) ?? [])].flatMap((one) => one.volumes)
-    const storage = sharedStorage({
-      namespace: pod.namespace,
-      volumes,
-      vmi: podClass === 'hotplug' ? undefined : vmi,
-      byClaim,
-      localDrivers: config.localDrivers,
-    })
-    const needed = proofNeeded(pod, podClass, storage, config)
+    // Hot-plugged disks are claims of the instance, not of its launcher.
+    const claims = podClass === 'hotplug' ? [] : (vmi?.claims ?? [])
+    const storage = isFinished ? NO_STORAGE : sharedStorage({ namespace: pod.namespace, volumes, claims, byClaim }, config)
+    const needed: ProofNeeded = isFinished ? { kind: 'none' } : proofNeeded(pod, podClass, storage)
     const skipped = skipReason(pod, optedOut)
     return {
       pod,
@@ -83,6 +86,7 @@ export function classifyPods(
       skipped,
       isToStay: optedOut || isOfLonghorn(pod) || (needed.kind !== 'none' && skipped !== undefined && staysByTolerations(pod) === skipped),
       proofNeeded: needed,
+      isFinished,
       volumes: storage.volumes,
       unknownClaims: storage.unknown,
       vmi,
@@ -158,56 +162,53 @@ function matches(pod: PodView, selector: PodSelector): boolean {
 }
 
 interface SharedStorage {
-  readonly volumes: readonly VolumeName[]
+  readonly volumes: readonly SharedPath[]
   /** A claim whose volume could not be found: it might be anything. */
   readonly unknown: readonly string[]
 }
 
+const NO_STORAGE: SharedStorage = { volumes: [], unknown: [] }
+
 interface StorageOfPod {
   readonly namespace: string
   readonly volumes: PodView['volumes']
-  readonly vmi: VirtualMachineInstanceView | undefined
+  /** Further claims that it can write. */
+  readonly claims: readonly string[]
   readonly byClaim: ReadonlyMap<string, readonly PersistentVolumeView[]>
-  readonly localDrivers: readonly string[]
 }
 
 /** Containment counts the same volumes as shared, by the kubelet's files (src/containment/workloads.ts). */
-function sharedStorage({ namespace, volumes: podVolumes, vmi, byClaim, localDrivers }: StorageOfPod): SharedStorage {
-  const volumes = new Map<string, VolumeName>()
+function sharedStorage({ namespace, volumes, claims, byClaim }: StorageOfPod, drivers: Drivers): SharedStorage {
+  const paths = new Map<string, SharedPath>()
   const unknown = new Set<string>()
+  const add = (path: WritePath): void => {
+    if (isShared(path)) paths.set(`${path.kind} ${path.name.driver} ${path.name.handle}`, path)
+  }
   const addClaim = (claim: string): void => {
     const found = byClaim.get(`${namespace}/${claim}`)
     if (found === undefined) unknown.add(claim)
-    for (const volume of found ?? [])
-      if (!volume.isNodeLocal && !localDrivers.includes(volume.driver) && !isReadOnly(volume))
-        volumes.set(`${volume.driver} ${volume.handle || volume.name}`, { driver: volume.driver, handle: volume.handle })
+    for (const volume of found ?? []) add(writePathOf(volume, drivers))
   }
-  for (const volume of podVolumes) {
+  for (const volume of volumes) {
     if (volume.isReadOnly) continue
     if (volume.kind === 'claim') addClaim(volume.claim)
-    else if (!localDrivers.includes(volume.driver)) volumes.set(`${volume.driver} inline`, { driver: volume.driver, handle: '' })
+    else add(writePathOf({ driver: volume.driver }, drivers))
   }
-  // Hot-plugged disks are claims of the instance, not of its launcher.
-  for (const claim of vmi?.claims ?? []) addClaim(claim)
-  return { volumes: [...volumes.values()], unknown: [...unknown] }
+  for (const claim of claims) addClaim(claim)
+  return { volumes: [...paths.values()], unknown: [...unknown] }
 }
 
-const isReadOnly = (volume: PersistentVolumeView): boolean =>
-  volume.accessModes.length > 0 && volume.accessModes.every((mode) => mode === 'ReadOnlyMany')
-
 /** A pod without shared storage needs no proof, unless it is a VM or a StatefulSet pod. Unknown storage needs the strongest proof. */
-function proofNeeded(pod: PodView, podClass: PodClass, storage: SharedStorage, config: FailoverConfig): ProofNeeded {
-  if (storage.unknown.length > 0)
-    return { kind: 'node', scope: 'kernel', why: `no volume is known for claim ${storage.unknown.join(', ')}` }
-  const { drbdDrivers, closedDrivers = [] } = config
-  const other = storage.volumes.find(({ driver, handle }) => handle === '' || ![...drbdDrivers, ...closedDrivers].includes(driver))
-  if (other !== undefined) return { kind: 'node', scope: 'kernel', why: `its storage (${other.driver}) is not DRBD` }
+function proofNeeded(pod: PodView, podClass: PodClass, { volumes, unknown }: SharedStorage): ProofNeeded {
+  if (unknown.length > 0) return { kind: 'node', scope: 'kernel', why: `no volume is known for claim ${unknown.join(', ')}` }
+  const other = volumes.find((path) => path.kind === 'kernel')
+  if (other !== undefined) return { kind: 'node', scope: 'kernel', why: other.why }
   if (mayServeStorage(pod))
     return { kind: 'node', scope: 'kernel', why: 'it is privileged and has the devices of its node: it may serve storage to others' }
-  if (storage.volumes.length > 0) {
-    const [ofDrbd, others] = [true, false].map((isDrbd) => storage.volumes.filter(({ driver }) => drbdDrivers.includes(driver) === isDrbd))
-    const drivers = new Set(others?.map(({ driver }) => driver))
-    return { kind: 'storage', resources: (ofDrbd ?? []).map(({ handle }) => handle).sort(), drivers: [...drivers].sort() }
+  if (volumes.length > 0) {
+    const resources = volumes.flatMap(({ kind, name }) => (kind === 'drbd' ? [name.handle] : []))
+    const drivers = new Set(volumes.flatMap(({ kind, name }) => (kind === 'closable' ? [name.driver] : [])))
+    return { kind: 'storage', resources: resources.sort(), drivers: [...drivers].sort() }
   }
   if (podClass === 'launcher' || podClass === 'migration-target')
     return { kind: 'node', why: 'a VM runs at most once, and this one has no storage that could be frozen' }

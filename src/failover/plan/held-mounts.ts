@@ -9,7 +9,7 @@ import { isOff } from '../fence/proofs.ts'
 import type { PlanInput } from './plan-input.ts'
 import type { PodVerdict } from './pod-verdict.ts'
 
-type Evidence = Pick<PlanInput, 'snapshot' | 'proofs' | 'config'>
+type Evidence = Pick<PlanInput, 'snapshot' | 'proofs'>
 
 /** A dead node also looks like this for up to a minute. */
 export const isReporting = (node: NodeView | undefined): boolean => node?.isReady === true || node?.isUnready === true
@@ -31,8 +31,8 @@ export function hasRebooted(name: string, { snapshot, proofs }: Evidence): boole
 }
 
 /** DRBD refuses the writes of a fenced node. */
-export const hasOtherStorage = ({ classified }: PodVerdict, { drbdDrivers }: PlanInput['config']): boolean =>
-  classified.unknownClaims.length > 0 || classified.volumes.some(({ driver }) => !drbdDrivers.includes(driver))
+export const hasOtherStorage = ({ classified }: PodVerdict): boolean =>
+  classified.unknownClaims.length > 0 || classified.volumes.some(({ kind }) => kind !== 'drbd')
 
 /** The grace period of all graceful deletes. With 0, the pod object would be gone before the kubelet has unmounted its volumes. */
 export const GRACEFUL_SECONDS = 1
@@ -44,7 +44,7 @@ const mayBeHeld = ({ phase, deletionGracePeriodSeconds }: PodView): boolean =>
 /** In a boot that had a permit, only a pod that has not started can be held. Its node resets itself long before the Node shows as silent. */
 export function mayHoldMounts(verdict: PodVerdict, evidence: Evidence): boolean {
   const { nodeName } = verdict.pod
-  if (verdict.proof === 'network' || !hasOtherStorage(verdict, evidence.config)) return false
+  if (verdict.proof === 'network' || !hasOtherStorage(verdict)) return false
   if (hasRebooted(nodeName, evidence)) return true
   return mayBeHeld(verdict.pod) && isReporting(evidence.snapshot.nodes.get(nodeName)) && !isOff(evidence.proofs.node(nodeName as NodeId))
 }

@@ -5,6 +5,7 @@ import type { AgeMs, PlanInput } from './plan-input.ts'
 import type { PodVerdict } from './pod-verdict.ts'
 import { mayRunTwice } from './run-twice.ts'
 import { CANNOT_START } from './vm.ts'
+import { writePathOf } from './write-path.ts'
 
 /** Agents, replicas and controllers normally respond within this time. A longer wait without a known end needs an operator. */
 const OPERATOR_AFTER_MS = 10_000
@@ -35,10 +36,10 @@ const nodesOf = (verdicts: readonly PodVerdict[]): readonly string[] =>
   [...new Set(verdicts.map(({ pod }) => pod.nodeName))].sort(compareText)
 
 /** After a network proof nothing is detached, so a single-node volume cannot start elsewhere. */
-const keepingVolumes = ({ snapshot, config: { closedDrivers = [] } }: PlanInput): readonly string[] =>
+const keepingVolumes = ({ snapshot, config }: PlanInput): readonly string[] =>
   snapshot.volumeAttachments.flatMap(({ persistentVolume, nodeName }) => {
     const volume = snapshot.volumes.get(persistentVolume)
-    return volume && closedDrivers.includes(volume.driver) && !volume.accessModes.includes('ReadWriteMany') ? [nodeName] : []
+    return volume && writePathOf(volume, config).kind === 'closable' && !volume.accessModes.includes('ReadWriteMany') ? [nodeName] : []
   })
 
 function firstNeed(

@@ -3,13 +3,15 @@
  * taint it also force-deletes them. So pods that must stay have to be observed as immune first. Pure.
  */
 import type { PodView } from '../../kubernetes/resources.ts'
+import type { NodeId } from '../../protocol/ids.ts'
 import { fullName } from '../fence/names.ts'
-import type { CommittedFence } from '../fence/committed-fence.ts'
+import type { ProofAnswer } from '../fence/proofs.ts'
 import { immuneTolerations, isOutOfService } from '../fence/taints.ts'
 import { hasRebooted, isReporting, mayHoldMounts } from './held-mounts.ts'
 import type { AgeMs, PlanInput } from './plan-input.ts'
 import type { PodVerdict } from './pod-verdict.ts'
 import type { Step } from './steps.ts'
+import { writePathOf } from './write-path.ts'
 
 const tolerateKey = (pod: PodView): string => `tolerate ${pod.uid}`
 
@@ -60,7 +62,7 @@ export function outOfServiceNodes(
   overtaken: ReadonlyMap<string, string>,
   ageMs: AgeMs,
 ): OutOfService {
-  const { committed, snapshot, proofs, config, refused } = input
+  const { committed, snapshot, refused } = input
   const waitingFor = new Map(overtaken)
   const blocks = (node: string, reason: string): void => {
     if (!waitingFor.has(node)) waitingFor.set(node, reason)
@@ -86,14 +88,10 @@ export function outOfServiceNodes(
     } else if (deletesPodsBy !== undefined && (verdict.kind === 'blocked' || classified.isToStay))
       blocks(pod.nodeName, `${fullName(pod)} is ${what}, and Medik8s may delete it (${deletesPodsBy}): its volume would be free at once`)
   }
-  const withVolumes = committed.nodes.filter((node) => snapshot.nodes.get(node)?.hasInTreeVolumes)
-  for (const attachment of snapshot.volumeAttachments) {
-    const volume = snapshot.volumes.get(attachment.persistentVolume)
-    const node = attachment.nodeName as CommittedFence['nodes'][number]
-    const isDrbd = volume !== undefined && volume.handle !== '' && config.drbdDrivers.includes(volume.driver)
-    const answer = isDrbd ? proofs.workload(node, [volume.handle]) : proofs.node(node, 'kernel')
-    if (!answer.isProved) blocks(node, `volume ${attachment.persistentVolume} is attached: ${answer.reason}`)
-    else if (!isDrbd && !attachment.isTerminating) withVolumes.push(node)
+  const withVolumes: NodeId[] = []
+  for (const { node, what, answer, mayBeMounted } of attachedVolumes(input)) {
+    if (!answer.isProved) blocks(node, `${what} is attached: ${answer.reason}`)
+    else if (mayBeMounted) withVolumes.push(node)
   }
   // The taint makes Kubernetes detach a volume that is still mounted. A kubelet that is alive unmounts it first, which is always safe.
   const holding = verdicts.filter((verdict) => !['skipped', 'stuck'].includes(verdict.kind) && mayHoldMounts(verdict, input))
@@ -109,8 +107,33 @@ export function outOfServiceNodes(
   return { eligible: committed.nodes.filter((node) => snapshot.nodes.has(node) && !waitingFor.has(node)), waitingFor, releasing, dueInMs }
 }
 
+interface AttachedVolume {
+  readonly node: NodeId
+  readonly what: string
+  readonly answer: ProofAnswer
+  /** A live kubelet may have mounted it again, and its storage would accept those writes. */
+  readonly mayBeMounted: boolean
+}
+
+/** The taint detaches every volume, so each needs its own proof even if no pod uses it any more. */
+function attachedVolumes({ committed, snapshot, proofs, config }: PlanInput): readonly AttachedVolume[] {
+  const ofCsi = snapshot.volumeAttachments.flatMap((attachment) => {
+    const volume = snapshot.volumes.get(attachment.persistentVolume)
+    const path = volume && writePathOf(volume, config)
+    if (path?.kind === 'read-only') return []
+    const node = attachment.nodeName as NodeId
+    const isDrbd = path?.kind === 'drbd'
+    const answer = isDrbd ? proofs.workload(node, [path.name.handle]) : proofs.node(node, 'kernel')
+    return [{ node, what: `volume ${attachment.persistentVolume}`, answer, mayBeMounted: !isDrbd && !attachment.isTerminating }]
+  })
+  const inTree = committed.nodes
+    .filter((node) => snapshot.nodes.get(node)?.hasInTreeVolumes)
+    .map((node) => ({ node, what: 'a volume without a CSI driver', answer: proofs.node(node, 'kernel'), mayBeMounted: true }))
+  return [...ofCsi, ...inTree]
+}
+
 /** A `killed` proof comes from a live node. */
-function isKubeletAlive(node: CommittedFence['nodes'][number], input: PlanInput): boolean {
+function isKubeletAlive(node: NodeId, input: PlanInput): boolean {
   const answer = input.proofs.node(node, 'kernel')
   const isKilled = answer.isProved && answer.proof.kind === 'killed'
   return answer.isProved && (hasRebooted(node, input) || (isKilled && isReporting(input.snapshot.nodes.get(node))))

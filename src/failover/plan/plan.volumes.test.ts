@@ -111,9 +111,9 @@ describe('an ended pod whose claim is gone', () => {
       }),
     ).status.workloads[0]?.state
 
-  test('is cleared when nothing is started in its place: claims of ended pods are not protected', () => {
+  test('is not held unless its deletion starts a replacement', () => {
     for (const kind of ['Job', 'ReplicaSet'])
-      expect([plan(kind, 'Succeeded'), plan(kind, 'Failed'), plan(kind, 'Running')]).toEqual(['ordered', 'ordered', 'held'])
+      expect([plan(kind, 'Succeeded'), plan(kind, 'Failed'), plan(kind, 'Running')]).toEqual([undefined, undefined, 'held'])
     expect([plan('StatefulSet', 'Failed'), plan('VirtualMachineInstance', 'Failed')]).toEqual(['held', 'held'])
   })
 })

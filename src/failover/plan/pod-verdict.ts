@@ -64,7 +64,7 @@ function decideAnew(classified: ClassifiedPod, { proofs, dataGate, committed }: 
     kind: 'ready',
     reason:
       base.proof === 'none'
-        ? 'no proof needed: it has no shared storage and may run twice'
+        ? `no proof needed: ${classified.isFinished ? 'it has finished' : 'it has no shared storage and may run twice'}`
         : `proof: ${base.proof}${note === undefined ? '' : `; ${note}`}`,
   }
 }
@@ -95,14 +95,14 @@ interface DataJudgement {
 }
 
 function judgeData({ pod, volumes, unknownClaims }: ClassifiedPod, dataGate: DataGate): DataJudgement {
-  if (unknownClaims.length > 0 && !isRemains(pod))
-    return { reason: `no volume is bound to claim ${unknownClaims.join(', ')}, so nobody can tell where its newest data is` }
-  const gate = volumes.length > 0 ? dataGate(volumes) : ({ isOpen: true } as const)
+  if (unknownClaims.length > 0 && !isNeverReplaced(pod))
+    return { reason: `no volume is bound to claim ${unknownClaims.join(', ')}, so the location of its newest data is unknown` }
+  const gate = volumes.length > 0 ? dataGate(volumes.map(({ name }) => name)) : ({ isOpen: true } as const)
   return gate.isOpen ? { note: gate.note } : { reason: gate.reason }
 }
 
-/** A finished pod is not replaced, and its claim may already be deleted. */
-const isRemains = ({ phase, owner }: PodView): boolean =>
+/** The claim of such a pod may be deleted before the pod is gone. */
+const isNeverReplaced = ({ phase, owner }: PodView): boolean =>
   (phase === 'Succeeded' || phase === 'Failed') && owner?.kind !== 'StatefulSet' && owner?.kind !== 'VirtualMachineInstance'
 
 const waitingReason = ({ proofNeeded }: ClassifiedPod, reason: string): string =>

@@ -3,6 +3,7 @@ import type { RecordedWorkload } from '../fence/fence.ts'
 import { fullName } from '../fence/names.ts'
 import type { PlanInput } from './plan-input.ts'
 import { volumesByClaim } from './snapshot.ts'
+import { writePathOf } from './write-path.ts'
 
 type Known = Pick<PlanInput, 'committed' | 'snapshot' | 'proofs' | 'config'>
 
@@ -13,9 +14,9 @@ export function mayRunTwice({ committed, snapshot, proofs, config }: Known, work
   const claims = snapshot.vmis.get(fullName(workload))?.claims ?? []
   const byClaim = volumesByClaim(snapshot)
   const ofClaims = claims.map((claim) => byClaim.get(`${workload.namespace}/${claim}`) ?? [])
-  const volumes = ofClaims.flat()
-  const isDrbd = ofClaims.every(({ length }) => length > 0) && volumes.every(({ driver }) => config.drbdDrivers.includes(driver))
-  const handles = volumes.map(({ handle }) => handle)
+  const paths = ofClaims.flat().map((volume) => writePathOf(volume, config))
+  const handles = paths.flatMap((path) => (path.kind === 'drbd' ? [path.name.handle] : []))
+  const isDrbd = ofClaims.every(({ length }) => length > 0) && handles.length === paths.length
   return !isDrbd || handles.length === 0 || !proofs.workload(node, handles).isProved
 }
 

@@ -97,8 +97,8 @@ const outOfServiceSteps = ({ snapshot }: PlanInput, { eligible }: Findings): rea
     }))
 
 /** The taint step checks the boot id too. It is not planned for a node that is out of service already. */
-function sameBootSteps({ snapshot, config }: PlanInput, { cleared }: Findings): readonly Step[] {
-  const forced = cleared.filter((verdict) => verdict.kind === 'ready' && !verdict.isLeftToKubelet && hasOtherStorage(verdict, config))
+function sameBootSteps({ snapshot }: PlanInput, { cleared }: Findings): readonly Step[] {
+  const forced = cleared.filter((verdict) => verdict.kind === 'ready' && !verdict.isLeftToKubelet && hasOtherStorage(verdict))
   return [...snapshot.nodes]
     .filter(([node, { taints }]) => isOutOfService(taints) && forced.some(({ pod }) => pod.nodeName === node))
     .map(([node, { bootId }]) => ({ kind: 'same-boot', key: outOfServiceKey(node), node, bootId, why: 'this plan may predate a reboot' }))

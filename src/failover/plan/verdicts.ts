@@ -36,8 +36,8 @@ export function judgePods(pods: readonly ClassifiedPod[], input: PlanInput, over
   })
   const slowest = new Map<string, PodVerdict>()
   for (const verdict of verdicts) {
-    const vmi = verdict.classified.vmi?.uid
-    if (vmi !== undefined && verdict.classified.podClass !== 'hotplug' && verdict.kind !== 'ready') slowest.set(vmi, verdict)
+    const { vmi, podClass, isFinished } = verdict.classified
+    if (vmi !== undefined && podClass !== 'hotplug' && !isFinished && verdict.kind !== 'ready') slowest.set(vmi.uid, verdict)
   }
   return verdicts.map((verdict) => {
     const other = slowest.get(verdict.classified.vmi?.uid ?? '')

@@ -36,10 +36,12 @@ export function withArrayObjects({ array, nodes }: World, snapshot: Snapshot): S
   if (!array) return snapshot
   const nameOf = (index = -1): string => nodes[index]?.name ?? ''
   const isFenced = ({ node }: { readonly node: number | undefined }): boolean => snapshot.nodes.has(nameOf(node))
-  const volumes = array.volumes.map(({ name, isOfVm }) => {
-    const accessModes = [isOfVm ? 'ReadWriteMany' : 'ReadWriteOnce']
-    return [name, { ...named(name), claim: named(name), accessModes, driver: DRIVER, handle: name, isNodeLocal: false }] as const
-  })
+  const volumes: Snapshot['volumes'] = new Map(
+    array.volumes.map(({ name, isOfVm }) => {
+      const accessModes = [isOfVm ? 'ReadWriteMany' : 'ReadWriteOnce']
+      return [name, { ...named(name), claim: named(name), accessModes, driver: DRIVER, handle: name, isNodeLocal: false }] as const
+    }),
+  )
   const { leader } = array
   return {
     ...snapshot,
