@@ -41,7 +41,7 @@ function addDemo(program: Command): void {
     .option('--no-watchdog', 'nodes without a watchdog: the fence must wait for another proof')
     .option('--no-freeze', 'volumes without freeze mode: the fence waits for the timed proof')
     .option('--storage <program>', 'use a real DRBD through this driver program: docs/demo-storage.md')
-    .option('--time-factor <number>', 'multiply all timings, for slow machines', wholeNumber(1, 10))
+    .option('--time-factor <number>', 'multiply all timings (default: by the measured speed of this machine)', wholeNumber(1, 10))
     .option('--ipv6', 'heartbeats, witness and API server on IPv6 alone')
     .addOption(
       new Option('--break <rule>', 'break one rule on purpose and see the observer report it').choices([

@@ -11,6 +11,8 @@ describe('a room is lost', () => {
     expect(story.join('\n')).toMatch(/room-b loses its power[^]*Fenced: room-b[^]*Un-fenced: room-b[^]*From the loss on: fenced after/)
     expect(story.join('\n')).not.toMatch(/[{}]|…|WRONG/)
     expect(lines.some((line) => line.includes('(storage proof)'))).toBe(true)
+    const times = story.flatMap((line) => /^ *(\d+\.\d) s /.exec(line)?.[1] ?? []).map(Number)
+    expect(times).toEqual(times.toSorted((a, b) => a - b))
   })
 
   test('behind a cut: one room goes on, the other one stops', async () => {

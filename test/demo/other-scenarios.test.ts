@@ -106,6 +106,7 @@ describe('the demo as a user runs it', () => {
       child.stdin.write('sq')
       expect([await ended, readdirSync(temporary)], output()).toEqual([0, []])
       expect(output()).toContain('It is fenced already')
+      expect(output()).not.toContain('deprecated')
       expect(leftOf(temporary)).toEqual([])
     } finally {
       child.kill('SIGKILL')

@@ -13,8 +13,9 @@ import { createPace, measure, type Pace } from './run/pace.ts'
 import { type Prints, startProgress } from './run/progress.ts'
 import { conclusion, type DemoResult } from './run/result.ts'
 import { type Demo, setUp } from './run/setup.ts'
-import type { BrokenRule } from './run/setup-options.ts'
+import { type BrokenRule, stretch } from './run/setup-options.ts'
 import { stay } from './run/stay.ts'
+import { measureTimeFactor } from './run/time-factor.ts'
 import { inShort, timeline } from './run/timeline.ts'
 
 export interface DemoCommand {
@@ -29,6 +30,7 @@ export interface DemoCommand {
   readonly freeze: boolean
   readonly ipv6?: boolean
   readonly storage?: string
+  /** Measured by default. */
   readonly timeFactor?: number
   readonly break?: BrokenRule
   /** How roomfence is run, without its arguments: by default as the program that runs the demo. */
@@ -54,11 +56,12 @@ export async function demo(command: DemoCommand): Promise<number> {
 }
 
 /** Runs one scenario. No process is left afterwards, even after a signal. */
-export async function runDemo(command: DemoCommand, prints: Prints): Promise<DemoResult> {
+export async function runDemo(given: DemoCommand, prints: Prints): Promise<DemoResult> {
   const chosen =
-    command.scenario === undefined && command.stay === true
-      ? nothingHappens(command.small)
-      : findScenario(command.scenario ?? 'room-power', command.small)
+    given.scenario === undefined && given.stay === true
+      ? nothingHappens(given.small)
+      : findScenario(given.scenario ?? 'room-power', given.small)
+  const command = { ...given, timeFactor: given.timeFactor ?? (await measureTimeFactor()) }
   const directory = mkdtempSync(join(tmpdir(), 'rf-'))
   const endings = createEndings()
   const over = new AbortController()
@@ -117,6 +120,7 @@ async function runChosen(chosen: DemoScenario, { command, directory, endings, pa
   log(title)
   story(`roomfence demo: ${chosen.description}`)
   story(`Two rooms of ${options.nodesARoom} nodes each start on this machine, with the real agents. All that they log: --verbose`)
+  if (stretch(command, 1) > 1) story(`All timings are ${command.timeFactor} times as long, for a slow or busy machine: --time-factor`)
   story('')
   let running: Demo
   try {
@@ -157,6 +161,7 @@ function setupOptions(chosen: DemoScenario, command: DemoCommand, directory: str
     isIPv6: command.ipv6 === true,
     rejoinAfterMs: chosen.rejoinAfterMs,
     hasVersionBefore: chosen.hasVersionBefore,
+    hasShortRareTimers: chosen.hasShortRareTimers,
     hasDiskless: chosen.hasDiskless,
     isDirect: chosen.isDirect,
     hasDatastore: chosen.hasDatastore,
@@ -187,7 +192,7 @@ function judge(controls: Controls, chosen: DemoScenario): readonly Finding['type
 
 /** With a rule broken on purpose the run ends when the observer has seen it, or after a while in which it saw nothing. */
 async function untilFound({ demo: running }: Controls): Promise<void> {
-  for (let tries = 0; tries < BROKEN_FOR_S; tries++) {
+  for (let tries = 0; tries < stretch(running.options, BROKEN_FOR_S); tries++) {
     await sleep(1_000)
     const healthyNodes = new Set(running.rooms.nodesOf(running.roomNames[0]).map(({ name }) => name))
     if (running.rooms.observer.judge({ healthyNodes }).length > 0) return

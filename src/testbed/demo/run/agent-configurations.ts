@@ -18,12 +18,19 @@ export const PATHS = ['node', 'storage'] as const
 
 /** Half of the production defaults and less: the demo shows the order of things, on one machine with one clock. */
 const demoTimings = {
-  heartbeatMs: 300,
   permitMs: 3_000,
   detectMs: 2_000,
   detectNodeMs: 8_000,
-  arbitrationDelayMs: 700,
   killMs: 2_000,
+  clockRateError: 0.001,
+  ioResidueMs: 200,
+  // A node that is un-fenced waits twice as long beside its permit.
+  apiCallMs: 3_000,
+} satisfies Partial<Timings>
+/** A scenario that waits for one of these timers would take minutes. Only deprecated keys can shorten them. */
+const rareTimings = {
+  heartbeatMs: 300,
+  arbitrationDelayMs: 700,
   lingerMs: 2_000,
   attemptMs: 1_500,
   witnessReadMs: 500,
@@ -31,15 +38,17 @@ const demoTimings = {
   witnessRecentMs: 4_000,
   witnessReturnMs: 2_000,
   settleMs: 1_500,
-  clockRateError: 0.001,
-  ioResidueMs: 200,
-  // A node that is un-fenced waits twice as long beside its permit.
-  apiCallMs: 3_000,
   restartGraceMs: 2_000,
   restartMs: 24_000,
   strandedMs: 12_000,
   lateMs: 800,
 } satisfies Partial<Timings>
+
+function timingsOf(options: SetupOptions): Partial<Timings> {
+  if (options.hasShippedTimes === true) return {}
+  return stretchAll(options, options.hasShortRareTimers === false ? demoTimings : { ...demoTimings, ...rareTimings })
+}
+
 export const WATCHDOG_SECONDS = 2
 const demoFailover = { lookEveryMs: 1_000, touchAfterMs: 2_000, startSafetyNetMs: 4_000, capacityEveryMs: 3_000 }
 
@@ -140,7 +149,7 @@ async function configurationOf(node: PlacedNode, nodes: readonly PlacedNode[], l
     paths: PATHS.map((path) => ({ name: path, listenHost: host, listenPort: listening.get(name)?.get(path)?.port })),
     ...(options.isDirect ? {} : { peerAddresses: await linksToPeers(node, nodes, listening, network) }),
     keys: { file: keyFileOf(surroundings, name) },
-    timings: options.hasShippedTimes === true ? {} : stretchAll(options, demoTimings),
+    timings: timingsOf(options),
     witness: options.hasWitness
       ? {
           kind: 'http',

@@ -14,6 +14,7 @@ export interface DemoScenario extends Scenario {
   readonly watchdogSeconds: number | undefined
   readonly hasFreezeMode: boolean
   readonly rejoinAfterMs: number
+  readonly hasShortRareTimers: boolean
   readonly untouched: (demo: Demo) => readonly string[]
 }
 
@@ -31,7 +32,11 @@ const ordinary = {
   watchdogSeconds: undefined,
   hasFreezeMode: true,
   rejoinAfterMs: REJOIN_AFTER_MS,
+  hasShortRareTimers: false,
 }
+
+/** These wait for no rare timer, so their agents are configured as users would configure them. */
+const MAIN_JOB: ReadonlySet<string> = new Set(['room-power', 'link-cut'])
 
 /** The empty scenario, for interactive use. */
 export const nothingHappens = (isSmall = false): DemoScenario => ({
@@ -46,7 +51,7 @@ export const nothingHappens = (isSmall = false): DemoScenario => ({
 export function findScenario(name: string, isSmall = false): DemoScenario {
   const own = scenarios[name]
   const nodesARoom = isSmall ? FEWER_NODES : NODES_A_ROOM
-  if (own) return { ...ordinary, ...own, nodesARoom, untouched: own.untouched ?? (() => []) }
+  if (own) return { ...ordinary, ...own, nodesARoom, hasShortRareTimers: !MAIN_JOB.has(name), untouched: own.untouched ?? (() => []) }
   const files = scenarioNames()
   if (!files.includes(name)) {
     const missing =
@@ -57,6 +62,7 @@ export function findScenario(name: string, isSmall = false): DemoScenario {
   return {
     ...runnable(file),
     nodesARoom: file.rooms[0] ?? NODES_A_ROOM,
+    hasShortRareTimers: true,
     hasWitness: file.witness,
     hasWatchdog: file.watchdogMs !== null,
     watchdogSeconds: typeof file.demo === 'string' ? undefined : file.demo.watchdogSeconds,

@@ -207,6 +207,8 @@ export function startProgress(demo: Demo, print: Prints): Progress {
       return logged
     },
     show: (text) => {
+      // What the agents logged earlier must be printed first.
+      readLogs()
       show(text)
       story.show(text, sinceStartMs())
     },

@@ -31,7 +31,7 @@ export function conclusion(result: Omit<DemoResult, 'lines'>): { readonly exitCo
       exitCode: EXIT_CODES.tooSlow,
       lines: [
         `This machine is too slow for the demo: ${slowness}.`,
-        'This result is therefore not reliable. Try --small, or stop other programs.',
+        'This result is therefore not reliable. Stop other programs, or try a higher --time-factor, up to 10.',
         ...listed,
       ],
     }

@@ -21,6 +21,8 @@ export interface SetupOptions {
   readonly hasDatastore?: boolean | undefined
   /** The times that roomfence ships, in place of the demo's short ones. */
   readonly hasShippedTimes?: boolean | undefined
+  /** Also shortens the timers of rare events. True by default. */
+  readonly hasShortRareTimers?: boolean | undefined
   /** The default is LINSTOR's: two replicas, a tie-breaker and quorum. */
   readonly layout?: 'linstor' | 'pairs' | undefined
   /** A storage driver, in place of the stand-in for DRBD. */

@@ -62,3 +62,11 @@ test('what an operator does comes at once, after all that was before', () => {
   story.show('*** the link is cut', 1_000)
   expect(lines).toEqual(['   0.9 s  Reset: b1 (watchdog)', '   1.0 s  *** the link is cut'])
 })
+
+test('the times never go back, even if an event is noticed late', () => {
+  const { story, lines } = newStory()
+  story.show('*** room-b gets its power back', 5_000)
+  story.onContained('b1', 'kill', 4_800)
+  story.tick(10_000)
+  expect(lines.map((line) => Number.parseFloat(line))).toEqual([5, 5])
+})

@@ -37,6 +37,17 @@ const TIMED_PROOF = 'The lost VMs start elsewhere as soon as permits and watchdo
 
 type TextOf = (names: string, count: number) => string
 
+type PrintAt = (atMs: number, text: string) => void
+
+/** An event that is noticed after a later one was printed gets that one's time, so that the times never go back. */
+function inOrder(print: StoryOptions['print']): PrintAt {
+  let latestMs = -Infinity
+  return (atMs, text) => {
+    latestMs = Math.max(latestMs, atMs)
+    print(atTime(latestMs, text))
+  }
+}
+
 interface Entry {
   readonly key: string
   readonly names: Set<string>
@@ -52,7 +63,7 @@ interface Gathering {
   readonly flush: (untilMs: number) => void
 }
 
-function createGathering(options: Pick<StoryOptions, 'rooms' | 'print'>): Gathering {
+function createGathering(options: Pick<StoryOptions, 'rooms'>, print: PrintAt): Gathering {
   let waiting: Entry[] = []
   const named = (names: ReadonlySet<string>): string => {
     const whole = [...options.rooms].filter(([, nodes]) => nodes.every((node) => names.has(node)))
@@ -76,7 +87,7 @@ function createGathering(options: Pick<StoryOptions, 'rooms' | 'print'>): Gather
     flush: (untilMs) => {
       for (let [first] = waiting; first !== undefined && first.changedMs <= untilMs; [first] = waiting) {
         waiting.shift()
-        options.print(atTime(first.atMs, first.textOf(named(first.names), first.names.size)))
+        print(first.atMs, first.textOf(named(first.names), first.names.size))
       }
     },
   }
@@ -218,7 +229,8 @@ function createReader(add: Gathering['add'], delays: ReturnType<typeof createDel
 }
 
 export function createStory(options: StoryOptions): Story {
-  const { add, drop, flush } = createGathering(options)
+  const print = inOrder(options.print)
+  const { add, drop, flush } = createGathering(options, print)
   const tally = createTally(options, add)
   const delays = createDelays(add)
   const contained = new Set<string>()
@@ -227,7 +239,7 @@ export function createStory(options: StoryOptions): Story {
     show: (text, atMs) => {
       flush(Infinity)
       if (text.startsWith('***')) isFenceDue = true
-      options.print(atTime(atMs, text))
+      print(atMs, text)
     },
     onLogLine: createReader(add, delays, () => {
       isFenceDue = false
