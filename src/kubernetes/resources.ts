@@ -67,6 +67,8 @@ export interface NodeView extends Named {
   readonly isUnready?: true
   /** Its kubelet uses a volume of a built-in plug-in, such as iSCSI or FC. Those have no VolumeAttachment. */
   readonly hasInTreeVolumes?: true
+  /** Kept only for fenced nodes (volumes-in-use.ts). */
+  readonly volumesInUse?: readonly string[]
   readonly allocatable: { readonly cpu: string; readonly memory: string; readonly pods: string }
 }
 
@@ -167,6 +169,7 @@ export interface VolumeAttachmentView extends Named {
 export interface LeaseView extends Namespaced {
   readonly holder: string
   readonly renewTime: string
+  readonly durationMs?: number
 }
 
 const named = (object: unknown): Named => ({
@@ -388,5 +391,6 @@ export function volumeAttachmentView(object: unknown): VolumeAttachmentView {
 }
 
 export function leaseView(object: unknown): LeaseView {
-  return { ...namespaced(object), holder: textAt(object, 'spec', 'holderIdentity'), renewTime: textAt(object, 'spec', 'renewTime') }
+  const [holder, renewTime] = [textAt(object, 'spec', 'holderIdentity'), textAt(object, 'spec', 'renewTime')]
+  return { ...namespaced(object), holder, renewTime, durationMs: 1_000 * (numberAt(object, 'spec', 'leaseDurationSeconds') ?? 0) }
 }

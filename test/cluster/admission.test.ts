@@ -49,6 +49,7 @@ const ours = (name: string, key: string, value: string | null) => annotate(name,
 const label = (name: string, key: string, value: string | null) => async (api: ApiClient) =>
   api.patch(nodePath(name), { metadata: { labels: { [key]: value } } })
 const spec = (name: string, change: object) => async (api: ApiClient) => api.patch(nodePath(name), { spec: change })
+const nodeStatus = (name: string, status: object) => async (api: ApiClient) => api.patch(`/api/v1/nodes/${name}/status${DRY}`, { status })
 const register = (name: string, annotations: object) => async (api: ApiClient) =>
   api.create(`/api/v1/nodes${DRY}`, { metadata: { name, labels: { [ROOM_LABEL]: 'room-a' }, annotations } })
 const changePod =
@@ -185,6 +186,13 @@ const onNodes: readonly Case[] = [
   ['agent a1', 'moves a node to another room', 'agent-nodes', label('b1', ROOM_LABEL, 'room-a')],
   ['agent a1', 'labels a node', 'agent-nodes', label('b1', 'example.com/rack', 'x')],
   ['agent a1', 'has Medik8s leave a node alone', allowed, label('b1', 'remediation.medik8s.io/exclude-from-remediation', 'true')],
+  ['agent a1', 'releases a volume of a fenced node', allowed, nodeStatus('b2', { volumesInUse: ['two'] })],
+  ['agent a1', 'releases all volumes of a fenced node', allowed, nodeStatus('b2', { volumesInUse: [] })],
+  ['agent a1', 'releases a volume of a node that is not fenced', 'agent-nodes', nodeStatus('b1', { volumesInUse: ['two'] })],
+  ['agent a1', 'lists another volume as in use', 'agent-nodes', nodeStatus('b2', { volumesInUse: ['one', 'three'] })],
+  ['agent a1', 'adds to the status of a fenced node', 'agent-nodes', nodeStatus('b2', { capacity: { cpu: '9' } })],
+  ['agent a1', 'changes the status of a fenced node', 'agent-nodes', nodeStatus('b2', { phase: 'Terminated' })],
+  ['agent a1', 'removes from the status of a fenced node', 'agent-nodes', nodeStatus('b2', { phase: null })],
   ['agent a1', 'cordons a node', 'agent-nodes', spec('b1', { unschedulable: true })],
   [
     'agent a1',

@@ -52,8 +52,6 @@ export const mutations: readonly LineMutation[] = [
     ],
     'order-stateful-after-vms-then-the-rest': ['stagesOf', "['control']", "['control', 'stateful']"],
     'jobs-fail-before-they-go': ['jobSteps', 'hasEnded ? [clear] : [fail, { ...clear, needs: key }]', '[clear]'],
-    'transaction-idempotent': ['leaseSteps', '!lease.released && isOff', 'isOff'],
-    'kubevirt-leases-need-the-proof': ['leaseSteps', "&& isOff(proofs.node(lease.node as CommittedFence['nodes'][number]))", ''],
     'resumed-at-every-write': ['jobSteps', '[clear]', '[]'],
     'blocked-immune-first': [
       'stagesOf',
@@ -282,6 +280,8 @@ export const mutations: readonly LineMutation[] = [
     'kubevirt-pool': ['firstRecord', "vmi.owner?.kind === 'VirtualMachine'", "vmi.owner?.kind === 'none'"],
   }),
   ...inFile('src/failover/plan/leases.ts', {
+    'transaction-idempotent': ['leaseReleases', 'if (lease.released) continue', ''],
+    'kubevirt-leases-need-the-proof': ['leaseReleases', 'isOff(proofs.node(lease.node as NodeId))', 'true'],
     'kubevirt-leader-leases-released': ['leasesOfNodes', "[holder, host, host.split('.')[0] ?? '']", '[holder]'],
     'kubevirt-virt-controller-lost': [
       'leasesOfNodes',
@@ -356,7 +356,7 @@ export const mutations: readonly LineMutation[] = [
     ],
   }),
   ...inFile('src/failover/plan/attachments.ts', {
-    'access-modes-distinguished': ['followAttachments', "const blocks = !accessModes.includes('ReadWriteMany') &&", 'const blocks ='],
+    'access-modes-distinguished': ['followAttachments', 'isSingleNode(accessModes)', 'true'],
   }),
   ...inFile('src/failover/unfence/checks.ts', {
     'control-plane-stale-ready': ['failedChecks', '!facts.isFresh', 'facts.isFresh === undefined'],

@@ -51,7 +51,7 @@ async function perform(bed: Bed): Promise<Observed> {
     ])
   }
   const leasePath = `/apis/coordination.k8s.io/v1/namespaces/${namespace}/leases`
-  await api.create(leasePath, { metadata: { name: 'of-the-late' }, spec: { holderIdentity: `${late}_1`, leaseDurationSeconds: 15 } })
+  await api.create(leasePath, { metadata: { name: 'of-the-late' }, spec: { holderIdentity: `${late}_1`, leaseDurationSeconds: 900 } })
   const holder = async (): Promise<string | undefined> =>
     (await api.get<{ spec: { holderIdentity?: string } }>(`${leasePath}/of-the-late`)).spec.holderIdentity
   for (const name of ['soon', 'late']) await bed.vmiRuns(name, DEAD_ROOM)

@@ -20,6 +20,10 @@ rules:
   - apiGroups: [""]
     resources: [nodes]
     verbs: [get, list, watch, patch]
+  # A DRBD volume is removed from volumesInUse of a fenced node, so that it is detached while other pods still wait for their proof.
+  - apiGroups: [""]
+    resources: [nodes/status]
+    verbs: [patch]
   # Pods of fenced nodes are deleted with their uid as precondition; blocked and opted-out ones get tolerations without a time limit.
   - apiGroups: [""]
     resources: [pods]

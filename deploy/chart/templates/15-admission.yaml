@@ -135,6 +135,7 @@ spec:
 {{ include "roomfence.policyBinding" (list . "roomfence-confirmations") }}
 ---
 # On a Node, an agent may change only the two taints of a fence, roomfence's annotations and the exclusion label of Medik8s.
+# On a fenced Node, it may also remove entries from status.volumesInUse.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -196,6 +197,14 @@ spec:
         !('roomfence.io/confirm-dead' in variables.changed) || variables.after[?'roomfence.io/confirm-dead'].orValue('rejected: ').matches('^(accepted|rejected): ')
       reason: Forbidden
       message: 'roomfence.io/confirm-dead: an agent can only answer or remove it'
+    - expression: >-
+        request.?subResource.orValue('') != 'status'
+        || (oldObject.spec.?taints.orValue([]).exists(taint, taint.key == 'roomfence.io/fenced')
+        && object.status.?volumesInUse.orValue([]).all(volume, volume in oldObject.status.?volumesInUse.orValue([]))
+        && dyn(object.status).all(key, key == 'volumesInUse' || (key in dyn(oldObject.status) && dyn(object.status)[key] == dyn(oldObject.status)[key]))
+        && dyn(oldObject.status).all(key, key == 'volumesInUse' || key in dyn(object.status)))
+      reason: Forbidden
+      message: in the status of a Node, an agent may only remove entries from volumesInUse, and only while the node is fenced
 {{ include "roomfence.policyBinding" (list . "roomfence-agent-nodes") }}
 ---
 # An agent may change only the tolerations of a pod that must stay, and the status of a pod whose node has stopped.

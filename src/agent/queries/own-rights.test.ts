@@ -1,7 +1,7 @@
 import { afterEach, expect, test } from 'vitest'
 import { createFailoverBed } from '../../../test/support/failover-bed.ts'
-import { rbacRules } from '../../failover/run/rbac.ts'
-import { lackingRights } from './own-rights.ts'
+import { rbacRules, volumeReleaseRule } from '../../failover/run/rbac.ts'
+import { lackingRights, mayReleaseVolumes } from './own-rights.ts'
 
 const endings: (() => Promise<void>)[] = []
 afterEach(async () => {
@@ -21,6 +21,10 @@ test('names what a role lacks, and nothing where no API server answers', async (
     subjects: [{ kind: 'ServiceAccount', name: 'roomfence', namespace: 'roomfence' }],
   })
   expect(await lackingRights(bed.client, signal)).toEqual(['patch nodes'])
+  expect(await mayReleaseVolumes(bed.client, signal)).toBe(true)
+  const stored = bed.store.get('clusterroles', undefined, 'roomfence')
+  if (stored) bed.store.update('clusterroles', { ...stored, rules: rbacRules.filter((rule) => rule !== volumeReleaseRule) })
+  expect([await lackingRights(bed.client, signal), await mayReleaseVolumes(bed.client, signal)]).toEqual([[], false])
   await bed.server.close()
   expect(await lackingRights(bed.client, signal)).toBeUndefined()
 })

@@ -1,5 +1,5 @@
 /** Asks the API server which permissions the agents lack. Adapter shell. */
-import { type RbacRule, rbacRules } from '../../failover/run/rbac.ts'
+import { type RbacRule, rbacRules, volumeReleaseRule } from '../../failover/run/rbac.ts'
 import type { KubeClient } from '../../kubernetes/client.ts'
 import { at } from '../../kubernetes/reading.ts'
 
@@ -12,8 +12,18 @@ export async function lackingRights(
   more: readonly RbacRule[] = [],
 ): Promise<readonly string[] | undefined> {
   // Only some installations need the rules for named objects, and those report a refusal where it happens.
-  const general = [...rbacRules, ...more].filter(({ resourceNames }) => resourceNames === undefined)
-  const asked = general.flatMap(({ apiGroups, resources, verbs }) =>
+  const required = [...rbacRules, ...more].filter((rule) => rule.resourceNames === undefined && rule !== volumeReleaseRule)
+  return deniedOf(client, signal, required)
+}
+
+/** Whether a failover can release one volume from a node that stays in service. Undefined if no API server answers. */
+export async function mayReleaseVolumes(client: KubeClient, signal: AbortSignal): Promise<boolean | undefined> {
+  const denied = await deniedOf(client, signal, [volumeReleaseRule])
+  return denied && denied.length === 0
+}
+
+async function deniedOf(client: KubeClient, signal: AbortSignal, rules: readonly RbacRule[]): Promise<readonly string[] | undefined> {
+  const asked = rules.flatMap(({ apiGroups, resources, verbs }) =>
     apiGroups.flatMap((group) => resources.flatMap((resource) => verbs.map((verb) => ({ group, resource, verb })))),
   )
   const isAllowed = async ({ group, resource: path, verb }: (typeof asked)[number]): Promise<boolean> => {

@@ -1,10 +1,12 @@
 /** Tracks the VolumeAttachments of fenced nodes. Pure. */
+import { inUseName } from '../../kubernetes/volumes-in-use.ts'
 import type { RecordedAttachment } from '../fence/fence.ts'
 import { fullName } from '../fence/names.ts'
 import { isOutOfService } from '../fence/taints.ts'
 import { hasOtherStorage } from './held-mounts.ts'
 import type { AgeMs, PlanInput } from './plan-input.ts'
 import type { PodVerdict } from './pod-verdict.ts'
+import { isSingleNode, releasedVolumeKey } from './release-volumes.ts'
 import { volumesByClaim } from './snapshot.ts'
 
 export interface Attachments {
@@ -14,8 +16,8 @@ export interface Attachments {
   readonly isYoung: boolean
 }
 
-/** Detaching starts when the node is out of service. Only a single-node volume blocks its new pod meanwhile. */
-export function followAttachments({ snapshot, config }: PlanInput, verdicts: readonly PodVerdict[], ageMs: AgeMs): Attachments {
+/** Detaching starts when the node is out of service, or the volume is released. Only a single-node volume blocks its new pod meanwhile. */
+export function followAttachments({ snapshot, config, released }: PlanInput, verdicts: readonly PodVerdict[], ageMs: AgeMs): Attachments {
   const byClaim = volumesByClaim(snapshot)
   const kept = new Set(
     verdicts.flatMap(({ kind, pod }) =>
@@ -30,11 +32,13 @@ export function followAttachments({ snapshot, config }: PlanInput, verdicts: rea
     const volume = snapshot.volumes.get(attachment.persistentVolume)
     if (volume !== undefined && kept.has(volume)) continue
     const node = snapshot.nodes.get(attachment.nodeName)
-    const mayGo = node === undefined || isOutOfService(node.taints)
+    const inUse = volume === undefined ? '' : inUseName(volume)
+    const isReleased = released?.has(releasedVolumeKey(attachment.nodeName, inUse)) === true && !node?.volumesInUse?.includes(inUse)
+    const mayGo = node === undefined || isOutOfService(node.taints) || isReleased
     const isLate = mayGo && ageMs(`attachment ${attachment.uid}`) >= config.volumeAttachmentDeadlineMs
     if (mayGo && !isLate) isYoung = true
     const accessModes = volume?.accessModes ?? []
-    const blocks = !accessModes.includes('ReadWriteMany') && !accessModes.includes('ReadOnlyMany')
+    const blocks = isSingleNode(accessModes)
     const by = attachment.finalizers.length > 0 ? ` (finalizers: ${attachment.finalizers.join(', ')})` : ''
     left.push({
       name: attachment.name,

@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest'
-import { examplePod } from '../../../test/support/failover-examples.ts'
+import { exampleInput, examplePod } from '../../../test/support/failover-examples.ts'
 import { leasesOfNodes } from './leases.ts'
+import { planFailover } from './plan.ts'
 
 const lease = (name: string, holder: string, namespace = 'kube-system') => ({
   uid: name,
@@ -51,5 +52,24 @@ describe('leader leases of a fenced node', () => {
 
   test('are never the kubelets own', () => {
     expect(leasesOfNodes(['b1'], [], [lease('b1', 'b1', 'kube-node-lease')])).toEqual([])
+  })
+})
+
+describe('the Lease of a fenced holder that may still run', () => {
+  const planAt = (nowMs: number, resourceVersion: string, durationMs = 15_000) => {
+    const snapshotOf = (version: string) => ({ leases: [{ ...lease('linstor', 'b1_5f'), resourceVersion: version, durationMs }] })
+    const { subjects } = planFailover(exampleInput({ snapshot: snapshotOf('1') }))
+    const sinceMs = new Map([...subjects].map((subject) => [subject, 0]))
+    const { stages, lookAgainInMs } = planFailover(exampleInput({ snapshot: snapshotOf(resourceVersion), sinceMs, nowMs }))
+    return { releases: stages.flatMap(({ steps }) => steps).filter(({ kind }) => kind === 'release-lease'), lookAgainInMs }
+  }
+
+  test('is released with a version precondition once it has not changed for its whole duration', () => {
+    expect(planAt(14_900, '1')).toEqual({ releases: [], lookAgainInMs: 100 })
+    expect(planAt(15_000, '1').releases).toMatchObject([{ lease: { name: 'linstor' }, resourceVersion: '1' }])
+  })
+
+  test('is kept if it was renewed, or states no duration', () => {
+    expect([planAt(15_000, '2').releases, planAt(60_000, '1', 0).releases]).toEqual([[], []])
   })
 })

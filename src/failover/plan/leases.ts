@@ -1,8 +1,11 @@
-/** Leader-election Leases whose holder died with a fenced node: released, so that a standby leads at once instead of after 15-32 s. Pure. */
+/** Releases the leader-election Leases of fenced nodes, so that the next candidate leads without a wait of its own. Pure. */
 import type { LeaseView, PodView } from '../../kubernetes/resources.ts'
+import type { NodeId } from '../../protocol/ids.ts'
 import type { FenceStatus, RecordedLease } from '../fence/fence.ts'
 import { fullName } from '../fence/names.ts'
-import type { PlanInput } from './plan-input.ts'
+import { isOff } from '../fence/proofs.ts'
+import type { AgeMs, PlanInput } from './plan-input.ts'
+import type { Step } from './steps.ts'
 
 /** The kubelets' Leases are not for leader election, and are never changed. */
 export const NODE_LEASE_NAMESPACE = 'kube-node-lease'
@@ -57,4 +60,33 @@ export function mergeLeases({ snapshot, committed }: PlanInput): FenceStatus['le
     const holder = holders.get(fullName(lease))
     return holder === undefined || holder === lease.holder ? lease : { ...lease, released: true }
   })
+}
+
+export interface LeaseReleases {
+  readonly steps: readonly Step[]
+  /** The time until the next Lease has expired. */
+  readonly dueInMs: number | undefined
+}
+
+/**
+ * Containment leaves static pods and Deployments running, so a leader outlives every proof but a power-off. Without that proof, a Lease is
+ * released only when this agent has seen the same version of it for its whole duration. A standby would take it over at that moment, so
+ * this assumes no more than the election itself. It helps a candidate that starts later, which would count from its own first look.
+ */
+export function leaseReleases({ snapshot, proofs }: PlanInput, leases: readonly RecordedLease[], ageMs: AgeMs): LeaseReleases {
+  const listed = new Map(snapshot.leases.map((lease) => [fullName(lease), lease]))
+  const steps: Step[] = []
+  let dueInMs: number | undefined
+  for (const lease of leases) {
+    if (lease.released) continue
+    const step = { kind: 'release-lease', key: `lease ${fullName(lease)} ${lease.holder}`, lease } as const
+    const { resourceVersion = '', durationMs = 0 } = listed.get(fullName(lease)) ?? {}
+    if (isOff(proofs.node(lease.node as NodeId))) steps.push({ ...step, why: `its holder ${lease.holder} stopped with node ${lease.node}` })
+    else if (durationMs > 0) {
+      const leftMs = durationMs - ageMs(`${step.key} ${resourceVersion}`)
+      if (leftMs > 0) dueInMs = Math.min(dueInMs ?? Infinity, leftMs)
+      else steps.push({ ...step, resourceVersion, why: `its holder ${lease.holder} has not renewed it for ${durationMs / 1_000} s` })
+    }
+  }
+  return { steps, dueInMs }
 }

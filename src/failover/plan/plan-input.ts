@@ -18,6 +18,8 @@ export interface PlanInput {
   readonly isoTime: string
   /** Steps that the API server refused when they were last tried, by key, and why. */
   readonly refused?: ReadonlyMap<string, string>
+  /** The Leases and volumes that this agent has released, by key. */
+  readonly released?: ReadonlySet<string>
 }
 
 /** How long this agent has seen a subject wait. The first call starts the count. */

@@ -6,7 +6,7 @@ import type { FenceStatus } from '../fence/fence.ts'
 import { followAttachments, unreleasedNodes } from './attachments.ts'
 import { classifyPods } from './classify.ts'
 import { type FollowedVms, followVms } from './follow-vms.ts'
-import { mergeLeases } from './leases.ts'
+import { leaseReleases, mergeLeases } from './leases.ts'
 import { firstProofsInMs, outOfServiceNodes } from './out-of-service.ts'
 import type { AgeMs, PlanInput } from './plan-input.ts'
 import { nextStatus, nodeRecords } from './plan-status.ts'
@@ -40,11 +40,7 @@ export function planFailover(given: PlanInput): Plan {
   const overtaken = overtakenNodes(input)
   const pods = classifyPods(snapshot, config)
   const verdicts = judgePods(pods, input, overtaken)
-  const subjects = new Set<string>()
-  const ageMs: AgeMs = (subject) => {
-    subjects.add(subject)
-    return input.nowMs - (input.sinceMs.get(subject) ?? input.nowMs)
-  }
+  const { subjects, ageMs } = countAges(input)
   const outOfService = outOfServiceNodes(input, verdicts, overtaken, ageMs)
   // Both taints precede every delete, and deletes have one order across all nodes, so all of them wait.
   const cleared = outOfService.dueInMs === undefined ? verdicts : []
@@ -52,6 +48,8 @@ export function planFailover(given: PlanInput): Plan {
   const deletedNow = new Set(waves.flat().map((verdict) => verdict.pod.uid))
   const followed = followVms(input, recordWorkloads(input, pods, verdicts, deletedNow), ageMs)
   const leases = mergeLeases(input)
+  const fencedLeases = leases.filter(({ node }) => !overtaken.has(node) && input.committed.nodes.some((one) => one === node))
+  const releases = leaseReleases(input, fencedLeases, ageMs)
   const { eligible, releasing } = outOfService
   const proofsInMs = firstProofsInMs(input, verdicts, ageMs)
   const isAwaitingProofs = proofsInMs !== undefined && !input.committed.isDryRun
@@ -63,7 +61,7 @@ export function planFailover(given: PlanInput): Plan {
     releasing,
     cleared,
     waves,
-    leases,
+    leaseSteps: releases.steps,
     vmSteps: followed.steps,
   })
   const attachments = followAttachments(input, verdicts, ageMs)
@@ -88,10 +86,19 @@ export function planFailover(given: PlanInput): Plan {
     stages,
     status: settlesInMs === undefined ? reached : { ...reached, phase: 'Acting', finishedAt: '' },
     subjects,
-    lookAgainInMs: soonest([...readyInMs, settlesInMs, outOfService.dueInMs, proofsInMs]),
+    lookAgainInMs: soonest([...readyInMs, settlesInMs, outOfService.dueInMs, proofsInMs, releases.dueInMs]),
     verdicts,
     unplaced: followed.unplaced,
   }
+}
+
+function countAges({ nowMs, sinceMs }: PlanInput): { readonly subjects: ReadonlySet<string>; readonly ageMs: AgeMs } {
+  const subjects = new Set<string>()
+  const ageMs: AgeMs = (subject) => {
+    subjects.add(subject)
+    return nowMs - (sinceMs.get(subject) ?? nowMs)
+  }
+  return { subjects, ageMs }
 }
 
 /** A controller needs a moment to replace what was cleared, and the scheduler one more to say that it has no node for it. */

@@ -1,17 +1,16 @@
 /** Orders the steps of a plan into stages (docs/failover.md, "Executing the fence"). Pure. */
-import type { RecordedLease } from '../fence/fence.ts'
+import type { NodeId } from '../../protocol/ids.ts'
 import { mayExclude } from '../fence/medik8s.ts'
 import { fullName, OUT_OF_SERVICE_TAINT_KEY } from '../fence/names.ts'
-import type { CommittedFence } from '../fence/committed-fence.ts'
 import { fencedTaint, hasTaint, isOutOfService, outOfServiceTaint } from '../fence/taints.ts'
 import type { ClassifiedPod } from './classify.ts'
 import { hasOtherStorage } from './held-mounts.ts'
 import { immunitySteps } from './out-of-service.ts'
 import type { PlanInput } from './plan-input.ts'
 import { byPriority, type PodVerdict } from './pod-verdict.ts'
+import { releaseVolumeSteps } from './release-volumes.ts'
 import type { Snapshot } from './snapshot.ts'
 import type { Stage, Step } from './steps.ts'
-import { isOff } from '../fence/proofs.ts'
 
 export interface Findings {
   /** Nodes that were un-fenced since. */
@@ -26,7 +25,7 @@ export interface Findings {
   /** The verdicts on pods that may be cleared at all at this moment. */
   readonly cleared: readonly PodVerdict[]
   readonly waves: readonly (readonly PodVerdict[])[]
-  readonly leases: readonly RecordedLease[]
+  readonly leaseSteps: readonly Step[]
   readonly vmSteps: readonly Step[]
 }
 
@@ -46,7 +45,8 @@ export function stagesOf(input: PlanInput, findings: Findings): readonly Stage[]
     { name: 'out of service', isBarrier: false, steps: outOfServiceSteps(input, findings) },
     { name: 'same boot', isBarrier: false, steps: sameBootSteps(input, findings) },
     { name: 'back in service', isBarrier: false, steps: backInServiceSteps(input, findings) },
-    { name: 'leader leases', isBarrier: false, steps: leaseSteps(input, findings) },
+    { name: 'leader leases', isBarrier: false, steps: findings.leaseSteps },
+    { name: 'volumes of deleted pods', isBarrier: false, steps: releaseVolumeSteps(input, inService(input, findings), verdicts) },
     { name: 'control pods', isBarrier: false, steps: clearSteps(cleared, ['control']) },
     ...waves.map((wave, index): Stage => ({ name: `VM wave ${index + 1}`, isBarrier: false, steps: wave.map(clearStep) })),
     { name: 'stateful pods', isBarrier: false, steps: clearSteps(cleared, ['stateful']) },
@@ -111,17 +111,8 @@ const backInServiceSteps = ({ snapshot }: PlanInput, { releasing, overtaken }: F
     .filter((node) => !overtaken.has(node) && hasTaint(snapshot.nodes.get(node)?.taints ?? [], outOfServiceTaint))
     .map((node) => ({ kind: 'back-in-service', key: backInServiceKey(node), node, why: 'its kubelet may have mounted volumes again' }))
 
-/** Containment leaves static pods and Deployments running, so a leader outlives every other proof. Its Lease expires by itself. */
-const leaseSteps = ({ proofs }: PlanInput, { leases, overtaken }: Findings): readonly Step[] =>
-  leases
-    .filter((lease) => !overtaken.has(lease.node))
-    .filter((lease) => !lease.released && isOff(proofs.node(lease.node as CommittedFence['nodes'][number])))
-    .map((lease) => ({
-      kind: 'release-lease',
-      key: `lease ${fullName(lease)} ${lease.holder}`,
-      lease,
-      why: `its holder ${lease.holder} stopped with node ${lease.node}`,
-    }))
+const inService = ({ committed }: PlanInput, { eligible, overtaken }: Findings): readonly NodeId[] =>
+  committed.nodes.filter((node) => !eligible.includes(node) && !overtaken.has(node))
 
 const nodeStepKey = ({ pod, isLeftToKubelet }: PodVerdict): string => (isLeftToKubelet ? backInServiceKey : outOfServiceKey)(pod.nodeName)
 

@@ -28,7 +28,10 @@ export type Step = StepBase &
     /** Excludes the node from Medik8s. */
     | { readonly kind: 'exclude'; readonly node: string }
     | { readonly kind: 'tolerate'; readonly pod: PodView; readonly tolerations: readonly Toleration[] }
-    | { readonly kind: 'release-lease'; readonly lease: RecordedLease }
+    /** With `resourceVersion`, only if the Lease has not changed since. */
+    | { readonly kind: 'release-lease'; readonly lease: RecordedLease; readonly resourceVersion?: string }
+    /** Removes these entries from the Node's `status.volumesInUse`. */
+    | { readonly kind: 'release-volumes'; readonly node: string; readonly volumes: readonly string[] }
     | { readonly kind: 'fail-pod'; readonly pod: PodView }
     | {
         readonly kind: 'delete-pod'

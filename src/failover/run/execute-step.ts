@@ -2,7 +2,6 @@
 import type { KubeClient } from '../../kubernetes/client.ts'
 import { isKubeError } from '../../kubernetes/errors.ts'
 import { paths } from '../../kubernetes/resources.ts'
-import type { RecordedLease } from '../fence/fence.ts'
 import type { FencedIn } from '../fence/taints.ts'
 import type { FailoverConfig } from '../plan/config.ts'
 import { GRACEFUL_SECONDS } from '../plan/held-mounts.ts'
@@ -10,7 +9,7 @@ import type { Step } from '../plan/steps.ts'
 import type { FailoverClock } from './clock.ts'
 import { executeVmStep } from './execute-vm-step.ts'
 import { type StepOutcome, unlessReplaced } from './outcome.ts'
-import { checkBoot, excludeNode, putBackInService, taintNode } from './taint-node.ts'
+import { checkBoot, excludeNode, putBackInService, releaseVolumes, taintNode } from './taint-node.ts'
 
 export interface StepCalls {
   readonly client: KubeClient
@@ -35,7 +34,9 @@ export async function executeStep(step: Step, { client, fence, signal, config, c
     case 'exclude':
       return excludeNode(client, step.node, fence, call)
     case 'release-lease':
-      return releaseLease(client, step.lease, signal)
+      return releaseLease(client, step, signal)
+    case 'release-volumes':
+      return releaseVolumes(client, step, fence, call)
     case 'tolerate':
       return unlessReplaced(
         client.patchMerge(
@@ -75,12 +76,18 @@ function disrupted(lastTransitionTime: string): object {
   return { phase: 'Failed', reason: 'NodeFenced', message, conditions: [condition] }
 }
 
-/** Empties the holder if it is still the dead one. `replaced`: another leads already. */
-async function releaseLease(client: KubeClient, lease: RecordedLease, signal: AbortSignal): Promise<StepOutcome> {
+/** Empties the holder if it is still the dead one. `replaced` means that the Lease has a new holder or was renewed. */
+async function releaseLease(
+  client: KubeClient,
+  step: Step & { readonly kind: 'release-lease' },
+  signal: AbortSignal,
+): Promise<StepOutcome> {
+  const { lease, resourceVersion } = step
   try {
     await client.patchJson(
       paths.lease(lease.namespace, lease.name),
       [
+        ...(resourceVersion === undefined ? [] : [{ op: 'test', path: '/metadata/resourceVersion', value: resourceVersion } as const]),
         { op: 'test', path: '/spec/holderIdentity', value: lease.holder },
         { op: 'replace', path: '/spec/holderIdentity', value: '' },
       ],
@@ -89,7 +96,7 @@ async function releaseLease(client: KubeClient, lease: RecordedLease, signal: Ab
     return 'done'
   } catch (error) {
     if (isKubeError(error, 'not-found')) return 'gone'
-    // A failed test answers 422: someone else leads.
+    // A failed test answers 422.
     if (isKubeError(error, 'invalid', 'conflict')) return 'replaced'
     throw error
   }

@@ -16,6 +16,7 @@ import { isWebhookFailure } from './concurrency.ts'
 import { startEventWriter } from './events.ts'
 import { SupersededError } from './taint-node.ts'
 import { startObservation } from './observation.ts'
+import { releasedBy } from './outcome.ts'
 import { createPace, recordEveryMs } from './pace.ts'
 import type { FailoverResult } from './progress.ts'
 import { refusalReason } from './rbac.ts'
@@ -144,7 +145,7 @@ function executorOf({ input, stepEvents, done, signal }: Execution): Executor {
     beforeStep: (step) => input.beforeWrite?.(step.key),
     onDone: (step, outcome) => {
       if (step.kind === 'vm' && step.action.kind === 'start') done.startAsked.add(step.workload.uid)
-      if (step.kind === 'release-lease') done.released.add(step.key)
+      for (const key of releasedBy(step, outcome)) done.released.add(key)
       done.refused.delete(step.key)
       stepEvents.stepDone(step, outcome)
     },
@@ -234,6 +235,7 @@ function planNow(on: Execution, snapshot: Snapshot): Plan {
     sinceMs: on.sinceMs,
     isoTime: clock.isoTime(),
     refused: on.done.refused,
+    released: on.done.released,
   })
   on.sinceMs = new Map([...plan.subjects].map((subject) => [subject, on.sinceMs.get(subject) ?? clock.nowMs()]))
   const { refused } = on.done

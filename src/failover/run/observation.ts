@@ -4,7 +4,6 @@ import { isKubeError, type KubeError } from '../../kubernetes/errors.ts'
 import {
   type LeaseView,
   leaseView,
-  nodeView,
   paths,
   persistentVolumeView,
   type PodView,
@@ -15,6 +14,7 @@ import {
   volumeAttachmentView,
 } from '../../kubernetes/resources.ts'
 import { createSharing } from '../../kubernetes/sharing.ts'
+import { nodeWithVolumes } from '../../kubernetes/volumes-in-use.ts'
 import { type Collection, startCollection, type WatchEnding } from '../../kubernetes/watch.ts'
 import type { FenceStatus } from '../fence/fence.ts'
 import { fullName } from '../fence/names.ts'
@@ -141,7 +141,7 @@ function collectionsOf(options: ObservationOptions, { seen, notSeen }: Sight) {
   return {
     nodes: collect(
       paths.nodes,
-      only(nodeView, (node) => nodes.has(node.name)),
+      only(nodeWithVolumes, (node) => nodes.has(node.name)),
       (node) => node.name,
     ),
     pods: options.nodes.map((node) => collect(paths.pods, onePod, (pod) => pod.uid, `spec.nodeName=${node}`)),

@@ -1,5 +1,7 @@
 /** What the answer to a step's call means. */
 import { isKubeError } from '../../kubernetes/errors.ts'
+import { releasedVolumeKey } from '../plan/release-volumes.ts'
+import type { Step } from '../plan/steps.ts'
 
 /** `replaced`: the name belongs to another object, the node was un-fenced, or the object changed concurrently. */
 export type StepOutcome = 'done' | 'gone' | 'replaced' | 'dry-run'
@@ -16,4 +18,11 @@ export async function unlessReplaced(call: Promise<unknown>): Promise<StepOutcom
     if (isKubeError(error, 'conflict')) return 'replaced'
     throw error
   }
+}
+
+/** The keys of the Leases and volumes that need no further release after this step. */
+export function releasedBy(step: Step, outcome: StepOutcome): readonly string[] {
+  if (step.kind === 'release-volumes') return outcome === 'done' ? step.volumes.map((volume) => releasedVolumeKey(step.node, volume)) : []
+  // A holder that has renewed its Lease may still stop later.
+  return step.kind === 'release-lease' && (outcome !== 'replaced' || step.resourceVersion === undefined) ? [step.key] : []
 }

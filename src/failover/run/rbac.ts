@@ -11,8 +11,12 @@ export interface RbacRule {
 /** The ConfigMaps of ceph-csi, as its charts, its operator and Rook name them. */
 export const CEPH_CSI_CONFIGS = ['ceph-csi-config', 'rook-ceph-csi-config']
 
+/** Optional, because the first releases did not grant it. Without it, a volume is detached only when its node is out of service. */
+export const volumeReleaseRule: RbacRule = { apiGroups: [''], resources: ['nodes/status'], verbs: ['patch'] }
+
 export const rbacRules: readonly RbacRule[] = [
   { apiGroups: [''], resources: ['nodes'], verbs: ['get', 'list', 'watch', 'patch'] },
+  volumeReleaseRule,
   { apiGroups: [''], resources: ['pods'], verbs: ['list', 'watch', 'patch', 'delete'] },
   { apiGroups: [''], resources: ['pods/status'], verbs: ['patch'] },
   { apiGroups: [''], resources: ['persistentvolumes'], verbs: ['list', 'watch'] },
@@ -63,7 +67,7 @@ export function refusalReason(error: Pick<KubeError, 'code' | 'method' | 'path' 
   return `the ServiceAccount lacks a rule: ${missingRule(error)}`
 }
 
-/** What a 403 lacks, in the words of a ClusterRole. */
+/** The ClusterRole rule that would have allowed the request. */
 export function missingRule(error: Pick<KubeError, 'method' | 'path'>): string {
   const parts = (error.path.split('?')[0] ?? '').split('/').filter((part) => part !== '')
   const group = parts[0] === 'api' ? '' : (parts[1] ?? '')

@@ -231,6 +231,7 @@ function subjectOf(step: Step): string {
     case 'same-boot':
     case 'back-in-service':
     case 'exclude':
+    case 'release-volumes':
       return step.node
     case 'release-lease':
       return fullName(step.lease)

@@ -2,6 +2,7 @@
 import type { KubeClient } from '../../kubernetes/client.ts'
 import { isKubeError } from '../../kubernetes/errors.ts'
 import { type NodeView, nodeView, paths } from '../../kubernetes/resources.ts'
+import { nodeWithVolumes } from '../../kubernetes/volumes-in-use.ts'
 import { EXCLUDE_LABEL, mayExclude } from '../fence/medik8s.ts'
 import { EXCLUDED_ANNOTATION } from '../fence/names.ts'
 import { type FencedIn, fencedEpoch, hasTaint, isUnfencedSince, outOfServiceTaint, withTaint } from '../fence/taints.ts'
@@ -61,6 +62,24 @@ export async function putBackInService(client: KubeClient, name: string, call: C
   const { resourceVersion, taints } = nodeView(await client.get(paths.node(name), call))
   const kept = taints.filter((taint) => !hasTaint([taint], outOfServiceTaint))
   return unlessReplaced(client.patchMerge(paths.node(name), { metadata: { resourceVersion }, spec: { taints: kept } }, call))
+}
+
+/** `replaced` means that the node no longer belongs to this fence, or that it kept changing. */
+export async function releaseVolumes(
+  client: KubeClient,
+  { node: name, volumes }: Pick<Extract<Step, { kind: 'release-volumes' }>, 'node' | 'volumes'>,
+  fence: FencedIn,
+  call: CallLimits,
+): Promise<StepOutcome> {
+  let outcome: StepOutcome = 'replaced'
+  for (let attempt = 1; attempt <= TAINT_ATTEMPTS && outcome === 'replaced'; attempt++) {
+    const { resourceVersion, taints, annotations, volumesInUse = [] } = nodeWithVolumes(await client.get(paths.node(name), call))
+    // The resource version makes this atomic: a concurrent un-fence causes a 409.
+    if (fencedEpoch(taints) !== fence.epoch || isUnfencedSince(annotations, fence)) return 'replaced'
+    const status = { volumesInUse: volumesInUse.filter((volume) => !volumes.includes(volume)) }
+    outcome = await unlessReplaced(client.patchMerge(`${paths.node(name)}/status`, { metadata: { resourceVersion }, status }, call))
+  }
+  return outcome
 }
 
 /** Sets Medik8s' exclude label. `replaced` means that a remediation has begun, or that the label exists. */

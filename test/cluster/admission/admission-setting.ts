@@ -80,6 +80,8 @@ const makeObjects = async (client: ApiClient): Promise<void> => {
     '/api/v1/nodes',
     node('b2', { metadata: { labels: { [ROOM_LABEL]: 'room-b' }, annotations }, spec: { taints: [fenced, outOfService, foreign] } }),
   )
+  for (const name of ['b1', 'b2'])
+    await client.patch(`/api/v1/nodes/${name}/status`, { status: { phase: 'Running', volumesInUse: ['one', 'two'] } })
   for (const name of ['default', 'roomfence', 'kube-node-lease']) await ensureNamespace(client, name)
   for (const [name, nodeName] of [
     ['web-a', 'a1'],

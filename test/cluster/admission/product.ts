@@ -50,6 +50,7 @@ async function steps(setting: Setting): Promise<readonly Step[]> {
   const machine = exampleRecord('vm', { namespace: 'default' })
   return [
     { kind: 'taint', key: 'fenced', why: '', node: 'b1', taint: fencedTaint(12) },
+    { kind: 'release-volumes', key: 'volumes', why: '', node: 'b1', volumes: ['one'] },
     { kind: 'tolerate', key: 'tolerate', why: '', pod: held, tolerations: immuneTolerations(held.tolerations) ?? [] },
     { kind: 'taint', key: 'out of service', why: '', node: 'b1', taint: outOfServiceTaint },
     { kind: 'back-in-service', key: 'back in service', why: '', node: 'b1' },
