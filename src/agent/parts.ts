@@ -18,6 +18,8 @@ import { createPowerEvents } from './power-events.ts'
 import { createStorage, type Storage, type StorageOptions } from '../storage/drbd/runtime/storage.ts'
 import type { Surroundings } from './surroundings.ts'
 import { createVerdicts, type Verdicts } from './journal/verdicts.ts'
+import { createDrbd } from '../storage/drbd/drbdsetup.ts'
+import { createHost } from '../storage/drbd/runtime/host.ts'
 import { createPodVolumes } from '../storage/drbd/runtime/pod-volumes.ts'
 import { stalledBy } from '../storage/drbd/replicas/brake.ts'
 
@@ -56,8 +58,7 @@ export function createParts(surroundings: Surroundings): Parts {
   const verdicts = createVerdicts({ state, heardOnMs: network.heardOnMs, paths, nowMs, isoTime, log })
   const datastore = datastoreOf(surroundings, state)
   const storage: Storage = createStorage({
-    drbd: configuration.drbd,
-    hasPod: createPodVolumes(configuration.containment.kubeletDirectory),
+    ...storageAdapters(configuration),
     nowMs,
     state,
     store: opened.replicaStore,
@@ -103,6 +104,15 @@ export function createParts(surroundings: Surroundings): Parts {
   listen(surroundings, parts)
   return parts
 }
+
+const storageAdapters = (
+  configuration: Surroundings['configuration'],
+): Pick<StorageOptions, 'configuration' | 'drbd' | 'host' | 'hasPod'> => ({
+  configuration: configuration.drbd,
+  drbd: createDrbd(configuration.drbd, { nowMs }),
+  host: createHost({ ...configuration, nowMs }),
+  hasPod: createPodVolumes(configuration.containment.kubeletDirectory),
+})
 
 /** Dispatches each received message. */
 function listen({ network }: Surroundings, { loop: { state, feed }, storage, fences, verdicts, datastore }: Parts): void {

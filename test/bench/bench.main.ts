@@ -36,7 +36,7 @@ const benches: Readonly<Record<string, () => Promise<void>>> = {
   simulation: async () => {
     for (const profile of ['ordinary', 'hostile'] as const)
       print(
-        `simulation: ${Math.round(benchmarkSimulation(profile))} x real time (3+3 nodes, ${profile} profile, one core, by processor time)`,
+        `simulation: ${Math.round(await benchmarkSimulation(profile))} x real time (3+3 nodes, ${profile} profile, one core, by processor time)`,
       )
   },
   /** What the bundle saves against the source: start until it refuses a configuration that is not there. */

@@ -266,6 +266,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'src/testbed/sim/world',
     'src/storage/drbd',
     'src/storage/drbd/replicas',
+    'src/storage/drbd/runtime',
   ],
   'src/testbed/sim/faults': [
     'src/protocol',

@@ -6,9 +6,9 @@ import { generate } from '../../src/testbed/sim/schedule/generate.ts'
 import { onArray } from './array-mutations.ts'
 import { cut } from './directed-schedules.ts'
 
-function runWithDefaults(...planned: Parameters<typeof onArray>[0]) {
+async function runWithDefaults(...planned: Parameters<typeof onArray>[0]) {
   const options = { watchdogMs: 5_000, array: { homes: ['b1', 'b1', 'a1'] }, rebootMs: [90_000, 90_000] as const }
-  const { violations, counts, log } = runSchedule(onArray(planned, options, { timings: defaultTimings, untilMs: 80_000 })(1), true)
+  const { violations, counts, log } = await runSchedule(onArray(planned, options, { timings: defaultTimings, untilMs: 80_000 })(1), true)
   expect(violations).toEqual([])
   const movedAfterSeconds = Number.parseFloat(log.findLast((line) => line.includes(' mounts lun')) ?? '') - 10
   return {
@@ -18,13 +18,13 @@ function runWithDefaults(...planned: Parameters<typeof onArray>[0]) {
   }
 }
 
-it('a switch restart of 20 s resets no node and moves no pod', () => {
+it('a switch restart of 20 s resets no node and moves no pod', async () => {
   const cuts = ['a1', 'a2', 'b1', 'b2'].flatMap((node, index, all) => cut(node, ...all.slice(index + 1), 'witness', 'api'))
-  expect(runWithDefaults([10_000, ...cuts], [30_000, { kind: 'heal' }])).toMatchObject({ resets: 0, mounts: 3 })
+  expect(await runWithDefaults([10_000, ...cuts], [30_000, { kind: 'heal' }])).toMatchObject({ resets: 0, mounts: 3 })
 })
 
-it('in an isolated room only the node with open volumes resets, and its pods move after the longer proof', () => {
-  const { movedAfterSeconds, ...counts } = runWithDefaults([10_000, ...cut('b', 'a', 'witness', 'api')])
+it('in an isolated room only the node with open volumes resets, and its pods move after the longer proof', async () => {
+  const { movedAfterSeconds, ...counts } = await runWithDefaults([10_000, ...cut('b', 'a', 'witness', 'api')])
   expect(counts).toEqual({ resets: 1, mounts: 5 })
   expect(movedAfterSeconds).toBeGreaterThan(44)
   expect(movedAfterSeconds).toBeLessThan(60)
@@ -34,12 +34,12 @@ it.each([
   { kind: 'maintenance', target: 'b1', isOn: true },
   { kind: 'shutdown', target: 'b1', backMs: 100_000 },
   { kind: 'host', target: 'b1', how: 'soft-reboot', forMs: 3_000 },
-] as const)('a node that leaves in order unmounts without a reset: %o', (fault) => {
-  const { movedAfterSeconds, ...counts } = runWithDefaults([10_000, fault])
+] as const)('a node that leaves in order unmounts without a reset: %o', async (fault) => {
+  const { movedAfterSeconds, ...counts } = await runWithDefaults([10_000, fault])
   expect(counts).toEqual({ resets: 0, mounts: 5 })
   expect(movedAfterSeconds).toBeLessThan(10)
 })
 
-it('hostile schedules violate no property', () => {
-  for (let seed = 1; seed <= 25; seed++) expect(runSchedule(generate(seed, 'array')).violations, `seed ${seed}`).toEqual([])
+it('hostile schedules violate no property', async () => {
+  for (let seed = 1; seed <= 25; seed++) expect((await runSchedule(generate(seed, 'array'))).violations, `seed ${seed}`).toEqual([])
 })

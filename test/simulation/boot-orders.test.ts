@@ -96,13 +96,13 @@ const oneGoesOn: Checkpoint = {
 }
 
 /** The first that goes wrong, and how. */
-function firstWrong(
+async function firstWrong(
   simulator: Pick<Simulator, 'runSchedule'>,
   schedules: readonly Schedule[],
   checkpoints: readonly Checkpoint[],
-): unknown {
+): Promise<unknown> {
   for (const schedule of schedules) {
-    const { violations, unmet } = simulator.runSchedule(schedule, false, checkpoints)
+    const { violations, unmet } = await simulator.runSchedule(schedule, false, checkpoints)
     if (violations.length + unmet.length > 0) return { violations, unmet: unmet[0], planned: schedule.planned }
   }
   return undefined
@@ -115,17 +115,17 @@ const connected = [links.there, links.late].flatMap((link) =>
 const apart = Object.values(again).flatMap((fails) => boots.map((one) => scheduleOf(one, links.cut, fails, false)))
 
 describe('after a blackout', () => {
-  it('nobody is fenced, in whatever order the nodes boot, and all VMs go on', () => {
-    expect(firstWrong(shipped, connected, [...nobodyIsFenced, allRun])).toBeUndefined()
+  it('nobody is fenced, in whatever order the nodes boot, and all VMs go on', async () => {
+    expect(await firstWrong(shipped, connected, [...nobodyIsFenced, allRun])).toBeUndefined()
   }, 120_000)
 
-  it('with the link cut neither room writes before one of them has fenced the other', () => {
-    expect(firstWrong(shipped, apart, [...neverApart, oneGoesOn])).toBeUndefined()
+  it('with the link cut neither room writes before one of them has fenced the other', async () => {
+    expect(await firstWrong(shipped, apart, [...neverApart, oneGoesOn])).toBeUndefined()
   }, 120_000)
 
   it('healthy nodes are fenced where whoever was not heard yet is suspected', async () => {
     const mutant = await buildMutant([edit('protocol/contact.ts#isAwaited', '-Infinity', 'Infinity'), ...withoutInvariants])
-    expect(firstWrong(mutant, connected, nobodyIsFenced)).toMatchObject({ unmet: expect.stringContaining('fenced') })
+    expect(await firstWrong(mutant, connected, nobodyIsFenced)).toMatchObject({ unmet: expect.stringContaining('fenced') })
   }, 120_000)
 
   it('both rooms write where the first permit of a boot waits for nothing', async () => {
@@ -133,6 +133,6 @@ describe('after a blackout', () => {
       edit('protocol/cold-start.ts#isWaitingForRooms', 'state.process.mayDiverge', 'nowMs < -1'),
       ...withoutInvariants,
     ])
-    expect(firstWrong(mutant, apart, neverApart)).toMatchObject({ unmet: 'both rooms write, and the link is cut' })
+    expect(await firstWrong(mutant, apart, neverApart)).toMatchObject({ unmet: 'both rooms write, and the link is cut' })
   }, 120_000)
 })

@@ -12,13 +12,13 @@ import { edit } from '../support/mutation.ts'
 import { cut, scheduleOf } from './directed-schedules.ts'
 import { buildMutant, type Simulator, withoutInvariants } from './mutant.ts'
 
-function firstWrong(
+async function firstWrong(
   { runSchedule: run }: Pick<Simulator, 'runSchedule'>,
   schedules: readonly Schedule[],
   checkpoints: readonly Checkpoint[] = [],
-): unknown {
+): Promise<unknown> {
   for (const schedule of schedules) {
-    const { violations, unmet } = run(schedule, false, checkpoints)
+    const { violations, unmet } = await run(schedule, false, checkpoints)
     if (violations.length + unmet.length > 0) return { violations, unmet: unmet[0], planned: schedule.planned }
   }
   return undefined
@@ -46,9 +46,9 @@ const copied = everyOf(everyOf([5_200, 5_700, 6_200], [13_500, 14_500, 16_000]),
 )
 
 test('of two agents that run as one node neither decides, once both were heard', async () => {
-  expect(firstWrong({ runSchedule }, copied)).toBeUndefined()
+  expect(await firstWrong({ runSchedule }, copied)).toBeUndefined()
   const without = edit('protocol/step.ts#onMessage', 'if (isCopied(state, from, incarnation)) return', '')
-  expect(firstWrong(await buildMutant([without, ...withoutInvariants]), copied)).toBeDefined()
+  expect(await firstWrong(await buildMutant([without, ...withoutInvariants]), copied)).toBeDefined()
 })
 
 const APART_MS = 2_100
@@ -85,10 +85,10 @@ const understood = Array.from(
 )
 
 test('a newer format is used when all speak it, whatever order they are updated in', async () => {
-  expect(firstWrong({ runSchedule }, updated, understood)).toBeUndefined()
+  expect(await firstWrong({ runSchedule }, updated, understood)).toBeUndefined()
   const early = [
     edit('protocol/agreement.ts#speaks', '(setupFrom(state, member, nowMs)?.formats.most ?? FIRST_FORMAT) >= format', 'format > 0'),
     edit('protocol/acceptor.ts#mayVote', 'isUnderstood(next, state.formats) &&', ''),
   ]
-  expect(firstWrong(await buildMutant([...early, ...withoutInvariants]), updated, understood)).toBeDefined()
+  expect(await firstWrong(await buildMutant([...early, ...withoutInvariants]), updated, understood)).toBeDefined()
 })

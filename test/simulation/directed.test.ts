@@ -18,8 +18,8 @@ describe('a directed schedule', () => {
     async ({ edits, caughtBy, schedule, seeds = SEEDS }) => {
       const mutant = await buildMutant([...edits, ...withoutInvariants])
       for (let seed = 1; seed <= seeds; seed++) {
-        expect(runSchedule(schedule(seed)).violations, `seed ${seed} of the shipped code`).toEqual([])
-        if (mutant.runSchedule(schedule(seed)).violations[0]?.property === caughtBy) return
+        expect((await runSchedule(schedule(seed))).violations, `seed ${seed} of the shipped code`).toEqual([])
+        if ((await mutant.runSchedule(schedule(seed))).violations[0]?.property === caughtBy) return
       }
       expect.fail('the mutation survived')
     },

@@ -13,7 +13,7 @@ import type { Copy, World } from '../../src/testbed/sim/world/world.ts'
 
 const seeds = Array.from({ length: Number(process.env['MISTAKES'] ?? 8) }, (_, index) => index + 1)
 
-it.each(seeds)('the healthy room keeps its VMs, and the cluster becomes whole again (%i)', (seed) => {
+it.each(seeds)('the healthy room keeps its VMs, and the cluster becomes whole again (%i)', async (seed) => {
   const random = randomFrom(seed)
   const { schedule } = random.pick(findScenario('false-confirmation'))
   const [isolated, healthy] = random.pick([
@@ -46,7 +46,11 @@ it.each(seeds)('the healthy room keeps its VMs, and the cluster becomes whole ag
     { atMs: typedAtMs, unmet: remember },
     { atMs: untilMs, unmet: harm },
   ]
-  const { violations, unmet } = runSchedule({ ...schedule, options: { ...schedule.options, seed }, planned, untilMs }, false, checkpoints)
+  const { violations, unmet } = await runSchedule(
+    { ...schedule, options: { ...schedule.options, seed }, planned, untilMs },
+    false,
+    checkpoints,
+  )
   expect(running).not.toEqual([])
   expect([...unmet, ...violations]).toEqual([])
 })

@@ -58,8 +58,8 @@ export interface Simulator {
 export const buildMutant = async (edits: readonly Edit[]): Promise<Simulator> =>
   importEdited(
     ['sweep/explain', 'schedule/generate', 'sweep/shrink']
-      .map((path) => `export { ${basename(path)} } from './sim/${path}.ts'\n`)
-      .join('') + "export { runSchedule } from './sim/run/run.ts'",
+      .map((path) => `export { ${basename(path)} } from './testbed/sim/${path}.ts'\n`)
+      .join('') + "export { runSchedule } from './testbed/sim/run/run.ts'",
     edits,
   )
 
@@ -70,15 +70,15 @@ export interface Caught {
 }
 
 /** The first of the seeds that fails; a crash of the mutant counts as caught. */
-export function firstFailure(
+export async function firstFailure(
   simulator: Simulator,
   profile: Profile,
   seeds: Iterable<number>,
   change: (schedule: Schedule) => Schedule = (schedule) => schedule,
-): Caught | undefined {
+): Promise<Caught | undefined> {
   for (const seed of seeds) {
     try {
-      const [violation] = simulator.runSchedule(change(simulator.generate(seed, profile))).violations
+      const [violation] = (await simulator.runSchedule(change(simulator.generate(seed, profile)))).violations
       if (violation) return { seed, property: violation.property, text: violation.text }
     } catch (error) {
       return { seed, property: 'crash', text: String(error) }
@@ -92,9 +92,9 @@ export const reordered = (schedule: Schedule, order: number): Schedule =>
   order === 1 ? schedule : { ...schedule, options: { ...schedule.options, seed: order } }
 
 /** Any change to the simulator shifts its random numbers. Faults that caught a mutation once usually still do so in another order. */
-export function catchReordered(simulator: Simulator, seed: number, property: Property, orders: number): Caught | undefined {
+export async function catchReordered(simulator: Simulator, seed: number, property: Property, orders: number): Promise<Caught | undefined> {
   for (let order = 1; order <= orders; order++) {
-    const caught = firstFailure(simulator, 'hostile', [seed], (schedule) => reordered(schedule, order))
+    const caught = await firstFailure(simulator, 'hostile', [seed], (schedule) => reordered(schedule, order))
     if (caught?.property === property) return caught
   }
   return undefined

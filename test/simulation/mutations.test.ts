@@ -50,7 +50,8 @@ describe('ordinary hostile schedules', () => {
     async ({ name, edits, caughtBy, firstSeed = 1 }) => {
       const mutant = await buildMutant(caughtBy === 'invariant' ? edits : [...edits, ...withoutInvariants])
       const seeds = searchSeeds > 0 ? seedsFrom(1, searchSeeds) : seedsFrom(1, MORE)
-      const caught = catchReordered(mutant, firstSeed, caughtBy, searchSeeds > 0 ? 0 : ORDERS) ?? firstFailure(mutant, 'hostile', seeds)
+      const caught =
+        (await catchReordered(mutant, firstSeed, caughtBy, searchSeeds > 0 ? 0 : ORDERS)) ?? (await firstFailure(mutant, 'hostile', seeds))
       found.push({ name, caught })
       expect(caught, `the mutation survived ${seeds.length} seeds`).toBeDefined()
       expect(caught?.property).toBe(caughtBy)
@@ -58,9 +59,9 @@ describe('ordinary hostile schedules', () => {
     searchSeeds > 0 ? 1_200_000 : 120_000,
   )
 
-  it('hold every property with the shipped code, on the very seeds that catch the mutations', () => {
+  it('hold every property with the shipped code, on the very seeds that catch the mutations', async () => {
     for (const seed of new Set(mutations.flatMap(({ firstSeed }) => firstSeed ?? [])))
-      expect(runSchedule(generate(seed, 'hostile')).violations, `seed ${seed}`).toEqual([])
+      expect((await runSchedule(generate(seed, 'hostile'))).violations, `seed ${seed}`).toEqual([])
   })
 
   afterAll(() => {

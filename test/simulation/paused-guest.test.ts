@@ -5,24 +5,24 @@ import { HOSTILE_WATCHDOG_MS } from '../../src/testbed/sim/schedule/schedule.ts'
 import type { Property } from '../../src/testbed/sim/world/observations.ts'
 import { scheduleOf } from './directed-schedules.ts'
 
-function brokenBy(watchdogMs: number | undefined, isFreezeMode: boolean): readonly Property[] {
+async function brokenBy(watchdogMs: number | undefined, isFreezeMode: boolean): Promise<readonly Property[]> {
   const schedule = scheduleOf(1, {
     options: { watchdogMs, isFreezeMode },
     planned: [[5_000, { kind: 'stop', target: 'b', forMs: 15_000, isGuest: true }]],
     untilMs: 26_000,
     isLeftUnrepaired: true,
   })
-  const { violations, counts } = runSchedule(schedule)
+  const { violations, counts } = await runSchedule(schedule)
   expect(counts.get('epochs fence')).toBeGreaterThan(0)
   return [...new Set(violations.map(({ property }) => property))]
 }
 
 describe('a room of guests that are paused for longer than their watchdogs', () => {
-  it('goes on writing after the others have taken its VMs for dead', () => {
-    expect(brokenBy(HOSTILE_WATCHDOG_MS, false)).toContain('P1 single writer')
+  it('goes on writing after the others have taken its VMs for dead', async () => {
+    expect(await brokenBy(HOSTILE_WATCHDOG_MS, false)).toContain('P1 single writer')
   })
 
-  it.each([true, false])('is waited for where it states no watchdog (freeze mode: %s)', (isFreezeMode) => {
-    expect(brokenBy(undefined, isFreezeMode)).toEqual([])
+  it.each([true, false])('is waited for where it states no watchdog (freeze mode: %s)', async (isFreezeMode) => {
+    expect(await brokenBy(undefined, isFreezeMode)).toEqual([])
   })
 })

@@ -23,13 +23,13 @@ const cut = (from: string, ...ends: readonly string[]): Fault[] => ends.map((to)
 const maintenance = (target: string): Fault => ({ kind: 'maintenance', target, isOn: true })
 
 /** Each group of faults is followed by 35 s. */
-function worldAfter(stages: readonly (readonly Fault[])[], options: Partial<WorldOptions> = {}): World {
+async function worldAfter(stages: readonly (readonly Fault[])[], options: Partial<WorldOptions> = {}): Promise<World> {
   const { schedule } = findScenario('false-confirmation')[0] ?? expect.fail('no such scenario')
   const world = createWorld({ ...schedule, planned: [], options: { ...schedule.options, ...options } }, false)
-  world.timeline.runUntil(5_000)
+  await world.timeline.runUntil(5_000)
   for (const faults of stages) {
     for (const fault of faults) applyFault(world, fault, undefined)
-    world.timeline.runUntil(world.timeline.nowMs + 35_000)
+    await world.timeline.runUntil(world.timeline.nowMs + 35_000)
   }
   return world
 }
@@ -61,7 +61,7 @@ async function typeOn(world: World, name: string, line: string): Promise<string>
       const reply = handleRequest(request, options as never)
       answer = reply.isAccepted && reply.outcome !== undefined ? `done: ${reply.outcome}` : replyText(reply)
       if (!reply.isAccepted || reply.outcome !== undefined) return
-      world.timeline.runUntil(world.timeline.nowMs + 2_000)
+      await world.timeline.runUntil(world.timeline.nowMs + 2_000)
     }
   })
   await program.parseAsync(line.split(' '), { from: 'user' })
@@ -89,30 +89,30 @@ it.each<[string, string, string, Fault[][], Partial<WorldOptions>?]>([
     [[off('b')], [on('b1')], [{ kind: 'unfence', target: 'b1' }], [off('a')]],
   ],
 ])('when %s, the command of %s ends it on %s', async (_, id, name, stages, options) => {
-  const world = worldAfter(stages, options)
+  const world = await worldAfter(stages, options)
   const [, where = name, line = ''] = COMMAND.exec(printed(world, name, id)) ?? expect.fail(`no command in: ${printed(world, name, id)}`)
   const answer = await typeOn(world, where, line)
   expect(answer.endsWith('--recover') ? await typeOn(world, where, `${line} --recover`) : answer).toMatch(/^done/)
-  world.timeline.runUntil(world.timeline.nowMs + 50_000)
+  await world.timeline.runUntil(world.timeline.nowMs + 50_000)
   expect([printed(world, name, id), world.observer.violations]).toEqual(['', []])
 })
 
 it('an isolated room is advised to inspect the other one first, and to keep it off after a confirmation', async () => {
-  const world = worldAfter([cut('a', 'b', 'witness', 'api')])
+  const world = await worldAfter([cut('a', 'b', 'witness', 'api')])
   expect(printed(world, 'a1', 'NoPermit')).toMatch(/this room is probably the isolated one.*inspect room b first/)
   expect(await typeOn(world, 'a1', 'confirm-dead --room b --by ada')).toContain('keep them off')
 })
 
 it('the loser of a link cut gets no command while the witness hears the winner, and cannot recover', async () => {
-  const world = worldAfter([cut('a', 'b')])
+  const world = await worldAfter([cut('a', 'b')])
   expect(printed(world, 'b1')).not.toContain('confirm-dead')
   expect(await typeOn(world, 'b1', 'confirm-dead --room a --by ada --recover')).toContain('still reaches the witness')
 })
 
 it.each([true, false])(
   'a node that hears the others, but is not heard, is not advised to confirm their death (freeze mode: %s)',
-  (isFreezeMode) => {
-    const world = worldAfter([[suspended], ['a', 'b', 'witness'].map((to) => ({ kind: 'cut', from: 'b1', to, isOneWay: true }))], {
+  async (isFreezeMode) => {
+    const world = await worldAfter([[suspended], ['a', 'b', 'witness'].map((to) => ({ kind: 'cut', from: 'b1', to, isOneWay: true }))], {
       isFreezeMode,
     })
     expect(printed(world, 'b1', 'NoPermit')).toContain('the other nodes are alive')
@@ -127,5 +127,5 @@ it.each([
   ['--room', 'b1', 'a'],
 ])('confirm-dead %s works as the emergency page prints it', async (option, name, dead) => {
   const [line = ''] = new RegExp(`confirm-dead ${option} [^\`\\n]+`).exec(page) ?? []
-  expect(await typeOn(worldAfter([[off(dead)]], { hasWitness: false, watchdogMs: undefined }), name, line)).toMatch(/^done/)
+  expect(await typeOn(await worldAfter([[off(dead)]], { hasWitness: false, watchdogMs: undefined }), name, line)).toMatch(/^done/)
 })

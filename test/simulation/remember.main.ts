@@ -19,9 +19,9 @@ const program = createProgram('remember')
 const [seed, found] = program.processedArgs as [number, string]
 const { profile } = program.opts<{ profile: Profile }>()
 const schedule = generate(seed, profile)
-const [violation] = runSchedule(schedule).violations
+const [violation] = (await runSchedule(schedule)).violations
 if (violation) {
-  remember({ name: `${profile} ${seed}`, found, schedule: shrink(schedule, violation.property) })
+  remember({ name: `${profile} ${seed}`, found, schedule: await shrink(schedule, violation.property) })
   process.stdout.write(`kept: ${violation.property}: ${violation.text}\n`)
 } else {
   process.stderr.write(`${profile} seed ${seed} fails no more: keep it before the fault is mended\n`)

@@ -6,30 +6,33 @@ import { cut, scheduleOf } from './directed-schedules.ts'
 const UNFENCED_MS = 25_000
 
 /** Room a is cut off with the primary, and comes back. An operator makes its old instance anew sooner or later: by chance. */
-const logOf = (seed: number): readonly string[] =>
-  runSchedule(
-    scheduleOf(seed, {
-      options: { nodesOfRooms: [3, 3], datastore: { nodes: ['a1', 'b1'], isSynchronous: true } },
-      planned: [
-        [8_000, ...cut('a', 'b', 'witness')],
-        [20_000, { kind: 'heal' }],
-        [UNFENCED_MS, { kind: 'unfence', target: 'a' }],
-      ],
-      untilMs: 90_000,
-      isLeftUnrepaired: true,
-    }),
-    true,
+const logOf = async (seed: number): Promise<readonly string[]> =>
+  (
+    await runSchedule(
+      scheduleOf(seed, {
+        options: { nodesOfRooms: [3, 3], datastore: { nodes: ['a1', 'b1'], isSynchronous: true } },
+        planned: [
+          [8_000, ...cut('a', 'b', 'witness')],
+          [20_000, { kind: 'heal' }],
+          [UNFENCED_MS, { kind: 'unfence', target: 'a' }],
+        ],
+        untilMs: 90_000,
+        isLeftUnrepaired: true,
+      }),
+      true,
+    )
   ).log
 
 const secondsOf = (log: readonly string[], what: RegExp): number => Number.parseFloat(log.find((line) => what.test(line)) ?? 'NaN')
 
-test('none of its nodes votes while the old instance waits to be made anew', () => {
-  const waits = Array.from({ length: 12 }, (_, index) => index + 1).map((seed) => {
-    const log = logOf(seed)
+test('none of its nodes votes while the old instance waits to be made anew', async () => {
+  const waits: number[] = []
+  for (let seed = 1; seed <= 12; seed++) {
+    const log = await logOf(seed)
     const madeAnewAt = secondsOf(log, /the datastore on a1 is made anew/)
     expect(secondsOf(log, /chosen: votes-back/)).toBeGreaterThan(madeAnewAt)
-    return madeAnewAt - UNFENCED_MS / 1_000
-  })
+    waits.push(madeAnewAt - UNFENCED_MS / 1_000)
+  }
   // Else the votes would not have been back by then anyway.
   expect(Math.max(...waits)).toBeGreaterThan(10)
 })

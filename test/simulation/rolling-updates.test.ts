@@ -9,20 +9,20 @@ const raise: Fault = { kind: 'raise-format' }
 const update = (newestFormat: number, ...nodes: readonly string[]) =>
   nodes.map((node, index) => [5_000 + 3_000 * index, install(node, newestFormat)] as const)
 
-function run(seed: number, planned: Parameters<typeof scheduleOf>[1]['planned']) {
-  const { violations, log } = runSchedule(scheduleOf(seed, { options: { newestFormat: 1 }, planned, untilMs: 40_000 }), true)
+async function run(seed: number, planned: Parameters<typeof scheduleOf>[1]['planned']) {
+  const { violations, log } = await runSchedule(scheduleOf(seed, { options: { newestFormat: 1 }, planned, untilMs: 40_000 }), true)
   return { violations, chosen: log.filter((line) => / epoch \d+ chosen: /.test(line)).map((line) => line.replace(/^.* chosen: /, '')) }
 }
 
 describe.each([1, 2, 3])('seed %i', (seed) => {
-  it('an update node by node ends in the newer format, and nothing else is chosen for it', () => {
-    const { violations, chosen } = run(seed, [...update(2, 'a1', 'a2', 'b1', 'b2'), [20_000, raise]])
+  it('an update node by node ends in the newer format, and nothing else is chosen for it', async () => {
+    const { violations, chosen } = await run(seed, [...update(2, 'a1', 'a2', 'b1', 'b2'), [20_000, raise]])
     expect(violations).toEqual([])
     expect(chosen).toEqual(['genesis', 'format by operator'])
   })
 
-  it('the newer format waits for the last node, and the version before comes back', () => {
-    const { violations, chosen } = run(seed, [
+  it('the newer format waits for the last node, and the version before comes back', async () => {
+    const { violations, chosen } = await run(seed, [
       ...update(2, 'a1', 'a2', 'b1'),
       [18_000, raise],
       [22_000, install('a1', 1)],
@@ -33,8 +33,8 @@ describe.each([1, 2, 3])('seed %i', (seed) => {
     expect(chosen).toEqual(['genesis'])
   })
 
-  it('who goes back too late runs nothing, and the others go on without it', () => {
-    const { violations, chosen } = run(seed, [...update(2, 'a1', 'a2', 'b1', 'b2'), [20_000, raise], [24_000, install('b1', 1)]])
+  it('who goes back too late runs nothing, and the others go on without it', async () => {
+    const { violations, chosen } = await run(seed, [...update(2, 'a1', 'a2', 'b1', 'b2'), [20_000, raise], [24_000, install('b1', 1)]])
     expect(violations).toEqual([])
     expect(chosen.slice(0, 3)).toEqual(['genesis', 'format by operator', expect.stringMatching(/^fence b1/)])
   })

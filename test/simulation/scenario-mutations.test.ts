@@ -7,9 +7,10 @@ import { scenarioMutations } from './scenario-mutations.ts'
 it.each(scenarioMutations)('$scenario shows it when $name', async ({ edits, scenario, isFreezeMode }) => {
   const mutant = await buildMutant([...edits, ...withoutInvariants])
   const variants = findScenario(scenario).filter((one) => isFreezeMode === undefined || one.isFreezeMode === isFreezeMode)
-  const wrongs = variants.flatMap(({ schedule, checkpoints }) => {
-    const { violations, unmet } = mutant.runSchedule(schedule, false, checkpoints)
-    return [...unmet, ...violations.map(({ text }) => text)]
-  })
+  const wrongs: string[] = []
+  for (const { schedule, checkpoints } of variants) {
+    const { violations, unmet } = await mutant.runSchedule(schedule, false, checkpoints)
+    wrongs.push(...unmet, ...violations.map(({ text }) => text))
+  }
   expect(wrongs).not.toEqual([])
 })

@@ -19,14 +19,14 @@ const variants = scenarioNames().flatMap((name) =>
   })),
 )
 
-const wrongsOf = ({ schedule, checkpoints }: Scenario): { readonly wrongs: readonly string[]; readonly log: string } => {
-  const { violations, unmet, log } = runSchedule(schedule, true, checkpoints)
+const wrongsOf = async ({ schedule, checkpoints }: Scenario): Promise<{ readonly wrongs: readonly string[]; readonly log: string }> => {
+  const { violations, unmet, log } = await runSchedule(schedule, true, checkpoints)
   return { wrongs: [...unmet, ...violations.map(({ property, text }) => `${property}: ${text}`)], log: `${log.join('\n')}\n` }
 }
 
 describe('scenario', () => {
-  it.each(variants)('$name holds $mode', ({ name, scenario, hasLog }) => {
-    const { wrongs, log } = wrongsOf(scenario)
+  it.each(variants)('$name holds $mode', async ({ name, scenario, hasLog }) => {
+    const { wrongs, log } = await wrongsOf(scenario)
     expect(wrongs).toEqual([])
     if (!hasLog) return
     const expected = new URL(`../scenarios/${name}/log.expect`, import.meta.url)

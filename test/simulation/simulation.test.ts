@@ -15,29 +15,29 @@ const FRESH_SEEDS = { hostile: 360, ordinary: 100 } as const
 const firstSeed = 10_000_000 + (Math.floor(Date.now() / 1000) % 100_000_000) * 10
 
 describe('a simulated schedule', () => {
-  it.each([1, 4, 13, 154, 1004, 2813])('gives the same log when seed %i is run twice', (seed) => {
+  it.each([1, 4, 13, 154, 1004, 2813])('gives the same log when seed %i is run twice', async (seed) => {
     for (const profile of ['hostile', 'ordinary'] as const) {
-      const once = runSchedule(generate(seed, profile), true)
-      const again = runSchedule(generate(seed, profile), true)
+      const once = await runSchedule(generate(seed, profile), true)
+      const again = await runSchedule(generate(seed, profile), true)
       expect(once.log.length).toBeGreaterThan(10)
       expect(again.log).toEqual(once.log)
       expect(again.violations).toEqual(once.violations)
     }
   })
 
-  it('is the same whether its log is kept or not', () => {
+  it('is the same whether its log is kept or not', async () => {
     for (const seed of [7, 8, 9]) {
-      const quiet = runSchedule(generate(seed, 'hostile'))
-      const traced = runSchedule(generate(seed, 'hostile'), true)
+      const quiet = await runSchedule(generate(seed, 'hostile'))
+      const traced = await runSchedule(generate(seed, 'hostile'), true)
       expect([...quiet.counts]).toEqual([...traced.counts])
       expect(quiet.virtualMs).toBe(traced.virtualMs)
     }
   })
 
-  it('counts the faults that were planned or struck, not what its operator presses after the repair', () => {
+  it('counts the faults that were planned or struck, not what its operator presses after the repair', async () => {
     for (let seed = 1; seed <= 20; seed++) {
       const schedule = generate(seed, 'hostile')
-      const faults = [...runSchedule(schedule).counts].filter(([what]) => what.startsWith('fault ') && what !== 'fault repair')
+      const faults = [...(await runSchedule(schedule)).counts].filter(([what]) => what.startsWith('fault ') && what !== 'fault repair')
       const planned = schedule.planned.length
       const total = faults.reduce((sum, [, times]) => sum + times, 0)
       expect(total, `seed ${seed}`).toBeGreaterThanOrEqual(planned)
@@ -45,13 +45,13 @@ describe('a simulated schedule', () => {
     }
   })
 
-  it.each(remembered)('holds every property as $name, which once failed: $found', ({ schedule }) => {
-    expect(runSchedule(schedule).violations).toEqual([])
+  it.each(remembered)('holds every property as $name, which once failed: $found', async ({ schedule }) => {
+    expect((await runSchedule(schedule)).violations).toEqual([])
   })
 
   it('fails small, and says what its reader needs: seed, commit, command, the few faults that it takes, and what happens then', async () => {
     const mutant = await buildMutant(editsOf('a node is declared out of service before the proof'))
-    const caught = firstFailure(
+    const caught = await firstFailure(
       mutant,
       'hostile',
       Array.from({ length: 400 }, (_, i) => i + 8).filter((one) => generate(one, 'hostile').planned.length > 8),
@@ -60,19 +60,19 @@ describe('a simulated schedule', () => {
     if (!caught) return
     const { seed, property, text } = caught
     const schedule = generate(seed, 'hostile')
-    const small = mutant.shrink(schedule, property)
+    const small = await mutant.shrink(schedule, property)
     const size = ({ planned, strikes }: Schedule): number => planned.length + strikes.length
     expect(size(schedule)).toBeGreaterThan(8)
     expect(size(small)).toBeLessThanOrEqual(4)
-    expect(mutant.runSchedule(small).violations.map((violation) => violation.property)).toContain(property)
+    expect((await mutant.runSchedule(small)).violations.map((violation) => violation.property)).toContain(property)
     // Each fault that is left is needed, and the shipped code survives them.
     for (const left of small.planned) {
       const without = { ...small, planned: small.planned.filter((one) => one !== left) }
-      expect(mutant.runSchedule(without).violations.map((violation) => violation.property)).not.toContain(property)
+      expect((await mutant.runSchedule(without)).violations.map((violation) => violation.property)).not.toContain(property)
     }
-    expect(runSchedule(small).violations).toEqual([])
+    expect((await runSchedule(small)).violations).toEqual([])
 
-    const [failed, replay, shrunk, ...rest] = mutant.explain('hostile', { seed, property, text }, 'c0ffee')
+    const [failed, replay, shrunk, ...rest] = await mutant.explain('hostile', { seed, property, text }, 'c0ffee')
     expect(failed).toBe(`FAILED seed ${seed} (${property}): ${text}`)
     expect(replay).toBe(`  commit c0ffee; replay: npm run simulate -- --profile hostile --seed ${seed} --trace`)
     expect(shrunk).toMatch(new RegExp(`shrunk to ${small.planned.length} faults and ${small.strikes.length} strikes, rooms of `))
@@ -87,8 +87,8 @@ describe('a simulated schedule', () => {
 })
 
 describe('a fresh sweep', () => {
-  it.each(['hostile', 'ordinary'] as const)('of %s schedules holds every property', (profile) => {
-    const { failures, seeds } = sweep(profile, firstSeed, FRESH_SEEDS[profile])
+  it.each(['hostile', 'ordinary'] as const)('of %s schedules holds every property', async (profile) => {
+    const { failures, seeds } = await sweep(profile, firstSeed, FRESH_SEEDS[profile])
     expect(seeds).toBe(FRESH_SEEDS[profile])
     const shown = failures.map(
       ({ seed, property, text }) => `npm run simulate -- --profile ${profile} --seed ${seed} --trace: ${property}: ${text}`,

@@ -11,12 +11,12 @@ const slowOf = (seed: number): BmcWorld => ({
   backMs: [500, 2_000],
 })
 
-it('no order of a BMC kills what is not fenced, and no answer of it proves too much', () => {
+it('no order of a BMC kills what is not fenced, and no answer of it proves too much', async () => {
   let orders = 0
   for (let seed = 100; seed < 100 + SEEDS; seed++) {
     const schedule = generate(seed, 'hostile')
     const options = { ...schedule.options, bmcs: slowOf(seed), rebootMs: [1_500, 6_000] as const }
-    const { violations, counts } = runSchedule({ ...schedule, options })
+    const { violations, counts } = await runSchedule({ ...schedule, options })
     expect(violations, `seed ${seed}`).toEqual([])
     orders += counts.get('orders to switch off') ?? 0
   }

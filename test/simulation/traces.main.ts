@@ -13,11 +13,11 @@ import { renamed } from './renamed.ts'
 
 const print = (text: string): void => void process.stdout.write(`${text}\n`)
 
-function write(folder: string): number {
+async function write(folder: string): Promise<number> {
   mkdirSync(folder, { recursive: true })
   let characters = 0
   for (const { name, schedule } of remembered) {
-    const { log, violations } = runSchedule(schedule, true)
+    const { log, violations } = await runSchedule(schedule, true)
     const text = [...log, ...violations.map((one) => `FAILED ${one.property}: ${one.text}`), ''].join('\n')
     characters += text.length
     writeFileSync(join(folder, `${name.replace(' ', '-')}.log`), text)
@@ -47,4 +47,4 @@ const { args, opts } = (() => {
   return { args: program.args, opts: program.opts<{ compare?: string }>() }
 })()
 const [folder = ''] = args
-process.exitCode = opts.compare === undefined ? write(folder) : compare(opts.compare, folder)
+process.exitCode = opts.compare === undefined ? await write(folder) : compare(opts.compare, folder)

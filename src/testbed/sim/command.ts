@@ -133,13 +133,13 @@ function printReport(path: string): number {
   }
 }
 
-function trace(profile: Profile, firstSeed: number, seeds: number): number {
+async function trace(profile: Profile, firstSeed: number, seeds: number): Promise<number> {
   let failed = 0
   for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
     const schedule = generate(seed, profile)
     print(`seed ${seed}, ${profile}: ${describeWorld(schedule)}`)
     for (const line of timelineOf(schedule)) print(`  ${line}`)
-    const outcome = runSchedule(schedule, true)
+    const outcome = await runSchedule(schedule, true)
     for (const line of outcome.log) print(line)
     for (const { property, text } of outcome.violations) print(`FAILED ${property}: ${text}`)
     if (outcome.violations.length > 0) failed += 1
@@ -147,7 +147,7 @@ function trace(profile: Profile, firstSeed: number, seeds: number): number {
   return failed > 0 ? 1 : 0
 }
 
-function runScenario(name: string): number {
+async function runScenario(name: string): Promise<number> {
   if (name === 'list') {
     print(scenarioNames().join('\n'))
     return 0
@@ -157,7 +157,7 @@ function runScenario(name: string): number {
   let wrongs = 0
   for (const { isFreezeMode, schedule, checkpoints } of variants) {
     print(isFreezeMode ? 'in freeze mode:' : 'without freeze mode:')
-    const { log, violations, unmet } = runSchedule(schedule, true, checkpoints)
+    const { log, violations, unmet } = await runSchedule(schedule, true, checkpoints)
     print(log.join('\n'))
     for (const text of unmet) print(`NOT AS EXPECTED ${text}`)
     wrongs += violations.length + unmet.length

@@ -88,11 +88,11 @@ export interface Alarms {
 }
 
 /** Simulates one cluster, with one seed per hour. */
-export function alarmsIn(trouble: Trouble, timings: Timings, hours: number): Alarms {
+export async function alarmsIn(trouble: Trouble, timings: Timings, hours: number): Promise<Alarms> {
   const counts = new Map<string, number>()
   for (let seed = 1; seed <= Math.ceil(hours); seed++) {
     const untilMs = Math.min(1, hours + 1 - seed) * HOUR_MS
-    for (const [what, times] of runSchedule(scheduleOf(trouble, timings, seed, untilMs)).counts)
+    for (const [what, times] of (await runSchedule(scheduleOf(trouble, timings, seed, untilMs))).counts)
       counts.set(what, (counts.get(what) ?? 0) + times)
   }
   const countOf = (what: string): number => counts.get(what) ?? 0
@@ -129,14 +129,18 @@ const scheduleOf = (trouble: Trouble, timings: Timings, seed: number, untilMs: n
 /** The configuration allows no detection that is as long as the permit. */
 const LONGEST_DETECTION = 0.8
 
-export function benchFalseFences({ hours, permits, heartbeat, detection }: FalseFencesOptions, print: (line: string) => void): void {
+export async function benchFalseFences(
+  { hours, permits, heartbeat, detection }: FalseFencesOptions,
+  print: (line: string) => void,
+): Promise<void> {
   for (const permit of permits) {
     const detect = Math.min(detection, LONGEST_DETECTION * permit)
     const timings = { ...defaultTimings, permitMs: permit * 1_000, heartbeatMs: heartbeat * 1_000, detectMs: detect * 1_000 }
-    const rows = (Object.keys(troubles) as readonly Trouble[]).map((trouble) => {
-      const { fences, pauses, vetoes } = alarmsIn(trouble, timings, hours)
-      return [trouble, ...[fences, pauses, vetoes].map(String)]
-    })
+    const rows: string[][] = []
+    for (const trouble of Object.keys(troubles) as readonly Trouble[]) {
+      const { fences, pauses, vetoes } = await alarmsIn(trouble, timings, hours)
+      rows.push([trouble, ...[fences, pauses, vetoes].map(String)])
+    }
     print(`permit ${permit} s, heartbeat ${heartbeat} s, detection ${detect.toFixed(1)} s; six nodes for ${hours} hours:`)
     for (const line of columns([['', 'fences', 'pauses', 'vetoes'], ...rows])) print(line)
   }

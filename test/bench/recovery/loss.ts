@@ -50,19 +50,19 @@ const LOOK_EVERY_MS = 20
 const SETTLED_MS = 8_000
 const LONGEST_MS = 120_000
 
-export function perform(loss: Loss): Recovery {
+export async function perform(loss: Loss): Promise<Recovery> {
   const world = createWorld(scheduleOf(loss), false)
   const random = randomFrom(loss.seed)
   for (const target of ['a', 'b']) applyFault(world, { kind: 'clock', target, rate: 1 }, undefined)
   const lostAtMs = SETTLED_MS + random.between(0, 2_000)
-  world.timeline.runUntil(lostAtMs)
+  await world.timeline.runUntil(lostAtMs)
   applyFault(world, { kind: 'power-off', target: loss.lost }, undefined)
   const survivors = world.nodes.filter(({ isPowered }) => isPowered)
   const lost = world.nodes.filter(({ isPowered }) => !isPowered)
   const moments = { lifeMs: lostAtMs, triedMs: Infinity, swappedMs: 0, fencedMs: 0, provedMs: 0 }
   const isOrdered = (): boolean => world.volumes.every(({ vm }) => !lost.some(({ index }) => index === world.api.placement[vm]))
   while (moments.provedMs === 0 || !isOrdered()) {
-    world.timeline.runUntil(world.timeline.nowMs + LOOK_EVERY_MS)
+    await world.timeline.runUntil(world.timeline.nowMs + LOOK_EVERY_MS)
     const { nowMs } = world.timeline
     if (nowMs - lostAtMs > LONGEST_MS) throw new Error(`seed ${loss.seed}: no end after ${LONGEST_MS} ms`)
     const fence = fenceIn(world)
@@ -96,7 +96,7 @@ function isProved(world: World, node: SimNode, lost: readonly SimNode[]): boolea
   const { state } = node
   if (!state) return false
   if (lost.every(({ name }) => nodeProof(state, name, localMs(world, node)).isProved)) return true
-  const facts = storageFacts(world, node)
+  const facts = storageFacts(node)
   return (
     facts !== undefined && world.options.isFreezeMode && world.volumes.every(({ vm }) => storageProof(facts, [resourceName(vm)]).isProved)
   )

@@ -73,14 +73,18 @@ function bar(recoveries: readonly Recovery[]): string {
 const LARGE = 10
 
 /** Large rooms get half as many runs. */
-const recoveriesOf = (loss: Kinds[string], runs: number): readonly Recovery[] =>
-  Array.from({ length: Math.ceil(loss.nodesOfRooms[0] >= LARGE ? runs / 2 : runs) }, (_, index) => perform({ ...loss, seed: index + 1 }))
+async function recoveriesOf(loss: Kinds[string], runs: number): Promise<readonly Recovery[]> {
+  const recoveries: Recovery[] = []
+  const count = Math.ceil(loss.nodesOfRooms[0] >= LARGE ? runs / 2 : runs)
+  for (let seed = 1; seed <= count; seed++) recoveries.push(await perform({ ...loss, seed }))
+  return recoveries
+}
 
-function runAll(kinds: Kinds, runs: number, print: (line: string) => void): void {
+async function runAll(kinds: Kinds, runs: number, print: (line: string) => void): Promise<void> {
   const rows: string[][] = []
   const bars: string[] = []
   for (const [name, loss] of Object.entries(kinds)) {
-    const recoveries = recoveriesOf(loss, runs)
+    const recoveries = await recoveriesOf(loss, runs)
     const [fenced, ordered] = [recoveries.map(({ fencedMs }) => fencedMs), recoveries.map(({ orderedMs }) => orderedMs)]
     rows.push([
       name,
@@ -94,28 +98,25 @@ function runAll(kinds: Kinds, runs: number, print: (line: string) => void): void
   for (const line of [...bars, LEGEND]) print(line)
 }
 
-export function benchRecovery({ runs }: RecoveryOptions, print: (line: string) => void): void {
+export async function benchRecovery({ runs }: RecoveryOptions, print: (line: string) => void): Promise<void> {
   print(`Seconds from the power loss of a room with ${VMS} VMs:`)
-  runAll({ ...rooms, ...arrays }, runs, print)
+  await runAll({ ...rooms, ...arrays }, runs, print)
 }
 
-export function benchLostNode({ runs }: RecoveryOptions, print: (line: string) => void): void {
+export async function benchLostNode({ runs }: RecoveryOptions, print: (line: string) => void): Promise<void> {
   print('Seconds from the power loss of one node in a room of 20:')
-  runAll(single, runs, print)
+  await runAll(single, runs, print)
 }
 
 const FEW_RUNS = 20
 
 /** The medians of a few runs, in seconds, by what was lost: the same on each machine. */
-export const orderedWithin = (): Readonly<Record<string, number>> =>
-  Object.fromEntries(
-    [...Object.entries(rooms), ...Object.entries(single).map(([name, loss]) => [`one node in a room of 20, ${name}`, loss] as const)].map(
-      ([name, loss]) => [
-        `${name}, seconds until the last VM is ordered`,
-        quantile(
-          recoveriesOf(loss, FEW_RUNS).map(({ orderedMs }) => orderedMs),
-          0.5,
-        ) / 1_000,
-      ],
-    ),
-  )
+export async function orderedWithin(): Promise<Readonly<Record<string, number>>> {
+  const ofNodes = Object.entries(single).map(([name, loss]) => [`one node in a room of 20, ${name}`, loss] as const)
+  const medians: Record<string, number> = {}
+  for (const [name, loss] of [...Object.entries(rooms), ...ofNodes]) {
+    const times = (await recoveriesOf(loss, FEW_RUNS)).map(({ orderedMs }) => orderedMs)
+    medians[`${name}, seconds until the last VM is ordered`] = quantile(times, 0.5) / 1_000
+  }
+  return medians
+}

@@ -36,9 +36,9 @@ async function bundleFigures(): Promise<Figures> {
   }
 }
 
-const simulatorFigures = (): Figures => ({
-  'simulator, ordinary schedules, times real time (by this processor)': benchmarkSimulation('ordinary'),
-  'simulator, hostile schedules, times real time (by this processor)': benchmarkSimulation('hostile'),
+const simulatorFigures = async (): Promise<Figures> => ({
+  'simulator, ordinary schedules, times real time (by this processor)': await benchmarkSimulation('ordinary'),
+  'simulator, hostile schedules, times real time (by this processor)': await benchmarkSimulation('hostile'),
 })
 
 /** One line a figure: now, at the last release, and the change. */
@@ -53,7 +53,7 @@ export function compare(now: Figures, before: Figures): readonly string[] {
 
 /** @param isRelease keeps these figures as those of the release that is made now */
 export async function benchShort(isRelease: boolean, print: (line: string) => void): Promise<void> {
-  const figures = { ...orderedWithin(), ...(await bundleFigures()), ...simulatorFigures() }
+  const figures = { ...(await orderedWithin()), ...(await bundleFigures()), ...(await simulatorFigures()) }
   const last = releaseSchema.parse(JSON.parse(readFileSync(LAST_RELEASE, 'utf8')))
   for (const line of compare(figures, last.figures)) print(line)
   if (!isRelease) return

@@ -4,7 +4,7 @@ volumes:
   - { home: b1, replicas: [b1, a1] }
 steps:
   - { atMs: 10000, fault: { kind: shutdown, target: b1, backMs: 60000 } }
-  - { atMs: 10060, fault: { kind: stop, target: a1, forMs: 2500 } }
+  - { atMs: 10005, fault: { kind: stop, target: a1, forMs: 2500 } }
   - { atMs: 10500, fault: { kind: crash, target: b1, backMs: 500 } }
   - { atMs: 70000, fault: { kind: power-off, target: a } }
 expect:

@@ -1,5 +1,5 @@
 /** All that this node knows of replicas: what DRBD shows here, what is remembered, and what the others report. Adapter shell. */
-import { createDrbd, type Drbd, type DrbdConfiguration, type DrbdSnapshot, type KnownDrbd } from '../drbdsetup.ts'
+import type { Drbd, DrbdConfiguration, DrbdSnapshot, KnownDrbd } from '../drbdsetup.ts'
 import type { DurableStore } from '../../../disk/durable-store.ts'
 import {
   type CompleteReport,
@@ -27,7 +27,8 @@ import { afterAcks } from '../replicas/settled.ts'
 import { isNewReport, NO_STATEMENTS, peerStatements, reportedBy } from '../replicas/reports.ts'
 
 export interface KnowledgeOptions {
-  readonly drbd: DrbdConfiguration & { readonly staleReads: 'wait' | 'allow' }
+  readonly drbd: Drbd
+  readonly configuration: Pick<DrbdConfiguration, 'readEveryMs'> & { readonly staleReads: 'wait' | 'allow' }
   readonly nowMs: () => number
   readonly state: () => State
   readonly store: DurableStore<KeptReplicas>
@@ -59,9 +60,8 @@ export interface Knowledge {
 
 export const knownOf = (snapshot: DrbdSnapshot): KnownDrbd | undefined => (snapshot.kind === 'known' ? snapshot : undefined)
 
-export function createKnowledge({ drbd: configuration, nowMs, state, store, kept, log }: KnowledgeOptions): Knowledge {
+export function createKnowledge({ drbd, configuration, nowMs, state, store, kept, log }: KnowledgeOptions): Knowledge {
   const { readEveryMs, staleReads } = configuration
-  const drbd = createDrbd(configuration, { nowMs })
   const memory = createMemory(kept, store, log)
   let reports: StorageReports = NO_REPORTS
   const notes = new Map<NodeId, NotesOfNode>()

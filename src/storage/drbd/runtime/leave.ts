@@ -46,7 +46,7 @@ export async function leaveInOrder(
     if (step.kind !== 'run') return [{ text: `${name}: ${step.reason}`, mayChange: step.kind === 'wait' }]
     await beforeCommand(step.command)
     const { exitCode, message } = await drbd.execute(step.command)
-    if (exitCode === 0) log.info({ resource: name }, `${name}: disconnect, ${step.why}`)
+    if (exitCode === 0) log.info({ resource: name, exitCode }, `${name}: disconnect, ${step.why}`)
     else log.error({ resource: name, exitCode }, `${name}: drbdsetup disconnect failed: ${message}`)
     return [{ text: `${name}: still connected to ${step.command.peer} (${message})`, mayChange: true }]
   }

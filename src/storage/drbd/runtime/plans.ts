@@ -27,6 +27,8 @@ export interface PlansOptions {
 export interface Plans {
   /** Skips resources whose plan is already running. */
   readonly runPlan: () => void
+  /** The latest step of each resource. */
+  readonly steps: () => ReadonlyMap<string, NextStep>
   /** Whether nothing is left to do for a resource. */
   readonly isDone: (resource: string) => boolean
   readonly hasFailed: (resource: string) => boolean
@@ -156,6 +158,7 @@ export function createPlans(options: PlansOptions): Plans {
           .finally(() => busy.delete(name))
       }
     },
+    steps,
     isDone: (resource) => isFree(steps().get(resource)),
     hasFailed: (resource) => failures.of(resource) !== undefined,
     isInUse,

@@ -25,10 +25,10 @@ import { goodReplicas, type StorageFacts, storageProof } from '../replicas/stora
 import { type StorageStatus, storageStatus } from './storage-status.ts'
 import { createTakeovers, type Takeovers } from './takeovers.ts'
 import type { PlanFacts } from '../replicas/views.ts'
-import { createHost, type HostOptions } from './host.ts'
+import type { DrbdHost } from './host.ts'
 
 export interface StorageOptions extends KnowledgeOptions {
-  readonly drbd: KnowledgeOptions['drbd'] & HostOptions['drbd']
+  readonly host: DrbdHost
   /** Whether a pod on this node has the PersistentVolume of this name. LINSTOR names resources after them. */
   readonly hasPod: (resource: string) => boolean
   readonly send: (to: NodeId, message: StorageReport | StorageNotes) => void
@@ -44,6 +44,8 @@ export interface StorageOptions extends KnowledgeOptions {
 
 export interface Storage {
   readonly drbd: Drbd
+  readonly kept: () => KnowledgeOptions['kept']
+  readonly steps: Plans['steps']
   readonly onReport: (received: Received, message: StorageReport | StorageNotes) => void
   /** Persists the earlier freeze statements, and reports in the new epoch at once. */
   readonly onLearned: (membership: Membership, before: Membership | undefined) => void
@@ -135,12 +137,11 @@ function createActing(options: StorageOptions, knowledge: Knowledge, onDecision:
 }
 
 export function createStorage(options: StorageOptions): Storage {
-  const { nowMs, state, onChange, log } = options
+  const { host, nowMs, state, onChange, log } = options
   const knowledge = createKnowledge(options)
   const { drbd, memory } = knowledge
   const membership = (): Membership | undefined => state().durable.membership
   let plannedAtMs = -Infinity
-  const host = createHost(options)
   const { plans, planFacts, takeovers, own, facts, resources } = createActing(options, knowledge, () => reviewAtOnce())
   const reporter = createReporter({ self: state().self.node, nowMs, send: options.send, onChange })
   const logProtection = createProtectionLog(log)
@@ -175,6 +176,8 @@ export function createStorage(options: StorageOptions): Storage {
 
   return {
     drbd,
+    kept: memory.current,
+    steps: plans.steps,
     onReport: (received, message) => {
       const isNew = message.kind === 'storage-notes' ? knowledge.takeNotes(received, message) : knowledge.takeReport(received, message)
       if (isNew) onChange()

@@ -7,7 +7,6 @@ import { closeMesh } from '../world/mesh.ts'
 import { isOpenOn } from '../world/volumes.ts'
 import type { Copy, SimNode, World } from '../world/world.ts'
 import { localMs, whenAwake } from './process.ts'
-import { distrustReplicas } from './replicas.ts'
 import { kill, setCopy } from './workloads.ts'
 
 /** Handles one workload at a time and verifies at the end. The agent may stall or crash between any two. */
@@ -29,17 +28,21 @@ export function containNode(world: World, node: SimNode, level: ContainmentLevel
     node.isReleaseDue = level === 'none' && (!node.state || !hasPermit(node.state, localMs(world, node)))
     return node.isReleaseDue
   }
+  // A kill is reported only after the distrust of the replicas is saved.
+  const reportKill = (): void =>
+    void node.storage?.runtime.distrustReplicas().then(
+      () => (isStale() ? undefined : world.feed(node, { kind: 'contained', level, isVerified: true })),
+      () => later(150, 250, reportKill),
+    )
   const next = (done: number): void => {
     if (level !== 'none' && node.stuckUntilMs > world.timeline.nowMs) return later(150, 250, () => next(done))
     if (isRefused()) return
     const copy = world.copies.find((one) => one.node === node.index && needs(one, level))
     if (!copy || done > world.options.vms) {
-      if (level === 'kill') {
-        demoteAll(world, node)
-        noteKillDone(world, node)
-      }
-      world.feed(node, { kind: 'contained', level, isVerified: true })
-      return
+      if (level !== 'kill') return world.feed(node, { kind: 'contained', level, isVerified: true })
+      demoteAll(world, node)
+      noteKillDone(world, node)
+      return reportKill()
     }
     if (level === 'kill') kill(world, copy, 'contained')
     else if (level === 'pause') pauseOne(world, node, copy)
@@ -77,8 +80,6 @@ function needs(copy: Copy, level: ContainmentLevel): boolean {
 }
 
 function demoteAll(world: World, node: SimNode): void {
-  // The replicas are distrusted before the kill is stated.
-  distrustReplicas(node)
   for (const volume of world.volumes)
     if (isOpenOn(volume, node.index) && !world.copies.some((copy) => copy.vm === volume.vm && copy.node === node.index && isLive(copy)))
       closeMesh(volume, node.index)

@@ -76,7 +76,7 @@ function executeOne(world: World, node: SimNode, effect: Effect): void {
     case 'look-power':
       return lookForOrders(world, node, effect.node)
     case 'learned':
-      return
+      return node.storage?.runtime.onLearned(effect.membership, effect.before)
     case 'note':
       world.count(`note ${effect.code}`)
       if (world.log) world.note(`${node.name} ${effect.code}: ${effect.text}`)

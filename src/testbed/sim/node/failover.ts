@@ -79,7 +79,7 @@ const isExecuted = ({ api, array, nodeByName }: World, { nodes, epoch }: PlanInp
 function planNow(world: World, node: SimNode, state: State, committed: PlanInput['committed']): Plan {
   const nowMs = localMs(world, node)
   const ofNode = (name: NodeId, scope?: ProofScope): ProofAnswer => proofOfNode(state, name, nowMs, runsRelease(node) ? 'workloads' : scope)
-  const facts = storageFacts(world, node)
+  const facts = storageFacts(node)
   const waiting = node.waitingSinceMs.get(committed.epoch) ?? new Map<string, number>()
   const plan = planFailover({
     committed,

@@ -1,11 +1,11 @@
 /** An orderly exit of the agent, with or without its host. It follows src/agent/agent.ts. */
+import { hasConsented } from '../../../protocol/consent.ts'
 import { isOut, mayCloseWatchdog } from '../../../protocol/running.ts'
 import { statementOf } from '../../../protocol/step.ts'
 import type { SimNode, World } from '../world/world.ts'
 import { deliver } from './delivery.ts'
 import { crashAgent } from './life.ts'
 import { localMs } from './process.ts'
-import { hasLeftVolumes } from './replicas.ts'
 import { kill } from './workloads.ts'
 import { recordExit } from './absence.ts'
 
@@ -47,13 +47,19 @@ function whenAllowed(world: World, node: SimNode, { isHostStopping, withinMs }: 
   const { life } = node
   const untilMs = world.timeline.nowMs + withinMs
   node.wellSinceMs = Infinity
+  let volumes: 'held' | 'leaving' | 'left' = 'held'
   const ask = (): void => {
     const { state } = node
     if (node.life !== life || !state) return
     const isLate = world.timeline.nowMs >= untilMs
     const isAwake = node.stoppedUntilMs <= world.timeline.nowMs && !node.hasRest
+    if (isHostStopping && isAwake && volumes === 'held' && (isOut(state) || hasConsented(state))) {
+      volumes = 'leaving'
+      world.timeline.awaitPromises()
+      void node.storage?.runtime.leave(untilMs - world.timeline.nowMs).then(() => (volumes = 'left'))
+    }
     // Wait for the fence, which may need this node's vote.
-    const isDone = !isHostStopping || (isOut(state) && hasLeftVolumes(world, node)) || isLate
+    const isDone = !isHostStopping || (isOut(state) && volumes === 'left') || isLate
     if (isAwake && mayCloseWatchdog(state) && isDone) {
       world.note(`${node.name} closes its watchdog and leaves`)
       world.count('watchdogs closed')

@@ -6,10 +6,10 @@ import { start } from '../../../protocol/state.ts'
 import { noteRemembered } from '../observer/epochs.ts'
 import { checkReset } from '../observer/outage.ts'
 import { addressesOf } from '../world/addresses.ts'
-import { startStorage } from '../world/agent-storage.ts'
 import { afterPowerLoss, afterProcessCrash, createDisk } from '../world/disk.ts'
 import type { SimNode, World } from '../world/world.ts'
 import { localMs, noteWell } from './process.ts'
+import { startStorage } from './replicas.ts'
 import { startTimers } from './ticking.ts'
 import { petWatchdog } from './watchdog.ts'
 import { killCopiesAtReset } from './workloads.ts'
@@ -33,7 +33,6 @@ export function startAgent(world: World, node: SimNode): void {
   node.startedAtMs = timeline.nowMs
   node.returns = []
   const bootNow = bootId(`${node.name}-boot${node.boot}`)
-  node.storage = startStorage(node.storage, bootNow, node.disk.synced?.membership, localMs(world, node))
   if (node.disk.synced?.membership) noteRemembered(world, node.disk.synced.membership)
   node.state = start({
     self: {
@@ -51,6 +50,7 @@ export function startAgent(world: World, node: SimNode): void {
     bootedAtMs: node.bootedAtMs,
     seed: world.random.integer(1, 1e9),
   })
+  startStorage(world, node, node.state)
   noteWell(world, node)
   if (timeline.nowMs > 0) world.note(`${node.name} agent starts (boot ${node.boot}, incarnation ${node.incarnation})`)
   if (node.disk.synced === undefined && node.lives === 1 && world.isGenesisMade)

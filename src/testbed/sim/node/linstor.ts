@@ -109,7 +109,7 @@ function invalidateUnreported(world: World, mesh: Mesh, { nowMs, resyncMs }: Mes
   if (formatOf(world.observer.latest ?? world.genesis) >= FORMAT_WITH_DISK_FLAGS) return
   for (const source of mesh.sides) {
     const node = world.nodes[source.node]
-    const memory = node?.storage?.kept.memory.get(resourceName(mesh.vm))
+    const memory = node?.storage?.runtime.kept().memory.get(resourceName(mesh.vm))
     if (!node?.state || source.disk !== 'UpToDate' || !contains(source.head, mesh.acknowledged)) continue
     for (const target of linkedPeers(mesh, source)) {
       const { gap, gapChangedAtMs = -Infinity } = memory?.get(world.nodes[target.node]?.name ?? '') ?? {}

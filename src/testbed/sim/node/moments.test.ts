@@ -7,7 +7,7 @@ const stop: Fault = { kind: 'stop', target: '@self', forMs: 600 }
 const cutOff: readonly Fault[] = ['a', 'witness'].map((to) => ({ kind: 'cut', from: 'b', to, isOneWay: false }))
 
 /** One node in room b with three VMs; the room is lost to the others. */
-function logOf(moment: Moment, fault: Fault, faults: readonly Fault[] = cutOff): readonly string[] {
+async function logOf(moment: Moment, fault: Fault, faults: readonly Fault[] = cutOff): Promise<readonly string[]> {
   const schedule: Schedule = {
     options: {
       seed: 3,
@@ -28,7 +28,7 @@ function logOf(moment: Moment, fault: Fault, faults: readonly Fault[] = cutOff):
     finale: undefined,
     isLeftUnrepaired: true,
   }
-  const { log, violations } = runSchedule(schedule, true)
+  const { log, violations } = await runSchedule(schedule, true)
   expect(violations).toEqual([])
   return log.slice(log.findIndex((line) => line.includes(`strike at ${moment} 1`)))
 }
@@ -36,22 +36,25 @@ function logOf(moment: Moment, fault: Fault, faults: readonly Fault[] = cutOff):
 const secondsOf = (line: string | undefined): number => Number(line?.trim().split(' ')[0])
 
 describe('the adversary', () => {
-  it('strikes when a node knows its epoch to be installed', () => {
-    expect(logOf('installed', stop, [])[0]).toMatch(/strike at installed 1 on (a1|b1)/)
+  it('strikes when a node knows its epoch to be installed', async () => {
+    expect((await logOf('installed', stop, []))[0]).toMatch(/strike at installed 1 on (a1|b1)/)
   })
 
-  it('stops an agent between two workloads that it pauses', () => {
-    const [strike, , ...after] = logOf('half-paused', stop)
+  it('stops an agent between two workloads that it pauses', async () => {
+    const [strike, , ...after] = await logOf('half-paused', stop)
     const next = after.find((line) => line.includes('is paused (no permit)'))
     expect(secondsOf(next) - secondsOf(strike)).toBeGreaterThan(0.59)
   })
 
-  it.each<Moment>(['tainting', 'ordering'])('at %s delays the call by a stop, and a power loss keeps it from being made', (moment) => {
-    const made = / a1 (taints|deletes)/
-    const [strike, , ...after] = logOf(moment, stop)
-    expect(secondsOf(after.find((line) => made.test(line))) - secondsOf(strike)).toBeCloseTo(0.6, 2)
-    const off = logOf(moment, { kind: 'power-off', target: '@self' })
-    expect(off.length).toBeGreaterThan(1)
-    expect(off.filter((line) => made.test(line))).toEqual([])
-  })
+  it.each<Moment>(['tainting', 'ordering'])(
+    'at %s delays the call by a stop, and a power loss keeps it from being made',
+    async (moment) => {
+      const made = / a1 (taints|deletes)/
+      const [strike, , ...after] = await logOf(moment, stop)
+      expect(secondsOf(after.find((line) => made.test(line))) - secondsOf(strike)).toBeCloseTo(0.6, 2)
+      const off = await logOf(moment, { kind: 'power-off', target: '@self' })
+      expect(off.length).toBeGreaterThan(1)
+      expect(off.filter((line) => made.test(line))).toEqual([])
+    },
+  )
 })

@@ -11,11 +11,13 @@ import { executeFences } from './failover.ts'
 import { pet, petEveryMs } from './petting.ts'
 import { localMs, whenAwake } from './process.ts'
 import { letReturn } from './returning.ts'
-import { storageEvidence, storageFacts, tendReplicas } from './replicas.ts'
+import { storageFacts } from './replicas.ts'
 import { readAbsentPeers } from './absence.ts'
 import { stalledBy } from '../../../storage/drbd/replicas/brake.ts'
 
 const STORAGE_READ_MS = 500
+/** The share by which the time between two firings of a timer varies. */
+const JITTER = 0.03
 
 export function startTimers(world: World, node: SimNode): void {
   const { tickMs, watchdogMs } = world.options
@@ -56,7 +58,7 @@ function whenDue(world: World, node: SimNode, firstInMs: number, everyMs: () => 
       isWaiting = true
       whenAwake(world, node, actNow, isFirst())
     }
-    world.timeline.in(everyMs(), next)
+    world.timeline.in(everyMs() * (1 + world.storageRandom.between(-JITTER, JITTER)), next)
   }
   world.timeline.in(firstInMs, next)
 }
@@ -67,15 +69,16 @@ function tickOf(world: World, node: SimNode): () => void {
   const { life } = node
   let storageReadAtMs = -Infinity
   return () => {
-    if (node.life !== life || !node.state) return
+    if (node.life !== life || !node.state || !node.storage) return
+    const { storage } = node
     if (timeline.nowMs - storageReadAtMs >= STORAGE_READ_MS) {
       storageReadAtMs = timeline.nowMs
-      const stalling = stalledBy(node.state, () => storageFacts(world, node), localMs(world, node))
+      const stalling = stalledBy(node.state, () => storageFacts(node), localMs(world, node))
       lookUpAddresses(world, node)
       followLabel(world, node)
       readAbsentPeers(world, node)
       world.feed(node, { kind: 'api', isReachable: reachesApi(world, node) })
-      const evidence = storageEvidence(world, node)
+      const { evidence } = storage
       world.feed(node, { kind: 'storage', ...evidence, stalledBy: stalling, isInSync: evidence.isInSync && mayVote(world, node) })
     }
     if (node.hasDropped) {
@@ -86,7 +89,7 @@ function tickOf(world: World, node: SimNode): () => void {
     if (node.life !== life) return
     checkProofs(world, node)
     warnOfPermit(world, node)
-    tendReplicas(world, node)
+    storage.tend()
     if (world.datastore) tendDatastore(world, node)
     if (node.life === life) executeFences(world, node)
     if (node.life === life) letReturn(world, node)

@@ -14,7 +14,11 @@ import {
 
 const diskDies = (target: string): Fault => ({ kind: 'disk', target, how: 'dead' })
 
-function countsOf(options: Partial<WorldOptions>, planned: readonly Planned[], strikes: readonly Strike[]): ReadonlyMap<string, number> {
+async function countsOf(
+  options: Partial<WorldOptions>,
+  planned: readonly Planned[],
+  strikes: readonly Strike[],
+): Promise<ReadonlyMap<string, number>> {
   const schedule: Schedule = {
     options: {
       seed: 1,
@@ -35,7 +39,7 @@ function countsOf(options: Partial<WorldOptions>, planned: readonly Planned[], s
     untilMs: 14_000,
     finale: undefined,
   }
-  const { violations, counts } = runSchedule(schedule)
+  const { violations, counts } = await runSchedule(schedule)
   expect(violations).toEqual([])
   return counts
 }
@@ -44,19 +48,19 @@ describe('a disk that dies between its promise and the first accepted value', ()
   const fenceOfNode: readonly Planned[] = [{ atMs: 5_000, fault: { kind: 'power-off', target: 'a2' } }]
   const asItAccepts = (target: string): readonly Strike[] => [{ moment: 'accept', nth: 1, fault: diskDies(target) }]
 
-  it('leaves a value to an operator that those who are left can neither choose nor rule out', () => {
-    expect(countsOf({}, fenceOfNode, asItAccepts('b1')).get('left to an operator')).toBe(1)
+  it('leaves a value to an operator that those who are left can neither choose nor rule out', async () => {
+    expect((await countsOf({}, fenceOfNode, asItAccepts('b1'))).get('left to an operator')).toBe(1)
   })
 
-  it('leaves nothing to an operator where the others finish it', () => {
-    const counts = countsOf({}, fenceOfNode, asItAccepts('a3'))
+  it('leaves nothing to an operator where the others finish it', async () => {
+    const counts = await countsOf({}, fenceOfNode, asItAccepts('a3'))
     expect(counts.get('fault disk')).toBe(1)
     expect(counts.get('left to an operator')).toBeUndefined()
   })
 })
 
 describe('a disk that died and a register that was restored', () => {
-  const lostWith = (restored: readonly Planned[]): ReadonlyMap<string, number> =>
+  const lostWith = (restored: readonly Planned[]): Promise<ReadonlyMap<string, number>> =>
     countsOf(
       { nodesOfRooms: [1, 1], hasWitness: true, vms: 2 },
       [
@@ -71,13 +75,13 @@ describe('a disk that died and a register that was restored', () => {
       [],
     )
 
-  it('are no majority any more, also where nobody was up to notice', () => {
-    const counts = lostWith([{ atMs: 13_800, fault: { kind: 'witness', how: 'restore' } }])
+  it('are no majority any more, also where nobody was up to notice', async () => {
+    const counts = await lostWith([{ atMs: 13_800, fault: { kind: 'witness', how: 'restore' } }])
     expect(counts.get('witness restores')).toBe(1)
     expect(counts.get('majority lost with its disks')).toBe(1)
   })
 
-  it('are one while the register is the one that was known', () => {
-    expect(lostWith([]).get('majority lost with its disks')).toBeUndefined()
+  it('are one while the register is the one that was known', async () => {
+    expect((await lostWith([])).get('majority lost with its disks')).toBeUndefined()
   })
 })

@@ -20,7 +20,6 @@ import { createTimeline } from '../world/timeline.ts'
 import { createWitness } from '../world/witness.ts'
 import type { SimApi, SimNode, World } from '../world/world.ts'
 import { pairsOn } from '../schedule/storage-worlds.ts'
-import { confirmReplicas } from '../node/replicas.ts'
 import { startArrayHosts } from '../node/array-hosts.ts'
 import { createArray } from '../world/array.ts'
 
@@ -85,7 +84,6 @@ export function createWorld(schedule: Schedule, isTracing: boolean): World {
   if (!options.hasWitness) world.witness.isUp = false
   for (const volume of world.volumes) world.api.placement[volume.vm] = volume.home
   for (const node of nodes) startAgent(world, node)
-  for (const node of nodes) confirmReplicas(world, node)
   startKernels(world)
   startKubelets(world)
   startBmcs(world)

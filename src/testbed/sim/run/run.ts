@@ -35,15 +35,15 @@ export interface Outcome {
 
 const POLL_MS = 500
 
-export function runSchedule(schedule: Schedule, isTracing = false, checkpoints: readonly Checkpoint[] = []): Outcome {
+export async function runSchedule(schedule: Schedule, isTracing = false, checkpoints: readonly Checkpoint[] = []): Promise<Outcome> {
   const world = createWorld(schedule, isTracing)
   for (const { atMs, fault } of schedule.planned) world.timeline.at(atMs, () => applyFault(world, fault, undefined))
   if (schedule.trouble !== undefined) world.count(`trouble: ${schedule.trouble}`)
   const unmet: string[] = []
   for (const checkpoint of checkpoints) world.timeline.at(checkpoint.atMs, () => void unmet.push(...checkpoint.unmet(world)))
   let stallMs = 0
-  world.timeline.runUntil(schedule.untilMs)
-  if (world.observer.violations.length === 0 && schedule.isLeftUnrepaired !== true) stallMs = afterwards(world)
+  await world.timeline.runUntil(schedule.untilMs)
+  if (world.observer.violations.length === 0 && schedule.isLeftUnrepaired !== true) stallMs = await afterwards(world)
   return {
     violations: world.observer.violations,
     counts: world.counts,
@@ -55,14 +55,14 @@ export function runSchedule(schedule: Schedule, isTracing = false, checkpoints: 
 }
 
 /** Runs until `holds` returns undefined, and returns the time taken. A timeout violates `property`. */
-function await_(
+async function until(
   world: World,
   withinMs: number,
   what: string,
   holds: () => string | undefined,
   each?: () => void,
   property: Property = 'P6 it ends',
-): number | undefined {
+): Promise<number | undefined> {
   const startMs = world.timeline.nowMs
   for (;;) {
     const reason = holds()
@@ -72,21 +72,21 @@ function await_(
       return undefined
     }
     each?.()
-    world.timeline.runUntil(world.timeline.nowMs + POLL_MS)
+    await world.timeline.runUntil(world.timeline.nowMs + POLL_MS)
     if (world.observer.violations.length > 0) return undefined
   }
 }
 
-function afterwards(world: World): number {
+async function afterwards(world: World): Promise<number> {
   const { timings, watchdogMs, rebootMs, hasWitness } = world.options
   applyFault(world, { kind: 'repair' }, undefined)
   // Let stalled agents finish their pending work.
-  world.timeline.runUntil(world.timeline.nowMs + POLL_MS)
+  await world.timeline.runUntil(world.timeline.nowMs + POLL_MS)
   if (!hasMajority(world)) {
     world.count('majority lost with its disks')
     return 0
   }
-  const isUp = await_(world, rebootMs[1] * 3 + 15_000, 'all nodes boot', () => {
+  const isUp = await until(world, rebootMs[1] * 3 + 15_000, 'all nodes boot', () => {
     const down = world.nodes.filter((node) => !node.state)
     return down.length > 0 ? `${down.map(({ name }) => name).join(', ')} is not up` : undefined
   })
@@ -99,7 +99,7 @@ function afterwards(world: World): number {
   // 30 s with the default times; a witness that was restored must first lose its vote.
   const calmMs = 30_000 + timings.witnessShiftMs
   if (world.counts.has(LOST_AMID_CHOICE)) {
-    world.timeline.runUntil(world.timeline.nowMs + calmMs)
+    await world.timeline.runUntil(world.timeline.nowMs + calmMs)
     if (unrest(world) !== undefined) {
       world.count('left to an operator')
       return 0
@@ -108,28 +108,36 @@ function afterwards(world: World): number {
   // They come back one by one, and each is in quarantine then.
   const fenced = fencedNodes(world.observer.latest ?? world.genesis).length
   if (
-    await_(world, calmMs + fenced * quarantineMs(timings), 'after the last fault', () =>
+    (await until(world, calmMs + fenced * quarantineMs(timings), 'after the last fault', () =>
       isUndecidable(world) ? undefined : unrest(world),
-    ) === undefined
+    )) === undefined
   )
     return 0
   if (isUndecidable(world)) {
     // The cluster must stay safe while it waits for an operator.
-    world.timeline.runUntil(world.timeline.nowMs + calmMs)
+    await world.timeline.runUntil(world.timeline.nowMs + calmMs)
     world.count('left to an operator')
     return 0
   }
   const proofMs = watchdogMs === undefined ? 20_000 : provedAfterMs(world, watchdogMs)
-  const isExecuted = await_(world, proofMs + 20_000, 'every fence is executed', () => unexecuted(world), undefined, 'P5 nothing forgotten')
+  const isExecuted = await until(
+    world,
+    proofMs + 20_000,
+    'every fence is executed',
+    () => unexecuted(world),
+    undefined,
+    'P5 nothing forgotten',
+  )
   if (isExecuted === undefined) return 0
   const unfence = (): void => applyUnfence(world)
   // Always run it once, to cancel recent requests such as a suspension.
   unfence()
   // Repeat until stable: with slow disks, an earlier fence may be chosen after the repair.
   do {
-    if (await_(world, 60_000 + 2 * timings.witnessShiftMs, 'every node is back', () => notBack(world), unfence) === undefined) return 0
+    if ((await until(world, 60_000 + 2 * timings.witnessShiftMs, 'every node is back', () => notBack(world), unfence)) === undefined)
+      return 0
     // Restarted agents must hear each other's watchdog statements first.
-    world.timeline.runUntil(world.timeline.nowMs + 4 * timings.heartbeatMs)
+    await world.timeline.runUntil(world.timeline.nowMs + 4 * timings.heartbeatMs)
   } while (notBack(world) !== undefined)
   return world.schedule.finale === undefined ? 0 : loseRoom(world, world.schedule.finale, hasWitness)
 }
@@ -255,7 +263,7 @@ function cutOff(world: World, room: string): void {
 }
 
 /** A healthy cluster must survive the loss of either room. Without a witness, the preferred room needs a confirmation. */
-function loseRoom(world: World, room: string, hasWitness: boolean): number {
+async function loseRoom(world: World, room: string, hasWitness: boolean): Promise<number> {
   const { timings, watchdogMs } = world.options
   const lost = world.nodes.filter((node) => node.room === room)
   const startMs = world.timeline.nowMs
@@ -274,10 +282,10 @@ function loseRoom(world: World, room: string, hasWitness: boolean): number {
     const latest = world.observer.latest
     return lost.some(({ name }) => latest && memberOf(latest, name)?.standing !== 'fenced') ? `room ${room} is not fenced` : undefined
   }
-  const fenced = await_(world, fenceMs, `room ${room} is lost`, isFenced, needsOperator ? confirm : undefined)
+  const fenced = await until(world, fenceMs, `room ${room} is lost`, isFenced, needsOperator ? confirm : undefined)
   if (fenced === undefined || watchdogMs === undefined) return 0
   const orderMs = provedAfterMs(world, watchdogMs) * r + 6_000 + wavesMs(world.options)
-  const moved = await_(world, orderMs, `room ${room} is fenced`, () => {
+  const moved = await until(world, orderMs, `room ${room} is fenced`, () => {
     if (isExcused()) return undefined
     for (const { vm } of world.volumes.filter((volume) => replicaNodesOf(volume).some((node) => world.nodes[node]?.room !== room)))
       if (!world.copies.some((copy) => copy.vm === vm && isWriting(copy, world.timeline.nowMs) && world.nodes[copy.node]?.room !== room))

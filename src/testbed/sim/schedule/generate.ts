@@ -67,7 +67,7 @@ export function generate(seed: number, profile: Profile): Schedule {
 /** @param isSteady members, versions and the two replicas of each volume stay as they are. */
 function draw(seed: number, profile: Drawn, isSteady: boolean, storageOf = storageWorldOf): Schedule {
   const random = randomFrom(Math.imul(seed, 7919) + (profile === 'hostile' ? 13 : 29))
-  const drawn = { ...worldOf(seed, profile, random), ...(isSteady ? {} : versionOf(seed)) }
+  const drawn = { ...worldOf(seed, profile, random), ...(isSteady ? {} : versionOf(seed)), ...failuresOf(seed, profile) }
   const rooms = ['a', 'b', 'c'].slice(0, drawn.nodesOfRooms.length)
   const nodes = rooms.flatMap((room, r) => Array.from({ length: drawn.nodesOfRooms[r] ?? 0 }, (_, i) => `${room}${i + 1}`))
   const storage = isSteady ? undefined : storageOf(seed, nodes, drawn)
@@ -116,6 +116,9 @@ function draw(seed: number, profile: Drawn, isSteady: boolean, storageOf = stora
   }
   return isChanging ? withCopy(seed, nodes, schedule) : schedule
 }
+
+const failuresOf = (seed: number, profile: Drawn): Pick<WorldOptions, 'commandFailureRate'> =>
+  profile === 'hostile' && seed % 7 === 3 ? { commandFailureRate: 0.1 } : {}
 
 /** Adds periods of slow API writes, often around an un-fence. */
 function slowApi(random: Random, planned: Planned[], startMs: number, untilMs: number): void {

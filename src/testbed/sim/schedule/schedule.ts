@@ -51,6 +51,8 @@ export interface WorldOptions {
   readonly pingMs?: number
   /** Execute all possible failover steps at each tick, instead of one. */
   readonly isFailoverQuick?: boolean
+  /** The share of DRBD commands that fail, until the repair. */
+  readonly commandFailureRate?: number
 }
 
 export interface BmcWorld {

@@ -22,11 +22,11 @@ const processorMs = (): number => {
 }
 
 /** @returns virtual time divided by processor time: other work on the machine changes it little. */
-export function benchmarkSimulation(profile: Profile): number {
+export async function benchmarkSimulation(profile: Profile): Promise<number> {
   const schedules = schedulesOf(profile)
-  for (const schedule of schedules.slice(0, 3)) runSchedule(schedule)
+  for (const schedule of schedules.slice(0, 3)) await runSchedule(schedule)
   const startMs = processorMs()
   let virtualMs = 0
-  for (const schedule of schedules) virtualMs += runSchedule(schedule).virtualMs
+  for (const schedule of schedules) virtualMs += (await runSchedule(schedule)).virtualMs
   return virtualMs / (processorMs() - startMs)
 }

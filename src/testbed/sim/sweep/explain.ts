@@ -9,9 +9,9 @@ const LAST_LINES = 25
 /** The simulated operator repeats these twice a second after the repair. They would fill the whole excerpt. */
 const REPEATED_REQUEST = /"(isSuspended|isOn)":false/
 
-export function explain(profile: Profile, failure: Failure, commit: string): readonly string[] {
-  const small = shrink(generate(failure.seed, profile), failure.property)
-  const log = runSchedule(small, true).log.filter((line) => !REPEATED_REQUEST.test(line))
+export async function explain(profile: Profile, failure: Failure, commit: string): Promise<readonly string[]> {
+  const small = await shrink(generate(failure.seed, profile), failure.property)
+  const log = (await runSchedule(small, true)).log.filter((line) => !REPEATED_REQUEST.test(line))
   const at = log.findIndex((line) => line.includes('VIOLATION'))
   return [
     ...nameFailure(profile, failure, commit),

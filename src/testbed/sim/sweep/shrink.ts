@@ -7,11 +7,11 @@ type Item = { readonly planned: Planned } | { readonly strike: Strike }
 const RUNS = 400
 
 /** A schedule with as few faults as `RUNS` tries find that still violates `property`; ended soon after the last fault. */
-export function shrink(schedule: Schedule, property: string): Schedule {
+export async function shrink(schedule: Schedule, property: string): Promise<Schedule> {
   const tries = { left: RUNS }
-  const isFailing = (candidate: Schedule): boolean => {
+  const isFailing = async (candidate: Schedule): Promise<boolean> => {
     tries.left -= 1
-    return runSchedule(candidate).violations.some((violation) => violation.property === property)
+    return (await runSchedule(candidate)).violations.some((violation) => violation.property === property)
   }
   let items: readonly Item[] = [...schedule.planned.map((planned) => ({ planned })), ...schedule.strikes.map((strike) => ({ strike }))]
   const withItems = (kept: readonly Item[]): Schedule => ({
@@ -24,7 +24,7 @@ export function shrink(schedule: Schedule, property: string): Schedule {
     let isSmaller = false
     for (let from = 0; from < items.length && tries.left > 0; ) {
       const kept = [...items.slice(0, from), ...items.slice(from + size)]
-      if (isFailing(withItems(kept))) {
+      if (await isFailing(withItems(kept))) {
         items = kept
         isSmaller = true
       } else from += size

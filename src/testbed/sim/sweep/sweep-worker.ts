@@ -15,12 +15,12 @@ let explained = 0
 parentPort?.on('message', (chunk: Chunk) => void runChunk(chunk))
 
 async function runChunk({ index, firstSeed, seeds }: Chunk): Promise<void> {
-  const part = sweep(profile, firstSeed, seeds)
+  const part = await sweep(profile, firstSeed, seeds)
   // Before the failures are shrunk: only the schedules of the sweep are counted.
   const coverage = meter ? await meter.take() : undefined
   for (const failure of part.failures) {
     explained += 1
-    const lines = explained <= EXPLAINED ? explain(profile, failure, commit) : nameFailure(profile, failure, commit)
+    const lines = explained <= EXPLAINED ? await explain(profile, failure, commit) : nameFailure(profile, failure, commit)
     parentPort?.postMessage({ kind: 'failed', lines } satisfies ChunkFailed, [])
   }
   await meter?.take()

@@ -20,7 +20,7 @@ export interface Sweep {
 }
 
 /** @param isTimeUp asked before each seed; the sweep ends early when it says so. */
-export function sweep(profile: Profile, firstSeed: number, seeds: number, isTimeUp: () => boolean = () => false): Sweep {
+export async function sweep(profile: Profile, firstSeed: number, seeds: number, isTimeUp: () => boolean = () => false): Promise<Sweep> {
   const failures: Failure[] = []
   const counts = new Map<string, number>()
   let virtualMs = 0
@@ -28,7 +28,7 @@ export function sweep(profile: Profile, firstSeed: number, seeds: number, isTime
   let done = 0
   for (; done < seeds && !isTimeUp(); done++) {
     const seed = firstSeed + done
-    const outcome = runSchedule(generate(seed, profile))
+    const outcome = await runSchedule(generate(seed, profile))
     virtualMs += outcome.virtualMs
     longestStallMs = Math.max(longestStallMs, outcome.stallMs)
     for (const [what, count] of outcome.counts) counts.set(what, (counts.get(what) ?? 0) + count)

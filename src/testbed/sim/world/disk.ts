@@ -23,6 +23,11 @@ export interface SimDisk {
 
 export const createDisk = (): SimDisk => ({ synced: undefined, inFlight: undefined, waiting: undefined, how: 'good' })
 
+export function saveTakesMs({ how, saveMs }: SimDisk, random: Random): number {
+  if (how !== 'slow') return random.between(0.5, 8)
+  return saveMs === undefined ? random.between(20, 900) : random.between(0.8 * saveMs, saveMs)
+}
+
 /** One at a time, as the shipped store writes (src/disk/durable-store.ts). */
 export function writeDisk(disk: SimDisk, write: Write, timeline: Timeline, random: Random): void {
   if (disk.inFlight !== undefined) {
@@ -34,8 +39,7 @@ export function writeDisk(disk: SimDisk, write: Write, timeline: Timeline, rando
     return
   }
   disk.inFlight = write.durable
-  const [lowMs, highMs] = disk.saveMs === undefined ? [20, 900] : [0.8 * disk.saveMs, disk.saveMs]
-  timeline.in(disk.how === 'slow' ? random.between(lowMs, highMs) : random.between(0.5, 8), () => {
+  timeline.in(saveTakesMs(disk, random), () => {
     // The agent has crashed meanwhile.
     if (disk.inFlight !== write.durable) return
     disk.inFlight = undefined

@@ -5,7 +5,9 @@ export interface Timeline {
   at(timeMs: number, act: () => void): void
   in(delayMs: number, act: () => void): void
   /** Runs everything up to and including `untilMs`. */
-  runUntil(untilMs: number): void
+  runUntil(untilMs: number): Promise<void>
+  /** The present event has started or resolved a promise. Its continuations run before the next event, at the same virtual time. */
+  awaitPromises(): void
 }
 
 type Mutable = { -readonly [Key in keyof Timeline]: Timeline[Key] }
@@ -16,11 +18,18 @@ interface Planned {
   readonly act: () => void
 }
 
+/** A tick that is queued from a microtask runs only when no microtask is left. */
+async function settlePromises(): Promise<void> {
+  await Promise.resolve()
+  await new Promise((resolve) => process.nextTick(resolve))
+}
+
 const isBefore = (a: Planned, b: Planned): boolean => a.timeMs < b.timeMs || (a.timeMs === b.timeMs && a.order < b.order)
 
 export function createTimeline(): Timeline {
   const heap: Planned[] = []
   let order = 0
+  let hasPromises = false
   const push = (item: Planned): void => {
     let i = heap.length
     heap.push(item)
@@ -55,8 +64,11 @@ export function createTimeline(): Timeline {
     nowMs: 0,
     at: (timeMs, act) => push({ timeMs: Math.max(timeMs, timeline.nowMs), order: order++, act }),
     in: (delayMs, act) => push({ timeMs: timeline.nowMs + Math.max(0, delayMs), order: order++, act }),
-    runUntil: (untilMs) => {
+    awaitPromises: () => void (hasPromises = true),
+    runUntil: async (untilMs) => {
       for (;;) {
+        if (hasPromises) await settlePromises()
+        hasPromises = false
         const next = heap[0]
         if (!next || next.timeMs > untilMs) break
         pop()

@@ -1,0 +1,71 @@
+/** The clock, the log and the state files that shipped code gets on a simulated node. Each is bound to one process, and ends with it. */
+import type { DurableStore } from '../../../disk/durable-store.ts'
+import type { Log } from '../../../observe/log.ts'
+import { saveTakesMs } from '../world/disk.ts'
+import type { SimNode, World } from '../world/world.ts'
+import { localMs, whenAwake } from './process.ts'
+
+export interface AgentProcess {
+  readonly world: World
+  readonly node: SimNode
+  readonly isAlive: () => boolean
+  readonly nowMs: () => number
+  /** Runs `act` after some time, even if the process is stalled, and resolves when the process can take the result. */
+  readonly after: <Result>(ms: number, act: () => Result) => Promise<Result>
+  readonly sleep: (ms: number) => Promise<void>
+}
+
+export const ignore = (): void => undefined
+
+/** The promises of a process that has ended never settle. */
+export function processOf(world: World, node: SimNode): AgentProcess {
+  const { life } = node
+  const isAlive = (): boolean => node.life === life
+  const after: AgentProcess['after'] = (ms, act) =>
+    new Promise((resolve) => {
+      world.timeline.in(ms, () => {
+        if (!isAlive()) return
+        const result = act()
+        whenAwake(world, node, () => {
+          if (isAlive()) resolve(result)
+          world.timeline.awaitPromises()
+        })
+      })
+    })
+  return { world, node, isAlive, nowMs: () => localMs(world, node), after, sleep: (ms) => after(ms / node.clock.rate, ignore) }
+}
+
+/** Copies the lines that have the given field to the trace. */
+export function simulatedLog({ world, node }: AgentProcess, field: string): Log {
+  const write = (fields: unknown, text: string): void => {
+    if (world.log && typeof fields === 'object' && fields !== null && field in fields) world.note(`${node.name} ${text}`)
+  }
+  return { debug: ignore, info: write, warn: write, error: write } as unknown as Log
+}
+
+/** A file on the node's disk, which may be slow or full. During a write, only the newest value waits. */
+export function simulatedStore<Value>({ world, node, after }: AgentProcess, file: { saved: Value }): DurableStore<Value> {
+  let last: Promise<void> = Promise.resolve()
+  let waiting: { value: Value; readonly saved: Promise<void> } | undefined
+  const write = async (value: Value): Promise<void> => {
+    waiting = undefined
+    const isWritten = await after(saveTakesMs(node.disk, world.storageRandom), () => {
+      if (node.disk.how !== 'full') file.saved = value
+      return node.disk.how !== 'full'
+    })
+    if (isWritten) return
+    world.count('failed saves')
+    throw new Error('no space left on device')
+  }
+  return {
+    loaded: { kind: 'empty' },
+    close: () => last,
+    save: (value) => {
+      world.timeline.awaitPromises()
+      if (waiting) waiting.value = value
+      else waiting = { value, saved: last.then(() => write(waiting?.value ?? value)) }
+      last = waiting.saved.catch(ignore)
+      return waiting.saved
+    },
+  }
+}

@@ -1,0 +1,92 @@
+/** drbdsetup and the firewall of a simulated node. Commands take time and can fail. */
+import { isReliable } from '../../../protocol/running.ts'
+import type { DrbdCommand } from '../../../storage/drbd/commands.ts'
+import type { Drbd, DrbdSnapshot, Executed } from '../../../storage/drbd/drbdsetup.ts'
+import { blockedConnections } from '../../../storage/drbd/replicas/next-step.ts'
+import type { DrbdHost } from '../../../storage/drbd/runtime/host.ts'
+import { checkWriters } from '../observer/writers.ts'
+import { liveCopy } from '../world/copies.ts'
+import { meshSideOn } from '../world/mesh.ts'
+import { runMeshCommand } from '../world/mesh-changes.ts'
+import { vmOfResource } from '../world/volumes.ts'
+import { type AgentProcess, ignore } from './adapters.ts'
+import { readDrbd } from './drbd-reading.ts'
+
+export interface SimulatedDrbd extends Drbd {
+  /** Reads the state, unless drbdsetup hangs. */
+  readonly read: () => void
+  /** Tells the listeners that the state has changed. */
+  readonly notify: () => void
+}
+
+const COMMAND_MS = [2, 30] as const
+const COMMAND_TIMEOUT_MS = 5_000
+const HANG_POLL_MS = 250
+
+const UNREAD: DrbdSnapshot = { kind: 'unknown', reason: 'not read yet' }
+
+export function simulatedDrbd(agent: AgentProcess): SimulatedDrbd {
+  const { world, node, nowMs, after, sleep } = agent
+  const listeners = new Set<(snapshot: DrbdSnapshot) => void>()
+  let current = UNREAD
+  const isHanging = (): boolean => node.stuckReadsUntilMs > world.timeline.nowMs
+  const read = (before = current): DrbdSnapshot => {
+    if (!isHanging()) current = readDrbd(world, node, before, nowMs())
+    return current
+  }
+  const execute = async (command: DrbdCommand): Promise<Executed> => {
+    for (let waitedMs = 0; isHanging(); waitedMs += HANG_POLL_MS) {
+      if (waitedMs >= COMMAND_TIMEOUT_MS) return { exitCode: undefined, message: 'timed out', snapshot: UNREAD }
+      await sleep(HANG_POLL_MS)
+    }
+    const isDone = await after(world.storageRandom.between(...COMMAND_MS), () => runCommand(agent, command))
+    return { exitCode: isDone ? 0 : 1, message: isDone ? '' : 'refused', snapshot: read(UNREAD) }
+  }
+  return {
+    read: () => void read(),
+    notify: () => {
+      for (const listener of listeners) listener(current)
+    },
+    execute,
+    snapshot: () => current,
+    refresh: () => Promise.resolve(read()),
+    onChange: (listener) => {
+      listeners.add(listener)
+      return () => listeners.delete(listener)
+    },
+    followerProblem: () => undefined,
+    stop: ignore,
+  }
+}
+
+/** @returns whether it succeeded. */
+function runCommand({ world, node }: AgentProcess, command: DrbdCommand): boolean {
+  const vm = vmOfResource(command.resource)
+  const mesh = world.volumes[vm]
+  const side = mesh && meshSideOn(mesh, node.index)
+  if (!mesh || !side) return false
+  if (!world.isRepaired && world.storageRandom.chance(world.options.commandFailureRate ?? 0)) {
+    world.count('failed DRBD commands')
+    return false
+  }
+  world.count(`drbd ${command.kind}`)
+  // DRBD refuses to demote a device that is open.
+  const isOpen = command.kind === 'release' && liveCopy(world, vm, node.index) !== undefined
+  const isDone = !isOpen && runMeshCommand(mesh, side, command, world.timeline.nowMs)
+  checkWriters(world, vm)
+  return isDone
+}
+
+export const simulatedHost = ({ world, node }: AgentProcess): DrbdHost => ({
+  facts: () => ({}),
+  review: ({ resources }, facts) => {
+    const { membership } = facts.state.durable
+    if (!membership || !isReliable(facts.state) || world.options.brakes.isDryRun) return
+    for (const resource of resources) {
+      const blocked = blockedConnections(facts, membership, resource)
+      const mesh = world.volumes[vmOfResource(resource.name)]
+      for (const end of (mesh && meshSideOn(mesh, node.index)?.ends) ?? [])
+        end.isBlocked = blocked.some(({ peerNodeId }) => peerNodeId === end.peer)
+    }
+  },
+})
