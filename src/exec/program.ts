@@ -14,25 +14,25 @@ export interface ProgramLimits {
 }
 
 export interface ProgramResult {
-  /** 0 alone proves nothing: `drbdsetup secondary --force` returns it even without a module. */
+  /** Some programs return 0 without having done anything. */
   readonly exitCode: number
   readonly stdout: string
   readonly stderr: string
 }
 
-export type DrbdsetupErrorCode = 'not-found' | 'not-startable' | 'timeout' | 'output-limit' | 'killed'
+export type ProgramErrorCode = 'not-found' | 'not-startable' | 'timeout' | 'output-limit' | 'killed'
 
-class DrbdsetupError extends Error {
-  readonly code: DrbdsetupErrorCode
+class ProgramError extends Error {
+  readonly code: ProgramErrorCode
 
-  constructor(code: DrbdsetupErrorCode, message: string, cause?: unknown) {
+  constructor(code: ProgramErrorCode, message: string, cause?: unknown) {
     super(message, { cause })
-    this.name = 'DrbdsetupError'
+    this.name = 'ProgramError'
     this.code = code
   }
 }
 
-/** @throws DrbdsetupError if the program did not exit by itself. */
+/** @throws ProgramError if the program did not exit by itself. */
 export function runProgram(program: string, parameters: readonly string[], limits: ProgramLimits): Promise<ProgramResult> {
   const shown = [program, ...parameters].join(' ')
   return new Promise((resolve, reject) => {
@@ -41,7 +41,7 @@ export function runProgram(program: string, parameters: readonly string[], limit
     child.stdin.on('error', () => undefined).end(limits.input)
     const chunks: { stdout: Buffer[]; stderr: Buffer[] } = { stdout: [], stderr: [] }
     let size = 0
-    const giveUp = (error: DrbdsetupError) => {
+    const giveUp = (error: ProgramError) => {
       clearTimeout(timer)
       if (limits.isGroup === true && child.pid !== undefined) killGroup(child.pid)
       else child.kill('SIGKILL')
@@ -52,22 +52,24 @@ export function runProgram(program: string, parameters: readonly string[], limit
       reject(error)
     }
     const timer = setTimeout(
-      () => giveUp(new DrbdsetupError('timeout', `"${shown}" took longer than ${limits.timeoutMs} ms`)),
+      () => giveUp(new ProgramError('timeout', `"${shown}" took longer than ${limits.timeoutMs} ms`)),
       limits.timeoutMs,
     )
     for (const stream of ['stdout', 'stderr'] as const) {
       child[stream].on('data', (chunk: Buffer) => {
         size += chunk.length
         if (size > limits.outputLimitBytes)
-          giveUp(new DrbdsetupError('output-limit', `"${shown}" printed more than ${limits.outputLimitBytes} bytes`))
+          giveUp(new ProgramError('output-limit', `"${shown}" printed more than ${limits.outputLimitBytes} bytes`))
         else chunks[stream].push(chunk)
       })
     }
     child.once('error', (cause: NodeJS.ErrnoException) => {
       const isMissing = cause.code === 'ENOENT'
-      const next = isMissing ? (limits.whenMissing ?? 'is it installed, and is drbd.program its path?') : 'may it be executed?'
+      const next = isMissing
+        ? (limits.whenMissing ?? 'check that it is installed, and that its path is right')
+        : 'check that it is executable'
       giveUp(
-        new DrbdsetupError(
+        new ProgramError(
           isMissing ? 'not-found' : 'not-startable',
           `cannot run ${program} (${cause.code ?? cause.message}): ${next}`,
           cause,
@@ -76,7 +78,7 @@ export function runProgram(program: string, parameters: readonly string[], limit
     })
     child.once('close', (exitCode, signal) => {
       clearTimeout(timer)
-      if (exitCode === null) reject(new DrbdsetupError('killed', `"${shown}" was ended by ${signal ?? 'a signal'}`))
+      if (exitCode === null) reject(new ProgramError('killed', `"${shown}" was ended by ${signal ?? 'a signal'}`))
       else resolve({ exitCode, stdout: text(chunks.stdout), stderr: text(chunks.stderr) })
     })
   })

@@ -97,3 +97,31 @@ test('the pod network fails only in freeze mode, even before a volume exists', a
       ?.slice(0, 4)
   expect([await changed(1), await changed(2), { ...(await changed(5)), resources: [] }].map(levelOf)).toEqual(['warn', 'fail', 'fail'])
 })
+
+test.each([
+  [1, false],
+  [2, true],
+])('a group that allows %i of its two replicas in one room is reported: %s', async (most, isReported) => {
+  const recording = recordings[2] as Recording
+  const filter = { place_count: 2, x_replicas_on_different_map: { 'Aux/topology/topology.kubernetes.io/zone': most } }
+  const groups = (recording.rest['resource-groups'] as readonly object[]).map((group) => ({ ...group, select_filter: filter }))
+  const found = findings(await read({ ...recording, rest: { ...recording.rest, 'resource-groups': groups } }))
+  expect(found.some((text) => text.includes('may put all replicas'))).toBe(isReported)
+})
+
+test('advises turning quorum off only in freeze mode', async () => {
+  const isAdvised = (linstor: Linstor): boolean =>
+    judged(linstorLines, { linstor, rooms, roomLabel: '' }).some((result) =>
+      result.findings.some(({ next }) => next.includes('quorum=off')),
+    )
+  expect([await changed(1), await changed(2)].map(isAdvised)).toEqual([false, true])
+})
+
+test('names a volume without a DRBD layer, and one of an unknown form', async () => {
+  const recording = recordings[2] as Recording
+  const definitions = [{ name: 'pvc-plain', resource_group_name: 'plain', layer_data: [{ type: 'STORAGE' }] }]
+  const linstor = await read({ ...recording, rest: { ...recording.rest, 'resource-definitions': definitions } })
+  const found = findings({ ...linstor, unknownForms: [{ volume: 'pv-1', unknown: 'the handle "a/b"' }] }).join('\n')
+  expect(found).toContain('pvc-plain: it has no DRBD layer')
+  expect(found).toContain('pv-1: the handle "a/b" is unknown')
+})

@@ -18,6 +18,8 @@ export interface DrbdResource {
   readonly spreadBy: readonly string[]
   /** How many replicas its group asks for. */
   readonly placeCount: number
+  /** Its StorageClass has a `layerList` without DRBD. */
+  readonly isWithoutDrbd?: boolean
   /** LINSTOR's balance task deletes replicas beyond that count. */
   readonly isBalanced: boolean
   /** Otherwise LINSTOR turns quorum on as soon as a third node attaches. */
@@ -46,6 +48,8 @@ export interface Linstor {
   readonly isFreezing?: boolean
   /** Satellites outside the hosts' network: DRBD's connections end with their pods. */
   readonly podNetwork: readonly string[]
+  /** PersistentVolumes whose handle or attribute this version does not know. */
+  readonly unknownForms?: readonly { readonly volume: string; readonly unknown: string }[]
 }
 
 export interface Stored {
@@ -56,7 +60,7 @@ export interface Stored {
   readonly linstor: Linstor | undefined
 }
 
-const NAMED = 3
+const MAX_LISTED = 3
 
 interface Problem {
   readonly resource: string
@@ -69,7 +73,7 @@ const together = (problems: readonly Problem[]): readonly CheckFinding[] =>
     const [first] = ones
     if (!first) return []
     const names = ones.map(({ resource }) => resource)
-    return [{ ...first.finding, reason: `${firstNames(names, NAMED)}: ${first.finding.reason}` }]
+    return [{ ...first.finding, reason: `${firstNames(names, MAX_LISTED)}: ${first.finding.reason}` }]
   })
 
 type Judge = (resource: DrbdResource, rooms: Stored['rooms'], roomLabel: string) => readonly CheckFinding[]
@@ -145,19 +149,31 @@ export const linstorLines: readonly CheckLine<Stored>[] = [
   {
     group: 'storage',
     claim: 'LINSTOR says how its volumes are configured',
-    findings: ({ linstor }) =>
-      linstor?.problem === undefined ? [] : [warn(linstor.problem, 'roomfence status says it for each volume, once agents run')],
+    findings: ({ linstor }) => [
+      ...(linstor?.problem === undefined ? [] : [warn(linstor.problem, 'roomfence status reports each volume, once agents run')]),
+      ...together(
+        (linstor?.unknownForms ?? []).map(({ volume, unknown }) => ({
+          resource: volume,
+          finding: warn(
+            `${unknown} is unknown to roomfence, so its pods wait for the slowest proof`,
+            'upgrade roomfence, or report this form',
+          ),
+        })),
+      ),
+    ],
   },
   line('LINSTOR calls its nodes as Kubernetes does', (resource, rooms) => {
     const unknown = resource.replicas.map(({ node }) => node).filter((node) => !rooms.has(node))
     return when(unknown.length > 0, () => fail(`${unknown.join(', ')} is no Node with a room`, 'write its name into drbd.peerNames'))
   }),
   line('every volume has a replica in each room', (resource, rooms, roomLabel) => {
+    if (resource.isWithoutDrbd)
+      return [warn('it has no DRBD layer, so its pods never fail over', 'move the data to a StorageClass whose layerList has drbd')]
     const inRooms = new Set(withData(resource).flatMap((node) => rooms.get(node) ?? []))
     return when(inRooms.size < new Set(rooms.values()).size, () =>
       warn(
         `replicas in ${[...inRooms].join(', ') || 'no room'} alone`,
-        `first ${spreadCommand(resource, roomLabel)}, or LINSTOR deletes the new replica; then linstor resource create NODE VOLUME`,
+        `first ${spreadCommand(resource, roomLabel)}, and create no more volumes from its StorageClass, or LINSTOR deletes the new replica; then linstor resource create NODE VOLUME`,
       ),
     )
   }),
@@ -174,8 +190,8 @@ export const linstorLines: readonly CheckLine<Stored>[] = [
         .slice(0, 1)
         .map((first) =>
           warn(
-            `${firstNames(groups, NAMED)}: this resource group may put all replicas of a new volume into one room`,
-            `set placementCount: "2" and replicasOnDifferent: ${roomLabel} in its StorageClass; ${spreadCommand(first, roomLabel)}`,
+            `${firstNames(groups, MAX_LISTED)}: this resource group may put all replicas of a new volume into one room`,
+            `replace its StorageClass by one with placementCount: "2" and replicasOnDifferent: ${roomLabel}; then ${spreadCommand(first, roomLabel)}`,
           ),
         )
     },
@@ -220,11 +236,15 @@ export const linstorLines: readonly CheckLine<Stored>[] = [
       warn('a VM on a node without a replica can leave the replica in its own room behind', setOnController('Net/fencing', FREEZING)),
     ),
   ),
-  line("DRBD's quorum is off", ({ replicas, optionOf, isQuorumFixed }, rooms) => {
+  line("DRBD's quorum is off", (resource, rooms) => {
+    const { replicas, optionOf, isQuorumFixed } = resource
     const quorum = optionOf('Resource/quorum') ?? 'off'
     const breaker = replicas.find(({ isTieBreaker }) => isTieBreaker)
     const where = breaker ? `, with the tie-breaker in ${rooms.get(breaker.node) ?? 'no room'}` : ''
-    const next = 'set DrbdOptions/Resource/quorum=off on the controller. LINSTOR up to 1.30 needs more: docs/linstor.md, "Older versions"'
+    // With neither quorum nor fencing, drbd-reactor no longer moves an NFS export.
+    const next = usesFreezeMode(resource, rooms)
+      ? 'set DrbdOptions/Resource/quorum=off on the controller. LINSTOR up to 1.30 needs more: docs/linstor.md, "Older versions"'
+      : 'keep quorum until you turn freeze mode on, and then change both together: docs/linstor.md'
     if (quorum !== 'off') return [warn(`quorum is ${quorum}${where}: without that room, the other room's writers wait for the fence`, next)]
     return when(!isQuorumFixed, () => warn('quorum is automatic: LINSTOR turns it on at the next diskless attach', next))
   }),
@@ -243,7 +263,7 @@ export const linstorLines: readonly CheckLine<Stored>[] = [
     claim: "DRBD uses the hosts' network",
     findings: ({ linstor, rooms }) => {
       if (linstor === undefined || linstor.podNetwork.length === 0) return []
-      const reason = `${firstNames(linstor.podNetwork, NAMED)} uses the pod network`
+      const reason = `${firstNames(linstor.podNetwork, MAX_LISTED)} uses the pod network`
       const next = 'set spec.podTemplate.spec.hostNetwork: true in a LinstorSatelliteConfiguration: docs/linstor.md'
       return linstor.isFreezing === true || linstor.resources.some((resource) => usesFreezeMode(resource, rooms))
         ? [fail(`${reason} in freeze mode: every satellite restart freezes the writers`, next)]

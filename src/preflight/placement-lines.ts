@@ -1,5 +1,5 @@
 /** The placement checks of `roomfence check --pre`, for the pods that a failover or a returning node depends on. Pure. */
-import { type CheckFinding, type CheckLine, warn, when } from '../conditions/check-line.ts'
+import { type CheckFinding, type CheckLine, fail, warn, when } from '../conditions/check-line.ts'
 import type { NeighbourPod } from './neighbour-lines.ts'
 
 export interface Placement {
@@ -21,6 +21,28 @@ const ON_NODE = /(?:^|-)(linstor-satellite|linstor-csi-node|virt-handler|csi-[\w
 const DESCHEDULER = /(?:^|\/)descheduler(?:[:@]|$)/
 const AUTOSCALER = /cluster-autoscaler|karpenter/
 
+interface Loss {
+  readonly cost: string
+  readonly next: string
+}
+
+const ANY_LOSS: Loss = {
+  cost: 'without it, VMs wait until another one runs',
+  next: 'more replicas, with topologySpreadConstraints on the room label',
+}
+
+/** Each waits for a Lease of 15 s, and then for its own start. Piraeus runs only one LINSTOR controller. */
+const LOSSES: Readonly<Record<string, Loss>> = {
+  'linstor-controller': {
+    cost: 'if that room is lost, VMs wait 15 s for its Lease, and then for a new controller to start',
+    next: 'run it outside both rooms, or shorten its start: docs/linstor.md, "Speed"',
+  },
+  'linstor-csi-controller': {
+    cost: 'if that room is lost, VMs wait at least 15 s for its Lease',
+    next: 'set csiController.replicas: 2 in the LinstorCluster, with one in each room: docs/linstor.md, "Speed"',
+  },
+}
+
 const shortName = ({ name }: NeighbourPod): string => name.slice(name.indexOf('/') + 1)
 const programOf = (pod: NeighbourPod, names: RegExp): string | undefined => names.exec(shortName(pod))?.[1]
 
@@ -30,13 +52,21 @@ function together({ pods = [], rooms }: Placement): readonly CheckFinding[] {
     const inRooms = [...new Set(ones.flatMap(({ node }) => rooms.get(node) ?? []))]
     // A pod outside both rooms survives the loss of either.
     const areAllInside = ones.every(({ node }) => rooms.has(node))
-    return when(program !== undefined && areAllInside && inRooms.length === 1, () =>
-      warn(
-        `${ones.length === 1 ? 'the only copy' : `all ${ones.length} copies`} of ${program} in room ${inRooms[0]}: without it, VMs wait until another one runs`,
-        'more replicas, with topologySpreadConstraints on the room label',
-      ),
-    )
+    if (program === undefined || !areAllInside || inRooms.length !== 1) return []
+    const { cost, next } = LOSSES[program] ?? ANY_LOSS
+    return [warn(`${ones.length === 1 ? 'the only copy' : `all ${ones.length} copies`} of ${program} in room ${inRooms[0]}: ${cost}`, next)]
   })
+}
+
+/** The failover does not delete a pod that tolerates its taint, and no volume is attached without these two. */
+function tolerantControllers({ pods = [], rooms }: Placement): readonly CheckFinding[] {
+  const staying = pods.filter((pod) => pod.isToleratingFence && rooms.has(pod.node) && programOf(pod, CONTROL)?.startsWith('linstor-'))
+  return when(staying.length > 0, () =>
+    fail(
+      `${staying.map(({ name }) => name).join(', ')}: tolerates the taint of a fenced node, so it would stay in a lost room and no VM would start`,
+      'remove { operator: Exists } from spec.tolerations of the LinstorCluster; only satellites and csiNode need it: docs/linstor.md',
+    ),
+  )
 }
 
 function intolerant({ pods = [] }: Placement): readonly CheckFinding[] {
@@ -44,8 +74,8 @@ function intolerant({ pods = [] }: Placement): readonly CheckFinding[] {
   const programs = [...new Set(kept.map((pod) => programOf(pod, ON_NODE)))]
   return when(programs.length > 0, () =>
     warn(
-      `${programs.join(', ')}: a fenced node that has lost its pod gets no other one, and does not come back without it`,
-      'tolerations: [{ operator: Exists }] for these DaemonSets',
+      `${programs.join(', ')}: a fenced node gets no replacement for this pod, and cannot return without it`,
+      'add tolerations: [{ operator: Exists }] to the pod templates of these DaemonSets, and not to a whole LinstorCluster: docs/linstor.md',
     ),
   )
 }
@@ -81,7 +111,11 @@ function movers({ pods = [], nodes, rooms }: Placement): readonly CheckFinding[]
 
 export const placementLines: readonly CheckLine<Placement>[] = [
   { group: 'surroundings', claim: 'nothing else moves VMs or removes their nodes', findings: movers },
-  { group: 'surroundings', claim: 'the components that start VMs run in each room', findings: together },
+  {
+    group: 'surroundings',
+    claim: 'the components that start VMs run in each room',
+    findings: (placement) => [...tolerantControllers(placement), ...together(placement)],
+  },
   { group: 'surroundings', claim: 'the pods that a fenced node needs for its return may run there', findings: intolerant },
   { group: 'surroundings', claim: 'no pod is bound to its room', findings: bound },
 ]

@@ -83,10 +83,14 @@ interface Answers {
   readonly nodes: unknown
 }
 
-/** `Aux/topology/topology.kubernetes.io/zone`. The map says how many replicas each value may have. */
+const placeCountOf = (group: unknown): number => Number(at(group, 'select_filter', 'place_count') ?? 2)
+
+/** Labels such as `Aux/topology/topology.kubernetes.io/zone`. The map limits the replicas for each value, and that may allow all of them. */
 const spreadOf = (group: unknown): readonly string[] => [
   ...texts(listAt(group, 'select_filter', 'replicas_on_different')),
-  ...Object.keys(mapAt(group, 'select_filter', 'x_replicas_on_different_map')),
+  ...Object.entries(mapAt(group, 'select_filter', 'x_replicas_on_different_map')).flatMap(([label, most]) =>
+    Number(most) < placeCountOf(group) ? [label] : [],
+  ),
 ]
 
 /** LINSTOR takes a connection's option from the resource definition, the node connection, the group or the controller, in this order. */
@@ -98,6 +102,7 @@ function resourcesOf({ view, definitions, groups, cluster, connections }: Answer
   )
   return listAt({ definitions }, 'definitions').map((definition) => {
     const [name, group] = [textAt(definition, 'name'), textAt(definition, 'resource_group_name')]
+    const layers = listAt(definition, 'layer_data').map((layer) => textAt(layer, 'type').toUpperCase())
     const levels: readonly Options[] = [optionsIn(definition), optionsIn(groupOf.get(group)), optionsIn({ props: cluster })]
     const propertyOf = (key: string): string | undefined => levels.map((level) => level[key]).find((value) => value !== undefined)
     const optionOf = (option: string): string | undefined => propertyOf(`${PREFIX}${option}`)
@@ -105,7 +110,8 @@ function resourcesOf({ view, definitions, groups, cluster, connections }: Answer
       name,
       group,
       spreadBy: spreadOf(groupOf.get(group)),
-      placeCount: Number(at(groupOf.get(group), 'select_filter', 'place_count') ?? 2),
+      placeCount: placeCountOf(groupOf.get(group)),
+      isWithoutDrbd: layers.length > 0 && !layers.includes('DRBD'),
       isBalanced: propertyOf('BalanceResourcesEnabled')?.toLowerCase() !== 'false',
       // The second is how LINSTOR said it up to 1.30.
       isQuorumFixed: propertyOf('Internal/Drbd/QuorumSetBy') === 'user' || optionOf('auto-quorum') === 'disabled',

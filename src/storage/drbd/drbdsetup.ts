@@ -73,7 +73,11 @@ export interface Drbd {
 /** Starts reading and following at once. */
 export function createDrbd(configuration: DrbdConfiguration, clock: { readonly nowMs: () => number }): Drbd {
   const { program, procDrbd, readEveryMs } = configuration
-  const limits: ProgramLimits = { timeoutMs: configuration.timeoutMs ?? 5000, outputLimitBytes: 32 * 1024 * 1024 }
+  const limits: ProgramLimits = {
+    timeoutMs: configuration.timeoutMs ?? 5000,
+    outputLimitBytes: 32 * 1024 * 1024,
+    whenMissing: 'check that it is installed, and that drbd.program is its path',
+  }
   const listeners = new Set<(snapshot: DrbdSnapshot) => void>()
   let current: DrbdSnapshot = { kind: 'unknown', reason: 'not read yet' }
   let hasCommanded = false
