@@ -1,7 +1,18 @@
 /** `roomfence witness --install`: sets the witness up as a systemd service. A second run upgrades the program and keeps credentials and settings. */
 import { spawnSync } from 'node:child_process'
 import { randomBytes, X509Certificate } from 'node:crypto'
-import { chownSync, cpSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import {
+  chownSync,
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { isIP } from 'node:net'
 import { hostname, networkInterfaces } from 'node:os'
 import { join, resolve } from 'node:path'
@@ -12,19 +23,25 @@ import { loadWitnessConfiguration } from '../config/load.ts'
 import { packageFile } from '../config/package-file.ts'
 import type { WitnessConfiguration } from '../config/witness-schema.ts'
 import { createAuthority } from '../tls/certificates.ts'
+import { choosePort, UNNAMED_PORT, type WitnessInstance, witnessInstance } from './witness-instance.ts'
 
 export interface WitnessInstallation {
   /** The name or address under which agents reach this host. */
   readonly host?: string
   /** The root of the file system to install into. */
   readonly root?: string
+  /** Tells several witnesses on one host apart. */
+  readonly name?: string
+  readonly port?: number
 }
 
-const USER = 'roomfence-witness'
-const UNIT = 'roomfence-witness.service'
-const CONFIGURATION = '/etc/roomfence/witness.yaml'
-const CA = '/etc/roomfence/ca.crt'
-const SECRET = '/etc/roomfence/client-secret.yaml'
+interface Target extends WitnessInstance {
+  readonly root: string
+}
+
+const CONFIGURATION = 'witness.yaml'
+const CA = 'ca.crt'
+const SECRET = 'client-secret.yaml'
 const VALID_DAYS = 3650
 
 function run(program: string, ...parameters: readonly string[]): void {
@@ -40,17 +57,17 @@ const ownAddresses = (): readonly string[] =>
     .map(({ address }) => address)
 
 /** @returns the user's id */
-function ensureUser(root: string): number {
+function ensureUser({ root, user }: Target): number {
   const passwd = join(root, 'etc/passwd')
-  const uid = () => (existsSync(passwd) ? new RegExp(`^${USER}:[^:]*:(\\d+):`, 'm').exec(readFileSync(passwd, 'utf8'))?.[1] : undefined)
+  const uid = () => (existsSync(passwd) ? new RegExp(`^${user}:[^:]*:(\\d+):`, 'm').exec(readFileSync(passwd, 'utf8'))?.[1] : undefined)
   const prefix = root === '/' ? [] : ['--prefix', root]
-  if (uid() === undefined) run('useradd', ...prefix, '--system', '--no-create-home', '--shell', '/usr/sbin/nologin', USER)
+  if (uid() === undefined) run('useradd', ...prefix, '--system', '--no-create-home', '--shell', '/usr/sbin/nologin', user)
   return Number(uid())
 }
 
-function installProgram(root: string): void {
+function installProgram({ root, program }: Target): void {
   const source = packageFile('dist/package')
-  const folder = join(root, 'opt/roomfence')
+  const folder = join(root, program)
   const next = `${folder}/next`
   rmSync(next, { recursive: true, force: true })
   cpSync(source, next, { recursive: true })
@@ -69,8 +86,9 @@ function installProgram(root: string): void {
 }
 
 /** The key of the certificate authority is never stored, so it cannot sign anything else. */
-function ensureCredentials(root: string, { tlsCertFile, tlsKeyFile, tokenFile }: WitnessConfiguration, host: string): void {
-  const uid = ensureUser(root)
+function ensureCredentials(target: Target, { tlsCertFile, tlsKeyFile, tokenFile }: WitnessConfiguration, host: string): void {
+  const { root, directory } = target
+  const uid = ensureUser(target)
   const writeSecret = (file: string, text: string): void => {
     writeFileSync(join(root, file), text, { mode: 0o400 })
     chownSync(join(root, file), uid, 0)
@@ -80,7 +98,7 @@ function ensureCredentials(root: string, { tlsCertFile, tlsKeyFile, tokenFile }:
   const authority = createAuthority('roomfence witness authority', VALID_DAYS)
   const { certificatePem, keyPem } = authority.server('roomfence witness', [...new Set([host, hostname(), ...ownAddresses()])])
   writeSecret(tlsKeyFile, keyPem)
-  writeFileSync(join(root, CA), authority.certificatePem)
+  writeFileSync(join(root, directory, CA), authority.certificatePem)
   writeFileSync(join(root, tlsCertFile), certificatePem)
 }
 
@@ -94,12 +112,12 @@ function certifiedHost(file: string, host: string | undefined): string {
   )
 }
 
-function writeClientSecret(root: string, { tlsCertFile, tokenFile }: WitnessConfiguration): void {
+function writeClientSecret({ root, directory }: Target, { tlsCertFile, tokenFile }: WitnessConfiguration): void {
   const base64 = (file: string): string => readFileSync(join(root, file), 'base64')
   // A witness that was set up by hand may have a self-signed certificate.
-  const data = { 'ca.crt': base64(existsSync(join(root, CA)) ? CA : tlsCertFile), token: base64(tokenFile) }
+  const data = { 'ca.crt': base64(existsSync(join(root, directory, CA)) ? join(directory, CA) : tlsCertFile), token: base64(tokenFile) }
   const secret = { apiVersion: 'v1', kind: 'Secret', metadata: { name: 'roomfence-witness-client' }, data }
-  writeFileSync(join(root, SECRET), stringify(secret), { mode: 0o600 })
+  writeFileSync(join(root, directory, SECRET), stringify(secret), { mode: 0o600 })
 }
 
 function refuseUnsuitable(root: string, host: string | undefined): void {
@@ -112,26 +130,50 @@ function refuseUnsuitable(root: string, host: string | undefined): void {
     throw new Error('This host does not run systemd. Use --root DIRECTORY to write the files only, or see docs/install.md.')
 }
 
+const shipped = (name: string): string => readFileSync(packageFile(`deploy/witness/${name}`), 'utf8')
+
+/** The configuration file of each witness on this host, by its port. */
+function takenPorts(root: string): ReadonlyMap<number, string> {
+  const files = readdirSync(join(root, 'etc'))
+    .filter((name) => /^roomfence(?:-|$)/.test(name))
+    .map((name) => `/etc/${name}/${CONFIGURATION}`)
+    .filter((file) => existsSync(join(root, file)))
+  return new Map(files.map((file) => [loadWitnessConfiguration(join(root, file), {}).listen.port, file]))
+}
+
+function ensureConfiguration({ root, directory, adapt }: Target, { name, port }: WitnessInstallation): WitnessConfiguration {
+  const file = join(root, directory, CONFIGURATION)
+  if (!existsSync(file)) {
+    const chosen = choosePort(name !== undefined, port, takenPorts(root))
+    mkdirSync(join(root, directory), { recursive: true })
+    writeFileSync(file, adapt(shipped(CONFIGURATION)).replace(`port: ${UNNAMED_PORT}`, `port: ${chosen}`))
+  }
+  const configuration = loadWitnessConfiguration(file, {})
+  if (port !== undefined && port !== configuration.listen.port)
+    throw new Error(`This witness uses port ${configuration.listen.port}. To change that, edit ${file} and the cluster's witness.url.`)
+  return configuration
+}
+
 /** @returns what to print */
-export function installWitness({ host: given, root: directory = '/' }: WitnessInstallation): string {
-  const root = resolve(directory)
+export function installWitness(installation: WitnessInstallation): string {
+  const { host: given, name } = installation
+  const target = { ...witnessInstance(name), root: resolve(installation.root ?? '/') }
+  const { root, unit, directory, adapt } = target
   refuseUnsuitable(root, given)
   process.umask(0o022)
-  for (const folder of ['etc/roomfence', 'etc/systemd/system']) mkdirSync(join(root, folder), { recursive: true })
-  const ship = (name: string, to: string): void => writeFileSync(join(root, to), readFileSync(packageFile(`deploy/witness/${name}`)))
-  if (!existsSync(join(root, CONFIGURATION))) ship('witness.yaml', CONFIGURATION)
-  const configuration = loadWitnessConfiguration(join(root, CONFIGURATION), {})
-  ensureCredentials(root, configuration, given ?? ownAddresses()[0] ?? hostname())
+  mkdirSync(join(root, 'etc/systemd/system'), { recursive: true })
+  const configuration = ensureConfiguration(target, installation)
+  ensureCredentials(target, configuration, given ?? ownAddresses()[0] ?? hostname())
   const host = certifiedHost(join(root, configuration.tlsCertFile), given)
-  writeClientSecret(root, configuration)
-  installProgram(root)
-  ship(UNIT, `etc/systemd/system/${UNIT}`)
-  if (root === '/') for (const action of [['daemon-reload'], ['enable', UNIT], ['restart', UNIT]]) run('systemctl', ...action)
+  writeClientSecret(target, configuration)
+  installProgram(target)
+  writeFileSync(join(root, 'etc/systemd/system', unit), adapt(shipped('roomfence-witness.service')))
+  if (root === '/') for (const action of [['daemon-reload'], ['enable', unit], ['restart', unit]]) run('systemctl', ...action)
   const url = `https://${isIP(host) === 6 ? `[${host}]` : host}:${configuration.listen.port}`
-  return `${root === '/' ? `The witness is running at ${url}.` : `The files are in ${root}. On that system, run: systemctl enable --now ${UNIT}`}
+  return `${root === '/' ? `The witness is running at ${url}.` : `The files are in ${root}. On that system, run: systemctl enable --now ${unit}`}
 On your workstation, give the cluster its certificate and token:
 
-  ssh ${host} sudo cat ${SECRET} | kubectl -n roomfence create -f -
+  ssh ${host} sudo cat ${directory}/${SECRET} | kubectl -n roomfence create -f -
 
 Then add this to helm upgrade: --set witness.url=${url}
 `

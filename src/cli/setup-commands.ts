@@ -23,9 +23,23 @@ export function addSetupCommands(program: Command, untilSignal: (starting: Promi
   program
     .command('witness')
     .description('run or install the witness, on a host outside both rooms')
-    .addOption(new Option('--config <file>', 'run with this YAML file (docs/configuration.md)').conflicts(['install', 'host', 'root']))
+    .addOption(
+      new Option('--config <file>', 'run with this YAML file (docs/configuration.md)').conflicts([
+        'install',
+        'host',
+        'root',
+        'name',
+        'port',
+      ]),
+    )
     .option('--install', 'create user, certificate, token and systemd unit, and start it; run it again to upgrade')
     .option('--host <name>', 'with --install: the name or address under which agents reach this host (default: its first address)')
+    .option('--name <name>', 'with --install: a separate witness for another cluster, with its own port, files and credentials')
+    .option(
+      '--port <number>',
+      'with --install: its TCP port (default: 9811; with --name, the next one from 9821)',
+      wholeNumber(1024, 65_535),
+    )
     .option('--root <directory>', 'with --install: write the files below this directory, and start nothing')
     .action(async ({ config, install, ...installation }: WitnessInstallation & { config?: string; install?: true }) => {
       if (config !== undefined) return untilSignal(startWitness(config))

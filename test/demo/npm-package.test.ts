@@ -97,6 +97,13 @@ test.skipIf(process.getuid?.() !== 0)(
     expect([await roomfence('witness', '--install', '--root', host), read('client-secret.yaml')]).toEqual([printed, secret])
     expect(existsSync(join(host, 'etc/systemd/system/roomfence-witness.service'))).toBe(true)
 
+    const named = async (...words: readonly string[]) => roomfence('witness', '--install', '--root', host, '--host', '127.0.0.1', ...words)
+    expect(await named('--name', 'east')).toMatch(/roomfence-east\/client-secret\.yaml[^]*:9821\n/)
+    expect(read('../roomfence-east/token')).not.toBe(read('token'))
+    expect(statSync(join(host, 'etc/roomfence-east/token')).uid).not.toBe(statSync(join(host, 'etc/roomfence/token')).uid)
+    expect(read('client-secret.yaml')).toBe(secret)
+    await expect(named('--name', 'west', '--port', '9821')).rejects.toThrow('already uses port 9821')
+
     const port = await freeTcpPort('127.0.0.1')
     chmodSync(emptyFolder('host/var/lib'), 0o777)
     writeFileSync(
