@@ -12,7 +12,8 @@ export interface NeighbourPod {
   readonly options?: readonly string[]
   readonly isVm: boolean
   readonly isInHostNetwork: boolean
-  readonly hasLivenessProbe: boolean
+  /** How long it may stay silent before a liveness probe kills it. Infinite or absent without a probe. */
+  readonly livenessSeconds?: number
   /** When Kubernetes evicts it from an unreachable node. Undefined means never. */
   readonly unreachableSeconds: number | undefined
   /** Empty if the pod is not scheduled. */
@@ -22,6 +23,9 @@ export interface NeighbourPod {
   /** It must run in one room, or be spread evenly over both, whatever happens. */
   readonly isBoundToRoom: boolean
 }
+
+/** A pause can last as long as the restart of a switch. */
+const LONG_PAUSE_SECONDS = 300
 
 export interface FencingRook {
   readonly version: string
@@ -129,13 +133,13 @@ export const neighbourLines: readonly CheckLine<Neighbours>[] = [
   { group: 'surroundings', claim: 'nothing else fences nodes or deletes their pods by force', findings: actors },
   {
     group: 'surroundings',
-    claim: 'no VM has a liveness probe',
+    claim: 'no liveness probe kills a paused VM',
     findings: ({ pods = [] }) => {
-      const probed = pods.filter(({ isVm, hasLivenessProbe }) => isVm && hasLivenessProbe)
+      const probed = pods.filter(({ isVm, livenessSeconds = Infinity }) => isVm && livenessSeconds < LONG_PAUSE_SECONDS)
       return when(probed.length > 0, () =>
         warn(
           `${probed.length} VMs, ${probed[0]?.name ?? ''} first: a node without a permit pauses them, and the kubelet kills what does not answer`,
-          'give their livenessProbe more time (periodSeconds x failureThreshold), or take it away',
+          `give their livenessProbe at least ${LONG_PAUSE_SECONDS} s (periodSeconds x failureThreshold), or use a guest watchdog instead`,
         ),
       )
     },

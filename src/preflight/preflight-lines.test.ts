@@ -43,7 +43,7 @@ const launcher = {
   name: 'shop/virt-launcher-db',
   images: ['virt-launcher'],
   isVm: true,
-  hasLivenessProbe: false,
+  livenessSeconds: 300,
   isInHostNetwork: false,
   unreachableSeconds: undefined,
   node: 'a1',
@@ -126,7 +126,7 @@ const spoiled: Readonly<Record<string, readonly [level: 'warn' | 'fail', change:
     { medik8s: medik8s({}, { deletingTemplates: ['medik8s/deletion'] }) },
     'medik8s/deletion deletes all pods of a node',
   ],
-  'no VM has a liveness probe': ['warn', { pods: [{ ...launcher, hasLivenessProbe: true }] }, '1 VMs, shop/virt-launcher-db first'],
+  'no liveness probe kills a paused VM': ['warn', { pods: [{ ...launcher, livenessSeconds: 30 }] }, '1 VMs, shop/virt-launcher-db first'],
   'Kubernetes deletes no VM that runs on a node without an API server': [
     'warn',
     { pods: [{ ...launcher, unreachableSeconds: 300 }] },

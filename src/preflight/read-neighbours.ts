@@ -3,7 +3,7 @@ import { toleratesFence, toleratesTaint } from '../failover/fence/taints.ts'
 import { deletingTemplate, REMEDIATION_GROUP, SELF_REMEDIATION_GROUP, TEMPLATES } from '../failover/run/read-medik8s.ts'
 import type { KubeClient } from '../kubernetes/client.ts'
 import { isKubeError } from '../kubernetes/errors.ts'
-import { at, listAt, mapAt, textAt, texts } from '../kubernetes/reading.ts'
+import { at, listAt, mapAt, numberAt, textAt, texts } from '../kubernetes/reading.ts'
 import { paths, type Toleration } from '../kubernetes/resources.ts'
 import type { LonghornSettings } from './longhorn-lines.ts'
 import type { HealthCheck, Medik8sSettings } from './medik8s-lines.ts'
@@ -17,8 +17,10 @@ function isBoundToRoom(pod: unknown, roomLabel: string): boolean {
   const terms = listAt(pod, 'spec', 'affinity', 'nodeAffinity', 'requiredDuringSchedulingIgnoredDuringExecution', 'nodeSelectorTerms')
   const isOfOneRoom = (term: unknown): boolean =>
     listAt(term, 'matchExpressions').some((one) => textAt(one, 'key') === roomLabel && listAt(one, 'values').length === 1)
+  // The selector that `rebalance` gave a migration stays on its launcher, but does not apply to a restart.
+  const isRebalanced = textAt(pod, 'metadata', 'annotations', 'kubevirt.io/migrationJobName').startsWith('roomfence-home-')
   return (
-    mapAt(pod, 'spec', 'nodeSelector')[roomLabel] !== undefined ||
+    (mapAt(pod, 'spec', 'nodeSelector')[roomLabel] !== undefined && !isRebalanced) ||
     (terms.length > 0 && terms.every(isOfOneRoom)) ||
     constraints.some(
       (one) =>
@@ -41,13 +43,17 @@ function podOf(pod: unknown, roomLabel: string): NeighbourPod {
       .flatMap((container) => texts([...listAt(container, 'command'), ...listAt(container, 'args')])),
     isVm: mapAt(pod, 'metadata', 'labels')['kubevirt.io'] === 'virt-launcher',
     isInHostNetwork: at(pod, 'spec', 'hostNetwork') === true,
-    hasLivenessProbe: listAt(pod, 'spec', 'containers').some((container) => at(container, 'livenessProbe') !== undefined),
+    livenessSeconds: Math.min(...listAt(pod, 'spec', 'containers').map((container) => probeSeconds(at(container, 'livenessProbe')))),
     node: textAt(pod, 'spec', 'nodeName'),
     isToleratingFence: toleratesFence(tolerations),
     isBoundToRoom: isBoundToRoom(pod, roomLabel),
     unreachableSeconds: first ? first.tolerationSeconds : 0,
   }
 }
+
+/** Missing fields have the defaults of Kubernetes. */
+const probeSeconds = (probe: unknown): number =>
+  probe === undefined ? Infinity : (numberAt(probe, 'periodSeconds') ?? 10) * (numberAt(probe, 'failureThreshold') ?? 3)
 
 const LONGHORN = '/apis/longhorn.io/v1beta2'
 const HARVESTER = '/apis/harvesterhci.io/v1beta1/settings/vm-force-reset-policy'
