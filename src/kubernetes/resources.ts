@@ -1,4 +1,5 @@
 /** Paths of the objects we touch, and what we keep of each: a few fields, so that a room of thousands of pods stays small in memory. */
+import { hasDevices, isPinnedByName } from './pod-traits.ts'
 import { at, listAt, mapAt, numberAt, textAt, texts } from './reading.ts'
 import { requestsOf } from './requests.ts'
 import type { Share } from './sharing.ts'
@@ -104,6 +105,8 @@ export interface PodView extends Namespaced {
   readonly wasShutDown?: true
   /** A privileged container can write to shared storage through the node's devices. */
   readonly hasDevices?: true
+  /** It belongs to a Job, can run on this node only, and has no shared volume. No second copy can start elsewhere. */
+  readonly isNodeJob?: true
 }
 
 /** A pod that the scheduler has not given a node. */
@@ -145,6 +148,8 @@ export interface VirtualMachineView extends Namespaced {
 export interface VirtualMachineInstanceView extends Namespaced {
   /** Why KubeVirt cannot start it, for example a quota or a webhook that refuses its pod. */
   readonly syncFailure?: string
+  /** It runs, but its readiness probe has not succeeded. */
+  readonly isUnready?: true
   /** RFC 3339, whole seconds. */
   readonly createdAt: string
   readonly annotations: { readonly [key: string]: string }
@@ -267,24 +272,16 @@ export function podView(object: unknown, share: Share = (part) => part): PodView
     ...(wasKilled(object) ? { wasKilled: true } : {}),
     ...(wasShutDown(object) ? { wasShutDown: true } : {}),
     ...(hasDevices(object) ? { hasDevices: true } : {}),
+    ...(controllerOf(object)?.kind === 'Job' && volumes.length === 0 && isPinnedByName(object) ? { isNodeJob: true } : {}),
   }
-}
-
-function hasDevices(object: unknown): boolean {
-  const isOfDevices = (path: string): boolean => path === '/' || /^\/dev(?:\/|$)/.test(path)
-  const containers = [...listAt(object, 'spec', 'containers'), ...listAt(object, 'spec', 'initContainers')]
-  return (
-    containers.some((container) => at(container, 'securityContext', 'privileged') === true) &&
-    listAt(object, 'spec', 'volumes').some((volume) => isOfDevices(textAt(volume, 'hostPath', 'path')))
-  )
 }
 
 /**
  * Whether a pod may serve storage, as Longhorn's share manager does. A second copy would attach a volume that this one still writes.
- * DaemonSet pods and static pods never move.
+ * DaemonSet pods, static pods and the Jobs of upgrade tools never move.
  */
-export const mayServeStorage = ({ hasDevices: isWithDevices, owner, annotations }: PodView): boolean =>
-  isWithDevices === true && owner?.kind !== 'DaemonSet' && annotations['kubernetes.io/config.mirror'] === undefined
+export const mayServeStorage = ({ hasDevices: isWithDevices, isNodeJob, owner, annotations }: PodView): boolean =>
+  isWithDevices === true && isNodeJob !== true && owner?.kind !== 'DaemonSet' && annotations['kubernetes.io/config.mirror'] === undefined
 
 const wasShutDown = (object: unknown): boolean =>
   [at(object, 'status'), ...listAt(object, 'status', 'conditions')].some((one) => textAt(one, 'message').includes('imminent node shutdown'))
@@ -357,6 +354,7 @@ export function virtualMachineInstanceView(object: unknown): VirtualMachineInsta
   const failure = listAt(object, 'status', 'conditions').find(
     (one) => textAt(one, 'type') === 'Synchronized' && textAt(one, 'status') === 'False',
   )
+  const ready = listAt(object, 'status', 'conditions').find((one) => textAt(one, 'type') === 'Ready')
   const claims = [
     ...listAt(object, 'spec', 'volumes').flatMap((volume) => [
       textAt(volume, 'persistentVolumeClaim', 'claimName'),
@@ -375,6 +373,7 @@ export function virtualMachineInstanceView(object: unknown): VirtualMachineInsta
     isTerminating: isTerminating(object),
     claims: claims.filter((claim) => claim !== ''),
     unschedulable: unschedulable(object),
+    ...(textAt(object, 'status', 'phase') === 'Running' && textAt(ready, 'status') !== 'True' && { isUnready: true }),
     ...(failure !== undefined && { syncFailure: textAt(failure, 'message').slice(0, 500) }),
   }
 }

@@ -120,6 +120,7 @@ export function skipReason(pod: PodView, isOptedOut: boolean): string | undefine
   if (pod.annotations['kubernetes.io/config.mirror'] !== undefined)
     return 'a static pod: deleting its mirror pod has no effect, because the kubelet recreates it'
   if (pod.owner?.kind === 'DaemonSet') return 'a DaemonSet pod: it belongs to its node'
+  if (pod.isNodeJob) return 'a Job that is pinned to its node: it cannot run elsewhere'
   if (isOfLonghorn(pod)) return 'a pod of Longhorn that belongs to its node'
   return staysByTolerations(pod) ?? (isOptedOut ? `opted out (${OPT_OUT_ANNOTATION})` : undefined)
 }
