@@ -7,18 +7,19 @@ import { scene } from './lines.ts'
 import { createVm } from './line-objects.ts'
 import { DEAD_ROOM, LIVING_ROOM } from './world.ts'
 
-const vms = ['first', 'second', 'third', 'fourth', 'fifth'] as const
+/** VMs of equal priority restart in the order of their names. */
+const vms = ['alpha', 'beta', 'delta', 'gamma', 'omega'] as const
 
 async function perform(bed: Bed): Promise<ObservedFailover & { readonly result: FailoverResult; readonly onceUid: string }> {
-  for (const [index, name] of vms.entries())
+  for (const name of vms)
     await createVm(bed.api, bed.namespace, {
       name,
       room: DEAD_ROOM,
-      runStrategy: name === 'fifth' ? 'Once' : 'Always',
-      annotations: { 'roomfence.io/priority': String(50 - index) },
+      runStrategy: name === 'omega' ? 'Once' : 'Always',
+      annotations: { 'roomfence.io/priority': name === 'omega' ? '40' : '50' },
     })
   for (const name of vms) await bed.vmiRuns(name, DEAD_ROOM)
-  const onceUid = (await bed.vmiRuns('fifth', DEAD_ROOM)).metadata.uid
+  const onceUid = (await bed.vmiRuns('omega', DEAD_ROOM)).metadata.uid
   bed.withoutEviction()
   await bed.powerOff()
   const observed = await bed.failedOver({ config: { waveSize: 2, waveReadinessGate: true, onceVms: 'restart' } })
@@ -71,8 +72,8 @@ export const orderWaves = scene({
         const deletedAt = (name: string): number =>
           log.changes('pods').find(({ type, object }) => type === 'DELETED' && object.metadata.labels?.['vm.kubevirt.io/name'] === name)
             ?.version ?? -1
-        expect(Math.min(deletedAt('third'), deletedAt('fourth'))).toBeGreaterThan(Math.max(runsSince('first'), runsSince('second')))
-        expect(deletedAt('fifth')).toBeGreaterThan(Math.max(runsSince('third'), runsSince('fourth')))
+        expect(Math.min(deletedAt('delta'), deletedAt('gamma'))).toBeGreaterThan(Math.max(runsSince('alpha'), runsSince('beta')))
+        expect(deletedAt('omega')).toBeGreaterThan(Math.max(runsSince('delta'), runsSince('gamma')))
       },
     },
     {
@@ -82,9 +83,9 @@ export const orderWaves = scene({
       check: async ({ writes, onceUid }, bed) => {
         const deletes = writes.filter(({ verb, path }) => verb === 'delete' && path.includes('/virtualmachineinstances/'))
         expect(deletes.map(({ path, body }) => [path.slice(path.lastIndexOf('/') + 1), (body as { uid: string }).uid])).toEqual([
-          ['fifth', onceUid],
+          ['omega', onceUid],
         ])
-        expect((await bed.vmiRuns('fifth', LIVING_ROOM)).metadata.uid).not.toBe(onceUid)
+        expect((await bed.vmiRuns('omega', LIVING_ROOM)).metadata.uid).not.toBe(onceUid)
       },
     },
   ],

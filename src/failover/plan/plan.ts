@@ -44,7 +44,7 @@ export function planFailover(given: PlanInput): Plan {
   const outOfService = outOfServiceNodes(input, verdicts, overtaken, ageMs)
   // Both taints precede every delete, and deletes have one order across all nodes, so all of them wait.
   const cleared = outOfService.dueInMs === undefined ? verdicts : []
-  const waves = vmWaves(cleared, snapshot.recorded.workloads, config, ageMs)
+  const waves = vmWaves(cleared, snapshot, config, ageMs)
   const deletedNow = new Set(waves.flat().map((verdict) => verdict.pod.uid))
   const followed = followVms(input, recordWorkloads(input, pods, verdicts, deletedNow), ageMs)
   const leases = mergeLeases(input)
