@@ -6,7 +6,7 @@ const shell = (script: string) => createCommand({ program: ['/bin/sh', '-c', scr
 test('a program is called with one word more, and prints what it found', async () => {
   const instance = shell(`test "$1" = read && echo '{"role":"standby","position":7,"isFollowing":true,"later":1}'`)
   expect(await instance.read()).toMatchObject({ role: 'standby', position: 7, isFollowing: true, isLocked: false, otherTools: [] })
-  await expect(instance.act('promote', () => true)).rejects.toThrow('promote" ended with 1')
+  await expect(instance.act('promote', () => true)).rejects.toThrow('promote" exited with code 1')
   // Not called at all.
   await instance.act('promote', () => false)
 })

@@ -30,7 +30,7 @@ export interface CommandOptions {
 export function createCommand({ program: [program = '', ...given], timeoutMs }: CommandOptions): Instance {
   const run = async (verb: Action | 'read'): Promise<string> => {
     const { exitCode, stdout, stderr } = await runProgram(program, [...given, verb], { timeoutMs, outputLimitBytes: OUTPUT_LIMIT_BYTES })
-    if (exitCode !== 0) throw new Error(`"${program} ${verb}" ended with ${exitCode}: ${stderr.trim().slice(0, 500)}`)
+    if (exitCode !== 0) throw new Error(`"${program} ${verb}" exited with code ${exitCode}: ${stderr.trim().slice(0, 500)}`)
     return stdout
   }
   return {

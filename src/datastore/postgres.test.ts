@@ -29,7 +29,7 @@ test('a primary that waits for the other instance needs it', () => {
 
 test.each<[string, Partial<Row>]>([
   ['asynchronously', { standbyNames: '' }],
-  ['can do without roomb', { standbyNames: 'roomb, local' }],
+  ['allows commits without roomb', { standbyNames: 'roomb, local' }],
   ['synchronous_commit is local', { commit: 'local' }],
   ['synchronous_commit is remote_write', { commit: 'remote_write' }],
   ['roomb is not connected', { standbys: [{ ...standby, name: 'local' }] }],

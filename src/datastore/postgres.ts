@@ -218,8 +218,8 @@ function weaknessOf({ standbyNames, commit, isSettled, isReleased, standbys }: R
   if (!isRequired(standbyNames, otherName))
     return standbyNames === ''
       ? 'synchronous_standby_names is empty: it replicates asynchronously'
-      : `synchronous_standby_names is "${standbyNames}", which can do without ${otherName}`
-  if (isReleased) return 'its configuration file releases it, as soon as that is loaded'
+      : `synchronous_standby_names is "${standbyNames}", which allows commits without ${otherName}`
+  if (isReleased) return 'its configuration file turns synchronous replication off at the next reload'
   if (!DURABLE.has(commit)) return `synchronous_commit is ${commit} for the API server’s user and database: it must be on or remote_apply`
   const ofOther = standbys.filter(({ name }) => name.toLowerCase() === otherName.toLowerCase())
   if (ofOther.length === 0) return `${otherName} is not connected`

@@ -99,11 +99,11 @@ test('nothing is done while no fence is committed, whoever is silent', () => {
 })
 
 test.each<[string, Partial<TakeoverFacts>]>([
-  ['a1 has said nothing', { heard: undefined }],
-  ['not that of a primary', { heard: stated({ role: 'unknown' }) }],
-  ['did not say that the instance here has every write', { heard: stated({ vouchesFor: JSON_NULL }) }],
-  ['lived on for more than 10 s', { otherAliveAtMs: AT_MS + 6_001 }],
-  ['50 bytes are missing', { reading: { ...standby, position: 850 } }],
+  ['a1 has not reported', { heard: undefined }],
+  ['did not show a primary', { heard: stated({ role: 'unknown' }) }],
+  ['did not confirm that the local instance has every write', { heard: stated({ vouchesFor: JSON_NULL }) }],
+  ['kept running for more than 10 s', { otherAliveAtMs: AT_MS + 6_001 }],
+  ['lacks 50 bytes', { reading: { ...standby, position: 850 } }],
   ['older than the last fence of this node', { membership: fencing(unfencing(fencing(first, 'b1'), 'b1'), 'a1'), heard: stated() }],
 ])('without the statement an operator decides: %s', (why, change) => {
   const waiting = step(change)
@@ -114,7 +114,7 @@ test.each<[string, Partial<TakeoverFacts>]>([
 
 test('what an operator gives up is named, and counts only while the other node is known to be off', () => {
   const unknown = { heard: stated({ vouchesFor: JSON_NULL }) }
-  expect(step(unknown)).toMatchObject({ reason: expect.stringContaining('gives up 1.5 s of writes, 50 bytes of log or more') })
+  expect(step(unknown)).toMatchObject({ reason: expect.stringContaining('loses 1.5 s of writes, 50 bytes of log or more') })
   const approved = { ...unknown, kept: kept({ approvedFence: 1 }) }
   expect(step(approved)).toMatchObject({ kind: 'wait' })
   expect(step({ ...approved, isOtherOff: true })).toMatchObject({ kind: 'act', action: 'promote' })
@@ -123,13 +123,13 @@ test('what an operator gives up is named, and counts only while the other node i
 test('a primary whose standby was lost is released, if it was followed since its own last fence', () => {
   const followed = { reading: primary, heard: undefined, kept: kept({ newestEpoch: 0 }) }
   expect(step(followed)).toMatchObject({ kind: 'settled' })
-  expect(step({ ...followed, kept: newMemory(0) })).toMatchObject({ reason: expect.stringContaining('never seen to follow') })
+  expect(step({ ...followed, kept: newMemory(0) })).toMatchObject({ reason: expect.stringContaining('never seen to replicate') })
   const wasFenced = fencing(unfencing(fencing(first, 'b1'), 'b1'), 'a1')
   const paused = { ...primary, isClosed: true }
   expect(step({ ...followed, reading: paused, membership: wasFenced })).toMatchObject({
     reason: expect.stringContaining('fenced in epoch 1'),
   })
-  expect(step({ ...followed, heard: stated() })).toMatchObject({ reason: expect.stringContaining('is the primary, too') })
+  expect(step({ ...followed, heard: stated() })).toMatchObject({ reason: expect.stringContaining('is also a primary') })
 })
 
 test('nobody reads what a primary knew before the fence of its node: pods would start again that have run elsewhere since', () => {
@@ -166,7 +166,7 @@ test('a primary is not called old by a node that remembers as little, and whose 
   // Who remembers its fence, and was not seen to have every write since, may have been left behind. But the other one may be lost as well.
   const closed = { ...here, kept: kept({ newestEpoch: 0 }), reading: { ...primary, isClosed: true } }
   expect(step({ ...closed, reading: primary })).toMatchObject({ action: 'close' })
-  expect(step({ ...closed, lastAction: 'close' })).toMatchObject({ next: expect.stringContaining('start the instance of a1 first') })
+  expect(step({ ...closed, lastAction: 'close' })).toMatchObject({ next: expect.stringContaining('start the instance on a1 first') })
   // Both take writes: one of them went on.
   const other = { statement: datastoreStatement(primary, undefined, speaker), atMs: AT_MS - 1_000 }
   expect(step({ ...here, heard: other })).toMatchObject({ action: 'close' })
@@ -281,7 +281,7 @@ test('a node says that it went on for every fence for which it may have', () => 
 
 test('an asynchronous standby goes on by itself once its secured primary has certainly stopped, and gives up no more than it may', () => {
   const behind = { heard: stated({ vouchesFor: JSON_NULL, isSecured: true }), mayGiveUpMs: 2_000, otherStopsAtMs: AT_MS }
-  expect(step(behind)).toMatchObject({ kind: 'settled', isGivingUp: true, why: expect.stringContaining('gives up 1.5 s of writes') })
+  expect(step(behind)).toMatchObject({ kind: 'settled', isGivingUp: true, why: expect.stringContaining('a loss of 1.5 s of writes') })
   expect(step({ ...behind, otherStopsAtMs: AT_MS + 1 })).toEqual({ kind: 'none' })
   const forOperator: Partial<TakeoverFacts>[] = [
     { otherStopsAtMs: Infinity },

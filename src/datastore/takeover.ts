@@ -169,8 +169,8 @@ function closing(facts: TakeoverFacts, isOtherLost: boolean): TakeoverStep {
   const { other, heard, reading, lastAction } = facts
   const isSilent = heard?.statement.role === 'unknown'
   const reason = isSilent
-    ? `the datastore’s instance here may be old: that of ${other} may have gone on without it, and does not answer`
-    : `the datastore’s instance here is old: that of ${other} went on without it`
+    ? `the local datastore instance may be outdated: the instance on ${other} may have taken over, and does not answer`
+    : `the local datastore instance is outdated: the instance on ${other} has taken over`
   if (!isShut(reading, lastAction)) return actAnyway('close', reason)
   if (isOtherLost) return waiting(facts, reason)
   const next = 'rebuild it as a standby: docs/datastore.md, "Rebuild an instance"'
@@ -179,7 +179,7 @@ function closing(facts: TakeoverFacts, isOtherLost: boolean): TakeoverStep {
     kind: 'wait',
     reason,
     mayBeMadeAnew,
-    next: isSilent ? `start the instance of ${other} first. Only if that takes writes, ${next}` : next,
+    next: isSilent ? `start the instance on ${other} first. Only if that instance accepts writes, ${next}` : next,
   }
 }
 
@@ -197,18 +197,18 @@ function withoutPermit(facts: TakeoverFacts, { standing, lastFence }: Member): T
   if (isHandingOver(facts) && (isGivenAway || (isAgreed && isFollowed)))
     return isShut(reading, lastAction)
       ? { kind: 'none' }
-      : actAnyway('close', `this node is fenced, and the instance of ${other} takes over`)
+      : actAnyway('close', `this node is fenced, and the instance on ${other} takes over`)
   if (facts.mayGiveUpMs > 0) return securing(facts, isAgreed)
   // The other instance cannot take over: it has not been vouched for since this one was released.
   const isAlone = standing === 'fenced' && kept.releasedFence === lastFence
   // A fenced node knows that the others continue without it.
   const isStarting = facts.isStarting && !isHandingOver(facts) && !isLeftBehind(facts)
   const mayServe = isFollowed || isHeardNow(facts) || isAlone || isStarting
-  const pause = actAnyway('pause', `this node has no permit and hears nothing of the instance of ${other}, which may go on`)
+  const pause = actAnyway('pause', `this node has no permit and no contact with the instance on ${other}, which may take over`)
   if (!reading.isClosed) return mayServe ? { kind: 'none' } : pause
   // After a close, a node in an earlier epoch may be taking over because of it.
   const mayOpen = isAgreed || isAlone || (isFollowed && lastAction === 'pause')
-  if (mayOpen) return actAnyway('open', `the instance of ${other} has not gone on, so the one here is all that there is`)
+  if (mayOpen) return actAnyway('open', `the instance on ${other} has not taken over, so the local instance is the only primary`)
   return reading.hasOldSessions && lastAction === 'pause' ? pause : { kind: 'none' }
 }
 
@@ -219,10 +219,10 @@ const isAnsweredNow = ({ answeredAtMs, nowMs }: TakeoverFacts): boolean => nowMs
 function securing(facts: TakeoverFacts, isAgreed: boolean): TakeoverStep {
   const { isClosed, hasOldSessions } = facts.reading
   if (isAnsweredNow(facts) && (isAgreed || !isClosed))
-    return isClosed ? actAnyway('open', `${facts.other} answers, and has not gone on`) : { kind: 'none' }
+    return isClosed ? actAnyway('open', `${facts.other} answers, and has not taken over`) : { kind: 'none' }
   return isClosed && !hasOldSessions
     ? { kind: 'none' }
-    : actAnyway('pause', `this node has no permit, and ${facts.other} does not answer: it may go on`)
+    : actAnyway('pause', `this node has no permit, and ${facts.other} does not answer and may take over`)
 }
 
 /** No write is possible that the other node does not expect. A node without a permit pets its watchdog only then. */
@@ -239,11 +239,11 @@ function together(facts: TakeoverFacts): TakeoverStep {
   // A rebuilt standby inherits the release. Undo it, so that a late promotion acknowledges nothing.
   if (role === 'standby' && isReleased) return act('lock', 'this standby was rebuilt from an instance that continued alone')
   if (!isNewest(facts)) return { kind: 'none' }
-  if (isClosed) return act('open', 'nobody has gone on without the instance here')
+  if (isClosed) return act('open', 'the other instance has not taken over')
   const isAgreed = facts.heard?.statement.epoch === facts.membership.epoch
   if (isReleaseAsked(facts))
     return isWaiting && isAgreed && facts.isWithdrawn
-      ? act('release', 'an operator asked for it, and nobody counts on the standby')
+      ? act('release', 'an operator requested it, and the other node knows that its standby will fall behind')
       : { kind: 'none' }
   return isReleased && followedTo !== undefined && isCaughtUp(position, followedTo)
     ? act('lock', 'the other instance has caught up: writes wait for it again')
@@ -257,21 +257,28 @@ function takingOver(facts: TakeoverFacts, lost: Member, own: Member): TakeoverSt
   const fence = lost.lastFence
   if (kept.releasedFence === fence)
     // If the old primary still runs, hold-datastore.sh has closed this instance at its start.
-    return reading.role === 'primary' && reading.isClosed ? act('open', `nobody has gone on since ${other} was fenced`) : { kind: 'none' }
+    return reading.role === 'primary' && reading.isClosed
+      ? act('open', `the local instance has been the primary since ${other} was fenced`)
+      : { kind: 'none' }
   const forbidding = forbiddingPrecondition(reading, facts.heard?.statement)
   if (forbidding) return { kind: 'wait', reason: forbidding.reason, next: forbidding.next }
   const isAskedFor = isApproved(facts, lost)
   if (kept.settledFence !== fence && !isAskedFor) {
     const answer = hasAllWrites(facts, own, lost)
-    const why = `the instance here has every write that ${other} acknowledged`
+    const why = `the local instance has every write that ${other} acknowledged`
     if (answer.isSettled) return { kind: 'settled', fence, why, isGivingUp: false }
     if (isServedThere(facts, lost)) return { kind: 'none' }
     if (isLeftBehind(facts) && (!reading.isClosed || reading.hasOldSessions)) return actAnyway('pause', answer.reason)
     if (!mayBeGivenUp(facts, own) || facts.otherStopsAtMs === Infinity) return waiting(facts, answer.reason)
     if (facts.nowMs < facts.otherStopsAtMs) return { kind: 'none' }
-    return { kind: 'settled', fence, why: `${other} has stopped, and the instance here gives up ${lossOf(facts)}`, isGivingUp: true }
+    return {
+      kind: 'settled',
+      fence,
+      why: `${other} has stopped, and the local instance takes over with a loss of ${lossOf(facts)}`,
+      isGivingUp: true,
+    }
   }
-  const why = isAskedFor ? 'an operator said that this instance goes on' : `${other} is fenced in epoch ${fence}`
+  const why = isAskedFor ? 'an operator approved the takeover' : `${other} is fenced in epoch ${fence}`
   if (reading.role === 'standby') return act('promote', why)
   if (reading.isClosed) return act('open', why)
   return reading.isWaiting ? act('release', why) : { kind: 'released', fence }
@@ -304,36 +311,36 @@ function isOnlyPrimary({ other, kept, heard }: TakeoverFacts, own: Member): Answ
   if (latest < 0 || !isSinceFence(own, latest))
     return no(
       latest < 0
-        ? `the instance of ${other} was never seen to follow this one`
-        : `this node was fenced in epoch ${own.lastFence}, and nothing shows since that the instance here has every write`,
+        ? `the instance on ${other} was never seen to replicate from this one`
+        : `this node was fenced in epoch ${own.lastFence}, and the local instance has not been confirmed complete since then`,
     )
   return heard?.statement.role === 'primary' && own.lastFence === 0
-    ? no(`${other} said that its instance is the primary, too`)
+    ? no(`${other} reported that its instance is also a primary`)
     : { isSettled: true }
 }
 
 /** A standby cannot know whether it was in sync. Its primary can, and freezes when it is lost: so its last statement stays true. */
 function isVouchedStandby({ self, other, heard, otherAliveAtMs, reading }: TakeoverFacts, own: Member, lost: Member): Answer {
-  if (!heard) return no(`${other} has said nothing of its instance since this agent began`)
+  if (!heard) return no(`${other} has not reported on its instance since this agent started`)
   const { statement, atMs } = heard
-  if (statement.role !== 'primary') return no(`the last statement of ${other} was not that of a primary`)
-  if (statement.vouchesFor !== self) return no(`${other} did not say that the instance here has every write`)
-  if (!isSinceFence(own, statement.epoch)) return no(`the last statement of ${other} is older than the last fence of this node`)
-  if (statement.isLast && statement.epoch < lost.lastFence) return no(`the last statement of ${other} was for an earlier fence`)
+  if (statement.role !== 'primary') return no(`the last report from ${other} did not show a primary`)
+  if (statement.vouchesFor !== self) return no(`${other} did not confirm that the local instance has every write`)
+  if (!isSinceFence(own, statement.epoch)) return no(`the last report from ${other} is older than the last fence of this node`)
+  if (statement.isLast && statement.epoch < lost.lastFence) return no(`the last report from ${other} was for an earlier fence`)
   if (otherAliveAtMs - atMs > OLDEST_STATEMENT_MS)
-    return no(`${other} lived on for more than ${OLDEST_STATEMENT_MS / 1_000} s after it last spoke of its instance`)
+    return no(`${other} kept running for more than ${OLDEST_STATEMENT_MS / 1_000} s after its last report`)
   // Another standby under the same name would have been vouched for in place of this one.
   return reading.position < statement.confirmed
-    ? no(`${statement.confirmed - reading.position} bytes are missing that ${other} took for being here`)
+    ? no(`the local instance lacks ${statement.confirmed - reading.position} bytes that ${other} reported as replicated`)
     : { isSettled: true }
 }
 
 function waiting(facts: TakeoverFacts, reason: string): TakeoverStep {
   const { other, isOtherOff, self } = facts
-  const confirm = isOtherOff ? '' : `see that ${other} is off and stays off; roomfence confirm-dead --node ${other} --by NAME; then, `
+  const confirm = isOtherOff ? '' : `make sure that ${other} is off and stays off; roomfence confirm-dead --node ${other} --by NAME; then, `
   return {
     kind: 'wait',
-    reason: `the datastore stands still since ${other} is fenced: ${reason}. If the local instance continues as it is, it gives up ${lossOf(facts)}`,
+    reason: `the datastore has accepted no writes since ${other} was fenced: ${reason}. If the local instance takes over now, it loses ${lossOf(facts)}`,
     next: `${confirm}on ${self}: roomfence use-datastore --by NAME`,
   }
 }
@@ -346,11 +353,11 @@ function lostMs({ reading: { newestAgoMs }, otherAliveAtMs, nowMs }: TakeoverFac
 /** Describes the known loss if this instance takes over as it is. */
 export function lossOf(facts: TakeoverFacts): string {
   const { reading, heard, other } = facts
-  if (reading.role === 'primary') return `all that ${other} acknowledged without it`
+  if (reading.role === 'primary') return `every write that ${other} acknowledged alone`
   const bytes =
     heard?.statement.role === 'primary' ? `${Math.max(0, heard.statement.position - reading.position)} bytes of log or more` : undefined
   const ms = lostMs(facts)
   const seconds = ms === undefined ? undefined : `${(ms / 1_000).toFixed(1)} s of writes`
   const known = [seconds, bytes].filter((one) => one !== undefined)
-  return known.length === 0 ? 'nobody knows how much' : known.join(', ')
+  return known.length === 0 ? 'an unknown amount of data' : known.join(', ')
 }

@@ -60,11 +60,11 @@ const wait = (change: Partial<VoteFacts> = {}): string | undefined =>
 
 test('a standby that is back may win when its primary says that it has every write, and not before', () => {
   expect(wait()).toBeUndefined()
-  expect(wait({ heard: stated({ vouchesFor: JSON_NULL }) })).toContain('does not say yet')
-  expect(wait({ heard: stated({ epoch: first.epoch }) })).toContain('does not say yet')
-  expect(wait({ heard: undefined })).toContain('no datastore’s primary is heard of on a1')
-  expect(wait({ heard: stated({ role: 'unknown' }) })).toContain('no datastore’s primary is heard of on a1')
-  expect(wait({ nowMs: AT_MS + 20_000 })).toContain('no datastore’s primary is heard of on a1')
+  expect(wait({ heard: stated({ vouchesFor: JSON_NULL }) })).toContain('has not yet confirmed')
+  expect(wait({ heard: stated({ epoch: first.epoch }) })).toContain('has not yet confirmed')
+  expect(wait({ heard: undefined })).toContain('a1 does not report a datastore primary')
+  expect(wait({ heard: stated({ role: 'unknown' }) })).toContain('a1 does not report a datastore primary')
+  expect(wait({ nowMs: AT_MS + 20_000 })).toContain('a1 does not report a datastore primary')
   expect(wait({ reading: undefined })).toContain('does not answer')
 })
 
@@ -72,16 +72,16 @@ test('where it replicates asynchronously nobody vouches, and it is enough that t
   const asynchronous = { ...standby, isWaiting: false }
   const heard = stated({ vouchesFor: JSON_NULL })
   expect(wait({ reading: asynchronous, heard })).toBeUndefined()
-  expect(wait({ reading: asynchronous, heard: stated({ vouchesFor: JSON_NULL, confirmed: 0 }) })).toContain('does not say yet')
-  expect(wait({ reading: asynchronous, heard: stated({ vouchesFor: JSON_NULL, position: 2 ** 30 }) })).toContain('does not say yet')
+  expect(wait({ reading: asynchronous, heard: stated({ vouchesFor: JSON_NULL, confirmed: 0 }) })).toContain('has not yet confirmed')
+  expect(wait({ reading: asynchronous, heard: stated({ vouchesFor: JSON_NULL, position: 2 ** 30 }) })).toContain('has not yet confirmed')
   // A copy of an instance that went on alone waits for nobody either, until it is told to.
-  expect(wait({ reading: { ...asynchronous, isReleased: true }, heard })).toContain('does not say yet')
+  expect(wait({ reading: { ...asynchronous, isReleased: true }, heard })).toContain('has not yet confirmed')
 })
 
 test('a primary may win unless the other instance went on without it', () => {
   const primary: InstanceReading = { ...standby, role: 'primary', isFollowing: false }
-  expect(wait({ reading: primary })).toContain('is old')
-  expect(wait({ reading: primary, heard: undefined })).toContain('nothing was heard')
+  expect(wait({ reading: primary })).toContain('is outdated')
+  expect(wait({ reading: primary, heard: undefined })).toContain('has not reported')
   expect(wait({ reading: primary, heard: stated({ role: 'standby', wentOnFor: 0 }) })).toBeUndefined()
   expect(wait({ reading: { ...primary, followedTo: 900 }, heard: undefined })).toBeUndefined()
 })

@@ -20,11 +20,11 @@ export function voteWait(facts: VoteFacts): string | undefined {
   if (!own || own.standing === 'voting' || own.lastFence === excusedFence) return undefined
   // This is the only remaining instance, so it does not delay the vote.
   if (isOut(memberOf(membership, other))) return undefined
-  if (!reading) return 'the datastore’s instance here does not answer'
+  if (!reading) return 'the local datastore instance does not answer'
   if (reading.role === 'standby') return standbyWait(facts, reading, own)
   if (reading.followedTo !== undefined) return undefined
-  if (!heard) return `nothing was heard of the datastore’s instance of ${other}, which may have gone on without the one here`
-  return isOld({ ...facts, reading }) ? `the datastore’s instance here is old: that of ${other} went on without it` : undefined
+  if (!heard) return `${other} has not reported on its datastore instance, which may have taken over`
+  return isOld({ ...facts, reading }) ? `the local datastore instance is outdated: the instance on ${other} has taken over` : undefined
 }
 
 const isOut = (member: Member | undefined): boolean => !member || member.standing === 'fenced' || member.isInMaintenance
@@ -32,12 +32,12 @@ const isOut = (member: Member | undefined): boolean => !member || member.standin
 /** Only the primary's node knows what a standby lacks. */
 function standbyWait({ self, other, heard, nowMs }: VoteFacts, reading: InstanceReading, own: Member): string | undefined {
   if (!heard || nowMs - heard.atMs > OLDEST_STATEMENT_MS || heard.statement.role !== 'primary')
-    return `no datastore’s primary is heard of on ${other}`
-  if (lacksWal(reading, heard.statement)) return `the standby here cannot follow, because ${other} has removed WAL that it needs`
+    return `${other} does not report a datastore primary`
+  if (lacksWal(reading, heard.statement)) return `the local standby cannot follow, because ${other} has removed WAL that it needs`
   const { vouchesFor, epoch, position, confirmed } = heard.statement
   const isSynchronous = reading.isWaiting || reading.isReleased
   const isInStep = isSynchronous ? vouchesFor === self && isSinceFence(own, epoch) : confirmed > 0 && isCaughtUp(position, confirmed)
-  return isInStep ? undefined : `${other} does not say yet that the datastore’s standby here has every write`
+  return isInStep ? undefined : `${other} has not yet confirmed that the local datastore standby has every write`
 }
 
 /**

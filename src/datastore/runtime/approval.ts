@@ -20,28 +20,28 @@ export function replyToApproval(step: TakeoverStep, facts: TakeoverFacts | undef
   if (by.trim() === '') return { isAccepted: false, reason: 'say who asks: --by NAME' }
   const lost = facts && memberOf(facts.membership, facts.other)
   if (step.kind !== 'wait' || !facts || lost?.standing !== 'fenced')
-    return { isAccepted: false, reason: 'the datastore here does not wait for an operator' }
+    return { isAccepted: false, reason: 'the local datastore instance is not waiting for an operator' }
   const forbidding = forbiddingPrecondition(facts.reading, facts.heard?.statement)
   if (forbidding) return { isAccepted: false, reason: `${forbidding.reason}: ${forbidding.next}` }
   const { other, self, isOtherOff } = facts
   // Without its last statement, the other instance may acknowledge writes for as long as it runs.
-  if (!isOtherOff) return { isAccepted: false, reason: `nobody has confirmed that ${other} is off: ${step.next}` }
-  const text = `the datastore goes on with the instance of ${self}, by ${by}, and gives up ${lossOf(facts)}. Keep that of ${other} from starting until it is rebuilt as a standby`
+  if (!isOtherOff) return { isAccepted: false, reason: `${other} is not confirmed to be off: ${step.next}` }
+  const text = `${by} approved the takeover: the instance on ${self} becomes the primary, and loses ${lossOf(facts)}. Keep the instance on ${other} stopped until it is rebuilt as a standby`
   return { isAccepted: true, nodes: [], text, approvedFence: lost.lastFence }
 }
 
 /** Answers `release-datastore` and `end-release-datastore`. */
 export function replyToRelease(facts: TakeoverFacts | undefined, isOn: boolean, by: string): TakeoverReply {
   if (by.trim() === '') return { isAccepted: false, reason: 'say who asks: --by NAME' }
-  if (!facts) return { isAccepted: false, reason: 'nothing is known of the datastore’s instance here yet: roomfence status says why' }
+  if (!facts) return { isAccepted: false, reason: 'the local datastore instance has not been read yet: roomfence status shows why' }
   const { self, other, reading, membership } = facts
   const accepted = (text: string): TakeoverReply => ({ isAccepted: true, nodes: [], text, approvedFence: undefined })
-  if (!isOn) return accepted(`writes wait for the instance of ${other} again as soon as it has caught up, by ${by}`)
-  if (reading.role !== 'primary') return { isAccepted: false, reason: `the datastore’s primary is on ${other}: ask there` }
+  if (!isOn) return accepted(`${by} ended the release: writes wait for the instance on ${other} again as soon as it has caught up`)
+  if (reading.role !== 'primary') return { isAccepted: false, reason: `the datastore’s primary is on ${other}: run the command there` }
   const [lost] = [self, other].filter((node) => memberOf(membership, node)?.standing === 'fenced')
-  if (lost !== undefined) return { isAccepted: false, reason: `${lost} is fenced: that decides which instance goes on` }
-  if (isOld(facts)) return { isAccepted: false, reason: `the instance here is old: that of ${other} went on without it` }
+  if (lost !== undefined) return { isAccepted: false, reason: `${lost} is fenced, so the takeover decides which instance accepts writes` }
+  if (isOld(facts)) return { isAccepted: false, reason: `the local instance is outdated: the instance on ${other} has taken over` }
   return accepted(
-    `writes go on without the instance of ${other} as soon as that node has heard of it, by ${by}. If ${self} is lost before you end it, the datastore may wait for an operator. To end it: roomfence end-release-datastore --by NAME`,
+    `${by} released the primary: it accepts writes without the instance on ${other} as soon as that node has been told. If ${self} is lost before you end it, the datastore may wait for an operator. To end it: roomfence end-release-datastore --by NAME`,
   )
 }

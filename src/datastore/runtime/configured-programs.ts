@@ -11,7 +11,7 @@ export async function runConfigured(field: string, [program, ...args]: readonly 
   if (program === undefined) return
   try {
     const { exitCode, stderr } = await runProgram(program, args, { timeoutMs, outputLimitBytes: OUTPUT_LIMIT_BYTES })
-    if (exitCode !== 0) log.error(`datastore: ${field} ended with ${exitCode}: ${stderr.trim().slice(0, 500)}`)
+    if (exitCode !== 0) log.error(`datastore: ${field} exited with code ${exitCode}: ${stderr.trim().slice(0, 500)}`)
   } catch (error) {
     log.error({ error }, `datastore: ${field}: ${error instanceof Error ? error.message : String(error)}`)
   }
@@ -23,7 +23,7 @@ export function createMakingAnew(onOld: readonly string[], nowMs: () => number, 
   return () => {
     if (onOld.length === 0 || nowMs() < notBeforeMs) return
     notBeforeMs = Infinity
-    log.warn('datastore: onOld rebuilds the instance here as a standby')
+    log.warn('datastore: onOld rebuilds the local instance as a standby')
     void runConfigured('onOld', onOld, LONGEST_COPY_MS, log).finally(() => {
       notBeforeMs = nowMs() + AGAIN_AFTER_MS
     })

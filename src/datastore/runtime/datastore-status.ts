@@ -27,8 +27,8 @@ export interface DatastoreStatus {
   readonly unmet?: readonly ReadinessProblem[]
 }
 
-const RELEASED = 'an operator lets writes go on without it, until: roomfence end-release-datastore --by NAME'
-const TO_RELEASE = 'an operator wants writes to go on without it: they wait until the other node has heard of that'
+const RELEASED = 'an operator has allowed writes without the standby. To end that: roomfence end-release-datastore --by NAME'
+const TO_RELEASE = 'an operator has allowed writes without the standby, which takes effect when the other node has been told'
 
 interface Findings {
   readonly isInSync: boolean

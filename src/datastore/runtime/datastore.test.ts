@@ -176,7 +176,7 @@ test('nothing is done without a permit, nor in a dry run, nor by a statement tha
   hear(withdrawn)
   learnFence(made)
   withdrawn.onLearned(fenced)
-  await soon(() => expect(withdrawn.status().waits?.reason).toContain('did not say'))
+  await soon(() => expect(withdrawn.status().waits?.reason).toContain('did not confirm'))
   expect(withdrawn.useDatastore('ada')).toMatchObject({ isAccepted: false, reason: expect.stringContaining('confirm-dead --node a1') })
   await withdrawn.stop()
   running = []
@@ -210,7 +210,7 @@ test('an operator lets the primary take writes without the other instance, once 
   datastore.review()
   await soon(() => expect(datastore.status().role).toBe('primary'))
   expect(datastore.releaseDatastore(true, 'ada')).toMatchObject({ isAccepted: true, text: expect.stringContaining('a1') })
-  await soon(() => expect(datastore.status().weakness).toContain('until the other node has heard'))
+  await soon(() => expect(datastore.status().weakness).toContain('when the other node has been told'))
   expect(done).toEqual([])
   isAnswered = true
   for (const expected of [['release'], ['release', 'lock']]) {
@@ -264,7 +264,7 @@ test('a node that is back does not vote while its instance is old, unless an ope
   expect(datastore.status().voteWait).toContain('does not answer')
   hear(datastore, { ...vouched, epoch: membership.epoch, wentOnFor: 1 })
   datastore.review()
-  await soon(() => expect(datastore.status().voteWait).toContain('is old'))
+  await soon(() => expect(datastore.status().voteWait).toContain('is outdated'))
   expect(datastore.useDatastore('')).toMatchObject({ isAccepted: false })
   expect(datastore.useDatastore('ada')).toMatchObject({ isAccepted: true, text: expect.stringContaining('b1 votes again') })
   expect(datastore.status().voteWait).toBe(JSON_NULL)

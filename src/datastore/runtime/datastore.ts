@@ -115,7 +115,7 @@ const NOT_LOOKED: Look = {
   beganAtMs: -Infinity,
   reading: undefined,
   isDown: false,
-  problem: 'not looked at yet',
+  problem: 'it has not been read yet',
   statement: undefined,
   kept: newMemory(0),
 }
@@ -141,7 +141,7 @@ function createLooking(
     since = reading && lockedSince(since, reading, pair)
     if (reading?.role === 'primary' && reading.weakness !== weakness) {
       weakness = reading.weakness
-      if (weakness === '') log.info('datastore: no write is acknowledged that the standby lacks')
+      if (weakness === '') log.info('datastore: the standby has every acknowledged write')
       else log.warn(`datastore: the standby may lack writes: ${weakness}`)
     }
     sequence += 1
@@ -177,7 +177,7 @@ function createPerforming(place: Place, { configuration, nowMs, state, log, metr
       return true
     } catch (error) {
       metrics.datastoreActions.inc({ action, outcome: 'failed' })
-      log.error({ error, action }, `datastore: ${action} failed, and is tried again: ${messageOf(error)}`)
+      log.error({ error, action }, `datastore: ${action} failed and will be retried: ${messageOf(error)}`)
       return false
     }
   }
@@ -198,7 +198,7 @@ function createPerforming(place: Place, { configuration, nowMs, state, log, metr
         return true
       case 'released':
         await memory.change({ releasedFence: step.fence })
-        log.warn({ fence: step.fence }, 'datastore: the instance here goes on alone')
+        log.warn({ fence: step.fence }, 'datastore: the local instance now accepts writes without a standby')
         return false
       case 'wait':
         if (step.mayBeMadeAnew === true && may(false, decidedOn)) place.makeAnew()

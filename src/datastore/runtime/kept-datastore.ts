@@ -37,7 +37,8 @@ async function openMemory(stateDirectory: string, epoch: number, log: Log): Prom
     parse: parseKeptDatastore,
     isReplaceable: true,
   })
-  if (store.loaded.kind === 'damaged') log.error({ error: store.loaded.error }, 'what was remembered of the datastore cannot be read')
+  if (store.loaded.kind === 'damaged')
+    log.error({ error: store.loaded.error }, 'the datastore’s state file cannot be read, so a takeover may need an operator')
   let kept = store.loaded.kind === 'value' ? store.loaded.value : newMemory(epoch)
   let last: Promise<void> = Promise.resolve()
   const save = async (change: Partial<KeptDatastore>): Promise<void> => {

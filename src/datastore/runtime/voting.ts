@@ -27,7 +27,7 @@ export function createVoting(factsNow: () => Omit<VoteFacts, 'excusedFence'> | u
       if (!own || reason === undefined) return undefined
       if (by.trim() === '') return { isAccepted: false, reason: 'say who asks: --by NAME' }
       excusedFence = own.lastFence
-      const text = `${facts.self} votes again as soon as its replicas are in sync, by ${by}, although ${reason}. If ${facts.other} is lost before that ends, the datastore waits for an operator`
+      const text = `${by} allowed ${facts.self} to vote as soon as its replicas are in sync, although ${reason}. If ${facts.other} is lost while that is the case, the datastore waits for an operator`
       return { isAccepted: true, nodes: [], text, approvedFence: undefined }
     },
   }
