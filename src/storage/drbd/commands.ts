@@ -74,7 +74,13 @@ export type NextStep<Command extends DrbdCommand = DrbdCommand> =
       readonly isFree?: boolean
     }
   /** Nothing to do now; plan again when something changes, or at `untilMs`. */
-  | { readonly kind: 'wait'; readonly reason: string; readonly untilMs?: number }
+  | {
+      readonly kind: 'wait'
+      readonly reason: string
+      readonly untilMs?: number
+      /** The wait may not end by itself, and `use-replica` ends it. */
+      readonly mayNeedApproval?: true
+    }
   /** Needs an operator. */
   | { readonly kind: 'blocked'; readonly reason: string; readonly nextStep: string }
   | { readonly kind: 'done'; readonly outcome: string }

@@ -28,7 +28,11 @@ export function doubtAboutData(view: SurvivorView, lost: readonly string[]): Nex
     const reason = reasonAgainst(view, peer)
     if (reason !== undefined) return { kind: 'blocked', reason, nextStep: nextStepOf(view) }
     if (!wasFrozen(view, peer) && view.resource.role !== 'Primary' && isAsked(view, peer))
-      return { kind: 'wait', reason: `asking the voters for their last ack to ${peer}; if they cannot say, ${nextStepOf(view)}` }
+      return {
+        kind: 'wait',
+        mayNeedApproval: true,
+        reason: `asking the voters for their last ack to ${peer}; if they cannot say, ${nextStepOf(view)}`,
+      }
   }
   return undefined
 }
@@ -107,6 +111,7 @@ function doubtOfDisk(view: SurvivorView, { volume, diskState }: Volume): NextSte
     // Normal for up to a ping timeout after a loss. It lasts after a restart, or if DRBD suspects that another survivor is ahead.
     return {
       kind: 'wait',
+      mayNeedApproval: true,
       reason: `volume ${volume} is Consistent: settling after the loss, or restarted while the peer was away; if it stays so, ${nextStepOf(view)}`,
     }
   }

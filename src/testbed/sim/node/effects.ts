@@ -70,7 +70,7 @@ function executeOne(world: World, node: SimNode, effect: Effect): void {
     case 'reboot':
       world.note(`${node.name} reboots: ${effect.reason}`)
       world.count('reboots')
-      return world.reset(node, effect.reason)
+      return world.reset(node, 'agent')
     case 'switch-off':
       return switchOff(world, node, effect)
     case 'look-power':

@@ -7,7 +7,7 @@ import { noteRemembered } from '../observer/epochs.ts'
 import { checkReset } from '../observer/outage.ts'
 import { addressesOf } from '../world/addresses.ts'
 import { afterPowerLoss, afterProcessCrash, createDisk } from '../world/disk.ts'
-import type { SimNode, World } from '../world/world.ts'
+import type { ResetCause, SimNode, World } from '../world/world.ts'
 import { localMs, noteWell } from './process.ts'
 import { startStorage } from './replicas.ts'
 import { startTimers } from './ticking.ts'
@@ -79,8 +79,8 @@ export function crashAgent(world: World, node: SimNode, backMs: number): void {
   })
 }
 
-export function resetNode(world: World, node: SimNode, reason: string): void {
-  checkReset(world, node, reason, node.state !== undefined && hasPermit(node.state, localMs(world, node)))
+export function resetNode(world: World, node: SimNode, cause: ResetCause): void {
+  checkReset(world, node, cause, node.state !== undefined && hasPermit(node.state, localMs(world, node)))
   killCopiesAtReset(world, node)
   node.state = undefined
   node.backlog = []

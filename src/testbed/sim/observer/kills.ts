@@ -1,7 +1,7 @@
 /** Checks that workloads are killed only under a fence (docs/failover.md, "Executing the fence"). */
 import { hasConsented, wantsFence } from '../../../protocol/consent.ts'
 import { memberOf } from '../../../protocol/membership.ts'
-import type { Copy, SimNode, World } from '../world/world.ts'
+import type { Copy, ResetCause, SimNode, World } from '../world/world.ts'
 import { violate } from './violations.ts'
 import { checkNoWriterLeft } from './writers.ts'
 
@@ -46,20 +46,20 @@ export function checkOrdered(world: World, vm: number, from: number): void {
 }
 
 /** An unfenced node may be reset only if its agent recently could not contain it or pet the watchdog. */
-export function checkKilledByReset(world: World, node: SimNode, reason: string, hasHadPermit: boolean): void {
-  const isOwn = reason === 'watchdog' || reason.includes('not verified')
+export function checkKilledByReset(world: World, node: SimNode, cause: ResetCause, hasHadPermit: boolean): void {
+  const isOwn = cause === 'watchdog' || cause === 'agent'
   if (!isOwn || isUnderFence(world, node)) return
   const { timings, watchdogMs } = world.options
   const withinMs = 2 * (timings.killMs + (watchdogMs ?? 0))
   const { nowMs } = world.timeline
   if (nowMs - node.wellSinceMs < withinMs || nowMs - node.stuckUntilMs < withinMs) return
-  if (hasHadPermit) return violate(world, 'reboot with permit', `${node.name} was reset (${reason}) while it had a permit`)
+  if (hasHadPermit) return violate(world, 'reboot with permit', `${node.name} was reset by its ${cause} while it had a permit`)
   const live = world.copies.find(({ node: at, state }) => at === node.index && (state === 'running' || state === 'paused'))
   if (live)
     violate(
       world,
       'killed unfenced',
-      `${node.name}, which is not fenced, was reset (${reason}) with vm${live.vm} on it, though nothing kept its agent from pausing`,
+      `${node.name}, which is not fenced, was reset by its ${cause} with vm${live.vm} on it, though nothing kept its agent from pausing`,
     )
 }
 

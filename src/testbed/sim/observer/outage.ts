@@ -10,7 +10,7 @@ import {
   witnessVoter,
 } from '../../../protocol/membership.ts'
 import { readClock } from '../world/clock.ts'
-import type { SimNode, World } from '../world/world.ts'
+import type { ResetCause, SimNode, World } from '../world/world.ts'
 import { groupAround } from './group.ts'
 import { checkKilledByReset } from './kills.ts'
 import { violate } from './violations.ts'
@@ -24,12 +24,12 @@ const settledMs = (world: World): number => {
   return permitMs + detectMs + 3 * (lingerMs + attemptMs)
 }
 
-export function checkReset(world: World, node: SimNode, reason: string, hasHadPermit: boolean): void {
+export function checkReset(world: World, node: SimNode, cause: ResetCause, hasHadPermit: boolean): void {
   if (isResetForVolumes(world, node)) return
-  checkKilledByReset(world, node, reason, hasHadPermit)
+  checkKilledByReset(world, node, cause, hasHadPermit)
   const isAwake = world.timeline.nowMs - node.wellSinceMs > settledMs(world)
-  if (reason !== 'watchdog' && !reason.includes('not verified')) return
-  if (isAwake && node.stuckUntilMs < world.timeline.nowMs - 5_000) checkOutage(world, node, `reset (${reason})`)
+  if (cause !== 'watchdog' && cause !== 'agent') return
+  if (isAwake && node.stuckUntilMs < world.timeline.nowMs - 5_000) checkOutage(world, node, `reset by its ${cause}`)
 }
 
 export const checkPause = (world: World, node: SimNode): void => checkOutage(world, node, 'paused')

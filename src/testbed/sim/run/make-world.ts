@@ -79,7 +79,7 @@ export function createWorld(schedule: Schedule, isTracing: boolean): World {
       strikeAt(world, moment, before + 1, node)
     },
     feed: (node, input) => feed(world, node, input),
-    reset: (node, reason) => resetNode(world, node, reason),
+    reset: (node, cause) => resetNode(world, node, cause),
   }
   if (!options.hasWitness) world.witness.isUp = false
   for (const volume of world.volumes) world.api.placement[volume.vm] = volume.home

@@ -20,5 +20,5 @@ export interface AgentStorage {
 export function waitsForOperator(storage: AgentStorage | undefined, vm: number): string | undefined {
   const step = storage?.runtime.steps().get(resourceName(vm))
   if (step?.kind === 'blocked') return step.reason
-  return step?.kind === 'wait' && step.reason.includes('use-replica') ? step.reason : undefined
+  return step?.kind === 'wait' && step.mayNeedApproval === true ? step.reason : undefined
 }

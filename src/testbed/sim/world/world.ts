@@ -184,6 +184,9 @@ export interface SimApi {
     | undefined
 }
 
+/** `agent`: it could not verify a pause or a kill. */
+export type ResetCause = 'power' | 'disk lost' | 'watchdog' | 'agent'
+
 export interface World {
   readonly options: WorldOptions
   readonly schedule: Schedule
@@ -231,5 +234,5 @@ export interface World {
   /** Gives the agent of a node an input: now, or when it is awake. */
   feed(node: SimNode, input: Input): void
   /** Resets a node, as its watchdog does or its agent orders. */
-  reset(node: SimNode, reason: string): void
+  reset(node: SimNode, cause: ResetCause): void
 }
