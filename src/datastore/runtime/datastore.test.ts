@@ -266,7 +266,7 @@ test('a node that is back does not vote while its instance is old, unless an ope
   datastore.review()
   await soon(() => expect(datastore.status().voteWait).toContain('is outdated'))
   expect(datastore.useDatastore('')).toMatchObject({ isAccepted: false })
-  expect(datastore.useDatastore('ada')).toMatchObject({ isAccepted: true, text: expect.stringContaining('b1 votes again') })
+  expect(datastore.useDatastore('ada')).toMatchObject({ isAccepted: true, text: expect.stringContaining('allowed b1 to vote') })
   expect(datastore.status().voteWait).toBe(JSON_NULL)
 })
 
