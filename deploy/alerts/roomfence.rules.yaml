@@ -18,6 +18,13 @@ groups:
           runbook_url: docs/runbook.md#roomfenceoperatorneeded
           summary: 'workloads are down until an operator acts'
           description: '{{ $labels.next }}. `roomfence status` gives the reason.'
+      - alert: RoomfenceVmDown
+        expr: max by (cluster, vm, reason, fence) (roomfence_vm_down_since_timestamp_seconds{state="down"}) > 0
+        labels: { severity: critical }
+        annotations:
+          runbook_url: docs/runbook.md#roomfencevmdown
+          summary: 'VM {{ $labels.vm }} is down since {{ $labels.fence }}: {{ $labels.reason }}'
+          description: 'A VM ran before a fence and does not run now. Either its cause is lasting, or it is two minutes late. At most 50 VMs are named. The alert ends when the VM runs, or when you stop or delete it. Do: read Kubernetes'' or KubeVirt''s reason in `roomfence status`, and follow its next step.'
       - alert: RoomfenceNodesFenced
         expr: max by (cluster) (roomfence_fenced_nodes) > 0
         labels: { severity: critical }

@@ -83,6 +83,11 @@ spec:
                       description: 'By node: how long ago it was heard on each path.'
                       maxProperties: 1000
                       additionalProperties: { type: string, maxLength: 1024 }
+                    lastSeenAt:
+                      type: object
+                      description: 'By node: its last sign of life. The downtime of its VMs counts from this time.'
+                      maxProperties: 1000
+                      additionalProperties: { type: string, maxLength: 64 }
             confirmation:
               type: object
               description: An operator vouches that these nodes are off. It is the proof of this fence for them, once status.confirmation accepts it.
@@ -169,6 +174,19 @@ spec:
                       startAsked: { type: boolean }
                       set: { type: string, description: Uid of the set that replaces an instance without a VirtualMachine. }
                       replacedBy: { type: string, description: Name of the instance that the set runs in its place. }
+                      outcome:
+                        type: object
+                        description: How the loss ended for a VM. It is absent while the VM is down, and may be written after the un-fence.
+                        properties:
+                          state: { type: string, enum: [running, 'off'] }
+                          reason:
+                            type: object
+                            properties:
+                              code: { type: string }
+                              message: { type: string }
+                          newNode: { type: string }
+                          runningAt: { type: string }
+                          readyAt: { type: string }
                       at: { type: string }
                 overflow:
                   type: string

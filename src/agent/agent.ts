@@ -38,6 +38,7 @@ import { readinessOf, showBmcs, showRoomLosses, statusOf, updateMetrics } from '
 import { lackingRights } from './queries/own-rights.ts'
 import { planReturn } from './queries/rebalance.ts'
 import { createRecorder } from './journal/recorder.ts'
+import type { Report } from './report/report.ts'
 import { reportReset } from './guard/report-reset.ts'
 import { supportReport } from './journal/support-report.ts'
 import { createClient, createSurroundings, readBootId, type Surroundings } from './surroundings.ts'
@@ -110,13 +111,13 @@ export async function runAgent(
   const probe = startProbe(surroundings, parts)
   const { guard } = parts
   if (loop.state().process.containment.target !== 'none') guard.contain(loop.state().process.containment.target)
-  const { known, review } = createKnownNow(surroundings, parts, probe)
+  const { known, review, report } = createKnownNow(surroundings, parts, probe)
   const conditions = createConditions(surroundings, parts, known)
   const pulse = startPulse(surroundings, parts, review, conditions)
   void announceStart(surroundings, loop, known)
   if (guard.lastReset !== undefined)
     void reportReset(guard.lastReset, { ...surroundings, node: configuration.node, isoTime, sleep, signal: surroundings.stopping.signal })
-  const servers = await startServers(surroundings, parts, known, conditions)
+  const servers = await startServers(surroundings, { ...parts, report }, known, conditions)
   log.info({ port: servers.observePort, addresses: surroundings.self.addresses }, 'agent runs')
   const stop = async (isPaused = false): Promise<void> => stopInOrder(surroundings, parts, { probe, pulse, servers, isPaused })
   return {
@@ -202,8 +203,11 @@ function startPulse(
   }
 }
 
+type Served = Parts & { readonly report: Report }
+
 /** Gauges are computed only when they are scraped. */
-function numbersNow({ network, metrics }: Surroundings, { loop, storage, capacity, datastore, bmcs }: Parts): Promise<string> {
+function numbersNow({ network, metrics }: Surroundings, { loop, storage, capacity, datastore, bmcs, report }: Served): Promise<string> {
+  report.show()
   metrics.packetsDropped.reset()
   metrics.packetsDropped.inc(network.transport.dropped())
   const volumes = storage.status()
@@ -227,12 +231,12 @@ interface Running {
 /** Starts the metrics port and the control socket. */
 async function startServers(
   surroundings: Surroundings,
-  parts: Parts,
+  parts: Served,
   known: () => Known,
   conditions: () => readonly Condition[],
 ): Promise<Servers> {
   const { configuration, client, stopping, log, keptLog, recorder, operatorWork } = surroundings
-  const { loop, fences, storage, verdicts, datastore, guard } = parts
+  const { loop, fences, storage, verdicts, datastore, guard, report } = parts
   const { state } = loop
   const { rejection } = surroundings.source
   const status = () =>
@@ -273,8 +277,8 @@ async function startServers(
   const control = await startControl({
     path: controlSocket(configuration.stateDirectory),
     reads: {
-      '/status': async () => fences.readReplies().then(status),
-      '/check': check,
+      '/status': async () => Promise.all([fences.readReplies(), report.refresh()]).then(status),
+      '/check': async () => report.refresh().then(check),
       '/watchdog-test': guard.watchdog.tested,
       '/events': keptLog.read,
       '/fences': createFencesRead({ client, nowMs, signal: stopping.signal }),
@@ -283,7 +287,7 @@ async function startServers(
       '/report': async () => supportReport({ client, keptLog, signal: stopping.signal, status, check }),
       '/rebalance': async () => planReturn(client, state(), stopping.signal),
       '/record': async (fence) => ({ text: await recorder.read(fence) }),
-      '/explain': async (name) => explain(name, { client, keptLog, signal: stopping.signal }),
+      '/explain': async (name) => explain(name, { client, keptLog, report, signal: stopping.signal }),
     },
     reply: (request) => handleRequest(request, handling),
     log,

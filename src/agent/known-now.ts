@@ -12,6 +12,7 @@ import { createClockSteps } from '../conditions/clock-steps.ts'
 import { instanceNodesOf } from '../datastore/runtime/voting.ts'
 import type { Parts } from './parts.ts'
 import { configuredFacts } from './queries/configured.ts'
+import { createReport, type Report } from './report/report.ts'
 import type { Surroundings } from './surroundings.ts'
 import { type HostSafeguards, readHostFacts } from '../boot-guard/host-facts.ts'
 import { advanceRotation } from './peers/key-rotation.ts'
@@ -20,6 +21,7 @@ export interface KnownNow {
   readonly known: () => Known
   /** Called several times a second. */
   readonly review: () => void
+  readonly report: Report
 }
 
 const HOST_EVERY_MS = 10_000
@@ -33,11 +35,18 @@ function watchHost({ isDryRun, containment, stateDirectory }: Surroundings['conf
   }
 }
 
-export function createKnownNow(
-  { configuration, source, network, keyRing, saves, isOnHost }: Surroundings,
-  parts: Parts,
-  probe: ApiProbe,
-): KnownNow {
+const reportOf = (surroundings: Surroundings, { loop, fences }: Parts): Report =>
+  createReport({
+    ...surroundings,
+    state: loop.state,
+    isCoordinator: fences.isCoordinator,
+    isExecuting: () => fences.underWay().length > 0,
+    signal: surroundings.stopping.signal,
+  })
+
+export function createKnownNow(surroundings: Surroundings, parts: Parts, probe: ApiProbe): KnownNow {
+  const { configuration, source, network, keyRing, saves, isOnHost } = surroundings
+  const report = reportOf(surroundings, parts)
   const { loop, guard, fences, storage, capacity, datastore, bmcs } = parts
   const paths = configuration.paths.map(({ name }) => name)
   const { byDriver, preferredRooms } = configuration.storageHooks
@@ -49,6 +58,7 @@ export function createKnownNow(
   const witnessWay = createWitnessWay()
   let withoutNewKey: readonly string[] = []
   return {
+    report,
     known: () => ({
       state: loop.state(),
       nowMs: nowMs(),
@@ -57,6 +67,8 @@ export function createKnownNow(
       underWay: fences.underWay(),
       blockedFailovers: fences.operatorNeeds(),
       returns: fences.returns(),
+      losses: report.losses(),
+      lossesProblem: report.problem(),
       blindness: guard.blindness(),
       openVolumes: [...new Set(guard.openVolumes().map(({ name }) => name))],
       host: host(),
@@ -85,6 +97,7 @@ export function createKnownNow(
     review: () => {
       clockSteps.review(wallMs(), nowMs())
       witnessWay.review(loop.state(), nowMs())
+      report.review()
       saves.probe(loop.state())
       withoutNewKey = advanceRotation(keyRing, network.transport, loop.state().self.node, loop.state().durable.membership)
     },

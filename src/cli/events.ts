@@ -2,7 +2,8 @@
 import type { Explained } from '../agent/journal/explain.ts'
 import type { Fence } from '../failover/fence/fence.ts'
 import type { LogLine } from '../agent/journal/kept-log.ts'
-import { inColumns } from './columns.ts'
+import { inColumns } from '../conditions/columns.ts'
+import { fenceText, vmTable } from '../conditions/vm-lines.ts'
 
 const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null && !Array.isArray(value)
 
@@ -37,7 +38,7 @@ const evidenceLines = (evidence: Fence['spec']['evidence']): readonly string[] =
         ...Object.entries(evidence.lastHeard).map(([node, text]) => `  ${node}: ${text}`),
       ]
 
-export function explanationText({ fence, problem, events }: Explained): string {
+export function explanationText({ fence, problem, events, summary, vms = [] }: Explained): string {
   const log = events.length === 0 ? ['This agent logged nothing of it: ask on another node.'] : [eventsText(events, true).trimEnd()]
   if (fence === null) return [problem, '', ...log, ''].join('\n')
   const { spec, status } = fence
@@ -50,16 +51,17 @@ export function explanationText({ fence, problem, events }: Explained): string {
     reason,
   ])
   return [
+    ...(summary && !spec.dryRun ? [fenceText(summary), ...vmTable(vms, true), ''] : []),
     `${fence.name}: ${status.phase}${status.message === '' ? '' : `, ${status.message}`}`,
     `Why: ${spec.reason}`,
     ...(status.flapping ? [`Fenced again soon after an un-fence. The next one is accepted from ${status.flapping.unfenceNotBefore}.`] : []),
     ...evidenceLines(spec.evidence),
     `Executed by ${status.carriedOutBy}, whose agent logged the most of it.`,
     '',
-    ...log,
-    '',
     ...inColumns([['NODE', 'PROOF', 'WAITS FOR'], ...status.nodes.map(({ name, proof, waitingFor }) => [name, proof, waitingFor])]),
     '',
     ...(workloads.length === 0 ? [] : [...inColumns([['AT', 'WORKLOAD', 'STATE', 'NODE', 'PROOF', 'REASON'], ...workloads]), '']),
+    ...log,
+    '',
   ].join('\n')
 }

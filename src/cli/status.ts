@@ -1,21 +1,25 @@
-/** The text of `roomfence status`: what needs an operator, whether a room may be lost, the nodes, and all other conditions. Pure. */
+/** The text of `roomfence status`: what happened to the VMs, what needs an operator, whether a room may be lost, the nodes, and all other conditions. Pure. */
 import { stringify } from 'yaml'
 import type { Condition } from '../conditions/condition.ts'
 import { lossLines } from '../conditions/room-loss.ts'
+import { lossesLines } from '../conditions/vm-lines.ts'
 import type { AgentStatus } from '../agent/queries/status.ts'
-import { inColumns } from './columns.ts'
+import { inColumns } from '../conditions/columns.ts'
 
 /** An agent caps durations at one hour. */
 const NEVER_SECONDS = 3600
+const MAX_VM_ROWS = 20
 
 const ago = (seconds = NEVER_SECONDS): string => (seconds >= NEVER_SECONDS ? 'no' : `${Math.max(0, seconds).toFixed(1)} s ago`)
 
 export function statusText(status: AgentStatus, isWide: boolean): string {
-  const { roomLosses, conditions, ...rest } = status
+  const { roomLosses, conditions, losses, lossesProblem, ...rest } = status
   const { lastVeto } = status
   const urgent = conditions.filter(({ isUrgent }) => isUrgent)
   const others = conditions.filter(({ id, isUrgent }) => !isUrgent && id !== 'RoomNotSurvivable' && id !== 'DecideBeforeArming')
   return [
+    ...(lossesProblem === null ? [] : [`The state of the VMs may be outdated: ${lossesProblem}.`]),
+    ...lossesLines(losses, isWide ? Infinity : MAX_VM_ROWS),
     ...(urgent.length === 0 ? [] : ['AN OPERATOR IS NEEDED: this does not resolve by itself.', ...conditionLines(urgent), '']),
     ...lossLines(roomLosses),
     '',
@@ -23,7 +27,7 @@ export function statusText(status: AgentStatus, isWide: boolean): string {
     '',
     ownLine(status),
     ...workLines(status),
-    ...lastFenceLines(status),
+    ...(losses.fences.length === 0 ? lastFenceLines(status) : []),
     ...(lastVeto === null ? [] : [`Last veto here, ${lastVeto.at}: ${lastVeto.text}`]),
     ...(others.length === 0 ? ['Nothing else to report.'] : ['Conditions:', ...conditionLines(others)]),
     ...armingLines(status),
@@ -70,7 +74,7 @@ function ownLine({ node, epoch, clusterId, isDryRun, permitRemainingSeconds, wit
   return `As ${node} sees it${isDryRun ? ', in dry run' : ''}: ${epoch === null ? 'no epoch yet' : `epoch ${epoch} of cluster ${clusterId ?? ''}`}; ${permit}; ${third}; ${server}.`
 }
 
-/** Only for a fence that is over. The table shows current ones. */
+/** For a fence that is over and whose object cannot be read. The table shows current ones. */
 function lastFenceLines({ members }: AgentStatus): readonly string[] {
   const last = Math.max(0, ...members.map(({ lastFence }) => lastFence))
   const nodes = members.filter(({ lastFence }) => lastFence === last)

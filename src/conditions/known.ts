@@ -1,5 +1,6 @@
 /** Everything that conditions are evaluated against. Pure. */
 import type { OperatorNeed, RecordedReturn } from '../failover/fence/fence.ts'
+import type { Losses } from '../failover/outcome/losses.ts'
 import type { ApiReachability } from '../evidence/api-probe.ts'
 import type { ClockRate } from '../evidence/probe.ts'
 import type { Member } from '../protocol/membership.ts'
@@ -26,6 +27,9 @@ export interface Known extends LossFacts {
   readonly underWay: readonly string[]
   readonly blockedFailovers: readonly OperatorNeed[]
   readonly returns: readonly RecordedReturn[]
+  /** What happened to the VMs of the recent fences, and why that may be outdated. */
+  readonly losses?: Losses
+  readonly lossesProblem?: string | undefined
   /** Why the agent cannot see the pods of its node, if it cannot. */
   readonly blindness: string | undefined
   /** Volumes that a pause of this node does not stop. */

@@ -1,6 +1,9 @@
 import { expect, test } from 'vitest'
 import { AT_MS, healthy, setup, volume } from '../../test/support/known.ts'
 import { type Agent, fencing, first, heartbeat } from '../../test/support/protocol-states.ts'
+import { lostFence } from '../../test/support/lost-vms.ts'
+import { lossesOf } from '../failover/outcome/losses.ts'
+import { vmOutcomes } from '../failover/outcome/vm-outcome.ts'
 import { JSON_NULL } from '../protocol/json.ts'
 import { SPOKEN } from '../protocol/formats.ts'
 import { nodeId, room as roomOf } from '../protocol/ids.ts'
@@ -11,6 +14,8 @@ import { conditionTypes } from './list.ts'
 import { checkAll, checkText, exitCodeOf } from './report.ts'
 
 const checked = conditionTypes.filter(({ check }) => check !== undefined)
+
+const withFailedVm = lostFence([{ state: 'failed' }])
 
 const datastore = {
   other: 'b1',
@@ -160,6 +165,11 @@ const spoiled: Readonly<Record<string, readonly [level: 'warn' | 'fail', known: 
   ],
   ConfigurationInvalid: ['fail', withKnown({ configured: { ...healthy().known.configured, error: 'a typo' } }), 'a typo'],
   UnknownRoom: ['fail', withKnown({ configured: { ...healthy().known.configured, apiServerRooms: ['1'] } }), 'room "1"'],
+  VmDown: [
+    'fail',
+    withKnown({ losses: lossesOf([{ fence: withFailedVm, outcomes: vmOutcomes({ fence: withFailedVm, nowMs: 0 }) }]) }),
+    'shop/db is down',
+  ],
   NodeUnguarded: ['fail', withKnown({ unguarded: ['x1'] }), 'x1'],
   RoomNotSurvivable: ['fail', withKnown({ unplacedPods: new Map([['b', 2]]) }), '2 pods would find no node'],
 }

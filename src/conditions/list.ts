@@ -10,12 +10,14 @@ import { peerConditions } from './types/peers.ts'
 import { roomConditions } from './types/rooms.ts'
 import { storageConditions } from './types/storage.ts'
 import { surroundingConditions } from './types/surroundings.ts'
+import { vmConditions } from './types/vms.ts'
 
 export const conditionTypes: readonly ConditionType[] = [
   ...nodeConditions,
   ...configurationConditions,
   ...membershipConditions,
   ...fenceConditions,
+  ...vmConditions,
   ...peerConditions,
   ...surroundingConditions,
   ...storageConditions,

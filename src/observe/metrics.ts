@@ -22,6 +22,7 @@ export function createMetrics() {
     ...failoverMetrics(make),
     ...capacityMetrics(make),
     ...recoveryMetrics(make),
+    ...lossMetrics(make),
   }
 }
 
@@ -242,4 +243,23 @@ const recoveryMetrics = ({ gauge, counter, histogram }: Maker) => ({
     RECOVERY_BUCKETS,
   ),
   kubernetesCalls: counter('kubernetes_calls_total', 'Calls to the API server, by method and outcome.', ['method', 'outcome']),
+})
+
+/** Only the coordinator has series of these. */
+const lossMetrics = ({ gauge }: Maker) => ({
+  vmsDown: gauge('vms_down', 'VMs that ran before a fence, do not run now, and need an operator.'),
+  vmDownSince: gauge(
+    'vm_down_since_timestamp_seconds',
+    'Last sign of life of a VM that has not returned. `state` is starting or down. At most 50 VMs, those that are down first.',
+    ['vm', 'state', 'reason', 'fence'],
+  ),
+  fenceStart: gauge('fence_start_timestamp_seconds', 'Last sign of life before each of the last 20 fences. `cause` is loss or planned.', [
+    'fence',
+    'subject',
+    'cause',
+  ]),
+  fenceEnd: gauge('fence_end_timestamp_seconds', 'When the last node of a fence was un-fenced, and by whom.', ['fence', 'by']),
+  fenceVms: gauge('fence_vms', 'VMs of a fence, by state: running, starting, down or off.', ['fence', 'state']),
+  fenceDowntime: gauge('fence_longest_downtime_seconds', 'Longest downtime among the VMs of a fence.', ['fence']),
+  memberState: gauge('member_state', 'State of each node: 0 votes, 1 has no vote yet, 2 in maintenance, 3 fenced.', ['member', 'room']),
 })

@@ -2,7 +2,7 @@
 
 export const nowMs = (): number => performance.now()
 
-/** Used only to detect clock steps. */
+/** Used only to detect clock steps, and to compare with recorded times. */
 export const wallMs = (): number => Date.now()
 
 /** Wall-clock time, for records only. */

@@ -15,6 +15,14 @@ tests:
       - { eval_time: 3m, expr: &OperatorNeeded 'count(ALERTS{alertstate="firing", alertname="RoomfenceOperatorNeeded"})' }
       - { eval_time: 6m, expr: *OperatorNeeded, exp_samples: [{ value: 1 }] }
       - { eval_time: 12m, expr: *OperatorNeeded }
+  - name: RoomfenceVmDown
+    interval: 1m
+    input_series:
+      - { series: 'roomfence_vm_down_since_timestamp_seconds{instance="a1", vm="shop/db", state="down"}', values: "_x3 180x3 stale" }
+    promql_expr_test:
+      - { eval_time: 2m, expr: &VmDown 'count(ALERTS{alertstate="firing", alertname="RoomfenceVmDown"})' }
+      - { eval_time: 4m, expr: *VmDown, exp_samples: [{ value: 1 }] }
+      - { eval_time: 9m, expr: *VmDown }
   - name: RoomfenceNodesFenced
     interval: 1m
     input_series:

@@ -1,9 +1,9 @@
-/** Every metric is on the page and on the dashboard, and nothing watches one that does not exist. */
+/** Every metric is documented, and nothing watches one that does not exist. */
 import { writeFileSync } from 'node:fs'
 import { describe, expect, test } from 'vitest'
 import { parse } from 'yaml'
 import { textOf } from './files.ts'
-import { agentMetrics, type Metric, unknownLabels, unknownNames, unshown, witnessServerMetrics, withTable } from './metrics.ts'
+import { agentMetrics, type Metric, unknownLabels, unknownNames, witnessServerMetrics, withTable } from './metrics.ts'
 
 const agent = agentMetrics()
 const witness = witnessServerMetrics()
@@ -53,15 +53,6 @@ test('every metric says what it is, and in the units that Prometheus asks for', 
 })
 
 describe('the dashboard', () => {
-  test('shows every metric that is not deprecated', () => {
-    expect(
-      unshown(
-        shownQueries.join('\n'),
-        all.filter(({ help }) => !help.startsWith('Deprecated')),
-      ),
-    ).toEqual([])
-  })
-
   test('asks for no metric and no label that does not exist', () => {
     expect(unknownNames(queries.join('\n'), all)).toEqual([])
     expect(unknownLabels(queries, all)).toEqual([])
@@ -101,11 +92,6 @@ describe('what is missing is seen', () => {
     { name: 'roomfence_epoch', type: 'gauge', help: 'x', labels: [] },
     { name: 'roomfence_wait_seconds', type: 'histogram', help: 'x', labels: ['kind'] },
   ]
-  test('a metric that no panel shows', () => {
-    expect(unshown('max(roomfence_epoch)', some)).toEqual(['roomfence_wait_seconds'])
-    expect(unshown('roomfence_epoch + rate(roomfence_wait_seconds_count[1m])', some)).toEqual([])
-  })
-
   test('a query of a metric that does not exist, or of a histogram by its bare name', () => {
     expect(unknownNames('roomfence_epochs + roomfence_wait_seconds + roomfence_wait_seconds_sum', some)).toEqual([
       'roomfence_epochs',

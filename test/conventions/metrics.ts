@@ -64,12 +64,6 @@ export function unknownNames(queries: string, metrics: readonly Metric[]): reado
   return [...namesIn(queries)].filter((name) => !known.has(name))
 }
 
-/** Metrics that no query in `queries` shows. */
-export function unshown(queries: string, metrics: readonly Metric[]): readonly string[] {
-  const shown = namesIn(queries)
-  return metrics.filter((metric) => !seriesOf(metric).some((series) => shown.has(series))).map(({ name }) => name)
-}
-
 /** Labels that queries select or group by, beside those that Prometheus adds. */
 export function unknownLabels(queries: readonly string[], metrics: readonly Metric[]): readonly string[] {
   const known = new Set([...metrics.flatMap(({ labels }) => labels), 'cluster', 'job', 'instance', 'le', 'agent_node', 'agent_room'])

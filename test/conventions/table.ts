@@ -21,8 +21,9 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   'src/containment': ['src/disk', 'src/storage/drbd'],
   'src/datastore': ['src/evidence', 'src/exec', 'src/protocol'],
   'src/failover/fence': ['src/kubernetes', 'src/protocol'],
+  'src/failover/outcome': ['src/failover/fence', 'src/kubernetes'],
   'src/witness': ['src/config', 'src/disk', 'src/evidence', 'src/http', 'src/protocol'],
-  'src/agent/journal': ['src/failover/fence', 'src/kubernetes', 'src/observe', 'src/protocol'],
+  'src/agent/journal': ['src/failover/fence', 'src/failover/outcome', 'src/kubernetes', 'src/observe', 'src/protocol'],
   'src/boot-guard': ['src/config', 'src/containment', 'src/disk'],
   'src/datastore/runtime': ['src/config', 'src/datastore', 'src/disk', 'src/evidence', 'src/exec', 'src/observe', 'src/protocol'],
   'src/failover/brakes': ['src/failover/fence', 'src/kubernetes'],
@@ -73,6 +74,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'src/storage/drbd/runtime',
   ],
   'src/conditions': [
+    'src/failover/outcome',
     'src/storage/drbd',
     'src/datastore/runtime',
     'src/evidence',
@@ -91,7 +93,17 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'src/protocol',
   ],
   'src/plugins': ['src/config', 'src/failover/fence', 'src/failover/run', 'src/kubernetes', 'src/observe', 'src/protocol'],
+  'src/agent/report': [
+    'src/config',
+    'src/failover/fence',
+    'src/failover/outcome',
+    'src/kubernetes',
+    'src/observe',
+    'src/protocol',
+    'src/time',
+  ],
   'src/agent/queries': [
+    'src/failover/outcome',
     'src/agent/journal',
     'src/conditions',
     'src/config',
@@ -214,6 +226,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'src/time',
   ],
   'src/agent': [
+    'src/agent/report',
     'src/agent/fences',
     'src/agent/genesis',
     'src/agent/guard',
@@ -322,6 +335,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   'src/testbed/demo': ['src/testbed/stand-ins/observer', 'src/testbed/demo/run'],
   // The commands.
   'src/cli': [
+    'src/failover/outcome',
     'src/agent',
     'src/agent/genesis',
     'src/agent/journal',

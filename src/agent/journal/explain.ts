@@ -2,6 +2,8 @@
 import { readFence } from '../../failover/fence/fence-object.ts'
 import type { Fence } from '../../failover/fence/fence.ts'
 import { fenceId } from '../../failover/fence/names.ts'
+import { fenceSummary, type FenceSummary } from '../../failover/outcome/losses.ts'
+import { byAttention, type VmOutcome } from '../../failover/outcome/vm-outcome.ts'
 import type { KubeClient } from '../../kubernetes/client.ts'
 import { JSON_NULL, type OrNull } from '../../protocol/json.ts'
 import type { KeptLog, LogLine } from './kept-log.ts'
@@ -11,6 +13,16 @@ export interface Explained {
   /** Why the Fence could not be read, or empty. */
   readonly problem: string
   readonly events: readonly LogLine[]
+  /** Both are absent without the Fence. */
+  readonly summary?: FenceSummary
+  readonly vms?: readonly VmOutcome[]
+}
+
+interface ExplainOptions {
+  readonly client: KubeClient
+  readonly keptLog: KeptLog
+  readonly report: { readonly refresh: () => Promise<void>; readonly outcomesOf: (fence: Fence) => readonly VmOutcome[] }
+  readonly signal: AbortSignal
 }
 
 const BEFORE_MS = 60_000
@@ -27,10 +39,7 @@ export function linesAbout(name: string, lines: readonly LogLine[]): readonly Lo
   return lines.filter((line) => line['fence'] === name || (line['fence'] === undefined && isNear(line)))
 }
 
-export async function explain(
-  name: string,
-  { client, keptLog, signal }: { readonly client: KubeClient; readonly keptLog: KeptLog; readonly signal: AbortSignal },
-): Promise<Explained> {
+export async function explain(name: string, { client, keptLog, report, signal }: ExplainOptions): Promise<Explained> {
   const found = readFence(client, name, { signal }).then(
     (fence) => ({ fence: fence ?? JSON_NULL, problem: fence ? '' : `there is no Fence ${name}: kubectl get fences` }),
     (error: unknown) => ({
@@ -39,5 +48,8 @@ export async function explain(
     }),
   )
   const events = linesAbout(name, await keptLog.read())
-  return { ...(await found), events }
+  const [{ fence, problem }] = await Promise.all([found, report.refresh()])
+  if (fence === null) return { fence, problem, events }
+  const outcomes = report.outcomesOf(fence)
+  return { fence, problem, events, summary: fenceSummary({ fence, outcomes }), vms: outcomes.toSorted(byAttention) }
 }

@@ -40,6 +40,11 @@ export function createVerdicts({ state, heardOnMs, paths, nowMs, isoTime, log }:
       ...paths.map((path) => `${path} ${ago(heardOnMs.get(`${node} ${path}`))}`),
       `DRBD ${ago(state().process.contacts.get(node)?.storageAtMs)}`,
     ].join(', ')
+  const lastSeenAt = (node: NodeId): readonly (readonly [string, string])[] => {
+    const atMs = Math.max(...paths.map((path) => heardOnMs.get(`${node} ${path}`) ?? -Infinity))
+    const time = new Date(Date.parse(isoTime()) - (nowMs() - atMs))
+    return Number.isNaN(time.getTime()) ? [] : [[node, time.toISOString()]]
+  }
   return {
     onMessage: (from, message) => {
       if (message.kind === 'accepted') {
@@ -63,7 +68,9 @@ export function createVerdicts({ state, heardOnMs, paths, nowMs, isoTime, log }:
       const others = votes.epoch === membership.epoch ? [...votes.from] : []
       // Only the proposer knows the votes.
       const counted = others.length === 0 ? {} : { votes: [own.self.node, ...others, ...(own.epoch.hasWitnessVote ? ['the witness'] : [])] }
-      return { seenBy: own.self.node, ...counted, lastHeard: Object.fromEntries(fenced.map((node) => [node, evidence(node)])) }
+      const lastHeard = Object.fromEntries(fenced.map((node) => [node, evidence(node)]))
+      const seen = fenced.flatMap(lastSeenAt)
+      return { seenBy: own.self.node, ...counted, lastHeard, ...(seen.length > 0 && { lastSeenAt: Object.fromEntries(seen) }) }
     },
     lastVeto: () => lastVeto,
   }

@@ -1,5 +1,6 @@
 /** The data of `roomfence status`, the readiness and the gauges. */
 import type { TransportStats } from '../../evidence/transport.ts'
+import { noLosses } from '../../failover/outcome/losses.ts'
 import { droppedLines } from '../../observe/log.ts'
 import type { Metrics } from '../../observe/metrics.ts'
 import { otherTimes, whoLacks } from '../../protocol/agreement.ts'
@@ -53,6 +54,8 @@ export function statusOf(state: State, nowMs: number, shell: ShellStatus) {
   return {
     conditions: shell.conditions,
     operatorNeeds: shell.conditions.flatMap(operatorNeedOf),
+    losses: shell.losses ?? noLosses,
+    lossesProblem: shell.lossesProblem ?? JSON_NULL,
     roomLosses: roomLosses(state, shell, nowMs),
     node: state.self.node,
     isDryRun: state.brakes.isDryRun,

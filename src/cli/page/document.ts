@@ -17,7 +17,8 @@ p { margin: .3rem 0 }
 .room h2 { margin-top: .5rem }
 .wide { overflow-x: auto }
 table { border-collapse: collapse; font-size: .92rem; font-variant-numeric: tabular-nums }
-#evidence td { white-space: nowrap }
+#evidence td, #way td:not(:last-child), #history td:nth-child(-n+2) { white-space: nowrap }
+#way td:last-child { min-width: 14rem }
 th, td { border-bottom: 1px solid var(--line); padding: .2rem .8rem .2rem 0; text-align: left; vertical-align: top }
 #stale { background: CanvasText; color: Canvas; font-weight: 700; padding: .6rem; position: sticky; top: 0 }
 footer { margin: 1.5rem 0; font-size: .85rem }
@@ -54,7 +55,7 @@ export const DOCUMENT = `<!doctype html>
 <main>
 <div id="answer" aria-live="polite"></div>
 <h2>Rooms</h2><div id="rooms"></div>
-<h2>The way back</h2><div id="way"></div>
+<h2>VMs</h2><div id="way"></div>
 <h2>Who is heard, and when last</h2><div id="evidence"></div>
 <h2>History</h2><div id="history"></div>
 </main>

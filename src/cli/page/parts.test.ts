@@ -41,14 +41,14 @@ test('every part says in words what is so', () => {
   expect(parts.title).toBe('Not yet: roomfence')
   expect(plain(parts.rooms)).toContain('a: RUNS 2 of 2 nodes heard, 0 fenced. May be lost now: NO. b: FENCED 0 of 2 nodes heard, 2 fenced.')
   expect(plain(parts.evidence)).toContain('a2 a votes 0.2 s never')
-  expect(plain(parts.evidence)).toContain('b1 b FENCED')
-  expect(plain(parts.way)).toMatch(/BLOCKED: no replica b1 shop\/db RUNS b1 → a2 5 s$/)
+  expect(plain(parts.evidence)).toContain('b1 b FENCED never never ? ?')
+  expect(plain(parts.way)).toMatch(/starting 0 s b1 no replica shop\/db runs - b1 -&gt; a2$/)
   expect(parts.way).toContain('&lt;b&gt;web&lt;/b&gt;')
-  expect(plain(parts.history)).toContain('2026-12-22 01:23:59 UTC fence-1 room b silent on every path Acting; 1 of 2 VMs run elsewhere')
+  expect(plain(parts.history)).toContain('2026-12-22 01:23:59 UTC fence-1 room b silent on every path Acting. 1 of 2 VMs run again')
 })
 
 test('nothing but the time of day changes while all is well', () => {
   const [one, other] = ['03:00:00', '03:00:01'].map((time) => partsOf(watched(), time))
   expect({ ...one, foot: '' }).toEqual({ ...other, foot: '' })
-  expect(plain(one?.way ?? '')).toBe('No VM is on its way.')
+  expect(plain(one?.way ?? '')).toBe('No VM has been lost.')
 })

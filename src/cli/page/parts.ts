@@ -1,9 +1,12 @@
 /** Renders the parts of the status page. No information depends on colour. Pure. */
 import type { AgentStatus } from '../../agent/queries/status.ts'
-import { type Fence, isSettled, type OperatorNeed, type RecordedWorkload } from '../../failover/fence/fence.ts'
+import { countsText, currentFences, durationText, fenceText, nodeText, STATE_WORDS, timeText } from '../../conditions/vm-lines.ts'
+import type { Fence, OperatorNeed } from '../../failover/fence/fence.ts'
+import { fenceId, fullName } from '../../failover/fence/names.ts'
+import type { Losses } from '../../failover/outcome/losses.ts'
 import { JSON_NULL, type OrNull } from '../../protocol/json.ts'
 import { type Html, html } from './html.ts'
-import { isSilent, present, silences, type OperatorAnswer, verdictOf, type Watched } from './verdict.ts'
+import { isSilent, lossesSeen, silences, type OperatorAnswer, verdictOf, type Watched } from './verdict.ts'
 
 /** HTML by element id. Unchanged parts are not sent again. */
 export type PageParts = Readonly<Record<'title' | 'answer' | 'rooms' | 'evidence' | 'way' | 'history' | 'foot', string>>
@@ -55,87 +58,65 @@ function evidencePart(status: AgentStatus): Html {
   const rows = members.map(({ node, room, standing, isInMaintenance }) => {
     const state = isInMaintenance ? 'in maintenance' : standing === 'fenced' ? 'FENCED' : standing === 'voting' ? 'votes' : 'no vote yet'
     const peer = peers.find((one) => one.node === node)
+    // What a silent node last reported says nothing about its state now.
+    const heard = isSilent(status, node) ? undefined : peer
     const seen =
       node === self
         ? [...paths.map(() => 'here'), 'here', yesNo(api.isReachable), yesNo(watchdog.isArmed)]
         : [
             ...paths.map((path) => ago(peer?.pathSecondsAgo[path] ?? NEVER_SECONDS)),
             ago(peer?.storageSecondsAgo ?? NEVER_SECONDS),
-            yesNo(peer?.isApiReachable ?? JSON_NULL),
-            yesNo(peer === undefined ? JSON_NULL : peer.watchdogMs !== null),
+            yesNo(heard?.isApiReachable ?? JSON_NULL),
+            yesNo(heard === undefined ? JSON_NULL : heard.watchdogMs !== null),
           ]
     return [node, room, state, ...seen]
   })
   const third =
     witness.seat === null
       ? 'There is no witness.'
-      : `Witness: heard ${ago(witness.ackedSecondsAgo)} ago${witness.seat.isVoting ? '' : ', WITHOUT a vote'}.`
+      : `Witness: ${witness.ackedSecondsAgo >= NEVER_SECONDS ? 'NOT heard' : `heard ${ago(witness.ackedSecondsAgo)} ago`}${witness.seat.isVoting ? '' : ', WITHOUT a vote'}.`
   return html`${table(['node', 'room', 'state', ...paths.map((path) => `path ${path}`), 'DRBD', 'API server', 'watchdog'], rows)}<p>${third}</p>`
 }
 
-const WAYS: Readonly<Record<RecordedWorkload['state'], string>> = {
-  waiting: 'waits for its proof',
-  held: 'BLOCKED',
-  skipped: 'left as it is',
-  ordered: 'is being started',
-  running: 'RUNS',
-  stopped: 'stopped, as it should be',
-  failed: 'FAILED',
-  cleared: 'replaced',
-  moved: 'moved by others',
+function wayPart(losses: Losses): Html {
+  const current = currentFences(losses)
+  const [newest] = current
+  if (!newest) return html`<p>No VM has been lost.</p>`
+  const rows = losses.vms.map((vm) => [
+    fullName(vm),
+    vm.state === 'down' ? html`<b>${STATE_WORDS.down}</b>` : STATE_WORDS[vm.state],
+    durationText(vm.downSeconds),
+    nodeText(vm),
+    vm.reason?.message ?? '',
+  ])
+  const more = Object.values(losses.counts).reduce((sum, count) => sum + count, 0) - rows.length
+  return html`${current.map((summary) => html`<p>${fenceText(summary)}</p>`)}${
+    rows.length === 0 ? html`` : table(['VM', 'now', 'downtime', 'node', 'reason'], rows)
+  }${more > 0 ? html`<p>And ${more} more: roomfence explain ${newest.fence}</p>` : html``}`
 }
 
-const since = (from: string, to: string): string => {
-  const seconds = (Date.parse(to) - Date.parse(from)) / 1000
-  return Number.isFinite(seconds) && seconds >= 0 ? `${seconds.toFixed(0)} s` : ''
-}
-
-function wayPart(fences: readonly Fence[]): Html {
-  const [newest] = present(fences).filter(({ status }) => status.workloads.length > 0)
-  if (!newest) return html`<p>No VM is on its way.</p>`
-  const { workloads, startedAt, counts } = newest.status
-  const sorted = workloads.toSorted((a, b) => Number(isSettled(a.state)) - Number(isSettled(b.state)))
-  const rows = sorted.slice(0, MOST_ROWS).map(({ namespace, name, state, node, newNode, reason, at }) => {
-    const isBack = isSettled(state)
-    return [
-      `${namespace}/${name}`,
-      `${WAYS[state]}${state === 'held' || state === 'failed' ? `: ${reason}` : ''}`,
-      newNode === '' ? node : `${node} → ${newNode}`,
-      isBack ? since(startedAt, at) : '',
-    ]
+function historyPart(fences: readonly Fence[], losses: Losses): Html {
+  if (fences.length === 0) return html`<p>Nothing was ever fenced here.</p>`
+  const rows = fences.slice(0, MOST_ROWS).map(({ name, createdAt, spec, status }) => {
+    const summary = losses.fences.find(({ fence }) => fence === fenceId(spec.epoch))
+    return [timeText(createdAt), name, spec.reason, `${status.phase}. ${summary ? countsText(summary) : ''}`]
   })
-  const more =
-    workloads.length > MOST_ROWS ? html`<p>and ${workloads.length - MOST_ROWS} more: kubectl get fence ${newest.name} -o yaml</p>` : html``
-  return html`<p>${newest.name}: ${counts.running} of ${counts.vms} VMs run again.</p>${table(['workload', 'now', 'node', 'after'], rows)}${more}`
+  return table(['when', 'fence', 'why', 'now'], rows)
 }
-
-const historyPart = (fences: readonly Fence[]): Html =>
-  fences.length === 0
-    ? html`<p>Nothing was ever fenced here.</p>`
-    : table(
-        ['when', 'fence', 'why', 'now'],
-        fences
-          .slice(0, MOST_ROWS)
-          .map(({ name, createdAt, spec, status }) => [
-            createdAt.replace('T', ' ').replace('Z', ' UTC'),
-            name,
-            spec.reason,
-            `${status.phase}; ${status.counts.running} of ${status.counts.vms} VMs run elsewhere`,
-          ]),
-      )
 
 /** @param time the time of day */
 export function partsOf(watched: Watched, time: string): PageParts {
   const { status, fences, problem } = watched
   const verdict = verdictOf(watched)
+  const losses = lossesSeen(watched)
   const old = problem === '' ? html`` : html`<p><b>This may be old:</b> ${problem}</p>`
   return {
     title: html`${verdict.answer}: roomfence`.text,
     answer: answerPart(verdict).text,
     rooms: roomsPart(status).text,
     evidence: evidencePart(status).text,
-    way: html`${old}${wayPart(fences)}`.text,
-    history: historyPart(fences).text,
+    way: html`${old}${wayPart(losses)}`.text,
+    history: historyPart(fences, losses).text,
     foot: html`As ${status.node} sees it, epoch ${status.epoch ?? 'none'}, at ${time}. This page changes nothing: <code>roomfence status</code> says more.`
       .text,
   }

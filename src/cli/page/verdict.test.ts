@@ -1,10 +1,16 @@
 import { expect, test } from 'vitest'
 import { fenceOfRoomB, watched } from '../../../test/support/watched.ts'
 import { fencing, first } from '../../../test/support/protocol-states.ts'
+import { exampleRecord } from '../../../test/support/failover-examples.ts'
 import { verdictOf } from './verdict.ts'
 
 const fenced = fencing(first, 'b1', 'b2')
 const counts = { pods: 0, vms: 9, running: 9, held: 0, unplaced: 0, volumeAttachments: 0 }
+const workloadsOf = (running: number) =>
+  Array.from(
+    { length: 9 },
+    (_, index) => ({ ...exampleRecord(`vm-${index}`), at: '', state: index < running ? 'running' : 'ordered' }) as const,
+  )
 
 test('yes, while all is well', () => {
   expect(verdictOf(watched())).toMatchObject({ answer: 'Yes', because: [expect.stringContaining('All is well')], now: [] })
@@ -22,11 +28,13 @@ test('not yet, while a room is silent: it counts down to the fence', () => {
 test('not yet, while VMs are on their way; yes, when they run, with what can wait until morning', () => {
   const silentMs = { b1: 30_000, b2: 30_000 }
   const on = (phase: 'Acting' | 'Finished', running: number) =>
-    verdictOf(watched({ membership: fenced, silentMs, fences: [fenceOfRoomB({ phase, counts: { ...counts, running } })] }))
-  expect(on('Acting', 4)).toMatchObject({ answer: 'Not yet', because: ['fence-1 is under way: 4 of 9 VMs run again.'] })
+    verdictOf(watched({ membership: fenced, silentMs, fences: [fenceOfRoomB({ phase, workloads: workloadsOf(running) })] }))
+  expect(on('Acting', 4)).toMatchObject({ answer: 'Not yet', because: ['fence-1 is under way. 4 of 9 VMs run again, 5 starting.'] })
+  const beginning = watched({ membership: fenced, silentMs, fences: [fenceOfRoomB({ phase: 'Recorded' })] })
+  expect(verdictOf(beginning).because).toEqual(['fence-1 is under way.'])
   expect(on('Finished', 9)).toMatchObject({
     answer: 'Yes',
-    because: [expect.stringContaining('b was lost and is fenced (fence-1). 9 of 9 VMs from there run elsewhere')],
+    because: [expect.stringContaining('and is fenced (fence-1). 9 of 9 VMs run again.')],
     later: expect.arrayContaining([expect.objectContaining({ waitingFor: expect.stringContaining('a may not be lost now') })]),
   })
 })

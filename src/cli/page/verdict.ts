@@ -1,5 +1,10 @@
 /** Decides whether an operator must act, from one agent's status and the Fence objects. Pure. */
 import type { Condition } from '../../conditions/condition.ts'
+import { downFindings } from '../../conditions/types/vms.ts'
+import { countsText, currentFences, fenceText } from '../../conditions/vm-lines.ts'
+import { fenceId } from '../../failover/fence/names.ts'
+import { type Losses, lossesOf } from '../../failover/outcome/losses.ts'
+import { vmOutcomes } from '../../failover/outcome/vm-outcome.ts'
 import type { FencesRead } from '../../agent/queries/fences-read.ts'
 import type { AgentStatus } from '../../agent/queries/status.ts'
 import type { Fence, OperatorNeed } from '../../failover/fence/fence.ts'
@@ -29,8 +34,16 @@ export interface Silence {
   readonly fencedInSeconds: number
 }
 
-export const present = (fences: readonly Fence[]): readonly Fence[] =>
+const present = (fences: readonly Fence[]): readonly Fence[] =>
   fences.filter(({ spec, status }) => status.phase !== 'Unfenced' && !spec.dryRun)
+
+/** The agent's record of the VMs. Until it includes every fence that stands, the Fences alone decide. */
+export function lossesSeen({ status: { losses }, fences }: Watched): Losses {
+  const standing = present(fences)
+  if (standing.every(({ spec }) => losses.fences.some(({ fence }) => fence === fenceId(spec.epoch)))) return losses
+  const outcomesOf = (fence: Fence) => vmOutcomes({ fence, nowMs: Date.parse(fence.status.updatedAt || fence.createdAt) })
+  return lossesOf(standing.map((fence) => ({ fence, outcomes: outcomesOf(fence) })))
+}
 
 /** The time since this agent last heard the node, or 0 for its own node. */
 function silenceOf({ node: self, peers }: AgentStatus, node: string): number {
@@ -66,7 +79,7 @@ const byNextStep = (conditions: readonly Condition[]): readonly OperatorNeed[] =
     next,
   }))
 
-function needsNow({ status, fences }: Watched, isMoving: boolean): readonly OperatorNeed[] {
+function needsNow({ status, fences }: Watched, losses: Losses, isMoving: boolean): readonly OperatorNeed[] {
   const { node, conditions } = status
   // If the other room has taken over, this node's lack of votes needs no action.
   const isFencedElsewhere = present(fences).some(({ spec }) => spec.nodes.includes(node))
@@ -74,6 +87,7 @@ function needsNow({ status, fences }: Watched, isMoving: boolean): readonly Oper
   const isExpected = ({ id, wait }: Condition): boolean => (wait === 'votes' && isFencedElsewhere) || (id === 'StorageAlarm' && isMoving)
   const needs = [
     ...byNextStep(conditions.filter((one) => one.isUrgent && !isExpected(one))),
+    ...downFindings(losses).map(({ reason, next }) => ({ waitingFor: reason, next })),
     ...present(fences).flatMap(({ name, status: { phase, operator, counts } }) => [
       ...(phase === 'NeedsOperator' ? [operator] : []),
       ...(phase === 'Finished' && counts.unplaced > 0
@@ -92,7 +106,7 @@ function needsNow({ status, fences }: Watched, isMoving: boolean): readonly Oper
 const about = (seconds: number): string => `${Math.ceil(seconds)} s`
 
 /** The work in progress that needs no operator. */
-function underWay(watched: Watched): readonly string[] {
+function underWay(watched: Watched, losses: Losses): readonly string[] {
   const { status, fences, problem } = watched
   const { node, members, epoch, permitRemainingSeconds, permitWait, proofs } = status
   if (epoch === null) return ['roomfence has not begun: roomfence init']
@@ -103,9 +117,12 @@ function underWay(watched: Watched): readonly string[] {
       ({ name, silentSeconds, fencedInSeconds }) =>
         `${name} has been silent for ${about(silentSeconds)}. Unless it is heard again, it is fenced in ${about(fencedInSeconds)} at most.`,
     ),
-    ...present(fences).flatMap(({ name, status: { phase, counts } }) =>
-      phase === 'Finished' || phase === 'NeedsOperator' ? [] : [`${name} is under way: ${counts.running} of ${counts.vms} VMs run again.`],
-    ),
+    ...currentFences(losses).flatMap((summary) => {
+      const phase = present(fences).find(({ spec }) => fenceId(spec.epoch) === summary.fence)?.status.phase ?? 'Finished'
+      const isOver = (phase === 'Finished' || phase === 'NeedsOperator') && summary.counts.starting === 0
+      const hasVms = Object.values(summary.counts).some((count) => count > 0)
+      return isOver ? [] : [`${summary.fence} is under way.${hasVms ? ` ${countsText(summary)}` : ''}`]
+    }),
     ...(soon.length === 0 ? [] : [`It will be certain in ${about(Math.max(...soon))} that the fenced nodes have stopped.`]),
     ...(isFenced
       ? [`${node} is fenced itself, and cannot tell. Open this page on a node that runs.`]
@@ -113,8 +130,8 @@ function underWay(watched: Watched): readonly string[] {
         ? []
         : [`${node} may run nothing at the moment: ${permitWait?.reason ?? 'it has no permit'}.`]),
     ...unseen(watched).map((name) => `${name} is chosen. What runs again is not known here yet.`),
-    ...(problem !== '' && members.some(({ standing }) => standing === 'fenced')
-      ? ['No API server answers, so the state of the VMs is unknown here.']
+    ...((problem !== '' && members.some(({ standing }) => standing === 'fenced')) || status.lossesProblem !== null
+      ? [`The state of the VMs is unknown here: ${problem || status.lossesProblem}.`]
       : []),
   ]
 }
@@ -131,21 +148,19 @@ const unseen = ({ status: { members, isDryRun }, fences }: Watched): readonly st
         ),
       ].filter((name) => !fences.some((fence) => fence.name === name))
 
-function allIsWell({ status, fences }: Watched): readonly string[] {
-  const fenced = present(fences).map(({ name, spec: { rooms, nodes }, status: { counts } }) => {
-    const who = rooms.length > 0 ? rooms.join(', ') : nodes.join(', ')
-    return `${who} was lost and is fenced (${name}). ${counts.running} of ${counts.vms} VMs from there run elsewhere; no other has to.`
-  })
+function allIsWell({ status }: Watched, losses: Losses): readonly string[] {
+  const fenced = losses.fences.filter(({ unfenced }) => !unfenced).map(fenceText)
   const isSpare = status.roomLosses.every(({ isSurvivable }) => isSurvivable)
   return fenced.length > 0 ? fenced : [isSpare ? 'All is well. Either room may be lost now.' : 'Nothing is down, and nothing waits.']
 }
 
 export function verdictOf(watched: Watched): OperatorAnswer {
-  const moving = underWay(watched)
-  const now = needsNow(watched, moving.length > 0)
+  const losses = lossesSeen(watched)
+  const moving = underWay(watched, losses)
+  const now = needsNow(watched, losses, moving.length > 0)
   const later = byNextStep(watched.status.conditions.filter(({ severity }) => severity !== 'info'))
   if (now.length > 0) return { answer: 'No', because: moving, now, later: [] }
   return moving.length > 0
     ? { answer: 'Not yet', because: moving, now: [], later: [] }
-    : { answer: 'Yes', because: allIsWell(watched), now: [], later }
+    : { answer: 'Yes', because: allIsWell(watched, losses), now: [], later }
 }

@@ -8,6 +8,8 @@ export interface FenceEvidence {
   readonly votes?: readonly string[]
   /** By node: how long ago it was heard, path by path. */
   readonly lastHeard: { readonly [node: string]: string }
+  /** By node: its last sign of life on any path, in RFC 3339. */
+  readonly lastSeenAt?: { readonly [node: string]: string }
 }
 
 export interface FenceSpec {
@@ -39,6 +41,34 @@ export type WorkloadState = 'waiting' | 'held' | 'skipped' | 'ordered' | 'runnin
 export const isSettled = (state: WorkloadState): boolean =>
   state === 'running' || state === 'stopped' || state === 'failed' || state === 'cleared' || state === 'moved'
 
+/** Why a VM does not run. */
+export interface VmReason {
+  readonly code:
+    | 'AwaitingProof'
+    | 'AwaitingWave'
+    | 'Starting'
+    | 'Blocked'
+    | 'Failed'
+    | 'Unschedulable'
+    | 'KubeVirtError'
+    | 'IOError'
+    | 'OptedOut'
+    | 'RunStrategy'
+    | 'Stopped'
+    | 'Deleted'
+  /** Kubernetes' or KubeVirt's own words, where they give any. */
+  readonly message: string
+}
+
+/** How the loss ended for a VM. It is recorded after the failover, and may differ from the workload's `state`. */
+export interface RecordedOutcome {
+  readonly state: 'running' | 'off'
+  readonly reason?: VmReason
+  readonly newNode?: string
+  readonly runningAt?: string
+  readonly readyAt?: string
+}
+
 /** A VM or other workload that the Fence tracks. It is recorded before its pod is deleted, because the cluster then loses these facts. */
 export interface RecordedWorkload {
   readonly kind: 'VirtualMachine' | 'VirtualMachineInstance' | 'Pod'
@@ -61,6 +91,7 @@ export interface RecordedWorkload {
   readonly set?: string
   /** Name of the instance that the set runs in its place. */
   readonly replacedBy?: string
+  readonly outcome?: RecordedOutcome
   readonly at: string
 }
 

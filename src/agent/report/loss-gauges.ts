@@ -1,0 +1,34 @@
+/** The gauges of fences and their VMs. They hold timestamps and totals, so no value depends on the scrape interval. */
+import { fullName } from '../../failover/fence/names.ts'
+import { isOut, type Losses } from '../../failover/outcome/losses.ts'
+import type { Metrics } from '../../observe/metrics.ts'
+import type { Membership } from '../../protocol/membership.ts'
+
+/** Bounds the series that name a VM. The totals count all of them. */
+export const MAX_VM_SERIES = 50
+
+const secondsOf = (time: string): number => Date.parse(time) / 1_000
+
+/** @param losses undefined on an agent that does not coordinate */
+export function showLosses(metrics: Metrics, losses: Losses | undefined): void {
+  const { vmDownSince, vmsDown, fenceStart, fenceEnd, fenceVms, fenceDowntime } = metrics
+  for (const gauge of [vmDownSince, fenceStart, fenceEnd, fenceVms, fenceDowntime]) gauge.reset()
+  vmsDown.set(losses?.counts.down ?? 0)
+  for (const vm of losses?.vms.filter(isOut).slice(0, MAX_VM_SERIES) ?? []) {
+    const labels = { vm: fullName(vm), state: vm.state, reason: vm.reason?.code ?? '', fence: vm.fence }
+    vmDownSince.set(labels, secondsOf(vm.stoppedAgainAt ?? vm.lastSeenAt))
+  }
+  for (const { fence, subject, cause, startedAt, counts, longestDownSeconds, unfenced } of losses?.fences ?? []) {
+    fenceStart.set({ fence, subject, cause }, secondsOf(startedAt))
+    fenceDowntime.set({ fence }, longestDownSeconds)
+    for (const [state, count] of Object.entries(counts)) fenceVms.set({ fence, state }, count)
+    if (unfenced) fenceEnd.set({ fence, by: unfenced.by }, secondsOf(unfenced.at))
+  }
+}
+
+/** @param membership undefined on an agent that does not coordinate */
+export function showMembers({ memberState }: Metrics, membership: Pick<Membership, 'members'> | undefined): void {
+  memberState.reset()
+  for (const { node, room, standing, isInMaintenance } of membership?.members ?? [])
+    memberState.set({ member: node, room }, isInMaintenance ? 2 : standing === 'fenced' ? 3 : standing === 'voting' ? 0 : 1)
+}
