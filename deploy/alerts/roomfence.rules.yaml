@@ -198,6 +198,14 @@ groups:
           runbook_url: docs/runbook.md#roomfencecapacitymissing
           summary: '{{ $value }} pods would find no node if {{ $labels.room }} were lost'
           description: 'Some pods would find no node if this room were lost. `roomfence drill ROOM` lists them. Do: add nodes, or lower the requests.'
+      - alert: RoomfenceVmUnprotected
+        expr: max by (cluster, vm, room, reason) (roomfence_vm_unprotected) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          runbook_url: docs/runbook.md#roomfencevmunprotected
+          summary: 'VM {{ $labels.vm }} would stay down if {{ $labels.room }} were lost: {{ $labels.reason }}'
+          description: 'For ten minutes, a VM has had no place, no current replica or no proof for the loss of its room. At most 50 VMs are named. Do: read the reason in `roomfence drill ROOM`. Add capacity, repair the replica, or relax the VM''s placement rules.'
       - alert: RoomfenceNodeUnguarded
         expr: max by (cluster, node) (label_replace(roomfence_node_unguarded, "node", "$1", "exported_node", "(.+)")) == 1
         for: 10m

@@ -112,7 +112,7 @@ export async function runAgent(
   const { guard } = parts
   if (loop.state().process.containment.target !== 'none') guard.contain(loop.state().process.containment.target)
   const { known, review, report } = createKnownNow(surroundings, parts, probe)
-  const conditions = createConditions(surroundings, parts, known)
+  const conditions = createConditions(surroundings, parts, { known, report })
   const pulse = startPulse(surroundings, parts, review, conditions)
   void announceStart(surroundings, loop, known)
   if (guard.lastReset !== undefined)
@@ -162,7 +162,7 @@ interface Pulse {
 /** Starts the periodic work. */
 function startPulse(
   { configuration, source, self, client, network, stopping, log }: Surroundings,
-  { loop, storage, guard, fences, capacity, datastore, bmcs }: Parts,
+  { loop, storage, guard, fences, datastore, bmcs }: Parts,
   reviewKnown: () => void,
   reviewConditions: () => unknown,
 ): Pulse {
@@ -184,7 +184,6 @@ function startPulse(
     datastore?.review()
     bmcs.review()
     fences.review()
-    capacity.review()
     findMoved()
     readAbsent()
     followLabel()

@@ -10,6 +10,8 @@ import { createWitnessWay } from '../conditions/witness-way.ts'
 import { isoTime, nowMs, wallMs } from '../time/clock.ts'
 import { createClockSteps } from '../conditions/clock-steps.ts'
 import { instanceNodesOf } from '../datastore/runtime/voting.ts'
+import type { Forecaster } from '../failover/capacity/capacity.ts'
+import { forecastRoom } from './queries/drill.ts'
 import type { Parts } from './parts.ts'
 import { configuredFacts } from './queries/configured.ts'
 import { createReport, type Report } from './report/report.ts'
@@ -35,14 +37,25 @@ function watchHost({ isDryRun, containment, stateDirectory }: Surroundings['conf
   }
 }
 
-const reportOf = (surroundings: Surroundings, { loop, fences }: Parts): Report =>
+const reportOf = (surroundings: Surroundings, { loop, fences, capacity }: Parts): Report =>
   createReport({
     ...surroundings,
     state: loop.state,
     isCoordinator: fences.isCoordinator,
     isExecuting: () => fences.underWay().length > 0,
+    counted: capacity.protection,
     signal: surroundings.stopping.signal,
   })
+
+const forecasterOf = (
+  { client, configuration, stopping: { signal } }: Surroundings,
+  { storage }: Parts,
+  known: () => Known,
+): Forecaster => ({
+  isoTime,
+  forecast: async (room, cluster) =>
+    forecastRoom(room, cluster, { client, configuration, known: known(), storageFacts: storage.facts(), signal }),
+})
 
 export function createKnownNow(surroundings: Surroundings, parts: Parts, probe: ApiProbe): KnownNow {
   const { configuration, source, network, keyRing, saves, isOnHost } = surroundings
@@ -57,44 +70,48 @@ export function createKnownNow(surroundings: Surroundings, parts: Parts, probe: 
   const clockSteps = createClockSteps()
   const witnessWay = createWitnessWay()
   let withoutNewKey: readonly string[] = []
+  const known = (): Known => ({
+    state: loop.state(),
+    nowMs: nowMs(),
+    configured,
+    isOnHost,
+    underWay: fences.underWay(),
+    blockedFailovers: fences.operatorNeeds(),
+    returns: fences.returns(),
+    losses: report.losses(),
+    lossesProblem: report.problem(),
+    protection: report.protection(),
+    blindness: guard.blindness(),
+    openVolumes: [...new Set(guard.openVolumes().map(({ name }) => name))],
+    host: host(),
+    isArmed: guard.isArmed(),
+    watchdog: guard.watchdogFacts(),
+    clockStep: clockSteps.last(),
+    api: probe.current(),
+    storage: storage.status(),
+    datastore: datastore?.status(),
+    instanceNodes,
+    unplacedPods: capacity.unplacedPods(),
+    unguarded: capacity.unguarded(),
+    bmcs: bmcs.status(),
+    arrays,
+    unnamedClients: fences.unnamedClients(),
+    missingPolicies: fences.confirmations.missingPolicies(),
+    witnessLostWith: witnessWay.lostWith(),
+    paths,
+    heardOnMs: network.heardOnMs,
+    unansweredSinceMs: network.probes.unansweredSinceMs,
+    clockRates: network.probes.clockRates,
+    otherKeyAtMs: network.otherKeyAtMs(),
+    withoutNewKey,
+    lastSave: saves.last(),
+  })
+  const forecaster = forecasterOf(surroundings, parts, known)
   return {
     report,
-    known: () => ({
-      state: loop.state(),
-      nowMs: nowMs(),
-      configured,
-      isOnHost,
-      underWay: fences.underWay(),
-      blockedFailovers: fences.operatorNeeds(),
-      returns: fences.returns(),
-      losses: report.losses(),
-      lossesProblem: report.problem(),
-      blindness: guard.blindness(),
-      openVolumes: [...new Set(guard.openVolumes().map(({ name }) => name))],
-      host: host(),
-      isArmed: guard.isArmed(),
-      watchdog: guard.watchdogFacts(),
-      clockStep: clockSteps.last(),
-      api: probe.current(),
-      storage: storage.status(),
-      datastore: datastore?.status(),
-      instanceNodes,
-      unplacedPods: capacity.unplacedPods(),
-      unguarded: capacity.unguarded(),
-      bmcs: bmcs.status(),
-      arrays,
-      unnamedClients: fences.unnamedClients(),
-      missingPolicies: fences.confirmations.missingPolicies(),
-      witnessLostWith: witnessWay.lostWith(),
-      paths,
-      heardOnMs: network.heardOnMs,
-      unansweredSinceMs: network.probes.unansweredSinceMs,
-      clockRates: network.probes.clockRates,
-      otherKeyAtMs: network.otherKeyAtMs(),
-      withoutNewKey,
-      lastSave: saves.last(),
-    }),
+    known,
     review: () => {
+      capacity.review(forecaster)
       clockSteps.review(wallMs(), nowMs())
       witnessWay.review(loop.state(), nowMs())
       report.review()
@@ -105,10 +122,19 @@ export function createKnownNow(surroundings: Surroundings, parts: Parts, probe: 
 }
 
 /** @returns a function that evaluates the conditions, publishes them, and returns those that hold. */
-export function createConditions(surroundings: Surroundings, { fences }: Parts, known: () => Known): () => readonly Condition[] {
+export function createConditions(
+  surroundings: Surroundings,
+  { fences }: Parts,
+  { known, report }: Omit<KnownNow, 'review'>,
+): () => readonly Condition[] {
   const { client, configuration, stopping, log, metrics } = surroundings
   const isEnabled = configuration.failover.events && !configuration.isDryRun
   const events = startEventWriter({ client, reporter: configuration.node, isoTime, signal: stopping.signal, isEnabled })
   const track = createTracker({ types: conditionTypes, isoTime, isCoordinator: fences.isCoordinator, events, log, metrics })
-  return () => track(known())
+  return () => {
+    const now = known()
+    const conditions = track(now)
+    report.publish(now, conditions)
+    return conditions
+  }
 }

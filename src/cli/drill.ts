@@ -1,29 +1,54 @@
 /** The text output of `roomfence drill`. Pure. */
 import { firstNames } from '../protocol/first-names.ts'
 import type { Drill } from '../agent/queries/drill.ts'
+import { fitText } from '../failover/brakes/capacity.ts'
+import { fullName } from '../failover/fence/names.ts'
 
 const MOST_NAMES = 20
 
 const named = (names: readonly string[], isWide: boolean): string => firstNames(names, isWide ? Infinity : MOST_NAMES)
 
+const section = (title: string, lines: readonly string[]): readonly string[] => (lines.length === 0 ? [] : ['', title, ...lines])
+const adviceLines = (advice: Drill['obstacles']): readonly string[] =>
+  advice.flatMap(({ reason, next }) => [`  - ${reason}`, `    next: ${next}`])
+
 export function drillText(drill: Drill, isWide: boolean): string {
-  const { room, nodes, obstacles, fenceSeconds, startSeconds, moves, blocked, unplaced } = drill
+  const { room, nodes, obstacles, fenceSeconds, startSeconds, vms, moves, blocked, doubtful, preempted, warnings } = drill
   const start = startSeconds === null ? 'after an operator has confirmed that its nodes are off' : `about ${startSeconds} s after the loss`
+  const limited = (lines: readonly string[]): readonly string[] =>
+    isWide || lines.length <= MOST_NAMES ? lines : [...lines.slice(0, MOST_NAMES), `  and ${lines.length - MOST_NAMES} more; see -o wide`]
+  const vmsIn = (...states: readonly string[]): readonly string[] =>
+    vms.filter(({ state }) => states.includes(state)).map((vm) => `  - ${fullName(vm)}: ${vm.reason?.message ?? ''}`)
+  const podsWith = (answer: string): readonly string[] =>
+    doubtful.filter(({ fit }) => fit.answer === answer).map(({ pod, fit }) => `  - ${pod}: ${fitText(fit)}`)
+  const vmNames = new Set(vms.map(fullName))
+  const blockedPods = blocked.filter(({ workload }) => !vmNames.has(workload)).map(({ workload, reason }) => `  - ${workload}: ${reason}`)
+  const restarts = Map.groupBy(
+    vms.filter(({ state }) => state === 'protected'),
+    ({ proof, seconds }) => `after about ${seconds} s, with the ${proof} proof`,
+  )
   return [
     `If room ${room} were lost now (${nodes.join(', ')}): fenced after about ${fenceSeconds} s, first start ${start}.`,
-    ...(obstacles.length === 0 ? [] : ['', 'That needs an operator, because:']),
-    ...obstacles.flatMap(({ reason, next }) => [`  - ${reason}`, `    next: ${next}`]),
-    '',
-    'Workloads start elsewhere in this order:',
-    ...(moves.length === 0 ? ['  nothing'] : moves.map(({ stage, workloads }) => `  ${stage}: ${named(workloads, isWide)}`)),
-    ...(blocked.length === 0 ? [] : ['', 'What stays down:', ...blocked.map(({ workload, reason }) => `  - ${workload}: ${reason}`)]),
-    ...(unplaced.length === 0 ? [] : ['', `No node has a place for: ${named(unplaced, isWide)}`]),
+    ...section('That needs an operator, because:', adviceLines(obstacles)),
+    ...section('What stays down:', limited([...vmsIn('unprotected'), ...blockedPods, ...podsWith('does-not-fit')])),
+    ...section('What stays off by policy:', limited(vmsIn('off'))),
+    ...section('What cannot be predicted:', limited([...vmsIn('unknown'), ...podsWith('unknown')])),
+    ...section(
+      'Protected VMs:',
+      [...restarts].map(([when, ones]) => `  ${when}: ${named(ones.map(fullName), isWide)}`),
+    ),
+    ...section(
+      'Workloads start elsewhere in this order:',
+      moves.length === 0 ? ['  nothing'] : moves.map(({ stage, workloads }) => `  ${stage}: ${named(workloads, isWide)}`),
+    ),
+    ...(preempted.length === 0 ? [] : ['', `To make space, the scheduler preempts: ${named(preempted, isWide)}`]),
+    ...section('Warnings:', adviceLines(warnings)),
     '',
     'Nothing was changed.',
     '',
   ].join('\n')
 }
 
-/** 1 if a workload would not recover without an operator. */
-export const drillExitCode = ({ obstacles, blocked, unplaced }: Drill): number =>
-  obstacles.length + blocked.length + unplaced.length > 0 ? 1 : 0
+/** 1 if a workload would not recover without an operator. A VM that stays off by its own policy does not count. */
+export const drillExitCode = ({ obstacles, vms, blocked, unplaced }: Drill): number =>
+  obstacles.length + blocked.length + unplaced.length > 0 || vms.some(({ state }) => state === 'unprotected') ? 1 : 0

@@ -2,7 +2,7 @@
 import { stringify } from 'yaml'
 import type { Condition } from '../conditions/condition.ts'
 import { lossLines } from '../conditions/room-loss.ts'
-import { lossesLines } from '../conditions/vm-lines.ts'
+import { lossesLines, protectionLines } from '../conditions/vm-lines.ts'
 import type { AgentStatus } from '../agent/queries/status.ts'
 import { inColumns } from '../conditions/columns.ts'
 
@@ -13,15 +13,16 @@ const MAX_VM_ROWS = 20
 const ago = (seconds = NEVER_SECONDS): string => (seconds >= NEVER_SECONDS ? 'no' : `${Math.max(0, seconds).toFixed(1)} s ago`)
 
 export function statusText(status: AgentStatus, isWide: boolean): string {
-  const { roomLosses, conditions, losses, lossesProblem, ...rest } = status
+  const { roomLosses, conditions, losses, lossesProblem, protection, ...rest } = status
   const { lastVeto } = status
   const urgent = conditions.filter(({ isUrgent }) => isUrgent)
   const others = conditions.filter(({ id, isUrgent }) => !isUrgent && id !== 'RoomNotSurvivable' && id !== 'DecideBeforeArming')
   return [
     ...(lossesProblem === null ? [] : [`The state of the VMs may be outdated: ${lossesProblem}.`]),
-    ...lossesLines(losses, isWide ? Infinity : MAX_VM_ROWS),
+    ...lossesLines(losses, isWide ? Infinity : MAX_VM_ROWS, isWide),
     ...(urgent.length === 0 ? [] : ['AN OPERATOR IS NEEDED: this does not resolve by itself.', ...conditionLines(urgent), '']),
     ...lossLines(roomLosses),
+    ...protectionLines(protection ?? undefined, isWide ? Infinity : MAX_VM_ROWS, isWide),
     '',
     ...nodeLines(status),
     '',

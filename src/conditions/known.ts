@@ -1,6 +1,7 @@
 /** Everything that conditions are evaluated against. Pure. */
 import type { OperatorNeed, RecordedReturn } from '../failover/fence/fence.ts'
 import type { Losses } from '../failover/outcome/losses.ts'
+import type { Protection } from '../failover/outcome/protection.ts'
 import type { ApiReachability } from '../evidence/api-probe.ts'
 import type { ClockRate } from '../evidence/probe.ts'
 import type { Member } from '../protocol/membership.ts'
@@ -30,6 +31,8 @@ export interface Known extends LossFacts {
   /** What happened to the VMs of the recent fences, and why that may be outdated. */
   readonly losses?: Losses
   readonly lossesProblem?: string | undefined
+  /** The coordinator's last forecast for each VM. */
+  readonly protection?: Protection | undefined
   /** Why the agent cannot see the pods of its node, if it cannot. */
   readonly blindness: string | undefined
   /** Volumes that a pause of this node does not stop. */

@@ -144,7 +144,7 @@ test('a room may not be lost while a volume that is written there has no current
 })
 
 test('pods that would find no node speak against the loss of their room', () => {
-  expect(answers({ facts: { unplacedPods: new Map([['b', 3]]) } })).toEqual({ a: [], b: ['3 pods would find no node by their requests'] })
+  expect(answers({ facts: { unplacedPods: new Map([['b', 3]]) } })).toEqual({ a: [], b: ['3 pods would find no node'] })
 })
 
 test('in words: a line a room, and what to do under each reason', () => {

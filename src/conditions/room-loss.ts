@@ -253,9 +253,7 @@ function onlyHere({ state, room, remaining }: Loss, { storage: { volumes } }: Lo
 
 function unplaced({ room }: Loss, { unplacedPods }: LossFacts): Advice | undefined {
   const pods = unplacedPods.get(room) ?? 0
-  return pods === 0
-    ? undefined
-    : { reason: `${pods} pods would find no node by their requests`, next: 'add nodes or lower requests; the log of this agent names them' }
+  return pods === 0 ? undefined : { reason: `${pods} pods would find no node`, next: `roomfence drill ${room} names them and the reasons` }
 }
 
 /** What a room needs to regain its votes. */

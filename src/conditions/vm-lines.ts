@@ -1,6 +1,7 @@
 /** The words for the VMs' records. `status`, `explain`, the page and the published status share them. Pure. */
 import { fullName } from '../failover/fence/names.ts'
 import { type FenceSummary, isOut, type Losses } from '../failover/outcome/losses.ts'
+import type { Protection, VmForecast } from '../failover/outcome/protection.ts'
 import type { VmOutcome, VmState } from '../failover/outcome/vm-outcome.ts'
 import { inColumns } from './columns.ts'
 
@@ -57,12 +58,12 @@ export function vmTable(vms: readonly VmOutcome[], hasTimes: boolean): readonly 
   return rows.length === 0 ? [] : inColumns([head, ...rows])
 }
 
-/** What happened, and the VMs that do not run. */
-export function lossesLines(losses: Losses, maxRows: number): readonly string[] {
+/** What happened, and the VMs that do not run. @param hasAll also lists those that run again */
+export function lossesLines(losses: Losses, maxRows: number, hasAll: boolean): readonly string[] {
   const current = currentFences(losses)
-  const { down, starting, off } = losses.counts
-  const shown = losses.vms.filter(({ state }) => state !== 'running').slice(0, maxRows)
-  const more = down + starting + off - shown.length
+  const { down, starting, off, running } = losses.counts
+  const shown = losses.vms.filter(({ state }) => hasAll || state !== 'running').slice(0, maxRows)
+  const more = down + starting + off + (hasAll ? running : 0) - shown.length
   const [newest] = current
   if (!newest) return []
   return [
@@ -71,4 +72,32 @@ export function lossesLines(losses: Losses, maxRows: number): readonly string[] 
     `${more > 0 ? `And ${more} more. ` : ''}All VMs: roomfence explain ${newest.fence}`,
     '',
   ]
+}
+
+export const PROTECTION_WORDS: Readonly<Record<VmForecast['state'], string>> = {
+  unprotected: 'NOT protected',
+  unknown: 'unknown',
+  off: 'off by policy',
+  protected: 'protected',
+}
+
+export const forecastText = ({ reason, proof, seconds }: VmForecast): string =>
+  reason?.message ?? `restarts after about ${durationText(seconds)}, with the ${proof} proof`
+
+export function protectionText({ at, rooms }: Protection): string {
+  const parts = Object.entries(PROTECTION_WORDS).flatMap(([state, word]) => {
+    const count = rooms.reduce((sum, { counts }) => sum + counts[state as VmForecast['state']], 0)
+    return count === 0 ? [] : [`${count} ${word}`]
+  })
+  return parts.length === 0 ? '' : `VMs if their room were lost, as of ${timeText(at)}: ${parts.join(', ')}.`
+}
+
+/** @param hasAll also lists the VMs that are protected, or off by policy */
+export function protectionLines(protection: Protection | undefined, maxRows: number, hasAll: boolean): readonly string[] {
+  if (!protection || protection.vms.length === 0) return []
+  const rows = protection.vms
+    .filter(({ state }) => hasAll || state === 'unprotected' || state === 'unknown')
+    .slice(0, maxRows)
+    .map((vm) => [fullName(vm), vm.room, PROTECTION_WORDS[vm.state], forecastText(vm)])
+  return ['', protectionText(protection), ...(rows.length === 0 ? [] : inColumns([['VM', 'ROOM', 'STATE', 'REASON'], ...rows]))]
 }

@@ -5,21 +5,23 @@ import { listAt, textAt } from './reading.ts'
  * As the scheduler counts them: the containers and side-cars together, or the largest init container with the side-cars started before it, and the
  * runtime class's overhead. Requests of the pod itself stand in for those of its containers.
  */
-export function requestsOf(object: unknown): { readonly cpuMilli: number; readonly memoryBytes: number } {
-  const amount = (name: 'cpu' | 'memory'): number => {
-    const of = (one: unknown): number => quantity(textAt(one, 'resources', 'requests', name))
-    let sideCars = 0
-    let largest = 0
-    for (const container of listAt(object, 'spec', 'initContainers')) {
-      if (textAt(container, 'restartPolicy') === 'Always') sideCars += of(container)
-      largest = Math.max(largest, sideCars + (textAt(container, 'restartPolicy') === 'Always' ? 0 : of(container)))
-    }
-    const running = listAt(object, 'spec', 'containers').reduce<number>((sum, container) => sum + of(container), sideCars)
-    const whole = textAt(object, 'spec', 'resources', 'requests', name)
-    return (whole === '' ? Math.max(running, largest) : quantity(whole)) + quantity(textAt(object, 'spec', 'overhead', name))
+export function requestOf(object: unknown, name: string): number {
+  const of = (one: unknown): number => quantity(textAt(one, 'resources', 'requests', name))
+  let sideCars = 0
+  let largest = 0
+  for (const container of listAt(object, 'spec', 'initContainers')) {
+    if (textAt(container, 'restartPolicy') === 'Always') sideCars += of(container)
+    largest = Math.max(largest, sideCars + (textAt(container, 'restartPolicy') === 'Always' ? 0 : of(container)))
   }
-  return { cpuMilli: Math.ceil(Math.round(1e6 * amount('cpu')) / 1_000), memoryBytes: amount('memory') }
+  const running = listAt(object, 'spec', 'containers').reduce<number>((sum, container) => sum + of(container), sideCars)
+  const whole = textAt(object, 'spec', 'resources', 'requests', name)
+  return (whole === '' ? Math.max(running, largest) : quantity(whole)) + quantity(textAt(object, 'spec', 'overhead', name))
 }
+
+export const requestsOf = (object: unknown): { readonly cpuMilli: number; readonly memoryBytes: number } => ({
+  cpuMilli: Math.ceil(Math.round(1e6 * requestOf(object, 'cpu')) / 1_000),
+  memoryBytes: requestOf(object, 'memory'),
+})
 
 const suffixes: { readonly [suffix: string]: number } = {
   m: 1e-3,

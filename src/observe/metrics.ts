@@ -223,7 +223,7 @@ const capacityMetrics = ({ gauge, counter }: Maker) => ({
   capacityMovingPods: gauge('capacity_moving_pods', 'Pods that would move if the room were lost.', ['room']),
   capacityFreeCpu: gauge('capacity_free_cpu_cores', 'Free CPU on the surviving nodes if the room were lost.', ['room']),
   capacityFreeMemory: gauge('capacity_free_memory_bytes', 'Free memory on the surviving nodes if the room were lost.', ['room']),
-  capacityUnplaced: gauge('capacity_unplaced_pods', 'Pods that would find no node by their requests if the room were lost.', ['room']),
+  capacityUnplaced: gauge('capacity_unplaced_pods', 'Pods that would find no node if the room were lost.', ['room']),
   unguarded: gauge('node_unguarded', '1 for each node that runs VMs or StatefulSet pods but is not a member, and so is never fenced.', [
     'node',
   ]),
@@ -253,6 +253,15 @@ const lossMetrics = ({ gauge }: Maker) => ({
     'Last sign of life of a VM that has not returned. `state` is starting or down. At most 50 VMs, those that are down first.',
     ['vm', 'state', 'reason', 'fence'],
   ),
+  vmProtection: gauge('vm_protection', 'VMs by what the loss of their room would do: protected, unprotected, unknown or off.', [
+    'room',
+    'state',
+  ]),
+  vmUnprotected: gauge('vm_unprotected', '1 for a VM that would stay down if its room were lost. At most 50 VMs.', [
+    'vm',
+    'room',
+    'reason',
+  ]),
   fenceStart: gauge('fence_start_timestamp_seconds', 'Last sign of life before each of the last 20 fences. `cause` is loss or planned.', [
     'fence',
     'subject',

@@ -22,6 +22,8 @@ export interface Cluster extends Neighbours, Stored, Placement {
   readonly pods: Neighbours['pods']
   /** `namespace/name` of pods that would find no node, by the room that is lost; undefined: not counted. */
   readonly unplaced: ReadonlyMap<string, readonly string[]> | undefined
+  /** What a failover may need, and would lose with a room. */
+  readonly dependencies?: readonly { readonly room: string; readonly reason: string; readonly next: string }[]
 }
 
 const OLDEST_KERNEL = [5, 14] as const
@@ -64,9 +66,17 @@ export const preflightLines: readonly CheckLine<Cluster>[] = [
         ? [...unplaced]
             .filter(([, pods]) => pods.length > 0)
             .map(([room, pods]) =>
-              warn(`without ${room}, ${pods.length} pods find no node: ${firstNames(pods)}`, 'add nodes or lower requests'),
+              warn(
+                `without ${room}, ${pods.length} pods find no node: ${firstNames(pods)}`,
+                'add nodes, or relax requests and placement rules',
+              ),
             )
         : [warn('pods were not counted', 'roomfence check --pre, as a user who may list pods')],
+  },
+  {
+    group: 'rooms',
+    claim: 'no webhook or controller that a failover may need runs in one room only',
+    findings: ({ dependencies = [] }) => dependencies.map(({ room, reason, next }) => warn(`${room}: ${reason}`, next)),
   },
   {
     group: 'nodes',

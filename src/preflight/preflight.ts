@@ -4,7 +4,8 @@ import type { KubeClient } from '../kubernetes/client.ts'
 import { mapAt, textAt } from '../kubernetes/reading.ts'
 import { nodeView, paths } from '../kubernetes/resources.ts'
 import { type CheckResult, judged } from '../conditions/report.ts'
-import { readCluster } from '../failover/capacity/capacity.ts'
+import { dependenciesOn, readWebhooksIfAllowed } from '../failover/capacity/dependencies.ts'
+import { readCluster } from '../failover/capacity/read-cluster.ts'
 import { type Cluster, type ClusterNode, linesFor, roomsOf } from './preflight-lines.ts'
 import type { AskLinstor } from '../storage/linstor/rest.ts'
 import { readLinstor } from './read-linstor.ts'
@@ -34,8 +35,8 @@ export async function preflight(
   const rooms = new Map(nodes.flatMap(({ name, labels: { [roomLabel]: room = '' } }) => (room === '' ? [] : [[name, room] as const])))
   const cluster = { roomLabel, nodes, rooms }
   if (!isCounting) return judge({ ...cluster, ...unasked })
-  const [unplaced, neighbours] = await Promise.all([unplacedPods(client, cluster), readNeighbours(client, roomLabel)])
-  return judge({ ...cluster, ...neighbours, unplaced, linstor: await readLinstor(client, neighbours.pods ?? [], linstor) })
+  const [losses, neighbours] = await Promise.all([roomLosses(client, cluster), readNeighbours(client, roomLabel)])
+  return judge({ ...cluster, ...neighbours, ...losses, linstor: await readLinstor(client, neighbours.pods ?? [], linstor) })
 }
 
 const judge = (cluster: Cluster): readonly CheckResult[] => judged(linesFor(cluster), cluster)
@@ -51,9 +52,17 @@ const unasked = {
   linstor: undefined,
 }
 
-async function unplacedPods(client: KubeClient, cluster: Pick<Cluster, 'nodes' | 'roomLabel'>): Promise<Cluster['unplaced']> {
-  const { nodes, pods } = await readCluster(client)
-  const inRoom = (room: string): ReadonlySet<string> =>
-    new Set(nodes.filter(({ labels }) => labels[cluster.roomLabel] === room).map(({ name }) => name))
-  return new Map(roomsOf(cluster).map((room) => [room, capacityAfterLoss(nodes, pods, inRoom(room)).unplaced]))
+async function roomLosses(
+  client: KubeClient,
+  cluster: Pick<Cluster, 'nodes' | 'roomLabel'>,
+): Promise<Pick<Cluster, 'unplaced' | 'dependencies'>> {
+  const [{ nodes, pods }, webhooks] = await Promise.all([readCluster(client), readWebhooksIfAllowed(client)])
+  const rooms = roomsOf(cluster).map((room) => ({
+    room,
+    lost: new Set(nodes.filter(({ labels }) => labels[cluster.roomLabel] === room).map(({ name }) => name)),
+  }))
+  return {
+    unplaced: new Map(rooms.map(({ room, lost }) => [room, capacityAfterLoss(nodes, pods, lost).unplaced])),
+    dependencies: rooms.flatMap(({ room, lost }) => dependenciesOn(lost, pods, webhooks).map((one) => ({ ...one, room }))),
+  }
 }

@@ -91,6 +91,8 @@ test('the coordinator shows what the loss of each room would move, and asks the 
     'WATCH /api/v1/nodes',
     'GET /api/v1/nodes/b1',
     'GET /api/v1/nodes/b2',
+    // The status is published only if its ConfigMap exists.
+    'GET /api/v1/namespaces/roomfence/configmaps/roomfence-status',
   ]
   expect([...new Set(asked)].toSorted().filter((request) => !silent.includes(request))).toEqual([
     'GET /api/v1/nodes',

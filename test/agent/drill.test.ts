@@ -32,7 +32,7 @@ function optionsOf(storageFacts?: DrillOptions['storageFacts']): DrillOptions {
   return {
     client: bed.client,
     configuration: { failover: testConfig, containment: { localDrivers: [] }, timings: { apiCallMs: 2_000 } } as never,
-    known: { state: made.state, nowMs: AT_MS, storage: { volumes: [] } } as unknown as Known,
+    known: { state: made.state, nowMs: AT_MS, storage: { volumes: [] }, arrays: [], bmcs: [] } as unknown as Known,
     storageFacts,
     signal: new AbortController().signal,
   }

@@ -209,6 +209,14 @@ tests:
       - { eval_time: 15m, expr: &CapacityMissing 'count(ALERTS{alertstate="firing", alertname="RoomfenceCapacityMissing"})' }
       - { eval_time: 33m, expr: *CapacityMissing, exp_samples: [{ value: 1 }] }
       - { eval_time: 38m, expr: *CapacityMissing }
+  - name: RoomfenceVmUnprotected
+    interval: 1m
+    input_series:
+      - { series: 'roomfence_vm_unprotected{instance="a1", vm="shop/db", room="b"}', values: "1x12 stale" }
+    promql_expr_test:
+      - { eval_time: 9m, expr: &VmUnprotected 'count(ALERTS{alertstate="firing", alertname="RoomfenceVmUnprotected"})' }
+      - { eval_time: 11m, expr: *VmUnprotected, exp_samples: [{ value: 1 }] }
+      - { eval_time: 14m, expr: *VmUnprotected }
   - name: RoomfenceNodeUnguarded
     interval: 1m
     input_series:

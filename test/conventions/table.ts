@@ -51,6 +51,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'src/time',
   ],
   'src/failover/capacity': [
+    'src/failover/outcome',
     'src/failover/brakes',
     'src/failover/fence',
     'src/failover/plan',
@@ -93,15 +94,6 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'src/protocol',
   ],
   'src/plugins': ['src/config', 'src/failover/fence', 'src/failover/run', 'src/kubernetes', 'src/observe', 'src/protocol'],
-  'src/agent/report': [
-    'src/config',
-    'src/failover/fence',
-    'src/failover/outcome',
-    'src/kubernetes',
-    'src/observe',
-    'src/protocol',
-    'src/time',
-  ],
   'src/agent/queries': [
     'src/failover/outcome',
     'src/agent/journal',
@@ -226,7 +218,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'src/time',
   ],
   'src/agent': [
-    'src/agent/report',
+    'src/failover/outcome',
     'src/agent/fences',
     'src/agent/genesis',
     'src/agent/guard',
@@ -335,6 +327,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   'src/testbed/demo': ['src/testbed/stand-ins/observer', 'src/testbed/demo/run'],
   // The commands.
   'src/cli': [
+    'src/failover/brakes',
     'src/failover/outcome',
     'src/agent',
     'src/agent/genesis',

@@ -129,7 +129,7 @@ export const capacityRoom = scene<Observed>({
         expect(counted('free_cpu_cores')).toBeLessThanOrEqual(24)
         expect(counted('moving_memory_bytes')).toBeGreaterThan(0)
         expect(counted('free_memory_bytes')).toBeGreaterThan(0)
-        expect(counted('unplaced_pods')).toBe(2)
+        expect(counted('unplaced_pods')).toBe(3)
       },
     },
     {

@@ -327,17 +327,13 @@ export const mutations: readonly LineMutation[] = [
     ],
   }),
   ...inFile('src/failover/brakes/capacity.ts', {
-    'capacity-counted-before': [
-      'capacityAfterLoss',
-      'less(allocatableOf(node), sum(pods.filter((pod) => pod.nodeName === node.name).map(amountOf)))',
-      'allocatableOf(node)',
-    ],
+    'capacity-counted-before': ['capacityAfterLoss', 'freeOf(survivors, placed)', 'freeOf(survivors, [])'],
   }),
   ...inFile('src/failover/capacity/capacity.ts', {
     'capacity-count-changes-nothing': [
       'createCapacityCount',
       'const rooms = roomsAtRisk(membership)',
-      "const rooms = roomsAtRisk(membership)\n      await options.client.patchMerge(paths.node(seen.nodes[0]?.name ?? ''), { metadata: { annotations: { 'roomfence.io/counted': 'yes' } } })",
+      "const rooms = roomsAtRisk(membership)\n      await options.client.patchMerge('/api/v1/nodes/' + seen.nodes[0]?.name, { metadata: { annotations: { 'roomfence.io/counted': 'yes' } } })",
     ],
   }),
   ...inFile('src/failover/plan/unplaced.ts', {

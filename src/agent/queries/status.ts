@@ -56,6 +56,7 @@ export function statusOf(state: State, nowMs: number, shell: ShellStatus) {
     operatorNeeds: shell.conditions.flatMap(operatorNeedOf),
     losses: shell.losses ?? noLosses,
     lossesProblem: shell.lossesProblem ?? JSON_NULL,
+    protection: shell.protection ?? JSON_NULL,
     roomLosses: roomLosses(state, shell, nowMs),
     node: state.self.node,
     isDryRun: state.brakes.isDryRun,

@@ -1,11 +1,12 @@
 /** The gauges of fences and their VMs. They hold timestamps and totals, so no value depends on the scrape interval. */
 import { fullName } from '../../failover/fence/names.ts'
 import { isOut, type Losses } from '../../failover/outcome/losses.ts'
+import type { Protection } from '../../failover/outcome/protection.ts'
 import type { Metrics } from '../../observe/metrics.ts'
 import type { Membership } from '../../protocol/membership.ts'
 
 /** Bounds the series that name a VM. The totals count all of them. */
-export const MAX_VM_SERIES = 50
+const MAX_VM_SERIES = 50
 
 const secondsOf = (time: string): number => Date.parse(time) / 1_000
 
@@ -31,4 +32,13 @@ export function showMembers({ memberState }: Metrics, membership: Pick<Membershi
   memberState.reset()
   for (const { node, room, standing, isInMaintenance } of membership?.members ?? [])
     memberState.set({ member: node, room }, isInMaintenance ? 2 : standing === 'fenced' ? 3 : standing === 'voting' ? 0 : 1)
+}
+
+export function showProtection({ vmProtection, vmUnprotected }: Metrics, protection: Protection | undefined): void {
+  vmProtection.reset()
+  vmUnprotected.reset()
+  for (const { room, counts } of protection?.rooms ?? [])
+    for (const [state, count] of Object.entries(counts)) vmProtection.set({ room, state }, count)
+  for (const vm of protection?.vms.filter(({ state }) => state === 'unprotected').slice(0, MAX_VM_SERIES) ?? [])
+    vmUnprotected.set({ vm: fullName(vm), room: vm.room, reason: vm.reason?.code ?? '' }, 1)
 }

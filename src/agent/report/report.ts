@@ -1,4 +1,8 @@
 /** Connects the parts that report on VMs to the agent. Adapter shell. */
+import type { Condition } from '../../conditions/condition.ts'
+import type { Known } from '../../conditions/known.ts'
+import { roomLosses } from '../../conditions/room-loss.ts'
+import type { Protection } from '../../failover/outcome/protection.ts'
 import type { Configuration } from '../../config/schema.ts'
 import type { KubeClient } from '../../kubernetes/client.ts'
 import type { Log } from '../../observe/log.ts'
@@ -7,7 +11,9 @@ import { proofTimesOf, type State } from '../../protocol/state.ts'
 import { silentAfterMs } from '../../protocol/timings.ts'
 import { nowMs, wallMs } from '../../time/clock.ts'
 import { createFollowedLosses, type FollowedLosses } from './follow-losses.ts'
-import { showLosses, showMembers } from './loss-gauges.ts'
+import { cachedFor } from '../../time/poll.ts'
+import { showLosses, showMembers, showProtection } from './loss-gauges.ts'
+import { createPublisher, readPublishedProtection } from './published-status.ts'
 
 export interface ReportOptions {
   readonly configuration: Configuration
@@ -15,6 +21,8 @@ export interface ReportOptions {
   readonly state: () => State
   readonly isCoordinator: () => boolean
   readonly isExecuting: () => boolean
+  /** The result of this agent's own count. */
+  readonly counted: () => Protection | undefined
   readonly signal: AbortSignal
   readonly log: Log
   readonly metrics: Metrics
@@ -23,10 +31,17 @@ export interface ReportOptions {
 export interface Report extends FollowedLosses {
   /** Sets the gauges, before a scrape. */
   readonly show: () => void
+  readonly protection: () => Protection | undefined
+  /** Does nothing unless this agent coordinates. */
+  readonly publish: (known: Known, conditions: readonly Condition[]) => void
 }
 
+/** How long another agent's published result is used before it is read again, and before it is dropped. */
+const PUBLISHED_FRESH_MS = 10_000
+const PUBLISHED_KEPT_MS = 30_000
+
 export function createReport(options: ReportOptions): Report {
-  const { state, isCoordinator, metrics } = options
+  const { state, isCoordinator, counted, metrics } = options
   const membership = () => state().durable.membership
   const proofWithinMs = (): number => {
     const watchdogs = [...state().process.contacts.values()].map(({ statement }) => statement?.watchdogMs ?? 0)
@@ -34,14 +49,29 @@ export function createReport(options: ReportOptions): Report {
   }
   const followed = createFollowedLosses({ ...options, nowMs, wallMs, membership, proofWithinMs })
   const { review, losses, problem, refresh, outcomesOf } = followed
+  const publishing = { ...options, namespace: options.configuration.cluster.namespace, nowMs, wallMs }
+  const publish = createPublisher(publishing)
+  let published: { readonly protection: Protection | undefined; readonly atMs: number } | undefined
+  const readPublished = cachedFor(PUBLISHED_FRESH_MS, nowMs, async () => {
+    if (!isCoordinator() && state().process.isApiReachable)
+      published = { protection: await readPublishedProtection(publishing), atMs: nowMs() }
+  })
   return {
     review,
     losses,
     problem,
-    refresh,
+    refresh: async () => void (await Promise.all([refresh(), readPublished()])),
+    protection: () =>
+      isCoordinator() ? counted() : published && nowMs() - published.atMs < PUBLISHED_KEPT_MS ? published.protection : undefined,
+    publish: (known, conditions) => {
+      if (!isCoordinator() || !state().process.isApiReachable) return
+      const { node } = known.state.self
+      publish(() => ({ node, rooms: roomLosses(known.state, known, known.nowMs), conditions, losses: losses(), protection: counted() }))
+    },
     outcomesOf,
     show: () => {
       showLosses(metrics, isCoordinator() ? losses() : undefined)
+      showProtection(metrics, counted())
       showMembers(metrics, isCoordinator() ? membership() : undefined)
     },
   }

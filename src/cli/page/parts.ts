@@ -1,6 +1,17 @@
 /** Renders the parts of the status page. No information depends on colour. Pure. */
 import type { AgentStatus } from '../../agent/queries/status.ts'
-import { countsText, currentFences, durationText, fenceText, nodeText, STATE_WORDS, timeText } from '../../conditions/vm-lines.ts'
+import {
+  countsText,
+  currentFences,
+  durationText,
+  fenceText,
+  forecastText,
+  nodeText,
+  PROTECTION_WORDS,
+  protectionText,
+  STATE_WORDS,
+  timeText,
+} from '../../conditions/vm-lines.ts'
 import type { Fence, OperatorNeed } from '../../failover/fence/fence.ts'
 import { fenceId, fullName } from '../../failover/fence/names.ts'
 import type { Losses } from '../../failover/outcome/losses.ts'
@@ -95,6 +106,14 @@ function wayPart(losses: Losses): Html {
   }${more > 0 ? html`<p>And ${more} more: roomfence explain ${newest.fence}</p>` : html``}`
 }
 
+function protectionPart({ protection }: AgentStatus): Html {
+  if (!protection) return html``
+  const rows = protection.vms
+    .filter(({ state }) => state === 'unprotected' || state === 'unknown')
+    .map((vm) => [fullName(vm), vm.room, PROTECTION_WORDS[vm.state], forecastText(vm)])
+  return html`<p>${protectionText(protection)}</p>${rows.length === 0 ? html`` : table(['VM', 'room', 'state', 'reason'], rows)}`
+}
+
 function historyPart(fences: readonly Fence[], losses: Losses): Html {
   if (fences.length === 0) return html`<p>Nothing was ever fenced here.</p>`
   const rows = fences.slice(0, MOST_ROWS).map(({ name, createdAt, spec, status }) => {
@@ -115,7 +134,7 @@ export function partsOf(watched: Watched, time: string): PageParts {
     answer: answerPart(verdict).text,
     rooms: roomsPart(status).text,
     evidence: evidencePart(status).text,
-    way: html`${old}${wayPart(losses)}`.text,
+    way: html`${old}${wayPart(losses)}${protectionPart(status)}`.text,
     history: historyPart(fences, losses).text,
     foot: html`As ${status.node} sees it, epoch ${status.epoch ?? 'none'}, at ${time}. This page changes nothing: <code>roomfence status</code> says more.`
       .text,

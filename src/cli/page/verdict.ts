@@ -150,7 +150,7 @@ const unseen = ({ status: { members, isDryRun }, fences }: Watched): readonly st
 
 function allIsWell({ status }: Watched, losses: Losses): readonly string[] {
   const fenced = losses.fences.filter(({ unfenced }) => !unfenced).map(fenceText)
-  const isSpare = status.roomLosses.every(({ isSurvivable }) => isSurvivable)
+  const isSpare = status.roomLosses.every(({ isSurvivable }) => isSurvivable) && !status.conditions.some(({ id }) => id === 'VmUnprotected')
   return fenced.length > 0 ? fenced : [isSpare ? 'All is well. Either room may be lost now.' : 'Nothing is down, and nothing waits.']
 }
 

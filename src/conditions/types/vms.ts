@@ -4,7 +4,7 @@ import { fullName } from '../../failover/fence/names.ts'
 import type { Losses } from '../../failover/outcome/losses.ts'
 import type { VmOutcome } from '../../failover/outcome/vm-outcome.ts'
 import { firstNames } from '../../protocol/first-names.ts'
-import { fail } from '../check-line.ts'
+import { fail, warn } from '../check-line.ts'
 import type { ConditionFinding, ConditionType } from '../condition.ts'
 
 const DESCRIBE = 'kubectl describe vm,vmi NAME'
@@ -43,5 +43,15 @@ export const vmConditions: readonly ConditionType[] = [
     alert: 'RoomfenceVmDown',
     isUrgent: true,
     findings: ({ losses }) => (losses ? downFindings(losses) : []),
+  },
+  {
+    id: 'VmUnprotected',
+    summary: 'has VMs that would stay down if it were lost',
+    alert: 'RoomfenceVmUnprotected',
+    findings: ({ protection }) =>
+      (protection?.rooms ?? []).flatMap(({ room, counts: { unprotected } }) => {
+        const reason = `${unprotected} VMs would stay down if ${room} were lost`
+        return unprotected === 0 ? [] : [{ ...warn(reason, `roomfence drill ${room} names them and the reasons`), subject: [room] }]
+      }),
   },
 ]

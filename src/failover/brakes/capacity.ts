@@ -1,7 +1,12 @@
-/** Checks whether the survivors have capacity for the pods of a lost room. Pure. */
-import { quantity } from '../../kubernetes/requests.ts'
-import type { NodeView, PodView, Taint } from '../../kubernetes/resources.ts'
-import { toleratesTaint } from '../fence/taints.ts'
+/**
+ * Whether the pods of some nodes would find a place on the others (docs/verify.md, "Capacity"). The result depends on the order in which
+ * pods reach the scheduler, so there are three answers. `fits` is proved for every order. `does-not-fit` means that the pod finds no node
+ * in the order in which it is given. The rest is `unknown`. Pure.
+ */
+import type { Amounts, Constraints, SchedulableNode } from '../../kubernetes/scheduling.ts'
+import { fullName } from '../fence/names.ts'
+import { type Contest, createGuarantee } from './guarantee.ts'
+import { cached, type CountedPod, type Filter, lacking, type Mover, moversOf, nearAnchors, type Placed, slackOf } from './placement.ts'
 
 export interface Amount {
   readonly cpuMilli: number
@@ -9,82 +14,241 @@ export interface Amount {
   readonly pods: number
 }
 
-export type CountedPod = Pick<PodView, 'namespace' | 'name' | 'nodeName' | 'priority' | 'requests' | 'tolerations'> & {
-  /** True for DaemonSet pods, mirror pods and opted-out pods. */
-  readonly isStayingBehind: boolean
-}
+export type Refusal = { readonly code: Filter } | { readonly code: 'Insufficient'; readonly resource: string }
+
+export type Fit =
+  | { readonly answer: 'fits' }
+  | ({ readonly answer: 'does-not-fit' } & Refusal)
+  | { readonly answer: 'unknown'; readonly code: 'Order' | NonNullable<Constraints['unsupported']> }
 
 export interface Capacity {
   /** Requests of the pods that would be cleared from the lost nodes. */
   readonly moving: Amount
   /** Allocatable minus requests on the ready survivors. Negative if they are overcommitted. */
   readonly free: Amount
-  /** `namespace/name` of moving pods that no survivor has room for. */
+  /** The answer for each moving pod, by `namespace/name`. */
+  readonly fits: ReadonlyMap<string, Fit>
+  /** The moving pods that do not fit, and the pods on survivors that others would preempt. */
   readonly unplaced: readonly string[]
+  readonly preempted: readonly string[]
 }
 
 /**
- * Approximates the scheduler: pods are placed by priority and size, each on the node with the most free memory. Selectors, affinities and
- * replicas are ignored, so the result is optimistic. `pods` excludes finished pods; `fenced` nodes accept nothing.
+ * @param pods all running pods. Those that move are placed in this order.
+ * @param fenced nodes that accept nothing, besides the lost ones
  */
 export function capacityAfterLoss(
-  nodes: readonly NodeView[],
+  nodes: readonly SchedulableNode[],
   pods: readonly CountedPod[],
   lost: ReadonlySet<string>,
   fenced: ReadonlySet<string> = new Set(),
 ): Capacity {
-  const survivors = nodes
-    .filter(({ name, isReady: ready }) => ready && !lost.has(name) && !fenced.has(name))
-    .map((node) => ({ node, free: less(allocatableOf(node), sum(pods.filter((pod) => pod.nodeName === node.name).map(amountOf))) }))
-  const free = sum(survivors.map((survivor) => survivor.free))
-  const moving = pods.filter((pod) => lost.has(pod.nodeName) && !pod.isStayingBehind)
-  const unplaced: string[] = []
-  for (const pod of moving.toSorted(byImportance)) {
-    const needed = amountOf(pod)
-    const fitting = survivors
-      .filter((survivor) => fits(needed, survivor.free) && isTolerated(pod, survivor.node.taints))
-      .sort((a, b) => b.free.memoryBytes - a.free.memoryBytes)[0]
-    if (fitting === undefined) unplaced.push(`${pod.namespace}/${pod.name}`)
-    else fitting.free = less(fitting.free, needed)
+  const survivors = nodes.filter(({ name, isReady }) => isReady && !lost.has(name) && !fenced.has(name))
+  const byName = new Map(nodes.map((node) => [node.name, node]))
+  const isMoving = (pod: CountedPod): boolean => lost.has(pod.nodeName) && !pod.isStayingBehind
+  const placed: Placed = new Map(
+    pods.flatMap((pod) => {
+      const node = byName.get(pod.nodeName)
+      return node && !isMoving(pod) ? [[pod, node] as const] : []
+    }),
+  )
+  const movers = moversOf(pods.filter(isMoving), { nodes, pods, survivors })
+  const certain = certainToFit(movers, survivors, placed)
+  const { refusals, preempted } = simulate(movers, survivors, placed)
+  const fitOf = (mover: Mover): Fit => {
+    const { unsupported } = mover.pod.constraints
+    const refusal = refusals.get(mover.pod)
+    if (unsupported !== undefined && mover.refusedBy === undefined) return { answer: 'unknown', code: unsupported }
+    if (certain.has(mover)) return { answer: 'fits' }
+    return refusal ? { answer: 'does-not-fit', ...refusal } : { answer: 'unknown', code: 'Order' }
   }
-  return { moving: sum(moving.map(amountOf)), free, unplaced }
+  const fits = new Map(movers.map((mover) => [fullName(mover.pod), fitOf(mover)]))
+  return {
+    moving: totalOf(movers.map(({ pod }) => pod.constraints.requests)),
+    free: totalOf([...freeOf(survivors, placed).values()]),
+    fits,
+    unplaced: [...fits].flatMap(([name, { answer }]) => (answer === 'does-not-fit' ? [name] : [])),
+    preempted: preempted.map(fullName),
+  }
 }
 
-const byImportance = (a: CountedPod, b: CountedPod): number =>
-  b.priority - a.priority || b.requests.memoryBytes - a.requests.memoryBytes || b.requests.cpuMilli - a.requests.cpuMilli
+const FILTER_TEXTS: Readonly<Record<Exclude<Extract<Fit, { code: string }>['code'], 'Insufficient'>, string>> = {
+  NoNode: 'no other node is ready',
+  Taint: 'it does not tolerate the taints of the other nodes',
+  NodeAffinity: 'no other node matches its node selector or affinity',
+  VolumeAffinity: 'no other node matches the node affinity of its volumes',
+  PodAffinity: 'no other node satisfies its pod affinity',
+  AntiAffinity: 'a pod anti-affinity excludes the other nodes',
+  HostPort: 'its host port is taken on the other nodes',
+  Spread: 'its topology spread constraint excludes the other nodes',
+  Order: 'whether it finds a node depends on the order in which pods are scheduled',
+  schedulerName: 'it uses another scheduler',
+  resourceClaims: 'it has resource claims, which are not counted',
+  namespaceSelector: 'its pod affinity selects namespaces by label, which is not counted',
+}
 
-const amountOf = ({ requests }: CountedPod): Amount => ({ ...requests, pods: 1 })
+export const fitText = (fit: Exclude<Fit, { answer: 'fits' }>): string =>
+  fit.code === 'Insufficient' ? `no other node has enough free ${fit.resource}` : FILTER_TEXTS[fit.code]
 
-/** A node that does not say how many pods it takes sets no limit. */
-const allocatableOf = ({ allocatable: { cpu, memory, pods } }: NodeView): Amount => ({
-  cpuMilli: 1_000 * quantity(cpu),
-  memoryBytes: quantity(memory),
-  pods: pods === '' ? Infinity : quantity(pods),
-})
+function totalOf(amounts: readonly Amounts[]): Amount {
+  const sum = (resource: string): number => amounts.reduce((total, one) => total + (one[resource] ?? 0), 0)
+  return { cpuMilli: sum('cpu'), memoryBytes: sum('memory'), pods: sum('pods') }
+}
 
-/** The scheduler checks a resource only if the pod requests it. */
-const fits = (needed: Amount, free: Amount): boolean =>
-  (needed.cpuMilli === 0 || needed.cpuMilli <= free.cpuMilli) &&
-  (needed.memoryBytes === 0 || needed.memoryBytes <= free.memoryBytes) &&
-  needed.pods <= free.pods
+type Free = Record<string, number>
 
-const isTolerated = ({ tolerations }: CountedPod, taints: readonly Taint[]): boolean =>
-  taints.filter(({ effect }) => effect === 'NoSchedule' || effect === 'NoExecute').every((taint) => toleratesTaint(tolerations, taint))
+function take(free: Free | undefined, { constraints }: CountedPod, sign = 1): void {
+  if (free) for (const [resource, amount] of Object.entries(constraints.requests)) free[resource] = (free[resource] ?? 0) - sign * amount
+}
 
-const nothing: Amount = { cpuMilli: 0, memoryBytes: 0, pods: 0 }
+function freeOf(survivors: readonly SchedulableNode[], placed: Iterable<readonly [CountedPod, SchedulableNode]>) {
+  const free = new Map(survivors.map((node): readonly [SchedulableNode, Free] => [node, { ...node.amounts }]))
+  for (const [pod, node] of placed) take(free.get(node), pod)
+  return free
+}
 
-const sum = (amounts: readonly Amount[]): Amount =>
-  amounts.reduce(
-    (total, one) => ({
-      cpuMilli: total.cpuMilli + one.cpuMilli,
-      memoryBytes: total.memoryBytes + one.memoryBytes,
-      pods: total.pods + one.pods,
-    }),
-    nothing,
+/** The nodes that the pods in `fixed` leave to a mover. A spread excludes none, because it changes while the old pods are deleted. */
+function reachOf(
+  { pod, nodes, limits, anchors }: Mover,
+  fixed: Placed,
+  free: ReadonlyMap<SchedulableNode, Free>,
+): readonly SchedulableNode[] {
+  if (pod.constraints.affinity.length > 0 && anchors.length === 0) return []
+  const slacks = limits.filter(({ spread }) => !spread).map((limit) => slackOf(limit, pod, fixed))
+  return nodes.filter(
+    (node) => lacking(pod.constraints.requests, free.get(node)) === undefined && slacks.every((slack) => slack(node) >= 0),
   )
+}
 
-const less = (from: Amount, taken: Amount): Amount => ({
-  cpuMilli: from.cpuMilli - taken.cpuMilli,
-  memoryBytes: from.memoryBytes - taken.memoryBytes,
-  pods: from.pods - taken.pods,
-})
+/**
+ * If every pod that can preempt is certain to fit without it, nothing is preempted. Otherwise pods of lower priority are no obstacle to a
+ * pod, but those that others preempt are scheduled again, and become its rivals.
+ */
+function certainToFit(movers: readonly Mover[], survivors: readonly SchedulableNode[], placed: Placed): ReadonlySet<Mover> {
+  const residents = [...placed].filter(([, node]) => survivors.includes(node))
+  const free = freeOf(survivors, residents)
+  const lists = new Map<string, readonly SchedulableNode[]>()
+  const rivalsBeside = (fixed: Placed) => {
+    const left = freeOf(survivors, fixed)
+    return movers.map((mover) => {
+      const nodes = reachOf(mover, fixed, left)
+      return [mover.pod, cached(lists, nodes.map(({ name }) => name).join(), () => nodes)] as const
+    })
+  }
+  const calm = createGuarantee({ placed, free, rivals: new Map(rivalsBeside(placed)), mayBePreempted: () => false })
+  const certain = new Set(movers.filter(calm))
+  // The scheduler preempts only where that makes space.
+  const ceilings = new Map<number, { readonly fixed: Placed; readonly left: ReturnType<typeof freeOf> }>()
+  const preempting = movers.filter((mover) => {
+    const { priority, constraints } = mover.pod
+    if (certain.has(mover) || !constraints.mayPreempt) return false
+    const { fixed, left } = cached(ceilings, priority, () => {
+      const kept = new Map([...placed].filter(([pod]) => pod.priority >= priority))
+      return { fixed: kept, left: freeOf(survivors, kept) }
+    })
+    return reachOf(mover, fixed, left).length > 0
+  })
+  const highest = preempting.reduce((most, { pod }) => Math.max(most, pod.priority), -Infinity)
+  const mayBePreempted = ({ priority }: CountedPod): boolean => priority < highest
+  if (![...residents.map(([pod]) => pod), ...movers.map(({ pod }) => pod)].some(mayBePreempted)) return certain
+  const displaced = residents.flatMap(([pod]) => (mayBePreempted(pod) && !pod.isStayingBehind ? [[pod, survivors] as const] : []))
+  const all = [...rivalsBeside(new Map([...placed].filter(([pod]) => !mayBePreempted(pod)))), ...displaced]
+  const contestFrom = (priority: number): Contest => ({
+    placed,
+    free: freeOf(
+      survivors,
+      residents.filter(([pod]) => pod.priority >= priority && (!mayBePreempted(pod) || pod.isStayingBehind)),
+    ),
+    rivals: new Map(all.filter(([pod]) => pod.priority >= priority)),
+    mayBePreempted,
+  })
+  const guarantees = new Map<number, (mover: Mover) => boolean>()
+  return new Set(
+    movers.filter((mover) => {
+      // Preemption frees only the node that it is tried on, so it cannot be relied on to end a conflict with a whole domain.
+      const priority = mover.pod.constraints.mayPreempt && mover.limits.length === 0 ? mover.pod.priority : -Infinity
+      return cached(guarantees, priority, () => createGuarantee(contestFrom(priority)))(mover)
+    }),
+  )
+}
+
+interface Simulation {
+  readonly placed: Map<CountedPod, SchedulableNode>
+  readonly free: ReadonlyMap<SchedulableNode, Free>
+  readonly podsOn: ReadonlyMap<SchedulableNode, Set<CountedPod>>
+  /** The lowest priority in the cluster. Pods with it have nothing to preempt. */
+  readonly lowest: number
+}
+
+/** Places the pods in order. As in the scheduler, refused and preempted pods are tried again once the others are placed. */
+function simulate(movers: readonly Mover[], survivors: readonly SchedulableNode[], before: Placed) {
+  const podsOn = new Map(survivors.map((node) => [node, new Set<CountedPod>()]))
+  for (const [pod, node] of before) podsOn.get(node)?.add(pod)
+  const lowest = [...before.keys(), ...movers.map(({ pod }) => pod)].reduce((least, { priority }) => Math.min(least, priority), Infinity)
+  const simulation: Simulation = { placed: new Map(before), free: freeOf(survivors, before), podsOn, lowest }
+  const refusals = new Map<CountedPod, Refusal>()
+  for (let round = 0; round < 2; round++)
+    for (const mover of movers) {
+      if (simulation.placed.has(mover.pod)) continue
+      const refusal = place(mover, simulation)
+      if (refusal) refusals.set(mover.pod, refusal)
+      else refusals.delete(mover.pod)
+    }
+  return { refusals, preempted: [...before.keys()].filter((pod) => !simulation.placed.has(pod)) }
+}
+
+function place(mover: Mover, simulation: Simulation): Refusal | undefined {
+  const { pod, limits, anchors, refusedBy } = mover
+  const { placed, free, podsOn } = simulation
+  if (refusedBy !== undefined) return { code: refusedBy }
+  const anchorNodes = anchors.flatMap((anchor) => placed.get(anchor) ?? [])
+  // The first of several pods that require each other may go anywhere.
+  let nodes = anchorNodes.length === 0 && anchors.includes(pod) ? mover.nodes : mover.nodes.filter(nearAnchors(mover, anchorNodes))
+  if (nodes.length === 0) return { code: 'PodAffinity' }
+  for (const limit of limits) {
+    const slack = slackOf(limit, pod, placed)
+    nodes = nodes.filter((node) => slack(node) >= 0)
+    if (nodes.length === 0) return { code: limit.filter }
+  }
+  // The scheduler's default score prefers the least allocated node.
+  const share = (node: SchedulableNode, resource: string): number => (free.get(node)?.[resource] ?? 0) / (node.amounts[resource] || 1)
+  const ranked = nodes.map((node) => ({ node, score: share(node, 'memory') + share(node, 'cpu') })).sort((a, b) => b.score - a.score)
+  const chosen =
+    ranked.find(({ node }) => lacking(pod.constraints.requests, free.get(node)) === undefined)?.node ?? preempt(pod, nodes, simulation)
+  if (!chosen) return { code: 'Insufficient', resource: lacking(pod.constraints.requests, ranked[0] && free.get(ranked[0].node)) ?? 'pods' }
+  placed.set(pod, chosen)
+  podsOn.get(chosen)?.add(pod)
+  take(free.get(chosen), pod)
+  return undefined
+}
+
+/** Removes pods of lower priority from the node where the most important victim matters least. @returns that node. */
+function preempt(
+  pod: CountedPod,
+  nodes: readonly SchedulableNode[],
+  { placed, free, podsOn, lowest }: Simulation,
+): SchedulableNode | undefined {
+  if (!pod.constraints.mayPreempt || pod.priority <= lowest) return undefined
+  const options = nodes.flatMap((node) => {
+    const lower = [...(podsOn.get(node) ?? [])].filter(({ priority }) => priority < pod.priority).sort((a, b) => b.priority - a.priority)
+    const left = { ...free.get(node) }
+    for (const other of lower) take(left, other, -1)
+    if (lacking(pod.constraints.requests, left) !== undefined) return []
+    const victims = lower.filter((other) => {
+      take(left, other)
+      if (lacking(pod.constraints.requests, left) === undefined) return false
+      take(left, other, -1)
+      return true
+    })
+    return [{ node, victims }]
+  })
+  const [best] = options.sort(
+    (a, b) => (a.victims[0]?.priority ?? 0) - (b.victims[0]?.priority ?? 0) || a.victims.length - b.victims.length,
+  )
+  for (const victim of best?.victims ?? []) {
+    placed.delete(victim)
+    podsOn.get(best?.node as SchedulableNode)?.delete(victim)
+    take(best && free.get(best.node), victim, -1)
+  }
+  return best?.node
+}

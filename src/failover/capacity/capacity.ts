@@ -1,14 +1,13 @@
 /** The coordinator's periodic check that each room's pods would fit into the other rooms. Adapter shell. */
 import { createPoll } from '../../time/poll.ts'
-import { type Capacity, capacityAfterLoss, type CountedPod } from '../brakes/capacity.ts'
-import { skipReason } from '../plan/classify.ts'
-import { OPT_OUT_ANNOTATION } from '../fence/names.ts'
-import type { CallOptions, KubeClient } from '../../kubernetes/client.ts'
-import { type NodeView, nodeView, paths, podView } from '../../kubernetes/resources.ts'
-import { createSharing, type Share } from '../../kubernetes/sharing.ts'
+import { type Capacity, capacityAfterLoss } from '../brakes/capacity.ts'
+import type { KubeClient } from '../../kubernetes/client.ts'
 import type { Log } from '../../observe/log.ts'
 import type { Metrics } from '../../observe/metrics.ts'
 import type { Membership } from '../../protocol/membership.ts'
+import { type Protection, protectionOf, type VmForecast } from '../outcome/protection.ts'
+import type { Forecast } from './forecast.ts'
+import { readCluster, type SeenCluster, type SeenPod } from './read-cluster.ts'
 
 export interface CapacityCountOptions {
   readonly client: KubeClient
@@ -21,9 +20,16 @@ export interface CapacityCountOptions {
   readonly metrics: Metrics
 }
 
+export interface Forecaster {
+  readonly forecast: (room: string, cluster: SeenCluster) => Promise<Pick<Forecast, 'capacity' | 'vms'>>
+  readonly isoTime: () => string
+}
+
 export interface CapacityCount {
   /** Called several times a second. It reads the cluster only when a count is due. */
-  readonly review: () => void
+  readonly review: (forecaster?: Forecaster) => void
+  /** Undefined on other agents, and until the first count. */
+  readonly protection: () => Protection | undefined
   /** Pods that would find no node, by lost room. Empty on other agents. */
   readonly unplacedPods: () => ReadonlyMap<string, number>
   /** Non-members that run VMs or StatefulSet pods. Empty on other agents. */
@@ -31,8 +37,6 @@ export interface CapacityCount {
   readonly stop: () => void
 }
 
-/** A page of this many pods takes one or two megabytes. */
-const PAGE = 250
 /** A new coordinator may have more urgent work first. */
 const FIRST_AFTER_MS = 10_000
 const NAMED_IN_LOG = 20
@@ -41,18 +45,22 @@ export function createCapacityCount(options: CapacityCountOptions): CapacityCoun
   const { nowMs, everyMs, metrics, log } = options
   const stopping = new AbortController()
   let mineSinceMs: number | undefined
-  const logged = new Map<string, string>()
+  const logUnplaced = createUnplacedLog(log)
   const unplacedPods = new Map<string, number>()
   let unguarded: readonly string[] = []
 
-  const count = async (membership: Membership): Promise<void> => {
+  let protection: Protection | undefined
+  let countedEpoch: number | undefined
+
+  const count = async (membership: Membership, forecaster: Forecaster | undefined): Promise<void> => {
     const seen = await readCluster(options.client, { signal: stopping.signal })
     const rooms = roomsAtRisk(membership)
+    const results = await countRooms(rooms, seen, forecaster)
     if (!options.isMine()) return
     forget()
     unguarded = showUnguarded(metrics, membership, seen.pods)
-    for (const { room, lost, fenced } of rooms) {
-      const capacity = capacityAfterLoss(seen.nodes, seen.pods, lost, fenced)
+    protection = forecaster && protectionOf(new Map(results.map(({ room, vms }) => [room, vms])), forecaster.isoTime())
+    for (const { room, capacity } of results) {
       show(metrics, room, capacity)
       unplacedPods.set(room, capacity.unplaced.length)
       logUnplaced(room, capacity)
@@ -66,38 +74,59 @@ export function createCapacityCount(options: CapacityCountOptions): CapacityCoun
   }
   const poll = createPoll(count, { nowMs, everyMs, onError })
 
-  const logUnplaced = (room: string, { unplaced }: Capacity): void => {
-    const names = unplaced.slice(0, NAMED_IN_LOG).join(', ')
-    if (names === (logged.get(room) ?? '')) return
-    logged.set(room, names)
-    if (unplaced.length === 0) log.info({ room }, `everything that runs in ${room} would find a place if it were lost`)
-    else log.warn({ room, unplaced: unplaced.length, first: names }, `${unplaced.length} pods would find no node if ${room} were lost`)
-  }
-
   const forget = (): void => {
     for (const gauge of gaugesOf(metrics)) gauge.reset()
     unplacedPods.clear()
     unguarded = []
+    protection = undefined
   }
 
   return {
-    review: () => {
-      if (!options.isMine()) {
+    review: (forecaster) => {
+      const membership = options.membership()
+      if (!options.isMine() || membership?.epoch !== countedEpoch) {
         // Stale metrics are worse than none.
         if (mineSinceMs !== undefined) forget()
         mineSinceMs = undefined
+        countedEpoch = membership?.epoch
         poll.makeDue()
-        return
       }
+      if (!options.isMine()) return
       mineSinceMs ??= nowMs()
-      const membership = options.membership()
-      if (membership && nowMs() - mineSinceMs >= Math.min(FIRST_AFTER_MS, everyMs)) poll.runIfDue(membership)
+      if (membership && nowMs() - mineSinceMs >= Math.min(FIRST_AFTER_MS, everyMs)) poll.runIfDue(membership, forecaster)
     },
+    protection: () => protection,
     unplacedPods: () => unplacedPods,
     unguarded: () => unguarded,
     stop: () => {
       stopping.abort()
     },
+  }
+}
+
+/** Only a room with VMs needs the whole forecast, which reads much more. */
+async function countRooms(rooms: readonly RoomAtRisk[], seen: SeenCluster, forecaster: Forecaster | undefined) {
+  const results: { readonly room: string; readonly capacity: Capacity; readonly vms: readonly VmForecast[] }[] = []
+  for (const { room, lost, fenced } of rooms) {
+    const hasVms = seen.pods.some(({ ownerKind, nodeName }) => ownerKind === 'VirtualMachineInstance' && lost.has(nodeName))
+    const { capacity, vms } =
+      hasVms && forecaster
+        ? await forecaster.forecast(room, seen)
+        : { capacity: capacityAfterLoss(seen.nodes, seen.pods, lost, fenced), vms: [] }
+    results.push({ room, capacity, vms })
+  }
+  return results
+}
+
+/** Logs each change of the pods without a place. */
+function createUnplacedLog(log: Log): (room: string, capacity: Capacity) => void {
+  const logged = new Map<string, string>()
+  return (room, { unplaced }) => {
+    const names = unplaced.slice(0, NAMED_IN_LOG).join(', ')
+    if (names === (logged.get(room) ?? '')) return
+    logged.set(room, names)
+    if (unplaced.length === 0) log.info({ room }, `no pod of ${room} is known to lack a place if it were lost`)
+    else log.warn({ room, unplaced: unplaced.length, first: names }, `${unplaced.length} pods would find no node if ${room} were lost`)
   }
 }
 
@@ -142,42 +171,3 @@ function roomsAtRisk({ members }: Membership): readonly RoomAtRisk[] {
   if (rooms.length < 2) return []
   return rooms.map(([room, inRoom]) => ({ room, lost: new Set<string>(inRoom.map(({ node }) => node)), fenced }))
 }
-
-interface SeenPod extends CountedPod {
-  /** It must not run twice: a VM, or a pod of a StatefulSet. */
-  readonly isAlone: boolean
-}
-
-/** Lists nodes and pods page by page, and keeps only a few fields. */
-export async function readCluster(
-  client: KubeClient,
-  call: CallOptions = {},
-): Promise<{ readonly nodes: readonly NodeView[]; readonly pods: readonly SeenPod[] }> {
-  const nodes = await client.list(paths.nodes, { project: nodeView, limit: PAGE, ...call })
-  const pods = await client.list(paths.pods, {
-    project: countedPod(createSharing()),
-    fieldSelector: 'spec.nodeName!=,status.phase!=Succeeded,status.phase!=Failed',
-    limit: PAGE,
-    ...call,
-  })
-  return { nodes: nodes.items, pods: pods.items }
-}
-
-const countedPod =
-  (share: Share) =>
-  (object: unknown): SeenPod => {
-    const pod = podView(object, share)
-    const { namespace, name, nodeName, priority, requests, tolerations } = pod
-    const isOptedOut = (pod.annotations[OPT_OUT_ANNOTATION] ?? 'false') !== 'false'
-    const isAlone = ['VirtualMachineInstance', 'StatefulSet'].includes(pod.owner?.kind ?? '')
-    return {
-      namespace,
-      name,
-      nodeName,
-      priority,
-      requests,
-      tolerations,
-      isAlone,
-      isStayingBehind: skipReason(pod, isOptedOut) !== undefined,
-    }
-  }

@@ -1,0 +1,136 @@
+/**
+ * Proves that a pod finds a node, in whatever order the other pods arrive and whichever nodes the scheduler gives them. Pure.
+ *
+ * To keep the pod out, the others must fill every node that suits it: use more of one resource than the node can spare, or exceed a limit
+ * such as an anti-affinity. A rival that takes the share s of what a node can spare fills that node by s, at most by 1, and a node is full
+ * only when these shares add up to 1. Give each node a weight. Each rival goes to one node, so it adds at most its best weighted share. If
+ * the sum over all rivals is less than the sum of the weights, some node is never full. That holds for any weights, so several are tried.
+ */
+import type { Amounts, SchedulableNode } from '../../kubernetes/scheduling.ts'
+import { cached, type CountedPod, lacking, type Mover, nearAnchors, type Placed, slackOf } from './placement.ts'
+
+export interface Contest {
+  /** The pods that stay where they are. */
+  readonly placed: Placed
+  /** What each node has for the pod and its rivals. */
+  readonly free: ReadonlyMap<SchedulableNode, Amounts>
+  /** Every pod that may be scheduled before it, with the nodes where it may land. It includes the pod itself. */
+  readonly rivals: ReadonlyMap<CountedPod, readonly SchedulableNode[]>
+  /** Whether a pod that stays may be preempted, and so cannot be relied on for an affinity. */
+  readonly mayBePreempted: (pod: CountedPod) => boolean
+}
+
+interface Group {
+  readonly requests: Amounts
+  readonly nodes: ReadonlySet<SchedulableNode>
+  readonly pods: ReadonlySet<CountedPod>
+}
+
+type Weights = ReadonlyMap<SchedulableNode, number>
+
+/** Bounds the work for each pod. Beyond this, similar rivals are counted as if each were the largest of them. */
+const MAX_GROUPS = 48
+/** Bounds the computations times their nodes, so that the agent is never stalled. Beyond it, the answer is unknown. */
+const MAX_WORK = 10_000
+/** Sums of shares must not pass by a rounding error. */
+const MARGIN = 1 - 1e-9
+
+function groupsOf(rivals: Contest['rivals']): readonly Group[] {
+  const keyOf = ([{ constraints }, nodes]: readonly [CountedPod, readonly SchedulableNode[]]): string =>
+    `${JSON.stringify(constraints.requests)} ${nodes.map(({ name }) => name).join()}`
+  const memoryOf = (group: readonly (readonly [CountedPod, unknown])[]): number => group[0]?.[0].constraints.requests['memory'] ?? 0
+  const exact = [...Map.groupBy(rivals, keyOf).values()].sort((a, b) => memoryOf(a) - memoryOf(b))
+  const size = Math.ceil(exact.length / MAX_GROUPS)
+  return [...Map.groupBy(exact, (_, index) => Math.floor(index / size)).values()].map((similar) => {
+    const members = similar.flat()
+    const requests: Record<string, number> = {}
+    for (const [pod] of members)
+      for (const [resource, amount] of Object.entries(pod.constraints.requests))
+        requests[resource] = Math.max(requests[resource] ?? 0, amount)
+    return { requests, nodes: new Set(similar.flatMap((group) => group[0]?.[1] ?? [])), pods: new Set(members.map(([pod]) => pod)) }
+  })
+}
+
+interface Attempt {
+  readonly weights: Weights
+  /** The weight that the rivals cannot fill by their requests. */
+  readonly left: number
+}
+
+/** @param own the index of the pod's group */
+function attemptsOf(
+  requests: Amounts,
+  own: number,
+  open: readonly SchedulableNode[],
+  groups: readonly Group[],
+  free: Contest['free'],
+): readonly Attempt[] {
+  const needs = Object.entries(requests)
+  const bySpare = needs.map(([resource, amount]) => open.map((node) => (free.get(node)?.[resource] ?? 0) - amount + 1))
+  const shares = groups.map((group) =>
+    open.map((node, at) => {
+      if (!group.nodes.has(node)) return 0
+      return Math.min(
+        1,
+        needs.reduce((most, [resource], index) => Math.max(most, (group.requests[resource] ?? 0) / (bySpare[index]?.[at] ?? 1)), 0),
+      )
+    }),
+  )
+  const counts = groups.map(({ pods }, index) => pods.size - Number(index === own))
+  return weightings(shares, counts, bySpare).map((weights) => {
+    const total = weights.reduce((sum, weight) => sum + weight, 0)
+    const filled = shares.reduce(
+      (sum, row, index) => sum + (counts[index] ?? 0) * row.reduce((most, share, at) => Math.max(most, share * (weights[at] ?? 0)), 0),
+      0,
+    )
+    return { weights: new Map(open.map((node, at) => [node, weights[at] ?? 0])), left: total * MARGIN - filled }
+  })
+}
+
+/** @returns whether a pod is certain to find a node in this contest. */
+export function createGuarantee({ placed, free, rivals, mayBePreempted }: Contest): (mover: Mover) => boolean {
+  const groups = groupsOf(rivals)
+  const known = new Map<string, readonly Attempt[]>()
+  return (mover) => {
+    const { pod, limits, anchors } = mover
+    const own = groups.findIndex(({ pods }) => pods.has(pod))
+    const slacks = limits.map((limit) => ({ limit, slack: slackOf(limit, pod, placed) }))
+    const isNear = nearAnchors(
+      mover,
+      anchors.flatMap((anchor) => (mayBePreempted(anchor) ? [] : (placed.get(anchor) ?? []))),
+    )
+    const allowed = mover.nodes.filter((node) => isNear(node) && slacks.every(({ slack }) => slack(node) >= 0))
+    // Where the largest pod of its group fits, it fits too. So one computation usually serves the whole group.
+    return [groups[own]?.requests ?? pod.constraints.requests, pod.constraints.requests].some((requests) => {
+      const open = allowed.filter((node) => lacking(requests, free.get(node)) === undefined)
+      const key = `${own} ${JSON.stringify(requests)} ${open.map(({ name }) => name).join()}`
+      if (!known.has(key) && known.size * open.length >= MAX_WORK) return false
+      return cached(known, key, () => attemptsOf(requests, own, open, groups, free)).some(
+        ({ weights, left }) => left > 0 && slacks.reduce((sum, one) => sum + filledByLimit(one, weights, pod, rivals), 0) < left,
+      )
+    })
+  }
+}
+
+/** Equal weights, weights by what each node can spare of each resource, and weights by how hard the rivals find it to fill each node. */
+function weightings(shares: readonly (readonly number[])[], counts: readonly number[], bySpare: readonly (readonly number[])[]) {
+  const loads = (bySpare[0] ?? []).map((_, at) => shares.reduce((sum, row, index) => sum + (counts[index] ?? 0) * (row[at] ?? 0), 0))
+  const least = Math.min(...loads)
+  return [loads.map(() => 1), loads.map((load) => 1 / (load + 1e-6)), loads.map((load) => Number(load === least)), ...bySpare]
+}
+
+/** A rival under a limit fills every node of the domain in which it lands. */
+function filledByLimit(
+  { limit: { pods, domainOf }, slack }: { readonly limit: Mover['limits'][number]; readonly slack: (node: SchedulableNode) => number },
+  weights: Weights,
+  own: CountedPod,
+  rivals: Contest['rivals'],
+): number {
+  const byDomain = new Map<string | undefined, number>()
+  for (const [node, weight] of weights) byDomain.set(domainOf(node), (byDomain.get(domainOf(node)) ?? 0) + weight / (slack(node) + 1))
+  const best = new Map<readonly SchedulableNode[], number>()
+  return pods.reduce((sum, pod) => {
+    const nodes = pod === own ? undefined : rivals.get(pod)
+    return nodes ? sum + cached(best, nodes, () => nodes.reduce((most, node) => Math.max(most, byDomain.get(domainOf(node)) ?? 0), 0)) : sum
+  }, 0)
+}
