@@ -3,6 +3,7 @@ import { Agent as PlainAgent } from 'node:http'
 import { Agent as SecureAgent } from 'node:https'
 import { connect as connectPlain, isIP, type Socket } from 'node:net'
 import { connect as connectSecure, type ConnectionOptions } from 'node:tls'
+import type { LastAddress } from './last-address.ts'
 
 export interface Tls {
   readonly ca?: Buffer
@@ -24,6 +25,8 @@ export interface ConnectionsOptions {
   readonly idleMs?: number
   /** False: one connection for each request. */
   readonly isKept?: boolean
+  /** Resolves the name of `server`. By default, each new connection needs DNS. */
+  readonly lastAddress?: LastAddress
 }
 
 export interface Connections {
@@ -48,7 +51,7 @@ const ASK_SILENT_AFTER_MS = 10_000
 
 type Connected = (error: Error | undefined, socket?: Socket) => void
 
-export function createConnections({ server, servers = () => [], tls, idleMs, isKept = true }: ConnectionsOptions): Connections {
+export function createConnections({ server, servers = () => [], tls, idleMs, isKept = true, lastAddress }: ConnectionsOptions): Connections {
   const isSecure = server.startsWith('https:')
   let forgottenAtMs = -Infinity
   const wasSilent = (): boolean => performance.now() - forgottenAtMs < FORGET_EVERY_MS
@@ -58,7 +61,8 @@ export function createConnections({ server, servers = () => [], tls, idleMs, isK
     const url = new URL(all[(tries + (wasSilent() ? 1 : 0)) % all.length] ?? server)
     const host = url.hostname.replace(/^\[|\]$/g, '')
     const port = Number(url.port === '' ? (isSecure ? 443 : 80) : url.port)
-    return isSecure ? connectSecure({ host, port, ...optionsOf(tls(), host) }) : connectPlain({ host, port })
+    const target = { host, port, ...(lastAddress && { lookup: lastAddress.lookup }) }
+    return isSecure ? connectSecure({ ...target, ...optionsOf(tls(), host) }) : connectPlain(target)
   }
   const agent = new (isSecure ? SecureAgent : PlainAgent)({
     keepAlive: isKept,
@@ -76,6 +80,7 @@ export function createConnections({ server, servers = () => [], tls, idleMs, isK
   const createConnection = (_options: unknown, connected: Connected): undefined => {
     connect(begin, isSecure ? 'secureConnect' : 'connect').then(
       (socket) => {
+        if (socket.remoteAddress !== undefined) lastAddress?.onConnected(socket.remoteAddress)
         if (isClosed) socket.destroy()
         connected(undefined, socket)
       },

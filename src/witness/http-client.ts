@@ -1,6 +1,7 @@
 /** The HTTPS client for the bundled witness. It reuses one connection, limits each call's time and size, and returns errors as `failed`. */
 import { readFileSync } from 'node:fs'
 import { createConnections } from '../http/connections.ts'
+import { createLastAddress } from '../http/last-address.ts'
 import { type HttpAnswer, request as send } from '../http/request.ts'
 import { tokenIn } from '../http/token.ts'
 import type { Register, WitnessAnswer, WitnessRequest } from '../protocol/messages.ts'
@@ -23,6 +24,8 @@ export interface HttpWitnessOptions {
   /** Reloaded every few seconds, and at once if the witness rejects the token. */
   readonly tokenFile: string
   readonly timeoutMs: number
+  /** Keeps the witness's last address for a start without DNS. */
+  readonly addressFile?: string
   /** Who reads: the witness counts acks per node and incarnation. */
   readonly reader: Reader
 }
@@ -56,7 +59,7 @@ interface Init {
   readonly body?: string
 }
 
-function createCalls({ url, caFile, tokenFile, timeoutMs }: Omit<HttpWitnessOptions, 'reader'>) {
+function createCalls({ url, caFile, tokenFile, timeoutMs, addressFile }: Omit<HttpWitnessOptions, 'reader'>) {
   let ca = readFileSync(caFile)
   const tls = () => {
     try {
@@ -66,7 +69,8 @@ function createCalls({ url, caFile, tokenFile, timeoutMs }: Omit<HttpWitnessOpti
     }
     return { ca }
   }
-  const connections = createConnections({ server: url, tls })
+  const lastAddress = createLastAddress(new URL(url).hostname.replace(/^\[|\]$/g, ''), addressFile)
+  const connections = createConnections({ server: url, tls, lastAddress })
   const token = tokenIn(tokenFile)
 
   async function call(target: URL, init: Init, signal?: AbortSignal) {
@@ -95,8 +99,9 @@ function createCalls({ url, caFile, tokenFile, timeoutMs }: Omit<HttpWitnessOpti
 }
 
 /** @throws the system's error when `caFile` cannot be read. */
-export function createHttpWitness({ url, caFile, tokenFile, timeoutMs, reader }: HttpWitnessOptions): WitnessClient {
-  const { call, close } = createCalls({ url, caFile, tokenFile, timeoutMs })
+export function createHttpWitness(options: HttpWitnessOptions): WitnessClient {
+  const { url, timeoutMs, reader } = options
+  const { call, close } = createCalls(options)
   const address = new URL(REGISTER_PATH, url.endsWith('/') ? url : `${url}/`)
 
   async function read(request: Extract<WitnessRequest, { kind: 'read' }>, signal?: AbortSignal): Promise<WitnessAnswer> {
