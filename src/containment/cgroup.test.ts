@@ -26,9 +26,18 @@ test('names the containers in the way, how many processes they have, and how lon
   })
   const grip = cgroupGrip(root)
   await grip.survey()
-  const workload = { podUid: 'one', directory: '', persistentVolumes: [], volumePaths: [] }
-  expect(await grip.whyNotPaused(workload)).toMatch(
-    /does not say frozen 1; in the way: stuck \(2 processes, 97\.50 % of the last 10 s waiting for I\/O\)$/,
+  const workload = { podUid: 'one', directory: '', volumePaths: [] }
+  expect(await grip.whyNotGone(workload)).toMatch(
+    /does not say populated 0; in the way: calm \(1 processes\), stuck \(2 processes, 97\.50 % of the last 10 s waiting for I\/O\)$/,
   )
-  expect(await grip.whyNotGone(workload)).toMatch(/does not say populated 0; in the way: calm \(1 processes\), stuck \(2 /)
+})
+
+test('a pod is paused once its freeze is set, although a task still waits for I/O', async () => {
+  make('kubepods/podone', { 'cgroup.events': 'populated 1\nfrozen 0\n', 'cgroup.freeze': '0\n' })
+  const grip = cgroupGrip(root)
+  await grip.survey()
+  const workload = { podUid: 'one', directory: '', volumePaths: [] }
+  expect(await grip.whyNotPaused(workload)).toMatch(/cgroup.freeze is not set$/)
+  await grip.pause(workload)
+  expect(await grip.whyNotPaused(workload)).toBeUndefined()
 })

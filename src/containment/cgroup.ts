@@ -1,4 +1,4 @@
-/** Pausing and killing pods through cgroup v2: `cgroup.freeze`, `cgroup.kill`, verified in `cgroup.events` (Linux 5.14 or newer). Adapter. */
+/** Pausing and killing pods through cgroup v2: `cgroup.freeze` and `cgroup.kill` (Linux 5.14 or newer). Adapter. */
 import { basename, join } from 'node:path'
 import { directoriesIn, podCgroups, read, whyUnusable, write } from './cgroup-tree.ts'
 import type { Grip } from './grip.ts'
@@ -6,7 +6,6 @@ import type { Workload } from './workloads.ts'
 
 /** Less than starting a sandbox and a container takes, and more than the time slice that a task brings along when it joins a frozen cgroup. */
 const LEAST_START_USEC = 10_000
-const FROZEN = /^frozen 1$/m
 const EMPTY = /^populated 0$/m
 
 export function cgroupGrip(cgroupRoot: string): Grip {
@@ -27,11 +26,12 @@ export function cgroupGrip(cgroupRoot: string): Grip {
   }
   return {
     pause: (workload) => inEach(workload, (directory) => write(directory, 'cgroup.freeze', '1')),
+    // A task with a pending freeze runs no user code. `frozen 1` would never come while one waits for a suspended DRBD device, and what the
+    // kernel can still write for it is judged by the open volumes.
     whyNotPaused: (workload) =>
       firstReason(workload, async (directory) => {
-        const events = await read(directory, 'cgroup.events')
-        if (events === undefined || FROZEN.test(events)) return undefined
-        return `${directory}/cgroup.events does not say frozen 1${await whoIsInTheWay(directory, FROZEN)}`
+        const freeze = await read(directory, 'cgroup.freeze')
+        return freeze === undefined || freeze.trim() === '1' ? undefined : `${directory}/cgroup.freeze is not set`
       }),
     resume: (workload) => inEach(workload, (directory) => write(directory, 'cgroup.freeze', '0')),
     kill: (workload) =>
@@ -44,7 +44,7 @@ export function cgroupGrip(cgroupRoot: string): Grip {
       firstReason(workload, async (directory) => {
         const events = await read(directory, 'cgroup.events')
         if (events === undefined || EMPTY.test(events)) return undefined
-        return `${directory}/cgroup.events does not say populated 0${await whoIsInTheWay(directory, EMPTY)}`
+        return `${directory}/cgroup.events does not say populated 0${await whoIsInTheWay(directory)}`
       }),
     mayHaveRun: async (workload) => {
       const usages = await Promise.all(
@@ -60,12 +60,12 @@ export function cgroupGrip(cgroupRoot: string): Grip {
   }
 }
 
-/** Names the containers that have not stopped, and whether they wait for I/O. The agent cannot see their tasks from its PID namespace. */
-async function whoIsInTheWay(directory: string, done: RegExp): Promise<string> {
+/** Names the containers that still have processes, and whether they wait for I/O. The agent cannot see their tasks from its PID namespace. */
+async function whoIsInTheWay(directory: string): Promise<string> {
   const found: string[] = []
   const visit = async (path: string): Promise<void> => {
     const events = await read(path, 'cgroup.events')
-    if (events === undefined || done.test(events)) return
+    if (events === undefined || EMPTY.test(events)) return
     const processes = ((await read(path, 'cgroup.procs')) ?? '').split('\n').filter(Boolean).length
     if (processes > 0) found.push(`${basename(path)} (${processes} processes${await waitingForIo(path)})`)
     for (const name of await directoriesIn(path)) await visit(join(path, name))

@@ -3,7 +3,7 @@ import { trackKernelWrites } from './kernel-writes.ts'
 
 const ofPod = [{ name: 'pvc-1', podUid: 'one' }]
 const staged = [{ name: 'pvc-1', podUid: undefined }]
-const pods = [{ podUid: 'one', directory: '', persistentVolumes: [], volumePaths: [] }]
+const pods = [{ podUid: 'one', directory: '', volumePaths: [] }]
 
 test.each([
   { isHeldSinceBoot: true, hasRun: false, pending: 0 },

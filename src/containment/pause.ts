@@ -1,22 +1,11 @@
 /** Pauses and resumes workloads (docs/protocol/containment.md). Adapter. */
-import type { Drbd, DrbdSnapshot } from '../storage/drbd/drbdsetup.ts'
 import type { Grip } from './grip.ts'
 import type { Unverified } from './verification.ts'
 import type { Workload } from './workloads.ts'
 
 /** Pauses each pod, and returns those that have not stopped. One pod's failure never keeps the others running. */
-export const pauseAll = (grip: Grip, workloads: readonly Workload[], drbd: Drbd | undefined): Promise<readonly Unverified[]> =>
-  inTwoSteps(workloads, grip.pause, async (workload) =>
-    isBlockedByDrbd(workload, drbd?.snapshot()) ? undefined : grip.whyNotPaused(workload),
-  )
-
-/** A task that waits for suspended DRBD I/O never freezes, and cannot write either. LINSTOR names a resource after its PersistentVolume. */
-function isBlockedByDrbd({ persistentVolumes }: Workload, snapshot: DrbdSnapshot | undefined): boolean {
-  if (snapshot?.kind !== 'known' || persistentVolumes.length === 0) return false
-  return persistentVolumes.every((volume) =>
-    snapshot.resources.some(({ name, role, suspended }) => name === volume && (role !== 'Primary' || suspended.fencing)),
-  )
-}
+export const pauseAll = (grip: Grip, workloads: readonly Workload[]): Promise<readonly Unverified[]> =>
+  inTwoSteps(workloads, grip.pause, grip.whyNotPaused)
 
 /** Resumes the pods one by one, and checks the permit before each and after the last. If `isResumed` is false, the caller must pause them again. */
 export async function resumeAll(

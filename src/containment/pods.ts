@@ -62,7 +62,7 @@ export function podsInGrip(grip: Grip, configuration: ContainmentConfiguration, 
       if (reason !== undefined) return [{ podUid: 'node', reason }]
       // A delayed pass must not pause pods that were resumed meanwhile.
       if (!isCurrent()) return []
-      const paused = await pauseAll(grip, found, drbd)
+      const paused = await pauseAll(grip, found)
       await writes.noteUnstarted(found)
       const running = wanted === 'paused' ? paused : (await Promise.all([killAll(grip, found), demote()])).flat()
       open = await volumesOf(found, hasProcesses)

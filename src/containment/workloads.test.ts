@@ -1,7 +1,7 @@
 /** Which pods are contained, read from directories as a kubelet makes them. */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import { workloadFinder } from './workloads.ts'
 
@@ -36,7 +36,7 @@ describe('workloads', () => {
     make('no-storage', 'volumes/kubernetes.io~projected/token')
     make('..data')
     const workloads = await finder()()
-    expect(workloads.map(({ podUid, persistentVolumes }) => [podUid, ...persistentVolumes])).toEqual([
+    expect(workloads.map(({ podUid, volumePaths }) => [podUid, ...volumePaths.map((path) => basename(path)).toSorted()])).toEqual([
       [UID, 'pvc-a', 'pvc-c'],
       ['b-mounted', 'pvc-b'],
     ])

@@ -10,9 +10,7 @@ export interface Workload {
   readonly podUid: string
   /** `<kubelet directory>/pods/<uid>` */
   readonly directory: string
-  /** The names of its shared PersistentVolumes and inline volumes. */
-  readonly persistentVolumes: readonly string[]
-  /** Where the kubelet mounts or links them. */
+  /** Where the kubelet mounts or links its shared volumes. */
   readonly volumePaths: readonly string[]
 }
 
@@ -50,9 +48,8 @@ export function workloadFinder({ kubeletDirectory, localDrivers, isServing }: No
     ])
     if (!knownByName.has(podUid) && (await isOfStatefulSet(directory, podUid))) knownByName.add(podUid)
     const volumePaths = [...mounted, ...devices]
-    const persistentVolumes = [...new Set(volumePaths.map((folder) => basename(folder)))].toSorted()
     return volumePaths.length > 0 || isServing?.(podUid) === true || knownByName.has(podUid) || (await isLauncher(directory))
-      ? { podUid, directory, persistentVolumes, volumePaths }
+      ? { podUid, directory, volumePaths }
       : undefined
   }
   return async () => {
