@@ -88,7 +88,7 @@ tolerations:
   - operator: Exists
 resources:
   requests:
-    cpu: 50m
+    cpu: 250m
     memory: 96Mi
   limits:
     memory: 256Mi

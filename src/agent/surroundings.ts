@@ -85,7 +85,9 @@ export async function createSurroundings(
   const network = await createNetwork({ configuration, node, incarnation, keys: keyRing, metrics, log })
   const addressFile = `${configuration.stateDirectory}/witness-address.json`
   const witness =
-    configuration.witness.kind === 'http' ? createHttpWitness({ ...configuration.witness, addressFile, reader: { node, incarnation } }) : undefined
+    configuration.witness.kind === 'http'
+      ? createHttpWitness({ ...configuration.witness, addressFile, reader: { node, incarnation } })
+      : undefined
   const self = { node, room, incarnation, bootId: boot, addresses: advertised(configuration) }
   const operatorWork = createOperatorWork(await given.keptLog.read())
   const saves = createSaves({ write: async (durable) => opened.store.save({ incarnation, durable }), nowMs, log, metrics })

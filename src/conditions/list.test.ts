@@ -41,6 +41,7 @@ const withKnown = (change: Partial<Known>) => (): Known => ({ ...healthy().known
 const spoiled: Readonly<Record<string, readonly [level: 'warn' | 'fail', known: () => Known, reason: string]>> = {
   ContainmentBlind: ['fail', withKnown({ blindness: 'its own pod is not there' }), 'its own pod'],
   NotPausable: ['warn', withKnown({ openVolumes: ['pvc-7'] }), 'reset when it loses its permit: pvc-7'],
+  ResetOnAgentExit: ['warn', () => healthy(fencing(first, 'a1')).known, 'a1 is fenced and still has a workload'],
   WatchdogMayStop: ['warn', withKnown({ host: { maySleep: true, bootGuard: 'ran', hasLockupPanic: true } }), 'sleep.target'],
   NoBootGuard: ['warn', withKnown({ host: { maySleep: false, bootGuard: 'absent', hasLockupPanic: true } }), 'pods write before'],
   NoWatchdog: ['warn', withKnown({ isArmed: false }), 'no watchdog is open'],

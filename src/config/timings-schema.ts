@@ -36,7 +36,11 @@ export const timings = group(
       0,
       86_400_000,
     ),
-    killMs: milliseconds(defaults.killMs, 'The node reboots if a pause or kill is not verified within this time.', 50),
+    killMs: milliseconds(
+      defaults.killMs,
+      'The time to verify a pause or kill. Then the node reboots, unless a watchdog covers the late pause, or the slow kill has paused all pods.',
+      50,
+    ),
     clockRateError: share(
       defaults.clockRateError,
       'The largest rate error of a monotonic clock. Use 0.001 only if chrony has `maxslewrate 500` on every node.',

@@ -38,6 +38,7 @@ export interface Containment {
   /** The uids of workloads that have processes, paused or not. Rejects if the agent is blind. */
   readonly alive: () => Promise<readonly string[]>
   readonly openVolumes: Pods['openVolumes']
+  readonly isEmpty: Pods['isEmpty']
   readonly stop: () => void
 }
 
@@ -103,6 +104,7 @@ export function createContainment(configuration: ContainmentConfiguration, optio
     kill: () => contain('killed'),
     alive: pods.alive,
     openVolumes: pods.openVolumes,
+    isEmpty: pods.isEmpty,
     resume: (mayResume) => {
       const asked = latest
       return turns.take(() => resume(asked, mayResume))

@@ -1,4 +1,5 @@
 /** One pass over this node's pods, which pauses, kills, resumes or only lists them. Adapter. */
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { Drbd } from '../storage/drbd/drbdsetup.ts'
 import type { Grip } from './grip.ts'
 import { createDemotion, killAll } from './kill.ts'
@@ -22,6 +23,8 @@ export interface PodsOptions {
   readonly mayKeepHeldMounts?: () => boolean
   readonly kernelFiles?: KernelFiles | undefined
   readonly volumeMemory?: VolumeMemory
+  /** Called at each look at an unfinished kill that finds all pods paused and no volume open. */
+  readonly onPausedForKill?: () => void
 }
 
 export interface Pods {
@@ -32,15 +35,23 @@ export interface Pods {
   readonly notice: () => Promise<void>
   /** As last seen. */
   readonly openVolumes: () => readonly OpenVolume[]
+  /** Whether the last pause or kill found no workload in the kubelet's directory. */
+  readonly isEmpty: () => boolean
   /** Rejects if the agent is blind. */
   readonly alive: () => Promise<readonly string[]>
 }
 
 const NOTICE_EACH = 10
+const QUICK_KILL_MS = 100
+
+/** Whether the kill has left something, or has not answered at once. */
+const isSlow = async (killing: Promise<readonly Unverified[]>): Promise<boolean> =>
+  (await Promise.race([killing, sleep(QUICK_KILL_MS, undefined, { ref: false })]))?.length !== 0
 
 export function podsInGrip(grip: Grip, configuration: ContainmentConfiguration, options: PodsOptions): Pods {
   const { isExempt, isServing, drbd, isHeldSinceBoot = false } = options
   let asked = 0
+  let isEmpty = false
   let demote = createDemotion(drbd)
   let open: readonly OpenVolume[] = []
   const findVolumes = openVolumeFinder(configuration, options.kernelFiles, options.volumeMemory)
@@ -64,15 +75,21 @@ export function podsInGrip(grip: Grip, configuration: ContainmentConfiguration, 
       if (!isCurrent()) return []
       const paused = await pauseAll(grip, found)
       await writes.noteUnstarted(found)
-      const running = wanted === 'paused' ? paused : (await Promise.all([killAll(grip, found), demote()])).flat()
-      open = await volumesOf(found, hasProcesses)
-      if (!isCurrent()) return []
-      const contained = [...running, ...writes.pending(open).map(stillOpen)]
-      // Checked last, so that a blind agent still contains the pods that it sees.
-      const blind = await whyBlind(configuration)
-      return blind === undefined ? contained : [...contained, { podUid: 'node', reason: blind }]
+      isEmpty = found.length === 0
+      const judge = async (running: readonly Unverified[]): Promise<readonly Unverified[]> => {
+        open = await volumesOf(found, hasProcesses)
+        const contained = [...running, ...writes.pending(open).map(stillOpen)]
+        // Checked last, so that a blind agent still contains the pods that it sees.
+        const blind = await whyBlind(configuration)
+        return blind === undefined ? contained : [...contained, { podUid: 'node', reason: blind }]
+      }
+      const killing = wanted === 'killed' && Promise.all([killAll(grip, found), demote()]).then((both) => both.flat())
+      if (killing && (await isSlow(killing)) && (await judge(paused)).length === 0 && isCurrent()) options.onPausedForKill?.()
+      const left = await judge(killing ? await killing : paused)
+      return isCurrent() ? left : []
     },
     thaw: async (mayResume) => {
+      isEmpty = false
       writes.onResume()
       demote = createDemotion(drbd)
       try {
@@ -90,6 +107,7 @@ export function podsInGrip(grip: Grip, configuration: ContainmentConfiguration, 
           .catch(() => open)
     },
     openVolumes: () => open,
+    isEmpty: () => isEmpty,
     alive: async () => {
       const found = await workloads()
       const reason = (await grip.survey()) ?? (await whyBlind(configuration))

@@ -51,7 +51,14 @@ const ASK_SILENT_AFTER_MS = 10_000
 
 type Connected = (error: Error | undefined, socket?: Socket) => void
 
-export function createConnections({ server, servers = () => [], tls, idleMs, isKept = true, lastAddress }: ConnectionsOptions): Connections {
+export function createConnections({
+  server,
+  servers = () => [],
+  tls,
+  idleMs,
+  isKept = true,
+  lastAddress,
+}: ConnectionsOptions): Connections {
   const isSecure = server.startsWith('https:')
   let forgottenAtMs = -Infinity
   const wasSilent = (): boolean => performance.now() - forgottenAtMs < FORGET_EVERY_MS
@@ -61,7 +68,7 @@ export function createConnections({ server, servers = () => [], tls, idleMs, isK
     const url = new URL(all[(tries + (wasSilent() ? 1 : 0)) % all.length] ?? server)
     const host = url.hostname.replace(/^\[|\]$/g, '')
     const port = Number(url.port === '' ? (isSecure ? 443 : 80) : url.port)
-    const target = { host, port, ...(lastAddress && { lookup: lastAddress.lookup }) }
+    const target = { host, port, ...(lastAddress && { lookup: lastAddress.lookup, autoSelectFamily: true }) }
     return isSecure ? connectSecure({ ...target, ...optionsOf(tls(), host) }) : connectPlain(target)
   }
   const agent = new (isSecure ? SecureAgent : PlainAgent)({

@@ -3,10 +3,11 @@ import { lookup } from 'node:dns/promises'
 import { readFileSync } from 'node:fs'
 import { isIP, type LookupFunction } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { callbackify } from 'node:util'
 import { replaceContent } from '../disk/replace-file.ts'
 
 export interface LastAddress {
-  /** Answers with the addresses from DNS, followed by the last one that worked. */
+  /** Answers with the addresses from DNS, followed by the last one that worked. It needs `autoSelectFamily`, which tries them in turn. */
   readonly lookup: LookupFunction
   /** Call when a connection is ready, which for TLS includes the check of the certificate. */
   readonly onConnected: (address: string) => void
@@ -41,21 +42,15 @@ export function createLastAddress(host: string, file?: string): LastAddress {
     await Promise.race([pending.catch(() => (resolved = [])), sleep(WAIT_FOR_DNS_MS, undefined, { ref: false })])
     return [...new Set([...resolved, last])]
   }
+  const answers = async () => (await addresses()).map((address) => ({ address, family: isIP(address) }))
   return {
-    lookup: (_host, { all }, done) =>
-      void addresses().then(
-        (found) => {
-          const [first = ''] = found
-          const answers = found.map((address) => ({ address, family: isIP(address) }))
-          return all === true ? done(null, answers) : done(null, first, isIP(first))
-        },
-        (error: NodeJS.ErrnoException) => done(error, []),
-      ),
+    lookup: (_host, _options, done) => callbackify(answers)(done),
     onConnected: (address) => {
       if (address === last || isIP(host) !== 0) return
       last = address
       // Best effort: the file matters only after a start without DNS.
-      if (file !== undefined) saved = saved.then(() => replaceContent(file, JSON.stringify({ [host]: address }), 0o600).catch(() => undefined))
+      if (file !== undefined)
+        saved = saved.then(() => replaceContent(file, JSON.stringify({ [host]: address }), 0o600).catch(() => undefined))
     },
   }
 }

@@ -113,6 +113,8 @@ export interface WorkloadFacts {
   readonly isBlind: boolean
   /** Something other than this agent keeps workloads from starting. */
   readonly areHeld: boolean
+  /** The kubelet's directory holds no workload, so the kubelet can restart none. Absent: unknown. */
+  readonly isEmpty?: boolean
 }
 
 /** What this node states about its own reset, from which heartbeat on, and which voters have acked it. */
@@ -208,6 +210,8 @@ interface ContainmentState {
   readonly isVerified: boolean
   /** Only open volumes keep the containment from being verified. */
   readonly isUnmounting: boolean
+  /** When a kill that is still under way last found all pods paused and no volume open. */
+  readonly pausedAtMs: number
 }
 
 /** A new target, which is not verified yet. */
@@ -217,6 +221,7 @@ export const newContainment = (target: ContainmentLevel, nowMs: number): Contain
   level: 'none',
   isVerified: false,
   isUnmounting: false,
+  pausedAtMs: -Infinity,
 })
 
 export interface ProcessStart {

@@ -11,7 +11,7 @@ import { addGrant, permitUntilMs } from './permit.ts'
 import { type BrokenInvariant, type ContainmentLevel, newContainment } from './process.ts'
 import { type Input, proofTimesOf, type State } from './state.ts'
 import { quarantineMs } from './timings.ts'
-import { graceUntilMs, resetDeferredUntilMs } from './self-reset.ts'
+import { graceUntilMs, resetDeferredUntilMs, slowKillUntilMs } from './self-reset.ts'
 
 /** Until when this node may run, monotonic ms; `-Infinity`: it may not. */
 export function mayRunUntilMs(state: State): number {
@@ -182,8 +182,8 @@ function rebootIfLate(state: State, out: Outbox, nowMs: number): void {
   const { process, timings } = state
   if (nowMs < resetDeferredUntilMs(state)) return
   if (nowMs - process.containment.targetSinceMs <= timings.killMs) return
-  process.containment = { ...process.containment, targetSinceMs: nowMs }
-  const why = process.containment.isUnmounting ? 'in time: a shared volume is still open' : `within ${timings.killMs} ms`
+  process.containment = { ...process.containment, targetSinceMs: nowMs, pausedAtMs: -Infinity }
+  const why = process.containment.isUnmounting ? 'in time: a shared volume is still open' : 'in time'
   out.push({ kind: 'reboot', reason: `${process.containment.target} was not verified ${why}` })
 }
 
@@ -250,11 +250,23 @@ export const isOut = ({ epoch: { own }, durable }: State): boolean => own?.stand
  * when containment was last verified.
  */
 export function mayPetUntilMs(state: State, nowMs: number, verifiedAtMs: number): number {
-  if (!mayPet(state, nowMs)) return Math.min(graceUntilMs(state), verifiedAtMs + state.timings.killMs)
+  if (!mayPet(state, nowMs)) return Math.min(Math.max(graceUntilMs(state), slowKillUntilMs(state)), verifiedAtMs + state.timings.killMs)
   if (!isPettedByPermit(state, nowMs)) return verifiedAtMs + state.timings.killMs
   // A loop that stalls for longer than a permit counts as dead, even if this node has all the votes.
   return Math.min(mayRunUntilMs(state), nowMs + state.timings.permitMs)
 }
+
+/** Fenced and killed, with no volume open and no workload that the kubelet could restart. Nothing here needs a watchdog. */
+export function isCleared(state: State): boolean {
+  const { containment, workloads } = state.process
+  return isOut(state) && containment.level === 'kill' && containment.isVerified && workloads.isEmpty === true && !workloads.hasOpenVolumes
+}
+
+/**
+ * No voter acks a fenced node, so it takes the voters' door statements for acks of its withdrawal. It cannot do without them: an un-fence
+ * may already be under way, and a later fence would then count on the closed watchdog.
+ */
+export const isWithdrawingWhileFenced = (state: State): boolean => state.process.withdrawal !== undefined && isCleared(state)
 
 /**
  * The watchdog may be closed once a majority has acked its withdrawal, or if nothing can run here. The node's own vote counts: a proof

@@ -3,6 +3,7 @@ import { ackedBy, type Agent, type AgentOptions, agent, fencing, first, sent } f
 import { incarnation } from './ids.ts'
 import type { WorkloadFacts } from './process.ts'
 import { hasPermit, mayCloseWatchdog, mayPetUntilMs } from './running.ts'
+import type { Effect } from './state.ts'
 import { statementOf } from './step.ts'
 
 const peers = ['a1', 'a2', 'b2']
@@ -53,7 +54,7 @@ describe('a node with open volumes', () => {
   })
 
   it('has no grace period when something else fails', () => {
-    expect(runAlone(withVolumes(), false)).toEqual(withoutGrace)
+    expect(runAlone(withVolumes(), false)).toEqual({ lastPetMs: 4_900, resetMs: 10_000 })
   })
 
   it('has no grace period when only earlier heartbeats were acked', () => {
@@ -95,6 +96,88 @@ it.each([
   expect(sent(made.give({ kind: 'tick' }, 100), 'heartbeat')[0]).toMatchObject({ statement: { killedEpoch: -1 } })
   made.give({ kind: 'contained', level: 'kill', isVerified: true }, 200)
   expect(statementOf(made.state, 200).killedEpoch).toBe(1)
+})
+
+function withWatchdog(timeoutMs: number | undefined): Agent {
+  const made = agent('b1', { durable: { membership: current } })
+  made.give({ kind: 'watchdog', timeoutMs }, 0)
+  ackedBy(made, peers, 0)
+  return made
+}
+
+describe('a late pause', () => {
+  it('is left to the stated watchdog, which is not petted meanwhile', () => {
+    expect(runAlone(withWatchdog(30_000), false)).toEqual({ lastPetMs: 4_900, resetMs: 35_000 })
+  })
+
+  it('resets a node without a watchdog after killMs', () => {
+    expect(runAlone(withWatchdog(undefined), false).resetMs).toBe(7_100)
+  })
+
+  it('resets a node that has withdrawn its watchdog after killMs', () => {
+    const made = withWatchdog(30_000)
+    made.give({ kind: 'leaving', isHostStopping: false }, 0)
+    expect(runAlone(made, false).resetMs).toBe(7_100)
+  })
+})
+
+describe('a slow kill', () => {
+  function killWhilePaused(pausedUntilMs: number) {
+    const made = withWatchdog(5_000)
+    made.hear('a1', { kind: 'learn', membership: fencing(current, 'b1') }, 0)
+    let lastPetMs = 0
+    for (let atMs = 100; atMs < 60_000; atMs += 100) {
+      if (made.give({ kind: 'tick' }, atMs).some(({ kind }) => kind === 'reboot')) return { lastPetMs, resetMs: atMs }
+      if (atMs <= pausedUntilMs) made.give({ kind: 'contained', level: 'pause', isVerified: true }, atMs)
+      if (mayPetUntilMs(made.state, atMs, Math.min(atMs, pausedUntilMs)) > atMs) lastPetMs = atMs
+      expect(statementOf(made.state, atMs).killedEpoch).toBe(-1)
+    }
+    return undefined
+  }
+
+  it.each([
+    ['has 30 s while the pods are paused', Infinity, { lastPetMs: 29_900, resetMs: 30_000 }],
+    ['ends in a reset once the pause is no longer confirmed', 10_000, { lastPetMs: 11_900, resetMs: 14_000 }],
+    ['has only killMs if the pods are not paused', -Infinity, { lastPetMs: 0, resetMs: 2_100 }],
+  ])('%s, and is not stated', (_, pausedUntilMs, outcome) => {
+    expect(killWhilePaused(pausedUntilMs)).toEqual(outcome)
+  })
+})
+
+describe('the agent of a fenced node', () => {
+  const fence = fencing(current, 'b1')
+
+  /** @param hearing the voters that its heartbeats still reach */
+  function mayCloseAtExit(facts: Partial<WorkloadFacts>, hearing = peers, isVerified = true): boolean {
+    const made = nodeWith(facts, { durable: { membership: fence, killedEpoch: 1 } })
+    const voters = peers.map((node) => agent(node, { durable: { membership: fence } }))
+    const exchange = (effects: readonly Effect[], isHeard: (node: string) => boolean, atMs: number): void => {
+      for (const effect of effects) {
+        const voter = voters.find(({ state }) => effect.kind === 'send' && state.self.node === effect.to)
+        if (!voter || effect.kind !== 'send' || (effect.message.kind === 'heartbeat' && !isHeard(effect.to))) continue
+        for (const answer of sent(voter.hear('b1', effect.message, atMs), 'doors')) made.hear(effect.to, answer, atMs)
+      }
+    }
+    made.give({ kind: 'watchdog', timeoutMs: 5_000 }, 0)
+    exchange(made.give({ kind: 'tick' }, 0), () => true, 0)
+    made.give({ kind: 'contained', level: 'kill', isVerified }, 10)
+    exchange(made.give({ kind: 'leaving', isHostStopping: false }, 100), (node) => hearing.includes(node), 100)
+    return mayCloseWatchdog(made.state)
+  }
+
+  it('closes its watchdog if nothing is left that could run', () => {
+    expect(mayCloseAtExit({ isEmpty: true })).toBe(true)
+  })
+
+  it('leaves it armed while a workload is left, a volume is open, or the kill is not verified', () => {
+    expect(mayCloseAtExit({ isEmpty: false })).toBe(false)
+    expect(mayCloseAtExit({ isEmpty: true, hasOpenVolumes: true })).toBe(false)
+    expect(mayCloseAtExit({ isEmpty: true }, peers, false)).toBe(false)
+  })
+
+  it('leaves it armed unless a majority has heard the withdrawal', () => {
+    expect(mayCloseAtExit({ isEmpty: true }, ['a1'])).toBe(false)
+  })
 })
 
 it('a booting node has 20 s to verify its containment', () => {

@@ -37,6 +37,25 @@ export function graceUntilMs({ process: { containment, terms, permitSeenAtMs } }
   return containment.isUnmounting && terms.isAcked ? permitSeenAtMs + terms.graceMs : -Infinity
 }
 
+/** Kills took up to 5.7 s on busy nodes. One that takes this long hangs, and only a reset lets the node return. */
+const SLOW_KILL_MS = 30_000
+
+/**
+ * Until when a kill may go on unverified. A node whose pods are paused and whose volumes are closed is as harmless as any paused node, so
+ * its timed proof holds. Each look at the pods may take `killMs`, and must confirm the pause again.
+ */
+export const slowKillUntilMs = ({ process: { containment }, timings }: State): number =>
+  Math.min(containment.pausedAtMs + 2 * timings.killMs, containment.targetSinceMs + Math.max(SLOW_KILL_MS, timings.killMs))
+
+/**
+ * Nothing pets during a late pause, so the stated watchdog resets the node within its timed proof. A starved agent therefore has the
+ * watchdog's whole timeout. After that the agent resets the node itself, in case the watchdog has failed.
+ */
+function latePauseUntilMs({ process: { containment, watchdogMs = 0, withdrawal } }: State): number {
+  const isLeftToWatchdog = containment.target === 'pause' && !containment.isUnmounting && withdrawal === undefined
+  return isLeftToWatchdog ? containment.targetSinceMs + watchdogMs : -Infinity
+}
+
 /** A booting host is slow, and a reset would only repeat the boot. An open watchdog is not petted meanwhile, and fires on time. */
 const BOOT_PATIENCE_MS = 20_000
 
@@ -45,10 +64,10 @@ export function resetDeferredUntilMs(state: State): number {
   const { process, durable, timings } = state
   const isBooting = process.isFreshBoot && !process.hasHadPermit
   if (isBooting && !process.workloads.isBlind && !process.containment.isUnmounting) return process.startedAtMs + BOOT_PATIENCE_MS
-  if (process.watchdogMs !== undefined) return graceUntilMs(state)
+  if (process.watchdogMs !== undefined) return Math.max(graceUntilMs(state), slowKillUntilMs(state), latePauseUntilMs(state))
   // From here on this process has stated no watchdog. One that an earlier process left armed is not petted, and fires on time.
   if (process.workloads.isBlind)
     return durable.isWatchdogWithdrawn || process.workloads.areHeld ? Infinity : process.startedAtMs + timings.permitMs
-  if (!process.containment.isUnmounting) return -Infinity
+  if (!process.containment.isUnmounting) return slowKillUntilMs(state)
   return (process.hasHadPermit ? process.permitSeenAtMs : process.startedAtMs) + timings.unmountGraceMs
 }

@@ -1,7 +1,7 @@
 /** The protocol's one entry: state and one input give the next state and what to do (docs/protocol/README.md). Pure; shared by agent and simulator. */
 import type { Incarnation, NodeId, Room } from './ids.ts'
-import { digestOf, isMovable, isSameAddresses, memberOf, type Membership, nodeVoter, votesOf } from './membership.ts'
-import type { Ack, Heartbeat, Message, Statement } from './messages.ts'
+import { digestOf, isMovable, isSameAddresses, memberOf, type Membership, nodeVoter, type VoterKey, votesOf } from './membership.ts'
+import type { Ack, Doors, Heartbeat, Message, Statement } from './messages.ts'
 import { isSetupDue, reviewFormat, setupOf } from './agreement.ts'
 import { doorStatements, isDoorOpen, onAccept, onPrepare } from './acceptor.ts'
 import { hasConsented, isLeaving, statedKill, wantsFence } from './consent.ts'
@@ -17,7 +17,16 @@ import { onPower, onPowerInput, reviewPower } from './power.ts'
 import { addDoors, keepDeaths, wantsDoors } from './proof.ts'
 import { advance, onAccepted, onPromise, onRefusal } from './proposer.ts'
 import { lacksVotes } from './fence-proposal.ts'
-import { breakDown, grantSelf, isAcked, onBound, reviewContainment, reviewMajority, stepBroken } from './running.ts'
+import {
+  breakDown,
+  grantSelf,
+  isAcked,
+  isWithdrawingWhileFenced,
+  onBound,
+  reviewContainment,
+  reviewMajority,
+  stepBroken,
+} from './running.ts'
 import type { Input, State, StepResult } from './state.ts'
 import { hearWitnessVersion, onWitness, pollWitness, teachWitness } from './witness-view.ts'
 import { reviewTerms } from './self-reset.ts'
@@ -232,19 +241,32 @@ function sendHeartbeats(state: State, out: Outbox, nowMs: number): void {
   for (const { node } of membership.members) if (node !== state.self.node) send(state, out, node, { kind: 'join', room, addresses })
 }
 
-/** Every survivor asks: the coordinator to start workloads elsewhere, the others because only a proof unlocks their own replicas. */
+/**
+ * Every survivor asks: the coordinator to start workloads elsewhere, the others because only a proof unlocks their own replicas. A fenced
+ * node asks only to learn whether the voters have heard it withdraw its watchdog.
+ */
 function askDoors(state: State, out: Outbox, nowMs: number): void {
   const { membership } = state.durable
-  if (!membership || state.epoch.own?.standing === 'fenced') return
-  if (nowMs - state.process.doorsAskedAtMs < state.timings.heartbeatMs || !wantsDoors(state)) return
+  if (!membership || nowMs - state.process.doorsAskedAtMs < state.timings.heartbeatMs) return
+  if (!(state.epoch.own?.standing === 'fenced' ? isWithdrawingWhileFenced(state) : wantsDoors(state))) return
   state.process.doorsAskedAtMs = nowMs
   for (const { node, standing } of membership.members)
     if (standing !== 'fenced') send(state, out, node, { kind: 'ask-doors', epoch: membership.epoch })
 }
 
+function onDoors(state: State, voter: VoterKey, { epoch, doors }: Doors, nowMs: number): void {
+  const { membership } = state.durable
+  if (!membership || epoch < membership.epoch) return
+  if (!isWithdrawingWhileFenced(state)) return addDoors(state, voter, doors, nowMs)
+  const isHeard = doors.some(({ node, watchdogMs }) => node === state.self.node && watchdogMs === undefined)
+  if (isHeard && epoch === membership.epoch) state.process.withdrawal?.ackedBy.add(voter)
+}
+
 function onContained(state: State, out: Outbox, input: Extract<Input, { kind: 'contained' }>, nowMs: number): void {
-  if (input.level !== state.process.containment.target) return
   const { containment } = state.process
+  if (containment.target === 'kill' && input.level === 'pause' && input.isVerified)
+    state.process.containment = { ...containment, pausedAtMs: nowMs }
+  if (input.level !== containment.target) return
   // After a late check or a newly started pod, the deadline starts again. The watchdog is not petted meanwhile.
   const { isUnmounting = false } = input
   const isLost = (containment.isVerified || (containment.isUnmounting && !isUnmounting)) && !input.isVerified
@@ -308,11 +330,8 @@ function onMessage(state: State, out: Outbox, from: NodeId, incarnation: Incarna
         send(state, out, from, { kind: 'doors', epoch: membership.epoch, doors: doorStatements(state, nowMs) })
       return
     }
-    case 'doors': {
-      const { membership } = state.durable
-      if (membership && message.epoch >= membership.epoch) addDoors(state, nodeVoter(from, incarnation), message.doors, nowMs)
-      return
-    }
+    case 'doors':
+      return onDoors(state, nodeVoter(from, incarnation), message, nowMs)
     case 'consent':
       contact.statement = message.statement
       return

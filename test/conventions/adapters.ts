@@ -9,7 +9,7 @@ export const nodeModulesOf: Readonly<Record<string, readonly string[]>> = {
   'src/power/redfish/transport.ts': ['zlib'],
   'src/disk': ['crypto', 'fs', 'fs/promises', 'net', 'path'],
   'src/observe': ['net', 'worker_threads'],
-  'src/http': ['fs/promises', 'http', 'https', 'net', 'stream', 'tls'],
+  'src/http': ['dns/promises', 'fs', 'fs/promises', 'http', 'https', 'net', 'stream', 'timers/promises', 'tls', 'util'],
   'src/tls': ['crypto'],
   'src/storage/hook': ['fs'],
   'src/kubernetes': ['fs', 'path'],

@@ -37,7 +37,12 @@ export const ruleMutations = [
     'own.incarnation === self.incarnation': 'true',
     'durable.isWatchdogWithdrawn || process.workloads.areHeld': 'false',
     'process.watchdogMs === undefined && ': '',
+    'containment.targetSinceMs + watchdogMs': '-Infinity',
+    ' && withdrawal === undefined': '',
+    'containment.pausedAtMs + 2 * timings.killMs': 'Infinity',
   }),
+  ...caughtBy(SELF_RESET, 'protocol/running.ts#isCleared', { ' && workloads.isEmpty === true': '' }),
+  ...caughtBy(SELF_RESET, 'protocol/step.ts#onDoors', { ' && watchdogMs === undefined': '' }),
   ...caughtBy('src/protocol/power', 'protocol/power.ts', {
     '!isOff || isBmcDistrusted(state, node)': '!isOff',
     ' && !isBmcDistrusted(state, node)': '',

@@ -35,6 +35,7 @@ export interface Containing {
   readonly pauseAll: Containment['pause']
   readonly alive: Containment['alive']
   readonly openVolumes: Containment['openVolumes']
+  readonly isEmpty: Containment['isEmpty']
   /** When a look last found nothing but open volumes in the way, monotonic ms. */
   readonly verifiedAtMs: () => number
   readonly stop: () => void
@@ -47,8 +48,20 @@ const GUARD_GONE_MS = 5_000
 
 type Contained = Extract<Input, { kind: 'contained' }>
 
+const settingsOf = ({ configuration, nowMs, state, kernelFiles, isServing, drbd }: WithServing) => ({
+  killWithinMs: configuration.timings.killMs,
+  lookEveryMs: LOOK_EVERY_MS,
+  nowMs,
+  isHeldSinceBoot: state().process.isFreshBoot && isOfThisBoot(heldBootFile(configuration.stateDirectory)),
+  mayKeepHeldMounts: () => mayKeepHeldMounts(state(), nowMs()),
+  volumeMemory: createVolumeMemory(configuration.stateDirectory, state().self.bootId),
+  kernelFiles,
+  isServing,
+  drbd,
+})
+
 export function createContaining(options: WithServing): Containing {
-  const { configuration, drbd, nowMs, state, feed, log, metrics } = options
+  const { configuration, nowMs, state, feed, log, metrics } = options
   const feedContained = (level: Contained['level'], isVerified: boolean): void => feed({ kind: 'contained', level, isVerified })
   let verifiedAtMs = -Infinity
   const report = (level: ContainmentLevel, { isVerified, unverified }: ContainmentResult): void => {
@@ -58,19 +71,15 @@ export function createContaining(options: WithServing): Containing {
   }
 
   const containment: Containment = createContainment(configuration.containment, {
-    killWithinMs: configuration.timings.killMs,
-    lookEveryMs: LOOK_EVERY_MS,
-    nowMs,
-    isHeldSinceBoot: state().process.isFreshBoot && isOfThisBoot(heldBootFile(configuration.stateDirectory)),
-    mayKeepHeldMounts: () => mayKeepHeldMounts(state(), nowMs()),
-    volumeMemory: createVolumeMemory(configuration.stateDirectory, state().self.bootId),
-    kernelFiles: options.kernelFiles,
-    isServing: options.isServing,
-    drbd,
+    ...settingsOf(options),
     onBreach: (result) => {
       const { target, isUnmounting: isKnown } = state().process.containment
       if (!isKnown || !isUnmounting(result.unverified)) log.error({ unverified: result.unverified }, 'a workload escaped its containment')
       if (target !== 'none') report(target, result)
+    },
+    onPausedForKill: () => {
+      verifiedAtMs = nowMs()
+      if (state().process.containment.target === 'kill') feedContained('pause', true)
     },
     onVerified: (wanted) => {
       verifiedAtMs = nowMs()
@@ -113,6 +122,7 @@ export function createContaining(options: WithServing): Containing {
     pauseAll: containment.pause,
     alive: containment.alive,
     openVolumes: containment.openVolumes,
+    isEmpty: containment.isEmpty,
     verifiedAtMs: () => verifiedAtMs,
     stop: containment.stop,
   }

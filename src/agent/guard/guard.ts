@@ -54,7 +54,12 @@ export function createGuard(options: GuardOptions): Guard {
     isBlind: () => sight.blindness() !== undefined,
     isGuest,
   })
-  const reviewWorkloads = watchWorkloads({ ...options, openVolumes: containing.openVolumes, isBlind: sight.isBlind })
+  const reviewWorkloads = watchWorkloads({
+    ...options,
+    openVolumes: containing.openVolumes,
+    isEmpty: containing.isEmpty,
+    isBlind: sight.isBlind,
+  })
   const timeSlept = watchSleep(options.nowMs)
   const {
     client,

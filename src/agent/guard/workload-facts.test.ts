@@ -21,6 +21,7 @@ async function createNode(made: Agent, isBlind: boolean) {
     log: createLog('fatal', 'b1'),
     openVolumes: () => holders.map((podUid) => ({ name: 'pvc-1', podUid })),
     isBlind: () => isBlind,
+    isEmpty: () => false,
   })
   const addPod = (name: string, metadata: object = {}): string =>
     bed.store.create('pods', {

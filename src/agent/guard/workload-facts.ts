@@ -11,12 +11,14 @@ interface WorkloadFactsOptions extends Pick<ContainingOptions, 'state' | 'feed' 
   readonly client: KubeClient | undefined
   readonly openVolumes: () => readonly OpenVolume[]
   readonly isBlind: () => boolean
+  readonly isEmpty: () => boolean
 }
 
 const ASK_EVERY_MS = 2_000
 
 /** @returns the function to call at every tick. */
-export function watchWorkloads({ client, state, feed, nowMs, log, openVolumes, isBlind }: WorkloadFactsOptions): () => void {
+export function watchWorkloads(options: WorkloadFactsOptions): () => void {
+  const { client, state, feed, nowMs, log, openVolumes, isBlind, isEmpty } = options
   let areHeld = false
   let askAtMs = -Infinity
   const ask = (call: (api: KubeClient, node: string, signal: AbortSignal) => Promise<void>): void => {
@@ -44,9 +46,8 @@ export function watchWorkloads({ client, state, feed, nowMs, log, openVolumes, i
       ask(async (api, node, signal) => {
         areHeld = await isEmptied(api, node, signal)
       })
-    const facts = { hasOpenVolumes: openVolumes().length > 0, isBlind: isBlind(), areHeld }
-    const known = process.workloads
-    if (facts.hasOpenVolumes !== known.hasOpenVolumes || facts.isBlind !== known.isBlind || areHeld !== known.areHeld)
-      feed({ kind: 'workloads', facts })
+    const facts = { hasOpenVolumes: openVolumes().length > 0, isBlind: isBlind(), areHeld, ...(isEmpty() && { isEmpty: true }) }
+    const names = ['hasOpenVolumes', 'isBlind', 'areHeld', 'isEmpty'] as const
+    if (names.some((name) => facts[name] !== process.workloads[name])) feed({ kind: 'workloads', facts })
   }
 }

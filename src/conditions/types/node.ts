@@ -3,6 +3,7 @@ import { firstNames } from '../../protocol/first-names.ts'
 import { fail, secondsAgo, warn, when } from '../check-line.ts'
 import { type ConditionType, info } from '../condition.ts'
 import type { State } from '../../protocol/state.ts'
+import { isCleared } from '../../protocol/running.ts'
 import { nodeProof } from '../../protocol/proof.ts'
 
 const resetDelay = ({ process: { terms, watchdogMs }, timings }: State): string =>
@@ -69,6 +70,18 @@ export const nodeConditions: readonly ConditionType[] = [
         warn(
           'the watchdog has nowayout: a node whose agent stops is reset, in an update, too',
           'load its driver with nowayout=0, or set updateStrategy: OnDelete (docs/upgrade.md)',
+        ),
+      ),
+  },
+  {
+    id: 'ResetOnAgentExit',
+    summary: 'is reset if its agent is replaced',
+    check: { group: 'this node', claim: 'the agent can be replaced without a reset' },
+    findings: ({ state, isArmed }) =>
+      when(isArmed && state.epoch.own?.standing === 'fenced' && !isCleared(state), () =>
+        warn(
+          `${state.self.node} is fenced and still has a workload or an open volume, so its watchdog stays armed when its agent exits`,
+          `before an upgrade, un-fence it or remove the pods in: kubectl get pods -A --field-selector spec.nodeName=${state.self.node}`,
         ),
       ),
   },
