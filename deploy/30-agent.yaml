@@ -131,7 +131,7 @@ spec:
             timeoutSeconds: 5
           resources:
             requests:
-              cpu: 50m
+              cpu: 250m
               memory: 96Mi
             # No CPU limit: an agent that is throttled pets its watchdog late, and a healthy node reboots.
             limits:
