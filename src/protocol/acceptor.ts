@@ -59,8 +59,11 @@ export function onPrepare(state: State, out: Outbox, from: NodeId, { ballot, pro
     return refuse({ code: 'veto', text: veto })
   }
   changeDurable(state, out, { promised: ballot, round: Math.max(state.durable.round, ballot.round) })
-  // Give the first proposer time to finish, because rivals that outbid each other delay the fence.
-  if (from !== state.self.node)
+  // Give the first proposer time to finish, because rivals that outbid each other delay the fence. A node that the accepted value fences
+  // cannot finish it, and its retries would keep this voter waiting for ever.
+  const { accepted } = state.durable
+  const canFinish = accepted === undefined || memberOf(accepted.membership, from)?.standing !== 'fenced'
+  if (from !== state.self.node && canFinish)
     state.process.nextAttemptAtMs = Math.max(state.process.nextAttemptAtMs, nowMs + patience(state) * state.timings.attemptMs)
   send(state, out, from, { kind: 'promise', ballot, epoch: proposal.epoch, accepted: state.durable.accepted ?? JSON_NULL })
 }

@@ -25,6 +25,8 @@ export function contactOf(state: State, node: NodeId): Contact {
     versionStatedAs: new Set(),
     inSyncSinceMs: Infinity,
     unackedSinceMs: Infinity,
+    outageAtMs: -Infinity,
+    returnWithinMs: 0,
     learnSentAtMs: -Infinity,
     setup: undefined,
     setupAtMs: -Infinity,
@@ -128,6 +130,12 @@ const hasStatedLeaving = (state: State, node: NodeId): boolean => contactOf(stat
 export const isAwaited = (state: State, node: NodeId, nowMs: number): boolean =>
   nowMs - state.process.bootedAtMs < state.timings.bootGraceMs && lastLifeMs(contactOf(state, node)) === -Infinity
 
+/** The node has not been heard since this node was cut off itself, so its switch port may be the next to return. */
+function mayStillReturn(state: State, node: NodeId): boolean {
+  const contact = contactOf(state, node)
+  return contact.returnWithinMs > 0 && lastLifeMs(contact) < contact.outageAtMs
+}
+
 /** While some nodes of a room may be booting, the others represent it, with the detection time for a single node. */
 function isRoomSilent(state: State, members: readonly Member[], nowMs: number): boolean {
   const known = members.filter(({ node }) => !isAwaited(state, node, nowMs))
@@ -161,7 +169,7 @@ export function suspects(state: State, membership: Membership, nowMs: number): S
   const nodes: NodeId[] = []
   const rooms: Room[] = []
   for (const [room, members] of running) {
-    if (members.some(({ node }) => node === state.self.node || isSparedByLease(state, node, nowMs))) continue
+    if (members.some(({ node }) => node === state.self.node || isSparedByLease(state, node, nowMs) || mayStillReturn(state, node))) continue
     if (!isRoomSilent(state, members, nowMs) || members.every((member) => isRestarting(state, member.node, nowMs))) continue
     rooms.push(room)
     nodes.push(...members.map((member) => member.node))
@@ -174,6 +182,7 @@ export function suspects(state: State, membership: Membership, nowMs: number): S
         !isRestarting(state, node, nowMs) &&
         !isSparedByLease(state, node, nowMs) &&
         !isAwaited(state, node, nowMs) &&
+        !mayStillReturn(state, node) &&
         silentForMs(state, node, nowMs) >= detectNodeMs
       )
         nodes.push(node)

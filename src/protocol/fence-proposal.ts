@@ -3,6 +3,7 @@ import { holdsWorkloads, whereOff, withinBrake } from './brake.ts'
 import { isWaitingForRooms, unheardRooms } from './cold-start.ts'
 import { isConsenting } from './consent.ts'
 import { contactOf, isAwaited, isHeard, isSparedByLease, lastLifeMs, signOfLife, suspects, type Suspects } from './contact.ts'
+import { isOutnumbered } from './cut-off.ts'
 import type { NodeId } from './ids.ts'
 import { type Confirmation, type Member, type Membership, nextEpoch, withStanding } from './membership.ts'
 import { hasMajority } from './running.ts'
@@ -43,7 +44,7 @@ function lostNodes(state: State, now: Membership, silent: Suspects, nowMs: numbe
   const confirmed = requested?.nodes.some((node) => signOfLife(state, node, nowMs) !== undefined) ? undefined : requested
   const isSuspended = now.fencingPausedBy !== null
   // A lost room goes first, so that a confirmation for one of its nodes does not delay the others.
-  const isForSilence = !isSuspended && (silent.rooms.length > 0 || !confirmed)
+  const isForSilence = !isSuspended && !isOutnumbered(state, now, nowMs) && (silent.rooms.length > 0 || !confirmed)
   const nodes = isForSilence ? fenceable(state, now, silent) : (confirmed?.nodes ?? [])
   if (nodes.length === 0) return undefined
   const named = confirmed?.nodes.filter((node) => nodes.includes(node)) ?? []
@@ -121,6 +122,12 @@ export function waitingFences(state: State, now: Membership, nowMs: number, sile
   }
   if (now.fencingPausedBy !== null)
     return waiting(silent.nodes, `fencing is suspended by ${now.fencingPausedBy}`, 'to let it go on: roomfence resume --by NAME')
+  if (isOutnumbered(state, now, nowMs))
+    return waiting(
+      silent.nodes,
+      `the witness still hears more of the cluster than ${state.self.node} does, so ${state.self.node} fences nobody`,
+      `check the cluster network of ${state.self.node}`,
+    )
   const stuck = whyStuck(state, nowMs)
   // A node that sends but does not receive is named only if no other node is missing.
   const lost = silent.nodes.filter((node) => !isHeard(state, node, nowMs))

@@ -32,7 +32,7 @@ export interface Statement {
   readonly isLeaving: boolean
   /** Only the agent is exiting. Its workloads keep running. */
   readonly isRestarting: boolean
-  /** A majority acks it: so it has a permit, or knows why it has none. */
+  /** A majority acks it: so it has a permit, or knows why it has none. Also false if it is outnumbered (cut-off.ts). */
   readonly isAcked: boolean
   /** This node reaches a Kubernetes API server: it can execute a fence. */
   readonly isApiReachable: boolean

@@ -41,6 +41,9 @@ export interface Contact {
   inSyncSinceMs: number
   /** Since when its heartbeats report that it has no majority of acks, or Infinity. */
   unackedSinceMs: number
+  /** When this node first lacked a majority in the peer's present silence, and how long the peer may still take to return. */
+  outageAtMs: number
+  returnWithinMs: number
   learnSentAtMs: number
   /** Its latest setup message. */
   setup: Setup | undefined

@@ -15,6 +15,7 @@ import {
 import type { AcceptedAnswer, Ballot, PromiseAnswer, Refusal, Register, WitnessAnswer } from './messages.ts'
 import { compareBallots } from './acceptor.ts'
 import { hasStatedVersion, isHeard } from './contact.ts'
+import { MISSED_READS } from './cut-off.ts'
 import type { Attempt } from './epoch.ts'
 import { learn } from './learning.ts'
 import { askWitness, changeDurable, note, type Outbox, send } from './outbox.ts'
@@ -25,8 +26,6 @@ import { isDecidedBy } from './forced.ts'
 /** How long a proposer waits for promises before it concludes that the witness's vote is needed, in heartbeats. */
 const PROMISE_WAIT_HEARTBEATS = 0.6
 const MAX_BACKOFF_DOUBLINGS = 3
-/** After this many missed reads, a node counts as unable to reach the witness. */
-const MISSED_READS = 2
 /** A node that cannot finish a value waits this many linger periods for the nodes that can. */
 const OTHERS_FINISH_LINGERS = 3
 

@@ -83,6 +83,8 @@ const writers: Readonly<Record<string, Readonly<Record<string, readonly string[]
     inSyncSinceMs: ['learning', 'step'],
     unackedSinceMs: ['learning', 'step'],
     versionStatedAs: ['step'],
+    outageAtMs: ['cut-off'],
+    returnWithinMs: ['cut-off'],
     learnSentAtMs: ['learning'],
     setup: ['step'],
     setupAtMs: ['step'],

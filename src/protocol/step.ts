@@ -7,6 +7,7 @@ import { doorStatements, isDoorOpen, onAccept, onPrepare } from './acceptor.ts'
 import { hasConsented, isLeaving, statedKill, wantsFence } from './consent.ts'
 import { isInformed } from './cold-start.ts'
 import { contactOf, isCopied, isMember } from './contact.ts'
+import { isOutnumbered, reviewOutage } from './cut-off.ts'
 import { proposeNext } from './proposal.ts'
 import { beforeStep, brokenInvariant } from './invariants.ts'
 import { noteKill } from './last-acked.ts'
@@ -167,14 +168,16 @@ function allowForStall({ process, timings }: State, nowMs: number): void {
 }
 
 function onTick(state: State, out: Outbox, nowMs: number): void {
-  if (nowMs - state.process.lastTickMs > state.timings.lateMs) {
+  const elapsedMs = nowMs - state.process.lastTickMs
+  if (elapsedMs > state.timings.lateMs) {
     state.process.awakeSinceMs = nowMs
     allowForStall(state, nowMs)
-    note(out, 'late', `this agent was ${Math.round(nowMs - state.process.lastTickMs)} ms late: it suspects no node for a while`)
+    note(out, 'late', `this agent was ${Math.round(elapsedMs)} ms late: it suspects no node for a while`)
   }
   state.process.lastTickMs = nowMs
   grantSelf(state)
   reviewMajority(state, nowMs)
+  reviewOutage(state, elapsedMs, nowMs)
   reviewFormat(state, nowMs)
   reviewTerms(state, out)
   noteInstalled(state, out, nowMs)
@@ -202,8 +205,8 @@ export function statementOf(state: State, nowMs: number): Statement {
     witnessVersion: isPresent ? witnessSeen.version : -1,
     isLeaving: isLeaving(state),
     isRestarting: state.process.isLeaving && !wantsFence(state),
-    // A node that does not understand the epoch runs nothing, and is fenced like one without acks.
-    isAcked: state.epoch.isUnderstood && isAcked(state, nowMs),
+    // A node that does not understand the epoch runs nothing, and is fenced like one without acks. So is an outnumbered one.
+    isAcked: state.epoch.isUnderstood && isAcked(state, nowMs) && !(membership && isOutnumbered(state, membership, nowMs)),
     isApiReachable: state.process.isApiReachable,
     isDryRun: state.brakes.isDryRun,
     isInformed: isInformed(state, state.process.lastTickMs),

@@ -2,11 +2,13 @@
 import { edit } from '../support/mutation.ts'
 import type { ScenarioMutation } from './mutant.ts'
 import { storageMutations } from './storage-mutations.ts'
+import { harmMutations } from './harm-mutations.ts'
 import { livenessMutations } from './liveness-mutations.ts'
 
 export const scenarioMutations: readonly ScenarioMutation[] = [
   ...storageMutations,
   ...livenessMutations,
+  ...harmMutations,
   {
     name: 'a node that states for ever that no majority acks it is alive',
     edits: [edit('protocol/contact.ts#isStranded', "member !== undefined && member.standing !== 'fenced'", 'false')],

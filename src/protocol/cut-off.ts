@@ -1,0 +1,60 @@
+/** Keeps an agent from taking its own lost connection for the silence of others (docs/protocol/choosing.md, "When the judge is cut off"). Pure. */
+import { contactOf, isHeard, lastLifeMs } from './contact.ts'
+import type { NodeId } from './ids.ts'
+import { type Membership, nodeVoter, votesOf } from './membership.ts'
+import type { State } from './state.ts'
+
+/** After this many missed reads, a node counts as unable to reach the witness. */
+export const MISSED_READS = 2
+
+/**
+ * Called at each tick, `elapsedMs` after the last. A peer that falls silent while this node has no majority gets `detectNodeMs` to return.
+ * That time runs only while this node has a majority, and is granted once for each silence, so a flapping majority uses it up too.
+ */
+export function reviewOutage(state: State, elapsedMs: number, nowMs: number): void {
+  const { durable, process, timings } = state
+  const hasMajority = process.majoritySinceMs !== Infinity
+  // Every agent starts without a majority.
+  if (!hasMajority && !process.hasHadPermit && nowMs - process.startedAtMs <= timings.permitMs) return
+  for (const { node } of durable.membership?.members ?? []) {
+    const contact = contactOf(state, node)
+    if (hasMajority) contact.returnWithinMs = Math.max(0, contact.returnWithinMs - Math.min(elapsedMs, nowMs - process.majoritySinceMs))
+    else if (lastLifeMs(contact) >= contact.outageAtMs) {
+      contact.outageAtMs = nowMs
+      contact.returnWithinMs = timings.detectNodeMs
+    }
+  }
+}
+
+/** Whether the witness hears a node that this agent does not. */
+function isSeenByWitnessAlone(state: State, node: NodeId, nowMs: number): boolean {
+  const { timings } = state
+  const { memory, answeredAtMs } = state.process.witness
+  if (!memory) return false
+  const agoMs = Math.min(...memory.acks.filter((ack) => ack.node === node).map((ack) => ack.agoMs))
+  // A witness that has just started may not have been asked yet.
+  if (Math.min(agoMs, memory.startedAgoMs) < MISSED_READS * timings.witnessReadMs) return true
+  // A node that has outlived its contact with this one may miss a few reads.
+  const seenAtMs = answeredAtMs - agoMs
+  return seenAtMs - lastLifeMs(contactOf(state, node)) > timings.detectMs && nowMs - seenAtMs < timings.detectNodeMs
+}
+
+/**
+ * Whether the fault is on this node's side: the voters that only the witness hears outweigh those that this node hears, and one of them is
+ * in its own room. Both sides have a majority with the witness, and the smaller would be the faster, because it misses a whole room. So
+ * it fences nobody for silence, and states that it is stranded. The larger side needs that statement if it still hears this node.
+ */
+export function isOutnumbered(state: State, membership: Membership, nowMs: number): boolean {
+  if (membership.witness?.isVoting !== true) return false
+  let lead = 0
+  let missesOwnRoom = false
+  for (const { node, incarnation, room } of membership.members) {
+    const weight = votesOf(membership).get(nodeVoter(node, incarnation)) ?? 0
+    if (isHeard(state, node, nowMs)) lead += weight
+    else if (weight > 0 && isSeenByWitnessAlone(state, node, nowMs)) {
+      lead -= weight
+      missesOwnRoom ||= room === state.epoch.own?.room
+    }
+  }
+  return missesOwnRoom && lead < 0
+}

@@ -1,0 +1,26 @@
+/** Rules that keep roomfence from stopping healthy VMs, each with the scenario that needs it. */
+import { edit } from '../support/mutation.ts'
+import type { ScenarioMutation } from './mutant.ts'
+
+export const harmMutations: readonly ScenarioMutation[] = [
+  {
+    name: 'silence counts while the agent has no majority itself',
+    edits: [edit('protocol/contact.ts#mayStillReturn', 'contact.returnWithinMs > 0', 'false')],
+    scenario: 'switch-ports-return-one-by-one',
+  },
+  {
+    name: 'each loss of the majority starts the wait again',
+    edits: [edit('protocol/cut-off.ts#reviewOutage', 'lastLifeMs(contact) >= contact.outageAtMs', 'true')],
+    scenario: 'room-lost-while-majority-flaps',
+  },
+  {
+    name: 'an outnumbered node fences the others',
+    edits: [edit('protocol/fence-proposal.ts#lostNodes', '!isOutnumbered(state, now, nowMs)', 'true')],
+    scenario: 'isolated-node-reaches-the-witness',
+  },
+  {
+    name: 'an outnumbered node does not state that it is stranded',
+    edits: [edit('protocol/step.ts#statementOf', 'isOutnumbered(state, membership, nowMs)', 'false')],
+    scenario: 'deaf-node-reaches-the-witness',
+  },
+]
