@@ -10,7 +10,6 @@ import { createLog } from '../observe/log.ts'
 import { createMetrics, describeAgent } from '../observe/metrics.ts'
 import { startObserveServer } from '../observe/server.ts'
 import type { BootId } from '../protocol/ids.ts'
-import { hasConsented } from '../protocol/consent.ts'
 import { isOut, isReliable } from '../protocol/running.ts'
 import { statementOf } from '../protocol/step.ts'
 import { apiServersFor } from './api-servers.ts'
@@ -26,6 +25,7 @@ import { createFindMoved } from './peers/find-moved.ts'
 import { type RunningAgent, UNEXPECTED } from './guard/inert.ts'
 import { createKeptLog } from './journal/kept-log.ts'
 import { createConditions, createKnownNow } from './known-now.ts'
+import { leaveWithHost } from './leave-with-host.ts'
 import { TICK_MS } from './loop.ts'
 import { createParts, type Parts } from './parts.ts'
 import { controlSocket, startControl } from './requests/control.ts'
@@ -55,7 +55,6 @@ const SLOW_REVIEW_MS = 300
 const CONDITIONS_EVERY_MS = 3_000
 const LEAVE_WITHIN_MS = 10_000
 const SAVE_WITHIN_MS = 5_000
-const OUT_WITHIN_MS = 10_000
 /** Time for the last packets to leave before the sockets close. */
 const LAST_PACKETS_MS = 20
 
@@ -294,24 +293,6 @@ async function startServers(
   return { observePort: observe.port, stop: async () => Promise.all([observe.stop(), control.stop()]) }
 }
 
-/** The fence may need this node's own vote, so the agent stays until it is chosen. */
-async function leaveWithHost({ loop: { state }, storage, datastore, guard }: Parts, log: Surroundings['log']): Promise<void> {
-  // The kubelet needs time to unmount.
-  const withinMs = OUT_WITHIN_MS * (guard.openVolumes().length > 0 ? 2 : 1)
-  const untilMs = nowMs() + withinMs
-  const untilDone = async (isDone: () => boolean): Promise<void> => {
-    while (!isDone() && nowMs() < untilMs) await sleep(TICK_MS)
-  }
-  await untilDone(() => isOut(state()) || hasConsented(state()))
-  const restarted = isOut(state()) || hasConsented(state()) ? guard.restartGuests() : undefined
-  // Leave the volumes even if no fence can be chosen, so that no peer freezes.
-  const [left] = await Promise.all([storage.leave(Math.max(0, untilMs - nowMs())), untilDone(() => isOut(state())), restarted])
-  if (isOut(state())) await untilDone(() => datastore?.isHandedOver() !== false)
-  for (const reason of left) log.warn(`a volume is not left in order: ${reason}`)
-  if (isOut(state())) log.info('fenced, with nothing left that runs: the host may go')
-  else log.warn(`not fenced within ${withinMs} ms: the others do it later, by what this node has said`)
-}
-
 async function stopInOrder(
   surroundings: Surroundings,
   parts: Parts,
@@ -332,9 +313,9 @@ async function stopInOrder(
   const { loop, storage, guard, fences, capacity, datastore, bmcs } = parts
   const isWithHost = !configuration.isDryRun && (await guard.isHostStopping())
   log.info(isWithHost ? 'stopping with the host: the workloads are killed, and the others fence this node' : 'stopping: the node runs on')
-  loop.feed({ kind: 'leaving', isHostStopping: isWithHost })
   const wasHoldingVolumes = guard.openVolumes().length > 0
   if (isWithHost) await leaveWithHost(parts, log)
+  else loop.feed({ kind: 'leaving', isHostStopping: false })
   const isLeft = await guard.leave(LEAVE_WITHIN_MS)
   // Only with a closed watchdog, because nothing pets it any more.
   if (isWithHost && isLeft && wasHoldingVolumes && isOut(loop.state()) && !(await guard.untilVolumesReleased()))

@@ -41,6 +41,14 @@ export const milliseconds = (defaultMs: number, text: string, minimumMs = 1, max
     `a whole number of milliseconds from ${minimumMs} to ${maximumMs}`,
   )
 
+/** For a time whose default depends on the situation. `text` states it. */
+export const optionalMilliseconds = (text: string, minimumMs: number) =>
+  field(
+    z.exactOptional(z.int().check(z.minimum(minimumMs), z.maximum(LONGEST_MS))),
+    `${text} Milliseconds.`,
+    `a whole number of milliseconds from ${minimumMs} to ${LONGEST_MS}`,
+  )
+
 export const whole = (defaultValue: number, text: string, minimum: number, maximum: number) =>
   field(
     z._default(z.int().check(z.minimum(minimum), z.maximum(maximum)), defaultValue),

@@ -11,7 +11,7 @@ import {
   group,
   host,
   hostOr,
-  milliseconds,
+  milliseconds, optionalMilliseconds,
   name,
   nameOr,
   oneOf,
@@ -254,9 +254,8 @@ const failover = group(
       },
       'Which nodes are un-fenced without an operator.',
     ),
-    rejoinAfterMs: milliseconds(
-      60_000,
-      'How long a fenced node must be reachable, with its workloads killed, before an automatic un-fence.',
+    rejoinAfterMs: optionalMilliseconds(
+      'How long a fenced node must be reachable, with its workloads killed, before an automatic un-fence. Default: 60000, and no wait after an orderly shutdown.',
       1000,
     ),
     unfenceBackoffMaxMs: milliseconds(

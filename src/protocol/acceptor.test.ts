@@ -36,6 +36,16 @@ describe('a voter', () => {
     expect(promise).toMatchObject({ accepted: { ballot: ballot(3), membership: fence } })
   })
 
+  it.each([
+    ['a1', true],
+    ['b1', false],
+  ])('that has accepted a fence of room b gives %s time to finish it: %s', (from, isWaiting) => {
+    const made = listening()
+    made.hear('a1', { kind: 'accept', ballot: ballot(3), membership: fence }, LATER)
+    made.hear(from, { kind: 'prepare', ballot: ballot(7, from), proposal: noOp, isFinishing: true }, LATER)
+    expect(made.state.process.nextAttemptAtMs > LATER).toBe(isWaiting)
+  })
+
   it('sends nothing before its disk has it', () => {
     const made = listening()
     made.isDiskStuck = true

@@ -86,6 +86,19 @@ describe('a node whose host stops', () => {
   })
 })
 
+describe('a node that has consented beside a voter that stays', () => {
+  it('keeps its watchdog until it knows its fence', () => {
+    const made = stopping()
+    made.hear('a1', heartbeat(first), 1_200)
+    made.give(killed, 1_300)
+    ackedBy(made, ['a1', 'a2', 'b2'], 1_900)
+    expect([statementOf(made.state, 1_900).watchdogMs, mayCloseWatchdog(made.state)]).toEqual([5_000, false])
+    made.hear('a1', { kind: 'learn', membership: fenceOfB1(['b1']) }, 2_000)
+    made.give({ kind: 'tick' }, 2_100)
+    expect(mayCloseWatchdog(made.state)).toBe(true)
+  })
+})
+
 describe('those who hear that a node consents', () => {
   const listening = (): Agent => {
     const made = agent('a1', { durable: { installedEpoch: 0 }, nowMs: 9_000 })

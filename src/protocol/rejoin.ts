@@ -16,7 +16,18 @@ export interface ReturnPolicy {
   readonly rooms: ReturnSetting
   /** How long a node must be heard without a gap, and be unable to write, before it returns. */
   readonly rejoinAfterMs: number
+  /** A node that consented to its fence did not fail, so it need not show that it is steady. */
+  readonly isPromptAfterConsent?: boolean
 }
+
+const REJOIN_AFTER_MS = 60_000
+
+/** A configured wait applies to all nodes. */
+export const returnPolicy = (settings: Pick<ReturnPolicy, 'nodes' | 'rooms'>, rejoinAfterMs: number | undefined): ReturnPolicy => ({
+  ...settings,
+  rejoinAfterMs: rejoinAfterMs ?? REJOIN_AFTER_MS,
+  isPromptAfterConsent: rejoinAfterMs === undefined,
+})
 
 /** `version`: its agent is too old. `steady`: it is healthy, but `rejoinAfterMs` has not passed. */
 export type ReturnWait = 'maintenance' | 'operator' | 'agent' | 'version' | 'kill' | 'steady'
@@ -51,7 +62,8 @@ export function reviewReturns(state: State, before: readonly NodeReturn[], polic
       )
       const isSame = known !== undefined && (known.waitsFor ?? 'steady') === waitsFor
       const sinceMs = isSame ? known.sinceMs : nowMs
-      const isDue = waitsFor === 'steady' && (wasMaintained || nowMs - sinceMs >= policy.rejoinAfterMs)
+      const isPrompt = wasMaintained || (policy.isPromptAfterConsent === true && consentedNodes(membership).has(node))
+      const isDue = waitsFor === 'steady' && (isPrompt || nowMs - sinceMs >= policy.rejoinAfterMs)
       return { node, lastFence, waitsFor: isDue ? undefined : waitsFor, sinceMs, wasMaintained }
     })
 }

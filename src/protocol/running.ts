@@ -10,6 +10,7 @@ import { changeDurable, contain, note, type Outbox } from './outbox.ts'
 import { addGrant, permitUntilMs } from './permit.ts'
 import { type BrokenInvariant, type ContainmentLevel, newContainment } from './process.ts'
 import { type Input, proofTimesOf, type State } from './state.ts'
+import { isFenceExpected } from './shutdown.ts'
 import { quarantineMs } from './timings.ts'
 import { graceUntilMs, resetDeferredUntilMs, slowKillUntilMs } from './self-reset.ts'
 
@@ -160,6 +161,7 @@ export function reviewContainment(state: State, out: Outbox, nowMs: number): voi
   }
   const isVerified = state.process.containment.level === level && state.process.containment.isVerified
   if (level === 'kill' && isVerified) noteKilled(state, out)
+  reviewShutdown(state, nowMs)
   if (level === 'none' || isVerified) return
   // This kill is voluntary, and the node keeps its permit until it is done.
   if (level === 'kill' && hasPermit(state, nowMs)) state.process.containment = { ...state.process.containment, targetSinceMs: nowMs }
@@ -224,10 +226,24 @@ function noteKilled(state: State, out: Outbox): void {
   const killedFor = membership.epoch + (!mustKill(state) && wantsFence(state) ? 1 : 0)
   if (killedEpoch >= killedFor) return
   changeDurable(state, out, { killedEpoch: killedFor })
-  const { process } = state
+  state.process.heartbeatAtMs = -Infinity
+  // A majority must have heard the new consent too, before the watchdog is closed.
+  if (state.process.isHostStopping && state.process.withdrawal) withdraw(state)
+}
+
+/** The watchdog is closed once a majority has acked the next heartbeat. */
+export function withdraw({ process }: State): void {
+  process.withdrawal = { fromSequence: process.sequence + 1, ackedBy: new Set() }
   process.heartbeatAtMs = -Infinity
-  // The watchdog is closed once a majority has acked this heartbeat.
-  if (process.isHostStopping) process.withdrawal = { fromSequence: process.sequence + 1, ackedBy: new Set() }
+}
+
+/**
+ * A consent ends with its epoch, and the next epoch may be another node's fence. So a host that shuts down keeps its watchdog, and with it
+ * the timed proof, until it knows its own fence. Only the last nodes of a cluster give it up after their consent.
+ */
+function reviewShutdown(state: State, nowMs: number): void {
+  const { isHostStopping, withdrawal } = state.process
+  if (isHostStopping && !withdrawal && (isOut(state) || (hasConsented(state) && !isFenceExpected(state, nowMs)))) withdraw(state)
 }
 
 /**

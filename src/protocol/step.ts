@@ -27,6 +27,7 @@ import {
   reviewContainment,
   reviewMajority,
   stepBroken,
+  withdraw,
 } from './running.ts'
 import type { Input, State, StepResult } from './state.ts'
 import { hearWitnessVersion, onWitness, pollWitness, teachWitness } from './witness-view.ts'
@@ -108,9 +109,8 @@ function take(state: State, out: Outbox, input: Input, nowMs: number): void {
     case 'leaving':
       state.process.isLeaving = true
       state.process.isHostStopping = input.isHostStopping
-      // On host shutdown, the watchdog is withdrawn together with the consent. Until then, the proof may need it.
-      if (!wantsFence(state) || hasConsented(state))
-        state.process.withdrawal = { fromSequence: state.process.sequence + 1, ackedBy: new Set() }
+      // On host shutdown, the proof may still need the watchdog (`reviewShutdown`).
+      if (!wantsFence(state) || (hasConsented(state) && !input.isHostStopping)) withdraw(state)
       state.process.heartbeatAtMs = -Infinity
       onTick(state, out, nowMs)
       break

@@ -42,6 +42,8 @@ export const ruleMutations = [
     'containment.pausedAtMs + 2 * timings.killMs': 'Infinity',
   }),
   ...caughtBy(SELF_RESET, 'protocol/running.ts#isCleared', { ' && workloads.isEmpty === true': '' }),
+  ...caughtBy('src/protocol/acceptor', 'protocol/acceptor.ts#onPrepare', { ' && canFinish': '' }),
+  ...caughtBy('src/protocol/consent.step', 'protocol/running.ts#reviewShutdown', { ' && !isFenceExpected(state, nowMs)': '' }),
   ...caughtBy(SELF_RESET, 'protocol/step.ts#onDoors', { ' && watchdogMs === undefined': '' }),
   ...caughtBy('src/protocol/power', 'protocol/power.ts', {
     '!isOff || isBmcDistrusted(state, node)': '!isOff',

@@ -1,6 +1,7 @@
 /** What is simulated is what is shipped: a default that changes in src/config changes in the simulator, too. */
 import { expect, it } from 'vitest'
 import { parseConfiguration } from '../../src/config/load.ts'
+import { returnPolicy } from '../../src/protocol/rejoin.ts'
 import { defaultTimings } from '../../src/protocol/timings.ts'
 import { shippedFailover } from '../../src/testbed/sim/node/failover-config.ts'
 import { findScenario } from '../../src/testbed/sim/run/scenarios.ts'
@@ -28,7 +29,7 @@ it('and its settings of the failover, but for pods that no schedule has', () => 
 
 it('and its rule of who comes back by itself', () => {
   const { rejoin, rejoinAfterMs } = failover
-  expect(shippedRejoin).toEqual({ ...rejoin, rejoinAfterMs })
+  expect(shippedRejoin).toEqual(returnPolicy(rejoin, rejoinAfterMs))
 })
 
 it('and its times', () => {

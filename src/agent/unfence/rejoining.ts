@@ -8,7 +8,7 @@ import type { UnfenceResult } from '../../failover/unfence/unfence.ts'
 import type { KubeClient } from '../../kubernetes/client.ts'
 import type { Log } from '../../observe/log.ts'
 import type { NodeId } from '../../protocol/ids.ts'
-import { type NodeReturn, reviewReturns, type ReturnPolicy } from '../../protocol/rejoin.ts'
+import { type NodeReturn, returnPolicy, reviewReturns } from '../../protocol/rejoin.ts'
 import type { State } from '../../protocol/state.ts'
 import type { Unfencing } from './unfencing.ts'
 import { readUnfenceReplies } from '../../failover/unfence/annotations.ts'
@@ -55,19 +55,28 @@ interface Wait {
   readonly since: string
 }
 
+/** A node that is due as soon as its agent is heard is still booting. Its checks pass within seconds, and the next host may wait for it. */
+const BOOTING_FOR_MS = 60_000
+const BOOTING_AGAIN_MS = 2_000
+
+function retryAfter(before: Rejection | undefined, steadySinceMs: number, nowMs: number): Omit<Rejection, 'text'> {
+  const backOffMs = Math.min(LONGEST_AGAIN_MS, Math.max(AGAIN_MS, 2 * (before?.againMs ?? 0)))
+  const againMs = nowMs - steadySinceMs < BOOTING_FOR_MS ? BOOTING_AGAIN_MS : backOffMs
+  return { againMs, againAtMs: nowMs + againMs }
+}
+
 export function createRejoining(options: RejoiningOptions): Rejoining {
   const { configuration, clock, unfencing, state } = options
   const { rejoin, rejoinAfterMs, ...failover } = configuration.failover
-  const policy: ReturnPolicy = { ...rejoin, rejoinAfterMs }
+  const policy = returnPolicy(rejoin, rejoinAfterMs)
   let returns: readonly NodeReturn[] = []
   const rejections = new Map<NodeId, Rejection>()
   const waits = new Map<NodeId, Wait>()
   const replies = createReplies(options)
 
-  const tryOne = async ({ node, lastFence }: NodeReturn): Promise<void> => {
+  const tryOne = async ({ node, lastFence, sinceMs }: NodeReturn): Promise<void> => {
     const result = await unfencing.startByItself(lastFence, node)
-    const againMs = Math.min(LONGEST_AGAIN_MS, 2 * (rejections.get(node)?.againMs ?? AGAIN_MS / 2))
-    rejections.set(node, { text: rejectionOf(result), againMs, againAtMs: clock.nowMs() + againMs })
+    rejections.set(node, { text: rejectionOf(result), ...retryAfter(rejections.get(node), sinceMs, clock.nowMs()) })
   }
 
   /** A wait keeps its start time while its reason is unchanged. */

@@ -286,4 +286,4 @@ export const ORDINARY_WATCHDOG_MS = 5_000
 export const shippedBrakes: Brakes = { isDryRun: false, maxFencedShareOfRoom: 0.5 }
 
 /** As `shippedBrakes`. */
-export const shippedRejoin: ReturnPolicy = { nodes: 'automatic', rooms: 'manual', rejoinAfterMs: 60_000 }
+export const shippedRejoin: ReturnPolicy = { nodes: 'automatic', rooms: 'manual', rejoinAfterMs: 60_000, isPromptAfterConsent: true }
