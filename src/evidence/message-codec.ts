@@ -190,7 +190,13 @@ function readReport(from: ByteReader): StorageReport {
   const page = from.short()
   const pages = from.short()
   if (pages < 1 || pages > MOST_PAGES || page >= pages) throw new MalformedBytes(`page ${page} of ${pages}`)
-  const entries = Array.from({ length: from.short() }, () => readEntry(from))
+  const flagged = Array.from({ length: from.short() }, () => readEntry(from))
+  // Reports before format 4 end here.
+  const counters = from.isAtEnd() ? [] : flagged.map(() => atLeast(from.count(), -1))
+  const entries = flagged.map((entry, index) => {
+    const losses = counters[index] ?? -1
+    return losses < 0 ? entry : Object.assign(entry, { losses })
+  })
   return { kind: 'storage-report', epoch: reportEpoch, sequence, page, pages, entries }
 }
 
@@ -235,6 +241,7 @@ export function encodeMessage(message: WireMessage, isFirstRelease = false): Buf
       out.short(message.pages)
       out.short(message.entries.length)
       for (const entry of message.entries) writeEntry(out, entry)
+      if (message.entries.some(({ losses }) => losses !== undefined)) for (const { losses = -1 } of message.entries) out.count(losses)
       break
     case 'piece':
       out.byte(message.type)

@@ -24,6 +24,8 @@ export interface StorageEntry {
   readonly isPeerSkipped?: boolean
   /** Format 3. The local disk failed or did not attach. */
   readonly isDetached?: boolean
+  /** Format 4. A counter that grows whenever this end loses the connection, so it tells one connection from the next. */
+  readonly losses?: number
 }
 
 /** One page: a report of many volumes does not fit one packet. A report replaces the whole one before it. */

@@ -65,9 +65,11 @@ test('an update goes node by node and back again, until all use what the newer v
     })
 
   const updated = await replace(0, newer)
-  expect(await formatsOf(updated)).toMatchObject({ inUse: 1, newest: 3, waitsFor: ['a2', 'b1'] })
+  expect(await formatsOf(updated)).toMatchObject({ inUse: 1, newest: SPOKEN.most, waitsFor: ['a2', 'b1'] })
   expect(await raise()).toBe(1)
-  expect(printed.splice(0)).toEqual(['rejected: format 3 is not spoken by a2, b1: install the version of this node there first'])
+  expect(printed.splice(0)).toEqual([
+    `rejected: format ${SPOKEN.most} is not spoken by a2, b1: install the version of this node there first`,
+  ])
 
   await replace(1, newer)
   await replace(2, newer)
@@ -82,9 +84,9 @@ test('an update goes node by node and back again, until all use what the newer v
   await replace(1, newer)
 
   await until('the request is accepted', 30_000, async () => (await raise()) === 0)
-  expect(printed.at(-1)).toBe('epoch 1: format 3 is in use')
+  expect(printed.at(-1)).toBe(`epoch 1: format ${SPOKEN.most} is in use`)
   for (const agent of agents)
-    await until('it has learned that', 10_000, async () => ((await formatsOf(agent)) as { inUse: number }).inUse === 3)
+    await until('it has learned that', 10_000, async () => ((await formatsOf(agent)) as { inUse: number }).inUse === SPOKEN.most)
 
   // Too late: it cannot know what it promised, and keeps its node harmless.
   await agents[2]?.end('SIGTERM')

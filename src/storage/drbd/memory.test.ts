@@ -44,6 +44,32 @@ describe('memory', () => {
     expect([0, 3].map((losses) => remember(followed, readingOf(lost(losses), 9)).get('node-b1')?.hasFollowed)).toEqual([true, false])
   })
 
+  test.each([
+    ['a higher loss counter', [{ losses: 4, isUpToDate: true }], true],
+    ['a higher counter, and that the replica is skipped', [{ losses: 4, isUpToDate: false }], false],
+    ['the counter of the lost connection', [{ losses: 1, isUpToDate: true }], false],
+    ['no counter', [{ isUpToDate: true }], false],
+    [
+      'a counter that may be that of an unconfirmed connection in between',
+      [
+        { losses: 1, isUpToDate: true },
+        { losses: 4, isUpToDate: true },
+      ],
+      false,
+    ],
+  ])('after a reconnect, a report with %s confirms the replica at once: $2', (_, reports, isVouched) => {
+    const healthy = recorded('healthy.status-9.22.txt')
+    const lost = withConnections(healthy, { connectionState: 'Connecting' })
+    const stating = (report: { losses?: number; isUpToDate: boolean }, receivedAtMs: number) => ({
+      statementOf: () => ({ ...report, isConnected: true, receivedAtMs }),
+    })
+    const before = stating({ losses: 1, isUpToDate: true }, 6_000)
+    let memory = remember(remember(new Map(), readingOf(healthy, 0, before)), readingOf(healthy, 6_000, before))
+    for (const report of reports)
+      memory = remember(remember(memory, readingOf(lost, 7_000, before)), readingOf(healthy, 8_000, stating(report, 8_000)))
+    expect(memory.get('node-b1')?.isVouched).toBe(isVouched)
+  })
+
   test('trusts nothing that was said of a connection that went down and came back between two readings', () => {
     const healthy = recorded('healthy.status-9.22.txt')
     const good = remember(new Map(), readingOf(healthy, 5))

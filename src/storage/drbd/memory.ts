@@ -26,6 +26,10 @@ export interface PeerMemory extends GapMemory {
   readonly hasFollowed?: boolean
   /** The connection's loss counter at this process's last reading. */
   readonly losses?: number | undefined
+  /** The peer's loss counter for the latest connection, if it has reported on that. */
+  readonly peerLosses?: number | undefined
+  /** The same for the connection just before. A report with a higher counter is about a later one. */
+  readonly formerPeerLosses?: number | undefined
   /** Diskless peers without freeze mode that were away at the same time as this peer. They may have written through it. */
   readonly absentClients?: readonly string[]
 }
@@ -41,6 +45,7 @@ export interface PeerStatement {
   /** The peer remembers that DRBD skipped our replica. */
   readonly isSkipped?: boolean | undefined
   readonly hasFreezeMode?: boolean
+  readonly losses?: number | undefined
   readonly receivedAtMs: number
 }
 
@@ -97,6 +102,20 @@ function withAbsentClients(known: PeerMemory, memory: ReplicaMemory, { resource,
   return added.length === 0 ? known : { ...known, absentClients: [...absentClients, ...added.map(({ peer }) => peer)] }
 }
 
+/**
+ * Reports about the previous connection do not apply to this one. The peer has left it behind if it reported the loss. That report rarely
+ * arrives over a link that is down, so a higher loss counter shows the same. Neither helps if no reading here saw the loss.
+ */
+function noticedByPeer(
+  known: PeerMemory,
+  hasFlapped: boolean,
+  statement: PeerStatement | undefined,
+): Pick<PeerMemory, 'hasPeerNoticed' | 'formerPeerLosses'> {
+  if (hasFlapped && known.lostAtMs === undefined) return { hasPeerNoticed: false, formerPeerLosses: undefined }
+  const formerPeerLosses = known.lostAtMs === undefined ? known.formerPeerLosses : known.peerLosses
+  return { hasPeerNoticed: known.hasPeerNoticed || (statement?.losses ?? -1) > (formerPeerLosses ?? Infinity), formerPeerLosses }
+}
+
 function whileConnected(known: PeerMemory, peer: string, { resource, readAtMs, mayTrust, statementOf }: Reading): PeerMemory {
   const isUpToDate = resource.volumes.length > 0 && resource.volumes.every(({ diskState }) => diskState === 'UpToDate')
   const connection = resource.connections.find((one) => one.peer === peer)
@@ -104,8 +123,8 @@ function whileConnected(known: PeerMemory, peer: string, { resource, readAtMs, m
   // Down and up again between two readings.
   const hasFlapped = known.losses !== undefined && losses !== known.losses
   const isNew = known.lostAtMs !== undefined || hasFlapped
-  // Reports about the previous connection do not apply to this one.
-  const hasPeerNoticed = known.hasPeerNoticed && !(hasFlapped && known.lostAtMs === undefined)
+  const statement = statementOf(peer)
+  const { hasPeerNoticed, formerPeerLosses } = noticedByPeer(known, hasFlapped, statement)
   const connectedAtMs = isNew ? readAtMs : (known.connectedAtMs ?? -Infinity)
   // A Secondary that loses its Primary is Consistent until the other peers answer or time out. That says nothing new about this connection.
   const isUndecided =
@@ -115,7 +134,6 @@ function whileConnected(known: PeerMemory, peer: string, { resource, readAtMs, m
     connection?.peerRole !== 'Primary' &&
     resource.volumes.every(({ diskState }) => diskState === 'Consistent' || diskState === 'UpToDate')
   if (isUndecided) return known
-  const statement = statementOf(peer)
   const isOfThisConnection =
     statement?.isConnected === true && (hasPeerNoticed || statement.receivedAtMs - connectedAtMs >= OLDEST_STATEMENT_MS)
   const isVouched = isOfThisConnection ? statement.isUpToDate : !isNew && known.isVouched
@@ -129,6 +147,8 @@ function whileConnected(known: PeerMemory, peer: string, { resource, readAtMs, m
     hasPeerNoticed,
     isClient: connection !== undefined && isDisklessPeer(connection),
     losses,
+    peerLosses: isOfThisConnection ? statement.losses : isNew ? undefined : known.peerLosses,
+    formerPeerLosses,
     ...(mayTrust && hasPeerFreezeMode === true && { hasPeerFreezeMode }),
     ...(isUpToDate && hasFollowed === true && (!mayTrust || known.hasFollowed === true) && { hasFollowed }),
   }
@@ -138,7 +158,11 @@ function whileAway(before: PeerMemory, peer: string, { resource, readAtMs, state
   // The peer's confirmation does not cover a later connection that no reading saw.
   const { lossesAtConnect = 0 } = resource.connections.find((one) => one.peer === peer) ?? {}
   const isUnseen = (before.isVouched || before.hasFollowed === true) && lossesAtConnect > (before.losses ?? Infinity)
-  const known = isUnseen ? { ...before, isVouched: false, hasFollowed: false } : before
+  const unconfirmed = isUnseen ? { ...before, isVouched: false, hasFollowed: false } : before
+  const known =
+    before.peerLosses !== undefined && lossesAtConnect > (before.losses ?? Infinity)
+      ? { ...unconfirmed, peerLosses: undefined }
+      : unconfirmed
   if (known.lostAtMs === undefined)
     return { ...known, lostAtMs: known.connectedAtMs === undefined ? -Infinity : readAtMs, hasPeerNoticed: false }
   const statement = statementOf(peer)

@@ -55,17 +55,19 @@ export function keepStatements(kept: EpochsOfPeers, now: Membership, before: Mem
     }
     // Epoch 0 fences nobody.
     if (ownFence !== 0 && report.epoch <= ownFence) continue
-    for (const { resource, peer: end, hasFreezeMode } of report.entries)
-      if (hasFreezeMode && end === facts.self && isOfLastConnection(report, facts.memoryOf(resource, peer.node))) keep(resource)
+    for (const { resource, peer: end, hasFreezeMode, losses } of report.entries)
+      if (hasFreezeMode && end === facts.self && isOfLastConnection(report, losses, facts.memoryOf(resource, peer.node))) keep(resource)
   }
   return next
 }
 
 /** Whether the statement is recent, and concerns the connection that was lost. */
-function isOfLastConnection({ receivedAtMs }: CompleteReport, memory: PeerMemory | undefined): boolean {
+function isOfLastConnection({ receivedAtMs }: CompleteReport, losses: number | undefined, memory: PeerMemory | undefined): boolean {
   if (memory === undefined) return true
   const isRecent = memory.lostAtMs === undefined || receivedAtMs >= memory.lostAtMs - OLDEST_STATEMENT_MS
-  return isRecent && receivedAtMs >= (memory.connectedAtMs ?? -Infinity)
+  // The peer may report a new connection before this node has read it.
+  const isIdentified = losses !== undefined && losses === memory.peerLosses && losses > (memory.formerPeerLosses ?? Infinity)
+  return isRecent && (isIdentified || receivedAtMs >= (memory.connectedAtMs ?? -Infinity))
 }
 
 /** The peers whose statement for this resource counts for their last fence. */

@@ -63,11 +63,13 @@ const NOT_UP = {
 
 /** Older agents may reject a report with flags that they do not know. */
 export const FORMAT_WITH_DISK_FLAGS = 3
+const FORMAT_WITH_LOSSES = 4
 
 function shownEntries({ ownRoom, kept, isDone }: OwnReplicas, snapshot: KnownDrbd, membership: Membership): readonly StorageEntry[] {
   const fenced = new Set<string>(fencedNodes(membership))
   const isLost = (peer: string): boolean => peer !== '' && (fenced.has(peer) || memberOf(membership, peer as NodeId) === undefined)
   const hasDiskFlags = formatOf(membership) >= FORMAT_WITH_DISK_FLAGS
+  const hasLosses = formatOf(membership) >= FORMAT_WITH_LOSSES
   return snapshot.resources.flatMap((resource): StorageEntry[] => {
     const { name, connections, role, suspended } = resource
     const isFree = isDone(name)
@@ -104,6 +106,7 @@ function shownEntries({ ownRoom, kept, isDone }: OwnReplicas, snapshot: KnownDrb
         isCutByForce: isClosed && fenced.has(peer) && kept.touched.get(name)?.has(peer) === true && isKnownFrozen(peer),
         ...(hasDiskFlags && isPeerSkipped && { isPeerSkipped }),
         ...(hasDiskFlags && isDetached(resource) && { isDetached: true }),
+        ...(hasLosses && isConnected && { losses: connection.losses ?? 0 }),
       }
     })
   })

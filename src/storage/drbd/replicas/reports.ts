@@ -86,6 +86,7 @@ export function peerStatements(
           isUpToDate: end.isPeerUpToDate,
           isSkipped: end.isPeerSkipped,
           hasFreezeMode: end.hasFreezeMode,
+          losses: end.losses,
           receivedAtMs: report.receivedAtMs,
         }
       )

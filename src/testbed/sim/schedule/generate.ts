@@ -98,7 +98,9 @@ function draw(seed: number, profile: Drawn, isSteady: boolean, storageOf = stora
   if (profile === 'hostile' && random.chance(0.25)) slowApi(random, planned, startMs, untilMs)
   // In format 1 all nodes must be configured with the same timings.
   const rollOuts =
-    options.newestFormat === 1 ? updatesOf(seed, nodes, startMs, untilMs) : rollOutsOf(seed, nodes, options.timings, startMs, untilMs)
+    options.newestFormat === undefined
+      ? rollOutsOf(seed, nodes, options.timings, startMs, untilMs)
+      : updatesOf(seed, options.newestFormat, nodes, startMs, untilMs)
   planned.push(...rollOuts)
   const isChanging = !isSteady && mayChangeMembers(seed, options)
   if (isChanging) planned.push(...memberChangesOf(seed, nodes, startMs, untilMs))

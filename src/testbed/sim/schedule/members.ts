@@ -42,20 +42,25 @@ export function memberChangesOf(seed: number, nodes: readonly string[], fromMs: 
   })
 }
 
-/** A tenth of the schedules start in format 1. */
-export const versionOf = (seed: number): Pick<WorldOptions, 'newestFormat'> =>
-  seed > LAST_WITHOUT && randomFrom(Math.imul(seed, 141_650_939) + 47).chance(0.1) ? { newestFormat: 1 } : {}
+/** A tenth of the schedules start in format 1, and another in format 3. Both are then upgraded by one format. */
+export function versionOf(seed: number): Pick<WorldOptions, 'newestFormat'> {
+  if (seed <= LAST_WITHOUT) return {}
+  const random = randomFrom(Math.imul(seed, 141_650_939) + 47)
+  if (random.chance(0.1)) return { newestFormat: 1 }
+  return random.chance(0.1) ? { newestFormat: 3 } : {}
+}
 
 /** Upgrades node by node, with some rollbacks and with requests to raise the format. */
-export function updatesOf(seed: number, nodes: readonly string[], fromMs: number, untilMs: number): readonly Planned[] {
+export function updatesOf(seed: number, format: number, nodes: readonly string[], fromMs: number, untilMs: number): readonly Planned[] {
   const random = randomFrom(Math.imul(seed, 86_028_121) + 37)
   const install = (target: string, newestFormat: number, atMs: number): Planned => ({
     atMs: Math.round(atMs),
     fault: { kind: 'install', target, newestFormat, backMs: BACK_MS },
   })
   const startMs = random.between(fromMs, (fromMs + untilMs) / 2)
-  const planned = nodes.map((target, index) => install(target, 2, startMs + index * random.between(50, 1_500)))
-  for (let left = random.integer(0, 2); left > 0; left--) planned.push(install(random.pick(nodes), 1, random.between(startMs, untilMs)))
+  const planned = nodes.map((target, index) => install(target, format + 1, startMs + index * random.between(50, 1_500)))
+  for (let left = random.integer(0, 2); left > 0; left--)
+    planned.push(install(random.pick(nodes), format, random.between(startMs, untilMs)))
   for (let left = random.integer(1, 4); left > 0; left--)
     planned.push({ atMs: Math.round(random.between(startMs, untilMs)), fault: { kind: 'raise-format' } })
   return planned
