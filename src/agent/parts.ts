@@ -8,8 +8,9 @@ import { type CapacityCount, createCapacityCount } from '../failover/capacity/ca
 import { createFences, type Fences } from './fences/fences.ts'
 import { createDatastore, type Datastore, type DatastoreOptions } from '../datastore/runtime/datastore.ts'
 import { instanceNodesOf, mayVote } from '../datastore/runtime/voting.ts'
-import { createGuard, type Guard } from './guard/guard.ts'
+import { createGuard, type Guard, type GuardOptions } from './guard/guard.ts'
 import { guardOnHost } from './guard/on-host.ts'
+import { mayReleaseVolumes } from './queries/own-rights.ts'
 import { createLoop, type Loop } from './loop.ts'
 import { loopAdapters } from './loop-adapters.ts'
 import { type PowerSwitches, createPowerSwitches } from '../power/switches.ts'
@@ -33,6 +34,16 @@ export interface Parts {
   /** Undefined where this node has no instance of it. */
   readonly datastore: Datastore | undefined
   readonly bmcs: PowerSwitches
+}
+
+function guardOf(
+  { configuration, client, isOnHost, stopping, log, metrics }: Surroundings,
+  { state, feed }: Loop,
+  storage: Pick<GuardOptions, 'drbd' | 'distrustReplicas' | 'elseSecuredUntilMs'>,
+): Guard {
+  if (isOnHost) return guardOnHost(configuration.node, { state, feed })
+  const mayRelease = async () => mayReleaseVolumes(client, stopping.signal)
+  return createGuard({ ...storage, configuration, client, mayReleaseVolumes: mayRelease, nowMs, state, feed, log, metrics })
 }
 
 export function createParts(surroundings: Surroundings): Parts {
@@ -74,9 +85,7 @@ export function createParts(surroundings: Surroundings): Parts {
   })
   const { distrustReplicas, drbd } = storage
   const elseSecuredUntilMs = (): number => datastore?.securedUntilMs() ?? Infinity
-  const guard = surroundings.isOnHost
-    ? guardOnHost(configuration.node, loop)
-    : createGuard({ configuration, client, drbd, distrustReplicas, elseSecuredUntilMs, nowMs, state, feed, log, metrics })
+  const guard = guardOf(surroundings, loop, { drbd, distrustReplicas, elseSecuredUntilMs })
   const fences = createFences({
     configuration,
     client,

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { AT_MS, healthy, statusIn, volume } from '../../test/support/known.ts'
-import { first } from '../../test/support/protocol-states.ts'
+import { first, heartbeat } from '../../test/support/protocol-states.ts'
 import { JSON_NULL } from '../protocol/json.ts'
 import { statusText } from './status.ts'
 
@@ -19,6 +19,16 @@ test('a dry run lists the open decisions in order, each with its cost and a reco
   const topics = ['No witness', 'watchdog timeout is 60 s', 'lack freeze mode', 'One heartbeat path', 'clock errors']
   expect(decisions).toEqual(topics.map((topic) => expect.stringContaining(topic)))
   expect(textFor(true)).toContain('--set config.isDryRun=false')
+})
+
+test('a dry run names the nodes that an outage would reboot, and recommends a long watchdog in freeze mode', () => {
+  const { made, known } = healthy()
+  made.hear('b1', heartbeat(first, 2, { graceMs: 20_000 }), AT_MS)
+  const status = statusIn({ ...known.state, brakes: { ...known.state.brakes, isDryRun: true } }, AT_MS, {
+    configured: { ...known.configured, watchdogMs: () => 5_000 },
+    storage: { ...known.storage, volumes: [{ ...volume, hasFreezeMode: true }] },
+  })
+  expect(statusText(status, false)).toMatch(/outage reboots nodes [^]* b1 after 20 s[^]*timeoutSeconds=30/)
 })
 
 test('an armed agent lists none', () => {

@@ -42,6 +42,7 @@ const spoiled: Readonly<Record<string, readonly [level: 'warn' | 'fail', known: 
   ContainmentBlind: ['fail', withKnown({ blindness: 'its own pod is not there' }), 'its own pod'],
   NotPausable: ['warn', withKnown({ openVolumes: ['pvc-7'] }), 'reset when it loses its permit: pvc-7'],
   ResetOnAgentExit: ['warn', () => healthy(fencing(first, 'a1')).known, 'a1 is fenced and still has a workload'],
+  GraceTooLong: ['warn', withState((state) => void (state.timings = { ...state.timings, unmountGraceMs: 300_000 })), 'is 300 s'],
   WatchdogMayStop: ['warn', withKnown({ host: { maySleep: true, bootGuard: 'ran', hasLockupPanic: true } }), 'sleep.target'],
   NoBootGuard: ['warn', withKnown({ host: { maySleep: false, bootGuard: 'absent', hasLockupPanic: true } }), 'pods write before'],
   NoWatchdog: ['warn', withKnown({ isArmed: false }), 'no watchdog is open'],

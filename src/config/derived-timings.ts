@@ -10,7 +10,8 @@ const SCALED = ['heartbeatMs', 'arbitrationDelayMs', 'lingerMs', 'attemptMs', 'w
  * The default intervals apply as long as they fit, so a released configuration keeps its behaviour. Otherwise they shrink by the same factor as
  * `detectMs` or `permitMs`.
  */
-export function deriveTimings({ timings, rollbackWindowMs, witness, containment: { unmountGraceMs } }: ConfigurationFile): Timings {
+export function deriveTimings({ timings, rollbackWindowMs, witness, containment }: ConfigurationFile): Timings {
+  const { unmountGraceMs = defaultTimings.unmountGraceMs } = containment
   const unscaled = { ...defaultTimings, formatRaiseMs: rollbackWindowMs, unmountGraceMs, ...timings }
   if (timingProblems(unscaled, witness).length === 0) return unscaled
   const factor = Math.min(1, timings.detectMs / defaultTimings.detectMs, timings.permitMs / defaultTimings.permitMs)

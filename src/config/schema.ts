@@ -11,7 +11,8 @@ import {
   group,
   host,
   hostOr,
-  milliseconds, optionalMilliseconds,
+  milliseconds,
+  optionalMilliseconds,
   name,
   nameOr,
   oneOf,
@@ -131,9 +132,8 @@ const containment = group(
       'The agent’s own pod (`metadata.uid` by the downward API). If empty, the agent looks for the pod that contains its process. An agent that cannot find its pod verifies no pause or kill.',
       'a uid, or empty',
     ),
-    unmountGraceMs: milliseconds(
-      20_000,
-      'A node without a permit resets itself after this time if a shared volume other than DRBD is still open. Its timed proof takes that much longer.',
+    unmountGraceMs: optionalMilliseconds(
+      'A node without a permit resets itself after this time if a shared volume other than DRBD is still open. Its timed proof takes that much longer. Default: 20000, or 240000 on a node whose VMs are all on DRBD in freeze mode.',
       5000,
     ),
     localDrivers: field(

@@ -4,7 +4,6 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, wri
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { performance } from 'node:perf_hooks'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
 import type { Drbd, DrbdSnapshot } from '../storage/drbd/drbdsetup.ts'
 import { parseStatus } from '../storage/drbd/status.ts'
@@ -272,29 +271,6 @@ describe('a kill with DRBD', () => {
     const stubborn = drbdThat(false)
     const result = await containmentOf({ drbd: stubborn.drbd, ...fewLooks() }).kill()
     expect(result).toMatchObject({ isVerified: false, unverified: [{ podUid: 'drbd', reason: expect.stringMatching(/is Primary after/) }] })
-  })
-
-  test('reports the pause while the demotion takes long, unless a volume is open', async () => {
-    const slowKill = async (options: Partial<ContainmentOptions>): Promise<number> => {
-      const { drbd } = drbdThat(true)
-      const execute: Drbd['execute'] = async (command) => sleep(300).then(async () => drbd.execute(command))
-      const onPausedForKill = vi.fn<() => void>()
-      await containmentOf({ ...options, drbd: { ...drbd, execute }, onPausedForKill }).kill()
-      return onPausedForKill.mock.calls.length
-    }
-    expect(await slowKill({})).toBeGreaterThan(0)
-    makePod(UID, 'volumes')
-    const inherited = [{ name: 'pvc-1', podUid: UID, path: join(podDirectory(UID), 'volumes/kubernetes.io~csi/pvc-1'), device: undefined }]
-    expect(await slowKill({ volumeMemory: { inherited, save: () => undefined } })).toBe(0)
-  })
-
-  test('tells whether the kubelet has a workload left', async () => {
-    const containment = containmentOf()
-    await containment.kill()
-    expect(containment.isEmpty()).toBe(true)
-    makePod(UID)
-    await containment.kill()
-    expect(containment.isEmpty()).toBe(false)
   })
 
   test('leaves DRBD alone in a pause', async () => {

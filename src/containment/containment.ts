@@ -38,6 +38,7 @@ export interface Containment {
   /** The uids of workloads that have processes, paused or not. Rejects if the agent is blind. */
   readonly alive: () => Promise<readonly string[]>
   readonly openVolumes: Pods['openVolumes']
+  readonly areVmsOnDrbd: Pods['areVmsOnDrbd']
   readonly isEmpty: Pods['isEmpty']
   readonly stop: () => void
 }
@@ -104,6 +105,7 @@ export function createContainment(configuration: ContainmentConfiguration, optio
     kill: () => contain('killed'),
     alive: pods.alive,
     openVolumes: pods.openVolumes,
+    areVmsOnDrbd: pods.areVmsOnDrbd,
     isEmpty: pods.isEmpty,
     resume: (mayResume) => {
       const asked = latest

@@ -1,5 +1,4 @@
 /** One pass over this node's pods, which pauses, kills, resumes or only lists them. Adapter. */
-import { setTimeout as sleep } from 'node:timers/promises'
 import type { Drbd } from '../storage/drbd/drbdsetup.ts'
 import type { Grip } from './grip.ts'
 import { createDemotion, killAll } from './kill.ts'
@@ -7,8 +6,8 @@ import { trackKernelWrites } from './kernel-writes.ts'
 import { type KernelFiles, type OpenVolume, openVolumeFinder, type VolumeMemory } from './open-volumes.ts'
 import { pauseAll, resumeAll } from './pause.ts'
 import { type ContainmentConfiguration, whyBlind } from './sight.ts'
-import type { Unverified } from './verification.ts'
-import { type Workload, workloadFinder } from './workloads.ts'
+import { isSlow, type Unverified } from './verification.ts'
+import { isLauncher, type Workload, workloadFinder } from './workloads.ts'
 
 export interface PodsOptions {
   /** Pods that are left alone, by uid. */
@@ -37,33 +36,51 @@ export interface Pods {
   readonly openVolumes: () => readonly OpenVolume[]
   /** Whether the last pause or kill found no workload in the kubelet's directory. */
   readonly isEmpty: () => boolean
+  /** Whether the node had open volumes and VMs when it last ran freely, each with a shared volume and none with an open one. So they write only to DRBD. */
+  readonly areVmsOnDrbd: () => boolean
   /** Rejects if the agent is blind. */
   readonly alive: () => Promise<readonly string[]>
 }
 
 const NOTICE_EACH = 10
-const QUICK_KILL_MS = 100
 
-/** Whether the kill has left something, or has not answered at once. */
-const isSlow = async (killing: Promise<readonly Unverified[]>): Promise<boolean> =>
-  (await Promise.race([killing, sleep(QUICK_KILL_MS, undefined, { ref: false })]))?.length !== 0
+async function hasOnlyDrbdVms(found: readonly Workload[], open: readonly OpenVolume[]): Promise<boolean> {
+  const areLaunchers = await Promise.all(found.map(({ directory }) => isLauncher(directory)))
+  const vms = found.filter((_, index) => areLaunchers[index])
+  return vms.length > 0 && vms.every(({ podUid, volumePaths }) => volumePaths.length > 0 && !open.some((one) => one.podUid === podUid))
+}
+
+/** A pod that serves storage mounts it in its own namespace, which ends with its last process. */
+async function servedVolumes(
+  found: readonly Workload[],
+  isServing: PodsOptions['isServing'],
+  isAlive: (workload: Workload) => Promise<boolean>,
+): Promise<readonly OpenVolume[]> {
+  const served: OpenVolume[] = []
+  for (const workload of found.filter(({ podUid }) => isServing?.(podUid) === true))
+    if (await isAlive(workload)) served.push({ name: `the storage that pod ${workload.podUid} serves`, podUid: workload.podUid })
+  return served
+}
 
 export function podsInGrip(grip: Grip, configuration: ContainmentConfiguration, options: PodsOptions): Pods {
   const { isExempt, isServing, drbd, isHeldSinceBoot = false } = options
   let asked = 0
   let isEmpty = false
+  let areVmsOnDrbd = false
   let demote = createDemotion(drbd)
   let open: readonly OpenVolume[] = []
   const findVolumes = openVolumeFinder(configuration, options.kernelFiles, options.volumeMemory)
   const writes = trackKernelWrites(grip, isHeldSinceBoot, options.mayKeepHeldMounts)
   const find = workloadFinder({ ...configuration, isServing })
   const workloads = async () => (await find()).filter(({ podUid }) => podUid !== configuration.podUid && isExempt?.(podUid) !== true)
-  /** A pod that serves storage mounts it in its own namespace, which ends with its last process. */
   const volumesOf = async (found: readonly Workload[], isAlive: (workload: Workload) => Promise<boolean>) => {
-    const served: OpenVolume[] = []
-    for (const workload of found.filter(({ podUid }) => isServing?.(podUid) === true))
-      if (await isAlive(workload)) served.push({ name: `the storage that pod ${workload.podUid} serves`, podUid: workload.podUid })
+    const served = await servedVolumes(found, isServing, isAlive)
     return [...(await findVolumes(found)), ...served]
+  }
+  const readVolumes = async (): Promise<void> => {
+    const found = await workloads()
+    open = await volumesOf(found, async () => true)
+    areVmsOnDrbd = open.length > 0 && (await hasOnlyDrbdVms(found, open))
   }
   const hasProcesses = async (workload: Workload) => (await grip.whyNotGone(workload)) !== undefined
   return {
@@ -101,12 +118,10 @@ export function podsInGrip(grip: Grip, configuration: ContainmentConfiguration, 
       }
     },
     notice: async () => {
-      if (asked++ % NOTICE_EACH === 0)
-        open = await workloads()
-          .then((found) => volumesOf(found, async () => true))
-          .catch(() => open)
+      if (asked++ % NOTICE_EACH === 0) await readVolumes().catch(() => undefined)
     },
     openVolumes: () => open,
+    areVmsOnDrbd: () => areVmsOnDrbd,
     isEmpty: () => isEmpty,
     alive: async () => {
       const found = await workloads()

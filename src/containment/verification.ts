@@ -66,3 +66,9 @@ async function inTime(
     timer.abort()
   }
 }
+
+const QUICK_KILL_MS = 100
+
+/** Whether a kill has left something, or has not answered at once. */
+export const isSlow = async (killing: Promise<readonly Unverified[]>): Promise<boolean> =>
+  (await Promise.race([killing, sleep(QUICK_KILL_MS, undefined, { ref: false })]))?.length !== 0

@@ -1,9 +1,8 @@
 /** A connection pool for an address with several servers, some of which may be dead. Slow connection attempts race against new ones. Adapter. */
 import { Agent as PlainAgent } from 'node:http'
 import { Agent as SecureAgent } from 'node:https'
-import { connect as connectPlain, isIP, type Socket } from 'node:net'
+import { connect as connectPlain, isIP, type LookupFunction, type Socket } from 'node:net'
 import { connect as connectSecure, type ConnectionOptions } from 'node:tls'
-import type { LastAddress } from './last-address.ts'
 
 export interface Tls {
   readonly ca?: Buffer
@@ -12,6 +11,13 @@ export interface Tls {
   readonly serverName?: string
   /** Accept any certificate. */
   readonly isUnverified?: boolean
+}
+
+export interface LastAddress {
+  /** Answers with the addresses from DNS, followed by the last one that worked. It needs `autoSelectFamily`, which tries them in turn. */
+  readonly lookup: LookupFunction
+  /** Called when a connection is ready, which for TLS includes the check of the certificate. */
+  readonly onConnected: (address: string) => void
 }
 
 export interface ConnectionsOptions {

@@ -38,7 +38,7 @@ describe('a node whose host stops', () => {
     expect(made.effects.filter(({ kind }) => kind === 'reboot')).toEqual([])
     expect(statementOf(made.state, 3_100)).toMatchObject({ killedEpoch: -1, isRestarting: false, watchdogMs: 5_000 })
     made.give(killed, 3_100)
-    expect(statementOf(made.state, 3_100)).toMatchObject({ killedEpoch: 1, isLeaving: true, watchdogMs: undefined })
+    expect(statementOf(made.state, 3_100)).toMatchObject({ killedEpoch: 1, isLeaving: true, watchdogMs: 5_000 })
     expect([hasPermit(made.state, 3_100), mayPet(made.state, 3_100)]).toEqual([false, true])
     expect(mayPetUntilMs(made.state, 3_100, 3_050)).toBe(3_050 + made.state.timings.killMs)
   })
@@ -73,8 +73,9 @@ describe('a node whose host stops', () => {
     expect(accepts(fenceOfB1(['b1']))).toBe(true)
   })
 
-  it('may go when it is fenced, and closes its watchdog not before it has consented', () => {
+  it('closes its watchdog after its consent if all other voters leave too', () => {
     const made = stopping()
+    for (const node of ['a1', 'a2', 'b2']) made.hear(node, heartbeat(first, 1, { isLeaving: true }), 1_100)
     ackedBy(made, ['a1', 'a2', 'b2'], 1_200)
     expect(mayCloseWatchdog(made.state)).toBe(false)
     made.give(killed, 1_300)

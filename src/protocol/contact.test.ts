@@ -21,6 +21,16 @@ const states = (made: Agent, from: string, change: Partial<Statement>, nowMs: nu
 const suspected = (made: Agent, nowMs: number, membership = first) => suspects(made.state, membership, nowMs).nodes
 
 describe('a room', () => {
+  it('that fell silent in an outage of this node has detectNodeMs from the return of the majority', () => {
+    const made = listening('a1', 30_000, { a2: 4_000, b1: 4_000, b2: 4_000 })
+    expect(suspected(made, 30_000), 'without a majority, status still names it').toContain('b1')
+    made.state.epoch.carriedUntilMs = Infinity
+    for (let nowMs = 30_100; nowMs <= 50_000; nowMs += 100) made.give({ kind: 'tick' }, nowMs)
+    expect(suspected(made, 50_000)).toEqual([])
+    made.give({ kind: 'tick' }, 50_100)
+    expect(suspected(made, 50_100)).toContain('b1')
+  })
+
   it('is suspect when none of its nodes has shown life for detectMs, and not a moment earlier', () => {
     const made = listening('a1', 9_000, { a2: 9_000, b1: 5_000, b2: 6_000 })
     expect(suspected(made, 8_999)).toEqual([])

@@ -130,10 +130,10 @@ const hasStatedLeaving = (state: State, node: NodeId): boolean => contactOf(stat
 export const isAwaited = (state: State, node: NodeId, nowMs: number): boolean =>
   nowMs - state.process.bootedAtMs < state.timings.bootGraceMs && lastLifeMs(contactOf(state, node)) === -Infinity
 
-/** The node has not been heard since this node was cut off itself, so its switch port may be the next to return. */
+/** This node has regained its majority, and has not heard that node since it was cut off itself. Its switch port may be the next to return. */
 function mayStillReturn(state: State, node: NodeId): boolean {
   const contact = contactOf(state, node)
-  return contact.returnWithinMs > 0 && lastLifeMs(contact) < contact.outageAtMs
+  return state.process.majoritySinceMs !== Infinity && contact.returnWithinMs > 0 && lastLifeMs(contact) < contact.outageAtMs
 }
 
 /** While some nodes of a room may be booting, the others represent it, with the detection time for a single node. */

@@ -47,14 +47,14 @@ function isSeenByWitnessAlone(state: State, node: NodeId, nowMs: number): boolea
 export function isOutnumbered(state: State, membership: Membership, nowMs: number): boolean {
   if (membership.witness?.isVoting !== true) return false
   let lead = 0
-  let missesOwnRoom = false
+  let isOwnRoomSplit = false
   for (const { node, incarnation, room } of membership.members) {
     const weight = votesOf(membership).get(nodeVoter(node, incarnation)) ?? 0
     if (isHeard(state, node, nowMs)) lead += weight
     else if (weight > 0 && isSeenByWitnessAlone(state, node, nowMs)) {
       lead -= weight
-      missesOwnRoom ||= room === state.epoch.own?.room
+      isOwnRoomSplit ||= room === state.epoch.own?.room
     }
   }
-  return missesOwnRoom && lead < 0
+  return isOwnRoomSplit && lead < 0
 }

@@ -118,20 +118,25 @@ export interface WorkloadFacts {
   readonly areHeld: boolean
   /** The kubelet's directory holds no workload, so the kubelet can restart none. Absent: unknown. */
   readonly isEmpty?: boolean
+  /** A longer grace period that this node wants, because it has VMs and none of them needs the timed proof. */
+  readonly longGraceMs?: number | undefined
 }
 
 /** What this node states about its own reset, from which heartbeat on, and which voters have acked it. */
 interface Terms {
   readonly watchdogMs: number | undefined
   readonly graceMs: number
+  /** The shortest period that a majority may still hold. It applies until they have acked `graceMs`. */
+  readonly unackedGraceMs: number
   readonly fromSequence: number
   readonly ackedBy: Set<VoterKey>
   isAcked: boolean
 }
 
-export const newTerms = (fromSequence: number, watchdogMs: number | undefined, graceMs: number): Terms => ({
+export const newTerms = (fromSequence: number, watchdogMs: number | undefined, graceMs: number, unackedGraceMs = 0): Terms => ({
   watchdogMs,
   graceMs,
+  unackedGraceMs,
   fromSequence,
   ackedBy: new Set(),
   isAcked: false,

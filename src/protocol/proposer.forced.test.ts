@@ -103,8 +103,10 @@ describe('a forced epoch', () => {
 
 describe('a room that was lost before too few had learned the last fence', () => {
   const stuck = () => {
-    const made = listening('b1')
+    const made = agent('b1')
     made.state.epoch.carriedUntilMs = LATER + 60_000
+    ticking(made, 100, 2_000)
+    made.give({ kind: 'tick' }, LATER)
     return made
   }
 

@@ -88,6 +88,50 @@ describe('a node with open volumes', () => {
   })
 })
 
+describe('a node whose VMs need no timed proof', () => {
+  const latest = { ...first, format: 4 }
+  const want = (made: Agent, longGraceMs: number | undefined, atMs: number): void =>
+    void made.give({ kind: 'workloads', facts: { ...made.state.process.workloads, longGraceMs } }, atMs)
+
+  function withLongGrace(membership = latest): Agent {
+    const made = withVolumes(membership)
+    want(made, 40_000, 500)
+    ackedBy(made, peers, 500)
+    return made
+  }
+
+  it('has the long grace period, from format 4 on', () => {
+    expect(runAlone(withLongGrace(), true, 600).resetMs).toBe(45_400)
+    expect(runAlone(withLongGrace(current), true, 600).resetMs).toBe(25_400)
+  })
+
+  it('keeps the short one until a majority has acked the long one', () => {
+    const made = withVolumes(latest)
+    want(made, 40_000, 50)
+    expect(runAlone(made).resetMs).toBe(24_900)
+  })
+
+  it('takes the short one at once when it states it again', () => {
+    const made = withLongGrace()
+    want(made, undefined, 550)
+    expect(runAlone(made, true, 600).resetMs).toBe(25_400)
+  })
+
+  it('does not state a shorter one after it has lost its permit', () => {
+    const made = withLongGrace()
+    made.give({ kind: 'tick' }, 30_000)
+    want(made, undefined, 30_000)
+    made.give({ kind: 'tick' }, 30_100)
+    expect(statementOf(made.state, 30_100).graceMs).toBe(40_000)
+  })
+
+  it('keeps to the short one when it knows that it is fenced', () => {
+    const made = withLongGrace()
+    made.hear('a1', { kind: 'learn', membership: fencing(latest, 'b1') }, 550)
+    expect(runAlone(made, true, 600).resetMs).toBe(20_500)
+  })
+})
+
 it.each([
   ['kill', fencing(first, 'b1')],
   ['consent', first],

@@ -10,18 +10,36 @@ import type { State } from './state.ts'
 
 /** Agents of earlier formats neither wait for an unmount nor add a grace period to their timed proof. */
 export const GRACE_FORMAT = 3
+/** A coordinator of an earlier format cannot start a VM before the other pods of its node, so the VM would wait for the long period too. */
+const LONG_GRACE_FORMAT = 4
+/** Longer than a switch needs to restart. The node still resets before Kubernetes evicts its pods, after about 340 s. */
+export const LONG_GRACE_MS = 240_000
+
+/**
+ * The period to state. Without a permit it stays as it is: a voter could count a shorter one from its last ack, and find that it has
+ * already passed.
+ */
+function wantedGraceMs({ process: { workloads, terms }, timings }: State, format: number, hasPermit: boolean): number {
+  if (!workloads.hasOpenVolumes || format < GRACE_FORMAT) return 0
+  const longMs = hasPermit ? (format >= LONG_GRACE_FORMAT && workloads.longGraceMs) || 0 : terms.graceMs
+  return Math.max(timings.unmountGraceMs, longMs)
+}
 
 /** Runs before each tick's heartbeat, so that the state is saved before a new watchdog is stated. */
-export function reviewTerms(state: State, out: Outbox): void {
-  const { process, durable, timings, epoch } = state
+export function reviewTerms(state: State, out: Outbox, hasPermit: boolean): void {
+  const { process, durable, epoch } = state
   const { membership } = durable
   if (!membership) return
-  const graceMs = process.workloads.hasOpenVolumes && formatOf(membership) >= GRACE_FORMAT ? timings.unmountGraceMs : 0
-  if (graceMs !== process.terms.graceMs || process.watchdogMs !== process.terms.watchdogMs)
-    process.terms = newTerms(process.sequence + 1, process.watchdogMs, graceMs)
-  const { terms } = process
   // The witness stores no statements, so its acks do not count. The node's own vote does: no proof uses its own door.
-  terms.isAcked ||= isMajority(votesOf(membership), (voter) => voter === epoch.ownVoter || terms.ackedBy.has(voter))
+  const isAcked = (): boolean => isMajority(votesOf(membership), (voter) => voter === epoch.ownVoter || process.terms.ackedBy.has(voter))
+  const before = process.terms
+  before.isAcked ||= isAcked()
+  const graceMs = wantedGraceMs(state, formatOf(membership), hasPermit)
+  if (process.watchdogMs !== process.terms.watchdogMs) process.terms = newTerms(process.sequence + 1, process.watchdogMs, graceMs)
+  else if (graceMs !== process.terms.graceMs)
+    process.terms = newTerms(process.sequence + 1, process.watchdogMs, graceMs, Math.min(graceMs, grantedGraceMs(state)))
+  const { terms } = process
+  terms.isAcked ||= isAcked()
   if (process.watchdogMs !== undefined) process.hasNeverStatedWatchdog = false
   const isWatchdogWithdrawn =
     process.watchdogMs === undefined && (durable.isWatchdogWithdrawn || (process.workloads.isBlind && (terms.isAcked || isNewcomer(state))))
@@ -32,9 +50,17 @@ export function reviewTerms(state: State, out: Outbox): void {
 const isNewcomer = ({ process, self, epoch: { own } }: State): boolean =>
   process.hasNeverStatedWatchdog && (own === undefined || (own.incarnation === self.incarnation && own.lastFence <= 0))
 
+/** A fenced node has killed its VMs, so it has no reason to wait long. It keeps stating the long period, which errs on the safe side. */
+const usedGraceMs = ({ epoch, timings }: State, graceMs: number): number =>
+  epoch.own?.standing === 'fenced' ? Math.min(graceMs, timings.unmountGraceMs) : graceMs
+
+/** Every majority has a voter that counts at least this period. */
+export const grantedGraceMs = ({ process: { terms } }: State): number => (terms.isAcked ? terms.graceMs : terms.unackedGraceMs)
+
 /** Until when the watchdog may be petted although the kernel can still write to a volume. */
-export function graceUntilMs({ process: { containment, terms, permitSeenAtMs } }: State): number {
-  return containment.isUnmounting && terms.isAcked ? permitSeenAtMs + terms.graceMs : -Infinity
+export function graceUntilMs(state: State): number {
+  const { containment, permitSeenAtMs } = state.process
+  return containment.isUnmounting ? permitSeenAtMs + usedGraceMs(state, grantedGraceMs(state)) : -Infinity
 }
 
 /** Kills took up to 5.7 s on busy nodes. One that takes this long hangs, and only a reset lets the node return. */
@@ -69,5 +95,8 @@ export function resetDeferredUntilMs(state: State): number {
   if (process.workloads.isBlind)
     return durable.isWatchdogWithdrawn || process.workloads.areHeld ? Infinity : process.startedAtMs + timings.permitMs
   if (!process.containment.isUnmounting) return slowKillUntilMs(state)
-  return (process.hasHadPermit ? process.permitSeenAtMs : process.startedAtMs) + timings.unmountGraceMs
+  return (
+    (process.hasHadPermit ? process.permitSeenAtMs : process.startedAtMs) +
+    usedGraceMs(state, Math.max(timings.unmountGraceMs, process.terms.graceMs))
+  )
 }

@@ -17,7 +17,9 @@ export function awaitedReturns(state: State, nowMs: number): readonly NodeId[] {
   const { membership } = state.durable
   const { own } = state.epoch
   if (!membership || own?.standing !== 'voting') return []
-  const isLastVoter = !membership.members.some(({ node, room, standing }) => node !== own.node && room === own.room && standing === 'voting')
+  const isLastVoter = !membership.members.some(
+    ({ node, room, standing }) => node !== own.node && room === own.room && standing === 'voting',
+  )
   const isAwaited = ({ node, standing, isInMaintenance }: Member): boolean => {
     const { statement, storageAtMs } = contactOf(state, node)
     const isReturning = standing === 'observing' || (standing === 'fenced' && consentedNodes(membership).has(node))

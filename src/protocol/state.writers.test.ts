@@ -44,7 +44,7 @@ const writers: Readonly<Record<string, Readonly<Record<string, readonly string[]
     sentAtMs: ['step', 'wake'],
     sequence: ['step'],
     heartbeatAtMs: ['learning', 'running', 'step'],
-    withdrawal: ['running', 'step'],
+    withdrawal: ['running'],
     isLeaving: ['running', 'step'],
     isHostStopping: ['step'],
     majoritySinceMs: ['running'],

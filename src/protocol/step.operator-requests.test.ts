@@ -18,11 +18,11 @@ const inMaintenance = (...nodes: readonly NodeId[]): Membership =>
 /** An agent that has listened to silence, with a permit and an installed epoch. */
 function able(node: string, membership: Membership, speaking: readonly string[] = []) {
   const made = agent(node, { durable: { membership } })
+  made.state.epoch.carriedUntilMs = LATER + 60_000
   for (let nowMs = 100; nowMs <= LATER; nowMs += 100) {
     made.give({ kind: 'tick' }, nowMs)
     for (const from of speaking) made.hear(from, heartbeat(membership, nowMs), nowMs)
   }
-  made.state.epoch.carriedUntilMs = LATER + 60_000
   made.state.epoch.isInstalled = true
   return made
 }

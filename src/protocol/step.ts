@@ -21,6 +21,7 @@ import { lacksVotes } from './fence-proposal.ts'
 import {
   breakDown,
   grantSelf,
+  hasPermit,
   isAcked,
   isWithdrawingWhileFenced,
   onBound,
@@ -179,7 +180,7 @@ function onTick(state: State, out: Outbox, nowMs: number): void {
   reviewMajority(state, nowMs)
   reviewOutage(state, elapsedMs, nowMs)
   reviewFormat(state, nowMs)
-  reviewTerms(state, out)
+  reviewTerms(state, out, hasPermit(state, nowMs))
   noteInstalled(state, out, nowMs)
   reviewContainment(state, out, nowMs)
   if (nowMs - state.process.heartbeatAtMs >= state.timings.heartbeatMs) sendHeartbeats(state, out, nowMs)

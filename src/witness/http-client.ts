@@ -1,7 +1,6 @@
 /** The HTTPS client for the bundled witness. It reuses one connection, limits each call's time and size, and returns errors as `failed`. */
 import { readFileSync } from 'node:fs'
 import { createConnections } from '../http/connections.ts'
-import { createLastAddress } from '../http/last-address.ts'
 import { type HttpAnswer, request as send } from '../http/request.ts'
 import { tokenIn } from '../http/token.ts'
 import type { Register, WitnessAnswer, WitnessRequest } from '../protocol/messages.ts'
@@ -15,6 +14,7 @@ import {
   parseSwapBody,
   REGISTER_PATH,
 } from './http-wire.ts'
+import { createLastAddress } from './last-address.ts'
 import type { CreateAnswer, Reader, WitnessClient } from './register.ts'
 
 export interface HttpWitnessOptions {

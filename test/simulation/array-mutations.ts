@@ -44,7 +44,7 @@ export const arrayMutations: readonly DirectedMutation[] = [
   twoWriters(
     'the grace period never ends',
     onArray([roomCut]),
-    edit('protocol/self-reset.ts#graceUntilMs', 'permitSeenAtMs + terms.graceMs', 'Infinity'),
+    edit('protocol/self-reset.ts#graceUntilMs', 'permitSeenAtMs + usedGraceMs(state, grantedGraceMs(state))', 'Infinity'),
   ),
   twoWriters(
     'the timed proof leaves out the grace period',
@@ -60,12 +60,12 @@ export const arrayMutations: readonly DirectedMutation[] = [
       roomCut,
       [10_100, { kind: 'suspension', isSuspended: false }],
     ]),
-    edit('protocol/self-reset.ts#graceUntilMs', 'containment.isUnmounting && terms.isAcked', 'containment.isUnmounting'),
+    edit('protocol/self-reset.ts#grantedGraceMs', 'terms.isAcked', 'true'),
   ),
   twoWriters(
     'the grace period is used while survivors run a released version',
     onArray([[2_000, upgrade('b1')], roomCut, healed], { newestFormat: 2 }),
-    edit('protocol/self-reset.ts#reviewTerms', '&& formatOf(membership) >= GRACE_FORMAT', ''),
+    edit('protocol/self-reset.ts#wantedGraceMs', '|| format < GRACE_FORMAT', ''),
   ),
   twoWriters(
     "a released node's timed proof covers its kernel",

@@ -23,4 +23,24 @@ export const harmMutations: readonly ScenarioMutation[] = [
     edits: [edit('protocol/step.ts#statementOf', 'isOutnumbered(state, membership, nowMs)', 'false')],
     scenario: 'deaf-node-reaches-the-witness',
   },
+  {
+    name: 'a report does not identify its connection',
+    edits: [edit('storage/drbd/memory.ts#noticedByPeer', '(statement?.losses ?? -1) > (formerPeerLosses ?? Infinity)', 'false')],
+    scenario: 'room-lost-just-after-a-short-cut',
+  },
+  {
+    name: 'a node that consented must show that it is steady',
+    edits: [edit('protocol/rejoin.ts#reviewReturns', 'policy.isPromptAfterConsent === true', 'false')],
+    scenario: 'next-host-reboots-at-once',
+  },
+  {
+    name: 'a shutdown does not wait for a returning node',
+    edits: [edit('protocol/shutdown.ts#awaitedReturns', "own?.standing !== 'voting'", "own?.standing !== 'fenced'")],
+    scenario: 'next-host-reboots-at-once',
+  },
+  {
+    name: 'a host goes although its fence is still expected',
+    edits: [edit('protocol/shutdown.ts#isFenceExpected', 'hearsOtherVoter(state, state.durable.membership, nowMs)', 'false')],
+    scenario: 'room-shut-down-node-by-node',
+  },
 ]

@@ -35,6 +35,7 @@ export interface Containing {
   readonly pauseAll: Containment['pause']
   readonly alive: Containment['alive']
   readonly openVolumes: Containment['openVolumes']
+  readonly areVmsOnDrbd: Containment['areVmsOnDrbd']
   readonly isEmpty: Containment['isEmpty']
   /** When a look last found nothing but open volumes in the way, monotonic ms. */
   readonly verifiedAtMs: () => number
@@ -122,6 +123,7 @@ export function createContaining(options: WithServing): Containing {
     pauseAll: containment.pause,
     alive: containment.alive,
     openVolumes: containment.openVolumes,
+    areVmsOnDrbd: containment.areVmsOnDrbd,
     isEmpty: containment.isEmpty,
     verifiedAtMs: () => verifiedAtMs,
     stop: containment.stop,

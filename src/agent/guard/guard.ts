@@ -3,6 +3,7 @@ import type { KubeClient } from '../../kubernetes/client.ts'
 import type { ContainmentLevel } from '../../protocol/process.ts'
 import { type Containing, type ContainingOptions, createContaining } from './containing.ts'
 import { isGuest } from '../../containment/guest.ts'
+import { type LongGraceOptions, watchLongGrace } from './long-grace.ts'
 import { createPetting, type Petting } from './petting.ts'
 import { createResetting, type Resetting } from './reset.ts'
 import { watchServingPods } from './serving-pods.ts'
@@ -41,6 +42,13 @@ export interface GuardOptions extends ContainingOptions {
   readonly elseSecuredUntilMs: () => number
   /** Undefined if no API server is used. */
   readonly client: KubeClient | undefined
+  /** Absent: the agents lack that right. */
+  readonly mayReleaseVolumes?: LongGraceOptions['mayReleaseVolumes']
+}
+
+function watchFacts(options: GuardOptions, { openVolumes, isEmpty, areVmsOnDrbd }: Containing, { isBlind }: Sight): () => void {
+  const longGraceMs = watchLongGrace({ mayReleaseVolumes: async () => false, ...options, areVmsOnDrbd })
+  return watchWorkloads({ ...options, openVolumes, isEmpty, isBlind, longGraceMs })
 }
 
 export function createGuard(options: GuardOptions): Guard {
@@ -54,12 +62,7 @@ export function createGuard(options: GuardOptions): Guard {
     isBlind: () => sight.blindness() !== undefined,
     isGuest,
   })
-  const reviewWorkloads = watchWorkloads({
-    ...options,
-    openVolumes: containing.openVolumes,
-    isEmpty: containing.isEmpty,
-    isBlind: sight.isBlind,
-  })
+  const reviewWorkloads = watchFacts(options, containing, sight)
   const timeSlept = watchSleep(options.nowMs)
   const {
     client,

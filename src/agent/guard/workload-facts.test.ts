@@ -22,6 +22,7 @@ async function createNode(made: Agent, isBlind: boolean) {
     openVolumes: () => holders.map((podUid) => ({ name: 'pvc-1', podUid })),
     isBlind: () => isBlind,
     isEmpty: () => false,
+    longGraceMs: () => undefined,
   })
   const addPod = (name: string, metadata: object = {}): string =>
     bed.store.create('pods', {

@@ -12,6 +12,7 @@ interface WorkloadFactsOptions extends Pick<ContainingOptions, 'state' | 'feed' 
   readonly openVolumes: () => readonly OpenVolume[]
   readonly isBlind: () => boolean
   readonly isEmpty: () => boolean
+  readonly longGraceMs: () => number | undefined
 }
 
 const ASK_EVERY_MS = 2_000
@@ -46,8 +47,14 @@ export function watchWorkloads(options: WorkloadFactsOptions): () => void {
       ask(async (api, node, signal) => {
         areHeld = await isEmptied(api, node, signal)
       })
-    const facts = { hasOpenVolumes: openVolumes().length > 0, isBlind: isBlind(), areHeld, ...(isEmpty() && { isEmpty: true }) }
-    const names = ['hasOpenVolumes', 'isBlind', 'areHeld', 'isEmpty'] as const
+    const facts = {
+      hasOpenVolumes: openVolumes().length > 0,
+      isBlind: isBlind(),
+      areHeld,
+      longGraceMs: options.longGraceMs(),
+      ...(isEmpty() && { isEmpty: true }),
+    }
+    const names = ['hasOpenVolumes', 'isBlind', 'areHeld', 'isEmpty', 'longGraceMs'] as const
     if (names.some((name) => facts[name] !== process.workloads[name])) feed({ kind: 'workloads', facts })
   }
 }

@@ -1,10 +1,12 @@
 /** What to decide before a dry run ends, most important first. The reason gives the cost of doing nothing, and the next step the recommendation. Pure. */
+import { firstNames } from '../../protocol/first-names.ts'
 import { votesOf } from '../../protocol/membership.ts'
 import { fenceWithinMs, silentAfterMs } from '../../protocol/timings.ts'
 import { type ConditionFinding, type ConditionType, info } from '../condition.ts'
 import type { Known } from '../known.ts'
 
 const BEST_WATCHDOG_MS = 5_000
+const FREEZE_MODE_WATCHDOG_MS = 30_000
 const BEST_RATE_ERROR = 0.001
 
 const seconds = (ms: number): string => `${Math.round(ms / 1000)} s`
@@ -31,7 +33,7 @@ const witness: Decision = ({ configured, state }) =>
     'run roomfence witness --install on a host outside both rooms',
   )
 
-const watchdog: Decision = ({ configured, state: { timings, self } }) => {
+const watchdog: Decision = ({ configured, storage: { volumes }, state: { timings, self } }) => {
   const timeoutMs = configured.watchdogMs()
   const best = seconds(silentAfterMs(timings, BEST_WATCHDOG_MS))
   if (timeoutMs === undefined)
@@ -39,11 +41,31 @@ const watchdog: Decision = ({ configured, state: { timings, self } }) => {
       `No usable watchdog on ${self.node}: VMs without freeze mode wait for a BMC or an operator. With one, they restart after ${best}.`,
       'load a watchdog driver on every node; in virtual machines, also set config.watchdog.inGuest=allow',
     )
+  if (volumes.length > 0 && volumes.every(({ hasFreezeMode }) => hasFreezeMode))
+    return (
+      timeoutMs < FREEZE_MODE_WATCHDOG_MS &&
+      info(
+        `The watchdog timeout is ${seconds(timeoutMs)}: an agent that stalls for that long resets its node. VMs in freeze mode need no watchdog, but other workloads wait ${seconds(silentAfterMs(timings, FREEZE_MODE_WATCHDOG_MS))} or more with a longer one.`,
+        'if all VMs are in freeze mode, set config.watchdog.timeoutSeconds=30',
+      )
+    )
   return (
     timeoutMs > BEST_WATCHDOG_MS &&
     info(
       `The watchdog timeout is ${seconds(timeoutMs)}: VMs without freeze mode restart after ${seconds(silentAfterMs(timings, timeoutMs))} instead of ${best}.`,
       'set config.watchdog.timeoutSeconds=5',
+    )
+  )
+}
+
+const resets: Decision = ({ state: { process, self } }) => {
+  const stated = [...process.contacts].map(([node, { statement }]) => ({ node, graceMs: statement?.graceMs ?? 0 }))
+  const nodes = [{ node: self.node, graceMs: process.terms.graceMs }, ...stated].filter(({ graceMs }) => graceMs > 0)
+  return (
+    nodes.length > 0 &&
+    info(
+      `A network outage reboots nodes that have open volumes on shared storage other than DRBD: ${firstNames(nodes.map(({ node, graceMs }) => `${node} after ${seconds(graceMs)}`))}.`,
+      'roomfence check names the volumes; keep their pods off nodes with VMs, or put all VMs of those nodes on DRBD in freeze mode',
     )
   )
 }
@@ -85,7 +107,7 @@ export const armingConditions: readonly ConditionType[] = [
     summary: 'is in dry run, with open decisions',
     findings: (known) =>
       known.state.brakes.isDryRun && known.state.durable.membership
-        ? [soleVoter, witness, watchdog, freezeMode, secondPath, clocks].flatMap((decision) => decision(known) || [])
+        ? [soleVoter, witness, resets, watchdog, freezeMode, secondPath, clocks].flatMap((decision) => decision(known) || [])
         : [],
   },
 ]

@@ -4,12 +4,16 @@ import { fail, secondsAgo, warn, when } from '../check-line.ts'
 import { type ConditionType, info } from '../condition.ts'
 import type { State } from '../../protocol/state.ts'
 import { isCleared } from '../../protocol/running.ts'
+import { grantedGraceMs, LONG_GRACE_MS } from '../../protocol/self-reset.ts'
 import { nodeProof } from '../../protocol/proof.ts'
 
-const resetDelay = ({ process: { terms, watchdogMs }, timings }: State): string =>
-  watchdogMs === undefined || (terms.graceMs > 0 && terms.isAcked)
-    ? `after a grace period of ${timings.unmountGraceMs / 1000} s`
+function resetDelay(state: State): string {
+  const { terms, watchdogMs } = state.process
+  const graceMs = watchdogMs === undefined ? Math.max(state.timings.unmountGraceMs, terms.graceMs) : grantedGraceMs(state)
+  return graceMs > 0
+    ? `after a grace period of ${graceMs / 1000} s`
     : 'without a grace period (it needs format 3 and the acks of a majority)'
+}
 
 export const nodeConditions: readonly ConditionType[] = [
   {
@@ -34,6 +38,18 @@ export const nodeConditions: readonly ConditionType[] = [
         warn(
           `a pause does not stop the kernel's writes to open volumes, so ${resetDelay(state)} this node is reset when it loses its permit: ${firstNames(openVolumes)}`,
           'this is expected for shared storage other than DRBD; list the drivers of node-local volumes in containment.localDrivers',
+        ),
+      ),
+  },
+  {
+    id: 'GraceTooLong',
+    summary: 'may still write when Kubernetes evicts its pods',
+    check: { group: 'this node', claim: 'the grace period ends before Kubernetes evicts pods' },
+    findings: ({ state: { timings } }) =>
+      when(timings.unmountGraceMs > LONG_GRACE_MS, () =>
+        warn(
+          `the grace period is ${timings.unmountGraceMs / 1000} s, so this node may not be reset when Kubernetes evicts its pods after about 340 s`,
+          `set containment.unmountGraceMs to ${LONG_GRACE_MS} or less`,
         ),
       ),
   },

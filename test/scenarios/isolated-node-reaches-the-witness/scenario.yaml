@@ -1,4 +1,5 @@
 rooms: [2, 2]
+freezeMode: yes, because otherwise the node writes alone until its fence, and its VM needs use-replica
 steps:
   - { atMs: 10000, fault: { kind: cut, from: a2, to: a } }
   - { atMs: 10000, fault: { kind: cut, from: a2, to: b } }

@@ -5,7 +5,7 @@ steps:
   - { atMs: 60000, fault: { kind: heal } }
 expect:
   - { atMs: 59000, fenced: [], run: [] }
-  - { atMs: 110000, fenced: [b], run: [a] }
-untilMs: 110000
+  - { atMs: 120000, fenced: [b], run: [a] }
+untilMs: 120000
 repair: false
 demo: yes

@@ -4,6 +4,7 @@ import { resetsAfterMs } from '../../../protocol/reset-time.ts'
 import type { Input } from '../../../protocol/state.ts'
 import { runsRelease } from '../observer/array.ts'
 import { dirtyMountsOn, type SimArray } from '../world/array.ts'
+import { isLive } from '../world/copies.ts'
 import type { SimNode, World } from '../world/world.ts'
 
 export function inVersionOf(node: SimNode, message: Message): Message {
@@ -41,7 +42,10 @@ export function lookAtVolumes(world: World, array: SimArray, node: SimNode): voi
   if (containment.target !== 'none' && hasWrites(array, node)) array.containedAtMs[node.index] = nowMs
   if (runsRelease(node) || node.stoppedUntilMs > nowMs || node.backlog.length > 0) return
   const hasOpenVolumes = array.mounts.some((mount) => mount.node === node.index)
-  if (hasOpenVolumes !== workloads.hasOpenVolumes) world.feed(node, { kind: 'workloads', facts: { ...workloads, hasOpenVolumes } })
+  const hasVms = world.copies.some((copy) => copy.node === node.index && isLive(copy))
+  const longGraceMs = hasVms ? world.options.array?.longGraceMs : undefined
+  if (hasOpenVolumes !== workloads.hasOpenVolumes || longGraceMs !== workloads.longGraceMs)
+    world.feed(node, { kind: 'workloads', facts: { ...workloads, hasOpenVolumes, longGraceMs } })
   if (containment.isUnmounting && !hasWrites(array, node))
     world.feed(node, { kind: 'contained', level: containment.level, isVerified: true })
 }

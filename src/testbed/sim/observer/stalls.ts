@@ -29,7 +29,7 @@ function longestStallMs(world: World): number {
 /** The time from a node's last ack to its timed proof. */
 export const provedAfterMs = ({ observer, genesis, options }: World, watchdogMs: number): number =>
   silentAfterMs((observer.latest ?? genesis).proofTimes ?? options.timings, watchdogMs) +
-  (options.array ? graceLastsMs(options.timings, options.timings.unmountGraceMs) : 0)
+  (options.array ? graceLastsMs(options.timings, options.array.longGraceMs ?? options.timings.unmountGraceMs) : 0)
 
 /** Called at each turn. */
 export function checkStalls(world: World): void {

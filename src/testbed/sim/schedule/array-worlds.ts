@@ -24,6 +24,7 @@ export function withArray(schedule: Schedule): Schedule {
   const fault = isMixed || random.chance(0.5) ? undefined : random.pick(['late', 'dead'] as const)
   const array = {
     homes: Array.from({ length: random.integer(2, 4) }, () => random.pick(nodes)),
+    ...(options.isFreezeMode && { longGraceMs: 2 * options.timings.unmountGraceMs }),
     ...(fault && { watchdogs: { [random.pick(nodes)]: fault } }),
   }
   return {

@@ -42,7 +42,12 @@ export interface WorldOptions {
   /** If set, every node has a BMC. */
   readonly bmcs?: BmcWorld
   /** Volumes on a storage array, by the node on which each pod starts. A `late` watchdog takes twice its driver's timeout, and a `dead` one never fires. */
-  readonly array?: { readonly homes: readonly string[]; readonly watchdogs?: Readonly<Record<string, 'late' | 'dead'>> }
+  readonly array?: {
+    readonly homes: readonly string[]
+    /** The grace period of nodes with VMs, in freeze mode. */
+    readonly longGraceMs?: number
+    readonly watchdogs?: Readonly<Record<string, 'late' | 'dead'>>
+  }
   /** If absent, the API server never loses its datastore. */
   readonly datastore?: DatastoreWorld
   /** Initial overrides of `timings`, by room or node. */

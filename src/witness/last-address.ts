@@ -1,17 +1,11 @@
-/** Keeps a server reachable while its name does not resolve, by the last address that worked. Adapter. */
+/** Keeps the witness reachable while its name does not resolve, by the last address that worked. Adapter. */
 import { lookup } from 'node:dns/promises'
 import { readFileSync } from 'node:fs'
-import { isIP, type LookupFunction } from 'node:net'
+import { isIP } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { callbackify } from 'node:util'
 import { replaceContent } from '../disk/replace-file.ts'
-
-export interface LastAddress {
-  /** Answers with the addresses from DNS, followed by the last one that worked. It needs `autoSelectFamily`, which tries them in turn. */
-  readonly lookup: LookupFunction
-  /** Call when a connection is ready, which for TLS includes the check of the certificate. */
-  readonly onConnected: (address: string) => void
-}
+import type { LastAddress } from '../http/connections.ts'
 
 /** A dead DNS server lets a lookup wait for many seconds, and a call to the witness has one. */
 const WAIT_FOR_DNS_MS = 200

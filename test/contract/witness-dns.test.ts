@@ -4,11 +4,11 @@ import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { FIRST, readerOf } from '../../test/contract/witness.ts'
-import { digestOf } from '../protocol/membership.ts'
-import { createAuthority } from '../tls/certificates.ts'
-import { createHttpWitness } from './http-client.ts'
-import { runWitness } from './server.ts'
+import { FIRST, readerOf } from './witness.ts'
+import { digestOf } from '../../src/protocol/membership.ts'
+import { createAuthority } from '../../src/tls/certificates.ts'
+import { createHttpWitness } from '../../src/witness/http-client.ts'
+import { runWitness } from '../../src/witness/server.ts'
 
 vi.mock('node:dns/promises', () => ({ lookup: vi.fn() }))
 
