@@ -17,6 +17,7 @@ import { benchFailover } from './failover/bench-failover.ts'
 import { type FailoverBenchOptions, withOptions } from './failover/options.ts'
 import { benchFalseFences, type FalseFencesOptions } from './false-fences/false-fences.ts'
 import { benchNode, type NodeBenchOptions } from './node/bench-node.ts'
+import { benchOrdinaryDays, type OrdinaryDaysOptions } from './ordinary-days/ordinary-days.ts'
 import { imageFlags } from '../support/image-flags.ts'
 import { benchLostNode, benchRecovery, type RecoveryOptions } from './recovery/recovery.ts'
 import { benchShort } from './short/short.ts'
@@ -148,6 +149,15 @@ program
   .option('--heartbeat <seconds>', 'timings.heartbeatMs', aNumber(0.05, 5), 0.5)
   .option('--detection <seconds>', 'timings.detectMs, or less where the permit is short', aNumber(0.2, 60), 3)
   .action((options: FalseFencesOptions) => benchFalseFences(options, print))
+
+program
+  .command('ordinary-days')
+  .description('what switch restarts, bad network cards and patch days do to VMs, in the simulator')
+  .option('--seeds <number>', 'runs of each event; they go through eight room sizes', wholeNumber(1, 100_000), 40)
+  .option('--only <text>', 'only events whose name contains this')
+  .action(async (options: OrdinaryDaysOptions) => {
+    if (!(await benchOrdinaryDays(options, print))) process.exitCode = 1
+  })
 
 program
   .command('recovery')
