@@ -1,4 +1,13 @@
 # Rendered from deploy/chart/templates/12-roles.yaml (npm run render): do not edit.
+# The coordinator fills it. It exists beforehand, so that agents need no right to create ConfigMaps.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: roomfence-status
+  namespace: roomfence
+  labels:
+    app.kubernetes.io/name: roomfence
+---
 # The operators' rights. The custom verbs on fences match no API call.
 # The policies of 15-admission.yaml check them.
 apiVersion: rbac.authorization.k8s.io/v1
@@ -25,6 +34,11 @@ rules:
   - apiGroups: [""]
     resources: [nodes]
     verbs: [get, list, watch, patch]
+  # The status that the coordinator publishes.
+  - apiGroups: [""]
+    resources: [configmaps]
+    resourceNames: [roomfence-status]
+    verbs: [get]
 ---
 # Read-only access.
 apiVersion: rbac.authorization.k8s.io/v1
@@ -39,3 +53,8 @@ rules:
   - apiGroups: [roomfence.io]
     resources: [fences, operatorrequests]
     verbs: [get, list, watch]
+  # The status that the coordinator publishes.
+  - apiGroups: [""]
+    resources: [configmaps]
+    resourceNames: [roomfence-status]
+    verbs: [get]

@@ -8,7 +8,7 @@ import type { Configuration } from '../../src/config/schema.ts'
 import { POLICIES } from '../../src/agent/requests/policies.ts'
 import { GENESIS_NAME } from '../../src/agent/state/membership-source.ts'
 import { ROLL_CALL_NAME } from '../../src/agent/state/roll-call.ts'
-import { networkFenceRules, rbacRules, type RbacRule } from '../../src/failover/run/rbac.ts'
+import { networkFenceRules, rbacRules, type RbacRule, webhookRules } from '../../src/failover/run/rbac.ts'
 import { allManifests, deployFolder, type Manifest, manifest, manifestFiles } from './manifests.ts'
 
 interface NamedRule extends RbacRule {
@@ -57,17 +57,19 @@ const configuration: Configuration = parseConfiguration(configText, environment)
 
 describe('rights', () => {
   test('of the agents are those that the failover uses, each and no more', () => {
-    expect(rightsOf(rulesOf(manifest('ClusterRole', 'roomfence')))).toEqual(rightsOf(rbacRules))
+    expect(rightsOf(rulesOf(manifest('ClusterRole', 'roomfence')))).toEqual(rightsOf([...rbacRules, ...webhookRules]))
   })
 
   test('of closing storage to nodes are apart, for those who want that', () => {
     expect(rightsOf(rulesOf(manifest('ClusterRole', 'roomfence-network-fence')))).toEqual(rightsOf(networkFenceRules))
   })
 
-  test('of the agents in their own namespace are those of reading genesis', () => {
+  test('of the agents in their own namespace are those of reading genesis and publishing the status', () => {
     expect(rightsOf(rulesOf(manifest('Role', 'roomfence')))).toEqual([
       `get configmaps. ${GENESIS_NAME}`,
       `get configmaps. ${ROLL_CALL_NAME}`,
+      'get configmaps. roomfence-status',
+      'patch configmaps. roomfence-status',
     ])
   })
 

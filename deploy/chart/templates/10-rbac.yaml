@@ -89,6 +89,13 @@ rules:
   - apiGroups: [admissionregistration.k8s.io]
     resources: [validatingadmissionpolicies, validatingadmissionpolicybindings]
     verbs: [list]
+  # To find the pods of a webhook that would block a failover if it were lost with its room.
+  - apiGroups: [admissionregistration.k8s.io]
+    resources: [validatingwebhookconfigurations, mutatingwebhookconfigurations]
+    verbs: [list]
+  - apiGroups: [discovery.k8s.io]
+    resources: [endpointslices]
+    verbs: [list]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
@@ -118,6 +125,11 @@ rules:
     resources: [configmaps]
     resourceNames: [roomfence-genesis, roomfence-roll-call]
     verbs: [get]
+  # The coordinator publishes the status for viewers.
+  - apiGroups: [""]
+    resources: [configmaps]
+    resourceNames: [roomfence-status]
+    verbs: [get, patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

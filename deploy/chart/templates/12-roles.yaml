@@ -28,6 +28,11 @@ rules:
   - apiGroups: [""]
     resources: [nodes]
     verbs: [get, list, watch, patch]
+  # The status that the coordinator publishes.
+  - apiGroups: [""]
+    resources: [configmaps]
+    resourceNames: [roomfence-status]
+    verbs: [get]
 ---
 # Read-only access.
 apiVersion: rbac.authorization.k8s.io/v1
@@ -44,3 +49,17 @@ rules:
   - apiGroups: [roomfence.io]
     resources: [fences, operatorrequests]
     verbs: [get, list, watch]
+  # The status that the coordinator publishes.
+  - apiGroups: [""]
+    resources: [configmaps]
+    resourceNames: [roomfence-status]
+    verbs: [get]
+---
+# The coordinator fills it. It exists beforehand, so that agents need no right to create ConfigMaps.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: roomfence-status
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "roomfence.labels" (list $) | nindent 4 }}

@@ -5,6 +5,8 @@ import type { CommittedFence } from '../fence/committed-fence.ts'
 import type { DataGate, FrozenVolumes, Proofs } from '../fence/proofs.ts'
 import type { FailoverConfig } from '../plan/config.ts'
 import type { FailoverClock } from './clock.ts'
+import type { DeadWebhooks } from './dead-webhooks.ts'
+import type { Failure } from './failing-steps.ts'
 import type { EventWriter } from './events.ts'
 import type { Observation } from './observation.ts'
 import type { Pace } from './pace.ts'
@@ -39,6 +41,9 @@ export interface Execution extends ExecutorSurroundings {
   readonly stepEvents: StepEvents
   readonly call: { readonly signal: AbortSignal; readonly timeoutMs: number }
   readonly done: DoneSteps
+  readonly deadWebhooks: DeadWebhooks
+  /** Set while the API server answers, and refuses to create or update the Fence. */
+  recordFailure?: Failure | undefined
   /** The last known object, with the last planned status. Undefined if it must be read again. */
   fence: Fence | undefined
   known: FenceStatus | undefined
@@ -59,4 +64,6 @@ export interface DoneSteps {
   readonly startAsked: Set<string>
   readonly released: Set<string>
   readonly refused: Map<string, string>
+  /** Steps whose last attempt failed, for any reason. */
+  readonly failing: Map<string, Failure>
 }

@@ -13,6 +13,8 @@ import type { Snapshot } from '../plan/snapshot.ts'
 import { type Executor, createExecutor, type Round } from './execute.ts'
 import type { Execution, FailoverInput, ExecutorSurroundings } from './executing.ts'
 import { isWebhookFailure } from './concurrency.ts'
+import { createDeadWebhooks } from './dead-webhooks.ts'
+import { failedAgain, failedWebhook, isLasting, needingOperator, needOf, withFailingSteps } from './failing-steps.ts'
 import { startEventWriter } from './events.ts'
 import { SupersededError } from './taint-node.ts'
 import { startObservation } from './observation.ts'
@@ -98,7 +100,8 @@ async function execute(input: FailoverInput, surroundings: ExecutorSurroundings)
     input,
     stepEvents: createStepEvents({ committed, clock, onProgress, events: surroundings.events }),
     call: { signal, timeoutMs: input.config.apiCallMs },
-    done: { startAsked: new Set(), released: new Set(), refused: new Map() },
+    done: { startAsked: new Set(), released: new Set(), refused: new Map(), failing: new Map() },
+    deadWebhooks: createDeadWebhooks(input.client, { signal }, () => clock.nowMs()),
     fence: undefined,
     known: undefined,
     written: emptyFenceStatus,
@@ -126,6 +129,7 @@ async function executeToTheEnd(on: Execution, executor: Executor): Promise<Failo
     } catch (error) {
       if (signal.aborted) break
       if (!(error instanceof KubeError)) throw error
+      noteRecordFailure(on, error)
       const result = await recover(on, error)
       if (result !== undefined) return result
     }
@@ -133,7 +137,17 @@ async function executeToTheEnd(on: Execution, executor: Executor): Promise<Failo
   return resultOf('stopped', on.known)
 }
 
-function executorOf({ input, stepEvents, done, signal }: Execution): Executor {
+/** Nothing is done unrecorded, and the Fence cannot say why it is not written. The agent's own conditions can. */
+function noteRecordFailure(on: Execution, error: KubeError): void {
+  const isRefused = isWebhookFailure(error) || error.code === 'forbidden'
+  // While the API server is away, a step's failure says nothing about that step.
+  if (!isRefused && isTransient(error)) on.done.failing.clear()
+  on.recordFailure = isRefused ? failedAgain(on.recordFailure, refusalReason(error), on.input.clock.nowMs()) : undefined
+  if (on.recordFailure && isLasting(on.recordFailure))
+    on.input.onStatus?.(needingOperator(on.known ?? emptyFenceStatus, needOf('recording the fence', on.recordFailure)))
+}
+
+function executorOf({ input, stepEvents, done, deadWebhooks, signal }: Execution): Executor {
   const { client, config, clock, committed } = input
   return createExecutor({
     client,
@@ -147,10 +161,14 @@ function executorOf({ input, stepEvents, done, signal }: Execution): Executor {
       if (step.kind === 'vm' && step.action.kind === 'start') done.startAsked.add(step.workload.uid)
       for (const key of releasedBy(step, outcome)) done.released.add(key)
       done.refused.delete(step.key)
+      done.failing.delete(step.key)
       stepEvents.stepDone(step, outcome)
     },
     onFailed: (step, error) => {
       if (!isTransient(error)) done.refused.set(step.key, refusalReason(error))
+      done.failing.set(step.key, failedAgain(done.failing.get(step.key), refusalReason(error), clock.nowMs()))
+      const webhook = failedWebhook(error.message)
+      if (webhook !== undefined && step.kind === 'taint') deadWebhooks.noteFailure(webhook)
       stepEvents.stepFailed(step, error, refusalReason(error))
     },
   })
@@ -180,9 +198,11 @@ async function lookPlanAndAct(on: Execution, executor: Executor): Promise<Failov
   on.stepEvents.setBack(on.setBack, snapshot)
   const plan = planNow(on, snapshot)
   const isLeftForLater = await record(on, fence, plan)
+  on.recordFailure = undefined
   on.stepEvents.planned(plan, fence, snapshot.vms)
   if (on.known !== undefined) input.onStatus?.(on.known)
-  const round = await executor.run(plan.stages)
+  const round = await executor.run(on.deadWebhooks.withPodsFirst(plan).stages)
+  if (round.isApiAway) done.failing.clear()
   if (plan.status.phase === 'Finished' || committed.isDryRun) {
     input.onProgress({ kind: 'finished', atMs: clock.nowMs() })
     return resultOf('finished', on.known)
@@ -238,8 +258,8 @@ function planNow(on: Execution, snapshot: Snapshot): Plan {
     released: on.done.released,
   })
   on.sinceMs = new Map([...plan.subjects].map((subject) => [subject, on.sinceMs.get(subject) ?? clock.nowMs()]))
-  const { refused } = on.done
-  return committed.isDryRun ? plan : withRefusedDeletes(withRefusedTaints(plan, refused), refused)
+  const { refused, failing } = on.done
+  return committed.isDryRun ? plan : withFailingSteps(withRefusedDeletes(withRefusedTaints(plan, refused), refused), failing)
 }
 
 /**

@@ -40,6 +40,16 @@ export const rbacRules: readonly RbacRule[] = [
   },
 ]
 
+/** Optional, because the first releases did not grant them. Without them, the pods of a dead webhook are not found. */
+export const webhookRules: readonly RbacRule[] = [
+  {
+    apiGroups: ['admissionregistration.k8s.io'],
+    resources: ['validatingwebhookconfigurations', 'mutatingwebhookconfigurations'],
+    verbs: ['list'],
+  },
+  { apiGroups: ['discovery.k8s.io'], resources: ['endpointslices'], verbs: ['list'] },
+]
+
 /** Granted only with a network fence (docs/network-fence.md), because they can cut any node off its storage. */
 export const networkFenceRules: readonly RbacRule[] = [
   { apiGroups: ['csiaddons.openshift.io'], resources: ['csiaddonsnodes', 'networkfenceclasses'], verbs: ['list'] },

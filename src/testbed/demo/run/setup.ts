@@ -4,7 +4,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parseAllDocuments } from 'yaml'
 import { packageFile } from '../../../config/package-file.ts'
-import { rbacRules } from '../../../failover/run/rbac.ts'
+import { rbacRules, webhookRules } from '../../../failover/run/rbac.ts'
 import { type ApiServer, startApiServer } from '../../stand-ins/apiserver/server.ts'
 import { createStore, type Store } from '../../stand-ins/apiserver/store.ts'
 import { type Authority, createAuthority } from '../../../tls/certificates.ts'
@@ -176,7 +176,7 @@ function layOut(store: Store): void {
     for (const definition of shipped(`crds/${name}.roomfence.io.yaml`)) store.create('customresourcedefinitions', definition)
   for (const policy of shipped('15-admission.yaml'))
     store.create(policy.kind === 'ValidatingAdmissionPolicy' ? 'validatingadmissionpolicies' : 'validatingadmissionpolicybindings', policy)
-  store.create('clusterroles', { metadata: { name: 'roomfence' }, rules: rbacRules })
+  store.create('clusterroles', { metadata: { name: 'roomfence' }, rules: [...rbacRules, ...webhookRules] })
   store.create('clusterrolebindings', {
     metadata: { name: 'roomfence' },
     roleRef: { apiGroup: 'rbac.authorization.k8s.io', kind: 'ClusterRole', name: 'roomfence' },
