@@ -267,7 +267,7 @@ const lossMetrics = ({ gauge }: Maker) => ({
     'subject',
     'cause',
   ]),
-  fenceEnd: gauge('fence_end_timestamp_seconds', 'When the last node of a fence was un-fenced, and by whom.', ['fence', 'by']),
+  fenceEnd: gauge('fence_end_timestamp_seconds', 'When the last node of a fence was un-fenced, and by whom.', ['fence', 'operator']),
   fenceVms: gauge('fence_vms', 'VMs of a fence, by state: running, starting, down or off.', ['fence', 'state']),
   fenceDowntime: gauge('fence_longest_downtime_seconds', 'Longest downtime among the VMs of a fence.', ['fence']),
   memberState: gauge('member_state', 'State of each node: 0 votes, 1 has no vote yet, 2 in maintenance, 3 fenced.', ['member', 'room']),

@@ -2,6 +2,7 @@
 import { writeFileSync } from 'node:fs'
 import { describe, expect, test } from 'vitest'
 import { parse } from 'yaml'
+import { dashboardFiles } from '../../deploy/grafana/dashboards.ts'
 import { textOf } from './files.ts'
 import { agentMetrics, type Metric, unknownLabels, unknownNames, witnessServerMetrics, withTable } from './metrics.ts'
 
@@ -21,9 +22,7 @@ interface Dashboard {
     readonly targets?: readonly { readonly expr: string }[]
   }[]
 }
-const dashboard = JSON.parse(textOf('deploy/dashboards/roomfence.json')) as Dashboard
-const shownQueries = dashboard.panels.flatMap(({ targets = [] }) => targets.map(({ expr }) => expr))
-const queries = [...shownQueries, ...dashboard.annotations.list.map(({ expr }) => expr)]
+const dashboards = [...dashboardFiles()].map(([file, text]) => ({ file, text, ...(JSON.parse(text) as Dashboard) }))
 
 interface Rule {
   readonly alert: string
@@ -52,7 +51,13 @@ test('every metric says what it is, and in the units that Prometheus asks for', 
   }
 })
 
-describe('the dashboard', () => {
+describe.each(dashboards)('$file', (dashboard) => {
+  const queries = [...dashboard.panels.flatMap(({ targets = [] }) => targets), ...dashboard.annotations.list].map(({ expr }) => expr)
+
+  test('is what its source generates (npm run render)', () => {
+    expect(textOf(`deploy/${dashboard.file}`)).toBe(dashboard.text)
+  })
+
   test('asks for no metric and no label that does not exist', () => {
     expect(unknownNames(queries.join('\n'), all)).toEqual([])
     expect(unknownLabels(queries, all)).toEqual([])

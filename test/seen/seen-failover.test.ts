@@ -18,7 +18,7 @@ interface Dashboard {
   readonly annotations: { readonly list: readonly { readonly name: string; readonly expr: string }[] }
   readonly panels: readonly { readonly title: string; readonly targets?: readonly { readonly expr: string }[] }[]
 }
-const { panels, annotations } = JSON.parse(readFileSync(new URL('deploy/dashboards/roomfence.json', root), 'utf8')) as Dashboard
+const { panels, annotations } = JSON.parse(readFileSync(new URL('deploy/dashboards/roomfence-agents.json', root), 'utf8')) as Dashboard
 const queries = [
   ...panels.flatMap(({ title, targets = [] }) => targets.map(({ expr }) => [title, expr] as const)),
   ...annotations.list.map(({ name, expr }) => [name, expr] as const),
@@ -37,7 +37,7 @@ const expected = [
   { answer: 'Yes', text: 'Nothing is down', image: '' },
   { answer: 'Not yet', text: 'room-b has been silent', image: 'page-not-yet' },
   { answer: 'No', text: 'roomfence confirm-dead --node b1,b2 --by NAME', image: 'page-no' },
-  { answer: 'Not yet', text: 'VMs run again', image: '' },
+  { answer: 'Not yet', text: 'is under way', image: '' },
   { answer: 'Yes', text: 'is fenced (fence-1)', image: 'page-yes' },
 ] as const
 
@@ -109,6 +109,7 @@ test('every series of an agent says whose it is', () => {
   expect(all.filter(({ metric }) => !NODES.includes(metric['agent_node'] ?? '') || !metric['agent_room']?.startsWith('room-'))).toEqual([])
 })
 
-test.each(queries)('%s: %s', (_title, query) => {
+// Nothing is rejected or unsent in a normal failover. test/alerts checks the values of the first dashboard.
+test.each(queries.filter(([, query]) => !/packets_(?:refused|unsent)/.test(query)))('%s: %s', (_title, query) => {
   expect(found.get(query)?.length).toBeGreaterThan(0)
 })

@@ -23,7 +23,7 @@ export function showLosses(metrics: Metrics, losses: Losses | undefined): void {
     fenceStart.set({ fence, subject, cause }, secondsOf(startedAt))
     fenceDowntime.set({ fence }, longestDownSeconds)
     for (const [state, count] of Object.entries(counts)) fenceVms.set({ fence, state }, count)
-    if (unfenced) fenceEnd.set({ fence, by: unfenced.by }, secondsOf(unfenced.at))
+    if (unfenced) fenceEnd.set({ fence, operator: unfenced.by }, secondsOf(unfenced.at))
   }
 }
 
