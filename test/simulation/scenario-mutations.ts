@@ -21,7 +21,11 @@ export const scenarioMutations: readonly ScenarioMutation[] = [
   },
   {
     name: 'a node whose maintenance is over must show that it is steady',
-    edits: [edit('protocol/rejoin.ts#reviewReturns', 'member.isInMaintenance || known?.wasMaintained === true', 'false')],
+    // It also consented, so each rule covers the other.
+    edits: [
+      edit('protocol/rejoin.ts#reviewReturns', 'member.isInMaintenance || known?.wasMaintained === true', 'false'),
+      edit('protocol/rejoin.ts#reviewReturns', 'policy.isPromptAfterConsent === true', 'false'),
+    ],
     scenario: 'empty-disk-after-witness-restore',
     isFreezeMode: true,
   },
