@@ -38,6 +38,7 @@ const simulated = [
   'src/testbed/scenario',
   'src/disk',
   'src/evidence',
+  'src/observe',
 ]
 
 /**
