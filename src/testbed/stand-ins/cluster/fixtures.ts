@@ -1,5 +1,6 @@
 /** The objects of the demo's cluster: VMs of every runStrategy on replicated volumes, and ordinary workloads beside them. */
 import type { Store } from '../apiserver/store.ts'
+import { MIGRATION_ANNOTATION } from './node/live-migration.ts'
 import type { RunStrategy } from './objects.ts'
 
 export const CSI_DRIVER = 'linstor.csi.linbit.com'
@@ -175,6 +176,7 @@ export function demoVms({ rooms, vmCount = 12, hasDiskless = false }: DemoOption
       runStrategy,
       replicaNodes: [nodeOf(first, index), nodeOf(second, index)],
       preferredRoom: home[0],
+      instanceAnnotations: { [MIGRATION_ANNOTATION]: '1000' },
       ...(hasDiskless && (index === 0 || index === 3) ? { disklessNode: nodeOf(home, index + 1) } : {}),
       ...(priority === undefined ? {} : { priorityClassName: priority.name }),
     }

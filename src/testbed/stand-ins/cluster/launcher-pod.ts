@@ -85,7 +85,7 @@ export function launcherPod(vmi: VirtualMachineInstance, migration?: MigrationTa
     // The guest's grace, 15 s for the launcher and 15 s more for the pod.
     terminationGracePeriodSeconds: graceSeconds + 15,
     hostname: name,
-    nodeSelector: { ...schedulable, ...vmi.spec.nodeSelector, ...migration?.addedNodeSelector },
+    nodeSelector: { ...migration?.addedNodeSelector, ...schedulable, ...vmi.spec.nodeSelector },
     affinity: { nodeAffinity: affinityOf(vmi, migration?.sourceNode) },
     tolerations: vmi.spec.tolerations ?? [],
     readinessGates: migration === undefined ? [{ conditionType: 'kubevirt.io/virtual-machine-unpaused' }] : [],

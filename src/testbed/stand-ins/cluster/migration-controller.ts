@@ -1,4 +1,4 @@
-/** Stand-in of virt-controller's migration controller: a target pod, the phases up to Running, and the two ways of losing one side. */
+/** Stand-in of virt-controller's migration controller: a target pod, the phases, and the two ways of losing one side. */
 import type { Store } from '../apiserver/store.ts'
 import { launcherPod } from './launcher-pod.ts'
 import {
@@ -50,7 +50,8 @@ function nextMigrationPhase(
     case 'Running':
       break
   }
-  return undefined
+  if (!isOurs || state.completed !== true) return undefined
+  return state.failed === true ? 'Failed' : 'Succeeded'
 }
 
 function beginHandover(store: Store, migration: Migration, vmi: VirtualMachineInstance, target: Pod): void {

@@ -5,7 +5,7 @@ import { type Change, createWorkQueue, every, stopAll, textOf } from '../work-qu
 import type { NodeContext } from './node-api.ts'
 import type { NodeHost } from './node-host.ts'
 import { createNodeReporter, type NodeReporter } from './node-reporter.ts'
-import { type LocalPod, type PodWorker, syncPod } from './pod-worker.ts'
+import { holdPod, type LocalPod, type PodWorker, syncPod } from './pod-worker.ts'
 import { createVirtHandler, type VirtHandler } from './virt-handler.ts'
 
 /** How often the runtime is asked what runs (PLEG), and the host whether it has power and link. */
@@ -102,7 +102,9 @@ export function startKubelet(context: NodeContext, host: NodeHost, ordinal: numb
   const hasApi = (): boolean => !isStopped && host.isPowered() && host.reachesApi()
   const volumesInUse = (): string[] => [...new Set([...locals.values()].flatMap(({ volumes }) => volumes))].sort()
   const reporter = createNodeReporter(context, host, ordinal, hasApi, volumesInUse)
-  const virtHandler = context.virtHandlerApi && createVirtHandler({ ...context, api: context.virtHandlerApi }, host, hasApi)
+  const migrating = { host, kubeletApi: context.api, holding: async (pod: Pod, work: () => Promise<void>) => holdPod(worker, pod, work) }
+  const virtHandler =
+    context.virtHandlerApi && createVirtHandler({ ...migrating, context: { ...context, api: context.virtHandlerApi } }, hasApi)
   const worker: PodWorker = {
     context,
     host,

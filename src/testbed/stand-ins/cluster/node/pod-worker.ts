@@ -87,6 +87,19 @@ export async function syncPod(worker: PodWorker, uid: string): Promise<void> {
   }
 }
 
+/** Keeps `syncPod` away from a pod whose process virt-handler replaces or ends. Does nothing if the pod is busy. */
+export async function holdPod(worker: PodWorker, { metadata: { uid } }: Pod, work: () => Promise<void>): Promise<void> {
+  const local = worker.locals.get(uid)
+  if (local?.activity !== 'none') return
+  local.activity = 'stopping'
+  try {
+    await work()
+  } finally {
+    local.activity = 'none'
+    worker.lookAgain(uid, 10)
+  }
+}
+
 /** The scheduler saw them bound. A copy of the API's objects may be older than that. */
 const areClaimsKnown = (api: View, { metadata, spec }: Pod): boolean =>
   (spec.volumes ?? []).every(({ persistentVolumeClaim: wanted }) => {
@@ -129,7 +142,7 @@ async function launchPod(worker: PodWorker, pod: Pod, local: LocalPod, volumes: 
   const { context, host } = worker
   const { uid, name, namespace = '', labels } = pod.metadata
   const vmiUid = vmiUidOf(pod)
-  // A migration's target holds the guest only after the handover, which never comes here: it must not write.
+  // A migration's target holds the guest only after the handover (live-migration.ts). Until then it must not write.
   const isTarget = labels?.['kubevirt.io/migrationJobUID'] !== undefined
   const vmName = labels?.['vm.kubevirt.io/name']
   const vm = isLauncher(pod) && !isTarget && vmiUid !== undefined && vmName !== undefined ? { vm: { name: vmName, vmiUid } } : {}

@@ -2,11 +2,12 @@
 import { enterPhase, isLauncher, vmiUidOf } from '../instances.ts'
 import { isVmiFinal, locationOf, type Pod, readAll, type VirtualMachineInstance, type VolumeStatus } from '../objects.ts'
 import { createWorkQueue, later, type Stop, textOf, timestamp, type WorkQueue } from '../work-queue.ts'
-import type { NodeContext } from './node-api.ts'
-import type { NodeHost } from './node-host.ts'
+import { handOver, type MigratingNode, MIGRATION_ANNOTATION, takeOver } from './live-migration.ts'
 
 /** The time the guest of this instance takes to boot, ms of the real components' time; `never` hangs in Scheduled. */
 export const BOOT_ANNOTATION = 'demo.roomfence.io/boot-ms'
+/** Why this instance cannot migrate. The real virt-handler derives that from its disks and devices. */
+export const UNMIGRATABLE_ANNOTATION = 'demo.roomfence.io/unmigratable'
 const HEARTBEAT_MS = 60_000
 const STEP_MS = 300
 
@@ -19,14 +20,12 @@ export interface VirtHandler {
   stop(): void
 }
 
-interface Handler {
-  readonly context: NodeContext
-  readonly host: NodeHost
+interface Handler extends MigratingNode {
   readonly isConnected: () => boolean
   /** Does the step of an instance after a while. */
   readonly plan: (step: Step, vmi: VirtualMachineInstance, afterMs: number) => void
 }
-type Step = 'target' | 'boot' | 'hotplug'
+type Step = 'target' | 'migrate' | 'boot' | 'hotplug'
 
 const change = async ({ context }: Handler, vmi: VirtualMachineInstance, how: (vmi: VirtualMachineInstance) => void): Promise<void> =>
   void (await context.api.amend('virtualmachineinstances', locationOf(vmi), how))
@@ -41,7 +40,10 @@ function becomeRunning(vmi: VirtualMachineInstance, podIP: string | undefined, n
   const mac = `52:54:00:${uid.slice(0, 2)}:${uid.slice(2, 4)}:${uid.slice(4, 6)}`
   const address = podIP === undefined ? { ipAddresses: [] } : { ipAddress: podIP, ipAddresses: [podIP] }
   const kept = (vmi.status.conditions ?? []).filter(({ type }) => ![...CAPABILITIES, 'DataVolumesReady'].includes(type))
-  const capable = CAPABILITIES.map((type) => ({ type, status: 'True', lastProbeTime: null, lastTransitionTime: null }) as const)
+  const refusal = vmi.metadata.annotations?.[UNMIGRATABLE_ANNOTATION]
+  const verdict =
+    refusal === undefined ? ({ status: 'True' } as const) : ({ status: 'False', reason: 'NotMigratable', message: refusal } as const)
+  const capable = CAPABILITIES.map((type) => ({ type, ...verdict, lastProbeTime: null, lastTransitionTime: null }))
   Object.assign(vmi.status, {
     conditions: [...kept, ...capable],
     migrationMethod: 'LiveMigration',
@@ -86,10 +88,25 @@ async function prepareTarget(handler: Handler, vmi: VirtualMachineInstance, step
   })
 }
 
+/** Ends the migration of an instance that has `MIGRATION_ANNOTATION`, if this node is its source or its target. */
+async function finishMigration(handler: Handler, vmi: VirtualMachineInstance, step: string | undefined): Promise<void> {
+  const [state, takes] = [vmi.status?.migrationState, vmi.metadata.annotations?.[MIGRATION_ANNOTATION]]
+  if (state?.startTimestamp === undefined || takes === undefined) return
+  const launcher = launcherOf(handler, vmi)
+  if (launcher === undefined) return
+  if (state.endTimestamp === undefined && state.sourceNode === handler.host.name) {
+    if (step === 'migrate') await handOver(handler, vmi, launcher)
+    else handler.plan('migrate', vmi, takes === 'fail' ? STEP_MS : Number(takes))
+  }
+  const isDue = state.endTimestamp !== undefined && (state.completed !== true || state.failed === true)
+  if (isDue && launcher.metadata.name === state.targetPod) await takeOver(handler, vmi, launcher)
+}
+
 async function advance(handler: Handler, vmi: VirtualMachineInstance, step: string | undefined): Promise<void> {
   const { context, host, plan } = handler
   const migration = vmi.status?.migrationState?.completed === true ? undefined : vmi.status?.migrationState
   if (migration?.targetNode === host.name && migration.targetNodeAddress === undefined) return prepareTarget(handler, vmi, step)
+  await finishMigration(handler, vmi, step)
   if (vmi.metadata.labels?.['kubevirt.io/nodeName'] !== host.name) return
   const launcher = launcherOf(handler, vmi)
   if (vmi.status?.phase === 'Scheduled' && launcher !== undefined) {
@@ -98,7 +115,6 @@ async function advance(handler: Handler, vmi: VirtualMachineInstance, step: stri
     if (step !== 'boot') return plan('boot', vmi, boot === undefined ? context.times.vmBootMs : Number(boot))
     await change(handler, vmi, (started) => becomeRunning(started, launcher.status?.podIP, timestamp(context)))
   }
-  // A live migration is begun and then never ends: nothing here moves a guest's memory.
   if (migration?.targetNodeAddress !== undefined && migration.startTimestamp === undefined)
     await change(handler, vmi, ({ status }) => {
       if (status?.migrationState) Object.assign(status.migrationState, { startTimestamp: timestamp(context), mode: 'PreCopy' })
@@ -124,10 +140,11 @@ function createHeartbeat(handler: Handler): { beat(): void; stop(): void } {
   return { beat, stop: () => cancel?.() }
 }
 
-/** @param context with the API as virt-handler itself */
-export function createVirtHandler(context: NodeContext, host: NodeHost, isConnected: () => boolean): VirtHandler {
+/** @param node its context has the API as virt-handler itself */
+export function createVirtHandler(node: MigratingNode, isConnected: () => boolean): VirtHandler {
+  const { context, host } = node
   const plan = (step: Step, vmi: VirtualMachineInstance, afterMs: number): void => queue.addAfter(`${step} ${vmi.metadata.uid}`, afterMs)
-  const handler: Handler = { context, host, isConnected, plan }
+  const handler: Handler = { ...node, isConnected, plan }
   const heartbeat = createHeartbeat(handler)
   const instanceOf = (uid: string | undefined): VirtualMachineInstance | undefined =>
     readAll(context.api, 'virtualmachineinstances').find(({ metadata }) => metadata.uid === uid)

@@ -1,0 +1,66 @@
+/**
+ * How virt-handler ends a live migration. No memory is copied: the guest's process stops on the source, and one for the same instance
+ * then starts in the target pod. The pause between them is therefore a property of this stand-in, and not of KubeVirt.
+ */
+import { csiVolumesOf, isPodFinal, locationOf, type MigrationState, type Pod, type VirtualMachineInstance } from '../objects.ts'
+import { timestamp } from '../work-queue.ts'
+import type { NodeContext } from './node-api.ts'
+import type { NodeHost } from './node-host.ts'
+import { endedStatus } from './pod-status.ts'
+
+/** On an instance: how many ms its migrations take, or `fail`. Without it they never end, so that a test can interrupt one. */
+export const MIGRATION_ANNOTATION = 'demo.roomfence.io/migration-ms'
+export const MIGRATION_FAILURE = 'the connection to the target was lost'
+
+export interface MigratingNode {
+  readonly context: NodeContext
+  readonly host: NodeHost
+  /** Runs `work` while the kubelet leaves this pod alone. */
+  readonly holding: (pod: Pod, work: () => Promise<void>) => Promise<void>
+  readonly kubeletApi: NodeContext['api']
+}
+
+const changeState = async ({ context }: MigratingNode, vmi: VirtualMachineInstance, change: Partial<MigrationState>, node?: string) =>
+  context.api.amend('virtualmachineinstances', locationOf(vmi), ({ metadata, status }) => {
+    if (!status?.migrationState || status.migrationState.migrationUid !== vmi.status?.migrationState?.migrationUid) return
+    Object.assign(status.migrationState, change)
+    if (node === undefined) return
+    status.nodeName = node
+    metadata.labels = { ...metadata.labels, 'kubevirt.io/nodeName': node }
+  })
+
+async function endPod({ context, kubeletApi }: MigratingNode, pod: Pod, phase: 'Succeeded' | 'Failed'): Promise<void> {
+  await kubeletApi.amend('pods', locationOf(pod), (ended) => {
+    if (!isPodFinal(ended)) ended.status = endedStatus(ended, phase, timestamp(context))
+  })
+}
+
+/** On the source, when the time of the migration has passed. */
+export async function handOver(node: MigratingNode, vmi: VirtualMachineInstance, launcher: Pod): Promise<void> {
+  if (vmi.metadata.annotations?.[MIGRATION_ANNOTATION] === 'fail') {
+    const endTimestamp = timestamp(node.context)
+    await changeState(node, vmi, { endTimestamp, completed: true, failed: true, failureReason: MIGRATION_FAILURE })
+    return
+  }
+  await node.holding(launcher, async () => {
+    await node.host.stopPod(launcher.metadata.uid)
+    await changeState(node, vmi, { endTimestamp: timestamp(node.context) }, vmi.status?.migrationState?.targetNode)
+    await endPod(node, launcher, 'Succeeded')
+  })
+}
+
+/** On the target, when the source has ended the migration. */
+export async function takeOver(node: MigratingNode, vmi: VirtualMachineInstance, target: Pod): Promise<void> {
+  const { host, kubeletApi } = node
+  const { uid, name, namespace = '' } = target.metadata
+  await node.holding(target, async () => {
+    await host.stopPod(uid)
+    if (vmi.status?.migrationState?.failed === true) {
+      await endPod(node, target, 'Failed')
+      return
+    }
+    const volumes = csiVolumesOf(kubeletApi, target).map(({ spec }) => spec.csi?.volumeHandle ?? '')
+    await host.startPod({ uid, namespace, name, volumes, vm: { name: vmi.metadata.name, vmiUid: vmi.metadata.uid } })
+    await changeState(node, vmi, { completed: true })
+  })
+}
