@@ -24,7 +24,7 @@ import { createFencesRead } from './queries/fences-read.ts'
 import { createFindMoved } from './peers/find-moved.ts'
 import { type RunningAgent, UNEXPECTED } from './guard/inert.ts'
 import { createKeptLog } from './journal/kept-log.ts'
-import { createConditions, createKnownNow } from './known-now.ts'
+import { createConditions, createKnownNow, rebootOf } from './known-now.ts'
 import { leaveWithHost } from './leave-with-host.ts'
 import { TICK_MS } from './loop.ts'
 import { createParts, type Parts } from './parts.ts'
@@ -36,7 +36,7 @@ import { createFollowLabel } from './state/own-room.ts'
 import type { OpenState } from './state/kept-state.ts'
 import { readinessOf, showBmcs, showRoomLosses, statusOf, updateMetrics } from './queries/status.ts'
 import { lackingRights } from './queries/own-rights.ts'
-import { planReturn } from './queries/rebalance.ts'
+import { placedVms, planReturn } from './queries/rebalance.ts'
 import { createRecorder } from './journal/recorder.ts'
 import type { Report } from './report/report.ts'
 import { reportReset } from './guard/report-reset.ts'
@@ -204,7 +204,8 @@ function startPulse(
 type Served = Parts & { readonly report: Report }
 
 /** Gauges are computed only when they are scraped. */
-function numbersNow({ network, metrics }: Surroundings, { loop, storage, capacity, datastore, bmcs, report }: Served): Promise<string> {
+function numbersNow(surroundings: Surroundings, parts: Served): Promise<string> {
+  const [{ network, metrics }, { loop, storage, capacity, datastore, bmcs, report }] = [surroundings, parts]
   report.show()
   metrics.packetsDropped.reset()
   metrics.packetsDropped.inc(network.transport.dropped())
@@ -212,6 +213,7 @@ function numbersNow({ network, metrics }: Surroundings, { loop, storage, capacit
   updateMetrics(metrics, loop.state(), network.transport.stats(), volumes, nowMs())
   const facts = { storage: volumes, datastore: datastore?.status(), unplacedPods: capacity.unplacedPods() }
   showRoomLosses(metrics, loop.state(), facts, nowMs())
+  metrics.rebootAllowed.set(rebootOf(surroundings, parts, surroundings.self.node).isAllowed ? 1 : 0)
   showBmcs(metrics, loop.state(), bmcs.status())
   return metrics.registry.metrics()
 }
@@ -283,7 +285,9 @@ async function startServers(
       '/drill': async (room) =>
         drill(room, { client, configuration, known: known(), storageFacts: storage.facts(), signal: stopping.signal }),
       '/report': async () => supportReport({ client, keptLog, signal: stopping.signal, status, check }),
-      '/rebalance': async () => planReturn(client, state(), stopping.signal),
+      '/rebalance': async () => planReturn(client, state(), configuration.cluster.roomLabel, stopping.signal),
+      '/vms': async () => placedVms(client, state(), stopping.signal),
+      '/check-reboot': (node) => rebootOf(surroundings, parts, node),
       '/record': async (fence) => ({ text: await recorder.read(fence) }),
       '/explain': async (name) => explain(name, { client, keptLog, report, signal: stopping.signal }),
     },

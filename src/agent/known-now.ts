@@ -1,6 +1,7 @@
 /** Collects the facts that conditions are evaluated against. Adapter shell. */
 import type { Condition } from '../conditions/condition.ts'
 import { conditionTypes } from '../conditions/list.ts'
+import { type RebootAnswer, rebootAnswer } from '../conditions/reboot.ts'
 import { createTracker } from '../conditions/tracker.ts'
 import { startEventWriter } from '../failover/run/events.ts'
 import type { ApiProbe } from '../evidence/api-probe.ts'
@@ -119,6 +120,16 @@ export function createKnownNow(surroundings: Surroundings, parts: Parts, probe: 
       withoutNewKey = advanceRotation(keyRing, network.transport, loop.state().self.node, loop.state().durable.membership)
     },
   }
+}
+
+export function rebootOf({ configuration }: Surroundings, { loop, storage, datastore }: Parts, node: string): RebootAnswer {
+  const facts = {
+    own: storage.facts()?.own,
+    reported: storage.reported,
+    datastore: datastore?.status(),
+    instanceNodes: instanceNodesOf(configuration),
+  }
+  return rebootAnswer(loop.state(), facts, node, nowMs())
 }
 
 /** @returns a function that evaluates the conditions, publishes them, and returns those that hold. */

@@ -1,11 +1,11 @@
 #!/usr/bin/env node
 /** The commands. Each loads its code only when it runs, which keeps the agent small. */
 import { type Command, CommanderError } from 'commander'
-import type { Homecoming } from '../agent/queries/rebalance.ts'
 import { fullVersion } from '../config/version.ts'
 import type { InstallOptions } from './boot-guard.ts'
 import { configOption, createProgram, outputOption, wholeNumber } from './options.ts'
 import type { PageOptions } from './page/run.ts'
+import { addPlannedWork } from './planned/commands.ts'
 import type { PreflightArguments } from './preflight.ts'
 import { printable } from './printable.ts'
 import type { AnswerOptions } from './read-agent.ts'
@@ -161,20 +161,6 @@ reading('explain', 'print why and how something was fenced: evidence, votes, vet
     process.exit(await readAndPrint(options, `/explain/${encodeURIComponent(fence)}`, explanationText))
   })
 
-reading('rebalance', 'list the live migrations that would bring VMs home after a failover; starts none')
-  .requiredOption('--plan', 'only list them: migrations are started by you')
-  .action(async ({ config, output }: AnswerOptions) => {
-    const { migrationsOf, rebalanceText } = await import('./rebalance.ts')
-    const { answerAndPrint, askAgent } = await import('./read-agent.ts')
-    const isForPrograms = output === 'json' || output === 'yaml'
-    const ask = async (): Promise<Homecoming> => (await askAgent(config, '/rebalance')) as Homecoming
-    process.exit(
-      await (isForPrograms
-        ? answerAndPrint(async () => migrationsOf(await ask()), output, String)
-        : answerAndPrint(ask, output, rebalanceText)),
-    )
-  })
-
 reading('record', 'print the inputs that led to a fence, for roomfence replay')
   .argument('[fence]', 'for example fence-7 (default: the newest)', '')
   .action(async (fence: string, { config }: AnswerOptions) => {
@@ -253,6 +239,7 @@ const requestCommands = addRequestCommands(program, async (call) => {
   process.exit(await requestAndWait({ ...call, print }).catch((error: unknown) => fail(error, NOT_ASKED)))
 })
 for (const command of requestCommands) command.addHelpText('after', EXIT_CODES)
+addPlannedWork(program, (error) => fail(error, NOT_ASKED))
 
 program
   .command('watchdog-test')

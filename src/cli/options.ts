@@ -1,4 +1,6 @@
 /** Shared command-line parsing. A usage error ends with exit code 2. */
+import { homedir } from 'node:os'
+import { join } from 'node:path'
 import { Command, InvalidArgumentError, Option } from 'commander'
 
 /** Exit code 1 means that a valid command failed. */
@@ -33,6 +35,8 @@ export const outputOption = (): Option =>
   new Option('-o, --output <form>', 'output format; wide includes all fields')
     .choices(['text', 'wide', 'json', 'yaml'] as const)
     .default('text')
+
+export const defaultKubeconfig = (): string => process.env['KUBECONFIG'] || join(homedir(), '.kube', 'config')
 
 /** The default is the path in the agent's pod. */
 export const configOption = (): Option =>

@@ -1,13 +1,12 @@
 /** `roomfence check --pre`, from a workstation. */
 import { MIB, readLimited } from '../disk/limited-read.ts'
-import { homedir } from 'node:os'
-import { join } from 'node:path'
 import type { CheckResult } from '../conditions/report.ts'
 import { linstorAt } from '../storage/linstor/rest.ts'
 import { preflight } from '../preflight/preflight.ts'
 import { createKubeClient } from '../kubernetes/client.ts'
 import { kubeconfigCredentials } from '../kubernetes/credentials.ts'
 import { isKubeError } from '../kubernetes/errors.ts'
+import { defaultKubeconfig } from './options.ts'
 
 export interface PreflightArguments {
   readonly kubeconfig?: string
@@ -18,7 +17,7 @@ export interface PreflightArguments {
 }
 
 export async function runPreflight({
-  kubeconfig = process.env['KUBECONFIG'] || join(homedir(), '.kube', 'config'),
+  kubeconfig = defaultKubeconfig(),
   context,
   roomLabel,
   linstor: url,

@@ -69,7 +69,7 @@ async function perform({ config, room, by }: Required<RealDrill>, planned: Drill
   const isDone = await follow(config, planned, beganMs)
   const ended = await request(false)
   if (ended !== 0) print(`${room} stays in maintenance. To end that: roomfence end-maintenance --room ${room} --by NAME`)
-  else print(`The drill is over. ${room} comes back by itself; its VMs stay where they are: roomfence rebalance --plan`)
+  else print(`The drill is over. ${room} comes back by itself; to migrate its VMs home: roomfence rebalance --apply`)
   return isDone ? ended : STILL_OPEN
 }
 

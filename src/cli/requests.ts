@@ -16,7 +16,7 @@ interface Given {
 
 type Send = (call: { readonly config: string; readonly request: OperatorRequest; readonly waitMs: number }) => Promise<void>
 
-async function askAll(questions: readonly string[]): Promise<boolean> {
+export async function askAll(questions: readonly string[]): Promise<boolean> {
   const reader = createInterface({ input: process.stdin })
   const lines = reader[Symbol.asyncIterator]()
   try {

@@ -216,7 +216,7 @@ const failover = group(
     waveSize: whole(20, 'How many VMs are restarted at once, highest priority first.', 1, 1000),
     waveReadinessGate: yesOrNo(
       false,
-      'Whether the next wave waits until the VMs of the previous wave are running, at most for `waveReadyMs`.',
+      'Whether a wave ends where the priority changes, and the next one waits until its VMs are Ready, at most for `waveReadyMs`.',
     ),
     waveReadyMs: milliseconds(120_000, 'The longest wait for a wave.', 1000),
     onceVms: oneOf(

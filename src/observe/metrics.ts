@@ -96,6 +96,7 @@ const standingMetrics = ({ gauge }: Maker) => ({
   containmentBlind: gauge('containment_blind', '1 while this agent cannot see the pods of its node, and so cannot verify a pause or kill.'),
   fencedNodes: gauge('fenced_nodes', 'Nodes fenced in the present epoch, without those in maintenance.'),
   fencingSuspended: gauge('fencing_suspended', '1 while an operator has suspended all fencing.'),
+  rebootAllowed: gauge('reboot_allowed', '1 if `roomfence check-reboot` would succeed for this node.'),
   roomSurvivable: gauge('room_survivable', '1 if the loss of this room would need no operator. Absent while this node has no permit.', [
     'room',
   ]),

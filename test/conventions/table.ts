@@ -60,6 +60,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'src/protocol',
     'src/time',
   ],
+  'src/migration': ['src/failover/brakes', 'src/failover/capacity', 'src/failover/fence', 'src/kubernetes'],
   'src/failover/run': ['src/failover/brakes', 'src/failover/fence', 'src/failover/plan', 'src/kubernetes'],
   'src/agent/guard': [
     'src/boot-guard',
@@ -107,6 +108,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'src/failover/plan',
     'src/failover/run',
     'src/kubernetes',
+    'src/migration',
     'src/observe',
     'src/protocol',
     'src/storage/drbd/replicas',
@@ -344,6 +346,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'src/failover/fence',
     'src/http',
     'src/kubernetes',
+    'src/migration',
     'src/observe',
     'src/power',
     'src/preflight',

@@ -67,5 +67,8 @@ test('without an API server, help and local checks work, and other commands poin
   writeFileSync(join(folder, 'roomfence'), '#!/bin/sh\necho "$*"\n', { mode: 0o755 })
   expect(run(['--help'])).toMatchObject({ status: 0, stdout: expect.stringContaining('Usage:') as string })
   expect(run(['--context', 'west', 'check', '--pre']).stdout).toBe('check --pre --context=west\n')
+  expect(run(['evacuate', '--room', 'b']).stdout).toBe('evacuate --room b\n')
+  expect(run(['--context', 'west', 'rebalance', '--apply']).stdout).toBe('rebalance --apply --context=west\n')
+  expect(run(['--as', 'bob', 'evacuate', '--room', 'b'])).toMatchObject({ status: 2, stdout: '' })
   expect(run(['status'])).toMatchObject({ status: 2, stderr: expect.stringContaining('/var/lib/roomfence/roomfence') as string })
 })

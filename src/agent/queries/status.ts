@@ -18,6 +18,7 @@ import { agreedOf, fenceWithinMs } from '../../protocol/timings.ts'
 import { isWitnessInReach } from '../../protocol/witness-view.ts'
 import type { Known } from '../../conditions/known.ts'
 import type { Condition } from '../../conditions/condition.ts'
+import { mayBeInQuarantine } from '../../conditions/quarantine.ts'
 import { type LossFacts, roomLosses, volumesWithoutReplica, waitForVote } from '../../conditions/room-loss.ts'
 import type { StorageStatus } from '../../storage/drbd/runtime/storage-status.ts'
 import type { WorkInForce } from '../journal/operator-work.ts'
@@ -75,12 +76,13 @@ export function statusOf(state: State, nowMs: number, shell: ShellStatus) {
     formats: membership ? formatsStatus(state, membership, nowMs) : JSON_NULL,
     times: membership ? timesStatus(state, membership, nowMs) : JSON_NULL,
     members:
-      membership?.members.map(({ node, room, standing, lastFence, isInMaintenance }) => ({
-        node,
-        room,
-        standing,
-        lastFence,
-        isInMaintenance,
+      membership?.members.map((member) => ({
+        node: member.node,
+        room: member.room,
+        standing: member.standing,
+        lastFence: member.lastFence,
+        isInMaintenance: member.isInMaintenance,
+        ...(mayBeInQuarantine(state, member, nowMs) && { mayBeInQuarantine: true }),
       })) ?? [],
     roomsWithoutVote: membership ? roomsWithoutVote(membership).map((room) => waitForVote(membership, room, shell.instanceNodes)) : [],
     votes: membership ? Object.fromEntries(votesOf(membership)) : {},

@@ -19,7 +19,12 @@ export const maintenanceRequest = defineRequest({
   kind: 'maintenance',
   schema: z.strictObject({ ...nodeFields, isOn: z.boolean() }),
   commands: [
-    { name: 'maintenance', description: 'take nodes out of service; drain them first', fixed: { isOn: true }, options: nodeOptions },
+    {
+      name: 'maintenance',
+      description: 'take nodes out of service, killing their VMs; evacuate them first',
+      fixed: { isOn: true },
+      options: nodeOptions,
+    },
     { name: 'end-maintenance', description: 'return nodes to service', fixed: { isOn: false }, options: nodeOptions },
   ],
   judge({ rooms, nodes, isOn }, facts) {
