@@ -19,6 +19,7 @@ export interface VmRequest {
   readonly evictionStrategy?: 'LiveMigrate' | 'None'
   readonly labels?: Readonly<Record<string, string>>
   readonly annotations?: Readonly<Record<string, string>>
+  readonly instanceAnnotations?: Readonly<Record<string, string>>
   readonly priorityClassName?: string
   /** How long the fake guest takes from Scheduled to Running. */
   readonly bootMs?: number
@@ -33,7 +34,7 @@ const virtualMachine = (wanted: VmRequest): object => ({
     template: {
       metadata: {
         labels: { 'kubevirt.io/domain': wanted.name, ...wanted.labels },
-        annotations: wanted.bootMs === undefined ? {} : { [BOOT_ANNOTATION]: String(wanted.bootMs) },
+        annotations: { ...wanted.instanceAnnotations, ...(wanted.bootMs !== undefined && { [BOOT_ANNOTATION]: String(wanted.bootMs) }) },
       },
       spec: {
         ...(wanted.evictionStrategy === undefined ? {} : { evictionStrategy: wanted.evictionStrategy }),

@@ -7,6 +7,7 @@ import { returningVms, type Controls, type Scenario, switchHosts } from './contr
 import { PARTED_MOMENT } from './excuse.ts'
 import { mishaps } from './mishaps.ts'
 import { ordinaryYear } from './ordinary-year.ts'
+import { plannedMaintenance } from './planned-maintenance.ts'
 import { storageScenarios } from './storage-scenarios.ts'
 import { updates } from './updates.ts'
 import {
@@ -201,6 +202,7 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
       await settle(controls, running)
     },
   },
+  'planned-maintenance': plannedMaintenance,
   ...ordinaryYear,
   ...storageScenarios,
   ...updates,

@@ -19,7 +19,7 @@ export function startKernels(world: World): void {
     nowMs: 0,
     pingTimeoutMs: options.pingMs ?? options.timings.detectMs * PING_TIMEOUT_SHARE,
     passes: (a: number, b: number) => storagePasses(world, a, b),
-    resyncMs: () => world.random.between(300, 4_000),
+    resyncMs: () => world.random.between(...(options.resyncMs ?? [300, 4_000])),
     isAwake: (node: number) => isAwake(world, world.nodes[node]),
     lost: (volume: Mesh, side: { readonly node: number }) => {
       if (options.isFreezeMode)

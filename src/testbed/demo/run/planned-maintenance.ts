@@ -1,0 +1,105 @@
+/** The scenario `planned-maintenance`: a room is evacuated, put into maintenance and refilled, and no VM restarts. */
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { join } from 'node:path'
+import { DEMO_NAMESPACE } from '../../stand-ins/cluster/fixtures.ts'
+import { MIGRATION_ANNOTATION, MIGRATION_FAILURE } from '../../stand-ins/cluster/node/live-migration.ts'
+import { amend, readAll, type VirtualMachineInstance } from '../../stand-ins/cluster/objects.ts'
+import { standstills } from '../../stand-ins/observer/standstill.ts'
+import { monotonicMs } from '../../stand-ins/storage/replica.ts'
+import { type Controls, runCommand, type Scenario } from './controls.ts'
+import { A, allWrite, B, COMES_BACK_MS, nodesIn, untilFenced, vmsOn } from './outcomes.ts'
+import { stretch } from './setup-options.ts'
+import { KUBECONFIG } from './setup.ts'
+
+/** The stand-in's handover starts a process, which can take seconds on a busy machine. */
+const LONGEST_STALL_MS = 8_000
+const EVACUATE = ['evacuate', '--room', B]
+
+const withKubeconfig = ({ demo }: Controls, words: readonly string[]) => [
+  ...words,
+  '--kubeconfig',
+  join(demo.options.directory, KUBECONFIG),
+]
+const instances = ({ demo }: Controls) => readAll(demo.store, 'virtualmachineinstances').filter(({ status }) => status?.phase === 'Running')
+
+/** Runs a command as on a workstation, and checks its exit code and one part of its output. */
+async function type(controls: Controls, words: readonly string[], wanted: number, part: string): Promise<void> {
+  const [asked = ''] = nodesIn(controls, A)
+  controls.show(`*** roomfence ${words.join(' ')}`)
+  const { lines, exitCode } = await runCommand(controls.demo, asked, withKubeconfig(controls, words))
+  for (const line of lines) controls.show(`${asked}$ ${line}`)
+  if (exitCode !== wanted || !lines.some((line) => line.includes(part)))
+    controls.wrong(`roomfence ${words.join(' ')}: expected exit code ${wanted} and "${part}", but the exit code was ${exitCode}`)
+}
+
+async function interruptEvacuation(controls: Controls): Promise<void> {
+  const { options, store } = controls.demo
+  const [file = '', ...before] = options.program
+  controls.show(`*** roomfence ${EVACUATE.join(' ')}, interrupted with Ctrl-C`)
+  const child = spawn(file, [...before, ...withKubeconfig(controls, EVACUATE)], { stdio: 'ignore' })
+  const ended = once(child, 'exit')
+  await controls.until('the first migration', () => readAll(store, 'virtualmachineinstancemigrations').length > 0, COMES_BACK_MS)
+  child.kill('SIGINT')
+  await ended
+}
+
+async function emptyRoomB(controls: Controls): Promise<void> {
+  const name = instances(controls).find(({ status }) => nodesIn(controls, B).includes(status?.nodeName ?? ''))?.metadata.name ?? ''
+  const change = (how: (vmi: VirtualMachineInstance) => void) =>
+    amend(controls.demo.store, 'virtualmachineinstances', { namespace: DEMO_NAMESPACE, name }, how)
+  const setMigratable = (status: 'True' | 'False') =>
+    change((vmi) => {
+      const condition = vmi.status?.conditions?.find((one) => one.type === 'LiveMigratable')
+      Object.assign(condition ?? {}, { status, message: 'it uses a host device' })
+    })
+  const setMigration = (takes: string) =>
+    change(({ metadata }) => void Object.assign(metadata.annotations ?? {}, { [MIGRATION_ANNOTATION]: takes }))
+
+  setMigratable('False')
+  await type(controls, EVACUATE, 1, 'Nothing was changed')
+  controls.show(`*** the host device of ${name} is unplugged, but its migration will fail`)
+  setMigratable('True')
+  setMigration('fail')
+  await interruptEvacuation(controls)
+  await type(controls, EVACUATE, 1, MIGRATION_FAILURE)
+  setMigration('1000')
+  await type(controls, EVACUATE, 0, 'No VM is left')
+}
+
+async function maintainRoomB(controls: Controls): Promise<void> {
+  const [[asked = ''], nodes] = [nodesIn(controls, A), nodesIn(controls, B)]
+  const before = instances(controls).map(({ metadata, status }) => ({ ...metadata, wasInB: nodes.includes(status?.nodeName ?? '') }))
+  const vms = before.map(({ name }) => name)
+  const fromMs = monotonicMs()
+  await emptyRoomB(controls)
+  controls.show('*** room B is put into maintenance, and returned to service')
+  await controls.command(asked, ['maintenance', '--room', B])
+  if (!(await untilFenced(controls, nodes))) return
+  await controls.command(asked, ['end-maintenance', '--room', B])
+  await type(
+    controls,
+    ['rebalance', '--apply', '--wait', String(stretch(controls.demo.options, COMES_BACK_MS) / 500)],
+    0,
+    'Every VM runs in its home room',
+  )
+  await allWrite(controls, vms, COMES_BACK_MS)
+  const gate = await runCommand(controls.demo, asked, ['check-reboot', nodes[0] ?? '', '--wait', '60'])
+  for (const line of gate.lines) controls.show(`${asked}$ ${line}`)
+  if (gate.exitCode !== 0) controls.wrong(`roomfence check-reboot: exit code ${gate.exitCode}`)
+
+  const [uids, inB] = [new Set(instances(controls).map(({ metadata }) => metadata.uid)), vmsOn(controls, new Set(nodes))]
+  for (const { name, uid, wasInB } of before) {
+    if (!uids.has(uid)) controls.wrong(`${name} was restarted`)
+    if (wasInB && !inB.has(name)) controls.wrong(`${name} does not write in its home room`)
+  }
+  const stalls = standstills(controls.demo.rooms.observer.events(), { vms, fromMs, toMs: monotonicMs() })
+  controls.show(`*** the longest stall of each VM, by the observer: ${stalls.map(({ vm, ms }) => `${vm} ${Math.round(ms)} ms`).join(', ')}`)
+  for (const { vm, ms } of stalls)
+    if (ms > stretch(controls.demo.options, LONGEST_STALL_MS)) controls.wrong(`${vm} stalled for ${Math.round(ms)} ms`)
+}
+
+export const plannedMaintenance: Scenario = {
+  description: 'room B is evacuated despite obstacles, put into maintenance, returned and rebalanced: no VM restarts',
+  run: maintainRoomB,
+}
