@@ -37,7 +37,7 @@ import { type Edit, edit } from '../support/mutation.ts'
 import { keptMutations } from './kept-mutations.ts'
 import { rememberedAs } from './remembered.ts'
 import { directedShared } from './directed-shared.ts'
-import type { DirectedMutation } from './mutant.ts'
+import { type DirectedMutation, reordered } from './mutant.ts'
 import { editsOf, noWaitAfterUnfence } from './mutations.ts'
 import { powerMutations } from './power-mutations.ts'
 import { arrayMutations } from './array-mutations.ts'
@@ -132,7 +132,7 @@ export const directed: readonly DirectedMutation[] = [
     name: 'a wait for slow disks outlasts its epoch',
     edits: [edit('protocol/learning.ts#learn', 'state.epoch.slowAttempts > 0', 'false')],
     caughtBy: 'P6 it ends',
-    schedule: () => rememberedAs('ordinary 912001551'),
+    schedule: (seed) => reordered(rememberedAs('ordinary 912001551'), seed),
   },
   {
     name: 'the witness is not asked until when it acked a lost room',

@@ -3,6 +3,7 @@ import type { Schedule } from '../../src/testbed/sim/schedule/schedule.ts'
 import { edit } from '../support/mutation.ts'
 import { type DirectedMutation, reordered } from './mutant.ts'
 import { rememberedAs } from './remembered.ts'
+import { disklessBetweenReplicas, oldPrimaryOfLastRoom } from './storage-schedules.ts'
 
 /** A kept schedule with another order of simultaneous events. */
 function anewAs(name: string, seed: number): Schedule {
@@ -22,7 +23,7 @@ export const keptMutations: readonly DirectedMutation[] = [
       edit('datastore/takeover.ts#isLeftBehind', "reading.role === 'primary' && reading.followedTo === undefined", 'reading.position < 0'),
     ],
     caughtBy: 'P4 no stale start',
-    ...replayed('hostile 852021391'),
+    schedule: oldPrimaryOfLastRoom,
   },
   {
     name: 'a proof that was acted upon is asked for again when the agent restarts',
@@ -40,8 +41,7 @@ export const keptMutations: readonly DirectedMutation[] = [
     name: 'a node without a disk lets a returning replica in before the newest one has met it',
     edits: [edit('storage/drbd/replicas/views.ts#mayBeRead', '!isDiskless(resource) &&', '')],
     caughtBy: 'P4 no stale start',
-    schedule: (seed) => anewAs('hostile 849138396', seed),
-    seeds: 40,
+    schedule: disklessBetweenReplicas,
   },
   {
     name: 'who was kept from acks by a value that a forced epoch has ended is fenced at once',

@@ -25,3 +25,37 @@ export const unfencedWithoutResync: DirectedSchedule = (seed) =>
     untilMs: 55_000,
     isLeftUnrepaired: true,
   })
+
+/** b1 is lost with the datastore's primary, and its VM moves to room a. Then room a is lost, and b1 returns with its old datastore. */
+export const oldPrimaryOfLastRoom: DirectedSchedule = (seed) =>
+  scheduleOf(seed, {
+    options: { preferredRoom: 'b', datastore: { nodes: ['b1', 'a1'], isSynchronous: true } },
+    planned: [
+      [6_000, { kind: 'power-off', target: 'b1' }],
+      [17_000, ...cut('a', 'b', 'witness')],
+      [20_000, { kind: 'power-on', target: 'b1' }],
+      [23_000, { kind: 'unfence', target: 'b1' }],
+    ],
+    untilMs: 34_000,
+    isLeftUnrepaired: true,
+  })
+
+/** The diskless b2 is about to start its VM again. The fenced a1 returns with old data, and reaches b2 but not the newest replica on b1. */
+export const disklessBetweenReplicas: DirectedSchedule = (seed) =>
+  scheduleOf(seed, {
+    options: {
+      paths: 2,
+      vms: 1,
+      isFreezeMode: true,
+      rebootMs: [200, 300],
+      storage: { volumes: [{ home: 'b2', replicas: ['a1', 'b1'] }], hasQuorum: false, upMs: [0, 0] },
+    },
+    planned: [
+      [4_000, ...cut('a', 'b', 'witness')],
+      [12_000, { kind: 'api', how: 'down' }, { kind: 'power-off', target: 'b2' }, { kind: 'power-on', target: 'b2' }],
+      [15_000, { kind: 'heal' }, { kind: 'cut', from: 'a1', to: 'b1', isOneWay: false, path: 1 }],
+      [18_000, { kind: 'api', how: 'up' }],
+    ],
+    untilMs: 22_000,
+    isLeftUnrepaired: true,
+  })
