@@ -1,5 +1,4 @@
 /** What happens to a site in an ordinary month, drawn with random orders and delays. */
-import { LONG_GRACE_MS } from '../../../src/protocol/self-reset.ts'
 import type { Random } from '../../../src/testbed/sim/schedule/random.ts'
 import type { Fault, Planned, WorldOptions } from '../../../src/testbed/sim/schedule/schedule.ts'
 
@@ -73,8 +72,7 @@ export const events: Readonly<Record<string, Event>> = {
   // A single node in the preferred room would be a majority by itself.
   'switch restart, no witness': (random, nodes) =>
     inRoom('a', nodes).length > 1 ? switchRestart(random, nodes, { hasWitness: false }) : undefined,
-  'switch restart, an NFS pod on each node': (random, nodes) =>
-    switchRestart(random, nodes, { array: { homes: nodes, longGraceMs: LONG_GRACE_MS } }),
+  'switch restart, an NFS pod on each node': (random, nodes) => switchRestart(random, nodes, { array: { homes: nodes } }),
   'a node reaches only the witness': isolation(false),
   'a node sends but does not receive': isolation(true),
   'an agent stalls for 15 s': (random, nodes) => ({

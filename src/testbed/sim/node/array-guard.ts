@@ -3,7 +3,7 @@ import type { Message } from '../../../protocol/messages.ts'
 import { resetsAfterMs } from '../../../protocol/reset-time.ts'
 import type { Input } from '../../../protocol/state.ts'
 import { runsRelease } from '../observer/array.ts'
-import { dirtyMountsOn, type SimArray } from '../world/array.ts'
+import { dirtyMountsOn, type SimArray, longGraceOf } from '../world/array.ts'
 import { isLive } from '../world/copies.ts'
 import type { SimNode, World } from '../world/world.ts'
 
@@ -43,7 +43,7 @@ export function lookAtVolumes(world: World, array: SimArray, node: SimNode): voi
   if (runsRelease(node) || node.stoppedUntilMs > nowMs || node.backlog.length > 0) return
   const hasOpenVolumes = array.mounts.some((mount) => mount.node === node.index)
   const hasVms = world.copies.some((copy) => copy.node === node.index && isLive(copy))
-  const longGraceMs = hasVms ? world.options.array?.longGraceMs : undefined
+  const longGraceMs = hasVms ? longGraceOf(world.options) : undefined
   if (hasOpenVolumes !== workloads.hasOpenVolumes || longGraceMs !== workloads.longGraceMs)
     world.feed(node, { kind: 'workloads', facts: { ...workloads, hasOpenVolumes, longGraceMs } })
   if (containment.isUnmounting && !hasWrites(array, node))

@@ -1,6 +1,7 @@
 /** P7, no stall: a VM writes if its node has long been healthy and in a majority that has a good replica. */
 import { isMajority, memberOf, votesOf } from '../../../protocol/membership.ts'
 import { graceLastsMs, silentAfterMs } from '../../../protocol/timings.ts'
+import { longGraceOf } from '../world/array.ts'
 import { isLive, isWriting } from '../world/copies.ts'
 import type { Mesh } from '../world/mesh.ts'
 import { hasNewestOn, missedOn, replicaNodesOf } from '../world/volumes.ts'
@@ -29,7 +30,7 @@ function longestStallMs(world: World): number {
 /** The time from a node's last ack to its timed proof. */
 export const provedAfterMs = ({ observer, genesis, options }: World, watchdogMs: number): number =>
   silentAfterMs((observer.latest ?? genesis).proofTimes ?? options.timings, watchdogMs) +
-  (options.array ? graceLastsMs(options.timings, options.array.longGraceMs ?? options.timings.unmountGraceMs) : 0)
+  (options.array ? graceLastsMs(options.timings, longGraceOf(options) ?? options.timings.unmountGraceMs) : 0)
 
 /** Called at each turn. */
 export function checkStalls(world: World): void {

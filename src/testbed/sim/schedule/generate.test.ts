@@ -19,3 +19,12 @@ it('draws the same hostile schedule as a steady one, but for what changes in it'
   const same = hostile.filter((schedule, i) => JSON.stringify(schedule) === JSON.stringify(steady[i]))
   expect(same.length).toBeGreaterThan(60)
 })
+
+it.each(['hostile', 'ordinary'] as const)('gives at least half of the %s schedules the recommended storage settings', (profile) => {
+  const recommended = seeds
+    .map((seed) => generate(seed, profile).options)
+    .filter(
+      ({ isFreezeMode, storage }) => isFreezeMode && !storage?.hasQuorum && storage?.fencing !== 'between-rooms' && !storage?.withHelper,
+    )
+  expect(recommended.length).toBeGreaterThanOrEqual(seeds.length / 2)
+})

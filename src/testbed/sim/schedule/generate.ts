@@ -3,7 +3,7 @@ import { defaultTimings } from '../../../protocol/timings.ts'
 import { faultOf } from './draw-fault.ts'
 import { addEpisodes, strikeOf } from './episodes.ts'
 import { datastoreOf, withDatastore } from './datastore-worlds.ts'
-import { linstorWorldOf, storageFaultsOf, storageWorldOf } from './storage-worlds.ts'
+import { isRecommended, LAST_WITHOUT, linstorWorldOf, storageFaultsOf, storageWorldOf } from './storage-worlds.ts'
 import { addOrdinaryTrouble } from './year.ts'
 import { type Random, randomFrom } from './random.ts'
 import { mayChangeMembers, memberChangesOf, updatesOf, versionOf, withCopy } from './members.ts'
@@ -67,7 +67,12 @@ export function generate(seed: number, profile: Profile): Schedule {
 /** @param isSteady members, versions and the two replicas of each volume stay as they are. */
 function draw(seed: number, profile: Drawn, isSteady: boolean, storageOf = storageWorldOf): Schedule {
   const random = randomFrom(Math.imul(seed, 7919) + (profile === 'hostile' ? 13 : 29))
-  const drawn = { ...worldOf(seed, profile, random), ...(isSteady ? {} : versionOf(seed)), ...failuresOf(seed, profile) }
+  const drawn = {
+    ...worldOf(seed, profile, random),
+    ...(isRecommended(seed) && { isFreezeMode: true }),
+    ...(isSteady ? {} : versionOf(seed)),
+    ...failuresOf(seed, profile),
+  }
   const rooms = ['a', 'b', 'c'].slice(0, drawn.nodesOfRooms.length)
   const nodes = rooms.flatMap((room, r) => Array.from({ length: drawn.nodesOfRooms[r] ?? 0 }, (_, i) => `${room}${i + 1}`))
   const storage = isSteady ? undefined : storageOf(seed, nodes, drawn)
@@ -106,6 +111,7 @@ function draw(seed: number, profile: Drawn, isSteady: boolean, storageOf = stora
   if (isChanging) planned.push(...memberChangesOf(seed, nodes, startMs, untilMs))
   planned.push(...storageFaultsOf(seed, nodes, options, startMs, untilMs))
   if (profile === 'ordinary') planned.push(...absencesOf(seed, [...rooms, ...nodes], startMs, untilMs))
+  if (profile === 'ordinary') planned.push(...earlyPortsOf(seed, nodes, planned))
   planned.sort((a, b) => a.atMs - b.atMs)
   const schedule: Schedule = {
     options,
@@ -121,6 +127,20 @@ function draw(seed: number, profile: Drawn, isSteady: boolean, storageOf = stora
 
 const failuresOf = (seed: number, profile: Drawn): Pick<WorldOptions, 'commandFailureRate'> =>
   profile === 'hostile' && seed % 7 === 3 ? { commandFailureRate: 0.1 } : {}
+
+/** A switch does not heal all links at once. Before half of the heals, the ports return one by one within 15 s. */
+function earlyPortsOf(seed: number, nodes: readonly string[], planned: readonly Planned[]): readonly Planned[] {
+  const random = randomFrom(Math.imul(seed, 122_949_829) + 53)
+  const heals = seed <= LAST_WITHOUT ? [] : planned.filter(({ fault }) => fault.kind === 'heal' && !fault.between && random.chance(0.5))
+  return heals.flatMap(({ atMs }) => {
+    const ports = [...nodes, 'witness'].map((name) => ({ name, upMs: Math.max(0, atMs - random.integer(0, 15_000)) }))
+    return ports.flatMap((one, index) =>
+      ports
+        .slice(index + 1)
+        .map((other): Planned => ({ atMs: Math.max(one.upMs, other.upMs), fault: { kind: 'heal', between: [one.name, other.name] } })),
+    )
+  })
+}
 
 /** Adds periods of slow API writes, often around an un-fence. */
 function slowApi(random: Random, planned: Planned[], startMs: number, untilMs: number): void {

@@ -11,7 +11,15 @@ const LINSTOR_SHARE = 0.6
 /** A separate random stream keeps the rest of the schedule unchanged. */
 const randomOf = (seed: number): Random => randomFrom(Math.imul(seed, 49_979_687) + 23)
 
+/** These schedules have freeze mode on all connections, and no quorum. With those that draw it anyway, that is over half. */
+export const isRecommended = (seed: number): boolean => seed > LAST_WITHOUT && randomFrom(Math.imul(seed, 179_424_673) + 59).chance(0.45)
+
 export function storageWorldOf(seed: number, nodes: readonly string[], options: WorldOptions): StorageWorld | undefined {
+  const drawn = drawStorage(seed, nodes, options)
+  return drawn && isRecommended(seed) ? { ...drawn, hasQuorum: false, fencing: 'everywhere', withHelper: undefined } : drawn
+}
+
+function drawStorage(seed: number, nodes: readonly string[], options: WorldOptions): StorageWorld | undefined {
   const random = randomOf(seed)
   const { vms } = options
   if (seed <= LAST_WITHOUT) return undefined

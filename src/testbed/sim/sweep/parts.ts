@@ -104,6 +104,7 @@ export function summarise({ commit, total, measuredSeeds, coverage }: Part): rea
     ...countedAs(total, 'trouble: ', 'schedules with trouble of an ordinary year'),
     ...countedAs(total, 'array: ', 'late writes to the array within documented limits'),
     ...countedAs(total, 'stale start: ', 'stale starts within documented limits'),
+    ...countedAs(total, 'outage: ', 'healthy nodes were fenced, paused or reset because'),
     ...countedAs(total, 'stands still: ', 'VMs of healthy nodes stood still while'),
     ...(measuredSeeds > 0
       ? [`branches of src/protocol: ${covered} of ${blocks} (${percent(covered, blocks)}), counted in ${measuredSeeds} of them`]

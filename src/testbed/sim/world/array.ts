@@ -1,4 +1,6 @@
 /** A storage array that every node can attach, and the leader election on the same hosts (docs/simulation.md). */
+import { LONG_GRACE_MS } from '../../../protocol/self-reset.ts'
+import { defaultTimings } from '../../../protocol/timings.ts'
 import { type Random, randomFrom } from '../schedule/random.ts'
 import type { WorldOptions } from '../schedule/schedule.ts'
 
@@ -76,3 +78,7 @@ export const dirtyMountsOn = (
   array: SimArray | undefined,
   { index, boot }: { readonly index: number; readonly boot: number },
 ): readonly ArrayMount[] => array?.mounts.filter((mount) => mount.node === index && mount.boot === boot && mount.writer > 0) ?? []
+
+/** The grace period of a node with VMs. As in the agent, only the default grows in freeze mode. */
+export const longGraceOf = ({ array, isFreezeMode, timings }: WorldOptions): number | undefined =>
+  array?.longGraceMs ?? (isFreezeMode && timings.unmountGraceMs === defaultTimings.unmountGraceMs ? LONG_GRACE_MS : undefined)
