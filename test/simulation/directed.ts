@@ -356,6 +356,7 @@ export const directed: readonly DirectedMutation[] = [
         'Math.max(lastLifeMs(contactOf(state, node)), state.process.awakeSinceMs)',
         'lastLifeMs(contactOf(state, node))',
       ),
+      edit('protocol/contact.ts#mayStillReturn', 'contact.returnWithinMs > 0', 'false'),
       edit('protocol/veto.ts#fenceVeto', 'nowMs - state.process.awakeSinceMs < detectMs', 'detectMs < 0'),
       edit('protocol/proposal.ts#proposeNext', '|| nowMs - state.process.awakeSinceMs < state.timings.heartbeatMs', ''),
     ],

@@ -45,7 +45,11 @@ export const keptMutations: readonly DirectedMutation[] = [
   },
   {
     name: 'who was kept from acks by a value that a forced epoch has ended is fenced at once',
-    edits: [edit('protocol/learning.ts#beginInProcess', "membership.cause.kind === 'forced'", 'nowMs < 0')],
+    // This schedule needs the early fence that the wait after an outage prevents.
+    edits: [
+      edit('protocol/learning.ts#beginInProcess', "membership.cause.kind === 'forced'", 'nowMs < 0'),
+      edit('protocol/contact.ts#mayStillReturn', 'contact.returnWithinMs > 0', 'false'),
+    ],
     caughtBy: 'P3 no self-made outage',
     ...replayed('hostile 849437726'),
   },
