@@ -62,6 +62,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   ],
   'src/migration': ['src/failover/brakes', 'src/failover/capacity', 'src/failover/fence', 'src/kubernetes'],
   'src/failover/run': ['src/failover/brakes', 'src/failover/fence', 'src/failover/plan', 'src/kubernetes'],
+  'src/proofs': ['src/failover/fence', 'src/protocol', 'src/storage/drbd/replicas'],
   'src/agent/guard': [
     'src/boot-guard',
     'src/failover/plan',
@@ -202,6 +203,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'src/storage/network-fence',
   ],
   'src/agent/fences': [
+    'src/proofs',
     'src/agent/requests',
     'src/agent/unfence',
     'src/config',
@@ -253,6 +255,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   'src/testbed/scenario': ['src/protocol'],
   'src/testbed/sim/schedule': ['src/protocol'],
   'src/testbed/sim/world': [
+    'src/storage/drbd/runtime',
     'src/datastore',
     'src/evidence',
     'src/failover/fence',
@@ -264,6 +267,9 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   ],
   'src/testbed/sim/observer': ['src/protocol', 'src/testbed/sim/world'],
   'src/testbed/sim/node': [
+    'src/disk',
+    'src/observe',
+    'src/proofs',
     'src/datastore',
     'src/evidence',
     'src/failover/fence',

@@ -64,7 +64,7 @@ export const ruleMutations = [
   ...caughtBy('src/agent/guard/bound-pods', 'agent/guard/bound-pods.ts', { '[randomUUID(), JSON_NULL]': '[]' }),
   ...caughtBy('src/boot-guard/boot-guard', 'boot-guard/peer-agents.ts', { "=== 'ECONNREFUSED'": "!== ''" }),
   ...caughtBy('src/failover/plan/plan.array', 'failover/plan/out-of-service.ts', {
-    ": proofs.node(node, 'kernel')": ': proofs.node(node)',
+    "handle]) : proofs.node(node, 'kernel')": 'handle]) : proofs.node(node)',
     'withVolumes.push(node)': ';',
     'snapshot.nodes.get(node)?.hasInTreeVolumes': 'false',
     'hasRebooted(node, input) || ': '',

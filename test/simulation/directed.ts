@@ -28,6 +28,7 @@ import {
   statementKept,
 } from './directed-schedules.ts'
 import { datastoreMutations } from './datastore-mutations.ts'
+import { runtimeMutations } from './runtime-mutations.ts'
 import { lostWithItsApi } from './datastore-schedules.ts'
 import { shutdownAborted, shutdownStuck } from './consent-schedules.ts'
 import { bornTwice, installedLongAgo, taughtWithoutMemory, watchdogOfBefore } from './memory-schedules.ts'
@@ -62,6 +63,7 @@ export const directed: readonly DirectedMutation[] = [
   ...powerMutations,
   ...arrayMutations,
   ...datastoreMutations,
+  ...runtimeMutations,
   ...keptMutations,
   {
     name: 'each attempt of those who lost the API server waits anew',

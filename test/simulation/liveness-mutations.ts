@@ -137,7 +137,7 @@ export const livenessMutations: readonly ScenarioMutation[] = [
   },
   {
     name: 'the brake holds no workloads',
-    edits: [edit('storage/drbd/replicas/brake.ts#isHeldByBrake', "!proof.isProved || proof.kind === 'timed'", 'false')],
+    edits: [edit('proofs/proofs.ts#isHeldByBrake', "!proof.isProved || proof.kind === 'timed'", 'false')],
     scenario: 'two-of-three-at-once',
     isFreezeMode: true,
   },

@@ -7,7 +7,6 @@ import type { FailoverClock } from '../../failover/run/clock.ts'
 import type { FailoverEvent } from '../../failover/run/progress.ts'
 import { fenceId } from '../../failover/fence/names.ts'
 import type { CommittedFence } from '../../failover/fence/committed-fence.ts'
-import type { Proofs } from '../../failover/fence/proofs.ts'
 import type { KubeClient } from '../../kubernetes/client.ts'
 import { guardedWrites } from '../../kubernetes/guarded.ts'
 import type { Log } from '../../observe/log.ts'
@@ -19,8 +18,8 @@ import { hasPermit } from '../../protocol/running.ts'
 import type { State } from '../../protocol/state.ts'
 import type { StorageFacts } from '../../storage/drbd/replicas/storage-proof.ts'
 import { frozenVolumes } from '../../storage/drbd/replicas/storage-proof.ts'
-import { gateOf, proofOfClosed, proofOfNode, proofOfWorkload } from '../../storage/drbd/replicas/proofs.ts'
-import { withBrake } from '../../storage/drbd/replicas/brake.ts'
+import { gateOf } from '../../storage/drbd/replicas/proofs.ts'
+import { createProofs, type ProofSources } from '../../proofs/proofs.ts'
 
 export interface ExecutingOptions {
   readonly configuration: Configuration
@@ -136,25 +135,13 @@ function failoverOf(
   const answers = storages.map(({ drivers, forFence }) => ({ drivers, ...forFence(committed, guarded, () => failover.poke()) }))
   const ask = <Question extends keyof StorageAnswers>(question: Question, driver: string): StorageAnswers[Question] | undefined =>
     answers.find((one) => one.drivers.includes(driver) && one[question] !== undefined)?.[question]
-  const proofs: Proofs = {
-    node: (node, scope) => proofOfNode(state(), node, clock.nowMs(), scope),
-    workload: (node, resources, drivers = []) => {
-      const ofNode = proofs.node(node, drivers.length > 0 ? 'kernel' : 'workloads')
-      const ofDrbd = proofOfWorkload(proofs.node(node), storageFacts(), resources)
-      if (ofNode.isProved || drivers.length === 0) return ofDrbd
-      return proofOfClosed(
-        ofNode,
-        resources.length === 0 ? undefined : ofDrbd,
-        drivers.map((driver) => ask('isBlocked', driver)?.(node, driver) ?? { isProved: false, reason: `${driver} cannot block a node` }),
-      )
-    },
-  }
+  const isBlocked: ProofSources['isBlocked'] = (node, driver) => ask('isBlocked', driver)?.(node, driver)
   const { drbdDrivers } = configuration.failover
   const failover: Failover = startFailover({
     committed,
     finished,
     client: guarded,
-    proofs: withBrake(proofs, state, () => clock.nowMs()),
+    proofs: createProofs({ state, nowMs: () => clock.nowMs(), storageFacts, isBlocked }),
     dataGate: createDataGate((volumes) => gateOf(storageFacts(), volumes, drbdDrivers), {
       drbdDrivers,
       judgeOf: (driver) => ask('isDataCurrent', driver),
@@ -169,7 +156,7 @@ function failoverOf(
       ...configuration.failover,
       apiCallMs: configuration.timings.apiCallMs,
       localDrivers: configuration.containment.localDrivers,
-      closedDrivers: answers.flatMap(({ drivers, isBlocked }) => (isBlocked ? drivers : [])),
+      closedDrivers: answers.flatMap((one) => (one.isBlocked ? one.drivers : [])),
     },
     clock,
     onProgress: (event) => {

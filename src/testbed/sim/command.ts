@@ -39,6 +39,7 @@ const simulated = [
   'src/disk',
   'src/evidence',
   'src/observe',
+  'src/proofs',
 ]
 
 /**

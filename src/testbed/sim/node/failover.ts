@@ -1,15 +1,14 @@
 /** Runs the shipped failover planner against the simulated API server. It executes one step per tick, so that faults can strike between any two. */
-import { gateOf, proofOfNode, proofOfWorkload } from '../../../storage/drbd/replicas/proofs.ts'
+import { createProofs } from '../../../proofs/proofs.ts'
+import { gateOf } from '../../../storage/drbd/replicas/proofs.ts'
 import { frozenVolumes } from '../../../storage/drbd/replicas/storage-proof.ts'
 import { FENCED_TAINT_KEY } from '../../../failover/fence/names.ts'
-import type { ProofAnswer } from '../../../failover/fence/proofs.ts'
+import type { Proofs } from '../../../failover/fence/proofs.ts'
 import type { PlanInput } from '../../../failover/plan/plan-input.ts'
 import { type Plan, planFailover } from '../../../failover/plan/plan.ts'
 import type { Step } from '../../../failover/plan/steps.ts'
 import { coordinator } from '../../../protocol/contact.ts'
-import type { NodeId } from '../../../protocol/ids.ts'
 import { fencedNodes, type Member } from '../../../protocol/membership.ts'
-import type { ProofScope } from '../../../protocol/proof.ts'
 import { hasPermit, isReliable, mustKill } from '../../../protocol/running.ts'
 import type { State } from '../../../protocol/state.ts'
 import { checkOrdered } from '../observer/kills.ts'
@@ -21,7 +20,6 @@ import { committedFenceOf, podUid, snapshotFor } from './cluster-view.ts'
 import { failoverConfig, shippedFailover } from './failover-config.ts'
 import { localMs, whenAwake } from './process.ts'
 import { storageFacts } from './replicas.ts'
-import { withBrake } from '../../../storage/drbd/replicas/brake.ts'
 import { runsRelease } from '../observer/array.ts'
 import { executeOnArray, withArrayObjects } from './array-failover.ts'
 
@@ -78,20 +76,13 @@ const isExecuted = ({ api, array, nodeByName }: World, { nodes, epoch }: PlanInp
 
 function planNow(world: World, node: SimNode, state: State, committed: PlanInput['committed']): Plan {
   const nowMs = localMs(world, node)
-  const ofNode = (name: NodeId, scope?: ProofScope): ProofAnswer => proofOfNode(state, name, nowMs, runsRelease(node) ? 'workloads' : scope)
   const facts = storageFacts(node)
+  const proofs = createProofs({ state: () => state, nowMs: () => nowMs, storageFacts: () => facts, isBlocked: () => undefined })
   const waiting = node.waitingSinceMs.get(committed.epoch) ?? new Map<string, number>()
   const plan = planFailover({
     committed,
     snapshot: withArrayObjects(world, snapshotFor(world, committed)),
-    proofs: withBrake(
-      {
-        node: ofNode,
-        workload: (name, resources) => proofOfWorkload(ofNode(name), facts, resources),
-      },
-      () => state,
-      () => nowMs,
-    ),
+    proofs: runsRelease(node) ? withoutKernelProofs(proofs) : proofs,
     dataGate: (volumes) => gateOf(facts, volumes, shippedFailover.drbdDrivers),
     frozenVolumes: (lost) => (facts ? frozenVolumes(facts, lost) : []),
     config: failoverConfig(world.options),
@@ -102,6 +93,12 @@ function planNow(world: World, node: SimNode, state: State, committed: PlanInput
   node.waitingSinceMs.set(committed.epoch, new Map([...plan.subjects].map((subject) => [subject, waiting.get(subject) ?? nowMs])))
   return plan
 }
+
+/** A released agent knows only the proof that the workloads have stopped. */
+const withoutKernelProofs = (proofs: Proofs): Proofs => ({
+  node: (node) => proofs.node(node),
+  workload: (node, resources) => proofs.workload(node, resources),
+})
 
 function execute(world: World, node: SimNode, { epoch }: PlanInput['committed'], step: Step): void {
   switch (step.kind) {
@@ -126,6 +123,7 @@ function execute(world: World, node: SimNode, { epoch }: PlanInput['committed'],
     case 'exclude':
     case 'fail-pod':
     case 'release-lease':
+    case 'release-volumes':
       throw new Error(`nothing in the virtual cluster asks for ${step.key}`)
   }
 }
