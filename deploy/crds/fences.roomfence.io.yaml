@@ -267,6 +267,7 @@ spec:
                       node: { type: string }
                       waitingFor: { type: string }
                       since: { type: string }
+                      step: { type: string, description: 'unfence, end-maintenance, or wait if a requested un-fence is retried.' }
                       command: { type: string, description: What an operator may type to end the wait. }
                 unfenced:
                   type: array

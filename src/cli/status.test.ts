@@ -84,3 +84,10 @@ test('names the last fence when it is over, and not before', () => {
   expect(ofFence(over)).toEqual(['Last fence: fence-1, of b1. It is over: roomfence explain fence-1'])
   expect([...ofFence(fenced), ...ofFence(first)]).toEqual([])
 })
+
+test('gives the whole time that is left for a rollback', () => {
+  const { state } = agent('a1', { durable: { membership: first } })
+  Object.assign(state, { formats: { least: 1, most: 99 }, timings: { ...state.timings, formatRaiseMs: 86_400_000 } })
+  state.process.newerFormatSinceMs = AT_MS
+  expect(statusText(statusIn(state, AT_MS), false)).toContain('A rollback to the previous version is possible for 24 h more')
+})

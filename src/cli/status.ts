@@ -2,7 +2,7 @@
 import { stringify } from 'yaml'
 import type { Condition } from '../conditions/condition.ts'
 import { lossLines } from '../conditions/room-loss.ts'
-import { lossesLines, protectionLines } from '../conditions/vm-lines.ts'
+import { durationText, lossesLines, protectionLines } from '../conditions/vm-lines.ts'
 import type { AgentStatus } from '../agent/queries/status.ts'
 import { inColumns } from '../conditions/columns.ts'
 
@@ -28,6 +28,7 @@ export function statusText(status: AgentStatus, isWide: boolean): string {
     '',
     ownLine(status),
     ...workLines(status),
+    ...rollbackLines(status),
     ...(losses.fences.length === 0 ? lastFenceLines(status) : []),
     ...(lastVeto === null ? [] : [`Last veto here, ${lastVeto.at}: ${lastVeto.text}`]),
     ...(others.length === 0 ? ['Nothing else to report.'] : ['Conditions:', ...conditionLines(others)]),
@@ -91,3 +92,9 @@ const workLines = ({ operatorWork }: AgentStatus): readonly string[] =>
     const details = [...(by === undefined ? [] : [`by ${by}`]), ...(since === undefined ? [] : [`since ${since.replace(/\.\d+Z$/, 'Z')}`])]
     return `In force: ${[what, ...details].join(', ')}.`
   })
+
+/** After an upgrade, the previous version can return until the cluster raises its format. */
+const rollbackLines = ({ formats }: AgentStatus): readonly string[] =>
+  formats === null || formats.raisedInSeconds === null || formats.inUse >= formats.newest
+    ? []
+    : [`A rollback to the previous version is possible for ${durationText(Math.max(0, formats.raisedInSeconds))} more: docs/upgrade.md`]

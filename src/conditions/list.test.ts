@@ -232,3 +232,11 @@ test('features that are not configured have no line', () => {
   expect(checkText(checkAll(healthy().known))).toContain('Metro')
   expect(checkText(checkAll({ ...healthy().known, arrays: [], bmcs: [] }))).not.toMatch(/Metro|power switch|datastore/)
 })
+
+test('a witness that was never reached is not called an older version', () => {
+  const outcome = (answeredAtMs: number) => {
+    const known = withState(({ process: { witness } }) => void Object.assign(witness, { answeredAtMs, newestFormat: 1 }))()
+    return checkAll(known).find(({ id }) => id === 'OlderVersion')?.outcome
+  }
+  expect([outcome(-Infinity), outcome(AT_MS)]).toEqual(['pass', 'warn'])
+})

@@ -1,6 +1,6 @@
 /** The words for the VMs' records. `status`, `explain`, the page and the published status share them. Pure. */
 import { fullName } from '../failover/fence/names.ts'
-import { type FenceSummary, isOut, type Losses } from '../failover/outcome/losses.ts'
+import { type FenceSummary, isMissing, type Losses } from '../failover/outcome/losses.ts'
 import type { Protection, VmForecast } from '../failover/outcome/protection.ts'
 import type { VmOutcome, VmState } from '../failover/outcome/vm-outcome.ts'
 import { inColumns } from './columns.ts'
@@ -38,7 +38,7 @@ export function fenceText(summary: FenceSummary): string {
 
 /** The fences that stand or still have VMs down. If there are none, the newest. */
 export function currentFences({ fences, vms }: Losses): readonly FenceSummary[] {
-  const current = fences.filter(({ fence, unfenced }) => !unfenced || vms.some((vm) => vm.fence === fence && isOut(vm)))
+  const current = fences.filter(({ fence, unfenced }) => !unfenced || vms.some((vm) => vm.fence === fence && isMissing(vm)))
   return current.length > 0 ? current : fences.slice(0, 1)
 }
 

@@ -5,7 +5,7 @@ import { listAt, textAt } from './reading.ts'
  * As the scheduler counts them: the containers and side-cars together, or the largest init container with the side-cars started before it, and the
  * runtime class's overhead. Requests of the pod itself stand in for those of its containers.
  */
-export function requestOf(object: unknown, name: string): number {
+export function requestedAmount(object: unknown, name: string): number {
   const of = (one: unknown): number => quantity(textAt(one, 'resources', 'requests', name))
   let sideCars = 0
   let largest = 0
@@ -19,8 +19,8 @@ export function requestOf(object: unknown, name: string): number {
 }
 
 export const requestsOf = (object: unknown): { readonly cpuMilli: number; readonly memoryBytes: number } => ({
-  cpuMilli: Math.ceil(Math.round(1e6 * requestOf(object, 'cpu')) / 1_000),
-  memoryBytes: requestOf(object, 'memory'),
+  cpuMilli: Math.ceil(Math.round(1e6 * requestedAmount(object, 'cpu')) / 1_000),
+  memoryBytes: requestedAmount(object, 'memory'),
 })
 
 const suffixes: { readonly [suffix: string]: number } = {

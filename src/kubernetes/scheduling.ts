@@ -1,6 +1,6 @@
 /** The fields of nodes, pods and volumes that the scheduler's hard filters read. Pure. */
 import { at, listAt, mapAt, numberAt, textAt } from './reading.ts'
-import { quantity, requestOf } from './requests.ts'
+import { quantity, requestedAmount } from './requests.ts'
 import type { NodeView, Toleration } from './resources.ts'
 
 export type Labels = { readonly [key: string]: string }
@@ -141,7 +141,7 @@ export function constraintsOf(pod: unknown): Constraints {
   const containers = listAt(pod, 'spec', 'containers')
   const resources = [...containers, ...initContainers, at(pod, 'spec')].flatMap((one) => Object.keys(mapAt(one, 'resources', 'requests')))
   const names = [...new Set([...resources, ...Object.keys(mapAt(pod, 'spec', 'overhead'))])].sort()
-  const requests = names.map((name) => [name, whole(name, requestOf(pod, name))] as const).filter(([, amount]) => amount > 0)
+  const requests = names.map((name) => [name, whole(name, requestedAmount(pod, name))] as const).filter(([, amount]) => amount > 0)
   const affinity = listAt(pod, 'spec', 'affinity', 'podAffinity', REQUIRED)
   const antiAffinity = listAt(pod, 'spec', 'affinity', 'podAntiAffinity', REQUIRED)
   const running = [...containers, ...initContainers.filter((one) => textAt(one, 'restartPolicy') === 'Always')]

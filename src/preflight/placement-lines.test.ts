@@ -23,3 +23,12 @@ test('states the cost of losing the LINSTOR controller, and does not advise a se
   expect(finding?.reason).toContain('15 s')
   expect(finding?.next).not.toContain('replicas')
 })
+
+test.each([
+  [{}, []],
+  [{ hasMachine: true }, [expect.stringContaining('MachineHealthCheck')]],
+  [{ labels: { 'node-manager.deckhouse.io/fencing-enabled': '' } }, [expect.stringContaining('Deckhouse')]],
+])('a Node with %j shows whether another controller would remove it or its pods', (node, reasons) => {
+  const placement = { rooms: new Map([['a1', 'a']]), pods: [], nodes: [{ name: 'a1', isKept: false, ...node }] }
+  expect(placementLines.flatMap(({ findings }) => findings(placement).map(({ reason }) => reason))).toEqual(reasons)
+})

@@ -11,6 +11,9 @@ export interface Placement {
     readonly name: string
     /** The cluster autoscaler leaves it alone. */
     readonly isKept: boolean
+    readonly labels?: Readonly<Record<string, string>>
+    /** It belongs to a Machine of Cluster API or OpenShift, whose controller may run in another cluster. */
+    readonly hasMachine?: boolean
   }[]
 }
 
@@ -19,6 +22,7 @@ const CONTROL = /(?:^|-)(virt-api|virt-controller|linstor-controller|linstor-csi
 /** Every node needs these pods for its volumes and VMs. */
 const ON_NODE = /(?:^|-)(linstor-satellite|linstor-csi-node|virt-handler|csi-[\w-]*(?:node|plugin))[-.]/
 const DESCHEDULER = /(?:^|\/)descheduler(?:[:@]|$)/
+const DECKHOUSE_FENCING = 'node-manager.deckhouse.io/fencing-enabled'
 const AUTOSCALER = /cluster-autoscaler|karpenter/
 
 interface Loss {
@@ -93,7 +97,20 @@ function bound({ pods = [] }: Placement): readonly CheckFinding[] {
 function movers({ pods = [], nodes, rooms }: Placement): readonly CheckFinding[] {
   const runs = (image: RegExp): boolean => pods.some(({ images }) => images.some((one) => image.test(one)))
   const removable = nodes.filter(({ name, isKept }) => rooms.has(name) && !isKept).map(({ name }) => name)
+  const members = nodes.filter(({ name }) => rooms.has(name))
   return [
+    ...when(
+      members.some(({ hasMachine }) => hasMachine),
+      () =>
+        warn(
+          'nodes belong to Machines: a MachineHealthCheck would delete a silent node without a proof',
+          'exclude these Machines from every MachineHealthCheck, also in a management cluster',
+        ),
+    ),
+    ...when(
+      members.some(({ labels = {} }) => DECKHOUSE_FENCING in labels),
+      () => warn("Deckhouse's fencing is on: it deletes the pods of a silent node without a proof", 'remove fencing from the NodeGroup'),
+    ),
     ...when(runs(DESCHEDULER), () =>
       warn(
         'the descheduler runs: it may evict what a fence holds back, and Kubernetes then starts that elsewhere',

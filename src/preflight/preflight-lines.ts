@@ -14,6 +14,7 @@ export interface ClusterNode extends NodeView {
   readonly kernel: string
   readonly architecture: string
   readonly isKept: boolean
+  readonly hasMachine?: boolean
 }
 
 export interface Cluster extends Neighbours, Stored, Placement {

@@ -14,10 +14,13 @@ import { readNeighbours } from './read-neighbours.ts'
 /** The annotations that keep the cluster autoscaler and Karpenter from removing a node. */
 const KEEPING = ['cluster-autoscaler.kubernetes.io/scale-down-disabled', 'karpenter.sh/do-not-disrupt']
 
+const MACHINES = ['cluster.x-k8s.io/machine', 'machine.openshift.io/machine']
+
 const clusterNode = (object: unknown): ClusterNode => ({
   ...nodeView(object),
   kernel: textAt(object, 'status', 'nodeInfo', 'kernelVersion'),
   isKept: KEEPING.some((annotation) => mapAt(object, 'metadata', 'annotations')[annotation] === 'true'),
+  hasMachine: MACHINES.some((annotation) => annotation in mapAt(object, 'metadata', 'annotations')),
   architecture: textAt(object, 'status', 'nodeInfo', 'architecture'),
 })
 

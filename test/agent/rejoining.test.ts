@@ -102,7 +102,7 @@ test('a lost room waits for an operator, with the command to type', async () => 
   await eventually('what is waited for', () => returns()?.length === 2)
   expect(returns()?.[0]).toMatchObject({
     node: 'b1',
-    waitingFor: 'an operator, as its room was lost or its configuration says so',
+    waitingFor: expect.stringMatching(/^an operator, because /) as string,
     command: 'roomfence unfence --node b1 --by NAME',
   })
   expect(Date.parse(returns()?.[0]?.since ?? '')).toBeGreaterThan(0)

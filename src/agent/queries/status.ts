@@ -129,7 +129,7 @@ function formatsStatus(state: State, membership: Membership, nowMs: number) {
     inUse,
     newest: formats.most,
     waitsFor: inUse < formats.most ? whoLacks(state, membership, formats.most, nowMs) : [],
-    raisedInSeconds: isSpoken ? seconds(process.newerFormatSinceMs + timings.formatRaiseMs - nowMs) : JSON_NULL,
+    raisedInSeconds: isSpoken ? Math.round((process.newerFormatSinceMs + timings.formatRaiseMs - nowMs) / 1000) : JSON_NULL,
   }
 }
 

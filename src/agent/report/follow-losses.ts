@@ -10,7 +10,7 @@ import {
   type FenceOutcomes,
   fenceSummary,
   type FenceSummary,
-  isOut,
+  isMissing,
   type Losses,
   lossesOf,
   MAX_FENCES,
@@ -251,7 +251,7 @@ class Follower implements FollowedLosses {
 
 /** Whether KubeVirt's objects can still change the outcomes. */
 const isOpen = ({ fence: { spec, status }, outcomes }: FenceOutcomes): boolean =>
-  !spec.dryRun && (status.phase !== 'Unfenced' || outcomes.some(isOut))
+  !spec.dryRun && (status.phase !== 'Unfenced' || outcomes.some(isMissing))
 
 function withOutcomes({ fence, outcomes }: FenceOutcomes): Fence['status']['workloads'] {
   const byName = new Map(outcomes.map((one) => [fullName(one), recordedOutcome(one)]))

@@ -1,6 +1,6 @@
 /** The gauges of fences and their VMs. They hold timestamps and totals, so no value depends on the scrape interval. */
 import { fullName } from '../../failover/fence/names.ts'
-import { isOut, type Losses } from '../../failover/outcome/losses.ts'
+import { isMissing, type Losses } from '../../failover/outcome/losses.ts'
 import type { Protection } from '../../failover/outcome/protection.ts'
 import type { Metrics } from '../../observe/metrics.ts'
 import type { Membership } from '../../protocol/membership.ts'
@@ -15,7 +15,7 @@ export function showLosses(metrics: Metrics, losses: Losses | undefined): void {
   const { vmDownSince, vmsDown, fenceStart, fenceEnd, fenceVms, fenceDowntime } = metrics
   for (const gauge of [vmDownSince, fenceStart, fenceEnd, fenceVms, fenceDowntime]) gauge.reset()
   vmsDown.set(losses?.counts.down ?? 0)
-  for (const vm of losses?.vms.filter(isOut).slice(0, MAX_VM_SERIES) ?? []) {
+  for (const vm of losses?.vms.filter(isMissing).slice(0, MAX_VM_SERIES) ?? []) {
     const labels = { vm: fullName(vm), state: vm.state, reason: vm.reason?.code ?? '', fence: vm.fence }
     vmDownSince.set(labels, secondsOf(vm.stoppedAgainAt ?? vm.lastSeenAt))
   }

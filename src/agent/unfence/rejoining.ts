@@ -3,7 +3,7 @@ import type { Configuration } from '../../config/schema.ts'
 import type { RecordedReturn } from '../../failover/fence/fence.ts'
 import { fenceId } from '../../failover/fence/names.ts'
 import type { FailoverClock } from '../../failover/run/clock.ts'
-import { noteReturns, returnCommand, waitingFor } from '../../failover/unfence/return-notes.ts'
+import { noteReturns, returnStep, waitingFor } from '../../failover/unfence/return-notes.ts'
 import type { UnfenceResult } from '../../failover/unfence/unfence.ts'
 import type { KubeClient } from '../../kubernetes/client.ts'
 import type { Log } from '../../observe/log.ts'
@@ -12,7 +12,6 @@ import { type NodeReturn, returnPolicy, reviewReturns } from '../../protocol/rej
 import type { State } from '../../protocol/state.ts'
 import type { Unfencing } from './unfencing.ts'
 import { readUnfenceReplies } from '../../failover/unfence/annotations.ts'
-import { isHeard } from '../../protocol/contact.ts'
 import { createPoll } from '../../time/poll.ts'
 
 export interface RejoiningOptions {
@@ -99,7 +98,7 @@ export function createRejoining(options: RejoiningOptions): Rejoining {
       node: one.node,
       waitingFor: waits.get(one.node)?.text ?? '',
       since: waits.get(one.node)?.since ?? '',
-      command: returnCommand(one, rejections.has(one.node)),
+      ...returnStep(one, rejections.has(one.node)),
     }))
 
   const notes = createNotes({ ...options, hasEvents: failover.events })
@@ -117,9 +116,7 @@ export function createRejoining(options: RejoiningOptions): Rejoining {
     waiting: () =>
       recorded(returns).map((wait, index) => {
         const [one, reply] = [returns[index], replies.of(wait.node)]
-        return one && reply !== undefined
-          ? { ...wait, waitingFor: `its requested un-fence (${reply})`, command: returnCommand(one, true) }
-          : wait
+        return one && reply !== undefined ? { ...wait, waitingFor: `its requested un-fence (${reply})`, ...returnStep(one, true) } : wait
       }),
     readReplies: replies.read,
   }
@@ -131,8 +128,7 @@ function createReplies({ client, clock, state, signal }: RejoiningOptions) {
   return {
     of: (node: string): string | undefined => (clock.nowMs() - readAtMs < REPLIES_COUNT_MS ? replies.get(node) : undefined),
     read: async (): Promise<void> => {
-      const isAnyBack = [...state().epoch.fences.keys()].some((node) => isHeard(state(), node, clock.nowMs()))
-      if (!isAnyBack || !state().process.isApiReachable || clock.nowMs() - readAtMs < REPLIES_EVERY_MS) return
+      if (state().epoch.fences.size === 0 || !state().process.isApiReachable || clock.nowMs() - readAtMs < REPLIES_EVERY_MS) return
       readAtMs = clock.nowMs()
       replies = await readUnfenceReplies(client, { signal, timeoutMs: REPLIES_WITHIN_MS }).catch(() => new Map())
     },

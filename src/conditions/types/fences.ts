@@ -1,4 +1,5 @@
 /** Conditions of a fence, from the first silence to the un-fence. Pure. */
+import { returnCommand } from '../../failover/fence/return-command.ts'
 import { isCopied, isHeard } from '../../protocol/contact.ts'
 import { waitingFences } from '../../protocol/fence-proposal.ts'
 import { fencedNodes } from '../../protocol/membership.ts'
@@ -74,11 +75,11 @@ function proofFindings({ state, nowMs }: Known): readonly ConditionFinding[] {
 function returnFindings({ state, returns }: Known): readonly ConditionFinding[] {
   // On a fenced node these commands may be rejected. `NotInService` has its next step.
   if (state.epoch.own?.standing === 'fenced') return []
-  const alike = Map.groupBy(returns, ({ node, waitingFor, command }) => `${waitingFor}\n${command.replace(`node ${node}`, '')}`)
+  const alike = Map.groupBy(returns, ({ waitingFor, step }) => `${waitingFor}\n${step}`)
   return [...alike.values()].flatMap((group) => {
     const subject = group.map(({ node }) => node)
-    return group.slice(0, 1).map(({ node, waitingFor, command }) => ({
-      ...warn(`${subject.join(', ')} fenced, waiting for ${waitingFor}`, command.replace(`node ${node}`, `node ${subject.join(',')}`)),
+    return group.slice(0, 1).map(({ waitingFor, step }) => ({
+      ...warn(`${subject.join(', ')} fenced, waiting for ${waitingFor}`, returnCommand(step, subject)),
       subject,
     }))
   })

@@ -109,7 +109,7 @@ function standingFindings({ state, nowMs, returns }: Known): readonly ConditionF
 
 /** The next step, if an operator has requested the node's un-fence already. */
 const requestedReturn = (node: string, returns: Known['returns']): string | undefined =>
-  returns.find((one) => one.node === node && one.command.startsWith('wait'))?.command
+  returns.find((one) => one.node === node && one.step === 'wait')?.command
 
 function permitFindings({ state, nowMs, returns }: Known): readonly ConditionFinding[] {
   if (hasPermit(state, nowMs)) return []

@@ -2,6 +2,7 @@
 import { otherTimes, whoLacks } from '../../protocol/agreement.ts'
 import { contactOf, isHeard } from '../../protocol/contact.ts'
 import type { Member } from '../../protocol/membership.ts'
+import { isWitnessInReach } from '../../protocol/witness-view.ts'
 import { type CheckFinding, fail, secondsAgo, warn, when } from '../check-line.ts'
 import type { ConditionType } from '../condition.ts'
 import { type Known, peersOf } from '../known.ts'
@@ -111,12 +112,13 @@ function timesFindings({ state, nowMs }: Known): readonly CheckFinding[] {
   return when(others.length > 0, () => (membership.times ? warn(text, next) : fail(`${text}: a proof may come too early`, next)))
 }
 
-/** Silent nodes are reported by `PeerSilent`. */
+/** The version of a silent node or witness is unknown. `PeerSilent` and `WitnessUnavailable` report those. */
 function versionFindings({ state, nowMs }: Known): readonly CheckFinding[] {
   const { membership } = state.durable
   const lacking = membership ? whoLacks(state, membership, state.formats.most, nowMs) : []
   const silent = new Set<string>(membership?.members.filter(({ node }) => !isHeard(state, node, nowMs)).map(({ node }) => node))
-  const older = lacking.filter((name) => !silent.has(name))
+  const isNode = (name: string): boolean => membership?.members.some(({ node }) => node === name) === true
+  const older = lacking.filter((name) => (isNode(name) ? !silent.has(name) : isWitnessInReach(state, nowMs)))
   return when(older.length > 0, () => warn(`${older.join(', ')}: an older version, so nothing new is used yet`, 'update them, too'))
 }
 

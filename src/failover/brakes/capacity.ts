@@ -14,7 +14,7 @@ export interface Amount {
   readonly pods: number
 }
 
-export type Refusal = { readonly code: Filter } | { readonly code: 'Insufficient'; readonly resource: string }
+type Refusal = { readonly code: Filter } | { readonly code: 'Insufficient'; readonly resource: string }
 
 export type Fit =
   | { readonly answer: 'fits' }

@@ -160,6 +160,8 @@ export interface RecordedReturn {
   readonly waitingFor: string
   /** RFC 3339. */
   readonly since: string
+  /** `wait`: an un-fence was requested and rejected, and is retried. Absent in the Fences of earlier releases. */
+  readonly step?: 'unfence' | 'end-maintenance' | 'wait'
   /** What an operator may type to end the wait. */
   readonly command: string
 }

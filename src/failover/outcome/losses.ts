@@ -40,7 +40,7 @@ function countsOf(outcomes: readonly VmOutcome[]): FenceSummary['counts'] {
 
 export const noLosses: Losses = { fences: [], vms: [], counts: countsOf([]) }
 
-export const isOut = ({ state }: VmOutcome): boolean => state === 'down' || state === 'starting'
+export const isMissing = ({ state }: VmOutcome): boolean => state === 'down' || state === 'starting'
 
 export function fenceSummary({ fence, outcomes }: FenceOutcomes): FenceSummary {
   const { spec, status, createdAt } = fence
@@ -60,7 +60,7 @@ export function fenceSummary({ fence, outcomes }: FenceOutcomes): FenceSummary {
 export function lossesOf(followed: readonly FenceOutcomes[], older: readonly FenceSummary[] = []): Losses {
   const oldestFirst = followed.filter(({ fence }) => !fence.spec.dryRun).toSorted((a, b) => a.fence.spec.epoch - b.fence.spec.epoch)
   const listed = oldestFirst.flatMap(({ fence, outcomes }, index) =>
-    fence.status.phase !== 'Unfenced' || index === oldestFirst.length - 1 ? outcomes : outcomes.filter(isOut),
+    fence.status.phase !== 'Unfenced' || index === oldestFirst.length - 1 ? outcomes : outcomes.filter(isMissing),
   )
   // A VM that was lost twice is listed with the later fence.
   const vms = [...new Map(listed.map((vm) => [fullName(vm), vm])).values()].sort(byAttention)

@@ -5,13 +5,15 @@ import { nodeView, paths } from '../../kubernetes/resources.ts'
 import type { NodeReturn, ReturnPolicy, ReturnWait } from '../../protocol/rejoin.ts'
 import { type FenceStatus, type RecordedReturn } from '../fence/fence.ts'
 import { fenceId } from '../fence/names.ts'
+import { returnCommand } from '../fence/return-command.ts'
 import { startEventWriter } from '../run/events.ts'
 
 const seconds = (ms: number): string => `${Math.round(ms / 1_000)} s`
 
 const words: Readonly<Record<ReturnWait, (policy: ReturnPolicy) => string>> = {
   maintenance: () => 'the end of its maintenance',
-  operator: () => 'an operator, as its room was lost or its configuration says so',
+  operator: ({ nodes }) =>
+    nodes === 'manual' ? 'an operator, because failover.rejoin is set to manual' : 'an operator, because its whole room was lost',
   agent: () => 'its agent, which is not heard',
   version: () => 'the version of roomfence that the others have',
   kill: () => 'its agent to kill what it still runs',
@@ -25,10 +27,9 @@ export function waitingFor({ waitsFor }: NodeReturn, policy: ReturnPolicy, refus
 }
 
 /** @param isRefused its un-fence was requested already, and waits for a check or a back-off, so repeating the request would change nothing */
-export function returnCommand({ node, waitsFor }: NodeReturn, isRefused: boolean): string {
-  if (waitsFor === 'maintenance') return `roomfence end-maintenance --node ${node} --by NAME`
-  const command = `roomfence unfence --node ${node} --by NAME`
-  return isRefused ? `wait: it is retried by itself. To skip every check except the kill: ${command} --force` : command
+export function returnStep({ node, waitsFor }: NodeReturn, isRefused: boolean): Pick<RecordedReturn, 'step' | 'command'> {
+  const step = waitsFor === 'maintenance' ? 'end-maintenance' : isRefused ? 'wait' : 'unfence'
+  return { step, command: returnCommand(step, [node]) }
 }
 
 export interface NotingOptions {

@@ -2,6 +2,7 @@
 import { monotonicMs } from '../../stand-ins/storage/replica.ts'
 import { API_SITE } from '../../stand-ins/nodes/rooms.ts'
 import { WITNESS_SITE } from './agent-configurations.ts'
+import { compareLoss } from './compare.ts'
 import { controlPlaneLost } from './control-plane-lost.ts'
 import { returningVms, type Controls, type Scenario, switchHosts } from './controls.ts'
 import { PARTED_MOMENT } from './excuse.ts'
@@ -97,11 +98,14 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
     run: async (controls) => {
       const nodes = new Set(nodesIn(controls, B))
       const lost = vmsOn(controls, nodes)
+      const { hasWatchdog, freeze } = controls.demo.options
+      const compare = hasWatchdog || freeze ? await compareLoss(controls, B, nodesIn(controls, A)[0] ?? '') : undefined
       await controls.powerOff(B)
       if (!(await untilFenced(controls, [...nodes]))) return
-      const { hasWatchdog, freeze } = controls.demo.options
-      if (hasWatchdog || freeze) await untilBack(controls, lost, nodes)
-      else {
+      if (compare) {
+        await untilBack(controls, lost, nodes)
+        await compare()
+      } else {
         await waitsForAnotherProof(controls)
         controls.confirmDead([...nodes])
         await untilBack(controls, lost, nodes)
