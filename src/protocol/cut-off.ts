@@ -9,14 +9,17 @@ export const MISSED_READS = 2
 
 /**
  * Called at each tick, `elapsedMs` after the last. A peer that falls silent while this node has no majority gets `detectNodeMs` to return.
- * That time runs only while this node has a majority, and is granted once for each silence, so a flapping majority uses it up too.
+ * That time runs only while this node has a majority, and is granted once for each silence, so a flapping majority uses it up too. A majority
+ * in which this node is outnumbered does not count: if the witness has its own path, a small site keeps one while all switches are down.
  */
 export function reviewOutage(state: State, elapsedMs: number, nowMs: number): void {
   const { durable, process, timings } = state
-  const hasMajority = process.majoritySinceMs !== Infinity
+  const { membership } = durable
+  if (!membership) return
+  const hasMajority = process.majoritySinceMs !== Infinity && !isOutnumbered(state, membership, nowMs)
   // Every agent starts without a majority.
   if (!hasMajority && !process.hasHadPermit && nowMs - process.startedAtMs <= timings.permitMs) return
-  for (const { node } of durable.membership?.members ?? []) {
+  for (const { node } of membership.members) {
     const contact = contactOf(state, node)
     if (hasMajority) contact.returnWithinMs = Math.max(0, contact.returnWithinMs - Math.min(elapsedMs, nowMs - process.majoritySinceMs))
     else if (lastLifeMs(contact) >= contact.outageAtMs) {

@@ -27,9 +27,9 @@ const shuffled = (random: Random, nodes: readonly string[]): readonly string[] =
     .map(({ node }) => node)
 
 /** All ports go down within 2 s, and return within 15 s of each other. */
-function switchRestart(random: Random, nodes: readonly string[], options: Partial<WorldOptions> = {}): Day {
+function switchRestart(random: Random, nodes: readonly string[], options: Partial<WorldOptions> = {}, others = ['witness', 'api']): Day {
   const backMs = START_MS + random.between(30_000, 200_000)
-  const ports = [...nodes, 'witness', 'api'].map((name) => ({
+  const ports = [...nodes, ...others].map((name) => ({
     name,
     downMs: START_MS + random.between(0, 2_000),
     upMs: backMs + random.between(0, 15_000),
@@ -72,6 +72,9 @@ export const events: Readonly<Record<string, Event>> = {
   // A single node in the preferred room would be a majority by itself.
   'switch restart, no witness': (random, nodes) =>
     inRoom('a', nodes).length > 1 ? switchRestart(random, nodes, { hasWitness: false }) : undefined,
+  // A node that is alone in its room cannot tell this from a link cut.
+  'switch restart, the witness stays reachable': (random, nodes) =>
+    withMates(nodes).length === nodes.length ? switchRestart(random, nodes, {}, ['api']) : undefined,
   'switch restart, an NFS pod on each node': (random, nodes) => switchRestart(random, nodes, { array: { homes: nodes } }),
   'a node reaches only the witness': isolation(false),
   'a node sends but does not receive': isolation(true),
