@@ -18,8 +18,11 @@ export function count(counters: Map<string, number>, event: Event): boolean {
   const { object, fields } = event
   const connection = `${fields.get('name')} ${fields.get('peer-node-id')}`
   const losses = counters.get(`loss ${connection}`)
-  if (object === 'connection' && fields.get('connection') === 'Connected' && losses !== undefined)
+  if (object === 'connection' && fields.get('connection') === 'Connected' && losses !== undefined) {
+    const former = counters.get(`connect ${connection}`)
+    if (former !== undefined && former !== losses) counters.set(`former connect ${connection}`, former)
     counters.set(`connect ${connection}`, losses)
+  }
   const counter = counterOf(event)
   if (counter !== undefined) counters.set(counter, (counters.get(counter) ?? 0) + 1)
   return counter !== undefined
@@ -34,11 +37,13 @@ export function withCounters(resource: Resource, before: Counters, after: Counte
   const connections = resource.connections.map((connection) => {
     const losses = before.get(`loss ${resource.name} ${connection.peerNodeId}`)
     const lossesAtConnect = after.get(`connect ${resource.name} ${connection.peerNodeId}`)
+    const lossesAtFormerConnect = after.get(`former connect ${resource.name} ${connection.peerNodeId}`)
     const resyncs = after.get(`resync ${resource.name} ${connection.peerNodeId}`)
     return {
       ...connection,
       ...(losses !== undefined && { losses }),
       ...(lossesAtConnect !== undefined && { lossesAtConnect }),
+      ...(lossesAtFormerConnect !== undefined && { lossesAtFormerConnect }),
       ...(resyncs !== undefined && { resyncs }),
     }
   })

@@ -45,6 +45,23 @@ describe('memory', () => {
   })
 
   test.each([
+    [0, true],
+    [3, false],
+  ])('after a reconnect, a report may be about an unseen connection that began at loss %i: confirmed is %s', (former, isVouched) => {
+    const healthy = recorded('healthy.status-9.22.txt')
+    const stating = (losses: number, receivedAtMs: number) => ({
+      statementOf: () => ({ isConnected: true, isUpToDate: true, losses, receivedAtMs }),
+    })
+    const readings = [
+      readingOf(healthy, 0, stating(0, 0)),
+      readingOf(healthy, 6_000, stating(0, 6_000)),
+      readingOf(withConnections(healthy, { connectionState: 'Connecting', losses: 3 }), 7_000, stating(0, 6_000)),
+      readingOf(withConnections(healthy, { losses: 6, lossesAtConnect: 6, lossesAtFormerConnect: former }), 11_000, stating(3, 9_000)),
+    ]
+    expect(readings.reduce(remember, new Map()).get('node-b1')?.isVouched).toBe(isVouched)
+  })
+
+  test.each([
     ['a higher loss counter', [{ losses: 4, isUpToDate: true }], true],
     ['a higher counter, and that the replica is skipped', [{ losses: 4, isUpToDate: false }], false],
     ['the counter of the lost connection', [{ losses: 1, isUpToDate: true }], false],

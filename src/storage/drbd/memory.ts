@@ -104,14 +104,16 @@ function withAbsentClients(known: PeerMemory, memory: ReplicaMemory, { resource,
 
 /**
  * Reports about the previous connection do not apply to this one. The peer has left it behind if it reported the loss. That report rarely
- * arrives over a link that is down, so a higher loss counter shows the same. Neither helps if no reading here saw the loss.
+ * arrives over a link that is down, so a higher loss counter shows the same. Neither helps if no reading here saw the loss,
+ * or if a whole connection came and went unseen, because the report may be about that one.
  */
 function noticedByPeer(
   known: PeerMemory,
   hasFlapped: boolean,
+  hasMissedOne: boolean,
   statement: PeerStatement | undefined,
 ): Pick<PeerMemory, 'hasPeerNoticed' | 'formerPeerLosses'> {
-  if (hasFlapped && known.lostAtMs === undefined) return { hasPeerNoticed: false, formerPeerLosses: undefined }
+  if (hasMissedOne || (hasFlapped && known.lostAtMs === undefined)) return { hasPeerNoticed: false, formerPeerLosses: undefined }
   const formerPeerLosses = known.lostAtMs === undefined ? known.formerPeerLosses : known.peerLosses
   return { hasPeerNoticed: known.hasPeerNoticed || (statement?.losses ?? -1) > (formerPeerLosses ?? Infinity), formerPeerLosses }
 }
@@ -124,7 +126,8 @@ function whileConnected(known: PeerMemory, peer: string, { resource, readAtMs, m
   const hasFlapped = known.losses !== undefined && losses !== known.losses
   const isNew = known.lostAtMs !== undefined || hasFlapped
   const statement = statementOf(peer)
-  const { hasPeerNoticed, formerPeerLosses } = noticedByPeer(known, hasFlapped, statement)
+  const hasMissedOne = (connection?.lossesAtFormerConnect ?? 0) > (known.losses ?? Infinity)
+  const { hasPeerNoticed, formerPeerLosses } = noticedByPeer(known, hasFlapped, hasMissedOne, statement)
   const connectedAtMs = isNew ? readAtMs : (known.connectedAtMs ?? -Infinity)
   // A Secondary that loses its Primary is Consistent until the other peers answer or time out. That says nothing new about this connection.
   const isUndecided =

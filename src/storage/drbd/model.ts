@@ -92,6 +92,8 @@ export interface Connection {
   readonly losses?: number
   /** The value of `losses` when the connection last came up. Reveals a whole connection between two readings. */
   readonly lossesAtConnect?: number
+  /** The same for the connection before that one. */
+  readonly lossesAtFormerConnect?: number
   /** How often events2 reported the peer's disk as Inconsistent. A short resync fits between two readings. */
   readonly resyncs?: number
 }
