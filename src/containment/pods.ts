@@ -7,7 +7,7 @@ import { type KernelFiles, type OpenVolume, openVolumeFinder, type VolumeMemory 
 import { pauseAll, resumeAll } from './pause.ts'
 import { type ContainmentConfiguration, whyBlind } from './sight.ts'
 import { isSlow, type Unverified } from './verification.ts'
-import { isLauncher, type Workload, workloadFinder } from './workloads.ts'
+import { isHotplugPod, isLauncher, type Workload, workloadFinder } from './workloads.ts'
 
 export interface PodsOptions {
   /** Pods that are left alone, by uid. */
@@ -46,6 +46,7 @@ const NOTICE_EACH = 10
 
 async function hasOnlyDrbdVms(found: readonly Workload[], open: readonly OpenVolume[]): Promise<boolean> {
   const areLaunchers = await Promise.all(found.map(({ directory }) => isLauncher(directory)))
+  for (const { podUid, directory } of found) if (open.some((one) => one.podUid === podUid) && (await isHotplugPod(directory))) return false
   const vms = found.filter((_, index) => areLaunchers[index])
   return vms.length > 0 && vms.every(({ podUid, volumePaths }) => volumePaths.length > 0 && !open.some((one) => one.podUid === podUid))
 }

@@ -98,6 +98,12 @@ export async function driverIn(file: string): Promise<string> {
 export const isLauncher = async (directory: string): Promise<boolean> =>
   (await namesIn(join(directory, 'volumes', 'kubernetes.io~empty-dir'))).includes('libvirt-runtime')
 
+/** KubeVirt mounts a hot-plugged disk in a pod of its own, which has this emptyDir and none for libvirt. */
+export async function isHotplugPod(directory: string): Promise<boolean> {
+  const names = await namesIn(join(directory, 'volumes', 'kubernetes.io~empty-dir'))
+  return names.includes('hotplug-disks') && !names.includes('libvirt-runtime')
+}
+
 /**
  * Recognises a StatefulSet pod by the ordinal in its host name, which the kubelet writes to `etc-hosts`. Random suffixes have five
  * characters, and a static pod's uid has no hyphen. Pods on the host network are missed (docs/limits.md).

@@ -3,6 +3,7 @@ import type { KubeClient } from '../../kubernetes/client.ts'
 import type { ContainmentLevel } from '../../protocol/process.ts'
 import { type Containing, type ContainingOptions, createContaining } from './containing.ts'
 import { isGuest } from '../../containment/guest.ts'
+import { firstEvictionMs } from './eviction.ts'
 import { type LongGraceOptions, watchLongGrace } from './long-grace.ts'
 import { createPetting, type Petting } from './petting.ts'
 import { createResetting, type Resetting } from './reset.ts'
@@ -47,7 +48,14 @@ export interface GuardOptions extends ContainingOptions {
 }
 
 function watchFacts(options: GuardOptions, { openVolumes, isEmpty, areVmsOnDrbd }: Containing, { isBlind }: Sight): () => void {
-  const longGraceMs = watchLongGrace({ mayReleaseVolumes: async () => false, ...options, areVmsOnDrbd })
+  const { client, configuration } = options
+  const longGraceMs = watchLongGrace({
+    mayReleaseVolumes: async () => false,
+    ...options,
+    areVmsOnDrbd,
+    openPods: () => openVolumes().flatMap(({ podUid }) => podUid ?? []),
+    firstEvictionMs: async (podUids) => client && firstEvictionMs(client, configuration.node, podUids),
+  })
   return watchWorkloads({ ...options, openVolumes, isEmpty, isBlind, longGraceMs })
 }
 

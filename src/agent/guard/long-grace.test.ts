@@ -1,4 +1,5 @@
 import { readFileSync } from 'node:fs'
+import { setImmediate } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import { agent } from '../../../test/support/protocol-states.ts'
 import type { KnownDrbd } from '../../storage/drbd/drbdsetup.ts'
@@ -30,6 +31,7 @@ test.each<readonly [string, Partial<LongGraceOptions>, number | undefined]>([
   ['by default', {}, 240_000],
   ['if a period is configured', { configuration: { containment: { unmountGraceMs: 20_000 } } }, undefined],
   ['without the right to release volumes', { mayReleaseVolumes: async () => false }, undefined],
+  ['with a pod that Kubernetes evicts sooner', { firstEvictionMs: async () => 60_000 }, undefined],
   ['with a VM on other storage', { areVmsOnDrbd: () => false }, undefined],
   ['without freeze mode', { drbd: { snapshot: () => drbdWith('dont-care') } }, undefined],
 ])('the long grace period %s', async (_, change, graceMs) => {
@@ -41,9 +43,11 @@ test.each<readonly [string, Partial<LongGraceOptions>, number | undefined]>([
     nowMs: () => 0,
     areVmsOnDrbd: () => true,
     mayReleaseVolumes: async () => true,
+    openPods: () => ['backup'],
+    firstEvictionMs: async () => 300_000,
     ...change,
   })
   expect(review()).toBeUndefined()
-  await Promise.resolve()
+  await setImmediate()
   expect(review()).toBe(graceMs)
 })

@@ -31,6 +31,10 @@ export interface LongGraceOptions {
   readonly areVmsOnDrbd: () => boolean
   /** Without this right, a node's VMs wait for the proof of its other pods. Undefined if no API server answers. */
   readonly mayReleaseVolumes: () => Promise<boolean | undefined>
+  /** The pods that have an open volume, by uid. */
+  readonly openPods: () => readonly string[]
+  /** Kubernetes must not replace such a pod while this node's kernel can still write for it. Undefined if no API server answers. */
+  readonly firstEvictionMs: (podUids: readonly string[]) => Promise<number | undefined>
 }
 
 const JUDGE_EVERY_MS = 1_000
@@ -41,22 +45,29 @@ const ASK_AGAIN_MS = 10_000
 export function watchLongGrace(options: LongGraceOptions): () => number | undefined {
   const { configuration, drbd, state, nowMs } = options
   let [judgeAtMs, askAtMs] = [-Infinity, -Infinity]
-  let [doFreeze, mayRelease] = [false, false]
-  const ask = async (): Promise<void> => {
+  let isFreezeMode = false
+  /** The pods for which the API server last allowed the long period. */
+  let allowedFor: readonly string[] | undefined
+  let askedFor = ''
+  const ask = async (podUids: readonly string[]): Promise<void> => {
     askAtMs = Infinity
-    const answer = await options.mayReleaseVolumes()
-    mayRelease = answer ?? mayRelease
-    askAtMs = nowMs() + (answer === undefined ? ASK_AGAIN_MS : ASK_EVERY_MS)
+    askedFor = podUids.join()
+    const [mayRelease, evictionMs] = await Promise.all([options.mayReleaseVolumes(), options.firstEvictionMs(podUids)])
+    const isAnswered = mayRelease !== undefined && evictionMs !== undefined
+    if (isAnswered) allowedFor = mayRelease && evictionMs >= LONG_GRACE_MS ? podUids : undefined
+    askAtMs = nowMs() + (isAnswered ? ASK_EVERY_MS : ASK_AGAIN_MS)
   }
   return () => {
     if (configuration.containment.unmountGraceMs !== undefined || !options.areVmsOnDrbd()) return undefined
-    if (nowMs() >= askAtMs) void ask()
+    const podUids = options.openPods()
+    if (nowMs() >= askAtMs || (askAtMs !== Infinity && podUids.join() !== askedFor)) void ask(podUids)
     const snapshot = nowMs() >= judgeAtMs ? drbd.snapshot() : undefined
     // A failed reading changes nothing, because it may be the first sign of the outage.
     if (snapshot && snapshot.kind !== 'unknown') {
       judgeAtMs = nowMs() + JUDGE_EVERY_MS
-      doFreeze = snapshot.kind === 'known' && doWritersFreeze(snapshot, (peer) => state().epoch.fences.has(peer as NodeId))
+      isFreezeMode = snapshot.kind === 'known' && doWritersFreeze(snapshot, (peer) => state().epoch.fences.has(peer as NodeId))
     }
-    return doFreeze && mayRelease ? LONG_GRACE_MS : undefined
+    const isAllowed = allowedFor !== undefined && podUids.every((uid) => allowedFor?.includes(uid))
+    return isFreezeMode && isAllowed ? LONG_GRACE_MS : undefined
   }
 }
