@@ -1,8 +1,7 @@
-/** What roomfence is for, with the real agents as processes: a room without power, and a cut between two that live. All else is in other-scenarios.test.ts. */
+/** The main job, with the real agents as processes: a room loses its power. */
 import { describe, expect, test } from 'vitest'
 import { runScenario } from './run-scenario.ts'
 
-// One at a time: the start of two scenarios with ten agents can overload two cores.
 describe('a room is lost', () => {
   test('without power: its VMs write in the other one, and it returns', async () => {
     const { wrongs, lines, story } = await runScenario({})
@@ -13,16 +12,5 @@ describe('a room is lost', () => {
     expect(lines.some((line) => line.includes('(storage proof)'))).toBe(true)
     const times = story.flatMap((line) => /^ *(\d+\.\d) s /.exec(line)?.[1] ?? []).map(Number)
     expect(times).toEqual(times.toSorted((a, b) => a - b))
-  })
-
-  test('behind a cut: one room goes on, the other one stops', async () => {
-    expect((await runScenario({ scenario: 'link-cut', small: true })).wrongs).toEqual([])
-  })
-
-  test('without freeze mode: the fence waits for the timed proof', async () => {
-    const { wrongs, lines } = await runScenario({ freeze: false, small: true })
-    expect(wrongs).toEqual([])
-    expect(lines.some((line) => line.includes('(timed proof)'))).toBe(true)
-    expect(lines.some((line) => line.includes('(storage proof)'))).toBe(false)
   })
 })

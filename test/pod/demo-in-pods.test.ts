@@ -8,8 +8,6 @@ import { until } from '../support/timing.ts'
 import { isFrozen } from './cgroups.ts'
 import { openPodLab, type PodLab } from './lab.ts'
 
-/** As all scenarios of the demo: where the machine is busy, DRBD may have reconnected right before the loss, which then rightly waits for an operator. */
-const again = { retry: 1 }
 let lab: PodLab
 /** The demo removes its own folder while the last containers still write there. */
 let directory: string
@@ -32,11 +30,11 @@ async function expectGoodEnd(scenario: string): Promise<void> {
   expect(wrongs).toEqual([])
 }
 
-test('a room loses its power: its VMs write in the other one, and it returns', again, async () => {
+test('a room loses its power: its VMs write in the other one, and it returns', async () => {
   await expectGoodEnd('room-power')
 })
 
-test('a room is cut off: its agents find what runs there, and stop it', again, async () => {
+test('a room is cut off: its agents find what runs there, and stop it', async () => {
   const workloads = () => ['b1', 'b2'].flatMap((node) => globSync(join(lab.cgroupOf(node).folder, 'kubepods/*/*/workload')))
   // The demo ends well without that, too: its volumes freeze, and its kubelets end what was deleted.
   const stopped = until('a pod stands still', 60_000, () => workloads().some(isFrozen)).catch((error: unknown) => error)

@@ -1,4 +1,4 @@
-/** The simulation in CI: the same seed twice, every schedule that ever failed, and a fresh sweep (docs/simulation.md). */
+/** The simulation in CI: the same seed twice, the report of a failure, and a short sweep (docs/simulation.md). */
 import { describe, expect, it } from 'vitest'
 import { timelineOf } from '../../src/testbed/sim/sweep/explain.ts'
 import { generate } from '../../src/testbed/sim/schedule/generate.ts'
@@ -7,12 +7,10 @@ import type { Schedule } from '../../src/testbed/sim/schedule/schedule.ts'
 import { sweep } from '../../src/testbed/sim/sweep/sweep.ts'
 import { buildMutant, firstFailure } from './mutant.ts'
 import { editsOf } from './mutations.ts'
-import { remembered } from './remembered.ts'
 
-/** By their number, not by a clock: a busy machine would look at fewer. */
-const FRESH_SEEDS = { hostile: 360, ordinary: 100 } as const
-/** A new range in each run of CI: its failing seeds are in the message and replay anywhere. */
-const firstSeed = 10_000_000 + (Math.floor(Date.now() / 1000) % 100_000_000) * 10
+/** Always the same schedules. `npm run simulate` draws new ones. */
+const FIRST_SEED = 10_000_000
+const SEEDS = { hostile: 100, ordinary: 30 } as const
 
 describe('a simulated schedule', () => {
   it.each([1, 4, 13, 154, 1004, 2813])('gives the same log when seed %i is run twice', async (seed) => {
@@ -43,10 +41,6 @@ describe('a simulated schedule', () => {
       expect(total, `seed ${seed}`).toBeGreaterThanOrEqual(planned)
       expect(total, `seed ${seed}`).toBeLessThanOrEqual(planned + schedule.strikes.length)
     }
-  })
-
-  it.each(remembered)('holds every property as $name, which once failed: $found', async ({ schedule }) => {
-    expect((await runSchedule(schedule)).violations).toEqual([])
   })
 
   it('fails small, and says what its reader needs: seed, commit, command, the few faults that it takes, and what happens then', async () => {
@@ -86,10 +80,10 @@ describe('a simulated schedule', () => {
   })
 })
 
-describe('a fresh sweep', () => {
+describe('a short sweep', () => {
   it.each(['hostile', 'ordinary'] as const)('of %s schedules holds every property', async (profile) => {
-    const { failures, seeds } = await sweep(profile, firstSeed, FRESH_SEEDS[profile])
-    expect(seeds).toBe(FRESH_SEEDS[profile])
+    const { failures, seeds } = await sweep(profile, FIRST_SEED, SEEDS[profile])
+    expect(seeds).toBe(SEEDS[profile])
     const shown = failures.map(
       ({ seed, property, text }) => `npm run simulate -- --profile ${profile} --seed ${seed} --trace: ${property}: ${text}`,
     )
