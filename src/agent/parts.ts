@@ -21,6 +21,7 @@ import type { Surroundings } from './surroundings.ts'
 import { createVerdicts, type Verdicts } from './journal/verdicts.ts'
 import { createDrbd } from '../storage/drbd/drbdsetup.ts'
 import { createHost } from '../storage/drbd/runtime/host.ts'
+import { resourceOfHandle } from '../kubernetes/linstor-volume.ts'
 import { createPodVolumes } from '../storage/drbd/runtime/pod-volumes.ts'
 import { stalledBy } from '../storage/drbd/replicas/brake.ts'
 
@@ -120,7 +121,7 @@ const storageAdapters = (
   configuration: configuration.drbd,
   drbd: createDrbd(configuration.drbd, { nowMs }),
   host: createHost({ ...configuration, nowMs }),
-  hasPod: createPodVolumes(configuration.containment.kubeletDirectory),
+  hasPod: createPodVolumes(configuration.containment.kubeletDirectory, resourceOfHandle),
 })
 
 /** Dispatches each received message. */

@@ -221,13 +221,6 @@ test('a warning ends with 0, a failure with 1, and each stands under its line', 
   expect(checkText(failed)).toContain(`${failed.length - 1} pass, 0 warn, 1 fail`)
 })
 
-test('a connection to a fenced peer does not count as missing freeze mode', () => {
-  const volumes = [{ ...volume, hasFreezeMode: false, reasons: ['fencing to b1 is dont-care, but must be resource-and-stonith'] }]
-  const outcome = ({ known }: { readonly known: Known }) =>
-    checkAll({ ...known, storage: { ...known.storage, volumes } }).find(({ id }) => id === 'FreezeModeMissing')?.outcome
-  expect([outcome(healthy()), outcome(healthy(fencing(first, 'b1')))]).toEqual(['warn', 'pass'])
-})
-
 test('features that are not configured have no line', () => {
   expect(checkText(checkAll(healthy().known))).toContain('Metro')
   expect(checkText(checkAll({ ...healthy().known, arrays: [], bmcs: [] }))).not.toMatch(/Metro|power switch|datastore/)

@@ -117,11 +117,9 @@ test('advises turning quorum off only in freeze mode', async () => {
   expect([await changed(1), await changed(2)].map(isAdvised)).toEqual([false, true])
 })
 
-test('names a volume without a DRBD layer, and one of an unknown form', async () => {
+test('names a volume without a DRBD layer', async () => {
   const recording = recordings[2] as Recording
   const definitions = [{ name: 'pvc-plain', resource_group_name: 'plain', layer_data: [{ type: 'STORAGE' }] }]
   const linstor = await read({ ...recording, rest: { ...recording.rest, 'resource-definitions': definitions } })
-  const found = findings({ ...linstor, unknownForms: [{ volume: 'pv-1', unknown: 'the handle "a/b"' }] }).join('\n')
-  expect(found).toContain('pvc-plain: it has no DRBD layer')
-  expect(found).toContain('pv-1: the handle "a/b" is unknown')
+  expect(findings(linstor).join('\n')).toContain('pvc-plain: it has no DRBD layer')
 })

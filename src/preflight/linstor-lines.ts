@@ -48,11 +48,16 @@ export interface Linstor {
   readonly isFreezing?: boolean
   /** Satellites outside the hosts' network: DRBD's connections end with their pods. */
   readonly podNetwork: readonly string[]
-  /** PersistentVolumes whose handle or attribute this version does not know. */
-  readonly unknownForms?: readonly { readonly volume: string; readonly unknown: string }[]
 }
 
+export type OddVolume = { readonly volume: string } & (
+  | { readonly kind: 'unknown-form'; readonly unknown: string }
+  /** The node rebooted before its pod was deleted. The kubelet cannot unmount the volume, and keeps its back-off for the next mount. */
+  | { readonly kind: 'stale-in-kubelet'; readonly node: string }
+)
+
 export interface Stored {
+  readonly oddVolumes?: readonly OddVolume[]
   readonly roomLabel: string
   /** The room of each node. */
   readonly rooms: ReadonlyMap<string, string>
@@ -106,6 +111,14 @@ const nodeFindings = ({ name, isGivenUp, options }: LinstorNode): readonly Check
     ),
 ]
 
+const oddFinding = (odd: OddVolume): CheckFinding =>
+  odd.kind === 'unknown-form'
+    ? warn(`${odd.unknown} is unknown to roomfence, so its pods wait for the slowest proof`, 'upgrade roomfence, or report this form')
+    : warn(
+        `the kubelet of ${odd.node} lists it as in use without a VolumeAttachment, which can delay a failover to that node by minutes`,
+        `unless a pod is starting or stopping there now, restart the kubelet of ${odd.node}`,
+      )
+
 const withData = ({ replicas }: Pick<DrbdResource, 'replicas'>): readonly string[] =>
   replicas.filter(({ hasData }) => hasData).map(({ node }) => node)
 
@@ -149,17 +162,9 @@ export const linstorLines: readonly CheckLine<Stored>[] = [
   {
     group: 'storage',
     claim: 'LINSTOR says how its volumes are configured',
-    findings: ({ linstor }) => [
+    findings: ({ linstor, oddVolumes = [] }) => [
       ...(linstor?.problem === undefined ? [] : [warn(linstor.problem, 'roomfence status reports each volume, once agents run')]),
-      ...together(
-        (linstor?.unknownForms ?? []).map(({ volume, unknown }) => ({
-          resource: volume,
-          finding: warn(
-            `${unknown} is unknown to roomfence, so its pods wait for the slowest proof`,
-            'upgrade roomfence, or report this form',
-          ),
-        })),
-      ),
+      ...together(oddVolumes.map((odd) => ({ resource: odd.volume, finding: oddFinding(odd) }))),
     ],
   },
   line('LINSTOR calls its nodes as Kubernetes does', (resource, rooms) => {

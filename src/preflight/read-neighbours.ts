@@ -5,9 +5,11 @@ import type { KubeClient } from '../kubernetes/client.ts'
 import { isKubeError } from '../kubernetes/errors.ts'
 import { at, listAt, mapAt, numberAt, textAt, texts } from '../kubernetes/reading.ts'
 import { paths, type Toleration } from '../kubernetes/resources.ts'
+import type { Stored } from './linstor-lines.ts'
 import type { LonghornSettings } from './longhorn-lines.ts'
 import type { HealthCheck, Medik8sSettings } from './medik8s-lines.ts'
 import { type FencingRook, fencingVersion, isOptionalDeleter, type NeighbourPod, type Neighbours } from './neighbour-lines.ts'
+import { readOddVolumes } from './read-volumes.ts'
 
 const UNREACHABLE = 'node.kubernetes.io/unreachable'
 
@@ -150,7 +152,7 @@ async function readRook(client: KubeClient, apiGroups: readonly string[], pods: 
   return mapAt(settings, 'data')['ROOK_WATCH_FOR_NODE_FAILURE']?.toLowerCase() === 'false' ? undefined : operator
 }
 
-export async function readNeighbours(client: KubeClient, roomLabel: string): Promise<Neighbours> {
+export async function readNeighbours(client: KubeClient, roomLabel: string): Promise<Neighbours & Pick<Stored, 'oddVolumes'>> {
   const apiGroups = listAt(await client.get('/apis'), 'groups').map((group) => textAt(group, 'name'))
   const settingOf = async (group: string, read: () => Promise<string>): Promise<string | undefined> => {
     if (!apiGroups.includes(group)) return undefined
@@ -173,5 +175,5 @@ export async function readNeighbours(client: KubeClient, roomLabel: string): Pro
   ])
   const longhornDeletes = longhorn && (longhorn.settings['node-down-pod-deletion-policy'] ?? 'do-nothing')
   const rook = await readRook(client, apiGroups, pods.items)
-  return { medik8s, pods: pods.items, longhorn, longhornDeletes, harvesterResets, rook }
+  return { medik8s, pods: pods.items, longhorn, longhornDeletes, harvesterResets, rook, oddVolumes: await readOddVolumes(client) }
 }

@@ -43,9 +43,12 @@ it('a volume waits for its hook, and is asked about again until it is usable', a
   expect(made.questions[0]).toMatchObject(array)
 })
 
-it('without a hook a volume is open, and it is said that nobody was asked', () => {
+it('without a hook a volume is open, with a note that its data was not checked', () => {
   const { made, gate } = gateWith([])
-  expect(gate([other, drbd])).toEqual({ isOpen: true, note: 'nobody asked rook-ceph.rbd.csi.ceph.com whether the data is the newest' })
+  expect(gate([other, drbd])).toEqual({
+    isOpen: true,
+    note: 'no storage hook checks whether rook-ceph.rbd.csi.ceph.com has the newest data',
+  })
   expect(gate([drbd])).toEqual({ isOpen: true, note: undefined })
   expect(made.questions).toEqual([])
 })

@@ -46,6 +46,9 @@ export function createDataGate(drbdGate: DataGate, { drbdDrivers, judgeOf, nowMs
     const [reason] = others.map(reasonAgainst).filter((one) => one !== undefined)
     if (reason !== undefined) return { isOpen: false, reason }
     const drivers = new Set(others.map(({ driver }) => driver).filter((driver) => !judgeOf(driver)))
-    return { isOpen: true, note: drivers.size === 0 ? undefined : `nobody asked ${[...drivers].join(', ')} whether the data is the newest` }
+    return {
+      isOpen: true,
+      note: drivers.size === 0 ? undefined : `no storage hook checks whether ${[...drivers].join(', ')} has the newest data`,
+    }
   }
 }

@@ -62,7 +62,7 @@ export const mutationsOfDeeds: readonly Mutation[] = [
     edits: [
       edit(
         'failover/plan/pod-verdict.ts#judgeData',
-        'gate.isOpen ? { note: gate.note } : { reason: gate.reason }',
+        'gate.isOpen ? { note: gate.note } : { reason: gate.reason, isPending: gate.isPending }',
         'gate.isOpen ? {} : {}',
       ),
     ],

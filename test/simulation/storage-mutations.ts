@@ -83,7 +83,7 @@ export const storageMutations: readonly ScenarioMutation[] = [
   {
     name: 'a fenced node that has killed and follows again has nothing newer',
     // One that is away is lost like any other, and what it wrote is asked about for that.
-    edits: [edit('storage/drbd/replicas/next-step.ts#planUnfenced', 'return doubtWithoutLosers(view) ??', 'return'), awayButHeard],
+    edits: [edit('storage/drbd/replicas/next-step.ts#AFTER_A_LOSS', '({ view }) => doubtWithoutLosers(view),', ''), awayButHeard],
     scenario: 'storage-path-cut-then-maintenance',
   },
   {
@@ -149,7 +149,7 @@ export const storageMutations: readonly ScenarioMutation[] = [
   },
   {
     name: 'the fence of one node keeps writers still for the loss of a tie-breaker',
-    edits: [edit('storage/drbd/replicas/next-step.ts#planUnfenced', 'thaw !== undefined', 'false')],
+    edits: [edit('storage/drbd/replicas/next-step.ts#thawWithoutTieBreaker', 'thaw !== undefined', 'false')],
     scenario: 'tie-breaker-path-cut-beside-a-fenced-node',
     isFreezeMode: true,
   },
@@ -160,7 +160,7 @@ export const storageMutations: readonly ScenarioMutation[] = [
   },
   {
     name: 'a volume stays closed while a tie-breaker is away',
-    edits: [edit('storage/drbd/replicas/next-step.ts#planUnfenced', '?? unlockWithoutTieBreaker(facts, membership, view)', '')],
+    edits: [edit('storage/drbd/replicas/next-step.ts#AFTER_A_LOSS', 'unlockWithoutTieBreaker(facts, membership, view)', 'undefined')],
     scenario: 'tie-breaker-path-cut-then-room-lost',
     isFreezeMode: true,
   },

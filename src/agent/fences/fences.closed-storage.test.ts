@@ -65,7 +65,7 @@ test('a VM starts elsewhere once its storage refuses its node, which stays in se
   expect(taintsOf('b1')).toContain('roomfence.io/fenced')
   expect(taintsOf('b1')).not.toContain('node.kubernetes.io/out-of-service')
   expect(bed.store.get('fences', undefined, 'fence-1')?.['status']).toMatchObject({
-    workloads: [{ name: 'one', proof: 'network', reason: expect.stringContaining('nobody asked') as string }],
+    workloads: [{ name: 'one', proof: 'network', reason: expect.stringContaining('no storage hook checks') as string }],
   })
 
   storage.isAnswering = false

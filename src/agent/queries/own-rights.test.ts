@@ -24,7 +24,7 @@ test('names what a role lacks, and nothing where no API server answers', async (
   expect(await mayReleaseVolumes(bed.client, signal)).toBe(true)
   const stored = bed.store.get('clusterroles', undefined, 'roomfence')
   if (stored) bed.store.update('clusterroles', { ...stored, rules: rbacRules.filter((rule) => rule !== volumeReleaseRule) })
-  expect([await lackingRights(bed.client, signal), await mayReleaseVolumes(bed.client, signal)]).toEqual([[], false])
+  expect([await lackingRights(bed.client, signal), await mayReleaseVolumes(bed.client, signal)]).toEqual([['patch nodes/status'], false])
   await bed.server.close()
   expect(await lackingRights(bed.client, signal)).toBeUndefined()
 })

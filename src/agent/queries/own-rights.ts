@@ -12,7 +12,7 @@ export async function lackingRights(
   more: readonly RbacRule[] = [],
 ): Promise<readonly string[] | undefined> {
   // Only some installations need the rules for named objects, and those report a refusal where it happens.
-  const required = [...rbacRules, ...more].filter((rule) => rule.resourceNames === undefined && rule !== volumeReleaseRule)
+  const required = [...rbacRules, ...more].filter(({ resourceNames }) => resourceNames === undefined)
   return deniedOf(client, signal, required)
 }
 

@@ -33,6 +33,8 @@ export function createLeftovers(options: {
   let wasMine = false
   /** Nodes that are still being released. Blocked storage delays only its own node. */
   const found = new Set<NodeId>()
+  /** Taints whose epoch was unknown at an earlier look. */
+  const unknown = new Set<string>()
   let lookAtMs = Infinity
   const expect = (): void => {
     lookAtMs = Math.min(lookAtMs, clock.nowMs() + SOON_MS)
@@ -46,6 +48,12 @@ export function createLeftovers(options: {
       if (!mine || !membership || options.configuration.isDryRun || clock.nowMs() < lookAtMs) return
       lookAtMs = clock.nowMs() + EVERY_MS
       const onFound = (one: LeftOver): void => {
+        // Another agent may taint a node a moment before this one learns of its fence.
+        const taint = `${one.node} ${one.lastFence}`
+        if (!one.isKnown && one.lastFence !== undefined && !unknown.has(taint)) {
+          unknown.add(taint)
+          return expect()
+        }
         logFound(one, log)
         if (one.isKnown) found.add(one.node)
       }

@@ -1,6 +1,5 @@
 /** Conditions of this node's DRBD volumes, and of other storage. Pure. */
 import { firstNames } from '../../protocol/first-names.ts'
-import { fencedNodes } from '../../protocol/membership.ts'
 import { fail, warn, when } from '../check-line.ts'
 import { type ConditionFinding, type ConditionType, info } from '../condition.ts'
 import type { Known } from '../known.ts'
@@ -83,7 +82,7 @@ export const storageConditions: readonly ConditionType[] = [
       when(firewallProblem !== undefined && volumes.length > 0, () =>
         (isArmed ? warn : fail)(
           `${firewallProblem}: drbdadm adjust could reconnect a hung fenced node ${isArmed ? 'before its watchdog resets it' : 'that no watchdog resets'}`,
-          'load the nf_tables module, and set drbd.nft to a working nft program',
+          "use DRBD over TCP, load the nf_tables module, and set drbd.nft to an nft program that is at least as new as the host's",
         ),
       ),
   },
@@ -102,12 +101,12 @@ export const storageConditions: readonly ConditionType[] = [
   {
     id: 'FreezeModeMissing',
     summary: 'has volumes without freeze mode',
-    check: { group: 'storage', claim: 'every volume here has freeze mode' },
+    check: { group: 'storage', claim: 'every volume here has freeze mode', detail: (known) => costOfWatchdog(known) },
     alert: 'RoomfenceFreezeModeMissing',
-    findings: ({ storage: { volumes }, state: { durable } }) => {
-      const fenced = durable.membership ? fencedNodes(durable.membership) : []
-      return byText(volumes, ({ reasons }) => freezeReasons(reasons, fenced)).map((text) => warn(text, 'enable it: docs/linstor.md'))
-    },
+    findings: ({ storage: { volumes } }) =>
+      byText(volumes, ({ reasons }) => (reasons.length === 0 ? [] : [`no freeze mode: ${reasons.join('; ')}`])).map((text) =>
+        warn(text, 'enable it: docs/linstor.md'),
+      ),
   },
   {
     id: 'VolumeNotice',
@@ -125,11 +124,14 @@ function byText(volumes: readonly Volume[], textsOf: (volume: Volume) => readonl
   return [...Map.groupBy(entries, ({ text }) => text)].map(([text, group]) => `volume ${group.map(({ name }) => name).join(', ')}: ${text}`)
 }
 
-/** Connections to fenced nodes are left out, because roomfence itself disabled freeze mode on them. */
-function freezeReasons(reasons: readonly string[], fenced: readonly string[]): readonly string[] {
-  const left = reasons.filter((reason) => !fenced.some((node) => reason.startsWith(`fencing to ${node} is `)))
-  return left.length === 0 ? [] : [`no freeze mode: ${left.join('; ')}`]
-}
+/** A peer's statement of freeze mode counts for 10 s, and DRBD needs up to 2 s to notice the reset. */
+const MAX_WATCHDOG_FOR_FREEZE_PROOF_MS = 8_000
+
+/** A node whose agent has hung writes on until its reset. Its DRBD options may change meanwhile, and no agent would report that. */
+const costOfWatchdog = ({ storage: { volumes }, state: { process } }: Known): string =>
+  volumes.length > 0 && (process.watchdogMs ?? 0) > MAX_WATCHDOG_FOR_FREEZE_PROOF_MS
+    ? `if only this agent fails, its VMs still wait for the timed proof, because the watchdog takes more than ${MAX_WATCHDOG_FOR_FREEZE_PROOF_MS / 1_000} s`
+    : ''
 
 /** The preferred room of each driver that the configuration names. */
 export const arraySites = (byDriver: Readonly<Record<string, string>>, preferred: Readonly<Record<string, string>>): readonly ArraySite[] =>

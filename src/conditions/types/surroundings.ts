@@ -4,6 +4,9 @@ import { fail, secondsAgo, warn, when } from '../check-line.ts'
 import type { ConditionFinding, ConditionType } from '../condition.ts'
 import type { Known } from '../known.ts'
 
+/** The first releases did not grant it, and a failover works without it. */
+const VOLUME_RELEASE_RIGHT = 'patch nodes/status'
+
 export const surroundingConditions: readonly ConditionType[] = [
   {
     id: 'WitnessUnavailable',
@@ -40,8 +43,18 @@ export const surroundingConditions: readonly ConditionType[] = [
     id: 'RightsMissing',
     summary: 'lacks API permissions',
     check: { group: 'surroundings', claim: 'the agents have the rights that they use' },
-    findings: ({ lackingRights = [] }) =>
-      when(lackingRights.length > 0, () => fail(`the agents may not ${lackingRights.join(', ')}`, 'kubectl apply -f deploy/10-rbac.yaml')),
+    findings: ({ lackingRights = [] }) => {
+      const required = lackingRights.filter((right) => right !== VOLUME_RELEASE_RIGHT)
+      return [
+        ...when(required.length > 0, () => fail(`the agents may not ${required.join(', ')}`, 'kubectl apply -f deploy/10-rbac.yaml')),
+        ...when(lackingRights.includes(VOLUME_RELEASE_RIGHT), () =>
+          warn(
+            `the agents may not ${VOLUME_RELEASE_RIGHT}, so a ReadWriteOnce disk waits for the slowest proof of any pod on its node`,
+            'kubectl apply -f deploy/15-admission.yaml -f deploy/10-rbac.yaml',
+          ),
+        ),
+      ]
+    },
   },
   {
     id: 'AdmissionPoliciesMissing',

@@ -22,7 +22,7 @@ export interface Proofs {
   /** The whole node has stopped: timed, killed, power or human. */
   node(node: NodeId, scope?: ProofScope): ProofAnswer
   /**
-   * The node's proof, else `storage` for exactly these DRBD resources (a PV's `csi.volumeHandle`), and `network` for all volumes of these CSI drivers.
+   * The node's proof, else `storage` for exactly these DRBD resources, and `network` for all volumes of these CSI drivers.
    */
   workload(node: NodeId, resources: readonly string[], drivers?: readonly string[]): ProofAnswer
 }
@@ -35,5 +35,10 @@ export interface VolumeName {
 /** Describes the survivors' volumes that are, or may be, frozen because these nodes were lost. */
 export type FrozenVolumes = (lost: readonly NodeId[]) => readonly string[]
 
-/** Whether the survivors have an UpToDate replica of every volume (P4). `note` says what could not be checked. */
-export type DataGate = (volumes: readonly VolumeName[]) => YesOrNo<'isOpen', { readonly note?: string | undefined }>
+/**
+ * Whether the survivors have an UpToDate replica of every volume (P4). `note` says what could not be checked. `isPending` means that
+ * the gate usually opens by itself in a moment.
+ */
+export type DataGate = (
+  volumes: readonly VolumeName[],
+) => YesOrNo<'isOpen', { readonly note?: string | undefined }, { readonly isPending?: boolean }>

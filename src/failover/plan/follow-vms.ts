@@ -39,7 +39,7 @@ export function followVms(input: PlanInput, workloads: readonly RecordedWorkload
       return {
         ...workload,
         state: 'failed',
-        reason: `its pod went by other hands before there was a proof, so nothing more is done for it: ${followUp.reason}`,
+        reason: `something else deleted its pod before there was a proof, so nothing more is done for it: ${followUp.reason}`,
       }
     }
     if (followUp.action !== undefined) {

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
-import { exampleInput, examplePod } from '../../../test/support/failover-examples.ts'
+import { exampleInput, examplePod, exampleRecord, exampleVmi } from '../../../test/support/failover-examples.ts'
+import { emptyFenceStatus } from '../fence/fence.ts'
 import type { ProofAnswer } from '../fence/proofs.ts'
 import type { PlanInput } from './plan-input.ts'
 import { planFailover } from './plan.ts'
@@ -41,4 +42,20 @@ test('a blocked workload needs an operator, and so does what others hold up', ()
   })
   const kept = examplePod('kept', { isTerminating: true, deletionGracePeriodSeconds: 0, finalizers: ['example.org/keep'] })
   expect(afterTenSeconds(exampleInput({ snapshot: { pods: [kept] } })).operator.waitingFor).toContain('example.org/keep')
+})
+
+test('a new instance that KubeVirt cannot start needs an operator', () => {
+  const vmis = new Map([['apps/one', exampleVmi('one', { uid: 'new', phase: 'Pending', nodeName: '', syncFailure: 'quota exceeded' })]])
+  const snapshot = { pods: [], vmis, recorded: { ...emptyFenceStatus, workloads: [exampleRecord('one')] } }
+  expect(afterTenSeconds(exampleInput({ vms: ['one'], snapshot })).operator.next).toContain('describe vmi one')
+})
+
+test('a control pod that tolerates the fence is named as the cause of a stall', () => {
+  const controller = examplePod('linstor-csi-controller-x', {
+    labels: { 'app.kubernetes.io/component': 'linstor-csi-controller' },
+    owner: { kind: 'ReplicaSet', name: 'linstor-csi-controller', uid: 'set' },
+    tolerations: [{ operator: 'Exists' }],
+  })
+  const { operator } = afterTenSeconds(exampleInput({ snapshot: { pods: [controller] }, frozenVolumes: () => ['something is stuck'] }))
+  expect(operator.waitingFor).toContain('apps/linstor-csi-controller-x was not moved: it tolerates every taint')
 })

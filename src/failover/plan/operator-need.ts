@@ -4,7 +4,6 @@ import { compareText, fullName } from '../fence/names.ts'
 import type { AgeMs, PlanInput } from './plan-input.ts'
 import type { PodVerdict } from './pod-verdict.ts'
 import { mayRunTwice } from './run-twice.ts'
-import { CANNOT_START } from './vm.ts'
 import { writePathOf } from './write-path.ts'
 
 /** Agents, replicas and controllers normally respond within this time. A longer wait without a known end needs an operator. */
@@ -20,16 +19,16 @@ export interface Standstill {
   readonly stuck: readonly string[]
 }
 
-const nobody: OperatorNeed = { waitingFor: '', next: '' }
+const NO_NEED: OperatorNeed = { waitingFor: '', next: '' }
 
 /** Returns only the most urgent need. */
 export function operatorNeed(input: PlanInput, standstill: Standstill, ageMs: AgeMs): OperatorNeed {
   const need = firstNeed(input, standstill, (subject, afterMs = OPERATOR_AFTER_MS) => ageMs(`operator ${subject}`) >= afterMs)
   const { operator: recorded } = input.snapshot.recorded
-  if (need || recorded.next === '') return need ?? nobody
+  if (need || recorded.next === '') return need ?? NO_NEED
   // An agent that takes the fence over has not observed the earlier wait.
   const known = firstNeed(input, standstill, () => true)
-  return known?.next === recorded.next ? known : nobody
+  return known?.next === recorded.next ? known : NO_NEED
 }
 
 const nodesOf = (verdicts: readonly PodVerdict[]): readonly string[] =>
@@ -41,6 +40,11 @@ const keepingVolumes = ({ snapshot, config }: PlanInput): readonly string[] =>
     const volume = snapshot.volumes.get(persistentVolume)
     return volume && writePathOf(volume, config).kind === 'closable' && !volume.accessModes.includes('ReadWriteMany') ? [nodeName] : []
   })
+
+function isRefusedByKubeVirt(workload: RecordedWorkload, { snapshot }: PlanInput): boolean {
+  const vmi = snapshot.vmis.get(fullName(workload))
+  return workload.state === 'ordered' && vmi?.syncFailure !== undefined && vmi.uid !== workload.uid && vmi.unschedulable === undefined
+}
 
 function firstNeed(
   input: PlanInput,
@@ -92,16 +96,27 @@ function firstNeed(
   if (left.length > 0 && isOld('overtaken'))
     return {
       waitingFor: `${left.join(', ')}: ${overtaken.get(left[0] ?? '') ?? ''}`,
-      next: `if nobody un-fenced them: kubectl annotate node ${left.join(' ')} roomfence.io/unfenced-epoch-`,
+      next: `if they were not un-fenced: kubectl annotate node ${left.join(' ')} roomfence.io/unfenced-epoch-`,
     }
-  const refused = workloads.find(({ state, reason }) => state === 'ordered' && reason.startsWith(CANNOT_START))
+  const refused = workloads.find((workload) => isRefusedByKubeVirt(workload, input))
   if (refused && isOld('start'))
     return {
       waitingFor: `${fullName(refused)}: ${refused.reason}`,
       next: `remove the cause; see kubectl -n ${refused.namespace} describe vmi ${refused.name}`,
     }
   const [reason] = stuck
-  return reason !== undefined && isOld('stuck')
-    ? { waitingFor: reason, next: `see status.stuck: kubectl get fence ${committed.id} -o yaml` }
-    : undefined
+  return reason !== undefined && isOld('stuck') ? needOfStuck(reason, committed.id, verdicts) : undefined
+}
+
+/** A controller that stays in the lost room is the likely cause of whatever is stuck. */
+function needOfStuck(reason: string, fence: string, verdicts: readonly PodVerdict[]): OperatorNeed {
+  const controller = verdicts.find(
+    ({ kind, pod, classified }) => kind === 'skipped' && classified.podClass === 'control' && pod.owner?.kind === 'ReplicaSet',
+  )
+  if (!controller) return { waitingFor: reason, next: `see status.stuck: kubectl get fence ${fence} -o yaml` }
+  const { pod } = controller
+  return {
+    waitingFor: `${reason}; the control pod ${fullName(pod)} was not moved: ${controller.reason}`,
+    next: `remove that toleration or opt-out from its Deployment, and then: kubectl -n ${pod.namespace} delete pod ${pod.name} --force`,
+  }
 }

@@ -14,6 +14,8 @@ export interface PodVerdict {
   readonly isProved: boolean
   readonly proof: Proof['kind'] | 'none'
   readonly readyInMs?: number
+  /** It is blocked by a data gate that usually opens in a moment. */
+  readonly isPending?: true
   /** See held-mounts.ts. */
   readonly isLeftToKubelet?: true
 }
@@ -57,8 +59,8 @@ function decideAnew(classified: ClassifiedPod, { proofs, dataGate, committed }: 
   // Deleting the migration target of a VM that runs on a survivor starts nothing.
   const startsNothing =
     classified.podClass === 'migration-target' && vmi !== undefined && !committed.nodes.some((node) => node === vmi.nodeName)
-  const { reason, note } = startsNothing ? {} : judgeData(classified, dataGate)
-  if (reason !== undefined) return { ...base, kind: 'blocked', reason }
+  const { reason, note, isPending } = startsNothing ? {} : judgeData(classified, dataGate)
+  if (reason !== undefined) return { ...base, kind: 'blocked', reason, ...(isPending && { isPending }) }
   return {
     ...base,
     kind: 'ready',
@@ -92,13 +94,14 @@ interface DataJudgement {
   /** Why the replacement might start from old data. */
   readonly reason?: string
   readonly note?: string | undefined
+  readonly isPending?: boolean | undefined
 }
 
 function judgeData({ pod, volumes, unknownClaims }: ClassifiedPod, dataGate: DataGate): DataJudgement {
   if (unknownClaims.length > 0 && !isNeverReplaced(pod))
     return { reason: `no volume is bound to claim ${unknownClaims.join(', ')}, so the location of its newest data is unknown` }
   const gate = volumes.length > 0 ? dataGate(volumes.map(({ name }) => name)) : ({ isOpen: true } as const)
-  return gate.isOpen ? { note: gate.note } : { reason: gate.reason }
+  return gate.isOpen ? { note: gate.note } : { reason: gate.reason, isPending: gate.isPending }
 }
 
 /** The claim of such a pod may be deleted before the pod is gone. */

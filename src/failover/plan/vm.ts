@@ -42,9 +42,6 @@ export interface VmSituation {
 /** Recorded instead of its phase: the instance was being deleted when the fence was recorded. */
 export const STOPPING_PHASE = 'Terminating'
 
-/** Precedes KubeVirt's own message in the reason of a workload. */
-export const CANNOT_START = 'KubeVirt cannot start it: '
-
 /** Recorded instead of its phase: the kubelet's graceful shutdown ended it, which KubeVirt reports like a shutdown from inside the guest. */
 export const NODE_SHUTDOWN_PHASE = 'NodeShutdown'
 
@@ -142,7 +139,7 @@ function followNewInstance(vmi: VirtualMachineInstanceView, vm: VirtualMachineVi
   if (vmi.phase === 'Succeeded') return settled('stopped', 'its new instance was shut down')
   if (vmi.phase === 'Failed' && (vm.runStrategy === 'Manual' || vm.runStrategy === 'Once'))
     return settled('failed', 'its new instance failed')
-  if (vmi.syncFailure !== undefined) return { ...wait(`${CANNOT_START}${vmi.syncFailure}`), isUnplaced: true }
+  if (vmi.syncFailure !== undefined) return { ...wait(`KubeVirt cannot start it: ${vmi.syncFailure}`), isUnplaced: true }
   return wait(`its new instance is ${vmi.phase === '' ? 'Pending' : vmi.phase}`)
 }
 

@@ -37,6 +37,8 @@ interface StepEventsOptions {
 interface StepEventsContext extends StepEventsOptions {
   /** Whether this has not been reported before. A countdown in the reason does not make it new. */
   readonly isNew: (subject: string, reason?: string) => boolean
+  /** The held workloads that have no Event yet, by uid, with the time at which they were held. */
+  readonly heldAtMs: Map<string, number>
 }
 
 export function createStepEvents(options: StepEventsOptions): StepEvents {
@@ -47,10 +49,11 @@ export function createStepEvents(options: StepEventsOptions): StepEvents {
     reported.add(key)
     return true
   }
-  const context: StepEventsContext = { ...options, isNew }
+  const context: StepEventsContext = { ...options, isNew, heldAtMs: new Map() }
   return {
     planned: (plan, before, vms) => {
       emitWorkloads(plan.status, before.status, vms, context)
+      emitHeld(plan, vms, context)
       emitOperator(plan.status, before, context)
       emitVerdicts(plan.verdicts, context)
       emitUnplaced(plan, context)
@@ -94,7 +97,7 @@ function emitWorkloads(status: FenceStatus, before: FenceStatus, vms: Snapshot['
 function emitWorkload(
   workload: RecordedWorkload,
   subject: EventSubject,
-  { committed, clock, onProgress, events }: StepEventsContext,
+  { committed, clock, onProgress, events, heldAtMs }: StepEventsContext,
 ): void {
   const atMs = clock.nowMs()
   const name = fullName(workload)
@@ -102,7 +105,7 @@ function emitWorkload(
   switch (state) {
     case 'held':
       onProgress({ kind: 'blocked', workload: name, reason, atMs })
-      events.write({ subject, type: 'Warning', reason: 'FenceBlocked', action: 'Block', note: `blocked, not started elsewhere: ${reason}` })
+      heldAtMs.set(workload.uid, atMs)
       return
     case 'skipped':
       onProgress({ kind: 'skipped', workload: name, reason, atMs })
@@ -129,6 +132,23 @@ function emitWorkload(
       return
     default:
       state satisfies never
+  }
+}
+
+const UNLOCK_TIMEOUT_MS = 10_000
+
+/** Every VM is held for a moment between its proof and the unlock of its volume. That is not worth a Warning. */
+function emitHeld({ status, verdicts }: Plan, vms: Snapshot['vms'], { clock, events, heldAtMs }: StepEventsContext): void {
+  if (heldAtMs.size === 0) return
+  const pending = new Set(verdicts.flatMap(({ isPending, pod, classified }) => (isPending ? [pod.uid, classified.vmi?.uid] : [])))
+  for (const workload of status.workloads) {
+    const { uid, state, reason } = workload
+    const atMs = heldAtMs.get(uid)
+    if (atMs === undefined || (state === 'held' && pending.has(uid) && clock.nowMs() - atMs < UNLOCK_TIMEOUT_MS)) continue
+    heldAtMs.delete(uid)
+    const note = `blocked, not started elsewhere: ${reason}`
+    if (state === 'held')
+      events.write({ subject: workloadSubject(workload, vms), type: 'Warning', reason: 'FenceBlocked', action: 'Block', note })
   }
 }
 

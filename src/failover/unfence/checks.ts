@@ -93,7 +93,7 @@ function failedChecks(facts: UnfenceFacts): readonly FailedCheck[] {
     fail(
       'storage',
       `DRBD ${firstNames(apart.map(({ name }) => name))} not connected to the survivors: what is there may be old`,
-      'repair the storage network between them, and it connects by itself; where LINSTOR has evicted the node: linstor node restore NODE',
+      'if drbdsetup status on the node does not list them, wait for its LINSTOR satellite or read its log; otherwise repair the storage network. If LINSTOR has evicted the node: linstor node restore NODE',
     )
   const storage = storageProblem(report)
   if (storage !== undefined) fail('storage', storage, 'look at drbdsetup status on the node')
@@ -114,7 +114,7 @@ function failedChecks(facts: UnfenceFacts): readonly FailedCheck[] {
  * (docs/protocol/proofs.md).
  */
 function killProblem({ report, lastFence }: UnfenceFacts): string | undefined {
-  if (report === undefined) return 'its agent does not report, so nobody knows whether it killed what it ran'
+  if (report === undefined) return 'its agent does not report, so it is unknown whether its workloads were killed'
   const { killedUnderEpoch } = report
   if (killedUnderEpoch === undefined) return `its agent has not killed its workloads under epoch ${lastFence}`
   return killedUnderEpoch >= lastFence

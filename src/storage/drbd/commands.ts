@@ -82,11 +82,13 @@ export type NextStep<Command extends DrbdCommand = DrbdCommand> =
       readonly mayNeedApproval?: true
     }
   /** Needs an operator. */
-  | { readonly kind: 'blocked'; readonly reason: string; readonly nextStep: string }
+  | { readonly kind: 'blocked'; readonly reason: string; readonly nextStep: string; readonly mayNeedApproval?: true }
   | { readonly kind: 'done'; readonly outcome: string }
 
 /** Whether the volume may be written on this node. */
 export const isFree = (step: NextStep | undefined): boolean => step?.kind === 'done' || (step?.kind === 'run' && step.isFree === true)
+
+export const awaitsApproval = (step: NextStep): boolean => 'mayNeedApproval' in step
 
 export function setFencing(
   kind: 'unlock' | 'relock',

@@ -56,7 +56,7 @@ export type ConnectionCommand = Extract<DrbdCommand, { kind: 'connect' | 'discon
 /** The step towards the wanted state of a connection, or undefined if it needs none. */
 export function planConnection(
   view: ConnectionView,
-  { peer, peerNodeId, connectionState }: Connection,
+  { peer, peerNodeId, connectionState, isBeingSetUp }: Connection,
 ): NextStep<ConnectionCommand> | undefined {
   const target = { resource: view.resource.name, peer, peerNodeId }
   const wanted = targetState(view, peer)
@@ -65,6 +65,7 @@ export function planConnection(
       ? { kind: 'wait', reason: `the connection to ${peer} is closing` }
       : { kind: 'run', command: { kind: 'disconnect-force', ...target }, why: `${peer} is fenced and may still be Primary` }
   if (wanted !== 'connected' || connectionState !== 'StandAlone') return undefined
+  if (isBeingSetUp) return { kind: 'wait', reason: `LINSTOR is setting up the connection to ${peer}` }
   if (!view.confirmedSecondary.has(peer)) return { kind: 'wait', reason: `${peer} may reconnect once it is confirmed Secondary` }
   if (view.tried.has(peer))
     return {

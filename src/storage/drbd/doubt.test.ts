@@ -79,7 +79,7 @@ describe('a peer that is away and bears no node’s name', () => {
 describe('one end’s report is not the fact', () => {
   test('a replica that the writer’s end did not call UpToDate is in doubt', () => {
     const step = stepOf(lostPeer, { memory: remembered(b1, { isVouched: false }) })
-    expect(step).toMatchObject({ kind: 'blocked', reason: expect.stringMatching(/^b1 did not say of its own end/) })
+    expect(step).toMatchObject({ kind: 'blocked', reason: expect.stringMatching(/^b1 has not confirmed/) })
   })
 
   const connected = { ...lostPeer, connections: lostPeer.connections.map((one) => ({ ...one, connectionState: 'Connected' as const })) }
@@ -194,7 +194,10 @@ describe('a survivor that restarted while the lost room is away', () => {
     const view = { fenced: both, provedStopped: both, members: new Set([...members, 'b2']), memory: brief }
     const lastAcks = new Map([...both].map((peer) => [peer, { atMs: 0, isWhole: true }]))
     expect(stepOf(lostPeer, { ...view, lastAcks, settled: b1 }).kind).toBe('done')
-    expect(stepOf(lostPeer, { ...view, lastAcks })).toMatchObject({ kind: 'blocked', reason: expect.stringContaining('b1 did not say') })
+    expect(stepOf(lostPeer, { ...view, lastAcks })).toMatchObject({
+      kind: 'blocked',
+      reason: expect.stringContaining('b1 has not confirmed'),
+    })
   })
 
   test('a lost peer that had no disk has written nothing that is on no replica', () => {

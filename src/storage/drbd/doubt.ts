@@ -21,12 +21,17 @@ export function doubtAboutData(view: SurvivorView, lost: readonly string[]): Nex
   if (bad !== undefined && !(bad.diskState === 'Consistent' && isKnown)) return doubtOfDisk(view, bad)
   const [source] = skippedBy(view.memory)
   if (source !== undefined)
-    return { kind: 'blocked', reason: `DRBD skipped this replica: it lacks writes that ${source} has`, nextStep: nextStepOf(view) }
+    return {
+      kind: 'blocked',
+      reason: `DRBD skipped this replica: it lacks writes that ${source} has`,
+      nextStep: nextStepOf(view),
+      mayNeedApproval: true,
+    }
   if (isKnown) return undefined
   for (const peer of lost) {
     if (isFoundOut(peer)) continue
     const reason = reasonAgainst(view, peer)
-    if (reason !== undefined) return { kind: 'blocked', reason, nextStep: nextStepOf(view) }
+    if (reason !== undefined) return { kind: 'blocked', reason, nextStep: nextStepOf(view), mayNeedApproval: true }
     if (!wasFrozen(view, peer) && view.resource.role !== 'Primary' && isAsked(view, peer))
       return {
         kind: 'wait',
@@ -47,13 +52,13 @@ function reasonAgainst(view: SurvivorView, peer: string): string | undefined {
   if (known === undefined)
     return connection !== undefined && isDisklessPeer(connection)
       ? undefined
-      : `nobody remembers that this replica was UpToDate while ${peer} was connected`
+      : `there is no record that this replica was UpToDate while ${peer} was connected`
   if (isWithoutDisk(view, peer) && isEveryReplicaHere(view)) return undefined
   if (!known.wasUpToDate) return `this replica was not UpToDate when ${peer} was last connected: it says UpToDate now, but may be stale`
   // The writer has the newest data.
   if (view.resource.role === 'Primary') return undefined
   if (!known.isVouched)
-    return `${peer} did not say of its own end that this replica was UpToDate since they were connected last: its writes may not be here`
+    return `${peer} has not confirmed that this replica was UpToDate since they last connected, so its writes may be missing here`
   return reasonOfTime(view, peer)
 }
 

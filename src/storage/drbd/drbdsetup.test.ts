@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { performance } from 'node:perf_hooks'
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
-import { createDrbd, type Drbd, type DrbdConfiguration } from './drbdsetup.ts'
+import { createDrbd, type Drbd, type DrbdConfiguration, type KnownDrbd } from './drbdsetup.ts'
 import { runProgram } from '../../exec/program.ts'
 
 const fixtures = join(import.meta.dirname, 'fixtures')
@@ -85,6 +85,43 @@ describe('DRBD on this node', () => {
     expect(snapshot.readAtMs).toBeGreaterThanOrEqual(before)
     expect(snapshot.resources).toHaveLength(3)
     expect(snapshot.shown).toHaveLength(1)
+  })
+
+  test('is not polled while it is healthy and events2 runs, until its options are due or the agent has stalled', async () => {
+    program()
+    let nowMs = 0
+    vi.useFakeTimers({ toFake: ['setInterval'] })
+    const files = { program: join(folder, 'drbdsetup'), procDrbd: join(folder, 'proc'), usermodeHelperFile: join(folder, 'helper') }
+    const drbd = createDrbd({ ...files, readEveryMs: 600_000 }, { nowMs: () => nowMs })
+    open.push(drbd)
+    const readings = () => calls().filter((call) => call.startsWith('status')).length
+    /** Whether the tick ran drbdsetup. A confirmation takes effect at once. */
+    const isPolledAfter = async (intervals: number): Promise<boolean> => {
+      nowMs += intervals * 600_000
+      vi.advanceTimersToNextTimer()
+      const isRead = () => (drbd.snapshot() as KnownDrbd).readAtMs === nowMs
+      if (isRead()) return false
+      await drbd.refresh()
+      return true
+    }
+    try {
+      // The second reading follows the dump of events2.
+      await until(() => expect(readings()).toBe(2))
+      await drbd.refresh()
+      const polls: boolean[] = []
+      for (const intervals of [1, 1, 1, 1, 1, 1, 2]) polls.push(await isPolledAfter(intervals))
+      expect(polls).toEqual([false, false, false, false, true, false, true])
+    } finally {
+      vi.useRealTimers()
+    }
+  })
+
+  test('runs the commands of many volumes at the same time, and shares the readings after them', async () => {
+    program(`[ "$1" != secondary ] || until [ $(grep -c ^secondary ${folder}/calls) = 10 ]; do sleep 0.05; done`)
+    const drbd = drbdWith({ timeoutMs: 30_000 })
+    const all = await Promise.all(Array.from({ length: 10 }, (_, index) => drbd.execute({ kind: 'release', resource: `r${index}` })))
+    expect(all.map(({ exitCode }) => exitCode)).toEqual(Array(10).fill(0))
+    expect(new Set(all.map(({ snapshot }) => snapshot)).size).toBeLessThan(10)
   })
 
   test('has peers by the names of their Nodes', async () => {

@@ -7,8 +7,9 @@ import { type ProgramLimits, runProgram } from '../../exec/program.ts'
 import { parseShow, type ShownResource } from './show.ts'
 import { parseStatus } from './status.ts'
 import { type Counters, withCounters } from './counters.ts'
-import { runCommand } from './execute.ts'
+import { type CommandRunner, runCommand } from './execute.ts'
 import { createNamespaces } from './namespaces.ts'
+import { trackNewConnections } from './new-connections.ts'
 
 export interface DrbdConfiguration {
   /** Name or absolute path of drbdsetup. */
@@ -21,7 +22,7 @@ export interface DrbdConfiguration {
   readonly hostProc?: string
   /** Node names of peers that DRBD knows by another name. */
   readonly peerNames?: Readonly<Record<string, string>>
-  /** The polling interval, in case an event is missed. */
+  /** The polling interval. While all is connected and events2 runs, only every fifth poll runs drbdsetup. */
   readonly readEveryMs: number
   /** Limit of one run of drbdsetup; default 5 s. */
   readonly timeoutMs?: number
@@ -29,7 +30,7 @@ export interface DrbdConfiguration {
 
 export interface KnownDrbd {
   readonly kind: 'known'
-  /** When the reading began. */
+  /** When the reading began, or when events2 last showed that it still holds. */
   readonly readAtMs: number
   readonly resources: readonly Resource[]
   /** When the reading of `shown` and `usermodeHelper` began. They are read less often than the rest. */
@@ -81,14 +82,18 @@ export function createDrbd(configuration: DrbdConfiguration, clock: { readonly n
   const listeners = new Set<(snapshot: DrbdSnapshot) => void>()
   let current: DrbdSnapshot = { kind: 'unknown', reason: 'not read yet' }
   let hasCommanded = false
+  let isReading = false
   let isStopped = false
 
   const runner = { program, limits, namespaces: createNamespaces(configuration.hostProc ?? '/proc', clock.nowMs) }
   const counters = new Map<string, number>()
+  const markNew = trackNewConnections()
   const refresh = oneAtATime(async (): Promise<DrbdSnapshot> => {
     const before = hasCommanded || current.kind !== 'known' ? undefined : current
     hasCommanded = false
-    const snapshot = await read(configuration, limits, clock, { before, counters })
+    isReading = true
+    const snapshot = await read(configuration, limits, clock, { before, counters, markNew })
+    isReading = false
     if (isStopped) return current
     const isOther = comparable(snapshot) !== comparable(current)
     current = snapshot
@@ -103,7 +108,11 @@ export function createDrbd(configuration: DrbdConfiguration, clock: { readonly n
   })
 
   void refresh()
-  const timer = setInterval(() => void refresh(), readEveryMs)
+  const timer = setInterval(() => {
+    const confirmed = !isReading && following.isCurrent() ? confirmedAt(clock.nowMs(), current, readEveryMs) : undefined
+    if (confirmed) current = confirmed
+    else void refresh()
+  }, readEveryMs)
   return {
     snapshot: () => current,
     followerProblem: following.problem,
@@ -113,21 +122,9 @@ export function createDrbd(configuration: DrbdConfiguration, clock: { readonly n
       return () => listeners.delete(listener)
     },
     execute: async (command) => {
-      if (!(await exists(procDrbd))) {
-        return {
-          exitCode: undefined,
-          message: `not run: ${procDrbd} is absent, so the DRBD module is not loaded`,
-          snapshot: await refresh(),
-        }
-      }
-      try {
-        const { exitCode, stdout, stderr } = await runCommand(runner, command, current.kind === 'known' ? current.shown : [])
-        hasCommanded = true
-        return { exitCode, message: (stderr || stdout).trim().slice(0, 1000), snapshot: await refresh() }
-      } catch (error) {
-        hasCommanded = true
-        return { exitCode: undefined, message: reasonOf(error), snapshot: await refresh() }
-      }
+      const result = await tryCommand(runner, procDrbd, command, current.kind === 'known' ? current.shown : [])
+      hasCommanded = true
+      return { ...result, snapshot: await refresh() }
     },
     stop: () => {
       isStopped = true
@@ -135,6 +132,34 @@ export function createDrbd(configuration: DrbdConfiguration, clock: { readonly n
       following.stop()
     },
   }
+}
+
+async function tryCommand(
+  runner: CommandRunner,
+  procDrbd: string,
+  command: DrbdCommand,
+  shown: readonly ShownResource[],
+): Promise<Omit<Executed, 'snapshot'>> {
+  if (!(await exists(procDrbd))) return { exitCode: undefined, message: `not run: ${procDrbd} is absent, so the DRBD module is not loaded` }
+  try {
+    const { exitCode, stdout, stderr } = await runCommand(runner, command, shown)
+    return { exitCode, message: (stderr || stdout).trim().slice(0, 1000) }
+  } catch (error) {
+    return { exitCode: undefined, message: reasonOf(error) }
+  }
+}
+
+/**
+ * events2 reports every change of state, so its silence confirms a healthy reading without a new process. It does not report options, so
+ * those are still read at their interval. After a stall of this process, events may be waiting unread, and silence confirms nothing.
+ */
+function confirmedAt(nowMs: number, snapshot: DrbdSnapshot, readEveryMs: number): KnownDrbd | undefined {
+  if (snapshot.kind !== 'known' || snapshot.problems.length > 0) return undefined
+  const isRecent = nowMs - snapshot.readAtMs < 2 * readEveryMs && nowMs - snapshot.shownAtMs < SHOWN_EVERY_READINGS * readEveryMs
+  const isHealthy = snapshot.resources.every(({ connections }) =>
+    connections.every(({ connectionState }) => connectionState === 'Connected'),
+  )
+  return isRecent && isHealthy ? { ...snapshot, readAtMs: nowMs } : undefined
 }
 
 /** A reading in progress may predate the request. One more follows it, shared by all callers that arrived meanwhile. */
@@ -159,27 +184,35 @@ interface Following {
   /** Runs events2 while the module is loaded. */
   readonly whileThere: (kind: DrbdSnapshot['kind']) => void
   readonly problem: () => string | undefined
+  /** events2 runs, and has announced the whole state. */
+  readonly isCurrent: () => boolean
   readonly stop: () => void
 }
 
 function createFollowing(options: Pick<FollowerOptions, 'program' | 'onChange' | 'counters'>): Following {
   let problem: string | undefined
+  let isCurrent = false
   let stopFollowing: (() => void) | undefined
   return {
     whileThere: (kind) => {
       if (kind === 'absent') {
         stopFollowing?.()
         stopFollowing = undefined
+        isCurrent = false
       } else if (kind === 'known') {
         stopFollowing ??= followEvents({
           ...options,
           restartAfterMs: 200,
           restartAtMostMs: 10_000,
-          onProblem: (reason) => (problem = reason),
+          onProblem: (reason) => {
+            problem = reason
+            isCurrent = reason === undefined
+          },
         })
       }
     },
     problem: () => problem,
+    isCurrent: () => isCurrent,
     stop: () => stopFollowing?.(),
   }
 }
@@ -187,6 +220,7 @@ function createFollowing(options: Pick<FollowerOptions, 'program' | 'onChange' |
 interface KnownBefore {
   readonly before: KnownDrbd | undefined
   readonly counters: Counters
+  readonly markNew: ReturnType<typeof trackNewConnections>
 }
 
 /** Options rarely change, so they are read only after a state change or a command, and at this interval. */
@@ -196,17 +230,23 @@ async function read(
   configuration: DrbdConfiguration,
   limits: ProgramLimits,
   clock: { readonly nowMs: () => number },
-  { before, counters }: KnownBefore,
+  { before, counters, markNew }: KnownBefore,
 ): Promise<DrbdSnapshot> {
   const { program, procDrbd, usermodeHelperFile, readEveryMs, peerNames = {} } = configuration
   const renamed = <T extends Named>(resource: T): T => withNodeNames(resource, peerNames)
   const readAtMs = clock.nowMs()
   const countersBefore = new Map(counters)
-  if (!(await exists(procDrbd))) return { kind: 'absent', readAtMs }
+  if (!(await exists(procDrbd))) {
+    markNew([], readAtMs)
+    return { kind: 'absent', readAtMs }
+  }
   let resources: readonly Resource[]
   try {
     const answer = parseStatus(await ask(program, ['status', '--json', '--verbose', '--statistics'], limits))
-    resources = answer.map((resource) => renamed(withCounters(resource, countersBefore, counters)))
+    resources = markNew(
+      answer.map((resource) => renamed(withCounters(resource, countersBefore, counters))),
+      readAtMs,
+    )
   } catch (error) {
     return { kind: 'unknown', reason: reasonOf(error) }
   }

@@ -50,7 +50,9 @@ export function createFirewall(program: string, nowMs: () => number): Firewall {
       const { exitCode, stderr } = await runProgram(program, transaction(paths), LIMITS)
       problem = exitCode === 0 ? undefined : `${program} exited with ${exitCode}: ${stderr.split('\n')[0]}`
     } catch (error) {
-      problem = `${program} did not run (${(error as NodeJS.ErrnoException).code})`
+      const { code } = error as NodeJS.ErrnoException
+      problem =
+        code === 'killed' ? `${program} crashed, as it does beside rules that a newer nft wrote` : `${program} did not run (${code})`
     }
     isRunning = false
   }

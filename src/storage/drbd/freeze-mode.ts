@@ -3,6 +3,8 @@ import { type Connection, isDisklessPeer, type Resource } from './model.ts'
 import type { ShownConnection, ShownResource } from './show.ts'
 
 export interface FreezeJudgementInput {
+  /** roomfence itself turns freeze mode off towards a fenced peer, so that is not among the reasons. */
+  readonly isFenced?: (peer: string) => boolean
   readonly resource: Resource
   /** Undefined where `drbdsetup show` did not list the resource. */
   readonly shown: ShownResource | undefined
@@ -25,7 +27,7 @@ export interface FreezeJudgement {
   readonly warnings: readonly string[]
 }
 
-export function judgeFreezeMode({ resource, shown, ownRoom, peerRoom, usermodeHelper }: FreezeJudgementInput): FreezeJudgement {
+export function judgeFreezeMode({ resource, shown, ownRoom, peerRoom, usermodeHelper, isFenced }: FreezeJudgementInput): FreezeJudgement {
   const reasons: string[] = []
   const helper = usermodeHelper?.trim()
   if (helper !== 'disabled') {
@@ -38,15 +40,23 @@ export function judgeFreezeMode({ resource, shown, ownRoom, peerRoom, usermodeHe
   for (const { peer } of across) {
     if (peerRoom(peer) === undefined) reasons.push(`the room of peer ${peer} is unknown: is its node labelled?`)
   }
-  for (const connection of replicas) reasons.push(...reasonsOf(connection, optionsOf(shown, connection)))
+  const unlocked = replicas.filter((connection) => isFenced?.(connection.peer) === true && !isFreezing(shown, connection))
+  for (const connection of replicas)
+    if (!unlocked.includes(connection)) reasons.push(...reasonsOf(connection, optionsOf(shown, connection)))
   for (const { peer } of shown?.connections ?? []) {
     // Status and show are read separately, so a new connection may be in only one of them.
     if (!resource.connections.some((one) => one.peer === peer))
       reasons.push(`the connection to ${peer} is configured but not in the status`)
   }
-  const isConfigured = reasons.length === 0
+  const isConfigured = reasons.length === 0 && unlocked.length === 0
   reasons.push(...reasonsOfDisks(resource))
-  return { resource: resource.name, isOn: reasons.length === 0, isConfigured, reasons, warnings: warningsOf(shown, replicas) }
+  return {
+    resource: resource.name,
+    isOn: isConfigured && reasons.length === 0,
+    isConfigured,
+    reasons,
+    warnings: warningsOf(shown, replicas),
+  }
 }
 
 /** Whether a Primary on this node freezes when it loses this peer. Connections inside a room may be configured differently. */

@@ -94,6 +94,8 @@ export interface Connection {
   readonly lossesAtConnect?: number
   /** The same for the connection before that one. */
   readonly lossesAtFormerConnect?: number
+  /** See new-connections.ts. */
+  readonly isBeingSetUp?: true
   /** How often events2 reported the peer's disk as Inconsistent. A short resync fits between two readings. */
   readonly resyncs?: number
 }

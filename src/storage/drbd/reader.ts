@@ -8,6 +8,7 @@ const MAXIMUM_NUMBER = 0xffff_ffff
 export interface JsonReader {
   readonly keys: readonly string[]
   readonly has: (key: string) => boolean
+  readonly is: (key: string, text: string) => boolean
   readonly text: (key: string) => string
   readonly boolean: (key: string) => boolean
   /** An integer from 0 to 2^32-1. */
@@ -62,6 +63,7 @@ function reader(source: DrbdInputSource, value: unknown, path: string): JsonRead
     path,
     keys: Object.keys(value),
     has: (key) => fields.has(key),
+    is: (key, wanted) => fields.get(key) === wanted,
     text,
     boolean: (key) => {
       const field = fields.get(key)

@@ -23,6 +23,7 @@ export interface ShownConnection {
   readonly allowTwoPrimaries: boolean | undefined
   readonly rrConflict: string | undefined
   readonly paths?: readonly Path[]
+  readonly isRdma?: true
 }
 
 export interface ShownResource {
@@ -82,6 +83,7 @@ function readConnection(json: JsonReader): ShownConnection {
     allowTwoPrimaries: net.has('allow-two-primaries') ? net.boolean('allow-two-primaries') : undefined,
     rrConflict: optionalText(net, 'rr-conflict'),
     paths: readPaths(json),
+    ...(net.is('transport', 'rdma') && { isRdma: true }),
   }
 }
 

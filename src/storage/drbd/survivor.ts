@@ -74,14 +74,14 @@ function planTakeover(view: SurvivorView, connections: readonly Connection[], lo
   if (unproved !== undefined) {
     return {
       kind: 'wait',
-      reason: `${unproved} did not state freeze mode in this epoch: another proof that it has stopped is awaited`,
+      reason: `${unproved} did not state freeze mode shortly before DRBD lost it, because the mode was off or its agent was already down: waiting for another proof that it has stopped`,
     }
   }
   const blocking = resource.connections.find((connection) => isMissingReplica(view, connection))
   if (blocking !== undefined) {
     return {
       kind: 'blocked',
-      reason: `the replica on ${blocking.peer} is not connected and not fenced: going on here would leave it behind without its knowing`,
+      reason: `the replica on ${blocking.peer} is not connected and not fenced: writes here would leave it behind unnoticed`,
       nextStep: `bring ${blocking.peer} back, or have it fenced`,
     }
   }
@@ -97,8 +97,9 @@ function outsiderAway({ resource, memory, members, approvedBy }: SurvivorView): 
   if (outsider === undefined) return undefined
   return {
     kind: 'blocked',
-    reason: `its peer ${outsider} is away, and no node has that name: nobody can say whether it has stopped`,
+    reason: `its peer ${outsider} is away, and no node has that name, so there is no proof that it has stopped`,
     nextStep: `if it is a node, name that in the configuration (drbd.peerNames: { ${outsider}: NODE }); if it is gone for good: roomfence use-replica --resource ${resource.name} --by NAME, on this node`,
+    mayNeedApproval: true,
   }
 }
 
@@ -109,15 +110,18 @@ function planThaw(resource: Resource): NextStep {
     const command: DrbdCommand = { kind: 'resume-io', resource: resource.name, minor: volume.minor }
     return { kind: 'run', command, why: 'Primary here, frozen for the loss of a fenced peer' }
   }
-  if (resource.suspended.noData || resource.suspended.user) {
-    const why = [resource.suspended.noData && 'no-data', resource.suspended.user && 'user'].filter(Boolean)
-    return {
-      kind: 'blocked',
-      reason: `I/O stays suspended for ${why.join(', ')}: not for fencing, so not roomfence's to resume`,
-      nextStep: `look at drbdsetup status ${resource.name}`,
-    }
+  return staysSuspended(resource, ['noData', 'user']) ?? { kind: 'done', outcome: 'Primary here and writing' }
+}
+
+/** LINSTOR suspends every replica for a snapshot. If its controller is lost at that moment, a VM would start on a device that does no I/O. */
+function staysSuspended({ name, suspended }: Resource, causes: readonly ('noData' | 'user')[]): NextStep | undefined {
+  const found = causes.filter((cause) => suspended[cause]).map((cause) => (cause === 'user' ? 'user' : 'no-data'))
+  if (found.length === 0) return undefined
+  return {
+    kind: 'blocked',
+    reason: `I/O stays suspended for ${found.join(', ')}, and roomfence resumes only what fencing has suspended`,
+    nextStep: `look at drbdsetup status ${name}; after a failed snapshot, run drbdadm resume-io ${name}`,
   }
-  return { kind: 'done', outcome: 'Primary here and writing' }
 }
 
 function planUnlock(view: SurvivorView, lost: readonly Connection[]): NextStep {
@@ -130,7 +134,7 @@ function planUnlock(view: SurvivorView, lost: readonly Connection[]): NextStep {
     }
     return setFencing('unlock', view.resource.name, connection, `${connection.peer} is fenced: the volume may be opened here`)
   }
-  return { kind: 'done', outcome: 'free to be promoted by whoever opens it' }
+  return staysSuspended(view.resource, ['user']) ?? { kind: 'done', outcome: 'free to be promoted by whoever opens it' }
 }
 
 /** An absent, unfenced replica in freeze mode would still count as UpToDate after writes without it. */

@@ -92,7 +92,7 @@ export function judgeVolume(
     }
   const known = atFence.filter((replica) => replica.volume === volume)
   if (known.length === 0)
-    return { data: 'unknown', reason: 'no agent saw it in use before the fence, so nobody knows which replica was current' }
+    return { data: 'unknown', reason: 'no agent saw it in use before the fence, so it is unknown which replica was current' }
   const lacks = left.map(({ name, dataId = name, node, failedAt }) => {
     const lack =
       failedAt === '' ? known.find((replica) => replica.name === name || replica.dataId === dataId)?.lack : `failed at ${failedAt}`

@@ -95,7 +95,8 @@ export function createClosedStorage(options: ClosedStorageOptions): ClosedStorag
       noteProblem(undefined)
     } catch (error) {
       const isLasting = isKubeError(error, 'not-found', 'forbidden')
-      if (isLasting) noteProblem(`nobody knows by which addresses nodes use the storage of ${drivers.join(', ')}: ${refusalReason(error)}`)
+      if (isLasting)
+        noteProblem(`cannot read the addresses from which nodes use the storage of ${drivers.join(', ')}: ${refusalReason(error)}`)
     }
   }
   const nowMs = (): number => clock.nowMs()

@@ -18,5 +18,6 @@ export const judgementOf = (
     shown: snapshot.shown.find((shown) => shown.name === resource.name),
     ownRoom,
     peerRoom: (peer) => (membership ? memberOf(membership, peer as NodeId)?.room : undefined),
+    isFenced: (peer) => membership !== undefined && memberOf(membership, peer as NodeId)?.standing === 'fenced',
     usermodeHelper: snapshot.usermodeHelper,
   })

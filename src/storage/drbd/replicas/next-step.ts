@@ -9,6 +9,7 @@ import { planStayer } from '../leaving.ts'
 import { planLoser } from '../loser.ts'
 import { type Connection, isDiskless, type Resource } from '../model.ts'
 import { planRepair, skippedBy } from '../skipped.ts'
+import type { ShownResource } from '../show.ts'
 import type { SurvivorView } from '../survivor-view.ts'
 import { planSurvivor } from '../survivor.ts'
 import { mayLoseMore, planThawWithoutTieBreaker, planTieBreakerLeaving, planUnlockWithoutTieBreaker } from '../tie-breaker.ts'
@@ -19,7 +20,7 @@ export function nextStep(facts: PlanFacts, snapshot: KnownDrbd, resource: Resour
   const { state, kept, nowMs } = facts
   const { membership } = state.durable
   if (state.process.broken) return { kind: 'wait', reason: 'this agent has an internal error and must be restarted' }
-  if (!membership || !isReliable(state)) return { kind: 'wait', reason: 'no membership on disk yet' }
+  if (!membership || !isReliable(state)) return { kind: 'wait', reason: 'the current membership is not saved yet' }
   const step = fencedNodes(membership).includes(state.self.node)
     ? planLoser(connectionView(facts, membership, resource))
     : planUnfenced(facts, membership, resource, snapshot)
@@ -30,34 +31,79 @@ export function nextStep(facts: PlanFacts, snapshot: KnownDrbd, resource: Resour
 export const blockedConnections = (facts: PlanFacts, membership: Membership, resource: Resource): readonly Connection[] =>
   fencedNodes(membership).length === 0 ? [] : connectionsToBe('disconnected', connectionView(facts, membership, resource))
 
+interface Situation {
+  readonly facts: PlanFacts
+  readonly membership: Membership
+  readonly resource: Resource
+  readonly shown: ShownResource | undefined
+  readonly readAtMs: number
+  /** This agent promoted the device for a leaving node, and nothing uses it. */
+  readonly isTaken: boolean
+}
+
+interface Takeover extends Situation {
+  readonly view: SurvivorView
+  /** The step of `planSurvivor`. */
+  readonly step: NextStep
+}
+
+/** The planners after the loss of a peer. The first that has a step decides, and if none has, the survivor's plan is done. */
+const AFTER_A_LOSS: readonly ((takeover: Takeover) => NextStep | undefined)[] = [
+  // Commands come first, because a fenced peer must be disconnected before anything is thawed.
+  survivorCommand,
+  // A tie-breaker can be lost while the survivor's plan waits for other nodes, so its thaw precedes that wait.
+  thawWithoutTieBreaker,
+  // Nothing is unlocked while the takeover waits or is blocked.
+  ({ step }) => (step.kind === 'done' ? undefined : step),
+  // A fenced peer that has reconnected needs no takeover, but the volume stays locked while its writes may be missing.
+  ({ view }) => doubtWithoutLosers(view),
+  // This opens the volume to a new writer, so it needs all of the above to be settled.
+  ({ facts, membership, view }) => unlockWithoutTieBreaker(facts, membership, view),
+]
+
 function planUnfenced(facts: PlanFacts, membership: Membership, resource: Resource, snapshot: KnownDrbd): NextStep {
   const shown = snapshot.shown.find(({ name }) => name === resource.name)
-  const { state, kept } = facts
-  const leaving = leavingNodes(state, facts.nowMs)
-  const isTaken = kept.taken.has(resource.name) && !facts.isInUse(resource)
-  const help = planTieBreakerLeaving(resource, shown, leaving) ?? planStayer({ resource, self: state.self.node, leaving, isTaken })
-  // A stale replica must not outdate the good one.
-  const isStale = help?.kind === 'run' && help.command.kind === 'take' && skippedBy(kept.memory.get(resource.name)).length > 0
-  if (help !== undefined && !isStale) return help
+  const isTaken = facts.kept.taken.has(resource.name) && !facts.isInUse(resource)
+  const situation = { facts, membership, resource, shown, readAtMs: snapshot.readAtMs, isTaken }
+  // A node that shuts down is still connected, so its volumes look healthy.
+  const help = helpLeavingPeer(situation)
+  if (help !== undefined) return help
   if (isHealthy(facts, membership, resource)) return { kind: 'done', outcome: 'nothing is fenced' }
   // A device that was only promoted for a leaving node has not been written, so its role says nothing about its data.
   const view = survivorView(facts, membership, isTaken ? { ...resource, role: 'Secondary' } : resource, shown)
-  const step = planSurvivor(view)
-  const whenSafe = (resume: NextStep, connections: readonly Connection[]): NextStep =>
-    mayLoseMore({ ...resource, connections }, shown, view.memory, { firstReadAtMs: facts.firstReadAtMs, readAtMs: snapshot.readAtMs })
-      ? { kind: 'wait', reason: 'a peer is gone: waiting one ping timeout to see that the replicas still answer' }
-      : resume
+  const takeover = { ...situation, view, step: planSurvivor(view) }
+  return AFTER_A_LOSS.reduce<NextStep | undefined>((step, planner) => step ?? planner(takeover), undefined) ?? takeover.step
+}
+
+function helpLeavingPeer({ facts: { state, kept, nowMs }, resource, shown, isTaken }: Situation): NextStep | undefined {
+  const leaving = leavingNodes(state, nowMs)
+  const help = planTieBreakerLeaving(resource, shown, leaving) ?? planStayer({ resource, self: state.self.node, leaving, isTaken })
+  // A stale replica must not outdate the good one.
+  const isStale = help?.kind === 'run' && help.command.kind === 'take' && skippedBy(kept.memory.get(resource.name)).length > 0
+  return isStale ? undefined : help
+}
+
+function survivorCommand(takeover: Takeover): NextStep | undefined {
+  const { facts, resource, view, step } = takeover
+  if (step.kind !== 'run') return undefined
   // A fence outlasts the cut that caused it, but a fenced peer that has reconnected may be lost in a new one.
   const mayBeNewLoss = ({ peer }: Connection): boolean =>
     !view.fenced.has(peer) || (view.rejoining.has(peer) && facts.ordered(resource.name).has(peer))
-  if (step.kind === 'run' && step.command.kind === 'resume-io') return whenSafe(step, resource.connections.filter(mayBeNewLoss))
-  if (step.kind === 'run') return step.isFree === true && doubtWithoutLosers(view) !== undefined ? { ...step, isFree: false } : step
-  // A tie-breaker can be lost while other nodes stay fenced.
-  const thaw = planThawWithoutTieBreaker(view.resource, shown, view.memory)
-  if (thaw !== undefined) return whenSafe(thaw, resource.connections)
-  if (step.kind !== 'done') return step
-  return doubtWithoutLosers(view) ?? unlockWithoutTieBreaker(facts, membership, view) ?? step
+  if (step.command.kind === 'resume-io') return whenSafe(takeover, step, resource.connections.filter(mayBeNewLoss))
+  return step.isFree === true && doubtWithoutLosers(view) !== undefined ? { ...step, isFree: false } : step
 }
+
+function thawWithoutTieBreaker(takeover: Takeover): NextStep | undefined {
+  const { resource, shown, view } = takeover
+  const thaw = planThawWithoutTieBreaker(view.resource, shown, view.memory)
+  return thaw !== undefined ? whenSafe(takeover, thaw, resource.connections) : undefined
+}
+
+/** One cut can take several connections, and DRBD notices each by its own timer. */
+const whenSafe = ({ facts, resource, shown, view, readAtMs }: Takeover, resume: NextStep, connections: readonly Connection[]): NextStep =>
+  mayLoseMore({ ...resource, connections }, shown, view.memory, { firstReadAtMs: facts.firstReadAtMs, readAtMs })
+    ? { kind: 'wait', reason: 'a peer is gone: waiting one ping timeout to see that the replicas still answer' }
+    : resume
 
 /** The usual case, which needs no view. */
 const isHealthy = ({ kept }: PlanFacts, membership: Membership, { name, connections }: Resource): boolean =>

@@ -196,7 +196,7 @@ describe('the next step', () => {
   test('waits until the membership is on disk', () => {
     expect(stepOf(fenced, cut, { disk: { version: 9, persistedVersion: 8, failure: undefined, unsent: [] } })).toMatchObject({
       kind: 'wait',
-      reason: 'no membership on disk yet',
+      reason: 'the current membership is not saved yet',
     })
   })
 

@@ -4,7 +4,7 @@ import type { NodeId } from '../../../protocol/ids.ts'
 import { nodeProof, type ProofScope } from '../../../protocol/proof.ts'
 import type { State } from '../../../protocol/state.ts'
 import type { YesOrNo } from '../../../protocol/yes-or-no.ts'
-import { dataGate, type StorageFacts, storageProof } from './storage-proof.ts'
+import { dataGate, missingReplica, type StorageFacts, storageProof } from './storage-proof.ts'
 
 export function proofOfNode(state: State, node: NodeId, nowMs: number, scope?: ProofScope): ProofAnswer {
   const proof = nodeProof(state, node, nowMs, scope)
@@ -45,5 +45,7 @@ export function gateOf(
   const resources = volumes.filter(({ driver }) => drbdDrivers.includes(driver)).map(({ handle }) => handle)
   if (resources.length === 0 || !facts) return { isOpen: true }
   const answer = dataGate(facts, resources)
-  return answer.isProved ? { isOpen: true } : { isOpen: false, reason: answer.reason }
+  return answer.isProved
+    ? { isOpen: true }
+    : { isOpen: false, reason: answer.reason, isPending: missingReplica(facts, resources) === undefined }
 }

@@ -90,8 +90,10 @@ describe('the storage proof', () => {
   })
 
   test('waits for the one connection that is not cut, a diskless one, too', () => {
-    expect(proof([end('b1'), end('b2', { isCutByForce: false })])).toMatch(/^a1 has not cut pvc-1 from b2/)
-    expect(proof([end('b1')], { a2: [end('b1', { ...tieBreaker, isCutByForce: false })] })).toMatch(/^a2 has not cut pvc-1 from b1/)
+    expect(proof([end('b1'), end('b2', { isCutByForce: false })])).toMatch(/^a1 has not confirmed that pvc-1 is frozen on b2/)
+    expect(proof([end('b1')], { a2: [end('b1', { ...tieBreaker, isCutByForce: false })] })).toMatch(
+      /^a2 has not confirmed that pvc-1 is frozen on b1/,
+    )
   })
 
   test('does not ask that a fenced node be cut off that is known to have stopped: it may follow again', () => {
@@ -120,13 +122,13 @@ describe('a fence is not over', () => {
   test('while a survivor’s writer stands still for the loss of its nodes, with the reason of that survivor', () => {
     const text = 'drbdsetup resume-io failed (20): open(/var/lock/drbd-147-1001): Read-only file system'
     expect(frozenVolumes(facts([], { a2: [frozen] }, noted(text)), lost)).toEqual([
-      `volume pvc-1 on a2: its writer stands still since b1 was lost (a2: ${text})`,
+      `volume pvc-1 on a2: its writer has been frozen since b1 was lost (a2: ${text})`,
     ])
     expect(frozenVolumes(facts([frozen]), lost)).toHaveLength(1)
   })
 
   test('while a survivor does not report how its volumes are', () => {
-    expect(frozenVolumes(facts([], { a2: undefined }), lost)).toEqual(['a2 does not say yet whether its volumes stand still'])
+    expect(frozenVolumes(facts([], { a2: undefined }), lost)).toEqual(['a2 has not yet reported whether its volumes are frozen'])
   })
 
   test('for others than these', () => {

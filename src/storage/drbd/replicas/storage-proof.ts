@@ -60,7 +60,7 @@ export function storageProof(facts: StorageFacts, resources: readonly string[]):
     if (open)
       return {
         isProved: false,
-        reason: `${open.node} has not cut ${resource} from ${open.entry.peer}, or freeze mode was not stated there`,
+        reason: `${open.node} has not confirmed that ${resource} is frozen on ${open.entry.peer}: it is not disconnected yet, freeze mode was off, or the agent on ${open.entry.peer} stopped long before DRBD lost that node`,
       }
   }
   return { isProved: true }
@@ -141,13 +141,14 @@ export function frozenVolumes(facts: StorageFacts, lost: readonly NodeId[]): rea
   const { membership } = facts
   const unknown = silent
     .filter((node) => memberOf(membership, node)?.isInMaintenance !== true)
-    .map((node) => `${node} does not say yet whether its volumes stand still`)
+    .map((node) => `${node} has not yet reported whether its volumes are frozen`)
   const isLost = ({ peer, isConnected }: StorageEntry): boolean => !isConnected && lost.some((node) => node === peer)
   const frozen = [...entriesOf].flatMap(([node, entries]) =>
     entries
       .filter((entry) => entry.isPrimary && entry.isFrozen && isLost(entry))
       .map(
-        ({ resource, peer }) => `volume ${resource} on ${node}: its writer stands still since ${peer} was lost${notesOn(facts, resource)}`,
+        ({ resource, peer }) =>
+          `volume ${resource} on ${node}: its writer has been frozen since ${peer} was lost${notesOn(facts, resource)}`,
       ),
   )
   return [...frozen, ...unknown]

@@ -38,6 +38,7 @@ export function createHost({ drbd: { procDrbd, hostProc, nft }, isDryRun, nowMs 
   const firewall = nft === 'off' ? undefined : createFirewall(nft, nowMs)
   const namespaces = createNamespaces(hostProc, nowMs)
   let found: DrbdHostFacts = {}
+  let hasRdma = false
   let inspected = { addresses: '', atMs: -Infinity }
   const inspect = async (addresses: readonly string[]): Promise<void> => {
     const version = /^version: (\S+)/.exec(await readFile(procDrbd, 'utf8').catch(() => ''))?.[1]
@@ -50,6 +51,7 @@ export function createHost({ drbd: { procDrbd, hostProc, nft }, isDryRun, nowMs 
   return {
     review: (snapshot, facts) => {
       const paths = snapshot.shown.flatMap(({ connections }) => connections.flatMap((one) => one.paths ?? [])).filter(isRemote)
+      hasRdma = snapshot.shown.some(({ connections }) => connections.some(({ isRdma }) => isRdma))
       const addresses = [...new Set(paths.map(({ local }) => local.address))]
       if (inspected.addresses !== addresses.join() || nowMs() - inspected.atMs >= INSPECT_EVERY_MS) {
         inspected = { addresses: addresses.join(), atMs: nowMs() }
@@ -69,6 +71,9 @@ export function createHost({ drbd: { procDrbd, hostProc, nft }, isDryRun, nowMs 
       )
       firewall?.block(isDryRun ? [] : blocked.filter(isRemote))
     },
-    facts: () => ({ ...found, firewallProblem: firewall ? firewall.problem() : 'drbd.nft is off' }),
+    facts: () => ({
+      ...found,
+      firewallProblem: hasRdma ? 'DRBD uses RDMA, which nftables cannot block' : firewall ? firewall.problem() : 'drbd.nft is off',
+    }),
   }
 }

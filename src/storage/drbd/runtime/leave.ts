@@ -35,19 +35,22 @@ export async function leaveInOrder(
     const left = (await Promise.all(steps)).flat()
     const isOver = snapshot.kind === 'known' && left.every(({ mayChange }) => !mayChange)
     if (isOver || nowMs() >= untilMs)
-      return snapshot.kind === 'known' ? left.map(({ text }) => text) : [`DRBD is not known here: ${snapshot.reason}`]
+      return snapshot.kind === 'known' ? left.flatMap(({ text }) => text ?? []) : [`DRBD is not known here: ${snapshot.reason}`]
     await sleep(LOOK_EVERY_MS)
   }
 
-  async function leaveOne(resource: Resource): Promise<readonly { readonly text: string; readonly mayChange: boolean }[]> {
+  async function leaveOne(resource: Resource): Promise<readonly { readonly text?: string; readonly mayChange: boolean }[]> {
     const { name } = resource
     const step = planLeaver({ resource, staying: staying() })
     if (step.kind === 'done') return []
     if (step.kind !== 'run') return [{ text: `${name}: ${step.reason}`, mayChange: step.kind === 'wait' }]
     await beforeCommand(step.command)
-    const { exitCode, message } = await drbd.execute(step.command)
+    const { exitCode, message, snapshot: after } = await drbd.execute(step.command)
     if (exitCode === 0) log.info({ resource: name, exitCode }, `${name}: disconnect, ${step.why}`)
     else log.error({ resource: name, exitCode }, `${name}: drbdsetup disconnect failed: ${message}`)
+    // The deadline may pass before the next round, so the result is judged by the reading that followed the command.
+    const now = after.kind === 'known' ? after.resources.find((one) => one.name === name) : undefined
+    if (now && planLeaver({ resource: now, staying: staying() }).kind === 'done') return [{ mayChange: true }]
     return [{ text: `${name}: still connected to ${step.command.peer} (${message})`, mayChange: true }]
   }
 }

@@ -11,14 +11,14 @@ const judged = (resource: string, ...reasons: readonly string[]): FreezeJudgemen
   warnings: [],
 })
 
-test('why volumes have no freeze mode is logged when it changes, once for all that share the reason', () => {
+test('why volumes have no freeze mode is logged when it has lasted, once for all that share the reason', () => {
   const lines: string[] = []
   const write = (_: unknown, text: string) => lines.push(text)
   const log = createProtectionLog({ info: write, warn: write } as unknown as Log)
   const helper = 'usermode_helper is /sbin/drbdadm'
-  log([judged('pvc-1', helper), judged('pvc-2', helper)])
-  log([judged('pvc-1', helper), judged('pvc-2', helper)])
+  log([judged('pvc-1', 'it has no volume here')], 0)
+  for (const nowMs of [9_000, 19_000, 20_000]) log([judged('pvc-1', helper), judged('pvc-2', helper)], nowMs)
   expect(lines).toEqual([`freeze mode is off for 2 volumes: ${helper}`])
-  log([judged('pvc-1'), judged('pvc-2')])
+  log([judged('pvc-1'), judged('pvc-2')], 21_000)
   expect(lines).toEqual([`freeze mode is off for 2 volumes: ${helper}`, 'freeze mode is on for 2 volumes'])
 })

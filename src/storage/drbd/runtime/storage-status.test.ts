@@ -12,7 +12,7 @@ const inFreezeMode: FreezeJudgement = { resource: 'pvc-1', isConfigured: true, i
 test('a dry run warns of each volume that will stand still for a lost peer', () => {
   const warnings = (isOn: boolean, isDryRun: boolean) =>
     storageStatus(snapshot, [{ ...inFreezeMode, isOn }], [], [], new Map(), isDryRun).volumes.flatMap((volume) => volume.warnings)
-  expect(warnings(true, true)).toEqual([expect.stringContaining('dry run: nobody unlocks it')])
+  expect(warnings(true, true)).toEqual([expect.stringContaining('dry run: roomfence will not thaw it')])
   expect([...warnings(true, false), ...warnings(false, true)]).toEqual([])
 })
 

@@ -36,7 +36,7 @@ export interface StorageStatus extends DrbdHostFacts {
   readonly alarms: readonly Alarm[]
 }
 
-const FOR_NOBODY_UNLOCKS = 'dry run: nobody unlocks it, so it stands still for as long as a peer of it is lost'
+const DRY_RUN_WARNING = 'dry run: roomfence will not thaw it, so it stays frozen for as long as a peer is lost'
 
 export function storageStatus(
   snapshot: DrbdSnapshot,
@@ -59,7 +59,7 @@ export function storageStatus(
         isFrozen: suspended.fencing || suspended.quorum || suspended.noData,
         hasFreezeMode: judgement?.isOn === true,
         reasons: judgement?.reasons ?? [],
-        warnings: [...(judgement?.warnings ?? []), ...(judgement?.isOn === true && isDryRun ? [FOR_NOBODY_UNLOCKS] : [])],
+        warnings: [...(judgement?.warnings ?? []), ...(judgement?.isOn === true && isDryRun ? [DRY_RUN_WARNING] : [])],
         unconfirmedBy: role === 'Primary' || isDiskless(resource) ? [] : unconfirmed(resource, memory.get(name)),
         currentPeers: connections
           .filter(isConnectedUpToDate)

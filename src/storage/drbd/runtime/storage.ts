@@ -1,6 +1,6 @@
 /** This node's DRBD resources under the protocol: evidence, reports to the others, and the survivor's or loser's next command. Adapter shell. */
 import { type Alarm, alarmsOf } from '../alarms.ts'
-import type { DrbdCommand } from '../commands.ts'
+import { awaitsApproval, type DrbdCommand } from '../commands.ts'
 import type { Drbd, KnownDrbd } from '../drbdsetup.ts'
 import type { Resource } from '../model.ts'
 import type { StorageNotes } from '../../../evidence/storage-notes.ts'
@@ -29,7 +29,7 @@ import type { DrbdHost } from './host.ts'
 
 export interface StorageOptions extends KnowledgeOptions {
   readonly host: DrbdHost
-  /** Whether a pod on this node has the PersistentVolume of this name. LINSTOR names resources after them. */
+  /** Whether a pod on this node has a volume of this DRBD resource. */
   readonly hasPod: (resource: string) => boolean
   readonly send: (to: NodeId, message: StorageReport | StorageNotes) => void
   readonly onEvidence: (connected: readonly NodeId[], isInSync: boolean, mayDiverge: boolean) => void
@@ -59,6 +59,8 @@ export interface Storage {
   readonly status: () => StorageStatus
   /** See `Takeovers`. */
   readonly useReplica: (resource: string, by: string) => ApprovalReply
+  /** The resources that wait for `use-replica`. */
+  readonly awaitingApproval: () => readonly string[]
   /** See `leaveInOrder`. */
   readonly leave: (withinMs: number) => Promise<readonly string[]>
   readonly stop: () => Promise<void>
@@ -160,7 +162,7 @@ export function createStorage(options: StorageOptions): Storage {
       plans.runPlan()
     }
     const now = membership()
-    if (now) logProtection(knowledge.judgements())
+    if (now) logProtection(knowledge.judgements(), nowMs())
     const living = livingNodes(state(), nowMs())
     const holding = resources().flatMap((resource) => alarmsOf(resource, living, memory.current().memory.get(resource.name)))
     alarms.review(holding, nowMs())
@@ -191,6 +193,7 @@ export function createStorage(options: StorageOptions): Storage {
     facts,
     reported: knowledge.reported,
     useReplica: takeovers.useReplica,
+    awaitingApproval: () => [...plans.steps()].flatMap(([resource, step]) => (awaitsApproval(step) ? [resource] : [])),
     status: () => ({
       ...host.facts(),
       ...storageStatus(drbd.snapshot(), knowledge.judgements(), plans.notes(), alarms.raised(), memory.current().memory, options.isDryRun),

@@ -1,0 +1,39 @@
+import { expect, test } from 'vitest'
+import { drbdFixture, quietView } from '../../../test/support/survivor-views.ts'
+import { planLoser } from './loser.ts'
+import type { Connection, Resource } from './model.ts'
+import { trackNewConnections } from './new-connections.ts'
+import { parseStatus } from './status.ts'
+
+const recorded = parseStatus(drbdFixture('survivor-secondary.status-9.22'))[0] as Resource
+const peers = new Set(recorded.connections.map(({ peer }) => peer))
+
+type Reading = readonly [atMs: number, state: Connection['connectionState'] | 'no resource']
+
+/** The last step of a fenced node that has killed its workloads, and may reconnect. */
+function stepAfter(...readings: readonly Reading[]): string | undefined {
+  const track = trackNewConnections()
+  const seen = readings.map(([atMs, connectionState]) =>
+    track(
+      connectionState === 'no resource'
+        ? []
+        : [{ ...recorded, connections: recorded.connections.map((one) => ({ ...one, connectionState })) }],
+      atMs,
+    ),
+  )
+  const resource = seen.at(-1)?.[0]
+  return resource && planLoser({ ...quietView(resource, undefined), standing: 'killed', members: peers, confirmedSecondary: peers }).kind
+}
+
+test('a connection that LINSTOR has just created is left to LINSTOR', () => {
+  expect(stepAfter([0, 'no resource'], [1_000, 'StandAlone'], [10_999, 'StandAlone'])).toBe('wait')
+})
+
+test('it is connected if LINSTOR does not finish', () => {
+  expect(stepAfter([0, 'no resource'], [1_000, 'StandAlone'], [11_000, 'StandAlone'])).toBe('run')
+})
+
+test('a connection that DRBD has closed, or that is older than the agent, is connected at once', () => {
+  expect(stepAfter([0, 'no resource'], [1_000, 'Connecting'], [2_000, 'StandAlone'])).toBe('run')
+  expect(stepAfter([0, 'StandAlone'])).toBe('run')
+})
