@@ -267,8 +267,7 @@ async function startServers(
     nowMs,
     state,
     useReplica: storage.useReplica,
-    doubtedReplicas: () =>
-      storage.status().volumes.flatMap(({ resource, waitsFor }) => (waitsFor?.includes('use-replica') ? [resource] : [])),
+    doubtedReplicas: storage.awaitingApproval,
     datastore,
     testWatchdog: guard.watchdog.test,
     reported: storage.reported,

@@ -72,3 +72,13 @@ test('without an API server, help and local checks work, and other commands poin
   expect(run(['--as', 'bob', 'evacuate', '--room', 'b'])).toMatchObject({ status: 2, stdout: '' })
   expect(run(['status'])).toMatchObject({ status: 2, stderr: expect.stringContaining('/var/lib/roomfence/roomfence') as string })
 })
+
+test.each([
+  ['a1=NoSchedule b1= ', 'agent-2'],
+  ['a1=NoSchedule b1=NoSchedule ', 'agent-2'],
+  ['a1= b1=NoSchedule ', 'agent-1'],
+])('prefers an agent whose node is not fenced (%s)', (taints, agent) => {
+  const answers = `*'get nodes'*) printf '${taints}' ;; *'get pods'*) printf 'a1 True agent-1\\nb1 True agent-2\\n' ;; *) echo "$*" ;;`
+  writeFileSync(join(folder, 'kubectl'), `#!/bin/sh\ncase $* in ${answers} esac\n`)
+  expect(run(['status']).stdout).toContain(`exec ${agent} `)
+})
