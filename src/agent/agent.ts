@@ -10,8 +10,6 @@ import { createLog } from '../observe/log.ts'
 import { createMetrics, describeAgent } from '../observe/metrics.ts'
 import { startObserveServer } from '../observe/server.ts'
 import type { BootId } from '../protocol/ids.ts'
-import { isOut, isReliable } from '../protocol/running.ts'
-import { statementOf } from '../protocol/step.ts'
 import { apiServersFor } from './api-servers.ts'
 import { isoTime, nowMs, sleep } from '../time/clock.ts'
 import type { Known } from '../conditions/known.ts'
@@ -25,7 +23,7 @@ import { createFindMoved } from './peers/find-moved.ts'
 import { type RunningAgent, UNEXPECTED } from './guard/inert.ts'
 import { createKeptLog } from './journal/kept-log.ts'
 import { createConditions, createKnownNow, rebootOf } from './known-now.ts'
-import { leaveWithHost } from './leave-with-host.ts'
+import { exitInOrder } from './lifecycle/exit.ts'
 import { TICK_MS } from './loop.ts'
 import { createParts, type Parts } from './parts.ts'
 import { controlSocket, startControl } from './requests/control.ts'
@@ -53,8 +51,6 @@ const API_PROBE_EVERY_MS = 2_000
 const API_PROBE_TIMEOUT_MS = 5_000
 const SLOW_REVIEW_MS = 300
 const CONDITIONS_EVERY_MS = 3_000
-const LEAVE_WITHIN_MS = 10_000
-const SAVE_WITHIN_MS = 5_000
 /** Time for the last packets to leave before the sockets close. */
 const LAST_PACKETS_MS = 20
 
@@ -303,7 +299,6 @@ async function stopInOrder(
 ): Promise<void> {
   const {
     configuration,
-    self,
     network: { transport },
     opened,
     keyRing,
@@ -315,22 +310,8 @@ async function stopInOrder(
   } = surroundings
   const { loop, storage, guard, fences, capacity, datastore, bmcs } = parts
   const isWithHost = !configuration.isDryRun && (await guard.isHostStopping())
-  log.info(isWithHost ? 'stopping with the host: the workloads are killed, and the others fence this node' : 'stopping: the node runs on')
-  const wasHoldingVolumes = guard.openVolumes().length > 0
-  if (isWithHost) await leaveWithHost(parts, log)
-  else loop.feed({ kind: 'leaving', isHostStopping: false })
-  const isLeft = await guard.leave(LEAVE_WITHIN_MS)
-  // Only with a closed watchdog, because nothing pets it any more.
-  if (isWithHost && isLeft && wasHoldingVolumes && isOut(loop.state()) && !(await guard.untilVolumesReleased()))
-    log.warn('the kubelet still reports volumes in use, so the failover may wait until this Node is NotReady')
-  // The announcement of the exit waits for the disk like any message. Without it, the peers would take this node for dead.
-  const savedByMs = nowMs() + (isLeft ? SAVE_WITHIN_MS : 0)
-  while (loop.state().disk.unsent.length > 0 && nowMs() < savedByMs) await sleep(TICK_MS)
-  if (!isWithHost) keyRing.handOver()
-  const statement = statementOf(loop.state(), nowMs())
-  if (isReliable(loop.state()))
-    for (const { node } of loop.state().durable.membership?.members ?? [])
-      if (node !== self.node) transport.send(node, { kind: 'consent', statement })
+  const send = transport.send.bind(transport)
+  const isLeft = await exitInOrder({ ...parts, ...loop, send, nowMs, sleep, handOverKeys: () => keyRing.handOver(), log }, isWithHost)
   stopping.abort()
   for (const part of [pulse, probe, fences, capacity, guard]) part.stop()
   if (isLeft && !isPaused && !isWithHost && !surroundings.isOnHost && loop.state().process.containment.target === 'none')

@@ -50,7 +50,6 @@ export const adapters: readonly string[] = [
   'src/agent/guard/stopped-guests.ts',
   'src/agent/guard/workload-facts.ts',
   'src/boot-guard/peer-agents.ts',
-  'src/agent/guard/petting.ts',
   'src/agent/guard/reset.ts',
   'src/agent/guard/serving-pods.ts',
   'src/agent/guard/sight.ts',

@@ -63,7 +63,10 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   'src/migration': ['src/failover/brakes', 'src/failover/capacity', 'src/failover/fence', 'src/kubernetes'],
   'src/failover/run': ['src/failover/brakes', 'src/failover/fence', 'src/failover/plan', 'src/kubernetes'],
   'src/proofs': ['src/failover/fence', 'src/protocol', 'src/storage/drbd/replicas'],
+  'src/agent/lifecycle': ['src/datastore/runtime', 'src/observe', 'src/protocol', 'src/storage/drbd/runtime'],
   'src/agent/guard': [
+    'src/agent/lifecycle',
+    'src/time',
     'src/boot-guard',
     'src/failover/plan',
     'src/config',
@@ -223,6 +226,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   ],
   'src/agent': [
     'src/failover/outcome',
+    'src/agent/lifecycle',
     'src/agent/fences',
     'src/agent/genesis',
     'src/agent/guard',
@@ -251,10 +255,11 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'src/time',
     'src/witness',
   ],
-  // The simulator is a second shell around the code that decides. It imports no adapter.
+  // The simulator runs the shipped decisions and runtimes, with adapters of its own.
   'src/testbed/scenario': ['src/protocol'],
   'src/testbed/sim/schedule': ['src/protocol'],
   'src/testbed/sim/world': [
+    'src/datastore/runtime',
     'src/storage/drbd/runtime',
     'src/datastore',
     'src/evidence',
@@ -267,7 +272,11 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   ],
   'src/testbed/sim/observer': ['src/protocol', 'src/testbed/sim/world'],
   'src/testbed/sim/node': [
+    'src/agent/lifecycle',
+    'src/agent/unfence',
+    'src/datastore/runtime',
     'src/disk',
+    'src/failover/unfence',
     'src/observe',
     'src/proofs',
     'src/datastore',

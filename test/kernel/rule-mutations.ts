@@ -60,7 +60,7 @@ export const ruleMutations = [
     "options.feed({ kind: 'woke' })": '',
   }),
   ...caughtBy('src/agent/guard/host-stopping', 'agent/guard/host-stopping.ts', { '(isAnnounced && ': '(' }),
-  ...caughtBy('test/agent/reinstallation', 'agent/agent.ts', { 'isLeft ? SAVE_WITHIN_MS : 0': '0' }),
+  ...caughtBy('test/agent/reinstallation', 'agent/lifecycle/exit.ts', { 'isLeft ? SAVE_WITHIN_MS : 0': '0' }),
   ...caughtBy('src/agent/guard/bound-pods', 'agent/guard/bound-pods.ts', { '[randomUUID(), JSON_NULL]': '[]' }),
   ...caughtBy('src/boot-guard/boot-guard', 'boot-guard/peer-agents.ts', { "=== 'ECONNREFUSED'": "!== ''" }),
   ...caughtBy('src/failover/plan/plan.array', 'failover/plan/out-of-service.ts', {
@@ -105,7 +105,9 @@ export const ruleMutations = [
   }),
   ...caughtBy('src/failover/run/taint-node', 'failover/run/taint-node.ts', { 'bootId !== node.bootId': 'false' }),
   ...caughtBy('src/failover/plan/plan.shutdown', 'failover/plan/vm.ts', { ' && record.phaseBefore !== NODE_SHUTDOWN_PHASE': '' }),
-  ...caughtBy('src/agent/guard/petting', 'agent/guard/petting.ts#createPetting', { '!watchdog || !mayPetNow()': '!watchdog' }),
+  ...caughtBy('src/agent/guard/petting', 'agent/guard/petting.ts#createPetting', {
+    '!watchdog || !mayStateWatchdog(options)': '!watchdog',
+  }),
   ...caughtBy('src/storage/drbd/runtime/host', 'storage/drbd/execute.ts#runLine', { '!isWrongNamespace(refused)': 'true' }),
   ...caughtBy('src/storage/drbd/runtime/storage-status', 'storage/drbd/runtime/storage-status.ts#storageStatus', {
     "'Primary' || isDiskless(resource)": "'Primary'",

@@ -21,4 +21,22 @@ export const runtimeMutations: readonly DirectedMutation[] = [
         isLeftUnrepaired: true,
       }),
   },
+  {
+    name: 'an agent exits while the announcement of its exit waits for the disk',
+    edits: [edit('agent/lifecycle/exit.ts#exitInOrder', 'isLeft ? SAVE_WITHIN_MS : 0', '0')],
+    caughtBy: 'P3 no self-made outage',
+    // The agent is stopped while it saves an epoch. It has no watchdog to withdraw, and no DRBD connection shows that its node is alive.
+    schedule: (seed) =>
+      scheduleOf(seed, {
+        options: { nodesOfRooms: [1, 1], vms: 0, watchdogMs: undefined },
+        planned: [
+          [7_000, { kind: 'suspension', isSuspended: true }],
+          [9_000, { kind: 'slow-saves', target: 'b1', saveMs: 200 }],
+          [10_000, { kind: 'suspension', isSuspended: false }],
+          [10_260 + 20 * seed, { kind: 'leave', target: 'b1', backMs: 2_000 }],
+        ],
+        untilMs: 18_000,
+        isLeftUnrepaired: true,
+      }),
+  },
 ]

@@ -6,23 +6,21 @@ import { createPetter, type Petter } from '../../containment/petter.ts'
 import { openWatchdog, type Watchdog } from '../../containment/watchdog.ts'
 import type { Log } from '../../observe/log.ts'
 import type { Metrics } from '../../observe/metrics.ts'
-import { mayCloseWatchdog, mayPetUntilMs } from '../../protocol/running.ts'
-import type { Input, State } from '../../protocol/state.ts'
+import { mayPetUntilMs } from '../../protocol/running.ts'
+import type { Input } from '../../protocol/state.ts'
+import { sleep } from '../../time/clock.ts'
+import { awaitWithdrawal, mayOpenWatchdog, mayPetNow, mayStateWatchdog, type WatchdogContext } from '../lifecycle/watchdog.ts'
 import { createTesting, type Testing } from './testing.ts'
 import { resetsAfterMs } from '../../protocol/reset-time.ts'
 
-export interface PettingOptions {
+export interface PettingOptions extends WatchdogContext {
   readonly configuration: Configuration
-  readonly nowMs: () => number
-  readonly state: () => State
   readonly feed: (input: Input) => void
   readonly log: Log
   readonly metrics: Metrics
   readonly isBlind: () => boolean
   /** Whether this node is a virtual machine. */
   readonly isGuest: () => boolean
-  /** When containment and the datastore were last verified. */
-  readonly verifiedAtMs: () => number
 }
 
 /** For `roomfence check`. */
@@ -50,7 +48,6 @@ export interface Petting {
 
 const OPEN_AGAIN_MS = 5_000
 const PET_EVERY_MS = 500
-const ASK_TO_CLOSE_EVERY_MS = 50
 
 export function createPetting(options: PettingOptions): Petting {
   const { configuration, nowMs, state, log, metrics, verifiedAtMs, isBlind } = options
@@ -62,12 +59,11 @@ export function createPetting(options: PettingOptions): Petting {
   let isStarted = false
   let triedAtMs = -Infinity
 
-  const mayPetNow = (): boolean => mayPetUntilMs(state(), nowMs(), verifiedAtMs()) > nowMs()
   const testing = createTesting({ ...options, watchdog: () => watchdog, onBegin: () => limit() })
   const limit = (): void => petter?.allowUntil(testing.isRunning() ? -Infinity : mayPetUntilMs(state(), nowMs(), verifiedAtMs()))
   /** Pets from the main thread while the petting thread starts. */
   const petMeanwhile = (): void => {
-    if (!watchdog || testing.isRunning() || petter?.isReady() !== false || !mayPetNow()) return
+    if (!watchdog || testing.isRunning() || petter?.isReady() !== false || !mayPetNow(options)) return
     const failure = watchdog.pet()
     if (failure !== undefined) onFailure(failure)
   }
@@ -76,8 +72,7 @@ export function createPetting(options: PettingOptions): Petting {
     triedAtMs = nowMs()
     try {
       watchdog ??= openWatchdog(configuration.watchdog)
-      // After a stall just before the open, peers would count this watchdog from an ack that it never covered.
-      if (!watchdog || !mayPetNow()) return
+      if (!watchdog || !mayStateWatchdog(options)) return
       isStarted = true
       problem = undefined
       limit()
@@ -89,8 +84,7 @@ export function createPetting(options: PettingOptions): Petting {
   }
 
   const isDue = (): boolean => watchdog !== undefined || nowMs() - triedAtMs >= OPEN_AGAIN_MS
-  /** A verified containment is enough to open the watchdog. So a node in quarantine has stated one, and a paused node survives an agent restart. */
-  const mayOpen = (): boolean => !isStarted && isWanted && isDue() && !state().process.isLeaving && !isBlind() && mayPetNow()
+  const mayOpen = (): boolean => !isStarted && isWanted && isDue() && !isBlind() && mayOpenWatchdog(options)
 
   return {
     limit,
@@ -104,8 +98,7 @@ export function createPetting(options: PettingOptions): Petting {
     facts: () => ({ problem, ...factsOf(watchdog, configuration) }),
     leave: async (withinMs, pauseAll) => {
       if (!watchdog) return true
-      await untilAllowed(() => mayCloseWatchdog(state()), withinMs, nowMs)
-      const mayClose = mayCloseWatchdog(state())
+      const mayClose = await awaitWithdrawal({ state, nowMs, sleep }, withinMs)
       if (!mayClose) await pauseForLeaving(pauseAll, log)
       // A pet after the magic character would cancel it.
       await petter?.stop()
@@ -181,11 +174,6 @@ function logOpened(watchdog: Watchdog, configuration: Configuration, log: Log): 
   const problem = tooShort(watchdog, configuration)
   if (problem !== undefined) log.warn(problem)
   log.info({ timeoutMs, identity }, 'watchdog armed')
-}
-
-async function untilAllowed(isAllowed: () => boolean, withinMs: number, nowMs: () => number): Promise<void> {
-  const untilMs = nowMs() + withinMs
-  while (nowMs() < untilMs && !isAllowed()) await new Promise((resolve) => setTimeout(resolve, ASK_TO_CLOSE_EVERY_MS))
 }
 
 function disarm(watchdog: Watchdog, log: Log): boolean {

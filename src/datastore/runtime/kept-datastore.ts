@@ -1,9 +1,10 @@
 /** The stored state of the takeover. It is written before it is acted on. Adapter shell. */
-import { join } from 'node:path'
 import { type KeptDatastore, newMemory } from '../takeover.ts'
-import { openDurableStore } from '../../disk/durable-store.ts'
+import type { DurableStore } from '../../disk/durable-store.ts'
 import type { Log } from '../../observe/log.ts'
 import { fieldsOf, wholeField } from '../../disk/fields.ts'
+
+export type OpenStore = () => Promise<DurableStore<KeptDatastore>>
 
 export interface DatastoreMemory {
   readonly current: () => KeptDatastore
@@ -13,7 +14,7 @@ export interface DatastoreMemory {
 }
 
 /** @throws Error naming the field. */
-function parseKeptDatastore(value: unknown): KeptDatastore {
+export function parseKeptDatastore(value: unknown): KeptDatastore {
   const fields = fieldsOf(value, 'datastore')
   return {
     sinceEpoch: wholeField(fields, 'sinceEpoch'),
@@ -30,13 +31,8 @@ function parseKeptDatastore(value: unknown): KeptDatastore {
  * An unreadable file is discarded, which leaves its decisions to an operator. @param epoch the present one. A new memory counts all earlier
  * fences as taken over.
  */
-async function openMemory(stateDirectory: string, epoch: number, log: Log): Promise<DatastoreMemory> {
-  const store = await openDurableStore<KeptDatastore>({
-    directory: join(stateDirectory, 'datastore'),
-    name: 'datastore',
-    parse: parseKeptDatastore,
-    isReplaceable: true,
-  })
+async function openMemory(openStore: OpenStore, epoch: number, log: Log): Promise<DatastoreMemory> {
+  const store = await openStore()
   if (store.loaded.kind === 'damaged')
     log.error({ error: store.loaded.error }, 'the datastore’s state file cannot be read, so a takeover may need an operator')
   let kept = store.loaded.kind === 'value' ? store.loaded.value : newMemory(epoch)
@@ -62,11 +58,11 @@ export interface DatastoreMemories {
   readonly close: () => Promise<void>
 }
 
-export function createMemories(stateDirectory: string, log: Log): DatastoreMemories {
+export function createMemories(openStore: OpenStore, log: Log): DatastoreMemories {
   let opening: Promise<DatastoreMemory> | undefined
   return {
     open: async (epoch) => {
-      opening ??= openMemory(stateDirectory, epoch, log)
+      opening ??= openMemory(openStore, epoch, log)
       try {
         return await opening
       } catch (error) {

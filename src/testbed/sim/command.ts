@@ -40,6 +40,9 @@ const simulated = [
   'src/evidence',
   'src/observe',
   'src/proofs',
+  'src/agent/lifecycle',
+  'src/agent/unfence',
+  'src/failover/unfence',
 ]
 
 /**

@@ -1,5 +1,6 @@
 /** Agents that are absent from live nodes: the exit that is recorded on the Node, an inert successor, and the peers' reads of the Lease. */
 import { nodesToRead } from '../../../protocol/agentless.ts'
+import { watchExit } from '../observer/exits.ts'
 import { isAwake, reachesApi } from '../world/links.ts'
 import type { SimNode, World } from '../world/world.ts'
 import { localMs } from './process.ts'
@@ -11,14 +12,19 @@ const RENEWALS_PER_RESTART = 6
 export function recordExit(world: World, node: SimNode): void {
   if (node.guard !== 'none') return
   node.exitedAtMs = world.timeline.nowMs
+  watchExit(world, node)
   if (reachesApi(world, node)) node.exitedInBoot = node.boot
+}
+
+export function pauseNode(world: World, node: SimNode, why: string): void {
+  node.guard = 'pause'
+  for (const copy of world.copies) if (copy.node === node.index && copy.state === 'running') setCopy(world, copy, 'paused', why)
 }
 
 export function startInertAgent(world: World, node: SimNode): void {
   if (node.state || !isAwake(world, node)) return
   world.note(`${node.name} starts an inert agent`)
-  node.guard = 'pause'
-  for (const copy of world.copies) if (copy.node === node.index && copy.state === 'running') setCopy(world, copy, 'paused', 'inert')
+  pauseNode(world, node, 'inert')
   if (reachesApi(world, node)) node.exitedInBoot = undefined
 }
 

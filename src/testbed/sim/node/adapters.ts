@@ -35,8 +35,8 @@ export function processOf(world: World, node: SimNode): AgentProcess {
   return { world, node, isAlive, nowMs: () => localMs(world, node), after, sleep: (ms) => after(ms / node.clock.rate, ignore) }
 }
 
-/** Copies the lines that have the given field to the trace. */
-export function simulatedLog({ world, node }: AgentProcess, field: string): Log {
+/** Copies the lines that have the given field to the trace, and drops the others. */
+export function simulatedLog({ world, node }: AgentProcess, field = ''): Log {
   const write = (fields: unknown, text: string): void => {
     if (world.log && typeof fields === 'object' && fields !== null && field in fields) world.note(`${node.name} ${text}`)
   }
@@ -44,7 +44,7 @@ export function simulatedLog({ world, node }: AgentProcess, field: string): Log 
 }
 
 /** A file on the node's disk, which may be slow or full. During a write, only the newest value waits. */
-export function simulatedStore<Value>({ world, node, after }: AgentProcess, file: { saved: Value }): DurableStore<Value> {
+export function simulatedStore<Value>({ world, node, after }: AgentProcess, file: { saved: Value | undefined }): DurableStore<Value> {
   let last: Promise<void> = Promise.resolve()
   let waiting: { value: Value; readonly saved: Promise<void> } | undefined
   const write = async (value: Value): Promise<void> => {
@@ -58,7 +58,7 @@ export function simulatedStore<Value>({ world, node, after }: AgentProcess, file
     throw new Error('no space left on device')
   }
   return {
-    loaded: { kind: 'empty' },
+    loaded: file.saved === undefined ? { kind: 'empty' } : { kind: 'value', value: file.saved, generation: 1 },
     close: () => last,
     save: (value) => {
       world.timeline.awaitPromises()

@@ -58,13 +58,9 @@ function connectionOf(world: World, mesh: Mesh, side: MeshSide, end: MeshEnd): C
   // Until this kernel notices, it shows what it heard last.
   const seen = end.connection === 'Connected' ? peer : undefined
   const isPeerClient = peer !== undefined && peer.part !== 'replica'
-  const peerDiskState = isPeerClient
-    ? 'Diskless'
-    : seen && !end.isSkipped
-      ? seen.disk
-      : seen || end.isPeerOutdated
-        ? 'Outdated'
-        : 'DUnknown'
+  // Only with fencing does DRBD keep showing that a peer left as Outdated.
+  const whenAway = end.isPeerOutdated && !isPeerClient && mesh.hasFencing(side.node, end.peer) ? 'Outdated' : 'DUnknown'
+  const peerDiskState = !seen ? whenAway : end.isSkipped && !isPeerClient ? 'Outdated' : seen.disk
   return {
     peer: nameOf(world, end.peer),
     peerNodeId: end.peer,

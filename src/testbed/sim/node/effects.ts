@@ -8,6 +8,7 @@ import { placementSeenBy } from '../world/links.ts'
 import type { SimNode, World } from '../world/world.ts'
 import { lookForOrders, switchOff } from './bmc.ts'
 import { containNode } from './containment.ts'
+import { datastoreOn } from './datastore.ts'
 import { askWitness, deliver } from './delivery.ts'
 import { announce } from './moments.ts'
 
@@ -76,6 +77,7 @@ function executeOne(world: World, node: SimNode, effect: Effect): void {
     case 'look-power':
       return lookForOrders(world, node, effect.node)
     case 'learned':
+      datastoreOn(world, node)?.onLearned(effect.membership)
       return node.storage?.runtime.onLearned(effect.membership, effect.before)
     case 'note':
       world.count(`note ${effect.code}`)

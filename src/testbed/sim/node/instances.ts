@@ -4,6 +4,7 @@ import { giveUpWrites, noteAcknowledged } from '../observer/datastore.ts'
 import { append, isWaiting, makeAnew, otherInstance, type SimDatastore, type SimInstance } from '../world/datastore.ts'
 import { isFollowed, isInstanceUp } from '../world/links.ts'
 import type { World } from '../world/world.ts'
+import { datastoreOn } from './datastore.ts'
 
 const TURN_MS = 250
 /** The share of clients that time out. Their write stays in the log, unacknowledged. */
@@ -82,15 +83,14 @@ function seeTo(world: World, datastore: SimDatastore, instance: SimInstance): vo
     world.note(`the datastore on ${node.name} is made anew`)
     return
   }
-  const { agent } = instance
+  const { step, facts } = instance.agent?.runtime.decision() ?? {}
   // Both were closed as old, and this one is kept: it is opened by hand (docs/protocol/datastore.md).
-  const isCalledOld = instance.isClosed && agent?.step.kind === 'wait'
+  const isCalledOld = instance.isClosed && step?.kind === 'wait'
   if (world.isRepaired && datastore.current === instance && isCalledOld && other.role === 'standby') instance.isClosed = false
-  const lost = agent?.facts && memberOf(agent.facts.membership, agent.facts.other)
-  if (!agent?.facts?.isOtherOff || agent.step.kind !== 'wait' || lost?.standing !== 'fenced' || agent.life !== node?.life) return
-  if (world.nodes[other.node]?.isPowered === true || agent.kept.approvedFence === lost.lastFence) return
+  const lost = facts && memberOf(facts.membership, facts.other)
+  if (!node || step?.kind !== 'wait' || world.nodes[other.node]?.isPowered === true || facts?.kept.approvedFence === lost?.lastFence) return
+  if (datastoreOn(world, node)?.useDatastore('operator').isAccepted !== true) return
   other.isHeld = true
-  agent.kept = { ...agent.kept, approvedFence: lost.lastFence }
   giveUpWrites(datastore, instance)
   world.count('datastore approved')
   world.note(`an operator goes on with the datastore on ${node.name}`)

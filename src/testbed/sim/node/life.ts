@@ -8,6 +8,7 @@ import { checkReset } from '../observer/outage.ts'
 import { addressesOf } from '../world/addresses.ts'
 import { afterPowerLoss, afterProcessCrash, createDisk } from '../world/disk.ts'
 import type { ResetCause, SimNode, World } from '../world/world.ts'
+import { startDatastoreAgent } from './datastore.ts'
 import { localMs, noteWell } from './process.ts'
 import { startStorage } from './replicas.ts'
 import { startTimers } from './ticking.ts'
@@ -51,6 +52,7 @@ export function startAgent(world: World, node: SimNode): void {
     seed: world.random.integer(1, 1e9),
   })
   startStorage(world, node, node.state)
+  startDatastoreAgent(world, node, node.state)
   noteWell(world, node)
   if (timeline.nowMs > 0) world.note(`${node.name} agent starts (boot ${node.boot}, incarnation ${node.incarnation})`)
   if (node.disk.synced === undefined && node.lives === 1 && world.isGenesisMade)

@@ -1,7 +1,8 @@
-/** Pets the watchdog by the shipped mayPetUntilMs(), while an adversary starves the process. */
-import { mayPetUntilMs, mayRunUntilMs } from '../../../protocol/running.ts'
+/** Pets the watchdog by the shipped rules, while an adversary starves the process. */
+import { mayOpenWatchdog, mayPetNow, mayStateWatchdog, type WatchdogContext } from '../../../agent/lifecycle/watchdog.ts'
+import { mayRunUntilMs } from '../../../protocol/running.ts'
 import type { SimNode, World } from '../world/world.ts'
-import { instanceSecuredUntilMs } from './datastore.ts'
+import { datastoreOn } from './datastore.ts'
 import { localMs, stopToBrink, whenAwake } from './process.ts'
 import { petWatchdog } from './watchdog.ts'
 
@@ -18,8 +19,13 @@ export function pet(world: World, node: SimNode, life: number, watchdogMs: numbe
     stopToBrink(world, node)
     return whenAwake(world, node, () => pet(world, node, life, watchdogMs))
   }
-  const nowMs = localMs(world, node)
-  node.isPetDue = mayPetUntilMs(node.state, nowMs, instanceSecuredUntilMs(world, node)) <= nowMs
+  const { state } = node
+  const context: WatchdogContext = {
+    state: () => state,
+    nowMs: () => localMs(world, node),
+    verifiedAtMs: () => datastoreOn(world, node)?.securedUntilMs() ?? Infinity,
+  }
+  node.isPetDue = !(node.hasOpenWatchdog ? mayPetNow(context) : mayOpenWatchdog(context))
   if (node.isPetDue) return
   // Compute the remaining permit only if a strike depends on it.
   const isWaitedFor = node.starveLeft > 0 || world.moments.has('petting') || world.moments.has('last-pet')
@@ -39,10 +45,7 @@ export function pet(world: World, node: SimNode, life: number, watchdogMs: numbe
     if (node.life !== life) return
     const isNew = !node.hasOpenWatchdog || node.isWatchdogUnstated === true
     petWatchdog(world, node, watchdogMs)
-    // Like the shipped agent, state the watchdog at its first pet, unless a stall has outlasted the right to pet.
-    const atMs = localMs(world, node)
-    node.isWatchdogUnstated =
-      isNew && node.state !== undefined && mayPetUntilMs(node.state, atMs, instanceSecuredUntilMs(world, node)) <= atMs
+    node.isWatchdogUnstated = isNew && !mayStateWatchdog(context)
     if (isNew && !node.isWatchdogUnstated) world.feed(node, { kind: 'watchdog', timeoutMs: watchdogMs })
   })
 }

@@ -1,4 +1,6 @@
-/** Automatic un-fencing by the shipped rule, with the checks that the simulator can answer. */
+/** Automatic un-fencing by the shipped rule and the shipped checks, with facts from the simulated API server. */
+import { agentReport } from '../../../agent/unfence/agent-report.ts'
+import { checkUnfence, type UnfenceFacts } from '../../../failover/unfence/checks.ts'
 import { coordinator } from '../../../protocol/contact.ts'
 import { fencedNodes } from '../../../protocol/membership.ts'
 import { reviewReturns } from '../../../protocol/rejoin.ts'
@@ -19,18 +21,22 @@ export function letReturn(world: World, node: SimNode): void {
   const due = node.returns.filter(({ waitsFor }) => waitsFor === undefined)
   if (due.length === 0 || !isReliable(state) || !reachesApi(world, node)) return
   if (!hasPermit(state, nowMs) || coordinator(state, nowMs) !== node.name) return
-  for (const { node: name } of due) {
+  for (const { node: name, lastFence } of due) {
     const one = world.nodeByName.get(name)
-    if (state.requests.unfence.has(name) || !one || !isWell(world, one)) continue
+    if (state.requests.unfence.has(name) || !one) continue
+    const report = agentReport(state, node.storage?.runtime.reported(name), name, nowMs)
+    if (!checkUnfence([{ ...factsInApi(world, one), lastFence, report }], false).isAllowed) continue
     world.count('returns by themselves')
     world.feed(node, { kind: 'unfence', nodes: [name], by: 'roomfence' })
   }
 }
 
-/** Ready, and without a pod that another node can take. */
-function isWell(world: World, node: SimNode): boolean {
-  if (!node.isPowered || !node.hasBooted || !reachesApi(world, node)) return false
-  return world.volumes.every((volume) => world.api.placement[volume.vm] !== node.index || !mayOpenElsewhere(world, volume, node.index))
+function factsInApi(world: World, node: SimNode): Omit<UnfenceFacts, 'lastFence' | 'report'> {
+  const isReady = node.isPowered && node.hasBooted && reachesApi(world, node)
+  const oldPods = world.volumes
+    .filter((volume) => world.api.placement[volume.vm] === node.index && mayOpenElsewhere(world, volume, node.index))
+    .map(({ vm }) => `pod of vm${vm}`)
+  return { node: node.name, isThere: true, isReady, isFresh: isReady, oldPods, volumeAttachments: [], remediation: [], flapping: undefined }
 }
 
 /** A replica on another fenced node is no place for the pod: the real failover holds it, and a held pod does not block the un-fence. */

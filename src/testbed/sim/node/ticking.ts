@@ -6,7 +6,7 @@ import { lookUpAddresses } from '../world/addresses.ts'
 import { reachesApi } from '../world/links.ts'
 import type { SimNode, World } from '../world/world.ts'
 import { containNode } from './containment.ts'
-import { mayVote, tendDatastore } from './datastore.ts'
+import { datastoreOn, mayVoteOn } from './datastore.ts'
 import { executeFences } from './failover.ts'
 import { pet, petEveryMs } from './petting.ts'
 import { localMs, whenAwake } from './process.ts'
@@ -79,7 +79,12 @@ function tickOf(world: World, node: SimNode): () => void {
       readAbsentPeers(world, node)
       world.feed(node, { kind: 'api', isReachable: reachesApi(world, node) })
       const { evidence } = storage
-      world.feed(node, { kind: 'storage', ...evidence, stalledBy: stalling, isInSync: evidence.isInSync && mayVote(world, node) })
+      world.feed(node, {
+        kind: 'storage',
+        ...evidence,
+        stalledBy: stalling,
+        isInSync: evidence.isInSync && mayVoteOn(world, node, node.state),
+      })
     }
     if (node.hasDropped) {
       node.hasDropped = false
@@ -90,7 +95,7 @@ function tickOf(world: World, node: SimNode): () => void {
     checkProofs(world, node)
     warnOfPermit(world, node)
     storage.tend()
-    if (world.datastore) tendDatastore(world, node)
+    datastoreOn(world, node)?.review()
     if (node.life === life) executeFences(world, node)
     if (node.life === life) letReturn(world, node)
     if (

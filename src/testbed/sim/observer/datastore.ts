@@ -28,13 +28,13 @@ export function datastoreUnrest(world: World): string | undefined {
   const standby = otherInstance(datastore, current)
   if (!isApiServing(world)) return 'the datastore takes no writes'
   if (!isFollowed(world, current, standby)) return 'the datastore has no standby'
-  const isVouchedFor = typeof standby.agent?.heard?.statement.vouchesFor === 'string'
+  const isVouchedFor = typeof standby.agent?.runtime.decision().facts?.heard?.statement.vouchesFor === 'string'
   return isSynchronous && !isVouchedFor ? 'nobody vouches for the standby of the datastore' : undefined
 }
 
 /** The API server takes no writes before an operator decides. */
 export const isDatastoreStuck = (world: World): boolean =>
-  world.datastore?.instances.some(({ agent }) => agent?.step.kind === 'wait') === true && !isApiServing(world)
+  world.datastore?.instances.some(({ agent }) => agent?.runtime.decision().step.kind === 'wait') === true && !isApiServing(world)
 
 /** Writes between a cut and the pause may be lost in addition to the configured allowance. */
 const AFTER_THE_CUT_MS = 15_000

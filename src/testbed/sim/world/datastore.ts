@@ -1,8 +1,7 @@
 /** The simulated datastore: a write log on each of two nodes, one replicated to the other (docs/protocol/datastore.md). */
 import type { Action, InstanceReading } from '../../../datastore/instance.ts'
-import type { OtherStatement, Sent } from '../../../datastore/other-statement.ts'
-import type { KeptDatastore, TakeoverFacts, TakeoverStep } from '../../../datastore/takeover.ts'
-import type { LockedSince } from '../../../datastore/own-statement.ts'
+import type { Datastore } from '../../../datastore/runtime/run-datastore.ts'
+import type { KeptDatastore } from '../../../datastore/takeover.ts'
 import type { FenceStatus } from '../../../failover/fence/fence.ts'
 import type { Incarnation } from '../../../protocol/ids.ts'
 import type { DatastoreWorld } from '../schedule/schedule.ts'
@@ -14,26 +13,13 @@ export interface ApiState {
   readonly fences: ReadonlyMap<number, FenceStatus>
 }
 
-/** What the agent beside an instance knows of the datastore. */
-export interface DatastoreAgent {
-  /** On the disk of this incarnation. */
-  readonly incarnation: Incarnation
-  kept: KeptDatastore
-  /** The process that the following fields belong to. */
+/** The shipped datastore runtime of the latest agent process beside an instance. */
+interface DatastoreAgent {
+  readonly runtime: Datastore
   readonly life: number
-  since: LockedSince
-  heard: OtherStatement | undefined
-  sequence: number
-  readonly sent: Sent
-  followedAtMs: number
-  /** When the instance was last seen to accept no writes that the other node does not expect. */
-  securedAtMs: number
-  looksAtMs: number
-  /** As it was at the last look; undefined: it did not answer. */
-  reading: InstanceReading | undefined
-  lastAction: Action | undefined
-  facts: TakeoverFacts | undefined
-  step: TakeoverStep
+  /** The state file, which lasts as long as the incarnation. */
+  readonly file: { saved: KeptDatastore | undefined }
+  readonly incarnation: Incarnation
 }
 
 export interface SimInstance {

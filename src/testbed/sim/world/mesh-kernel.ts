@@ -53,7 +53,11 @@ function watch(mesh: Mesh, side: MeshSide, end: MeshEnd, events: MeshEvents): vo
   }
   if (end.silentSinceMs === Infinity) end.silentSinceMs = events.nowMs
   // If the path works, the peer's kernel reports the disconnect.
-  if (isPassing) return loseEnd(mesh, side, end, events)
+  if (isPassing) {
+    const isCutOff = ({ connection, peer }: MeshEnd): boolean => connection === 'Connected' && !events.passes(side.node, peer)
+    side.isAsking ||= end.isPeerPrimary && !side.isPrimary && side.ends.some(isCutOff)
+    return loseEnd(mesh, side, end, events)
+  }
   // Connections time out one by one. The worst order is simulated: the writer's first.
   const isFirst = end.isPeerPrimary && !side.isPrimary && side.ends.some((other) => other !== end && isSilent(other))
   if (events.nowMs - end.silentSinceMs < events.pingTimeoutMs / (isFirst ? 2 : 1)) return

@@ -1,5 +1,6 @@
 # What DRBD 9.2.18 showed after each step of a recording: role, disk, flags, and PEER:connection/role/disk for each peer.
 # `standIn` lists where the stand-in differs, and `because` says why. kernel.replay.test.ts replays the steps.
+# `simulator` does the same for the simulator's model, which test/simulation/recordings.test.ts replays.
 - name: cut-primary-writing-freezes
   isFreezeMode: true
   steps:
@@ -61,6 +62,10 @@
     - real:
         a1: Primary Outdated b1:StandAlone/Unknown/DUnknown
         b1: Primary UpToDate a1:StandAlone/Unknown/DUnknown
+      simulator:
+        a1: Primary UpToDate b1:Connected/Primary/UpToDate
+        b1: Primary UpToDate a1:Connected/Primary/UpToDate
+        because: the model assumes the worst policies, which let two Primaries connect and overwrite the older one
     - a1 secondary --force pvc-1
     - close a1
     - close b1
@@ -85,10 +90,17 @@
       standIn:
         b1: Primary UpToDate a1:Connecting/Unknown/DUnknown
       because: the recording unlocked with a fence-peer helper, which freeze mode forbids
+      simulator:
+        b1: Primary UpToDate a1:Connecting/Unknown/DUnknown
+        because: the model has no fence-peer helper either
     - heal
     - real:
         a1: Secondary UpToDate io-fails b1:Connected/Primary/UpToDate
         b1: Primary UpToDate a1:Connected/Secondary/UpToDate
+      simulator:
+        a1: Primary UpToDate b1:Connected/Primary/UpToDate
+        b1: Primary UpToDate a1:Connected/Primary/UpToDate
+        because: the model assumes the worst policies, which let two Primaries connect and overwrite the older one
 - name: takeover-loser-demoted-before-heal
   isFreezeMode: true
   steps:
@@ -105,6 +117,9 @@
     - a1 secondary --force pvc-1
     - real:
         a1: Secondary UpToDate frozen io-fails b1:Connecting/Unknown/DUnknown
+      simulator:
+        a1: Secondary UpToDate b1:Connecting/Unknown/DUnknown
+        because: the model demotes and closes a device in one step
     - close a1
     - heal
     - real:
@@ -196,6 +211,9 @@
     - real:
         a1: Primary UpToDate b1:Connecting/Unknown/Outdated
         b1: Primary UpToDate a1:Connecting/Unknown/DUnknown
+      simulator:
+        a1: Secondary Consistent b1:Connecting/Unknown/DUnknown
+        because: nothing in the simulator runs primary --force
 - name: power-off-peer-idle
   isFreezeMode: false
   tieBreaker: a2
@@ -365,3 +383,6 @@
       standIn:
         a1: Secondary UpToDate b1:Connected/Primary/UpToDate
       because: the stand-in refuses to outdate a connected replica; the simulator models this fault of DRBD
+      simulator:
+        a1: Secondary UpToDate b1:Connected/Primary/UpToDate
+        because: nothing in the simulator runs outdate; its replicas are skipped through a race at a reconnection
