@@ -82,3 +82,11 @@ test.each([
   writeFileSync(join(folder, 'kubectl'), `#!/bin/sh\ncase $* in ${answers} esac\n`)
   expect(run(['status']).stdout).toContain(`exec ${agent} `)
 })
+
+test('a viewer gets the published status with its age, and enters no pod', () => {
+  const answers = `*can-i*) echo no; exit 1 ;; *publishedAt*) echo $(($(date +%s) - 300)) ;; *txt*) echo 'all is well' ;; *) exit 1 ;;`
+  writeFileSync(join(folder, 'kubectl'), `#!/bin/sh\ncase $* in ${answers} esac\n`)
+  const { status, stdout, stderr } = run(['status'])
+  expect([status, stdout]).toEqual([0, 'all is well\n'])
+  expect(stderr).toMatch(/^Published 3\d\d s ago\.\nThis is OUTDATED/)
+})

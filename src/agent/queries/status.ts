@@ -245,7 +245,7 @@ export function showRoomLosses(metrics: Metrics, state: State, facts: LossFacts,
 
 function showStorage(metrics: Metrics, { volumes, alarms }: StorageStatus): void {
   metrics.storageResources.set(volumes.length)
-  metrics.storageUnprotected.set(volumes.filter(({ hasFreezeMode }) => !hasFreezeMode).length)
+  metrics.storageUnprotected.set(volumes.filter(({ reasons }) => reasons.length > 0).length)
   metrics.storageFrozen.set(volumes.filter(({ role, isFrozen }) => role === 'Primary' && isFrozen).length)
   for (const [kind, gauge] of [
     ['path-cut', metrics.storagePathCut],
