@@ -43,4 +43,10 @@ export const harmMutations: readonly ScenarioMutation[] = [
     edits: [edit('protocol/shutdown.ts#isFenceExpected', 'hearsOtherVoter(state, state.durable.membership, nowMs)', 'false')],
     scenario: 'room-shut-down-node-by-node',
   },
+  {
+    name: 'a node that left its replica Outdated may have written alone',
+    edits: [edit('storage/drbd/doubt.ts#aloneMs', 'behindUntilMs(view, peer)', '-Infinity')],
+    scenario: 'room-shut-down-node-by-node',
+    isFreezeMode: true,
+  },
 ]

@@ -49,6 +49,7 @@ export const quietView = (resource: Resource, shown: SurvivorView['shown']): Sur
   unlocked: nobody,
   memory: remembered(resource.connections.map(({ peer }) => peer)),
   lastAcks: new Map(),
+  reportedBehindAtMs: new Map(),
   settled: nobody,
   approvedBy: undefined,
   formerQuorum: undefined,

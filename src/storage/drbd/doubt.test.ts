@@ -131,6 +131,22 @@ describe('without freeze mode a fact has a time', () => {
     expect(lostAt(0, { statedFreezeMode: b1 }).kind).toBe('done')
   })
 
+  test('nor did one whose replica both ends knew to be Outdated until its last ten seconds', () => {
+    const connections = lostPeer.connections.map((one) => ({
+      ...one,
+      volumes: one.volumes.map((volume) => ({ ...volume, peerDiskState: 'Outdated' as const })),
+    }))
+    const resource = { ...lostPeer, connections }
+    const reportedBehindAtMs = new Map([['b1', 590_000]])
+    expect(lostAt(0, { resource, reportedBehindAtMs }).kind).toBe('done')
+    expect(lostAt(0, { resource }).kind).toBe('blocked')
+    expect(lostAt(0, { reportedBehindAtMs }).kind).toBe('blocked')
+    expect(lostAt(0, { resource, reportedBehindAtMs: new Map([['b1', 589_999]]) }).kind).toBe('blocked')
+    // It may have been resynced from a third replica that is away.
+    const third = connections.map((one) => ({ ...one, peer: 'a2', peerNodeId: 2 }))
+    expect(lostAt(0, { resource: { ...resource, connections: [...connections, ...third] }, reportedBehindAtMs }).kind).toBe('blocked')
+  })
+
   test('while no voter has stated when it acked the peer last, that is waited for', () => {
     expect(lostAt(590_000, { lastAcks: new Map() })).toMatchObject({ kind: 'wait' })
   })

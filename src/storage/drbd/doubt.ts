@@ -1,6 +1,6 @@
 /** P4, no stale start: reasons to doubt that this replica has the newest data (docs/protocol/freeze-mode.md). Pure. */
 import type { NextStep } from './commands.ts'
-import { isConnectedUpToDate, isDisklessPeer, type Volume } from './model.ts'
+import { isConnectedUpToDate, isDisklessPeer, isKnownBehind, type Volume } from './model.ts'
 import type { SurvivorView } from './survivor-view.ts'
 import { skippedBy } from './skipped.ts'
 import { wasFrozenBeforeBoot } from './memory.ts'
@@ -84,9 +84,18 @@ function isEveryReplicaHere(view: SurvivorView): boolean {
 const wasFrozen = ({ statedFreezeMode, memory, fenced, unlocked }: SurvivorView, peer: string): boolean =>
   statedFreezeMode.has(peer) && (memory.get(peer)?.absentClients ?? []).every((client) => fenced.has(client) || unlocked.has(client))
 
+/**
+ * Until when the peer is known to have been unable to write. A node that shuts down in order outdates its replica, and may keep its permit
+ * for long afterwards. DRBD lets nobody write to that replica alone. Both ends must agree, because an operator can force it to be Primary.
+ */
+function behindUntilMs(view: SurvivorView, peer: string): number {
+  const isBehind = view.resource.connections.some((one) => one.peer === peer && isKnownBehind(one)) && areOthersThere(view)
+  return (isBehind ? view.reportedBehindAtMs.get(peer) : undefined) ?? -Infinity
+}
+
 /** How long the peer may have written alone. Not finite if unknown. */
-const aloneMs = ({ lastAcks, memory }: SurvivorView, peer: string): number =>
-  (lastAcks.get(peer)?.atMs ?? Infinity) - (memory.get(peer)?.lostAtMs ?? Infinity)
+const aloneMs = (view: SurvivorView, peer: string): number =>
+  (view.lastAcks.get(peer)?.atMs ?? Infinity) - Math.max(view.memory.get(peer)?.lostAtMs ?? Infinity, behindUntilMs(view, peer))
 
 /** Outstanding answers from voters could still shorten that time enough. */
 const isAsked = (view: SurvivorView, peer: string): boolean =>

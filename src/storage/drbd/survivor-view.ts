@@ -19,6 +19,8 @@ export interface SurvivorView extends ConnectionView {
   readonly memory: ReplicaMemory
   /** An upper bound on each fenced node's last ack, in monotonic ms. `isWhole`: no further answer can lower it. */
   readonly lastAcks: ReadonlyMap<string, { readonly atMs: number; readonly isWhole: boolean }>
+  /** When each fenced node's last report arrived, if that showed its replica as Secondary and not UpToDate. */
+  readonly reportedBehindAtMs: ReadonlyMap<string, number>
   /** Peers for whose present fence this replica was already found to be the newest. */
   readonly settled: ReadonlySet<string>
   /** The original quorum option, if this agent turned it off. */

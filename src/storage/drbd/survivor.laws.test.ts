@@ -97,6 +97,7 @@ describe('whatever the state, a planner', () => {
       memory: fc
         .record({ wasUpToDate: fc.boolean(), isVouched: fc.boolean(), lostAtMs: fc.constantFrom(-Infinity, 0, 50_000) })
         .map((change) => remembered(peers, change)),
+      reportedBehindAtMs: fc.constant(new Map<string, number>()),
       lastAcks: fc.constantFrom(
         new Map() as SurvivorView['lastAcks'],
         new Map(peers.map((peer) => [peer, { atMs: 50_000, isWhole: true }])),

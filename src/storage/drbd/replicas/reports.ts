@@ -19,6 +19,18 @@ export function reportedBy(
   return member && reportOf(reports, node, member.incarnation, membership.epoch, nowMs, REPORT_AGE_MS)?.entries
 }
 
+/** See `SurvivorView`. A report of any epoch counts, because the node may have stopped before its fence. */
+export function reportedBehindAtMs(reports: StorageReports, { members }: Membership, resource: string): ReadonlyMap<string, number> {
+  const times = new Map<string, number>()
+  for (const { node, incarnation, standing } of members) {
+    const report = reports.complete.get(node)
+    if (standing !== 'fenced' || report?.incarnation !== incarnation) continue
+    const end = report.entries.find((entry) => entry.resource === resource)
+    if (end && !end.isOwnUpToDate && !end.isPrimary) times.set(node, report.receivedAtMs)
+  }
+  return times
+}
+
 /** Whether a node's complete report changed. */
 export function isNewReport(before: StorageReports, after: StorageReports, node: NodeId): boolean {
   const was = before.complete.get(node)

@@ -13,7 +13,7 @@ import type { SurvivorView } from '../survivor-view.ts'
 import type { Connects } from './connects.ts'
 import { statedPeers } from './freeze-statements.ts'
 import type { KeptReplicas } from './kept-replicas.ts'
-import { leavingNodes, reportedBy } from './reports.ts'
+import { leavingNodes, reportedBehindAtMs, reportedBy } from './reports.ts'
 import { approvedBy, lastAcks, settledPeers } from './settled.ts'
 import { afterRecovery } from './blackout.ts'
 
@@ -146,6 +146,7 @@ export function survivorView(facts: PlanFacts, membership: Membership, resource:
     leaving: leavingNodes(state, nowMs),
     memory,
     lastAcks: lastAcks(kept.acked, state, membership),
+    reportedBehindAtMs: reportedBehindAtMs(facts.reports, membership, name),
     settled: settledPeers(kept.settled.get(name), membership),
     formerQuorum: kept.quorum.get(name),
     goodReplicas: isClient ? facts.goodReplicas(name) : NOBODY,
