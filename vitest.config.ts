@@ -15,7 +15,19 @@ const filesOf = (...names: readonly (keyof typeof suites)[]): string[] =>
   names.filter((name) => (suite ?? name) === name).map((name) => suites[name])
 
 /** These start agents or other programs, or wait for real timeouts. `npm run test:integration` runs them. */
-const slowFiles = ['test/agent/*.test.ts']
+const slowFiles = [
+  'test/{agent,alerts,bench,contract,datastore,deploy,failover,kernel,kubernetes,lines}/**/*.test.ts',
+  'test/conventions/lint.test.ts',
+  'test/released/released-agent.test.ts',
+  'src/{boot-guard,cli/planned,power}/**/*.test.ts',
+  'src/agent/{fences/fences*,guard/guard,requests/written}.test.ts',
+  'src/cli/{check-file,watchdog-test}.test.ts',
+  'src/containment/containment.test.ts',
+  'src/evidence/life-watch.test.ts',
+  'src/protocol/consent.test.ts',
+  'src/storage/drbd/survivor.{laws,takeover}.test.ts',
+  'src/testbed/stand-ins/{cluster/node-lifecycle,nodes/*,storage/kernel*}.test.ts',
+]
 const quickSimulations = ['test/simulation/{scenarios,remembered}.test.ts']
 const otherSuites = ['test/{cluster,demo,docs,power,seen,simulation,takeover}/**', 'test/pod/*.test.ts']
 
@@ -26,8 +38,7 @@ const inProcess = {
   sequence: { groupOrder: 0 },
   // A module that every file loads anew costs as much as all the tests.
   isolate: false,
-  // Two for the cores, and two because half of the longer tests wait for what they started.
-  maxWorkers: 4,
+  maxWorkers: 2,
 }
 const simulated = { setupFiles: ['test/simulation/behind.ts'], testTimeout: 600_000, sequence: { groupOrder: 1 }, maxWorkers: 2 }
 
@@ -45,8 +56,8 @@ export default defineConfig({
     coverage: { include: ['src/**/*.ts'], exclude: ['src/testbed/**'], reporter: ['text-summary', 'html'] },
     projects: [
       { test: { ...inProcess, name: 'unit', include: ['{src,test}/**/*.test.ts'], exclude: [...otherSuites, ...slowFiles] } },
-      { test: { ...inProcess, name: 'integration', include: slowFiles } },
-      { test: { ...simulated, name: 'scenarios', include: quickSimulations } },
+      { test: { ...inProcess, name: 'integration', include: slowFiles, maxWorkers: 3, sequence: { groupOrder: 5 } } },
+      { test: { ...simulated, name: 'scenarios', include: quickSimulations, sequence: { groupOrder: 0 } } },
       { test: { ...simulated, name: 'simulation', include: ['test/simulation/**/*.test.ts'], exclude: quickSimulations } },
       { test: { ...withDemo, name: 'main-job', include: ['test/demo/main-job.test.ts'], sequence: { groupOrder: 2 } } },
       { test: { ...withDemo, name: 'demo', include: filesOf('plays', 'docs', 'seen'), sequence: { groupOrder: 3 } } },

@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest'
 import { parseConfiguration } from '../src/config/load.ts'
 import { defaultFailoverConfig } from './support/failover-examples.ts'
 import type { FailoverConfig } from '../src/failover/plan/config.ts'
+import { returnPolicy } from '../src/protocol/rejoin.ts'
 import { defaultTimings, type Timings } from '../src/protocol/timings.ts'
 
 const configuration = parseConfiguration(`
@@ -24,7 +25,7 @@ describe('a configuration that says nothing', () => {
       localDrivers: configuration.containment.localDrivers,
     }
     expect(failover).toEqual(defaultFailoverConfig)
-    expect({ rejoin, rejoinAfterMs }).toEqual({ rejoin: { nodes: 'automatic', rooms: 'manual' }, rejoinAfterMs: 60_000 })
+    expect(returnPolicy(rejoin, rejoinAfterMs)).toMatchObject({ nodes: 'automatic', rooms: 'manual', rejoinAfterMs: 60_000 })
     expect({ maxFencedShareOfRoom, capacityEveryMs, singleNodes }).toEqual({
       maxFencedShareOfRoom: 0.5,
       capacityEveryMs: 300_000,

@@ -89,7 +89,7 @@ export const nodeRulesOf = (object: unknown): NodeRules => ({
 })
 
 /** @param selector a Kubernetes label selector */
-export const requirementsOf = (selector: unknown): readonly Requirement[] | undefined =>
+const requirementsOf = (selector: unknown): readonly Requirement[] | undefined =>
   selector === undefined || selector === null
     ? undefined
     : [

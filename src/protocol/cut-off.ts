@@ -16,9 +16,10 @@ export function reviewOutage(state: State, elapsedMs: number, nowMs: number): vo
   const { durable, process, timings } = state
   const { membership } = durable
   if (!membership) return
-  const hasMajority = process.majoritySinceMs !== Infinity && !isOutnumbered(state, membership, nowMs)
-  // Every agent starts without a majority.
-  if (!hasMajority && !process.hasHadPermit && nowMs - process.startedAtMs <= timings.permitMs) return
+  // Every agent starts without a majority, and may hear the witness before its peers.
+  const isStarting = nowMs - process.startedAtMs <= timings.permitMs
+  const hasMajority = process.majoritySinceMs !== Infinity && (isStarting || !isOutnumbered(state, membership, nowMs))
+  if (!hasMajority && !process.hasHadPermit && isStarting) return
   for (const { node } of membership.members) {
     const contact = contactOf(state, node)
     if (hasMajority) contact.returnWithinMs = Math.max(0, contact.returnWithinMs - Math.min(elapsedMs, nowMs - process.majoritySinceMs))

@@ -50,15 +50,16 @@ test('each alert links to its runbook entry and keeps clusters apart', () => {
   }
 })
 
-test('promtool takes the rules, and finds each case as it says', (context) => {
+const caseFiles = readdirSync(`${root}test/alerts`).filter((file) => file.endsWith('.yaml'))
+
+test.for(caseFiles)('promtool accepts the rules, and they pass the cases of %s', (file, context) => {
   const promtool = process.env['PROMTOOL'] || 'promtool'
   const run = (...parameters: string[]) => spawnSync(promtool, parameters, { cwd: root, encoding: 'utf8' })
   const checked = run('check', 'rules', RULES_FILE)
   const isMissing = checked.error !== undefined && process.env['PROMTOOL'] === undefined
   context.skip(isMissing, 'no promtool: apt-get install prometheus, or PROMTOOL=FILE')
   expect(checked.status, checked.error?.message ?? checked.stderr).toBe(0)
-  const files = readdirSync(`${root}test/alerts`).filter((file) => file.endsWith('.yaml'))
-  const observed = run('test', 'rules', ...files.map((file) => `test/alerts/${file}`))
+  const observed = run('test', 'rules', `test/alerts/${file}`)
   expect(observed.status, observed.stdout + observed.stderr).toBe(0)
 })
 

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { buildBundle, writeSbom } from '../../deploy/build.ts'
+import { commit } from '../../src/config/version.ts'
 import { imageFlags } from '../support/image-flags.ts'
 
 describe('the bundle', () => {
@@ -39,7 +40,7 @@ describe('the bundle', () => {
 
   test('says the version of the package', () => {
     const { version } = JSON.parse(readFileSync(new URL('../../package.json', import.meta.url), 'utf8')) as { version: string }
-    expect(run(['--version'])).toMatchObject({ status: 0, stdout: `${version}\n` })
+    expect(run(['--version'])).toMatchObject({ status: 0, stdout: `${version}+${commit()}\n` })
   })
 
   test.each(['agent', 'witness'])('loads all of the %s and stops at a configuration that is not there', (command) => {
@@ -49,7 +50,7 @@ describe('the bundle', () => {
   })
 
   test('leaves the demo and the simulator in the checkout, and says so', () => {
-    expect(files.filter((file) => /^src\/testbed\//.test(file))).toEqual([])
+    expect(files.filter((file) => file.startsWith('src/testbed/'))).toEqual([])
     expect(files).toContain('src/agent/agent.ts')
     expect(run(['demo'])).toMatchObject({ status: 1, stderr: expect.stringContaining('run it from a checkout') as string })
   })

@@ -67,15 +67,13 @@ type Site = typeof siteArbitrary extends fc.Arbitrary<infer Value> ? Value : nev
 
 function clusterOf({ perRoom, machines, apps }: Site, id: string): GeneratedCluster {
   // A room has the same capacity on average, however many nodes it has. Most sites have a reserve for the other room, and some do not.
-  const hosts = machines
-    .slice(0, 2 * perRoom)
-    .map((machine, index) => ({
-      ...machine,
-      gibi: machine.gibi / perRoom,
-      room: index < perRoom ? 'a' : 'b',
-      name: `${id}-n${index}`,
-      cores: 192 / perRoom,
-    }))
+  const hosts = machines.slice(0, 2 * perRoom).map((machine, index) => ({
+    ...machine,
+    gibi: machine.gibi / perRoom,
+    room: index < perRoom ? 'a' : 'b',
+    name: `${id}-n${index}`,
+    cores: 192 / perRoom,
+  }))
   const nodes = hosts.map(({ name, room, gibi, cores, isFast, devices }) => {
     const allocatable = { cpu: `${cores}`, memory: `${gibi}Gi`, pods: '110', 'example.com/gpu': `${devices}` }
     const labels = { [ZONE]: room, [HOST]: name, ...(isFast && { disk: 'fast' }) }

@@ -2,7 +2,6 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { resourceOfHandle } from '../../../kubernetes/linstor-volume.ts'
 import { createPodVolumes } from './pod-volumes.ts'
 
 test('finds the DRBD resource of a pod by the handle of its volume, whatever the PersistentVolume is called', async () => {
@@ -15,6 +14,6 @@ test('finds the DRBD resource of a pod by the handle of its volume, whatever the
   make('pods/one/volumes/kubernetes.io~csi/pv-files', 'files')
   make('pods/two/volumeDevices/kubernetes.io~csi/pv-disk')
   make('plugins/kubernetes.io/csi/volumeDevices/pv-disk/data', 'cg-1/2')
-  const hasPod = createPodVolumes(kubelet, resourceOfHandle)
+  const hasPod = createPodVolumes(kubelet, (handle) => handle.replace(/\/\d+$/, ''))
   await vi.waitFor(() => expect(['files', 'cg-1', 'pv-disk'].map(hasPod)).toEqual([true, true, false]), { timeout: 10_000 })
 })

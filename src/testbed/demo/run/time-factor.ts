@@ -4,8 +4,8 @@ import { promisify } from 'node:util'
 
 /** About as many processes as the demo runs. */
 const PROBE_PROCESSES = 24
-/** Two idle cores start the probes in about half of this time, and the demo needs about one core. */
-const PROBE_BUDGET_MS = 700
+/** Two idle cores start the probes in about 1 s. With less than that to spare, the demo's agents are late. */
+const PROBE_BUDGET_MS = 1_400
 const MAX_TIME_FACTOR = 10
 
 export const timeFactorFor = (probeMs: number): number => Math.min(MAX_TIME_FACTOR, Math.ceil(probeMs / PROBE_BUDGET_MS))

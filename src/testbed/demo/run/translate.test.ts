@@ -33,9 +33,8 @@ describe('a scenario file, run by real processes', () => {
     },
   )
 
-  test('most of them are, but for those with volumes that the demo has not', () => {
-    const others = files.filter(({ volumes }) => volumes === undefined)
-    expect(runnable.length).toBeGreaterThan(others.length * 0.8)
+  test('at least as many can run as in version 0.1.0', () => {
+    expect(runnable.length).toBeGreaterThanOrEqual(52)
   })
 
   test('names rooms, nodes, networks and servers as the demo does', () => {
