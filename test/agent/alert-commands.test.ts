@@ -15,6 +15,8 @@ import { bootId, clusterId, nodeId, room } from '../../src/protocol/ids.ts'
 import type { Membership } from '../../src/protocol/membership.ts'
 import { type Durable, newDurable } from '../../src/protocol/state.ts'
 import { agreedOf, defaultTimings } from '../../src/protocol/timings.ts'
+import { createVm } from '../../src/testbed/stand-ins/cluster/fixtures.ts'
+import { exampleRecord } from '../support/failover-examples.ts'
 import { createFailoverBed, type FailoverBed } from '../support/failover-bed.ts'
 import { withoutAgent } from '../support/metrics-page.ts'
 import { fencing, lifeOf, unfencing } from '../support/protocol-states.ts'
@@ -56,6 +58,16 @@ async function unfencedEarlier({ client }: FailoverBed): Promise<void> {
   const unfenced = [{ node: 'b1', by: 'ada', at: new Date().toISOString(), epoch: 2 }]
   await client.patchMerge(`${paths.fence('fence-1')}/status`, { status: { unfenced } })
   expect((await readFence(client, 'fence-1'))?.status.unfenced).toHaveLength(1)
+}
+
+async function withoutItsImage(bed: FailoverBed): Promise<void> {
+  const { client, cluster, store } = bed
+  cluster.stop()
+  await unfencedEarlier(bed)
+  createVm(store, { name: 'db', runStrategy: 'Always', replicaNodes: ['a1', 'b1'] })
+  store.update('virtualmachines', { ...store.get('virtualmachines', 'vms', 'db'), status: { printableStatus: 'ErrImagePull' } }, 'status')
+  const workloads = [{ ...exampleRecord('db'), namespace: 'vms', node: 'b1', state: 'ordered', at: new Date(Date.now() - 60_000).toISOString() }]
+  await client.patchMerge(`${paths.fence('fence-1')}/status`, { status: { phase: 'Unfenced', workloads } })
 }
 
 async function exitedOnLiveNode({ client }: FailoverBed): Promise<void> {
@@ -111,11 +123,22 @@ const situations: Readonly<Record<string, Situation>> = {
     alerts: {
       RoomfenceOtherTimes: [/^roomfence_other_times\{.*\} [1-9]/m, /apiCallMs/],
       RoomfenceRoomNotSurvivable: [/^roomfence_room_survivable\{room="room-b"\} 0/m, /suspended by ada/],
-      RoomfenceCapacityMissing: [/^roomfence_capacity_unplaced_pods\{room="room-b"\} 1/m, /No node has a place for: .*large/],
+      RoomfenceCapacityMissing: [/^roomfence_capacity_unplaced_pods\{room="room-b"\} 1/m, /What stays down:[^]*apps\/large: .*cpu/],
       RoomfenceBmcUnusable: [/^roomfence_bmcs_unusable\S* 1/m, /cannot power off b1: .*no UUID/],
       RoomfenceFreezeModeMissing: [/^roomfence_storage_resources_without_freeze_mode [1-9]/m, /resource-and-stonith/],
       RoomfenceConditionWarning: [/^roomfence_condition\{id="DrbdFirewallUnusable"/m, /drbd\.nft is off/],
     },
+  },
+  'a VM can run only in one room': {
+    configuration: { failover: { capacityEveryMs: 1_000 } },
+    durable: suspended,
+    cluster: ({ store }) => createVm(store, { name: 'pinned', runStrategy: 'Always', replicaNodes: ['b1'] }),
+    alerts: { RoomfenceVmUnprotected: [/^roomfence_vm_unprotected\{.*pinned.*\} 1/m, /What stays down:[^]*vms\/pinned: /] },
+  },
+  'a VM did not return after a fence': {
+    durable: (first) => suspended(unfencing(fencing(first, 'b1'), 'b1')),
+    cluster: withoutItsImage,
+    alerts: { RoomfenceVmDown: [/^roomfence_vm_down_since_timestamp_seconds\{.*state="down".*\} [1-9]/m, /vms\/db +DOWN .*ErrImagePull/] },
   },
   'an agent has exited': {
     configuration: { timings: { restartMs: 6_000 } },

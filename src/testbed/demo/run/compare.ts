@@ -52,6 +52,7 @@ export async function compareLoss(controls: Controls, room: string, survivor: st
     for (const { vm, ms } of gaps)
       if (Math.abs(ms) > stretch(controls.demo.options, TOLERANCE_MS))
         controls.wrong(`the reported downtime of ${vm} is off by ${Math.round(ms)} ms`)
-    controls.show(`reported minus observed downtime, in ms: ${gaps.map(({ ms }) => Math.round(ms)).join(', ')}`)
+    const worstMs = Math.max(0, ...gaps.map(({ ms }) => Math.abs(ms)))
+    controls.show(`The observer confirms each VM's reported downtime to within ${(worstMs / 1_000).toFixed(1)} s`)
   }
 }

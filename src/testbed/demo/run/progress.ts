@@ -116,6 +116,7 @@ const storyOf = ({ rooms, roomNames, vms, options }: Demo, print: Prints['story'
     rooms: new Map(roomNames.map((room) => [room, rooms.nodesOf(room).map(({ name }) => name)])),
     vms: vms.filter(({ runStrategy }) => runStrategy !== 'Halted'),
     hasFreezeMode: options.freeze,
+    timeFactor: options.timeFactor,
     print,
   })
 

@@ -7,6 +7,8 @@ export interface StoryOptions {
   /** Those that are expected to run. */
   readonly vms: readonly { readonly name: string; readonly runStrategy: string }[]
   readonly hasFreezeMode: boolean
+  /** A stretched run tells the same story, so its thresholds are stretched too. */
+  readonly timeFactor?: number | undefined
   readonly print: (line: string) => void
 }
 
@@ -142,7 +144,7 @@ const CONTAINED: Readonly<Record<string, (names: string) => string>> = {
 }
 
 /** How many VMs write, once that is steady. */
-function createTally({ vms, hasFreezeMode }: StoryOptions, add: Gathering['add']) {
+function createTally({ vms, hasFreezeMode, timeFactor = 1 }: StoryOptions, add: Gathering['add']) {
   let seen: { readonly missing: string; readonly text: string; readonly atMs: number } | undefined
   // Do not report the VMs' initial starts one by one.
   let shown: string | undefined
@@ -161,14 +163,14 @@ function createTally({ vms, hasFreezeMode }: StoryOptions, add: Gathering['add']
     }
     const { missing: now, text, atMs: sinceMs } = seen
     if (shown === undefined && now === '') shown = now
-    if (shown === undefined || now === shown || atMs - sinceMs < GATHER_MS) return
+    if (shown === undefined || now === shown || atMs - sinceMs < GATHER_MS * timeFactor) return
     shown = now
     add(`tally ${sinceMs}`, ['VMs'], sinceMs, () => text)
   }
 }
 
 /** Shows a state only if it lasts. */
-function createDelays(add: Gathering['add']) {
+function createDelays(add: Gathering['add'], timeFactor: number) {
   const open = new Map<string, { readonly sinceMs: number; readonly name: string; readonly textOf: TextOf }>()
   return {
     begin: (key: string, name: string, sinceMs: number, textOf: TextOf): void => {
@@ -177,7 +179,7 @@ function createDelays(add: Gathering['add']) {
     end: (key: string, name: string): void => void open.delete(`${key} ${name}`),
     tick: (nowMs: number): void => {
       for (const [key, { sinceMs, name, textOf }] of open) {
-        if (sinceMs === Infinity || nowMs - sinceMs < SHORT_MS) continue
+        if (sinceMs === Infinity || nowMs - sinceMs < SHORT_MS * timeFactor) continue
         add(key.slice(0, key.indexOf(' ')), [name], nowMs, textOf)
         open.set(key, { sinceMs: Infinity, name, textOf })
       }
@@ -232,7 +234,8 @@ export function createStory(options: StoryOptions): Story {
   const print = inOrder(options.print)
   const { add, drop, flush } = createGathering(options, print)
   const tally = createTally(options, add)
-  const delays = createDelays(add)
+  const { timeFactor = 1 } = options
+  const delays = createDelays(add, timeFactor)
   const contained = new Set<string>()
   let isFenceDue = false
   return {
@@ -256,7 +259,7 @@ export function createStory(options: StoryOptions): Story {
     onWriting: (writing, atMs) => tally(writing, atMs, isFenceDue && contained.size === 0),
     tick: (nowMs) => {
       delays.tick(nowMs)
-      flush(nowMs - GATHER_MS)
+      flush(nowMs - GATHER_MS * timeFactor)
     },
   }
 }
