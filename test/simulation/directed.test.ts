@@ -1,8 +1,8 @@
 /** A schedule written for one rule each, whether ordinary ones find it too or not: the shipped code survives the schedule that was written for each, and without the rule it does not. */
 import { describe, expect, it } from 'vitest'
-import { runSchedule } from '../../src/testbed/sim/run/run.ts'
 import { directed } from './directed.ts'
 import { buildMutant, withoutInvariants } from './mutant.ts'
+import { runSchedule } from './bundled.ts'
 
 /** Orders of the same faults. The search ends at the first one that catches the mutation. */
 const SEEDS = 40

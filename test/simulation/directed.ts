@@ -36,6 +36,7 @@ import { quarantineWhileStopped, quarantineWithoutApi } from './quarantine-sched
 import { aloneForLong, unfencedWithoutResync } from './storage-schedules.ts'
 import { type Edit, edit } from '../support/mutation.ts'
 import { keptMutations } from './kept-mutations.ts'
+import { rareMutations } from './rare-mutations.ts'
 import { rememberedAs } from './remembered.ts'
 import { directedShared } from './directed-shared.ts'
 import { type DirectedMutation, reordered } from './mutant.ts'
@@ -65,6 +66,7 @@ export const directed: readonly DirectedMutation[] = [
   ...datastoreMutations,
   ...runtimeMutations,
   ...keptMutations,
+  ...rareMutations,
   {
     name: 'each attempt of those who lost the API server waits anew',
     edits: [

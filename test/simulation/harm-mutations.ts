@@ -2,6 +2,8 @@
 import { edit } from '../support/mutation.ts'
 import type { ScenarioMutation } from './mutant.ts'
 
+const outnumberedIsMajority = edit('protocol/cut-off.ts#reviewOutage', '&& !isOutnumbered(state, membership, nowMs)', '')
+
 export const harmMutations: readonly ScenarioMutation[] = [
   {
     name: 'silence counts while the agent has no majority itself',
@@ -15,8 +17,14 @@ export const harmMutations: readonly ScenarioMutation[] = [
   },
   {
     name: 'an outnumbered node fences the others',
-    edits: [edit('protocol/fence-proposal.ts#lostNodes', '!isOutnumbered(state, now, nowMs)', 'true')],
+    // Such a node also waits for its peers to return, so both rules are removed.
+    edits: [edit('protocol/fence-proposal.ts#lostNodes', '!isOutnumbered(state, now, nowMs)', 'true'), outnumberedIsMajority],
     scenario: 'isolated-node-reaches-the-witness',
+  },
+  {
+    name: 'silence counts while the agent is outnumbered',
+    edits: [outnumberedIsMajority],
+    scenario: 'switch-restarts-beside-the-witness',
   },
   {
     name: 'an outnumbered node does not state that it is stranded',

@@ -29,7 +29,7 @@ export const mutationsOfDeeds: readonly Mutation[] = [
       edit('storage/drbd/survivor.ts#planTakeover', 'unproved !== undefined', 'view.nowMs < 0'),
     ],
     caughtBy: 'P1 single writer',
-    firstSeed: 40,
+    firstSeed: undefined,
   },
   {
     name: 'a node is declared out of service before the proof',

@@ -2,7 +2,7 @@
 import { afterAll, describe, expect, it } from 'vitest'
 import { generate } from '../../src/testbed/sim/schedule/generate.ts'
 import type { Property } from '../../src/testbed/sim/world/observations.ts'
-import { runSchedule } from '../../src/testbed/sim/run/run.ts'
+import { runSchedule } from './bundled.ts'
 import { directed } from './directed.ts'
 import { buildMutant, type Caught, catchReordered, firstFailure, withoutInvariants } from './mutant.ts'
 import { mutations } from './mutations.ts'

@@ -84,7 +84,7 @@ export const mutations: readonly Mutation[] = [
       ),
     ],
     caughtBy: 'P2 single survivor',
-    firstSeed: 42,
+    firstSeed: undefined,
   },
   {
     name: 'votes and promises are sent before they are on disk',
@@ -130,7 +130,7 @@ export const mutations: readonly Mutation[] = [
     name: 'what a dead process paused is not thawed',
     edits: [edit('protocol/running.ts#reviewContainment', "if (state.process.containment.target === 'none') contain(out, 'none')", '')],
     caughtBy: 'P7 no stall',
-    firstSeed: 629,
+    firstSeed: undefined,
   },
   {
     name: 'a failed write is not tried again',
@@ -138,7 +138,7 @@ export const mutations: readonly Mutation[] = [
       edit('protocol/outbox.ts#retryPersist', 'if (state.disk.failure === undefined || state.disk.unsent.length === 0) return', 'return'),
     ],
     caughtBy: 'P6 it ends',
-    firstSeed: 161,
+    firstSeed: undefined,
   },
   {
     name: 'the witness never loses its vote',
@@ -318,7 +318,7 @@ export const mutations: readonly Mutation[] = [
       edit('protocol/veto.ts#unfenceVeto', 'statement.killedEpoch < before.lastFence', 'statement.killedEpoch < -1'),
     ],
     caughtBy: 'P1 single writer',
-    firstSeed: 620,
+    firstSeed: undefined,
   },
   {
     name: 'a register that went back is believed',

@@ -5,8 +5,8 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { describe, expect, it } from 'vitest'
 import { scenarioNames } from '../../src/testbed/scenario/file.ts'
-import { runSchedule } from '../../src/testbed/sim/run/run.ts'
 import { findScenario, type Scenario } from '../../src/testbed/sim/run/scenarios.ts'
+import { runSchedule } from './bundled.ts'
 
 const isUpdating = process.env['UPDATE_SCENARIOS'] === '1' && process.env['CI'] !== 'true'
 

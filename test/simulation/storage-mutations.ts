@@ -82,8 +82,12 @@ export const storageMutations: readonly ScenarioMutation[] = [
   },
   {
     name: 'a fenced node that has killed and follows again has nothing newer',
-    // One that is away is lost like any other, and what it wrote is asked about for that.
-    edits: [edit('storage/drbd/replicas/next-step.ts#AFTER_A_LOSS', '({ view }) => doubtWithoutLosers(view),', ''), awayButHeard],
+    // Two other rules cover this one while the peer is not connected: it counts as lost, and the volume waits for its connection.
+    edits: [
+      edit('storage/drbd/replicas/next-step.ts#AFTER_A_LOSS', '({ view }) => doubtWithoutLosers(view),', ''),
+      awayButHeard,
+      edit('storage/drbd/survivor.ts#planSurvivor', 'if (awaited[0] !== undefined) return awaited[0].step', ''),
+    ],
     scenario: 'storage-path-cut-then-maintenance',
   },
   {

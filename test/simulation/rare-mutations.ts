@@ -1,0 +1,14 @@
+/** Mutations of `mutations.ts` that hostile seeds catch too seldom, each with its own schedule. */
+import type { DirectedMutation } from './mutant.ts'
+import { editsOf } from './mutations.ts'
+import { acceptAfterHigherPromise, backWithoutKill, crashedWhilePaused, fullForAMoment, losingProposal } from './rare-schedules.ts'
+
+const stories: readonly Omit<DirectedMutation, 'edits'>[] = [
+  { name: 'freeze mode is thawed before the commit', caughtBy: 'P1 single writer', schedule: losingProposal },
+  { name: 'a node is un-fenced without having killed', caughtBy: 'P1 single writer', schedule: backWithoutKill },
+  { name: 'a failed write is not tried again', caughtBy: 'P7 no stall', schedule: fullForAMoment },
+  { name: 'what a dead process paused is not thawed', caughtBy: 'P7 no stall', schedule: crashedWhilePaused },
+  { name: 'a voter accepts under a lower ballot than it promised', caughtBy: 'P2 single survivor', schedule: acceptAfterHigherPromise },
+]
+
+export const rareMutations: readonly DirectedMutation[] = stories.map((story) => ({ ...story, edits: editsOf(story.name) }))
