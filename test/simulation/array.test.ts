@@ -1,10 +1,10 @@
 /** Sites whose volumes are on a storage array. Long sweeps: `npm run simulate -- --profile array`. */
 import { expect, it } from 'vitest'
 import { defaultTimings } from '../../src/protocol/timings.ts'
-import { runSchedule } from '../../src/testbed/sim/run/run.ts'
 import { generate } from '../../src/testbed/sim/schedule/generate.ts'
 import { onArray } from './array-mutations.ts'
 import { cut } from './directed-schedules.ts'
+import { runSchedule } from './bundled.ts'
 
 async function runWithDefaults(...planned: Parameters<typeof onArray>[0]) {
   const options = { watchdogMs: 5_000, array: { homes: ['b1', 'b1', 'a1'] }, rebootMs: [90_000, 90_000] as const }

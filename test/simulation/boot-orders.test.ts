@@ -4,11 +4,11 @@
  */
 import { describe, expect, it } from 'vitest'
 import type { Checkpoint } from '../../src/testbed/sim/run/expectation.ts'
-import { runSchedule } from '../../src/testbed/sim/run/run.ts'
 import { type Fault, hostileTimings, HOSTILE_WATCHDOG_MS, type Schedule, shippedBrakes } from '../../src/testbed/sim/schedule/schedule.ts'
 import type { World } from '../../src/testbed/sim/world/world.ts'
 import { edit } from '../support/mutation.ts'
 import { buildMutant, type Simulator, withoutInvariants } from './mutant.ts'
+import { runSchedule } from './bundled.ts'
 
 type Planned = readonly (readonly [atMs: number, fault: Fault])[]
 

@@ -6,11 +6,11 @@ import { expect, test } from 'vitest'
 import { formatOf } from '../../src/protocol/formats.ts'
 import { fencedNodes } from '../../src/protocol/membership.ts'
 import type { Checkpoint } from '../../src/testbed/sim/run/expectation.ts'
-import { runSchedule } from '../../src/testbed/sim/run/run.ts'
 import type { Fault, Schedule } from '../../src/testbed/sim/schedule/schedule.ts'
 import { edit } from '../support/mutation.ts'
 import { cut, scheduleOf } from './directed-schedules.ts'
 import { buildMutant, type Simulator, withoutInvariants } from './mutant.ts'
+import { runSchedule } from './bundled.ts'
 
 async function firstWrong(
   { runSchedule: run }: Pick<Simulator, 'runSchedule'>,

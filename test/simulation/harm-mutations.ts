@@ -2,7 +2,7 @@
 import { edit } from '../support/mutation.ts'
 import type { ScenarioMutation } from './mutant.ts'
 
-const outnumberedIsMajority = edit('protocol/cut-off.ts#reviewOutage', '&& !isOutnumbered(state, membership, nowMs)', '')
+const outnumberedIsMajority = edit('protocol/cut-off.ts#reviewOutage', '!isOutnumbered(state, membership, nowMs)', 'true')
 
 export const harmMutations: readonly ScenarioMutation[] = [
   {

@@ -4,12 +4,12 @@
  */
 import { expect, it } from 'vitest'
 import { memberOf } from '../../src/protocol/membership.ts'
-import { runSchedule } from '../../src/testbed/sim/run/run.ts'
 import { findScenario } from '../../src/testbed/sim/run/scenarios.ts'
 import { randomFrom } from '../../src/testbed/sim/schedule/random.ts'
 import type { Planned } from '../../src/testbed/sim/schedule/schedule.ts'
 import { isWriting } from '../../src/testbed/sim/world/copies.ts'
 import type { Copy, World } from '../../src/testbed/sim/world/world.ts'
+import { runSchedule } from './bundled.ts'
 
 const seeds = Array.from({ length: Number(process.env['MISTAKES'] ?? 8) }, (_, index) => index + 1)
 

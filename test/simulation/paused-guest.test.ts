@@ -1,9 +1,9 @@
 /** A node that is a guest, paused by its hypervisor with its clock and its watchdog: why no watchdog may be stated there (docs/limits.md). */
 import { describe, expect, it } from 'vitest'
-import { runSchedule } from '../../src/testbed/sim/run/run.ts'
 import { HOSTILE_WATCHDOG_MS } from '../../src/testbed/sim/schedule/schedule.ts'
 import type { Property } from '../../src/testbed/sim/world/observations.ts'
 import { scheduleOf } from './directed-schedules.ts'
+import { runSchedule } from './bundled.ts'
 
 async function brokenBy(watchdogMs: number | undefined, isFreezeMode: boolean): Promise<readonly Property[]> {
   const schedule = scheduleOf(1, {

@@ -1,7 +1,7 @@
 /** A room that comes back has no vote before its instance of the datastore has every write again. */
 import { expect, test } from 'vitest'
-import { runSchedule } from '../../src/testbed/sim/run/run.ts'
 import { cut, scheduleOf } from './directed-schedules.ts'
+import { runSchedule } from './bundled.ts'
 
 const UNFENCED_MS = 25_000
 

@@ -1,8 +1,8 @@
 /** Agents of two versions in one cluster, node by node and back again. */
 import { describe, expect, it } from 'vitest'
-import { runSchedule } from '../../src/testbed/sim/run/run.ts'
 import type { Fault } from '../../src/testbed/sim/schedule/schedule.ts'
 import { scheduleOf } from './directed-schedules.ts'
+import { runSchedule } from './bundled.ts'
 
 const install = (target: string, newestFormat: number): Fault => ({ kind: 'install', target, newestFormat, backMs: 100 })
 const raise: Fault = { kind: 'raise-format' }

@@ -1,8 +1,8 @@
 /** Hostile schedules in which every node has a BMC: it answers late, and does late what it was asked. */
 import { expect, it } from 'vitest'
-import { runSchedule } from '../../src/testbed/sim/run/run.ts'
 import { generate } from '../../src/testbed/sim/schedule/generate.ts'
 import type { BmcWorld } from '../../src/testbed/sim/schedule/schedule.ts'
+import { runSchedule } from './bundled.ts'
 
 const SEEDS = 24
 const slowOf = (seed: number): BmcWorld => ({
