@@ -138,13 +138,15 @@ describe('without freeze mode a fact has a time', () => {
     }))
     const resource = { ...lostPeer, connections }
     const reportedBehindAtMs = new Map([['b1', 590_000]])
-    expect(lostAt(0, { resource, reportedBehindAtMs }).kind).toBe('done')
-    expect(lostAt(0, { resource }).kind).toBe('blocked')
-    expect(lostAt(0, { reportedBehindAtMs }).kind).toBe('blocked')
-    expect(lostAt(0, { resource, reportedBehindAtMs: new Map([['b1', 589_999]]) }).kind).toBe('blocked')
+    expect(lostAt(560_000, { resource, reportedBehindAtMs }).kind).toBe('done')
+    expect(lostAt(560_000, { resource }).kind).toBe('blocked')
+    expect(lostAt(560_000, { reportedBehindAtMs }).kind).toBe('blocked')
+    expect(lostAt(560_000, { resource, reportedBehindAtMs: new Map([['b1', 589_999]]) }).kind).toBe('blocked')
+    // After a longer time, an operator may have forced it to be Primary, and it may have rebooted since.
+    expect(lostAt(559_999, { resource, reportedBehindAtMs }).kind).toBe('blocked')
     // It may have been resynced from a third replica that is away.
     const third = connections.map((one) => ({ ...one, peer: 'a2', peerNodeId: 2 }))
-    expect(lostAt(0, { resource: { ...resource, connections: [...connections, ...third] }, reportedBehindAtMs }).kind).toBe('blocked')
+    expect(lostAt(560_000, { resource: { ...resource, connections: [...connections, ...third] }, reportedBehindAtMs }).kind).toBe('blocked')
   })
 
   test('while no voter has stated when it acked the peer last, that is waited for', () => {

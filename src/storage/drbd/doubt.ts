@@ -84,13 +84,19 @@ function isEveryReplicaHere(view: SurvivorView): boolean {
 const wasFrozen = ({ statedFreezeMode, memory, fenced, unlocked }: SurvivorView, peer: string): boolean =>
   statedFreezeMode.has(peer) && (memory.get(peer)?.absentClients ?? []).every((client) => fenced.has(client) || unlocked.has(client))
 
+/** The host's unit waits this long for the agent. */
+const LONGEST_SHUTDOWN_MS = 30_000
+
 /**
  * Until when the peer is known to have been unable to write. A node that shuts down in order outdates its replica, and may keep its permit
  * for long afterwards. DRBD lets nobody write to that replica alone. Both ends must agree, because an operator can force it to be Primary.
+ * Even then the last report says nothing about the time before it, and an agent reports the same after a boot. So it counts only for as long
+ * as a shutdown takes.
  */
 function behindUntilMs(view: SurvivorView, peer: string): number {
   const isBehind = view.resource.connections.some((one) => one.peer === peer && isKnownBehind(one)) && areOthersThere(view)
-  return (isBehind ? view.reportedBehindAtMs.get(peer) : undefined) ?? -Infinity
+  const reportedAtMs = (isBehind ? view.reportedBehindAtMs.get(peer) : undefined) ?? -Infinity
+  return Math.min(reportedAtMs, (view.memory.get(peer)?.lostAtMs ?? -Infinity) + LONGEST_SHUTDOWN_MS)
 }
 
 /** How long the peer may have written alone. Not finite if unknown. */

@@ -126,7 +126,7 @@ function whileConnected(known: PeerMemory, peer: string, { resource, readAtMs, m
   const hasFlapped = known.losses !== undefined && losses !== known.losses
   const isNew = known.lostAtMs !== undefined || hasFlapped
   const statement = statementOf(peer)
-  const hasMissedOne = (connection?.lossesAtFormerConnect ?? 0) > (known.losses ?? Infinity)
+  const hasMissedOne = (connection?.lossesAtFormerConnect ?? -1) > (known.losses ?? -1)
   const { hasPeerNoticed, formerPeerLosses } = noticedByPeer(known, hasFlapped, hasMissedOne, statement)
   const connectedAtMs = isNew ? readAtMs : (known.connectedAtMs ?? -Infinity)
   // A Secondary that loses its Primary is Consistent until the other peers answer or time out. That says nothing new about this connection.
