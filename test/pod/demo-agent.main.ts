@@ -23,7 +23,10 @@ interface DemoConfiguration {
 }
 
 const LOOK_EVERY_MS = 20
-const [lab = '', , , file = ''] = process.argv.slice(2)
+const [lab = '', ...words] = process.argv.slice(2)
+const [verb, , file = ''] = words
+// The demo's other commands only talk to the control socket, so they need no pod.
+if (verb !== 'agent') process.execve?.(process.execPath, [process.execPath, join((await podImage()).rootfs, 'app/roomfence.mjs'), ...words])
 const places = labPlaces(lab)
 const { node, cluster, keys, witness, ...configuration } = parse(readFileSync(file, 'utf8')) as DemoConfiguration
 const paths = nodePaths(join(dirname(file), node))
