@@ -1,7 +1,4 @@
-/**
- * Mutations of the decision code that ordinary hostile schedules do not find within hundreds of seeds: for each a schedule was written
- * (directed-schedules.ts) that the shipped code survives and the mutant does not.
- */
+/** Mutations that random schedules rarely find. Each has its own schedule, which the shipped code survives and the mutant does not. */
 import {
   acksAfterAccepting,
   ackAcrossEpochs,

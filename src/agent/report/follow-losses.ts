@@ -76,6 +76,8 @@ class Follower implements FollowedLosses {
   #judgedAtMs = -Infinity
   #askedAtMs = -Infinity
   #isChanged = false
+  /** Stays set until a read after the failover, which may begin and end between two reads. */
+  #hasExecuted = false
   #failure: string | undefined
 
   constructor(options: FollowOptions) {
@@ -107,6 +109,7 @@ class Follower implements FollowedLosses {
     const { nowMs, membership } = this.#options
     const epoch = membership()?.epoch
     if (epoch === undefined || !this.#isActive()) return this.#forget()
+    this.#hasExecuted ||= this.#options.isExecuting()
     if (epoch !== this.#listedInEpoch || nowMs() - this.#readAtMs >= this.#readEveryMs()) this.#poll.runIfDue(epoch)
     const everyMs = this.#isChanged ? JUDGE_EVERY_MS + this.#workloads() / 10 : IDLE_JUDGE_EVERY_MS
     if (nowMs() - this.#judgedAtMs >= everyMs) this.#judge()
@@ -139,8 +142,7 @@ class Follower implements FollowedLosses {
     const standing = this.#standingEpochs()
     const isChanging = ({ fence: { spec, status } }: FenceOutcomes): boolean =>
       !spec.dryRun && status.phase !== (standing.has(spec.epoch) ? 'Finished' : 'Unfenced')
-    const isAwaited =
-      (this.#options.isExecuting() || !this.#options.isCoordinator()) && [...standing].some((epoch) => !this.#followed.has(epoch))
+    const isAwaited = (this.#hasExecuted || !this.#options.isCoordinator()) && [...standing].some((epoch) => !this.#followed.has(epoch))
     const isBusy = isAwaited || this.#unwritten().length > 0 || [...this.#followed.values()].some(isChanging)
     return isBusy ? this.#workloads() * EXTRA_MS_PER_WORKLOAD : CALM_EVERY_MS
   }
@@ -149,6 +151,7 @@ class Follower implements FollowedLosses {
   async #read(epoch: number): Promise<void> {
     const { client, signal, nowMs } = this.#options
     const call = { signal, timeoutMs: READ_TIMEOUT_MS }
+    const wasExecuting = this.#options.isExecuting()
     if (epoch === this.#listedInEpoch) {
       const open = [...this.#followed].flatMap(([one, { fence }]) => (fence.status.phase === 'Unfenced' ? [] : [one]))
       for (const one of new Set([...this.#standingEpochs(), ...open])) {
@@ -158,6 +161,7 @@ class Follower implements FollowedLosses {
       }
     } else this.#keep(await readFences(client, call))
     this.#listedInEpoch = epoch
+    this.#hasExecuted = wasExecuting || this.#options.isExecuting()
     this.#readAtMs = nowMs()
     this.#failure = undefined
     this.#judge()
