@@ -66,7 +66,9 @@ async function withoutItsImage(bed: FailoverBed): Promise<void> {
   await unfencedEarlier(bed)
   createVm(store, { name: 'db', runStrategy: 'Always', replicaNodes: ['a1', 'b1'] })
   store.update('virtualmachines', { ...store.get('virtualmachines', 'vms', 'db'), status: { printableStatus: 'ErrImagePull' } }, 'status')
-  const workloads = [{ ...exampleRecord('db'), namespace: 'vms', node: 'b1', state: 'ordered', at: new Date(Date.now() - 60_000).toISOString() }]
+  const workloads = [
+    { ...exampleRecord('db'), namespace: 'vms', node: 'b1', state: 'ordered', at: new Date(Date.now() - 60_000).toISOString() },
+  ]
   await client.patchMerge(`${paths.fence('fence-1')}/status`, { status: { phase: 'Unfenced', workloads } })
 }
 

@@ -54,7 +54,11 @@ async function ask({ answer = describedBy, secret = JSON.stringify({ data }) }: 
   )
   servers.push(server)
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
-  const api = linstorAt({ url: `https://127.0.0.1:${(server.address() as AddressInfo).port}`, secret, ...(answer !== describedBy && { timeoutMs: 500 }) })
+  const api = linstorAt({
+    url: `https://127.0.0.1:${(server.address() as AddressInfo).port}`,
+    secret,
+    ...(answer !== describedBy && { timeoutMs: 500 }),
+  })
   const linstor = await readLinstor({} as KubeClient, [], api.ask)
   api.close()
   return { linstor, asked }

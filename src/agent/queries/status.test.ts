@@ -52,7 +52,13 @@ const packets = { sent: 0, received: 0, refused: {}, unsent: {}, receiveBufferBy
 
 test('volumes that a room has no current replica of are counted, and none for a room that is lost', async () => {
   const volume = (role: string, ...currentPeers: readonly string[]) => ({ role, currentPeers, resource: 'pvc', reasons: [], warnings: [] })
-  const volumes = [volume('Primary', 'b1'), volume('Primary', 'a2'), volume('Primary'), volume('Secondary'), { role: 'Primary', reasons: [] }]
+  const volumes = [
+    volume('Primary', 'b1'),
+    volume('Primary', 'a2'),
+    volume('Primary'),
+    volume('Secondary'),
+    { role: 'Primary', reasons: [] },
+  ]
   const shown = async (membership: typeof first): Promise<unknown> => {
     const metrics = createMetrics()
     const { state } = agent('a1', { durable: { membership } })

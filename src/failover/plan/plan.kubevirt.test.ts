@@ -177,7 +177,9 @@ describe('an instance whose pod went by other hands', () => {
       ...input,
       snapshot: { ...input.snapshot, vms, vmis: new Map(), recorded: { ...emptyFenceStatus, workloads } },
     })
-    expect(failed.status.workloads).toMatchObject([{ state: 'failed', reason: expect.stringContaining('something else deleted its pod') as string }])
+    expect(failed.status.workloads).toMatchObject([
+      { state: 'failed', reason: expect.stringContaining('something else deleted its pod') as string },
+    ])
     expect(steps(failed).filter(({ kind }) => kind === 'vm')).toEqual([])
   })
 })
