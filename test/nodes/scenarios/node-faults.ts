@@ -2,10 +2,8 @@
 import assert from 'node:assert/strict'
 import { podsToApiServer } from '../lab/network.ts'
 import { VMS } from '../vm/disks.ts'
-import { agentPage, bootIdOf, hasKilled, isReady, mayRun, type NodeScenario, writingRuns } from './state.ts'
+import { AGENT_PROCESS, agentPage, bootIdOf, hasKilled, isReady, mayRun, type NodeScenario, writingRuns } from './state.ts'
 import { failOver, prepareOn, unfenceAll } from './steps.ts'
-
-const AGENT = "'^/app/node .*roomfence.mjs agent'"
 
 /**
  * The watchdog must reset the node. The other room's agents cannot reach the API server until the node is back, so the VMs are still bound to
@@ -35,8 +33,8 @@ const resetAfter = (name: string, command: string): NodeScenario => ({
 })
 
 /** The kubelet is stopped first, or it might restart the agent in time. */
-export const agentKilled = resetAfter('agent-killed', `systemctl kill --signal STOP kubelet; pkill -KILL -f ${AGENT}`)
-export const agentHung = resetAfter('agent-hung', `pkill -STOP -f ${AGENT}`)
+export const agentKilled = resetAfter('agent-killed', `systemctl kill --signal STOP kubelet; pkill -KILL -f ${AGENT_PROCESS}`)
+export const agentHung = resetAfter('agent-hung', `pkill -STOP -f ${AGENT_PROCESS}`)
 
 export const outOfMemory: NodeScenario = {
   name: 'out-of-memory',

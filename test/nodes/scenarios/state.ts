@@ -11,6 +11,9 @@ export interface NodeScenario {
   readonly run: (lab: Lab) => Promise<string>
 }
 
+/** A pattern for pkill. It does not match the shell that runs pkill. */
+export const AGENT_PROCESS = "'^/app/node .*roomfence.mjs agent'"
+
 export const inSeconds = (ms: number): string => `${(ms / 1_000).toFixed(1)} s`
 
 export const writingRuns = (lab: Lab): readonly GuestRun[] =>

@@ -9,3 +9,6 @@ makeIPTablesUtilChains: false
 localStorageCapacityIsolation: false
 imageGCHighThresholdPercent: 100
 evictionHard: { memory.available: 20Mi }
+# As docs/linstor.md recommends.
+nodeStatusUpdateFrequency: 2s
+nodeStatusReportFrequency: 5m
