@@ -6,7 +6,7 @@ import type { Machine } from '../lab/machines.ts'
 import type { Lab } from '../lab/real-nodes.ts'
 import { type SharedDisk, VMS } from '../vm/disks.ts'
 import { LINSTOR_URL } from './controllers.ts'
-import { CSI_PROGRAMS } from './programs.ts'
+import { CSI_PROGRAMS } from './piraeus-folder.ts'
 
 const ZONE = 'Aux/topology/topology.kubernetes.io/zone'
 const VOLUME_KIB = 64 * 1024
