@@ -41,6 +41,8 @@ afterEach(() => {
 
 type Answer = (response: ServerResponse, path: string) => void
 const describedBy: Answer = (response, path) => void response.end(JSON.stringify(answers[path]))
+/** Only this answer needs a short timeout. A busy machine could exceed it for the others. */
+const never: Answer = () => {}
 
 async function ask({ answer = describedBy, secret = JSON.stringify({ data }) }: { answer?: Answer; secret?: string | undefined }) {
   const { certificatePem: cert, keyPem: key } = authority.server('linstor', ['linstor-controller'])
@@ -57,7 +59,7 @@ async function ask({ answer = describedBy, secret = JSON.stringify({ data }) }: 
   const api = linstorAt({
     url: `https://127.0.0.1:${(server.address() as AddressInfo).port}`,
     secret,
-    ...(answer !== describedBy && { timeoutMs: 500 }),
+    ...(answer === never && { timeoutMs: 500 }),
   })
   const linstor = await readLinstor({} as KubeClient, [], api.ask)
   api.close()
@@ -91,7 +93,7 @@ const hostile: Readonly<Record<string, readonly [reason: string, answer: Answer]
   'that nobody may': ['it answers 401', (response) => void response.writeHead(401).end('[]')],
   'that it is elsewhere': ['it answers 302', (response) => void response.writeHead(302, { location: 'https://127.0.0.1:1/' }).end()],
   'half of it': ['aborted', (response) => void response.writeHead(200, { 'content-length': 100 }).write('[', () => response.destroy())],
-  'nothing at all': ['aborted', () => {}],
+  'nothing at all': ['aborted', never],
 }
 
 it.each(Object.entries(hostile))('a LINSTOR that answers %s is a problem, and none without volumes', async (_, [reason, answer]) => {

@@ -18,10 +18,14 @@ try {
     for (const [path, text] of editedFiles(join(copy, 'src'), [edit])) {
       const before = readFileSync(path)
       writeFileSync(path, text)
-      const { stderr } = spawnSync(process.execPath, ['node_modules/vitest/vitest.mjs', 'run', '--project', 'unit', '--bail', '1', test], {
-        cwd: copy,
-        encoding: 'utf8',
-      })
+      const { stderr } = spawnSync(
+        process.execPath,
+        ['node_modules/vitest/vitest.mjs', 'run', '--project', 'unit', '--project', 'integration', '--bail', '1', test],
+        {
+          cwd: copy,
+          encoding: 'utf8',
+        },
+      )
       writeFileSync(path, before)
       const isCaught = /AssertionError|Snapshot .* mismatched/.test(stderr)
       process.stdout.write(`${isCaught ? 'caught  ' : 'SURVIVED'} ${edit.place}: ${edit.find}\n`)

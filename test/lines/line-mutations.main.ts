@@ -37,7 +37,7 @@ const firstLine = (text = ''): string => (text.split('\n')[0] ?? '').slice(0, 20
 async function runIn(copy: string, scene: string): Promise<Observed> {
   const file = join(copy, 'report.json')
   rmSync(file, { force: true })
-  const what = ['run', '--project', 'unit', 'test/lines/lines-embedded.test.ts', '-t', `API server( >)? ${scene} `]
+  const what = ['run', '--project', 'integration', 'test/lines/lines-embedded.test.ts', '-t', `API server( >)? ${scene} `]
   const args = ['node_modules/vitest/vitest.mjs', ...what, '--reporter=default', '--reporter=json', `--outputFile=${file}`]
   const options = { cwd: copy, env: { ...process.env, NO_COLOR: '1' }, timeout: LONGEST_RUN_MS, maxBuffer: 64 * 1024 * 1024 }
   const printed = await new Promise<string>((resolve) => {

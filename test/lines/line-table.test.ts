@@ -15,7 +15,7 @@ const file = join(root, 'test/lines/README.md')
 const page = readFileSync(file, 'utf8')
 const rows = rowsOf(scenes, linesElsewhere)
 const suites: Readonly<Record<WorldName, { readonly project: string; readonly file: string }>> = {
-  embedded: { project: 'unit', file: 'test/lines/lines-embedded.test.ts' },
+  embedded: { project: 'integration', file: 'test/lines/lines-embedded.test.ts' },
   real: { project: 'system', file: 'test/cluster/lines.test.ts' },
 }
 
