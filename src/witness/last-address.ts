@@ -1,5 +1,5 @@
 /** Keeps the witness reachable while its name does not resolve, by the last address that worked. Adapter. */
-import { lookup } from 'node:dns/promises'
+import dns from 'node:dns/promises'
 import { readFileSync } from 'node:fs'
 import { isIP } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -29,7 +29,8 @@ export function createLastAddress(host: string, file?: string): LastAddress {
 
   const addresses = async (): Promise<readonly string[]> => {
     // One lookup at a time, because lookups share threads with disk I/O. A late answer serves the next connection.
-    pending ??= lookup(host, { all: true })
+    pending ??= dns
+      .lookup(host, { all: true })
       .then((found) => void (resolved = found.map(({ address }) => address)))
       .finally(() => (pending = undefined))
     if (last === undefined) return pending.then(() => resolved)

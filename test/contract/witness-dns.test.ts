@@ -1,16 +1,16 @@
 /** The bundled witness on loopback, under a name that only this process resolves. */
-import { lookup } from 'node:dns/promises'
+import resolver from 'node:dns/promises'
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { expect, onTestFinished, test, vi } from 'vitest'
+import { afterEach, expect, onTestFinished, test, vi } from 'vitest'
 import { FIRST, readerOf } from './witness.ts'
 import { digestOf } from '../../src/protocol/membership.ts'
 import { createAuthority } from '../../src/tls/certificates.ts'
 import { createHttpWitness } from '../../src/witness/http-client.ts'
 import { runWitness } from '../../src/witness/server.ts'
 
-vi.mock('node:dns/promises', () => ({ lookup: vi.fn() }))
+afterEach(() => vi.restoreAllMocks())
 
 const NAME = 'witness.site.test'
 const REACHED = 'it has no register yet'
@@ -44,7 +44,7 @@ async function witnessNamed(certifiedName: string) {
   })
   const addressFile = join(folder, 'address.json')
   const read = async (how: keyof typeof dns): Promise<string> => {
-    vi.mocked(lookup).mockImplementation(dns[how] as never)
+    vi.spyOn(resolver, 'lookup').mockImplementation(dns[how] as never)
     const url = `https://${NAME}:${witness.port}`
     const client = createHttpWitness({ ...files, url, addressFile, timeoutMs: 8_000, reader: readerOf('a1') })
     const answer = await client.request({ kind: 'read', id: 1, epoch: FIRST.epoch, digest: digestOf(FIRST) })

@@ -1,11 +1,10 @@
 import { Readable } from 'node:stream'
 import { Command } from 'commander'
 import { afterEach, expect, test, vi } from 'vitest'
-import { askAgent } from '../read-agent.ts'
+import * as agent from '../read-agent.ts'
 import { addRequestCommands } from '../requests.ts'
 import { addPlannedWork } from './commands.ts'
 
-vi.mock('../read-agent.ts', () => ({ askAgent: vi.fn() }))
 afterEach(() => vi.restoreAllMocks())
 
 const placed = [
@@ -17,7 +16,7 @@ const placed = [
 async function maintenance(typed: string | undefined, words: string, read = async (): Promise<unknown> => placed) {
   const seen = { warning: '', isAsked: false, isSent: false }
   const isTTY = typed !== undefined
-  vi.mocked(askAgent).mockImplementation(read)
+  vi.spyOn(agent, 'askAgent').mockImplementation(read)
   vi.spyOn(process, 'stdin', 'get').mockReturnValue(Object.assign(Readable.from([typed ?? '']), { isTTY }) as never)
   vi.spyOn(process, 'stdout', 'get').mockReturnValue({ isTTY, write: () => (seen.isAsked = true) } as never)
   vi.spyOn(process, 'stderr', 'get').mockReturnValue({ write: (text: string) => (seen.warning += text) } as never)
