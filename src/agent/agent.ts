@@ -12,7 +12,7 @@ import { startObserveServer } from '../observe/server.ts'
 import type { BootId } from '../protocol/ids.ts'
 import { apiServersFor } from './api-servers.ts'
 import { isoTime, nowMs, sleep } from '../time/clock.ts'
-import type { Known } from '../conditions/known.ts'
+import type { AgentFacts } from '../conditions/agent-facts.ts'
 import type { Condition } from '../conditions/condition.ts'
 import { checkAll } from '../conditions/report.ts'
 import { createDeafness } from './peers/deafness.ts'
@@ -22,10 +22,10 @@ import { createFencesRead } from './queries/fences-read.ts'
 import { createFindMoved } from './peers/find-moved.ts'
 import { type RunningAgent, UNEXPECTED } from './guard/inert.ts'
 import { createKeptLog } from './journal/kept-log.ts'
-import { createConditions, createKnownNow, rebootOf } from './known-now.ts'
+import { createConditions, createFactCollector, rebootOf } from './collect-facts.ts'
 import { exitInOrder } from './lifecycle/exit.ts'
 import { TICK_MS } from './loop.ts'
-import { createParts, type Parts } from './parts.ts'
+import { createSubsystems, type Subsystems } from './subsystems.ts'
 import { controlSocket, startControl } from './requests/control.ts'
 import { handleRequest } from './requests/handle.ts'
 import { type ConfigurationSource, rejectionText, trackConfiguration } from './state/configuration-source.ts'
@@ -39,7 +39,7 @@ import { createRecorder } from './journal/recorder.ts'
 import type { Report } from './report/report.ts'
 import { reportReset } from './guard/report-reset.ts'
 import { supportReport } from './journal/support-report.ts'
-import { createClient, createSurroundings, readBootId, type Surroundings } from './surroundings.ts'
+import { createClient, createAgentContext, readBootId, type AgentContext } from './context.ts'
 import { lifeOnHost, takeState, takeStateOnHost } from './take-state.ts'
 import { announceExit, announceStart, runInertAgent } from './presence.ts'
 import { storedFindings } from './stored-findings.ts'
@@ -81,7 +81,7 @@ export async function runAgent(
       { error: opened.forgotten },
       'what was remembered of DRBD replicas cannot be read: each is in doubt until its peer was connected again',
     )
-  const surroundings = await createSurroundings({
+  const context = await createAgentContext({
     configuration,
     source,
     isOnHost,
@@ -94,27 +94,27 @@ export async function runAgent(
     recorder,
     metrics,
   })
-  describeAgent(metrics, { ...description, room: surroundings.self.room })
-  const parts = createParts(surroundings)
-  const { loop } = parts
+  describeAgent(metrics, { ...description, room: context.self.room })
+  const subsystems = createSubsystems(context)
+  const { loop } = subsystems
   place = {
-    room: surroundings.self.room,
+    room: context.self.room,
     get membership() {
       return loop.state().durable.membership
     },
   }
-  const probe = startProbe(surroundings, parts)
-  const { guard } = parts
+  const probe = startProbe(context, subsystems)
+  const { guard } = subsystems
   if (loop.state().process.containment.target !== 'none') guard.contain(loop.state().process.containment.target)
-  const { known, review, report } = createKnownNow(surroundings, parts, probe)
-  const conditions = createConditions(surroundings, parts, { known, report })
-  const pulse = startPulse(surroundings, parts, review, conditions)
-  void announceStart(surroundings, loop, known)
+  const { known, review, report } = createFactCollector(context, subsystems, probe)
+  const conditions = createConditions(context, subsystems, { known, report })
+  const pulse = startPulse(context, subsystems, review, conditions)
+  void announceStart(context, loop, known)
   if (guard.lastReset !== undefined)
-    void reportReset(guard.lastReset, { ...surroundings, node: configuration.node, isoTime, sleep, signal: surroundings.stopping.signal })
-  const servers = await startServers(surroundings, { ...parts, report }, known, conditions)
-  log.info({ port: servers.observePort, addresses: surroundings.self.addresses }, 'agent runs')
-  const stop = async (isPaused = false): Promise<void> => stopInOrder(surroundings, parts, { probe, pulse, servers, isPaused })
+    void reportReset(guard.lastReset, { ...context, node: configuration.node, isoTime, sleep, signal: context.stopping.signal })
+  const servers = await startServers(context, { ...subsystems, report }, known, conditions)
+  log.info({ port: servers.observePort, addresses: context.self.addresses }, 'agent runs')
+  const stop = async (isPaused = false): Promise<void> => stopInOrder(context, subsystems, { probe, pulse, servers, isPaused })
   return {
     observePort: servers.observePort,
     stop,
@@ -137,7 +137,7 @@ async function openOrDamaged(configuration: Configuration, boot: BootId): Promis
   }
 }
 
-function startProbe({ client, log }: Surroundings, { loop }: Parts): ApiProbe {
+function startProbe({ client, log }: AgentContext, { loop }: Subsystems): ApiProbe {
   return startApiProbe({
     probe: (signal) => client.probe({ signal, timeoutMs: API_PROBE_TIMEOUT_MS }),
     everyMs: API_PROBE_EVERY_MS,
@@ -156,8 +156,8 @@ interface Pulse {
 
 /** Starts the periodic work. */
 function startPulse(
-  { configuration, source, self, client, network, stopping, log }: Surroundings,
-  { loop, storage, guard, fences, datastore, bmcs }: Parts,
+  { configuration, source, self, client, network, stopping, log }: AgentContext,
+  { loop, storage, guard, fences, datastore, bmcs }: Subsystems,
   reviewKnown: () => void,
   reviewConditions: () => unknown,
 ): Pulse {
@@ -197,11 +197,11 @@ function startPulse(
   }
 }
 
-type Served = Parts & { readonly report: Report }
+type Served = Subsystems & { readonly report: Report }
 
 /** Gauges are computed only when they are scraped. */
-function numbersNow(surroundings: Surroundings, parts: Served): Promise<string> {
-  const [{ network, metrics }, { loop, storage, capacity, datastore, bmcs, report }] = [surroundings, parts]
+function numbersNow(context: AgentContext, subsystems: Served): Promise<string> {
+  const [{ network, metrics }, { loop, storage, capacity, datastore, bmcs, report }] = [context, subsystems]
   report.show()
   metrics.packetsDropped.reset()
   metrics.packetsDropped.inc(network.transport.dropped())
@@ -209,7 +209,7 @@ function numbersNow(surroundings: Surroundings, parts: Served): Promise<string> 
   updateMetrics(metrics, loop.state(), network.transport.stats(), volumes, nowMs())
   const facts = { storage: volumes, datastore: datastore?.status(), unplacedPods: capacity.unplacedPods() }
   showRoomLosses(metrics, loop.state(), facts, nowMs())
-  metrics.rebootAllowed.set(rebootOf(surroundings, parts, surroundings.self.node).isAllowed ? 1 : 0)
+  metrics.rebootAllowed.set(rebootOf(context, subsystems, context.self.node).isAllowed ? 1 : 0)
   showBmcs(metrics, loop.state(), bmcs.status())
   return metrics.registry.metrics()
 }
@@ -226,15 +226,15 @@ interface Running {
 
 /** Starts the metrics port and the control socket. */
 async function startServers(
-  surroundings: Surroundings,
-  parts: Served,
-  known: () => Known,
+  context: AgentContext,
+  subsystems: Served,
+  known: () => AgentFacts,
   conditions: () => readonly Condition[],
 ): Promise<Servers> {
-  const { configuration, client, stopping, log, keptLog, recorder, operatorWork } = surroundings
-  const { loop, fences, storage, verdicts, datastore, guard, report } = parts
+  const { configuration, client, stopping, log, keptLog, recorder, operatorWork } = context
+  const { loop, fences, storage, verdicts, datastore, guard, report } = subsystems
   const { state } = loop
-  const { rejection } = surroundings.source
+  const { rejection } = context.source
   const status = () =>
     statusOf(state(), nowMs(), {
       ...known(),
@@ -245,7 +245,7 @@ async function startServers(
   const observe = await startObserveServer({
     host: configuration.observe.host,
     port: configuration.observe.port,
-    metrics: () => numbersNow(surroundings, parts),
+    metrics: () => numbersNow(context, subsystems),
     status: () => httpStatus(status(), configuration.observe.isStatusDetailed),
     readiness: () => (rejection ? { isReady: false, text: rejectionText(rejection) } : readinessOf(state(), nowMs())),
     onEnd: (error) => log.error({ error }, 'the thread that answers on the port for metrics has ended: another one begins'),
@@ -255,7 +255,7 @@ async function startServers(
     checkAll({
       ...known(),
       lackingRights: await lackingRights(client, stopping.signal, moreRights),
-      storedMismatches: await storedFindings(surroundings, state),
+      storedMismatches: await storedFindings(context, state),
       hasHostAgent: await hasHostAgent(configuration.stateDirectory),
     })
   const handling = {
@@ -282,7 +282,7 @@ async function startServers(
       '/report': async () => supportReport({ client, keptLog, signal: stopping.signal, status, check }),
       '/rebalance': async () => planReturn(client, state(), configuration.cluster.roomLabel, stopping.signal),
       '/vms': async () => placedVms(client, state(), stopping.signal),
-      '/check-reboot': (node) => rebootOf(surroundings, parts, node),
+      '/check-reboot': (node) => rebootOf(context, subsystems, node),
       '/record': async (fence) => ({ text: await recorder.read(fence) }),
       '/explain': async (name) => explain(name, { client, keptLog, report, signal: stopping.signal }),
     },
@@ -293,8 +293,8 @@ async function startServers(
 }
 
 async function stopInOrder(
-  surroundings: Surroundings,
-  parts: Parts,
+  context: AgentContext,
+  subsystems: Subsystems,
   { probe, pulse, servers, isPaused }: Running & { readonly isPaused: boolean; readonly servers: Servers },
 ): Promise<void> {
   const {
@@ -307,15 +307,15 @@ async function stopInOrder(
     stopping,
     log,
     keptLog,
-  } = surroundings
-  const { loop, storage, guard, fences, capacity, datastore, bmcs } = parts
+  } = context
+  const { loop, storage, guard, fences, capacity, datastore, bmcs } = subsystems
   const isWithHost = !configuration.isDryRun && (await guard.isHostStopping())
   const send = transport.send.bind(transport)
-  const isLeft = await exitInOrder({ ...parts, ...loop, send, nowMs, sleep, handOverKeys: () => keyRing.handOver(), log }, isWithHost)
+  const isLeft = await exitInOrder({ ...subsystems, ...loop, send, nowMs, sleep, handOverKeys: () => keyRing.handOver(), log }, isWithHost)
   stopping.abort()
   for (const part of [pulse, probe, fences, capacity, guard]) part.stop()
-  if (isLeft && !isPaused && !isWithHost && !surroundings.isOnHost && loop.state().process.containment.target === 'none')
-    await announceExit(surroundings, loop.state())
+  if (isLeft && !isPaused && !isWithHost && !context.isOnHost && loop.state().process.containment.target === 'none')
+    await announceExit(context, loop.state())
   await sleep(LAST_PACKETS_MS)
   await Promise.all([transport.stop(), servers.stop(), storage.stop(), datastore?.stop(), bmcs.stop()])
   // Release the lock last: a waiting agent will bind the same ports.

@@ -2,13 +2,13 @@
 import type { Alarm } from '../storage/drbd/alarms.ts'
 import { type EventWriter, startEventWriter } from '../failover/run/events.ts'
 import { isoTime, nowMs } from '../time/clock.ts'
-import type { Surroundings } from './surroundings.ts'
+import type { AgentContext } from './context.ts'
 
 const AGAIN_AFTER_MS = 10 * 60_000
 
 const reasons: Readonly<Record<Alarm['kind'], string>> = { 'path-cut': 'StoragePathCut', 'replica-skipped': 'ReplicaSkipped' }
 
-export function createAlarmEvents({ client, configuration, self, stopping }: Surroundings): (alarm: Alarm) => void {
+export function createAlarmEvents({ client, configuration, self, stopping }: AgentContext): (alarm: Alarm) => void {
   const writer: EventWriter = startEventWriter({
     client,
     reporter: self.node,

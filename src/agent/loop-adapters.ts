@@ -11,7 +11,7 @@ import { keepPodsAway } from './guard/keep-pods-away.ts'
 import type { LoopAdapters } from './loop.ts'
 import type { PowerSwitches } from '../power/switches.ts'
 import type { Storage } from '../storage/drbd/runtime/storage.ts'
-import type { Surroundings } from './surroundings.ts'
+import type { AgentContext } from './context.ts'
 import type { Verdicts } from './journal/verdicts.ts'
 
 /** The targets of effects. They depend on the loop's state, so they are resolved lazily. */
@@ -27,9 +27,9 @@ export interface Reached {
 
 const PERSIST_AGAIN_MS = 1_000
 
-export function loopAdapters(surroundings: Surroundings, reached: () => Reached): LoopAdapters {
-  const { client, configuration, witness, network, recorder, operatorWork, stopping, log, metrics } = surroundings
-  const persist = persistWith(surroundings)
+export function loopAdapters(context: AgentContext, reached: () => Reached): LoopAdapters {
+  const { client, configuration, witness, network, recorder, operatorWork, stopping, log, metrics } = context
+  const persist = persistWith(context)
   return {
     nowMs,
     onInput: recorder.onInput,
@@ -51,7 +51,7 @@ export function loopAdapters(surroundings: Surroundings, reached: () => Reached)
       guard.contain(level)
     },
     reboot: (reason) => reached().guard.reboot(reason),
-    isAllBound: async () => isAllBound(await reached().guard.alive(), surroundings),
+    isAllBound: async () => isAllBound(await reached().guard.alive(), context),
     askBmc: (effect) => reached().bmcs.ask(effect),
     onLearned: (membership, before) => {
       const { state, storage, fences, verdicts, datastore } = reached()
@@ -70,20 +70,20 @@ export function loopAdapters(surroundings: Surroundings, reached: () => Reached)
     },
     onNote: (code, text, nodes) => {
       reached().verdicts.onNote(code, text)
-      logNote(code, text, nodes, surroundings)
+      logNote(code, text, nodes, context)
     },
   }
 }
 
 const persistWith =
-  ({ saves }: Surroundings): LoopAdapters['persist'] =>
+  ({ saves }: AgentContext): LoopAdapters['persist'] =>
   async (durable) =>
     saves.save(durable).catch(async (error: unknown) => {
       await sleep(PERSIST_AGAIN_MS)
       throw error
     })
 
-async function isAllBound(alive: readonly string[], { client, self, stopping, log }: Surroundings): Promise<boolean> {
+async function isAllBound(alive: readonly string[], { client, self, stopping, log }: AgentContext): Promise<boolean> {
   const pods = await podsNotBound(client, self.node, alive, stopping.signal)
   if (pods.length > 0) log.warn({ pods }, 'pods that were deleted meanwhile are still here: all stays paused until their end')
   return pods.length === 0
@@ -99,7 +99,7 @@ const warned: ReadonlySet<NoteCode> = new Set<NoteCode>([
   'copied',
 ])
 
-function logNote(code: NoteCode, text: string, nodes: readonly NodeId[], { log, metrics }: Surroundings): void {
+function logNote(code: NoteCode, text: string, nodes: readonly NodeId[], { log, metrics }: AgentContext): void {
   if (code === 'veto') metrics.vetoes.inc()
   if (code === 'permit-lost') metrics.permitLosses.inc()
   if (code === 'late') metrics.late.inc()

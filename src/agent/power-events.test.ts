@@ -3,7 +3,7 @@ import { createFailoverBed, eventually, type FailoverBed } from '../../test/supp
 import { KubeError } from '../kubernetes/errors.ts'
 import { epoch, nodeId } from '../protocol/ids.ts'
 import { createPowerEvents } from './power-events.ts'
-import type { Surroundings } from './surroundings.ts'
+import type { AgentContext } from './context.ts'
 
 let bed: FailoverBed | undefined
 const stopping = new AbortController()
@@ -20,7 +20,7 @@ test('an order is in the Fence before it is sent, and follows as soon as there i
   const { client, store } = await createFailoverBed().then((made) => (bed = made))
   const writerOf = (node: string) => {
     const configuration = { failover: { events: false } }
-    return createPowerEvents({ client, configuration, self: { node: nodeId(node) }, stopping } as unknown as Surroundings)
+    return createPowerEvents({ client, configuration, self: { node: nodeId(node) }, stopping } as unknown as AgentContext)
   }
   const createFence = (id: number) =>
     store.create('fences', { metadata: { name: `fence-${id}` }, spec: { epoch: id, clusterId: 'test', nodes: ['b1'] } })
@@ -40,8 +40,8 @@ test('an API server without that Fence is asked more and more seldom', async () 
     asked += 1
     throw new KubeError('not-found', 'no such Fence', { method: 'PATCH', path: '', status: 404, reason: 'NotFound' })
   }
-  const surroundings = { client: { patchMerge }, configuration: { failover: { events: false } }, self: { node: nodeId('a1') }, stopping }
-  const written = createPowerEvents(surroundings as unknown as Surroundings)(nodeId('b1'), epoch(7), 'the BMC of b1 is asked')
+  const context = { client: { patchMerge }, configuration: { failover: { events: false } }, self: { node: nodeId('a1') }, stopping }
+  const written = createPowerEvents(context as unknown as AgentContext)(nodeId('b1'), epoch(7), 'the BMC of b1 is asked')
   await vi.advanceTimersByTimeAsync(120_000)
   await written
   expect(asked).toBeGreaterThan(5)

@@ -6,7 +6,7 @@ import { isKubeError, isTransient } from '../kubernetes/errors.ts'
 import { paths } from '../kubernetes/resources.ts'
 import type { Epoch, NodeId } from '../protocol/ids.ts'
 import { isoTime, sleep } from '../time/clock.ts'
-import type { Surroundings } from './surroundings.ts'
+import type { AgentContext } from './context.ts'
 
 /** A majority has already saved the order, so an unavailable API server must not delay it. */
 const WAIT_MS = 1_000
@@ -21,7 +21,7 @@ export function createPowerEvents({
   configuration,
   self,
   stopping: { signal },
-}: Pick<Surroundings, 'client' | 'configuration' | 'self' | 'stopping'>): (node: NodeId, fence: Epoch, text: string) => Promise<void> {
+}: Pick<AgentContext, 'client' | 'configuration' | 'self' | 'stopping'>): (node: NodeId, fence: Epoch, text: string) => Promise<void> {
   const writer = startEventWriter({ client, reporter: self.node, isoTime, signal, isEnabled: configuration.failover.events })
   const record = async (node: NodeId, fence: Epoch): Promise<void> => {
     const body = { status: { powerOrders: { [node]: { [self.node]: isoTime() } } } }

@@ -1,7 +1,7 @@
 /** What this agent tells the cluster about itself through its Node: that it has started, has exited, or is inert. Adapter shell. */
 import pRetry from 'p-retry'
 import { bootGuardMismatch } from '../boot-guard/leftover.ts'
-import type { Known } from '../conditions/known.ts'
+import type { AgentFacts } from '../conditions/agent-facts.ts'
 import { failingHere } from '../conditions/report.ts'
 import { UNKNOWN_NODE } from '../config/remains.ts'
 import type { Configuration } from '../config/schema.ts'
@@ -14,14 +14,14 @@ import { identityOf, introduceAgent } from './genesis/introduce.ts'
 import { type InertReason, runInert, type RunningAgent } from './guard/inert.ts'
 import type { Loop } from './loop.ts'
 import { publishIdentity, withdrawExit } from './state/membership-source.ts'
-import { createClient, type Surroundings } from './surroundings.ts'
+import { createClient, type AgentContext } from './context.ts'
 
 const API_WITHIN_MS = 3_000
 
 export const announceStart = async (
-  { client, configuration, self, network, stopping, log }: Surroundings,
+  { client, configuration, self, network, stopping, log }: AgentContext,
   loop: Loop,
-  known: () => Known,
+  known: () => AgentFacts,
 ): Promise<void> =>
   introduceAgent({
     ...loop,
@@ -40,7 +40,7 @@ export const announceStart = async (
   })
 
 /** For an agent that leaves its workloads running. From now on, the kubelet's Lease protects this node from a fence. */
-export async function announceExit({ client, self, log }: Surroundings, state: State): Promise<void> {
+export async function announceExit({ client, self, log }: AgentContext, state: State): Promise<void> {
   const writing = publishIdentity(client, self.node, identityOf(state, true)).then(
     () => true,
     () => false,

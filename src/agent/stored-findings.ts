@@ -4,12 +4,12 @@ import { type CheckFinding, warn } from '../conditions/check-line.ts'
 import { nodeView, paths } from '../kubernetes/resources.ts'
 import type { State } from '../protocol/state.ts'
 import { bootGuardLeftover, mismatches, otherBootId, readRegister, readStored } from './genesis/stored-state.ts'
-import type { Surroundings } from './surroundings.ts'
+import type { AgentContext } from './context.ts'
 
 const API_WITHIN_MS = 3_000
 
 export async function storedFindings(
-  { plainClient, witness, configuration }: Surroundings,
+  { plainClient, witness, configuration }: AgentContext,
   state: () => State,
 ): Promise<readonly CheckFinding[]> {
   const { namespace } = configuration.cluster

@@ -1,5 +1,5 @@
 /** Notices that the wall clock was set: it moved against the monotonic one, which slewing does not do. Pure. */
-import type { Known } from './known.ts'
+import type { AgentFacts } from './agent-facts.ts'
 
 /** Two readings of two clocks are never taken in the same moment. */
 const STEP_MS = 500
@@ -7,12 +7,12 @@ const STEP_MS = 500
 export interface ClockSteps {
   /** Both clocks, read together. */
   readonly review: (wallMs: number, monotonicMs: number) => void
-  readonly last: () => Known['clockStep']
+  readonly last: () => AgentFacts['clockStep']
 }
 
 export function createClockSteps(): ClockSteps {
   let aheadMs: number | undefined
-  let last: Known['clockStep']
+  let last: AgentFacts['clockStep']
   return {
     review: (wallMs, monotonicMs) => {
       const nowAheadMs = wallMs - monotonicMs

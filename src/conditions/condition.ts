@@ -1,7 +1,7 @@
 /** A condition is something that an agent reports to operators. It is defined once, and every surface prints that definition. Pure. */
 import type { Advice } from '../protocol/advice.ts'
 import type { CheckFinding, CheckLine } from './check-line.ts'
-import type { Known } from './known.ts'
+import type { AgentFacts } from './agent-facts.ts'
 
 /**
  * What cannot continue without an operator. It is the `wait` label of `roomfence_operator_needed`.
@@ -24,14 +24,14 @@ export interface ConditionType {
   /** Completes a sentence that begins with the subject: "b1 has no permit". */
   readonly summary: string
   /** Its line in `roomfence check`, if it has one. */
-  readonly check?: Omit<CheckLine<Known>, 'findings'>
+  readonly check?: Omit<CheckLine<AgentFacts>, 'findings'>
   /** If this returns false, the feature is not in use, and `roomfence check` omits a line that passes. */
-  readonly isInUse?: (known: Known) => boolean
+  readonly isInUse?: (known: AgentFacts) => boolean
   /** Either the name of its own rule in deploy/alerts, or when the general rules for conditions fire. */
   readonly alert?: string | { readonly severity: 'critical' | 'warning'; readonly afterMs: number }
   /** The status page asks for action now. */
   readonly isUrgent?: boolean
-  readonly findings: (known: Known) => readonly ConditionFinding[]
+  readonly findings: (known: AgentFacts) => readonly ConditionFinding[]
 }
 
 /** A condition that holds now, as in `roomfence status -o json`. */
@@ -49,7 +49,7 @@ export interface Condition extends Advice {
 export const info = (reason: string, next: string): ConditionFinding => ({ level: 'info', reason, next })
 
 /** An error in a report must not end the agent, because that would pause its node. */
-export function findingsOf({ id, findings }: ConditionType, known: Known): readonly ConditionFinding[] {
+export function findingsOf({ id, findings }: ConditionType, known: AgentFacts): readonly ConditionFinding[] {
   try {
     return findings(known)
   } catch (error) {

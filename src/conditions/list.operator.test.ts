@@ -4,12 +4,12 @@ import { ackedBy, agent, fencing, first, heartbeat, lifeOf } from '../../test/su
 import { incarnation, nodeId } from '../protocol/ids.ts'
 import { nextEpoch } from '../protocol/membership.ts'
 import { findingsOf } from './condition.ts'
-import type { Known } from './known.ts'
+import type { AgentFacts } from './agent-facts.ts'
 import { conditionTypes } from './list.ts'
 
 const AT_MS = 60_000
 
-const needs = (known: Partial<Known>) =>
+const needs = (known: Partial<AgentFacts>) =>
   conditionTypes.flatMap((type) =>
     findingsOf(type, { ...healthy().known, ...known }).flatMap((one) => (one.wait === undefined ? [] : [{ id: type.id, ...one }])),
   )
@@ -49,7 +49,7 @@ test('two agents that run as one node need an operator until the node joins agai
 })
 
 test('a datastore that cannot continue needs an operator', () => {
-  const datastore = { waits: { reason: 'a1 is fenced', next: 'roomfence use-datastore --by NAME' } } as Known['datastore']
+  const datastore = { waits: { reason: 'a1 is fenced', next: 'roomfence use-datastore --by NAME' } } as AgentFacts['datastore']
   expect(needs({ datastore })).toMatchObject([{ id: 'DatastoreNotReady', wait: 'datastore' }])
 })
 

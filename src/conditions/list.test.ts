@@ -9,7 +9,7 @@ import { SPOKEN } from '../protocol/formats.ts'
 import { nodeId, room as roomOf } from '../protocol/ids.ts'
 import { agreedOf, defaultTimings } from '../protocol/timings.ts'
 import { arraySites } from './types/storage.ts'
-import type { Known } from './known.ts'
+import type { AgentFacts } from './agent-facts.ts'
 import { conditionTypes } from './list.ts'
 import { checkAll, checkText, exitCodeOf } from './report.ts'
 
@@ -30,15 +30,15 @@ const datastore = {
   waits: JSON_NULL,
 } as const
 
-const withState = (change: (state: Agent['state']) => void) => (): Known => {
+const withState = (change: (state: Agent['state']) => void) => (): AgentFacts => {
   const { made, known } = healthy()
   change(made.state)
   return known
 }
-const withKnown = (change: Partial<Known>) => (): Known => ({ ...healthy().known, ...change })
+const withKnown = (change: Partial<AgentFacts>) => (): AgentFacts => ({ ...healthy().known, ...change })
 
 /** For every line, what makes it find something, and how grave that is. */
-const spoiled: Readonly<Record<string, readonly [level: 'warn' | 'fail', known: () => Known, reason: string]>> = {
+const spoiled: Readonly<Record<string, readonly [level: 'warn' | 'fail', known: () => AgentFacts, reason: string]>> = {
   ContainmentBlind: ['fail', withKnown({ blindness: 'its own pod is not there' }), 'its own pod'],
   NotPausable: ['warn', withKnown({ openVolumes: ['pvc-7'] }), 'reset when it loses its permit: pvc-7'],
   ResetOnAgentExit: ['warn', () => healthy(fencing(first, 'a1')).known, 'a1 is fenced and still has a workload'],

@@ -1,7 +1,7 @@
 /** The results, text and exit code of `roomfence check`. Pure. */
 import type { CheckLine, CheckFinding } from './check-line.ts'
 import { findingsOf } from './condition.ts'
-import type { Known } from './known.ts'
+import type { AgentFacts } from './agent-facts.ts'
 import { conditionTypes } from './list.ts'
 
 export interface CheckResult {
@@ -22,7 +22,7 @@ export const judged = <Subject>(lines: readonly CheckLine<Subject>[], known: Sub
     return { group, claim, detail: outcome === 'pass' ? (detail?.(known) ?? '') : '', outcome, findings: found }
   })
 
-export const checkAll = (known: Known): readonly CheckResult[] =>
+export const checkAll = (known: AgentFacts): readonly CheckResult[] =>
   conditionTypes.flatMap((type) => {
     const findings = (): readonly CheckFinding[] =>
       findingsOf(type, known).flatMap(({ level, reason, next }) => (level === 'info' ? [] : [{ level, reason, next }]))
@@ -32,7 +32,7 @@ export const checkAll = (known: Known): readonly CheckResult[] =>
   })
 
 /** The failed checks of this node alone. `roomfence init` asks for them before a membership exists. */
-export const failingHere = (known: Known): readonly string[] =>
+export const failingHere = (known: AgentFacts): readonly string[] =>
   checkAll(known)
     .filter(({ group, outcome }) => group === 'this node' && outcome === 'fail')
     .map(({ claim, findings }) => `${claim}: ${findings.map(({ reason }) => reason).join('; ')}`)

@@ -4,7 +4,7 @@ import { OPERATOR_NEEDED } from '../failover/run/step-events.ts'
 import type { Log } from '../observe/log.ts'
 import type { Metrics } from '../observe/metrics.ts'
 import { type Condition, type ConditionFinding, type ConditionType, findingsOf } from './condition.ts'
-import type { Known } from './known.ts'
+import type { AgentFacts } from './agent-facts.ts'
 
 export interface TrackerOptions {
   readonly types: readonly ConditionType[]
@@ -27,7 +27,7 @@ interface History {
 }
 
 /** @returns a function that evaluates all conditions and returns those that hold. */
-export function createTracker(options: TrackerOptions): (known: Known) => readonly Condition[] {
+export function createTracker(options: TrackerOptions): (known: AgentFacts) => readonly Condition[] {
   const { types, isoTime, metrics } = options
   let histories = new Map<string, History>()
   return (known) => {
@@ -62,7 +62,7 @@ function setGauges(metrics: TrackerOptions['metrics'], { alert, summary }: Condi
     metrics.conditionAlert.set({ id, severity: alert.severity, subject, summary, next }, 1)
 }
 
-function callOperator({ events, isCoordinator, log }: TrackerOptions, { api }: Known, condition: Condition, history: History): void {
+function callOperator({ events, isCoordinator, log }: TrackerOptions, { api }: AgentFacts, condition: Condition, history: History): void {
   const { id, wait, subject, reason, next } = condition
   if (!history.isLogged) log.warn({ id, wait, next }, `an operator is needed: ${reason}. ${next}`)
   history.isLogged = true

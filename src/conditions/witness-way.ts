@@ -2,19 +2,19 @@
 import { isHeard } from '../protocol/contact.ts'
 import type { State } from '../protocol/state.ts'
 import { isWitnessInReach } from '../protocol/witness-view.ts'
-import type { Known } from './known.ts'
+import type { AgentFacts } from './agent-facts.ts'
 
 /** The witness is polled less often than heartbeats arrive, so wait before comparing them. */
 const SETTLED_MS = 10_000
 
 export interface WitnessWay {
   readonly review: (state: State, nowMs: number) => void
-  readonly lostWith: () => Known['witnessLostWith']
+  readonly lostWith: () => AgentFacts['witnessLostWith']
 }
 
 export function createWitnessWay(): WitnessWay {
   const silentSinceMs = new Map<string, number>()
-  let lostWith: Known['witnessLostWith']
+  let lostWith: AgentFacts['witnessLostWith']
   return {
     review: (state, nowMs) => {
       const { membership } = state.durable

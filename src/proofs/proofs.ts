@@ -2,11 +2,10 @@
 import type { ProofAnswer, Proofs } from '../failover/fence/proofs.ts'
 import { isBeyondBrake } from '../protocol/brake.ts'
 import type { NodeId } from '../protocol/ids.ts'
-import { nodeProof } from '../protocol/proof.ts'
+import { nodeProof, type ProofScope } from '../protocol/proof.ts'
 import type { State } from '../protocol/state.ts'
 import type { YesOrNo } from '../protocol/yes-or-no.ts'
-import { proofOfClosed, proofOfNode, proofOfWorkload } from '../storage/drbd/replicas/proofs.ts'
-import type { StorageFacts } from '../storage/drbd/replicas/storage-proof.ts'
+import { type StorageFacts, storageProof } from '../storage/drbd/replicas/storage-proof.ts'
 
 export interface ProofSources {
   readonly state: () => State
@@ -39,6 +38,36 @@ export function createProofs({ state, nowMs, storageFacts, isBlocked }: ProofSou
     node: (node, scope) => (isHeldByBrake(state(), node, nowMs()) ? HELD : ofNode(node, scope)),
     workload: (node, ...volumes) => (isHeldByBrake(state(), node, nowMs()) ? HELD : ofWorkload(node, ...volumes)),
   }
+}
+
+export function proofOfNode(state: State, node: NodeId, nowMs: number, scope?: ProofScope): ProofAnswer {
+  const proof = nodeProof(state, node, nowMs, scope)
+  if (!proof.isProved)
+    return {
+      isProved: false,
+      reason: proof.reason,
+      ...(proof.readyAtMs === undefined ? {} : { readyInMs: Math.max(0, proof.readyAtMs - nowMs) }),
+    }
+  if (proof.kind === 'human') return { isProved: true, proof: { kind: 'human', by: proof.text } }
+  return { isProved: true, proof: proof.kind === 'timed' ? { kind: 'timed', sinceMs: proof.sinceMs } : { kind: proof.kind } }
+}
+
+/** The node's proof, or otherwise the proof for exactly these resources. */
+function proofOfWorkload(ofNode: ProofAnswer, facts: StorageFacts | undefined, resources: readonly string[]): ProofAnswer {
+  if (ofNode.isProved) return ofNode
+  const storage = facts ? storageProof(facts, resources) : { isProved: false as const, reason: 'no membership' }
+  if (storage.isProved) return { isProved: true, proof: { kind: 'storage' } }
+  return { ...ofNode, reason: `${ofNode.reason}; no storage proof: ${storage.reason}` }
+}
+
+/** The node's proof, or otherwise a proof that each of the workload's volumes rejects its writes. */
+function proofOfClosed(ofNode: ProofAnswer, ofDrbd: ProofAnswer | undefined, closed: readonly YesOrNo<'isProved'>[]): ProofAnswer {
+  if (ofNode.isProved) return ofNode
+  if (ofDrbd?.isProved === false) return ofDrbd
+  const open = closed.find(({ isProved }) => !isProved)
+  return open?.isProved === false
+    ? { ...ofNode, reason: `${ofNode.reason}; no network proof: ${open.reason}` }
+    : { isProved: true, proof: { kind: 'network' } }
 }
 
 /** Whether the node's workloads stay where they are: it was fenced beyond the brake, and neither an operator, its BMC nor its agent has said that it stopped. */

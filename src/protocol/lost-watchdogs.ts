@@ -5,7 +5,7 @@ import { type Member, memberOf, type Membership } from './membership.ts'
 import type { LostWatchdog, State } from './state.ts'
 import { epochBeforeFence } from './forced.ts'
 
-interface Known {
+interface WatchdogStatement {
   /** Undefined: none that this voter may vouch for. */
   readonly watchdogMs: number | undefined
   readonly isOfFormerVotes: boolean
@@ -16,7 +16,7 @@ interface Known {
  * A node may have withdrawn its watchdog before a majority of other votes. Majorities overlap only within the same votes, so a statement
  * counts only under the votes of the fence or those just before.
  */
-export function knownWatchdog(state: State, membership: Membership, node: NodeId, fence: FenceView | undefined): Known {
+export function knownWatchdog(state: State, membership: Membership, node: NodeId, fence: FenceView | undefined): WatchdogStatement {
   const { statement, epoch } = state.process.contacts.get(node) ?? {}
   if (!statement || epoch === undefined) return keptWatchdog(state, memberOf(membership, node))
   const isStatedInTime = epoch >= (fence?.votesSinceEpoch ?? epochBeforeFence(membership, node))
@@ -25,7 +25,7 @@ export function knownWatchdog(state: State, membership: Membership, node: NodeId
 }
 
 /** Valid only for the fence that it was saved with. No majority can have acked a withdrawal since then. */
-function keptWatchdog({ durable }: State, member: Member | undefined): Known {
+function keptWatchdog({ durable }: State, member: Member | undefined): WatchdogStatement {
   const kept = durable.watchdogs.find(({ node, fence }) => node === member?.node && fence === member.lastFence)
   return { watchdogMs: kept?.watchdogMs, isOfFormerVotes: kept?.isOfFormerVotes === true, graceMs: kept?.graceMs }
 }

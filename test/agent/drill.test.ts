@@ -1,6 +1,6 @@
 /** What `roomfence drill` says of a room with a running VM, on the embedded API server. */
 import { afterEach, beforeEach, expect, test } from 'vitest'
-import type { Known } from '../../src/conditions/known.ts'
+import type { AgentFacts } from '../../src/conditions/agent-facts.ts'
 import { drill, type DrillOptions } from '../../src/agent/queries/drill.ts'
 import { drillExitCode, drillText } from '../../src/cli/drill.ts'
 import { createVm, DEMO_NAMESPACE } from '../../src/testbed/stand-ins/cluster/fixtures.ts'
@@ -32,7 +32,7 @@ function optionsOf(storageFacts?: DrillOptions['storageFacts']): DrillOptions {
   return {
     client: bed.client,
     configuration: { failover: testConfig, containment: { localDrivers: [] }, timings: { apiCallMs: 2_000 } } as never,
-    known: { state: made.state, nowMs: AT_MS, storage: { volumes: [] }, arrays: [], bmcs: [] } as unknown as Known,
+    known: { state: made.state, nowMs: AT_MS, storage: { volumes: [] }, arrays: [], bmcs: [] } as unknown as AgentFacts,
     storageFacts,
     signal: new AbortController().signal,
   }

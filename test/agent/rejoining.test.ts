@@ -1,8 +1,8 @@
 /** Nodes that come back by themselves: the coordinator's shell against the embedded API server. */
 import { afterEach, expect, test, vi } from 'vitest'
 import { fencingEpochs } from '../../src/agent/fences/committed-fence.ts'
-import { createRejoining } from '../../src/agent/unfence/rejoining.ts'
-import { createUnfencing } from '../../src/agent/unfence/unfencing.ts'
+import { createRejoining } from '../../src/unfence/rejoining.ts'
+import { createUnfencing } from '../../src/unfence/unfencing.ts'
 import type { Configuration } from '../../src/config/schema.ts'
 import type { RecordedReturn } from '../../src/failover/fence/fence.ts'
 import { createLog } from '../../src/observe/log.ts'

@@ -1,6 +1,6 @@
 import { afterEach, expect, test } from 'vitest'
 import { unfenceRequest, unfenceValue } from '../../src/agent/requests/annotations.ts'
-import { writeUnfenceRequest } from '../../src/agent/unfence/node-request.ts'
+import { writeUnfenceRequest } from '../../src/unfence/annotations.ts'
 import { createLog } from '../../src/observe/log.ts'
 import { nodeId } from '../../src/protocol/ids.ts'
 import { createFailoverBed, type FailoverBed } from '../support/failover-bed.ts'

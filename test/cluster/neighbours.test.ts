@@ -16,7 +16,7 @@ import {
   networkFenceOf,
   newNetworkFence,
 } from '../../src/failover/fence/network-fence.ts'
-import { openStorage } from '../../src/failover/unfence/open-storage.ts'
+import { openStorage } from '../../src/unfence/open-storage.ts'
 import { createKubeClient, type KubeClient } from '../../src/kubernetes/client.ts'
 import { createLog } from '../../src/observe/log.ts'
 import { nodeId } from '../../src/protocol/ids.ts'

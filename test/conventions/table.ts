@@ -91,14 +91,6 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'src/protocol',
     'src/storage/drbd/runtime',
   ],
-  'src/failover/unfence': [
-    'src/failover/brakes',
-    'src/failover/fence',
-    'src/failover/plan',
-    'src/failover/run',
-    'src/kubernetes',
-    'src/protocol',
-  ],
   'src/plugins': ['src/config', 'src/failover/fence', 'src/failover/run', 'src/kubernetes', 'src/observe', 'src/protocol'],
   'src/agent/queries': [
     'src/failover/outcome',
@@ -120,13 +112,13 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'src/storage/drbd/runtime',
     'src/time',
   ],
-  'src/agent/unfence': [
+  'src/unfence': [
     'src/config',
     'src/evidence',
+    'src/failover/brakes',
     'src/failover/fence',
     'src/failover/plan',
     'src/failover/run',
-    'src/failover/unfence',
     'src/kubernetes',
     'src/observe',
     'src/protocol',
@@ -167,7 +159,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'src/witness',
   ],
   'src/agent/requests': [
-    'src/agent/unfence',
+    'src/unfence',
     'src/config',
     'src/failover/fence',
     'src/failover/run',
@@ -190,7 +182,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   'src/storage/network-fence': [
     'src/failover/fence',
     'src/failover/run',
-    'src/failover/unfence',
+    'src/unfence',
     'src/kubernetes',
     'src/observe',
     'src/plugins',
@@ -209,13 +201,12 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   'src/agent/fences': [
     'src/proofs',
     'src/agent/requests',
-    'src/agent/unfence',
+    'src/unfence',
     'src/config',
     'src/evidence',
     'src/failover/brakes',
     'src/failover/fence',
     'src/failover/run',
-    'src/failover/unfence',
     'src/kubernetes',
     'src/observe',
     'src/plugins',

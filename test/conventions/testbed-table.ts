@@ -18,10 +18,9 @@ export const testbedMayImport: Readonly<Record<string, readonly string[]>> = {
   'src/testbed/sim/observer': ['src/protocol', 'src/testbed/sim/world'],
   'src/testbed/sim/node': [
     'src/agent/lifecycle',
-    'src/agent/unfence',
+    'src/unfence',
     'src/datastore/runtime',
     'src/disk',
-    'src/failover/unfence',
     'src/observe',
     'src/proofs',
     'src/datastore',

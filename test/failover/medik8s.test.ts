@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, test } from 'vitest'
 import { createVm, DEMO_NAMESPACE } from '../../src/testbed/stand-ins/cluster/fixtures.ts'
 import { EXCLUDE_LABEL } from '../../src/failover/fence/medik8s.ts'
-import { takeAwayLeftovers } from '../../src/failover/unfence/leftovers.ts'
+import { takeAwayLeftovers } from '../../src/unfence/leftovers.ts'
 import { planFailover } from '../../src/failover/plan/plan.ts'
 import { nodeView, paths, type Taint } from '../../src/kubernetes/resources.ts'
 import { createFailoverBed, eventually, type FailoverBed, roomB, startUnfenceOfRoomB, testClock } from '../support/failover-bed.ts'

@@ -2,7 +2,7 @@
 import { afterEach, expect, test } from 'vitest'
 import { createVm, DEMO_NAMESPACE, requestStart } from '../../src/testbed/stand-ins/cluster/fixtures.ts'
 import { type RbacRule, rbacRules } from '../../src/failover/run/rbac.ts'
-import { finishUnfence, type UnfenceEvent } from '../../src/failover/unfence/unfence.ts'
+import { finishUnfence, type UnfenceEvent } from '../../src/unfence/unfence.ts'
 import { epoch } from '../../src/protocol/ids.ts'
 import {
   createFailoverBed,

@@ -1,7 +1,7 @@
 /** Un-fencing on the embedded cluster. */
 import { afterEach, describe, expect, test } from 'vitest'
 import { createVm, DEMO_NAMESPACE } from '../../src/testbed/stand-ins/cluster/fixtures.ts'
-import type { UnfenceInput } from '../../src/failover/unfence/unfence.ts'
+import type { UnfenceInput } from '../../src/unfence/unfence.ts'
 import { nodeView } from '../../src/kubernetes/resources.ts'
 import { epoch } from '../../src/protocol/ids.ts'
 import { createFailoverBed, eventually, type FailoverBed, roomB, startUnfenceOfRoomB } from '../support/failover-bed.ts'

@@ -130,5 +130,5 @@ export const ruleMutations = [
     'resource.isBalanced &&': 'false &&',
     "FREEZING, protocol: 'C'": 'FREEZING',
   }),
-  ...caughtBy('src/agent/unfence/agent-report', 'agent/unfence/agent-report.ts#agentReport', { '&& isDetached !== true': '' }),
+  ...caughtBy('src/unfence/agent-report', 'unfence/agent-report.ts#agentReport', { '&& isDetached !== true': '' }),
 ]

@@ -354,7 +354,7 @@ export const mutations: readonly LineMutation[] = [
   ...inFile('src/failover/plan/attachments.ts', {
     'access-modes-distinguished': ['followAttachments', 'isSingleNode(accessModes)', 'true'],
   }),
-  ...inFile('src/failover/unfence/checks.ts', {
+  ...inFile('src/unfence/checks.ts', {
     'control-plane-stale-ready': ['failedChecks', '!facts.isFresh', 'facts.isFresh === undefined'],
     'unfence-rejected-while-off': [
       'storageProblem',
@@ -364,18 +364,18 @@ export const mutations: readonly LineMutation[] = [
     'unfence-needs-the-kill': ['checkUnfence', "!isForced || check.check === 'killed'", '!isForced'],
     'flapping-forced': ['checkUnfence', "check.check === 'killed'", "check.check === 'killed' || check.check === 'flapping'"],
   }),
-  ...inFile('src/failover/unfence/annotations.ts', {
+  ...inFile('src/unfence/annotations.ts', {
     'unfence-of-a-room': ['releaseNode', 'withoutOurs(node.taints)', '[]'],
     'unfence-of-one-node': ['releaseNode', 'withoutOurs(node.taints)', 'node.taints'],
   }),
-  ...inFile('src/failover/unfence/unfence.ts', {
+  ...inFile('src/unfence/unfence.ts', {
     'no-failback': [
       'finishUnfence',
       'const fence = await readFence(client, fenceId(input.lastFence)) const manual',
       "for (const { metadata } of (await client.list('/api/v1/pods', { project: (pod) => pod as any, signal })).items)\n        if (metadata.ownerReferences?.[0]?.kind === 'ReplicaSet')\n          await client.delete('/api/v1/namespaces/' + metadata.namespace + '/pods/' + metadata.name, { uid: metadata.uid, gracePeriodSeconds: 0 })\n      const fence = await readFence(client, fenceId(input.lastFence))\n      const manual",
     ],
   }),
-  ...inFile('src/failover/unfence/facts.ts', {
+  ...inFile('src/unfence/facts.ts', {
     'flapping-waits': [
       'readFacts',
       'found && waitsForMs(found, input.clock.isoTime(), backoff) > 0 ? found : undefined',

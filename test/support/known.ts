@@ -1,6 +1,6 @@
 /** What an agent knows in a healthy cluster, for tests of conditions and of the surfaces that print them. */
 import { statusOf } from '../../src/agent/queries/status.ts'
-import type { Known } from '../../src/conditions/known.ts'
+import type { AgentFacts } from '../../src/conditions/agent-facts.ts'
 import { conditionTypes } from '../../src/conditions/list.ts'
 import { createTracker } from '../../src/conditions/tracker.ts'
 import { createMetrics } from '../../src/observe/metrics.ts'
@@ -24,7 +24,7 @@ export const volume = {
 export const setup = (more: object = {}) => ({ kind: 'setup', formats: SPOKEN, times: agreedOf(defaultTimings), ...more }) as const
 
 /** What a1 knows in a healthy cluster. */
-export function healthy(membership = first): { readonly made: Agent; readonly known: Known } {
+export function healthy(membership = first): { readonly made: Agent; readonly known: AgentFacts } {
   const made = agent('a1', { durable: { membership } })
   const peers = ['a2', 'b1', 'b2']
   for (const node of peers) made.hear(node, heartbeat(membership), AT_MS)
@@ -33,7 +33,7 @@ export function healthy(membership = first): { readonly made: Agent; readonly kn
   made.state.process.watchdogMs = 5_000
   made.state.process.witness.answeredAtMs = AT_MS
   made.state.epoch.carriedUntilMs = AT_MS + 5_000
-  const known: Known = {
+  const known: AgentFacts = {
     state: made.state,
     nowMs: AT_MS,
     configured: { error: undefined, warnings: [], apiServerRooms: ['a'], hasWitness: true, watchdogMs: () => 5_000 },
@@ -82,7 +82,7 @@ export function testTracker(types = conditionTypes, isCoordinator = false) {
     log: { warn: (_fields: object, text: string) => void logged.push(text) } as never,
     metrics,
   })
-  const review = (known: Known) => {
+  const review = (known: AgentFacts) => {
     nowMs = known.nowMs
     return track(known)
   }
@@ -90,7 +90,7 @@ export function testTracker(types = conditionTypes, isCoordinator = false) {
 }
 
 /** The status of an agent in this state. All that `more` does not set is healthy. */
-export function statusIn(state: Known['state'], nowMs: number, more: object = {}) {
+export function statusIn(state: AgentFacts['state'], nowMs: number, more: object = {}) {
   const known = { ...healthy().known, state, nowMs, ...more }
   return statusOf(state, nowMs, { conditions: testTracker().review(known), lastVeto: undefined, operatorWork: [], ...known })
 }

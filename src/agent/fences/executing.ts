@@ -18,7 +18,7 @@ import { hasPermit } from '../../protocol/running.ts'
 import type { State } from '../../protocol/state.ts'
 import type { StorageFacts } from '../../storage/drbd/replicas/storage-proof.ts'
 import { frozenVolumes } from '../../storage/drbd/replicas/storage-proof.ts'
-import { gateOf } from '../../storage/drbd/replicas/proofs.ts'
+import { gateOf } from '../../proofs/data-gate.ts'
 import { createProofs, type ProofSources } from '../../proofs/proofs.ts'
 
 export interface ExecutingOptions {

@@ -5,7 +5,7 @@ import { type StandInStorage, FENCE_CLASS, installCsiAddons } from '../../../tes
 import { createFailoverBed, eventually, type FailoverBed, testClock, testConfig } from '../../../test/support/failover-bed.ts'
 import { fencing, first } from '../../../test/support/protocol-states.ts'
 import { createVm, CSI_DRIVER, DEMO_NAMESPACE } from '../../testbed/stand-ins/cluster/fixtures.ts'
-import { finishUnfence } from '../../failover/unfence/unfence.ts'
+import { finishUnfence } from '../../unfence/unfence.ts'
 import { epoch, nodeId } from '../../protocol/ids.ts'
 import type { State } from '../../protocol/state.ts'
 import { type Fences } from './fences.ts'

@@ -15,12 +15,12 @@ import { nodeProof } from '../../protocol/proof.ts'
 import { hasPermit, isReliable } from '../../protocol/running.ts'
 import type { Input, State } from '../../protocol/state.ts'
 import type { StorageFacts } from '../../storage/drbd/replicas/storage-proof.ts'
-import { createRejoining } from '../unfence/rejoining.ts'
-import { createUnfencing } from '../unfence/unfencing.ts'
+import { createRejoining } from '../../unfence/rejoining.ts'
+import { createUnfencing } from '../../unfence/unfencing.ts'
 import { storageProblems, createExecuting } from './executing.ts'
 import { showFences } from './fence-gauges.ts'
 import { committedFence, fenceReason, fencingEpochs } from './committed-fence.ts'
-import { createLook } from './look.ts'
+import { watchFencedNodes } from './fenced-nodes.ts'
 import { createConfirmations, type Confirming } from './confirmations.ts'
 
 export interface FencesOptions {
@@ -113,11 +113,11 @@ export function createFences(options: FencesOptions): Fences {
   const unfencing = createUnfencing({ ...options, clock, signal: stopping.signal })
   const rejoining = createRejoining({ ...options, clock, unfencing, executed: () => executedIn(options), signal: stopping.signal })
   const executing = createExecuting({ ...options, clock, learnedAtMs: (epoch) => learned.get(epoch)?.atMs, signal: stopping.signal })
-  const look = createLook({ ...options, executing, unfencing, lookAgain: () => review(), signal: stopping.signal })
+  const fencedNodeWatch = watchFencedNodes({ ...options, executing, unfencing, lookAgain: () => review(), signal: stopping.signal })
   const isCoordinator = (): boolean => coordinates(options.state(), nowMs()) && isReliable(options.state())
   const onRequestWritten = (): void => {
     if (!isCoordinator()) return
-    look.expectRequest()
+    fencedNodeWatch.expectRequest()
     review()
   }
   const confirmations = createConfirmations({ ...options, clock, onUnfenceWritten: onRequestWritten, signal: stopping.signal })
@@ -143,9 +143,9 @@ export function createFences(options: FencesOptions): Fences {
     const epochs = staysMine ? executedIn(options) : nobody
     executing.stopExcept(epochs)
     showFences(metrics, executing.statuses(), configuration.failover, clock.isoTime())
-    if (!staysMine) look.stop()
+    if (!staysMine) fencedNodeWatch.stop()
     if (!mine) return
-    look.review(membership)
+    fencedNodeWatch.review(membership)
     for (const epoch of epochs)
       if (!executing.isTaken(epoch)) executing.start(committedFence(membership, epoch, { ...learned.get(epoch), ...executedBy(options) }))
     noticeProofs(proofsNow(membership, options.state(), nowMs()))

@@ -1,5 +1,5 @@
 /** `roomfence drill ROOM`: predicts a healthy room's failover with the real planner, and changes nothing. Adapter shell. */
-import type { Known } from '../../conditions/known.ts'
+import type { AgentFacts } from '../../conditions/agent-facts.ts'
 import { roomLosses } from '../../conditions/room-loss.ts'
 import type { Configuration } from '../../config/schema.ts'
 import type { Fit } from '../../failover/brakes/capacity.ts'
@@ -45,7 +45,7 @@ export interface Drill {
 export interface DrillOptions {
   readonly client: KubeClient
   readonly configuration: Pick<Configuration, 'failover' | 'containment' | 'timings'>
-  readonly known: Known
+  readonly known: AgentFacts
   readonly storageFacts: StorageFacts | undefined
   readonly signal: AbortSignal
 }
@@ -95,7 +95,7 @@ export async function drill(room: string, options: DrillOptions): Promise<Drill>
   }
 }
 
-function roomIn({ state }: Known, name: string): { readonly membership: Membership; readonly nodes: readonly NodeId[] } {
+function roomIn({ state }: AgentFacts, name: string): { readonly membership: Membership; readonly nodes: readonly NodeId[] } {
   const { membership } = state.durable
   if (!membership) throw new Error('there is no membership yet: run roomfence init')
   const lost = membership.members.filter(({ room, standing }) => room === name && standing !== 'fenced')
@@ -104,7 +104,7 @@ function roomIn({ state }: Known, name: string): { readonly membership: Membersh
   return { membership, nodes: lost.map(({ node }) => node) }
 }
 
-const obstaclesOf = (known: Known, name: string): readonly Advice[] =>
+const obstaclesOf = (known: AgentFacts, name: string): readonly Advice[] =>
   roomLosses(known.state, { ...known, unplacedPods: new Map() }, known.nowMs).find(({ room }) => room === name)?.obstacles ?? []
 
 /** The drill and the coordinator's periodic count both use this, so they agree. */
@@ -169,13 +169,13 @@ function factsByResource(facts: StorageFacts): (resource: string) => StorageFact
   })
 }
 
-const statementOf = ({ state }: Known, node: NodeId) =>
+const statementOf = ({ state }: AgentFacts, node: NodeId) =>
   node === state.self.node
     ? { watchdogMs: state.process.watchdogMs, graceMs: state.process.terms?.graceMs }
     : contactOf(state, node).statement
 
 /** The timed proof is certain, so it is preferred to a power switch, which a room without power takes with it. */
-function nodeProofOf(known: Known, node: NodeId): ReturnType<ForecastInput['proofOf']> {
+function nodeProofOf(known: AgentFacts, node: NodeId): ReturnType<ForecastInput['proofOf']> {
   const { watchdogMs, graceMs = 0 } = statementOf(known, node) ?? {}
   const times = proofTimesOf(known.state)
   if (watchdogMs !== undefined) return { kind: 'timed', afterMs: silentAfterMs(times, watchdogMs) + graceLastsMs(times, graceMs) }
@@ -184,7 +184,7 @@ function nodeProofOf(known: Known, node: NodeId): ReturnType<ForecastInput['proo
 }
 
 /** Uses the writer's own report where there is one, and otherwise the replica on this node. */
-function freezingOf({ storage: { volumes } }: Known, facts: StorageFacts | undefined): ForecastInput['isFreezing'] {
+function freezingOf({ storage: { volumes } }: AgentFacts, facts: StorageFacts | undefined): ForecastInput['isFreezing'] {
   const here = new Map(volumes.map(({ resource, hasFreezeMode }) => [resource, hasFreezeMode]))
   const reported = new Map(
     [...(facts?.reports.complete ?? [])].map(([node, { entries }]) => [String(node), Map.groupBy(entries, ({ resource }) => resource)]),

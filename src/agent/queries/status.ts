@@ -16,7 +16,7 @@ import { hasPermit, mayRunUntilMs } from '../../protocol/running.ts'
 import { proofTimesOf, type State } from '../../protocol/state.ts'
 import { agreedOf, fenceWithinMs } from '../../protocol/timings.ts'
 import { isWitnessInReach } from '../../protocol/witness-view.ts'
-import type { Known } from '../../conditions/known.ts'
+import type { AgentFacts } from '../../conditions/agent-facts.ts'
 import type { Condition } from '../../conditions/condition.ts'
 import { mayBeInQuarantine } from '../../conditions/quarantine.ts'
 import { type LossFacts, roomLosses, volumesWithoutReplica, waitForVote } from '../../conditions/room-loss.ts'
@@ -39,7 +39,7 @@ const waitingStatus = ({ nodes, sinceMs, reason, next }: Waiting, nowMs: number)
 /** The status as the control socket returns it. */
 export type AgentStatus = ReturnType<typeof statusOf>
 
-interface ShellStatus extends Known {
+interface ShellStatus extends AgentFacts {
   readonly conditions: readonly Condition[]
   readonly lastVeto: Veto | undefined
   readonly operatorWork: readonly WorkInForce[]
@@ -231,7 +231,7 @@ export function updateMetrics(metrics: Metrics, state: State, packets: Transport
 }
 
 /** The switch of a fenced node is expected to be silent. */
-export function showBmcs({ bmcsUnusable }: Metrics, { durable: { membership } }: State, bmcs: Known['bmcs']): void {
+export function showBmcs({ bmcsUnusable }: Metrics, { durable: { membership } }: State, bmcs: AgentFacts['bmcs']): void {
   const fenced = new Set<string>(membership ? fencedNodes(membership) : [])
   bmcsUnusable.set(bmcs.filter(({ node, problem }) => problem !== undefined && !fenced.has(node)).length)
 }

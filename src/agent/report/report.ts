@@ -1,6 +1,6 @@
 /** Connects the parts that report on VMs to the agent. Adapter shell. */
 import type { Condition } from '../../conditions/condition.ts'
-import type { Known } from '../../conditions/known.ts'
+import type { AgentFacts } from '../../conditions/agent-facts.ts'
 import { roomLosses } from '../../conditions/room-loss.ts'
 import type { Protection } from '../../failover/outcome/protection.ts'
 import type { Configuration } from '../../config/schema.ts'
@@ -33,7 +33,7 @@ export interface Report extends FollowedLosses {
   readonly show: () => void
   readonly protection: () => Protection | undefined
   /** Does nothing unless this agent coordinates. */
-  readonly publish: (known: Known, conditions: readonly Condition[]) => void
+  readonly publish: (known: AgentFacts, conditions: readonly Condition[]) => void
 }
 
 /** How long another agent's published result is used before it is read again, and before it is dropped. */

@@ -3,7 +3,7 @@ import { firstNames } from '../../protocol/first-names.ts'
 import { votesOf } from '../../protocol/membership.ts'
 import { fenceWithinMs, silentAfterMs } from '../../protocol/timings.ts'
 import { type ConditionFinding, type ConditionType, info } from '../condition.ts'
-import type { Known } from '../known.ts'
+import type { AgentFacts } from '../agent-facts.ts'
 
 const BEST_WATCHDOG_MS = 5_000
 const FREEZE_MODE_WATCHDOG_MS = 30_000
@@ -11,7 +11,7 @@ const BEST_RATE_ERROR = 0.001
 
 const seconds = (ms: number): string => `${Math.round(ms / 1000)} s`
 
-type Decision = (known: Known) => ConditionFinding | false
+type Decision = (known: AgentFacts) => ConditionFinding | false
 
 /** Agents in dry run do not vote, so a witness that was added later gets its vote only after the rollout that arms them. */
 const soleVoter: Decision = ({ state: { durable, timings } }) => {

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { JSON_NULL } from '../../protocol/json.ts'
-import type { Known } from '../known.ts'
+import type { AgentFacts } from '../agent-facts.ts'
 import { datastoreConditions } from './datastore.ts'
 
 test('each unmet precondition is a finding about its node, and raises an alert', () => {
@@ -8,7 +8,7 @@ test('each unmet precondition is a finding about its node, and raises an alert',
     { node: 'b1', id: 'limits', effect: 'forbids', reason: 'a limit is too low', next: 'raise it' },
     { node: 'a1', id: 'login', effect: 'risks', reason: 'a login fails', next: 'correct it' },
   ]
-  const known = { datastore: { problem: JSON_NULL, waits: JSON_NULL, isInSync: true, unmet } } as unknown as Known
+  const known = { datastore: { problem: JSON_NULL, waits: JSON_NULL, isInSync: true, unmet } } as unknown as AgentFacts
   const condition = datastoreConditions.find(({ id }) => id === 'DatastoreNotReady')
   expect(condition?.alert).toBeDefined()
   expect(condition?.findings(known)).toEqual([

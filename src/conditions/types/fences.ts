@@ -7,7 +7,7 @@ import { nodeProof } from '../../protocol/proof.ts'
 import { hasMajority, hasPermit } from '../../protocol/running.ts'
 import { fail, warn } from '../check-line.ts'
 import { type ConditionFinding, type ConditionType, info } from '../condition.ts'
-import type { Known } from '../known.ts'
+import type { AgentFacts } from '../agent-facts.ts'
 
 export const fenceConditions: readonly ConditionType[] = [
   {
@@ -28,13 +28,13 @@ export const fenceConditions: readonly ConditionType[] = [
 ]
 
 /** A node without a permit cannot tell what the others are waiting for, so it calls no operator for them. */
-const ofOthers = ({ state, nowMs }: Known, subject: readonly string[], reason: string, next: string): ConditionFinding => ({
+const ofOthers = ({ state, nowMs }: AgentFacts, subject: readonly string[], reason: string, next: string): ConditionFinding => ({
   ...fail(reason, next),
   subject,
   ...(hasPermit(state, nowMs) && { wait: 'silence' }),
 })
 
-function silenceFindings(known: Known): readonly ConditionFinding[] {
+function silenceFindings(known: AgentFacts): readonly ConditionFinding[] {
   const { membership } = known.state.durable
   // Without a majority, `NoPermit` has the only advice that works here.
   return (membership && hasMajority(known.state, known.nowMs) ? waitingFences(known.state, membership, known.nowMs) : []).map(
@@ -42,7 +42,7 @@ function silenceFindings(known: Known): readonly ConditionFinding[] {
   )
 }
 
-function duplicateFindings(known: Known): readonly ConditionFinding[] {
+function duplicateFindings(known: AgentFacts): readonly ConditionFinding[] {
   return (known.state.durable.membership?.members ?? [])
     .filter(({ node, incarnation }) => isCopied(known.state, node, incarnation))
     .map(({ node }) =>
@@ -55,7 +55,7 @@ function duplicateFindings(known: Known): readonly ConditionFinding[] {
     )
 }
 
-function proofFindings({ state, nowMs }: Known): readonly ConditionFinding[] {
+function proofFindings({ state, nowMs }: AgentFacts): readonly ConditionFinding[] {
   const fenced = state.durable.membership ? fencedNodes(state.durable.membership) : []
   // Only the survivors collect proofs.
   if (fenced.includes(state.self.node)) return []
@@ -72,7 +72,7 @@ function proofFindings({ state, nowMs }: Known): readonly ConditionFinding[] {
 }
 
 /** Nodes that wait for the same thing share one finding and one command. */
-function returnFindings({ state, returns }: Known): readonly ConditionFinding[] {
+function returnFindings({ state, returns }: AgentFacts): readonly ConditionFinding[] {
   // On a fenced node these commands may be rejected. `NotInService` has its next step.
   if (state.epoch.own?.standing === 'fenced') return []
   const alike = Map.groupBy(returns, ({ waitingFor, step }) => `${waitingFor}\n${step}`)

@@ -4,7 +4,7 @@ import { permitWait } from '../../protocol/permit-wait.ts'
 import { hasPermit } from '../../protocol/running.ts'
 import { fail, warn, when } from '../check-line.ts'
 import { type ConditionFinding, type ConditionType, info } from '../condition.ts'
-import type { Known } from '../known.ts'
+import type { AgentFacts } from '../agent-facts.ts'
 import { suspension, waitForVote } from '../room-loss.ts'
 
 const NO_MEMBERSHIP = fail('there is no membership yet', 'roomfence init, once every agent runs')
@@ -89,7 +89,7 @@ export const membershipConditions: readonly ConditionType[] = [
   },
 ]
 
-function standingFindings({ state, nowMs, returns }: Known): readonly ConditionFinding[] {
+function standingFindings({ state, nowMs, returns }: AgentFacts): readonly ConditionFinding[] {
   const { node, room } = state.self
   const { membership } = state.durable
   if (!membership) return [NO_MEMBERSHIP]
@@ -108,10 +108,10 @@ function standingFindings({ state, nowMs, returns }: Known): readonly ConditionF
 }
 
 /** The next step, if an operator has requested the node's un-fence already. */
-const requestedReturn = (node: string, returns: Known['returns']): string | undefined =>
+const requestedReturn = (node: string, returns: AgentFacts['returns']): string | undefined =>
   returns.find((one) => one.node === node && one.step === 'wait')?.command
 
-function permitFindings({ state, nowMs, returns }: Known): readonly ConditionFinding[] {
+function permitFindings({ state, nowMs, returns }: AgentFacts): readonly ConditionFinding[] {
   if (hasPermit(state, nowMs)) return []
   const wait = permitWait(state, nowMs)
   if (!wait) return [NO_MEMBERSHIP]

@@ -1,10 +1,11 @@
 import { expect, test } from 'vitest'
 import { healthy } from '../../../test/support/known.ts'
 import { fencing, first, heartbeat } from '../../../test/support/protocol-states.ts'
-import type { Known } from '../known.ts'
+import type { AgentFacts } from '../agent-facts.ts'
 import { nodeConditions } from './node.ts'
 
-const holding = (known: Known): readonly string[] => nodeConditions.filter(({ findings }) => findings(known).length > 0).map(({ id }) => id)
+const holding = (known: AgentFacts): readonly string[] =>
+  nodeConditions.filter(({ findings }) => findings(known).length > 0).map(({ id }) => id)
 
 test.each([
   [undefined, ['KernelNotProved']],

@@ -5,7 +5,7 @@ import type { Member } from '../../protocol/membership.ts'
 import { isWitnessInReach } from '../../protocol/witness-view.ts'
 import { type CheckFinding, fail, secondsAgo, warn, when } from '../check-line.ts'
 import type { ConditionType } from '../condition.ts'
-import { type Known, peersOf } from '../known.ts'
+import { type AgentFacts, peersOf } from '../agent-facts.ts'
 import { namesOf } from '../room-loss.ts'
 import { isAgentless } from '../../protocol/agentless.ts'
 import { firstNames } from '../../protocol/first-names.ts'
@@ -102,7 +102,7 @@ export const peerConditions: readonly ConditionType[] = [
   },
 ]
 
-function timesFindings({ state, nowMs }: Known): readonly CheckFinding[] {
+function timesFindings({ state, nowMs }: AgentFacts): readonly CheckFinding[] {
   const { membership } = state.durable
   if (!membership) return []
   const others = otherTimes(state, membership, nowMs)
@@ -113,7 +113,7 @@ function timesFindings({ state, nowMs }: Known): readonly CheckFinding[] {
 }
 
 /** The version of a silent node or witness is unknown. `PeerSilent` and `WitnessUnavailable` report those. */
-function versionFindings({ state, nowMs }: Known): readonly CheckFinding[] {
+function versionFindings({ state, nowMs }: AgentFacts): readonly CheckFinding[] {
   const { membership } = state.durable
   const lacking = membership ? whoLacks(state, membership, state.formats.most, nowMs) : []
   const silent = new Set<string>(membership?.members.filter(({ node }) => !isHeard(state, node, nowMs)).map(({ node }) => node))
@@ -122,7 +122,7 @@ function versionFindings({ state, nowMs }: Known): readonly CheckFinding[] {
   return when(older.length > 0, () => warn(`${older.join(', ')}: an older version, so nothing new is used yet`, 'update them, too'))
 }
 
-function pathFindings(known: Known): readonly CheckFinding[] {
+function pathFindings(known: AgentFacts): readonly CheckFinding[] {
   const { state, nowMs, paths, heardOnMs } = known
   const isSilentOn = ({ node }: Member, path: string): boolean =>
     nowMs - (heardOnMs.get(`${node} ${path}`) ?? -Infinity) > state.timings.detectMs
@@ -140,7 +140,7 @@ function pathFindings(known: Known): readonly CheckFinding[] {
 }
 
 /** Nodes that are completely silent on a path are reported by `PeerSilent`. */
-function largePacketFindings(known: Known): readonly CheckFinding[] {
+function largePacketFindings(known: AgentFacts): readonly CheckFinding[] {
   const { state, nowMs, paths, heardOnMs, unansweredSinceMs } = known
   return paths
     .map((path) => ({
@@ -161,7 +161,7 @@ function largePacketFindings(known: Known): readonly CheckFinding[] {
 }
 
 /** The proofs assume that no clock is off by more than `clockRateError`. */
-function clockFindings({ state: { timings }, clockRates }: Known): readonly CheckFinding[] {
+function clockFindings({ state: { timings }, clockRates }: AgentFacts): readonly CheckFinding[] {
   const most = (1 + timings.clockRateError) / (1 - timings.clockRateError) - 1
   const wrong = [...clockRates].filter(([, { share, error }]) => Math.abs(share) - error > most)
   return wrong.map(([node, { share }]) =>

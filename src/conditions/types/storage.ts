@@ -2,11 +2,11 @@
 import { firstNames } from '../../protocol/first-names.ts'
 import { fail, warn, when } from '../check-line.ts'
 import { type ConditionFinding, type ConditionType, info } from '../condition.ts'
-import type { Known } from '../known.ts'
+import type { AgentFacts } from '../agent-facts.ts'
 import { judgeVersion } from '../../storage/drbd/version.ts'
 
-type ArraySite = Known['arrays'][number]
-type Volume = Known['storage']['volumes'][number]
+type ArraySite = AgentFacts['arrays'][number]
+type Volume = AgentFacts['storage']['volumes'][number]
 
 const ARRAY_PAGE = 'docs/storage-hooks.md, "Arrays with Metro volumes"'
 
@@ -128,7 +128,7 @@ function byText(volumes: readonly Volume[], textsOf: (volume: Volume) => readonl
 const MAX_WATCHDOG_FOR_FREEZE_PROOF_MS = 8_000
 
 /** A node whose agent has hung writes on until its reset. Its DRBD options may change meanwhile, and no agent would report that. */
-const costOfWatchdog = ({ storage: { volumes }, state: { process } }: Known): string =>
+const costOfWatchdog = ({ storage: { volumes }, state: { process } }: AgentFacts): string =>
   volumes.length > 0 && (process.watchdogMs ?? 0) > MAX_WATCHDOG_FOR_FREEZE_PROOF_MS
     ? `if only this agent fails, its VMs still wait for the timed proof, because the watchdog takes more than ${MAX_WATCHDOG_FOR_FREEZE_PROOF_MS / 1_000} s`
     : ''

@@ -2,7 +2,7 @@
 import { isWitnessInReach } from '../../protocol/witness-view.ts'
 import { fail, secondsAgo, warn, when } from '../check-line.ts'
 import type { ConditionFinding, ConditionType } from '../condition.ts'
-import type { Known } from '../known.ts'
+import type { AgentFacts } from '../agent-facts.ts'
 
 /** The first releases did not grant it, and a failover works without it. */
 const VOLUME_RELEASE_RIGHT = 'patch nodes/status'
@@ -86,7 +86,7 @@ export const surroundingConditions: readonly ConditionType[] = [
   },
 ]
 
-function witnessFindings({ state, nowMs }: Known): readonly ConditionFinding[] {
+function witnessFindings({ state, nowMs }: AgentFacts): readonly ConditionFinding[] {
   const seat = state.durable.membership?.witness
   const { failure = 'no answer', isStale } = state.process.witness
   if (!seat) return [warn('there is no witness: the loss of the preferred room needs an operator', 'install a witness: docs/install.md')]

@@ -5,10 +5,10 @@ import type { PlanInput } from './plan-input.ts'
 import { volumesByClaim } from './snapshot.ts'
 import { writePathOf } from './write-path.ts'
 
-type Known = Pick<PlanInput, 'committed' | 'snapshot' | 'proofs' | 'config'>
+type RunTwiceInput = Pick<PlanInput, 'committed' | 'snapshot' | 'proofs' | 'config'>
 
 /** Someone force-deleted its pod or Node. The danger ends when a proof holds. */
-export function mayRunTwice({ committed, snapshot, proofs, config }: Known, workload: RecordedWorkload): boolean {
+export function mayRunTwice({ committed, snapshot, proofs, config }: RunTwiceInput, workload: RecordedWorkload): boolean {
   const node = committed.nodes.find((one) => one === workload.node)
   if (node === undefined || workload.proof !== '' || proofs.node(node).isProved) return false
   const claims = snapshot.vmis.get(fullName(workload))?.claims ?? []

@@ -30,13 +30,13 @@ export interface FailoverInput {
   readonly beforeWrite?: (subject: string) => void
 }
 
-export interface ExecutorSurroundings extends Pick<Pace, 'rest' | 'poke'> {
+export interface ExecutorContext extends Pick<Pace, 'rest' | 'poke'> {
   readonly observation: Observation
   readonly events: EventWriter
   readonly signal: AbortSignal
 }
 
-export interface Execution extends ExecutorSurroundings {
+export interface Execution extends ExecutorContext {
   readonly input: FailoverInput
   readonly stepEvents: StepEvents
   readonly call: { readonly signal: AbortSignal; readonly timeoutMs: number }

@@ -11,7 +11,7 @@ import type { CommittedFence } from '../fence/committed-fence.ts'
 import { type Plan, planFailover } from '../plan/plan.ts'
 import type { Snapshot } from '../plan/snapshot.ts'
 import { type Executor, createExecutor, type Round } from './execute.ts'
-import type { Execution, FailoverInput, ExecutorSurroundings } from './executing.ts'
+import type { Execution, FailoverInput, ExecutorContext } from './executing.ts'
 import { isWebhookFailure } from './concurrency.ts'
 import { createDeadWebhooks } from './dead-webhooks.ts'
 import { failedAgain, failedWebhook, isLasting, needingOperator, needOf, withFailingSteps } from './failing-steps.ts'
@@ -87,18 +87,18 @@ export function startFailover(input: FailoverInput): Failover {
   }
 }
 
-async function execute(input: FailoverInput, surroundings: ExecutorSurroundings): Promise<FailoverResult> {
+async function execute(input: FailoverInput, context: ExecutorContext): Promise<FailoverResult> {
   const { committed, clock, onProgress } = input
-  const { signal } = surroundings
+  const { signal } = context
   const refusal = refusalOf(committed)
   if (refusal !== undefined) {
     onProgress({ kind: 'refused', reason: refusal, atMs: clock.nowMs() })
     return { ...emptyResult, outcome: 'refused', reason: refusal }
   }
   const on: Execution = {
-    ...surroundings,
+    ...context,
     input,
-    stepEvents: createStepEvents({ committed, clock, onProgress, events: surroundings.events }),
+    stepEvents: createStepEvents({ committed, clock, onProgress, events: context.events }),
     call: { signal, timeoutMs: input.config.apiCallMs },
     done: { startAsked: new Set(), released: new Set(), refused: new Map(), failing: new Map() },
     deadWebhooks: createDeadWebhooks(input.client, { signal }, () => clock.nowMs()),

@@ -41,8 +41,8 @@ const simulated = [
   'src/observe',
   'src/proofs',
   'src/agent/lifecycle',
-  'src/agent/unfence',
-  'src/failover/unfence',
+  'src/unfence',
+  'src/unfence',
 ]
 
 /**

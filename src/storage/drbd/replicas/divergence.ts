@@ -5,13 +5,13 @@ import type { NodeId } from '../../../protocol/ids.ts'
 import { memberOf } from '../../../protocol/membership.ts'
 import type { State } from '../../../protocol/state.ts'
 
-interface Known {
+interface DrbdView {
   readonly snapshot: () => DrbdSnapshot
   readonly judgements: () => readonly FreezeJudgement[]
 }
 
 /** True if unknown. @param remembered the resources on record at the agent's start, which may not be up yet. */
-export function mayDiverge(knowledge: Known, remembered: readonly string[], { self, durable: { membership } }: State): boolean {
+export function mayDiverge(knowledge: DrbdView, remembered: readonly string[], { self, durable: { membership } }: State): boolean {
   const snapshot = knowledge.snapshot()
   if (snapshot.kind === 'unknown') return true
   const resources = snapshot.kind === 'known' ? snapshot.resources : []

@@ -58,7 +58,7 @@ export interface PlacedNode {
 }
 
 /** What all nodes of the demo have in common. */
-export interface Surroundings {
+export interface DemoContext {
   readonly options: SetupOptions
   readonly host: string
   readonly network: Network
@@ -72,18 +72,18 @@ export interface Surroundings {
 type Listening = ReadonlyMap<string, ReadonlyMap<string, Address>>
 
 /** Writes `<node>.yaml` for each node. */
-export async function configureAgents(nodes: readonly PlacedNode[], surroundings: Surroundings): Promise<void> {
-  const { host } = surroundings
+export async function configureAgents(nodes: readonly PlacedNode[], context: DemoContext): Promise<void> {
+  const { host } = context
   const listening = new Map<string, ReadonlyMap<string, Address>>()
   for (const { name } of nodes)
     listening.set(name, new Map(await Promise.all(PATHS.map(async (path) => [path, { host, port: await freeUdpPort(host) }] as const))))
   for (const node of nodes) {
-    const configuration = await configurationOf(node, nodes, listening, surroundings)
-    writeFileSync(join(surroundings.options.directory, `${node.name}.yaml`), stringify(configuration))
+    const configuration = await configurationOf(node, nodes, listening, context)
+    writeFileSync(join(context.options.directory, `${node.name}.yaml`), stringify(configuration))
   }
 }
 
-type Place = Pick<Surroundings, 'options'>
+type Place = Pick<DemoContext, 'options'>
 
 /** Takes effect after the agent restarts. */
 function changeSection({ options: { directory } }: Place, node: string, section: string, change: object): void {
@@ -131,13 +131,13 @@ async function linksToPeers({ room, name }: PlacedNode, nodes: readonly PlacedNo
   return addresses
 }
 
-async function configurationOf(node: PlacedNode, nodes: readonly PlacedNode[], listening: Listening, surroundings: Surroundings) {
-  const { options, host, network, api, agentToken, namespace, keyFile, witness } = surroundings
+async function configurationOf(node: PlacedNode, nodes: readonly PlacedNode[], listening: Listening, context: DemoContext) {
+  const { options, host, network, api, agentToken, namespace, keyFile, witness } = context
   const { directory } = options
   const { name } = node
   const paths = nodePaths(join(directory, name))
   mkdirSync(paths.directory, { recursive: true })
-  copyFileSync(keyFile, keyFileOf(surroundings, name))
+  copyFileSync(keyFile, keyFileOf(context, name))
   const here = { site: node.room, node: name }
   const apiAddress = await network.tcp({ from: here, to: API_SITE, target: { host, port: Number(new URL(api.url).port) } })
   const witnessAddress = await network.tcp({ from: here, to: WITNESS_SITE, target: witness.address })
@@ -148,7 +148,7 @@ async function configurationOf(node: PlacedNode, nodes: readonly PlacedNode[], l
     cluster: { namespace, kubeconfig },
     paths: PATHS.map((path) => ({ name: path, listenHost: host, listenPort: listening.get(name)?.get(path)?.port })),
     ...(options.isDirect ? {} : { peerAddresses: await linksToPeers(node, nodes, listening, network) }),
-    keys: { file: keyFileOf(surroundings, name) },
+    keys: { file: keyFileOf(context, name) },
     timings: timingsOf(options),
     witness: options.hasWitness
       ? {

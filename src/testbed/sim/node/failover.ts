@@ -1,6 +1,6 @@
 /** Runs the shipped failover planner against the simulated API server. It executes one step per tick, so that faults can strike between any two. */
 import { createProofs } from '../../../proofs/proofs.ts'
-import { gateOf } from '../../../storage/drbd/replicas/proofs.ts'
+import { gateOf } from '../../../proofs/data-gate.ts'
 import { frozenVolumes } from '../../../storage/drbd/replicas/storage-proof.ts'
 import { FENCED_TAINT_KEY } from '../../../failover/fence/names.ts'
 import type { Proofs } from '../../../failover/fence/proofs.ts'

@@ -1,6 +1,6 @@
 /** Automatic un-fencing by the shipped rule and the shipped checks, with facts from the simulated API server. */
-import { agentReport } from '../../../agent/unfence/agent-report.ts'
-import { checkUnfence, type UnfenceFacts } from '../../../failover/unfence/checks.ts'
+import { agentReport } from '../../../unfence/agent-report.ts'
+import { checkUnfence, type UnfenceFacts } from '../../../unfence/checks.ts'
 import { coordinator } from '../../../protocol/contact.ts'
 import { fencedNodes } from '../../../protocol/membership.ts'
 import { reviewReturns } from '../../../protocol/rejoin.ts'

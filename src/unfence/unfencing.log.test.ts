@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
-import { agent, fencing, first } from '../../../test/support/protocol-states.ts'
-import type { KubeClient } from '../../kubernetes/client.ts'
-import { KubeError } from '../../kubernetes/errors.ts'
-import { createLog } from '../../observe/log.ts'
-import { nodeId } from '../../protocol/ids.ts'
+import { agent, fencing, first } from '../../test/support/protocol-states.ts'
+import type { KubeClient } from '../kubernetes/client.ts'
+import { KubeError } from '../kubernetes/errors.ts'
+import { createLog } from '../observe/log.ts'
+import { nodeId } from '../protocol/ids.ts'
 import { createUnfencing, type UnfencingOptions } from './unfencing.ts'
 
 test('a request that waits for the API server is one line in the log, which is kept for what matters more', async () => {

@@ -1,7 +1,7 @@
 /** Unblocks un-fenced nodes at their storage. A NetworkFence is deleted only after the driver has confirmed. Adapter. */
-import type { CallOptions, KubeClient } from '../../kubernetes/client.ts'
-import { isKubeError } from '../../kubernetes/errors.ts'
-import type { NodeId } from '../../protocol/ids.ts'
+import type { CallOptions, KubeClient } from '../kubernetes/client.ts'
+import { isKubeError } from '../kubernetes/errors.ts'
+import type { NodeId } from '../protocol/ids.ts'
 import {
   isOpenAgain,
   MADE_BY_US,
@@ -9,9 +9,9 @@ import {
   NETWORK_FENCES,
   type NetworkFence,
   networkFenceOf,
-} from '../fence/network-fence.ts'
-import { textAt } from '../../kubernetes/reading.ts'
-import type { FencedIn } from '../fence/taints.ts'
+} from '../failover/fence/network-fence.ts'
+import { textAt } from '../kubernetes/reading.ts'
+import type { FencedIn } from '../failover/fence/taints.ts'
 
 /** Empty if CSI-Addons is not installed, or the agents lack the permission. */
 export async function ownNetworkFences(client: KubeClient, call: CallOptions): Promise<readonly NetworkFence[]> {

@@ -1,9 +1,9 @@
 /** Summarizes a node's current statements for the checks of an un-fence. Pure. */
-import type { StorageEntry } from '../../evidence/storage-report.ts'
-import type { AgentReport } from '../../failover/unfence/checks.ts'
-import type { NodeId } from '../../protocol/ids.ts'
-import { memberOf } from '../../protocol/membership.ts'
-import type { State } from '../../protocol/state.ts'
+import type { StorageEntry } from '../evidence/storage-report.ts'
+import type { AgentReport } from './checks.ts'
+import type { NodeId } from '../protocol/ids.ts'
+import { memberOf } from '../protocol/membership.ts'
+import type { State } from '../protocol/state.ts'
 
 /** Whether no surviving replica is connected. A tie-breaker does not count, because it has none of the newer writes. */
 const isApart = (ends: readonly StorageEntry[]): boolean =>

@@ -1,8 +1,8 @@
 /** Whether a node may come back: the checks of an un-fence, each with its reason and what to do (docs/protocol/operator.md). Pure. */
-import { firstNames } from '../../protocol/first-names.ts'
-import type { NodeId } from '../../protocol/ids.ts'
-import { flappingNote } from '../brakes/flapping.ts'
-import type { RecordedFlapping } from '../fence/fence.ts'
+import { firstNames } from '../protocol/first-names.ts'
+import type { NodeId } from '../protocol/ids.ts'
+import { flappingNote } from '../failover/brakes/flapping.ts'
+import type { RecordedFlapping } from '../failover/fence/fence.ts'
 
 /** What the node's own agent says in its present incarnation. */
 export interface AgentReport {

@@ -1,7 +1,7 @@
 /** Watches fenced Nodes for operator annotations, and passes the requests on. Runs on the coordinator. Adapter shell. */
 import { fenceId, UNFENCE_ANNOTATION } from '../../failover/fence/names.ts'
 import { evictingTaints, isFenceLost, taintText } from '../../failover/fence/taints.ts'
-import { writeReply } from '../../failover/unfence/annotations.ts'
+import { writeReply } from '../../unfence/annotations.ts'
 import type { KubeClient } from '../../kubernetes/client.ts'
 import { type NodeView, nodeView, paths } from '../../kubernetes/resources.ts'
 import { type Collection, startCollection } from '../../kubernetes/watch.ts'
@@ -11,10 +11,10 @@ import { fencedNodes, type Member, type Membership } from '../../protocol/member
 import { createPoll } from '../../time/poll.ts'
 import { type NodeUnfence, together, unfenceOnNode } from '../requests/annotations.ts'
 import { NAME_RULE } from '../requests/request.ts'
-import type { Unfencing } from '../unfence/unfencing.ts'
+import type { Unfencing } from '../../unfence/unfencing.ts'
 import type { Executing } from './executing.ts'
 
-export interface LookOptions {
+export interface FencedNodeWatchOptions {
   readonly client: KubeClient
   readonly nowMs: () => number
   readonly executing: Pick<Executing, 'isExecuted' | 'again' | 'statuses'>
@@ -25,7 +25,7 @@ export interface LookOptions {
   readonly log: Log
 }
 
-export interface Look {
+export interface FencedNodeWatch {
   /** Called about twice a second. */
   readonly review: (membership: Membership) => void
   /** Stops watching until the next review, because another agent coordinates. */
@@ -37,7 +37,7 @@ export interface Look {
 /** Rejected requests are retried at this interval. Requests that arrive within it become one un-fence. */
 const LOOK_EVERY_MS = 1_000
 
-export function createLook(options: LookOptions): Look {
+export function watchFencedNodes(options: FencedNodeWatchOptions): FencedNodeWatch {
   const { client, nowMs, signal } = options
   let nodes: Collection<NodeView> | undefined
   /** The names of the watched Nodes. */
@@ -86,7 +86,7 @@ export function createLook(options: LookOptions): Look {
   }
 }
 
-interface Looking extends LookOptions {
+interface Looking extends FencedNodeWatchOptions {
   readonly noticeEviction: (member: Member, view: NodeView) => void
 }
 
@@ -111,7 +111,12 @@ async function lookAtFenced(membership: Membership, views: ReadonlyMap<string, N
       void unfencing.start(epoch, nodes.map(nodeId), isForced, by)
 }
 
-function noticeLostTaint({ node, lastFence }: Member, clusterId: ClusterId, view: NodeView, { executing, log }: LookOptions): void {
+function noticeLostTaint(
+  { node, lastFence }: Member,
+  clusterId: ClusterId,
+  view: NodeView,
+  { executing, log }: FencedNodeWatchOptions,
+): void {
   const wasOutOfService =
     executing
       .statuses()
@@ -124,7 +129,7 @@ function noticeLostTaint({ node, lastFence }: Member, clusterId: ClusterId, view
 }
 
 /** Reports once per taint that another controller evicts a fenced node's pods. A finished fence is executed again to record the effect. */
-function createEvictionNotice({ executing, log }: LookOptions): Looking['noticeEviction'] {
+function createEvictionNotice({ executing, log }: FencedNodeWatchOptions): Looking['noticeEviction'] {
   const known = new Map<NodeId, string>()
   return ({ node, lastFence }, { taints }) => {
     const text = evictingTaints(taints).map(taintText).join(', ')
@@ -141,7 +146,11 @@ function createEvictionNotice({ executing, log }: LookOptions): Looking['noticeE
 }
 
 /** A malformed request is answered on the Node, like a rejected one. */
-async function hearOperator({ node, lastFence }: Member, view: NodeView, options: LookOptions): Promise<NodeUnfence | undefined> {
+async function hearOperator(
+  { node, lastFence }: Member,
+  view: NodeView,
+  options: FencedNodeWatchOptions,
+): Promise<NodeUnfence | undefined> {
   const { client, log } = options
   const value = view.annotations[UNFENCE_ANNOTATION]
   if (value === undefined) return undefined

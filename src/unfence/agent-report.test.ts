@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
-import { storageEntry as end } from '../../../test/support/storage-entry.ts'
-import type { StorageEntry } from '../../evidence/storage-report.ts'
-import { agent, first, heartbeat } from '../../../test/support/protocol-states.ts'
-import { nodeId } from '../../protocol/ids.ts'
+import { storageEntry as end } from '../../test/support/storage-entry.ts'
+import type { StorageEntry } from '../evidence/storage-report.ts'
+import { agent, first, heartbeat } from '../../test/support/protocol-states.ts'
+import { nodeId } from '../protocol/ids.ts'
 import { agentReport } from './agent-report.ts'
 
 const b1 = nodeId('b1')

@@ -6,22 +6,22 @@ import { createTracker } from '../conditions/tracker.ts'
 import { startEventWriter } from '../failover/run/events.ts'
 import type { ApiProbe } from '../evidence/api-probe.ts'
 import { arraySites } from '../conditions/types/storage.ts'
-import type { Known } from '../conditions/known.ts'
+import type { AgentFacts } from '../conditions/agent-facts.ts'
 import { createWitnessWay } from '../conditions/witness-way.ts'
 import { isoTime, nowMs, wallMs } from '../time/clock.ts'
 import { createClockSteps } from '../conditions/clock-steps.ts'
 import { instanceNodesOf } from '../datastore/runtime/voting.ts'
 import type { Forecaster } from '../failover/capacity/capacity.ts'
 import { forecastRoom } from './queries/drill.ts'
-import type { Parts } from './parts.ts'
+import type { Subsystems } from './subsystems.ts'
 import { configuredFacts } from './queries/configured.ts'
 import { createReport, type Report } from './report/report.ts'
-import type { Surroundings } from './surroundings.ts'
+import type { AgentContext } from './context.ts'
 import { type HostSafeguards, readHostFacts } from '../boot-guard/host-facts.ts'
 import { advanceRotation } from './peers/key-rotation.ts'
 
-export interface KnownNow {
-  readonly known: () => Known
+export interface FactCollector {
+  readonly known: () => AgentFacts
   /** Called several times a second. */
   readonly review: () => void
   readonly report: Report
@@ -29,7 +29,7 @@ export interface KnownNow {
 
 const HOST_EVERY_MS = 10_000
 
-function watchHost({ isDryRun, containment, stateDirectory }: Surroundings['configuration']): () => HostSafeguards | undefined {
+function watchHost({ isDryRun, containment, stateDirectory }: AgentContext['configuration']): () => HostSafeguards | undefined {
   let last: { readonly facts: HostSafeguards; readonly atMs: number } | undefined
   return () => {
     if (isDryRun || containment.form !== 'cgroup') return undefined
@@ -38,30 +38,30 @@ function watchHost({ isDryRun, containment, stateDirectory }: Surroundings['conf
   }
 }
 
-const reportOf = (surroundings: Surroundings, { loop, fences, capacity }: Parts): Report =>
+const reportOf = (context: AgentContext, { loop, fences, capacity }: Subsystems): Report =>
   createReport({
-    ...surroundings,
+    ...context,
     state: loop.state,
     isCoordinator: fences.isCoordinator,
     isExecuting: () => fences.underWay().length > 0,
     counted: capacity.protection,
-    signal: surroundings.stopping.signal,
+    signal: context.stopping.signal,
   })
 
 const forecasterOf = (
-  { client, configuration, stopping: { signal } }: Surroundings,
-  { storage }: Parts,
-  known: () => Known,
+  { client, configuration, stopping: { signal } }: AgentContext,
+  { storage }: Subsystems,
+  known: () => AgentFacts,
 ): Forecaster => ({
   isoTime,
   forecast: async (room, cluster) =>
     forecastRoom(room, cluster, { client, configuration, known: known(), storageFacts: storage.facts(), signal }),
 })
 
-export function createKnownNow(surroundings: Surroundings, parts: Parts, probe: ApiProbe): KnownNow {
-  const { configuration, source, network, keyRing, saves, isOnHost } = surroundings
-  const report = reportOf(surroundings, parts)
-  const { loop, guard, fences, storage, capacity, datastore, bmcs } = parts
+export function createFactCollector(context: AgentContext, subsystems: Subsystems, probe: ApiProbe): FactCollector {
+  const { configuration, source, network, keyRing, saves, isOnHost } = context
+  const report = reportOf(context, subsystems)
+  const { loop, guard, fences, storage, capacity, datastore, bmcs } = subsystems
   const paths = configuration.paths.map(({ name }) => name)
   const { byDriver, preferredRooms } = configuration.storageHooks
   const instanceNodes = instanceNodesOf(configuration)
@@ -71,7 +71,7 @@ export function createKnownNow(surroundings: Surroundings, parts: Parts, probe: 
   const clockSteps = createClockSteps()
   const witnessWay = createWitnessWay()
   let withoutNewKey: readonly string[] = []
-  const known = (): Known => ({
+  const known = (): AgentFacts => ({
     state: loop.state(),
     nowMs: nowMs(),
     configured,
@@ -107,7 +107,7 @@ export function createKnownNow(surroundings: Surroundings, parts: Parts, probe: 
     withoutNewKey,
     lastSave: saves.last(),
   })
-  const forecaster = forecasterOf(surroundings, parts, known)
+  const forecaster = forecasterOf(context, subsystems, known)
   return {
     report,
     known,
@@ -122,7 +122,7 @@ export function createKnownNow(surroundings: Surroundings, parts: Parts, probe: 
   }
 }
 
-export function rebootOf({ configuration }: Surroundings, { loop, storage, datastore }: Parts, node: string): RebootAnswer {
+export function rebootOf({ configuration }: AgentContext, { loop, storage, datastore }: Subsystems, node: string): RebootAnswer {
   const facts = {
     own: storage.facts()?.own,
     reported: storage.reported,
@@ -134,11 +134,11 @@ export function rebootOf({ configuration }: Surroundings, { loop, storage, datas
 
 /** @returns a function that evaluates the conditions, publishes them, and returns those that hold. */
 export function createConditions(
-  surroundings: Surroundings,
-  { fences }: Parts,
-  { known, report }: Omit<KnownNow, 'review'>,
+  context: AgentContext,
+  { fences }: Subsystems,
+  { known, report }: Omit<FactCollector, 'review'>,
 ): () => readonly Condition[] {
-  const { client, configuration, stopping, log, metrics } = surroundings
+  const { client, configuration, stopping, log, metrics } = context
   const isEnabled = configuration.failover.events && !configuration.isDryRun
   const events = startEventWriter({ client, reporter: configuration.node, isoTime, signal: stopping.signal, isEnabled })
   const track = createTracker({ types: conditionTypes, isoTime, isCoordinator: fences.isCoordinator, events, log, metrics })

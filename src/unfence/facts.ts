@@ -1,6 +1,6 @@
 /** Reads the facts for the checks of an un-fence. */
-import type { KubeClient } from '../../kubernetes/client.ts'
-import { isKubeError } from '../../kubernetes/errors.ts'
+import type { KubeClient } from '../kubernetes/client.ts'
+import { isKubeError } from '../kubernetes/errors.ts'
 import {
   leaseView,
   nodeView,
@@ -11,18 +11,18 @@ import {
   type PodView,
   type VolumeAttachmentView,
   volumeAttachmentView,
-} from '../../kubernetes/resources.ts'
-import type { NodeId } from '../../protocol/ids.ts'
-import { flappingOf, type UnfenceBackoff, waitsForMs } from '../brakes/flapping.ts'
-import { readFence, readPastFences } from '../fence/fence-object.ts'
-import { type Fence, pastFence } from '../fence/fence.ts'
-import { remediationTaints } from '../fence/medik8s.ts'
-import { fenceId, OPT_OUT_ANNOTATION } from '../fence/names.ts'
-import { taintText } from '../fence/taints.ts'
-import { skipReason } from '../plan/classify.ts'
-import { NODE_LEASE_NAMESPACE } from '../plan/leases.ts'
-import { volumesByClaim } from '../plan/snapshot.ts'
-import type { FailoverClock } from '../run/clock.ts'
+} from '../kubernetes/resources.ts'
+import type { NodeId } from '../protocol/ids.ts'
+import { flappingOf, type UnfenceBackoff, waitsForMs } from '../failover/brakes/flapping.ts'
+import { readFence, readPastFences } from '../failover/fence/fence-object.ts'
+import { type Fence, pastFence } from '../failover/fence/fence.ts'
+import { remediationTaints } from '../failover/fence/medik8s.ts'
+import { fenceId, OPT_OUT_ANNOTATION } from '../failover/fence/names.ts'
+import { taintText } from '../failover/fence/taints.ts'
+import { skipReason } from '../failover/plan/classify.ts'
+import { NODE_LEASE_NAMESPACE } from '../failover/plan/leases.ts'
+import { volumesByClaim } from '../failover/plan/snapshot.ts'
+import type { FailoverClock } from '../failover/run/clock.ts'
 import type { AgentReport, UnfenceFacts } from './checks.ts'
 
 export interface FactsInput {

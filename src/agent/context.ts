@@ -1,4 +1,4 @@
-/** The resources that an agent's parts share: log, disk, keys, sockets and clients. Adapter shell. */
+/** The resources that an agent's subsystems share: log, disk, keys, sockets and clients. Adapter shell. */
 import { readFileSync } from 'node:fs'
 import type { Configuration } from '../config/schema.ts'
 import { type KeyRing, openKeyRing } from '../evidence/keys.ts'
@@ -20,7 +20,7 @@ import { learnOwnRoom } from './state/own-room.ts'
 import { createSaves, type Saves } from './state/saves.ts'
 import { nowMs } from '../time/clock.ts'
 
-export interface Surroundings {
+export interface AgentContext {
   readonly configuration: Configuration
   readonly source: ConfigurationSource
   /** This is the host agent, not that of the node's pod. */
@@ -43,7 +43,7 @@ export interface Surroundings {
   readonly metrics: Metrics
 }
 
-interface ClientOptions extends Pick<Surroundings, 'metrics' | 'isOnHost'> {
+interface ClientOptions extends Pick<AgentContext, 'metrics' | 'isOnHost'> {
   /** If it is empty, the server from the credentials is used. */
   readonly servers: () => readonly string[]
 }
@@ -69,14 +69,14 @@ function openKeys({ keys: { file, previousFile }, stateDirectory }: Configuratio
 }
 
 /** Waits until this node's room is known. */
-export async function createSurroundings(
+export async function createAgentContext(
   given: Pick<
-    Surroundings,
+    AgentContext,
     'configuration' | 'source' | 'isOnHost' | 'opened' | 'client' | 'plainClient' | 'log' | 'keptLog' | 'recorder' | 'metrics'
   > & {
     readonly boot: Self['bootId']
   },
-): Promise<Surroundings> {
+): Promise<AgentContext> {
   const { configuration, opened, client, boot, log, metrics } = given
   const node = nodeId(configuration.node)
   const incarnation = opened.own

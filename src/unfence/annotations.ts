@@ -1,28 +1,43 @@
 /** The Node annotations of an un-fence: the request, the reply and the result. */
-import type { CallOptions, KubeClient } from '../../kubernetes/client.ts'
-import { isKubeError } from '../../kubernetes/errors.ts'
-import { type NodeView, nodeView, paths } from '../../kubernetes/resources.ts'
-import type { NodeId } from '../../protocol/ids.ts'
-import { JSON_NULL } from '../../protocol/json.ts'
-import { EXCLUDE_LABEL } from '../fence/medik8s.ts'
+import type { CallOptions, KubeClient } from '../kubernetes/client.ts'
+import { isKubeError } from '../kubernetes/errors.ts'
+import { type NodeView, nodeView, paths } from '../kubernetes/resources.ts'
+import type { Log } from '../observe/log.ts'
+import type { NodeId } from '../protocol/ids.ts'
+import { JSON_NULL } from '../protocol/json.ts'
+import { EXCLUDE_LABEL } from '../failover/fence/medik8s.ts'
 import {
   CONFIRM_DEAD_ANNOTATION,
   EXCLUDED_ANNOTATION,
   UNFENCE_ANNOTATION,
   UNFENCED_CLUSTER_ANNOTATION,
   UNFENCED_EPOCH_ANNOTATION,
-} from '../fence/names.ts'
-import { type FencedIn, fencedEpoch, isOurs, isUnfencedSince, withoutOurs } from '../fence/taints.ts'
+} from '../failover/fence/names.ts'
+import { type FencedIn, fencedEpoch, isOurs, isUnfencedSince, withoutOurs } from '../failover/fence/taints.ts'
 
 const UNFENCE_ANSWER_ANNOTATION = 'roomfence.io/unfence-answer'
 const UNFENCED_ANNOTATION = 'roomfence.io/unfenced'
 
 /** Keeps an existing request, so that a repeated call is not a new request. Returns its reply, if there is one. */
-export async function writeRequest(client: KubeClient, node: NodeId, value: string, signal: AbortSignal): Promise<string | undefined> {
+async function writeRequest(client: KubeClient, node: NodeId, value: string, signal: AbortSignal): Promise<string | undefined> {
   const { annotations } = nodeView(await client.get(paths.node(node), { signal }))
   if (annotations[UNFENCE_ANNOTATION] === value) return annotations[UNFENCE_ANSWER_ANNOTATION]
   await client.patchMerge(paths.node(node), annotated(UNFENCE_ANNOTATION, value), { signal })
   return undefined
+}
+
+/** Tries once, because the client repeats its request. @returns the coordinator's reply, once there is one */
+export async function writeUnfenceRequest(
+  node: NodeId,
+  value: string,
+  { client, signal, log }: { readonly client: KubeClient; readonly signal: AbortSignal; readonly log: Log },
+): Promise<string | undefined> {
+  try {
+    return await writeRequest(client, node, value, signal)
+  } catch (error) {
+    log.warn({ error, node }, `the un-fence of ${node} is not on its Node yet: it needs the API server`)
+    return undefined
+  }
 }
 
 /** The coordinator's replies to the un-fences that are requested now, by node. */

@@ -10,7 +10,7 @@ import type { StorageStatus } from '../storage/drbd/runtime/storage-status.ts'
 import type { LossFacts } from './room-loss.ts'
 import type { CheckFinding } from './check-line.ts'
 
-export interface Known extends LossFacts {
+export interface AgentFacts extends LossFacts {
   readonly state: State
   readonly nowMs: number
   readonly configured: {
@@ -95,5 +95,5 @@ interface ClockStep {
 }
 
 /** The other unfenced members. */
-export const peersOf = ({ state }: Known): readonly Member[] =>
+export const peersOf = ({ state }: AgentFacts): readonly Member[] =>
   (state.durable.membership?.members ?? []).filter(({ node, standing }) => node !== state.self.node && standing !== 'fenced')

@@ -1,12 +1,12 @@
 /** Describes what a fenced node's return waits for, in the Fence and in an Event. */
-import type { KubeClient } from '../../kubernetes/client.ts'
-import { isKubeError } from '../../kubernetes/errors.ts'
-import { nodeView, paths } from '../../kubernetes/resources.ts'
-import type { NodeReturn, ReturnPolicy, ReturnWait } from '../../protocol/rejoin.ts'
-import { type FenceStatus, type RecordedReturn } from '../fence/fence.ts'
-import { fenceId } from '../fence/names.ts'
-import { returnCommand } from '../fence/return-command.ts'
-import { startEventWriter } from '../run/events.ts'
+import type { KubeClient } from '../kubernetes/client.ts'
+import { isKubeError } from '../kubernetes/errors.ts'
+import { nodeView, paths } from '../kubernetes/resources.ts'
+import type { NodeReturn, ReturnPolicy, ReturnWait } from '../protocol/rejoin.ts'
+import { type FenceStatus, type RecordedReturn } from '../failover/fence/fence.ts'
+import { fenceId } from '../failover/fence/names.ts'
+import { returnCommand } from '../failover/fence/return-command.ts'
+import { startEventWriter } from '../failover/run/events.ts'
 
 const seconds = (ms: number): string => `${Math.round(ms / 1_000)} s`
 

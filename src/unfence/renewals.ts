@@ -1,10 +1,10 @@
 /** Reads the Leases of returning nodes in advance, so that an un-fence need not wait ten seconds for a renewal. Adapter shell. */
-import { NODE_LEASE_NAMESPACE } from '../../failover/plan/leases.ts'
-import { FRESH_MS } from '../../failover/unfence/facts.ts'
-import type { KubeClient } from '../../kubernetes/client.ts'
-import { leaseView, paths } from '../../kubernetes/resources.ts'
-import type { NodeId } from '../../protocol/ids.ts'
-import { createPoll } from '../../time/poll.ts'
+import { NODE_LEASE_NAMESPACE } from '../failover/plan/leases.ts'
+import { FRESH_MS } from './facts.ts'
+import type { KubeClient } from '../kubernetes/client.ts'
+import { leaseView, paths } from '../kubernetes/resources.ts'
+import type { NodeId } from '../protocol/ids.ts'
+import { createPoll } from '../time/poll.ts'
 
 export interface Renewals {
   /** Called frequently. @param nodes the nodes whose agents are heard */
@@ -16,7 +16,7 @@ export interface Renewals {
 /** Slightly longer than the kubelet's renewal interval. */
 const READ_EVERY_MS = 12_000
 
-interface Look {
+interface LeaseReading {
   readonly atMs: number
   readonly renewTimes: ReadonlyMap<string, string>
 }
@@ -27,8 +27,8 @@ export function createRenewals(options: {
   readonly signal: AbortSignal
 }): Renewals {
   const { client, nowMs, signal } = options
-  let looks: readonly Look[] = []
-  const fresh = (): readonly Look[] => looks.filter(({ atMs }) => nowMs() - atMs <= FRESH_MS)
+  let readings: readonly LeaseReading[] = []
+  const fresh = (): readonly LeaseReading[] => readings.filter(({ atMs }) => nowMs() - atMs <= FRESH_MS)
   const read = async (nodes: ReadonlySet<string>): Promise<void> => {
     const atMs = nowMs()
     const project = (object: unknown): readonly [string, string] | undefined => {
@@ -36,7 +36,7 @@ export function createRenewals(options: {
       return nodes.has(name) ? [name, renewTime] : undefined
     }
     const { items } = await client.list(paths.leasesIn(NODE_LEASE_NAMESPACE), { project, signal })
-    looks = [...fresh(), { atMs, renewTimes: new Map(items) }]
+    readings = [...fresh(), { atMs, renewTimes: new Map(items) }]
   }
   // A failure only delays an un-fence by a few seconds.
   const poll = createPoll(read, { nowMs, everyMs: READ_EVERY_MS, onError: () => {} })

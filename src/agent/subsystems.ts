@@ -17,7 +17,7 @@ import { type PowerSwitches, createPowerSwitches } from '../power/switches.ts'
 import { plugins } from './plugins.ts'
 import { createPowerEvents } from './power-events.ts'
 import { createStorage, type Storage, type StorageOptions } from '../storage/drbd/runtime/storage.ts'
-import type { Surroundings } from './surroundings.ts'
+import type { AgentContext } from './context.ts'
 import { createVerdicts, type Verdicts } from './journal/verdicts.ts'
 import { createDrbd } from '../storage/drbd/drbdsetup.ts'
 import { createHost } from '../storage/drbd/runtime/host.ts'
@@ -25,7 +25,7 @@ import { resourceOfHandle } from '../kubernetes/linstor-volume.ts'
 import { createPodVolumes } from '../storage/drbd/runtime/pod-volumes.ts'
 import { stalledBy } from '../storage/drbd/replicas/brake.ts'
 
-export interface Parts {
+export interface Subsystems {
   readonly loop: Loop
   readonly storage: Storage
   readonly guard: Guard
@@ -38,7 +38,7 @@ export interface Parts {
 }
 
 function guardOf(
-  { configuration, client, isOnHost, stopping, log, metrics }: Surroundings,
+  { configuration, client, isOnHost, stopping, log, metrics }: AgentContext,
   { state, feed }: Loop,
   storage: Pick<GuardOptions, 'drbd' | 'distrustReplicas' | 'elseSecuredUntilMs'>,
 ): Guard {
@@ -47,12 +47,12 @@ function guardOf(
   return createGuard({ ...storage, configuration, client, mayReleaseVolumes: mayRelease, nowMs, state, feed, log, metrics })
 }
 
-export function createParts(surroundings: Surroundings): Parts {
-  const { configuration, client, network, opened, log, metrics } = surroundings
+export function createSubsystems(context: AgentContext): Subsystems {
+  const { configuration, client, network, opened, log, metrics } = context
   const { transport } = network
   const loop: Loop = createLoop(
-    firstState(surroundings),
-    loopAdapters(surroundings, () => ({ state, guard, storage, fences, verdicts, datastore, bmcs })),
+    firstState(context),
+    loopAdapters(context, () => ({ state, guard, storage, fences, verdicts, datastore, bmcs })),
   )
   const { state, feed } = loop
   const bmcs = createPowerSwitches({
@@ -64,11 +64,11 @@ export function createParts(surroundings: Surroundings): Parts {
     state,
     feed,
     log,
-    onOrder: createPowerEvents(surroundings),
+    onOrder: createPowerEvents(context),
   })
   const paths = configuration.paths.map(({ name }) => name)
   const verdicts = createVerdicts({ state, heardOnMs: network.heardOnMs, paths, nowMs, isoTime, log })
-  const datastore = datastoreOf(surroundings, state)
+  const datastore = datastoreOf(context, state)
   const storage: Storage = createStorage({
     ...storageAdapters(configuration),
     nowMs,
@@ -78,7 +78,7 @@ export function createParts(surroundings: Surroundings): Parts {
     send: (to, message) => transport.send(to, message),
     onEvidence: evidenceOf(configuration, loop, datastore, () => storage.facts()),
     onChange: () => fences.poke(),
-    onAlarm: createAlarmEvents(surroundings),
+    onAlarm: createAlarmEvents(context),
     onFailure: (command) => metrics.drbdFailures.inc({ command }),
     isDryRun: configuration.isDryRun,
     sleep,
@@ -86,7 +86,7 @@ export function createParts(surroundings: Surroundings): Parts {
   })
   const { distrustReplicas, drbd } = storage
   const elseSecuredUntilMs = (): number => datastore?.securedUntilMs() ?? Infinity
-  const guard = guardOf(surroundings, loop, { drbd, distrustReplicas, elseSecuredUntilMs })
+  const guard = guardOf(context, loop, { drbd, distrustReplicas, elseSecuredUntilMs })
   const fences = createFences({
     configuration,
     client,
@@ -110,13 +110,13 @@ export function createParts(surroundings: Surroundings): Parts {
     log,
     metrics,
   })
-  const parts = { loop, storage, guard, fences, capacity, verdicts, datastore, bmcs }
-  listen(surroundings, parts)
-  return parts
+  const subsystems = { loop, storage, guard, fences, capacity, verdicts, datastore, bmcs }
+  listen(context, subsystems)
+  return subsystems
 }
 
 const storageAdapters = (
-  configuration: Surroundings['configuration'],
+  configuration: AgentContext['configuration'],
 ): Pick<StorageOptions, 'configuration' | 'drbd' | 'host' | 'hasPod'> => ({
   configuration: configuration.drbd,
   drbd: createDrbd(configuration.drbd, { nowMs }),
@@ -125,7 +125,7 @@ const storageAdapters = (
 })
 
 /** Dispatches each received message. */
-function listen({ network }: Surroundings, { loop: { state, feed }, storage, fences, verdicts, datastore }: Parts): void {
+function listen({ network }: AgentContext, { loop: { state, feed }, storage, fences, verdicts, datastore }: Subsystems): void {
   network.transport.onMessage((received) => {
     const { from, incarnation, message, path, atMs } = received
     if (isCopied(state(), from, incarnation)) return
@@ -144,7 +144,7 @@ function listen({ network }: Surroundings, { loop: { state, feed }, storage, fen
 
 /** This node is in sync only if both its volumes and its datastore instance are. */
 function evidenceOf(
-  configuration: Surroundings['configuration'],
+  configuration: AgentContext['configuration'],
   { state, feed }: Loop,
   datastore: Datastore | undefined,
   facts: Storage['facts'],
@@ -156,12 +156,12 @@ function evidenceOf(
   }
 }
 
-function datastoreOf({ configuration, network: { transport }, log, metrics }: Surroundings, state: () => State): Datastore | undefined {
+function datastoreOf({ configuration, network: { transport }, log, metrics }: AgentContext, state: () => State): Datastore | undefined {
   const send: DatastoreOptions['send'] = (to, message) => transport.send(to, message)
   return createDatastore({ configuration, nowMs, state, send, firstSequence: randomInt(2 ** 40), log, metrics })
 }
 
-function firstState({ configuration, self, opened }: Surroundings): State {
+function firstState({ configuration, self, opened }: AgentContext): State {
   const { isDryRun, failover, timings } = configuration
   const { maxFencedShareOfRoom } = failover
   return start({

@@ -1,13 +1,13 @@
 /** Schedules the removal of taints that an interrupted un-fence left behind. Adapter shell. */
-import { isAnyClosed } from '../../failover/fence/network-fence.ts'
-import type { Configuration } from '../../config/schema.ts'
-import { fenceId } from '../../failover/fence/names.ts'
-import type { FailoverClock } from '../../failover/run/clock.ts'
-import { type LeftOver, takeAwayLeftovers } from '../../failover/unfence/leftovers.ts'
-import type { KubeClient } from '../../kubernetes/client.ts'
-import type { Log } from '../../observe/log.ts'
-import type { NodeId } from '../../protocol/ids.ts'
-import type { State } from '../../protocol/state.ts'
+import { isAnyClosed } from '../failover/fence/network-fence.ts'
+import type { Configuration } from '../config/schema.ts'
+import { fenceId } from '../failover/fence/names.ts'
+import type { FailoverClock } from '../failover/run/clock.ts'
+import { type LeftOver, takeAwayLeftovers } from './leftovers.ts'
+import type { KubeClient } from '../kubernetes/client.ts'
+import type { Log } from '../observe/log.ts'
+import type { NodeId } from '../protocol/ids.ts'
+import type { State } from '../protocol/state.ts'
 
 export interface Leftovers {
   /** Called frequently. It checks periodically, and soon after `expect`. */

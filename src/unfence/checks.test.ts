@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { nodeId } from '../../protocol/ids.ts'
+import { nodeId } from '../protocol/ids.ts'
 import { checkUnfence, type UnfenceFacts } from './checks.ts'
 
 const good: UnfenceFacts = {

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import type { KubeClient } from '../../kubernetes/client.ts'
-import { nodeId } from '../../protocol/ids.ts'
+import type { KubeClient } from '../kubernetes/client.ts'
+import { nodeId } from '../protocol/ids.ts'
 import { createRenewals } from './renewals.ts'
 
 const b1 = nodeId('b1')

@@ -1,17 +1,17 @@
 /** After an un-fence, starts Manual VMs that the fence killed and did not restart. KubeVirt restarts all other kinds (docs/protocol/operator.md). */
-import type { KubeClient } from '../../kubernetes/client.ts'
-import { isKubeError } from '../../kubernetes/errors.ts'
+import type { KubeClient } from '../kubernetes/client.ts'
+import { isKubeError } from '../kubernetes/errors.ts'
 import {
   paths,
   type VirtualMachineInstanceView,
   virtualMachineInstanceView,
   type VirtualMachineView,
   virtualMachineView,
-} from '../../kubernetes/resources.ts'
-import type { RecordedWorkload } from '../fence/fence.ts'
-import { isFinal, STOPPING_PHASE } from '../plan/vm.ts'
-import type { FailoverClock } from '../run/clock.ts'
-import { isStartUnderWay } from '../run/execute-vm-step.ts'
+} from '../kubernetes/resources.ts'
+import type { RecordedWorkload } from '../failover/fence/fence.ts'
+import { isFinal, STOPPING_PHASE } from '../failover/plan/vm.ts'
+import type { FailoverClock } from '../failover/run/clock.ts'
+import { isStartUnderWay } from '../failover/run/execute-vm-step.ts'
 
 /** Skipped and settled workloads are excluded. */
 export const unstartedManual = (workloads: readonly RecordedWorkload[], nodes: ReadonlySet<string>): readonly RecordedWorkload[] =>

@@ -1,11 +1,11 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { first } from '../../../test/support/protocol-states.ts'
-import type { KubeClient } from '../../kubernetes/client.ts'
-import { KubeError, type KubeErrorCode } from '../../kubernetes/errors.ts'
-import { paths } from '../../kubernetes/resources.ts'
-import { nodeId } from '../../protocol/ids.ts'
-import { NETWORK_FENCES, newNetworkFence } from '../fence/network-fence.ts'
-import { fencedTaint } from '../fence/taints.ts'
+import { first } from '../../test/support/protocol-states.ts'
+import type { KubeClient } from '../kubernetes/client.ts'
+import { KubeError, type KubeErrorCode } from '../kubernetes/errors.ts'
+import { paths } from '../kubernetes/resources.ts'
+import { nodeId } from '../protocol/ids.ts'
+import { NETWORK_FENCES, newNetworkFence } from '../failover/fence/network-fence.ts'
+import { fencedTaint } from '../failover/fence/taints.ts'
 import { takeAwayLeftovers } from './leftovers.ts'
 
 const errorOf = (code: KubeErrorCode, status: number): KubeError =>
