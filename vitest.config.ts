@@ -1,4 +1,6 @@
+import { join } from 'node:path'
 import { defineConfig } from 'vitest/config'
+import { BaseSequencer, type TestSpecification } from 'vitest/node'
 
 /** The tests that start real programs. Each npm script `test:NAME` selects one suite through ROOMFENCE_SUITE. */
 const suites = {
@@ -31,6 +33,30 @@ const slowFiles = [
 const quickSimulations = ['test/simulation/{scenarios,remembered}.test.ts']
 const otherSuites = ['test/{cluster,demo,docs,power,seen,simulation,takeover}/**', 'test/pod/*.test.ts']
 
+/** These start first, in this order, so that no long file is left to run alone at the end. */
+const longFiles = Object.entries({
+  simulation: ['directed', 'scenario-mutations', 'scenarios', 'remembered', 'simulation'],
+  agent: ['alert-commands', 'reinstallation', 'two-versions', 'on-host', 'copied-state'],
+  lines: ['lines-embedded'],
+  cluster: ['failover', 'admission', 'control-plane', 'planned-work', 'lines'],
+  takeover: ['rooms-lost', 'bad-days'],
+}).flatMap(([folder, names]) => names.map((name) => `test/${folder}/${name}.test.ts`))
+
+/** Runs the files in the same order every time. The default order depends on the previous run. */
+class FixedOrder extends BaseSequencer {
+  override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
+    const rank = ({ moduleId }: TestSpecification): number => [...longFiles, ''].findIndex((file) => moduleId.endsWith(file))
+    const key = ({ project }: TestSpecification): string => `${project.config.sequence.groupOrder} ${project.name}`
+    return files.toSorted((a, b) => key(a).localeCompare(key(b)) || rank(a) - rank(b) || a.moduleId.localeCompare(b.moduleId))
+  }
+}
+
+/** `.ci/run` leaves these tests out, unless it is given `--full`. */
+const tags = [{ name: 'extended', description: 'Slow, and repeats on real programs what a quicker test covers.' }]
+
+/** An agent or command that is started from the sources needs 40 % less CPU with this cache. */
+const env = { NODE_COMPILE_CACHE: join(import.meta.dirname, 'node_modules/.cache/node') }
+
 const inProcess = {
   setupFiles: ['test/support/setup.ts'],
   testTimeout: 60_000,
@@ -44,6 +70,7 @@ const simulated = { setupFiles: ['test/simulation/behind.ts'], testTimeout: 600_
 
 /** A demo scenario needs about one core, and more while it starts, so they run one at a time. */
 const withDemo = {
+  tags,
   globalSetup: ['test/demo/bundle.ts'],
   testTimeout: 240_000,
   hookTimeout: 600_000,
@@ -53,10 +80,12 @@ const withDemo = {
 export default defineConfig({
   test: {
     silent: 'passed-only',
+    tags,
+    sequence: { sequencer: FixedOrder },
     coverage: { include: ['src/**/*.ts'], exclude: ['src/testbed/**'], reporter: ['text-summary', 'html'] },
     projects: [
       { test: { ...inProcess, name: 'unit', include: ['{src,test}/**/*.test.ts'], exclude: [...otherSuites, ...slowFiles] } },
-      { test: { ...inProcess, name: 'integration', include: slowFiles, maxWorkers: 3, sequence: { groupOrder: 5 } } },
+      { test: { ...inProcess, env, name: 'integration', include: slowFiles, maxWorkers: 3, sequence: { groupOrder: 5 } } },
       { test: { ...simulated, name: 'scenarios', include: quickSimulations, sequence: { groupOrder: 0 } } },
       { test: { ...simulated, name: 'simulation', include: ['test/simulation/**/*.test.ts'], exclude: quickSimulations } },
       { test: { ...withDemo, name: 'main-job', include: ['test/demo/main-job.test.ts'], sequence: { groupOrder: 2 } } },
@@ -64,6 +93,8 @@ export default defineConfig({
       {
         test: {
           name: 'system',
+          tags,
+          env,
           include: filesOf('cluster', 'pod', 'power', 'takeover'),
           // The Medik8s test needs two programs that are not in the repository.
           exclude: process.env['ROOMFENCE_MEDIK8S'] ? [] : ['test/cluster/medik8s/**'],

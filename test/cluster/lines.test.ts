@@ -3,24 +3,20 @@ import { afterAll, describe } from 'vitest'
 import { scenes } from '../lines/all.ts'
 import { runScenes } from '../lines/lines.ts'
 import { openRealWorld } from '../lines/real-world.ts'
-import type { ClusterKind, World } from '../lines/world.ts'
+import type { World } from '../lines/world.ts'
 import { isClusterSkipped } from './presence.ts'
 
+/** Every scene also runs on the embedded cluster. These depend most on the behaviour of real controllers, so CI repeats them here. */
+const ALWAYS = new Set(['room-lost', 'kubevirt-instances', 'kubevirt-control-lost'])
+
 describe.skipIf(isClusterSkipped())('on a real control plane with real KubeVirt controllers', () => {
-  let world: Promise<World> | undefined
-  const times: string[] = []
-  afterAll(async () => {
-    await (await world)?.close()
-    process.stdout.write(`\nstages of lines, run and cleaned:\n${times.join('\n')}\n`)
-  })
-  const seconds = (ms: number): string => `${(ms / 1_000).toFixed(1)} s`.padStart(8)
-  const worlds = {
-    open: (cluster?: ClusterKind) => (cluster === undefined ? (world ??= openRealWorld()) : openRealWorld(cluster)),
-    close: async (closed: World) => {
-      if (closed.cluster !== undefined) await closed.close()
+  let shared: Promise<World> | undefined
+  afterAll(async () => (await shared)?.close())
+  runScenes('real', scenes, {
+    open: (cluster) => (cluster === undefined ? (shared ??= openRealWorld()) : openRealWorld(cluster)),
+    close: async (world) => {
+      if (world.cluster !== undefined) await world.close()
     },
-  }
-  runScenes('real', scenes, worlds, (scene, ranMs, cleanedMs) => {
-    times.push(`  ${scene.padEnd(24)} ${seconds(ranMs)} ${seconds(cleanedMs)}`)
+    optionsOf: ({ name }) => ({ tags: ALWAYS.has(name) ? [] : ['extended'] }),
   })
 })

@@ -3,17 +3,10 @@ import { spawn } from 'node:child_process'
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, test, vi } from 'vitest'
-import { CORE_SCENARIOS, runScenario } from './run-scenario.ts'
+import { runScenario } from './run-scenario.ts'
 
-test.each(CORE_SCENARIOS)('%s ends well', async (scenario) => {
-  expect((await runScenario({ scenario, small: true })).wrongs).toEqual([])
-})
-
-test('without freeze mode, the fence waits for the timed proof', async () => {
-  const { wrongs, lines } = await runScenario({ freeze: false, small: true })
-  expect(wrongs).toEqual([])
-  expect(lines.some((line) => line.includes('(timed proof)'))).toBe(true)
-  expect(lines.some((line) => line.includes('(storage proof)'))).toBe(false)
+test('an orderly shutdown of a room ends well', async () => {
+  expect((await runScenario({ scenario: 'room-shut-down', small: true })).wrongs).toEqual([])
 })
 
 test('the observer sees two writers if permits are ignored', async () => {

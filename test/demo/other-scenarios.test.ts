@@ -1,13 +1,13 @@
-/** The demo's remaining scenarios, and rules that are broken on purpose. They run on demand. */
+/** The demo's remaining scenarios, and rules that are broken on purpose. */
 import { networkInterfaces } from 'node:os'
 import { describe, expect, test } from 'vitest'
 import { mishaps } from '../../src/testbed/demo/run/mishaps.ts'
 import { scenarios } from '../../src/testbed/demo/run/scenarios.ts'
-import { CORE_SCENARIOS, runScenario } from './run-scenario.ts'
+import { runScenario } from './run-scenario.ts'
 
-const elsewhere = new Set(['room-power', ...CORE_SCENARIOS])
+const elsewhere = new Set(['room-power', 'room-shut-down'])
 
-describe('the demo, with the real agents as processes', () => {
+describe('the demo, with the real agents as processes', { tags: 'extended' }, () => {
   for (const scenario of Object.keys(scenarios).filter((name) => !elsewhere.has(name)))
     test(`ends well: ${scenario}`, async () => {
       expect((await runScenario({ scenario, small: true })).wrongs).toEqual([])
@@ -38,6 +38,13 @@ describe('the demo, with the real agents as processes', () => {
     expect((await runScenario({ ipv6: true, small: true })).wrongs).toEqual([])
   })
 
+  test('without freeze mode, the fence waits for the timed proof', async () => {
+    const { wrongs, lines } = await runScenario({ freeze: false, small: true })
+    expect(wrongs).toEqual([])
+    expect(lines.some((line) => line.includes('(timed proof)'))).toBe(true)
+    expect(lines.some((line) => line.includes('(storage proof)'))).toBe(false)
+  })
+
   test('without freeze mode, too, a node that panicked returns by itself, and every VM writes', async () => {
     expect((await runScenario({ scenario: 'node-panic', freeze: false, small: true })).wrongs).toEqual([])
   })
@@ -53,7 +60,7 @@ describe('the demo, with the real agents as processes', () => {
   })
 })
 
-describe('the observer sees a rule that is broken', () => {
+describe('the observer sees a rule that is broken', { tags: 'extended' }, () => {
   test('a volume unlocked without a committed fence: acknowledged records are missing', async () => {
     expect((await runScenario({ scenario: 'link-cut', break: 'unlock', small: true })).findings).toContain('acknowledgedRecordMissing')
   })

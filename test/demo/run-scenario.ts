@@ -3,8 +3,6 @@ import { inject } from 'vitest'
 import { runDemo } from '../../src/testbed/demo/demo.ts'
 import type { DemoResult } from '../../src/testbed/demo/run/result.ts'
 
-export const CORE_SCENARIOS = ['link-cut', 'room-shut-down', 'planned-maintenance']
-
 const { program, compileCache } = inject('bundle')
 process.env['NODE_COMPILE_CACHE'] = compileCache
 

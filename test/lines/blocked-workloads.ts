@@ -144,7 +144,6 @@ export const blockedWorkloads = scene({
   lines: [
     {
       id: 'blocked-immune-first',
-      part: 'order/blocked-immune',
       claim:
         'what is blocked, or waits without an end for its proof, is made immune before its node is out of service and before anything there is deleted',
       check: ({ writes, nodes, pods }) => {
@@ -172,7 +171,6 @@ export const blockedWorkloads = scene({
     },
     {
       id: 'blocked-outlasts-eviction',
-      part: 'order/blocked-immune',
       claim:
         'long past Kubernetes’ own eviction a blocked VM, a blocked pod and one without proof are neither deleted nor started elsewhere, and the Fence says why',
       check: ({ fence, before, pods, releasedAt }, bed) => {
@@ -201,7 +199,6 @@ export const blockedWorkloads = scene({
     },
     {
       id: 'blocked-without-immunity-keeps-its-node-in-service',
-      part: 'order/blocked-immune',
       claim:
         'a blocked pod that cannot be made immune keeps its node in service, and the Fence says why: Kubernetes evicts it, and starts it nowhere; what may go there goes',
       check: ({ pods, before, unlucky, nodes }) => {
@@ -220,7 +217,6 @@ export const blockedWorkloads = scene({
     },
     {
       id: 'blocked-terminating-keeps-its-node-in-service',
-      part: 'order/out-of-service-taint',
       claim:
         'a node on which a blocked pod is terminating already, or one has no proof, is not put out of service: Kubernetes would start it; the node beside it is',
       check: ({ taints, nodes, before, fence, last }) => {
@@ -241,7 +237,6 @@ export const blockedWorkloads = scene({
     },
     {
       id: 'blocked-goes-on-when-fresh',
-      part: 'skips/blocked',
       claim:
         'what was blocked goes on as soon as its proof and its replicas are there, the terminating one as well, and the fence finishes',
       check: async ({ done, committed }, bed) => {

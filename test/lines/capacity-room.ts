@@ -120,7 +120,6 @@ export const capacityRoom = scene<Observed>({
   lines: [
     {
       id: 'capacity-counted-before',
-      part: 'brakes/capacity-before',
       claim:
         'before anything happens, metrics show what the loss of a room would move, what is free elsewhere, and how many pods would find no node',
       check: ({ counted }) => {
@@ -134,7 +133,6 @@ export const capacityRoom = scene<Observed>({
     },
     {
       id: 'capacity-count-changes-nothing',
-      part: 'brakes/capacity-before',
       claim: 'the count reads, with the shipped rights, and writes nothing',
       check: ({ countWrites }) => {
         expect(countWrites).toEqual([])
@@ -142,7 +140,6 @@ export const capacityRoom = scene<Observed>({
     },
     {
       id: 'unplaced-in-the-scheduler-s-words',
-      part: 'brakes/unplaced-after',
       claim:
         'afterwards the Fence lists the VM and the pods that no node takes, each with the scheduler’s own reason, and leaves out what found a place',
       check: ({ unplaced, countUnplaced }, bed) => {
@@ -161,7 +158,6 @@ export const capacityRoom = scene<Observed>({
     },
     {
       id: 'unplaced-is-reported',
-      part: 'brakes/unplaced-after',
       claim: 'what no node takes is reported as it is found, and as a Kubernetes Event on the pod',
       check: async ({ events }, bed) => {
         expect(events).toContainEqual(expect.objectContaining({ kind: 'vm-unplaced', vm: `${bed.namespace}/bound` }))
@@ -178,7 +174,6 @@ export const capacityRoom = scene<Observed>({
     },
     {
       id: 'dry-run-touches-nothing',
-      part: 'brakes/brakes',
       claim: 'in a dry run the fence is decided and recorded with all its workloads, and nothing but its Fence object is written',
       check: ({ dry, uidsBefore }) => {
         expect(dry.result.outcome).toBe('finished')

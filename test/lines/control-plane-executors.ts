@@ -102,7 +102,6 @@ async function runLater(bed: Bed): Promise<Pick<ExecutorsObserved, 'older' | 'la
 export const executorLines: readonly Line<ExecutorsObserved>[] = [
   {
     id: 'brakes-dry-run',
-    part: 'brakes/brakes',
     claim: 'a dry run writes the Fence with all that it would do, and changes no node and no pod',
     check: ({ dry }) => {
       expect(dry.result.outcome).toBe('finished')
@@ -117,7 +116,6 @@ export const executorLines: readonly Line<ExecutorsObserved>[] = [
   },
   {
     id: 'transaction-two-executors',
-    part: 'transaction/plan',
     claim:
       'two agents that execute the same fence at once do not disturb each other: both finish, nothing is left and nothing is done to others',
     check: async ({ two }, bed) => {
@@ -138,7 +136,6 @@ export const executorLines: readonly Line<ExecutorsObserved>[] = [
   },
   {
     id: 'transaction-superseded',
-    part: 'transaction/plan',
     claim: 'a fence that finds the taint of a later one on a node does nothing more and says so; the later one goes through',
     check: ({ older, later, taints }) => {
       expect(older.result).toMatchObject({
@@ -152,7 +149,6 @@ export const executorLines: readonly Line<ExecutorsObserved>[] = [
   },
   {
     id: 'transaction-overtaken-by-unfence',
-    part: 'transaction/plan',
     claim:
       'a node that says that it was un-fenced later is left alone, taint and pods, while the others go on; the Fence says why and what to do about an annotation that was left over',
     check: ({ overtaken }, bed) => {

@@ -174,7 +174,6 @@ async function runSilent(bed: Bed): Promise<OutageObserved['silent']> {
 export const outageLines: readonly Line<OutageObserved>[] = [
   {
     id: 'control-plane-unreachable',
-    part: 'control-plane/unreachable',
     claim:
       'an API server that cannot be reached is tried for ever, each time after twice as long up to 10 s; the fence is kept and executed when it is there',
     check: async ({ away }, bed) => {
@@ -187,7 +186,6 @@ export const outageLines: readonly Line<OutageObserved>[] = [
   },
   {
     id: 'control-plane-dropped-in-the-middle',
-    part: 'control-plane/unreachable',
     claim: 'out of reach in the middle of the deletes, reported, and finished from there when it is back',
     check: ({ dropped }) => {
       expect(dropped).toMatchObject({ outcome: 'finished', left: 0 })
@@ -196,7 +194,6 @@ export const outageLines: readonly Line<OutageObserved>[] = [
   },
   {
     id: 'control-plane-slow',
-    part: 'control-plane/slow',
     claim: 'answers that take more than a second lower the number of calls under way, and the fence finishes',
     check: ({ slow }) => {
       expect(slow).toMatchObject({ outcome: 'finished', left: 0 })
@@ -209,7 +206,6 @@ export const outageLines: readonly Line<OutageObserved>[] = [
   },
   {
     id: 'control-plane-silent-calls',
-    part: 'control-plane/slow',
     claim:
       'a call that gets no answer is given up after the time-out and made again: of the record, of a taint, and of a delete; no pod is deleted before the taint is there',
     check: ({ silent }, bed) => {
@@ -235,10 +231,10 @@ export const outageLines: readonly Line<OutageObserved>[] = [
   },
   {
     id: 'control-plane-stale-reads',
-    part: 'control-plane/stale',
     claim:
       'while reads show an older state than writes meet, every write carries the uid or version that was read: a pod that took a lost one’s name is left alone',
-    real: { cannot: 'one kube-apiserver on one etcd answers reads as of now' },
+    // A single kube-apiserver on a single etcd never serves stale reads.
+    onlyIn: 'embedded',
     check: ({ frozen }) => {
       expect(frozen).toMatchObject({ outcome: 'finished', left: 1 })
       expect(frozen?.found).toBe(frozen?.replacement)
@@ -246,7 +242,6 @@ export const outageLines: readonly Line<OutageObserved>[] = [
   },
   {
     id: 'control-plane-stale-ready',
-    part: 'control-plane/stale',
     claim:
       'an API server that still says Ready of a dead node is not believed: an un-fence is rejected unless the kubelet renews its Lease while we look',
     check: ({ stale }, bed) => {

@@ -218,7 +218,6 @@ async function runWebhook(bed: Bed): Promise<RefusalsObserved['webhook']> {
 export const refusalLines: readonly Line<RefusalsObserved>[] = [
   {
     id: 'control-plane-forbidden-names-the-rule',
-    part: 'control-plane/forbidden',
     claim:
       'a 403 names the missing rule as a ClusterRole has it: of the Fence and its record, of every kind that is looked at, of taints, tolerations, phases, deletes and Leases',
     check: ({ lacking }) => {
@@ -228,7 +227,6 @@ export const refusalLines: readonly Line<RefusalsObserved>[] = [
   },
   {
     id: 'control-plane-forbidden-stops-in-order',
-    part: 'control-plane/forbidden',
     claim: 'without the right to taint nothing is deleted; without the right to delete, the taints are there and the pods stay',
     check: ({ tainted, lacking }) => {
       expect(tainted.withoutTaints).toBe(0)
@@ -238,7 +236,6 @@ export const refusalLines: readonly Line<RefusalsObserved>[] = [
   },
   {
     id: 'control-plane-forbidden-immunity',
-    part: 'control-plane/forbidden',
     claim:
       'without the right to change pods nothing that is blocked becomes immune, so its node stays in service, and the Fence names the rule; the node beside it does not',
     check: ({ unchanged }, bed) => {
@@ -254,7 +251,6 @@ export const refusalLines: readonly Line<RefusalsObserved>[] = [
   },
   {
     id: 'control-plane-forbidden-leases-and-events',
-    part: 'control-plane/forbidden',
     claim: 'without the right to see Leases or to write Events a fence is executed all the same, and what is missing is reported once',
     check: ({ withoutLeases, lacking }) => {
       expect(withoutLeases).toMatchObject({ outcome: 'finished', left: 0 })
@@ -268,7 +264,6 @@ export const refusalLines: readonly Line<RefusalsObserved>[] = [
   },
   {
     id: 'control-plane-webhook-silent',
-    part: 'control-plane/webhooks',
     claim:
       'deletes that wait for a webhook that never answers keep nothing else waiting, are reported with its text, and are done when it is gone',
     check: ({ webhook }, bed) => {

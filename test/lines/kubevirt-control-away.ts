@@ -58,7 +58,6 @@ export const kubevirtControlAway = scene<ControlAway>({
   lines: [
     {
       id: 'kubevirt-away-others-served',
-      part: 'kubevirt/controllers-lost',
       claim:
         'while virt-api and virt-controller are away, other workloads move all the same, the VMs are waited for, and no event claims that the API server is away',
       check: async ({ phasesWhileAway, eventWhileAway, fenceWhileAway }) => {
@@ -72,7 +71,6 @@ export const kubevirtControlAway = scene<ControlAway>({
     },
     {
       id: 'kubevirt-away-touched',
-      part: 'kubevirt/virt-api-stale',
       claim:
         'once virt-api answers a dry run again, instances that still count as Running are touched, so that virt-controller comes back to them',
       check: async ({ writes, uids }, bed) => {
@@ -93,7 +91,6 @@ export const kubevirtControlAway = scene<ControlAway>({
     },
     {
       id: 'kubevirt-away-and-back',
-      part: 'kubevirt/controllers-lost',
       claim: 'when KubeVirt is back every VM comes back, the Manual one by one start',
       check: async ({ result, uids, events }, bed) => {
         expect(result).toMatchObject({ outcome: 'finished', failed: [], blocked: [] })

@@ -95,7 +95,6 @@ export const kubevirtControlLost = scene<ControlLost>({
   lines: [
     {
       id: 'kubevirt-control-pods-first',
-      part: 'kubevirt/controllers-lost',
       claim: 'virt-api’s and virt-controller’s pods in the lost room are cleared before any VM',
       check: async ({ writes, lostController }) => {
         const cleared = writes.flatMap(({ verb, path }) =>
@@ -108,7 +107,6 @@ export const kubevirtControlLost = scene<ControlLost>({
     },
     {
       id: 'kubevirt-virt-controller-lost',
-      part: 'kubevirt/controllers-lost',
       claim: 'the Lease of a virt-controller that was lost with the room is released, its standby leads, and the VMs come back',
       check: async ({ events, lostController, leader, result }, bed) => {
         expect(events).toContainEqual(
@@ -122,7 +120,6 @@ export const kubevirtControlLost = scene<ControlLost>({
     },
     {
       id: 'kubevirt-virt-api-hangs',
-      part: 'kubevirt/virt-api-stale',
       claim: 'while calls still go to the virt-api that was lost and hang, VMs are cleared all the same, and then waited for',
       check: async ({ eventWhileHanging }) => {
         expect(eventWhileHanging.filter((kind) => kind === 'pod-cleared').length).toBeGreaterThanOrEqual(5)
@@ -131,9 +128,9 @@ export const kubevirtControlLost = scene<ControlLost>({
     },
     {
       id: 'kubevirt-virt-api-endpoint-goes',
-      part: 'kubevirt/virt-api-stale',
       claim: 'clearing virt-api’s dead pod takes its address from the Service’s endpoints, before Kubernetes calls the node not ready',
-      embedded: { cannot: 'it has no controller of EndpointSlices' },
+      // The embedded cluster has no EndpointSlice controller.
+      onlyIn: 'real',
       check: async ({ endpoints }) => {
         expect(endpoints?.[0]).toHaveLength(1)
         expect(endpoints?.[1]).toEqual([])

@@ -131,7 +131,6 @@ export const kubevirtInstances = scene<Instances>({
   lines: [
     {
       id: 'kubevirt-hot-plug-comes-along',
-      part: 'kubevirt/hot-plug',
       claim: 'a VM with a hot-plugged volume comes back with it; its attachment pod is left to follow its launcher',
       check: async (observed, bed) => {
         await expectMoved(observed, bed, 'plugged')
@@ -151,7 +150,6 @@ export const kubevirtInstances = scene<Instances>({
     },
     {
       id: 'kubevirt-migration-source-lost',
-      part: 'kubevirt/migration-source',
       claim: 'a VM whose migration left the lost room starts anew: its target is no rescue, and KubeVirt takes that away itself',
       check: async (observed, bed) => {
         await expectMoved(observed, bed, 'leaving')
@@ -164,7 +162,6 @@ export const kubevirtInstances = scene<Instances>({
     },
     {
       id: 'kubevirt-migration-target-lost',
-      part: 'kubevirt/migration-target',
       claim:
         'a VM that was moving into the lost room goes on where it is, in the same instance; its target there is cleared, so that the migration fails',
       check: async (observed, bed) => {
@@ -180,7 +177,6 @@ export const kubevirtInstances = scene<Instances>({
     },
     {
       id: 'kubevirt-start-backoff-skipped',
-      part: 'kubevirt/start-backoff',
       claim: 'a VM that was starting when the room died need not wait out KubeVirt’s back-off for it: that is taken away once',
       check: async (observed, bed) => {
         await expectMoved(observed, bed, 'booting')
@@ -192,7 +188,6 @@ export const kubevirtInstances = scene<Instances>({
     },
     {
       id: 'kubevirt-start-backoff-manual',
-      part: 'kubevirt/start-backoff',
       claim: 'a Manual VM that was starting when the room died is started again: nothing else would',
       check: async (observed, bed) => {
         await expectMoved(observed, bed, 'booting-manual')
@@ -201,7 +196,6 @@ export const kubevirtInstances = scene<Instances>({
     },
     {
       id: 'kubevirt-once-restarted',
-      part: 'kubevirt/once',
       claim:
         'with the policy to restart them, a VM of strategy Once comes back: its failed instance is deleted, by its uid, and no other instance ever is',
       check: async (observed, bed) => {
@@ -214,7 +208,6 @@ export const kubevirtInstances = scene<Instances>({
     },
     {
       id: 'kubevirt-stopped-meanwhile-stays',
-      part: 'kubevirt/manual',
       claim: 'a VM that an operator was stopping when the room died is stopped, not started elsewhere',
       check: async (observed, bed) => {
         expect(record(observed, 'stopping')).toMatchObject({ state: 'stopped', reason: expect.stringContaining('being stopped') as string })
@@ -225,7 +218,6 @@ export const kubevirtInstances = scene<Instances>({
     },
     {
       id: 'kubevirt-bare-instance-reported',
-      part: 'kubevirt/bare-instance',
       claim: 'an instance without a VM is cleared and reported as failed, for nothing starts it again',
       check: async (observed, bed) => {
         const reason = expect.stringContaining('without a VirtualMachine') as string
@@ -244,7 +236,6 @@ export const kubevirtInstances = scene<Instances>({
     },
     {
       id: 'kubevirt-pool',
-      part: 'kubevirt/pools-and-sets',
       claim: 'the VMs of a pool come back each as itself',
       check: async (observed, bed) => {
         expect([...observed.poolVms.keys()].toSorted()).toEqual(['farm-0', 'farm-1'])
@@ -256,7 +247,6 @@ export const kubevirtInstances = scene<Instances>({
     },
     {
       id: 'kubevirt-replica-set',
-      part: 'kubevirt/pools-and-sets',
       claim: 'the instances of a replica set are each followed to the one that the set runs in its place',
       check: async (observed, bed) => {
         const running = await setRuns(bed, 'crowd', LIVING_ROOM, 2)
@@ -276,7 +266,6 @@ export const kubevirtInstances = scene<Instances>({
     },
     {
       id: 'kubevirt-each-ends-with-a-reason',
-      part: 'kubevirt/followed',
       claim: 'of instances of every kind, none is left between: each runs on a survivor, or is stopped or failed with a reason',
       check: async ({ status, result }) => {
         expect(result.outcome).toBe('finished')

@@ -3,15 +3,13 @@ import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
 import { editedFiles } from '../support/mutation.ts'
 import { scenes } from './all.ts'
-import { elsewhere } from './lines.ts'
+import { linesIn } from './lines.ts'
 import { mutations } from './line-mutations.ts'
 
 const root = fileURLToPath(new URL('../../', import.meta.url))
 
 test('every line of the embedded world has a mutation, and each mutation such a line', () => {
-  const observed = scenes.flatMap((scene) =>
-    scene.lines.flatMap((line) => (elsewhere(scene, line, 'embedded') === undefined ? [line.id] : [])),
-  )
+  const observed = scenes.flatMap((scene) => linesIn('embedded', scene).map(({ id }) => id))
   expect([...new Set(mutations.map(({ line }) => line))].toSorted()).toEqual(observed.toSorted())
 })
 

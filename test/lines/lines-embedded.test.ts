@@ -5,5 +5,5 @@ import { openEmbeddedWorld } from './embedded-world.ts'
 import { runScenes } from './lines.ts'
 
 describe('on the embedded API server', () => {
-  runScenes('embedded', scenes, { open: openEmbeddedWorld, close: async (world) => world.close(), areApart: true })
+  runScenes('embedded', scenes, { open: openEmbeddedWorld, close: async (world) => world.close(), optionsOf: () => ({ concurrent: true }) })
 })

@@ -24,7 +24,6 @@ export const withoutKubeVirt = scene({
   lines: [
     {
       id: 'kubevirt-not-installed',
-      part: 'kubevirt/no-kubevirt',
       claim: 'a cluster without KubeVirt is served all the same: its other workloads come back, and the fence finishes',
       check: async ({ result, events, committed }, bed) => {
         const missing = await bed.api.list('/apis/kubevirt.io/v1/virtualmachines').catch((error: unknown) => isApiError(error, 404))

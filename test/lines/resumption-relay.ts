@@ -178,7 +178,6 @@ export const resumption = scene({
   lines: [
     {
       id: 'resumed-at-every-write',
-      part: 'transaction/resumed',
       claim:
         'the executor is killed just before and just after every single write, those of its record among them, and each time another one goes on to the end',
       check: async ({ deaths, fence }, bed) => {
@@ -198,7 +197,6 @@ export const resumption = scene({
     },
     {
       id: 'resumed-knows-what-was',
-      part: 'transaction/resumed',
       claim:
         'what was true before the fence, and when it began, stands in the record until the end, whoever went on: uid, node, runStrategy, whether it ran',
       check: ({ fence, uids, startedAt }, bed) => {
@@ -214,7 +212,6 @@ export const resumption = scene({
     },
     {
       id: 'resumed-does-nothing-twice',
-      part: 'transaction/resumed',
       claim: 'however often it was taken over, each VM and pod was started once again and no more, and each node has each taint once',
       check: async ({ uids, executors }, bed) => {
         const { log, namespace, api } = bed

@@ -151,7 +151,6 @@ export const rolledBack = scene({
   lines: [
     {
       id: 'control-plane-rolled-back-fence',
-      part: 'control-plane/rolled-back',
       claim:
         'the API server comes back from a backup of before the fence: the executor notices, the Fence is written again with what it knew, and so are the taints',
       check: ({ fences: { before, after }, taints, committed }) => {
@@ -167,7 +166,6 @@ export const rolledBack = scene({
     },
     {
       id: 'control-plane-rolled-back-workloads',
-      part: 'control-plane/rolled-back',
       claim:
         'what the backup shows on the dead nodes again is cleared again, what was blocked is made immune again, and in the end all of it runs elsewhere',
       check: async ({ result, blocked, blockedAfter }, bed) => {

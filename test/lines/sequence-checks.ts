@@ -51,7 +51,6 @@ const deletedAt = (writes: readonly Write[], prefix: string): number =>
 export const orderLines: readonly Line<Room>[] = [
   {
     id: 'order-fenced-on-all-nodes-first',
-    part: 'order/fenced-taint',
     claim: 'every node of the fence is tainted roomfence.io/fenced with the epoch, NoSchedule, before anything else is done in the cluster',
     check: async ({ writes, committed }, bed) => {
       const fenced = committed.nodes.map((node) =>
@@ -70,7 +69,6 @@ export const orderLines: readonly Line<Room>[] = [
   },
   {
     id: 'order-out-of-service-before-any-delete-there',
-    part: 'order/before-any-delete',
     claim: 'a node has both taints before any pod of it is deleted',
     check: ({ writes, committed }, bed) => {
       for (const node of committed.nodes) {
@@ -91,7 +89,6 @@ export const orderLines: readonly Line<Room>[] = [
   },
   {
     id: 'order-out-of-service-is-no-schedule',
-    part: 'order/out-of-service-taint',
     claim: 'the out-of-service taint is ours by its value and NoSchedule: Kubernetes deletes no replacement by name because of it',
     check: async ({ committed }, bed) => {
       for (const node of committed.nodes)
@@ -102,7 +99,6 @@ export const orderLines: readonly Line<Room>[] = [
   },
   {
     id: 'order-taints-carry-the-version',
-    part: 'order/foreign-taints',
     claim: 'each taint is written with the version of the node that was read, and again after somebody else wrote the list in between',
     check: ({ writes, committed }) => {
       const taints = writes.filter(isNodeWrite)
@@ -113,7 +109,6 @@ export const orderLines: readonly Line<Room>[] = [
   },
   {
     id: 'order-foreign-taints-kept',
-    part: 'order/foreign-taints',
     claim: 'taints of others stay on the node, those that came meanwhile among them',
     check: async ({ committed }, bed) => {
       const keys = (await nodeTaints(bed, committed.nodes[0] ?? '')).map(({ key }) => key)
@@ -122,7 +117,6 @@ export const orderLines: readonly Line<Room>[] = [
   },
   {
     id: 'order-control-pods-first',
-    part: 'order/control-pods-first',
     claim: 'pods that others need to come back (control pods) are deleted before any VM',
     check: ({ writes }) => {
       const control = deletedAt(writes, 'control-')
@@ -132,7 +126,6 @@ export const orderLines: readonly Line<Room>[] = [
   },
   {
     id: 'order-vms-by-annotation-and-class',
-    part: 'order/vm-waves',
     claim: 'VMs are deleted by priority, wave by wave: the annotation, else the value of the PriorityClass',
     check: ({ writes, status }) => {
       const vms = writes.filter(isPodDelete).flatMap((write) => vmOf(write) ?? [])
@@ -147,7 +140,6 @@ export const orderLines: readonly Line<Room>[] = [
   },
   {
     id: 'order-stateful-after-vms-then-the-rest',
-    part: 'order/stateful-then-rest',
     claim: 'after the VMs come other stateful pods, then Jobs, then everything else',
     check: ({ writes }) => {
       const lastVm = writes.findLastIndex((write) => isPodDelete(write) && vmOf(write) !== undefined)
@@ -161,7 +153,6 @@ export const orderLines: readonly Line<Room>[] = [
   },
   {
     id: 'order-deletes-name-the-uid',
-    part: 'order/uid-preconditions',
     claim: 'every pod is deleted with grace 0 under the uid that was seen, and nothing that runs in the other room is deleted',
     check: ({ writes, uids }, bed) => {
       const deletes = writes.filter(isPodDelete)
@@ -179,7 +170,6 @@ export const orderLines: readonly Line<Room>[] = [
   },
   {
     id: 'order-gone-is-done',
-    part: 'order/gone-or-replaced',
     claim: 'a pod that somebody else deleted first (404) counts as done',
     check: ({ writes, events }, { namespace }) => {
       expect(writes.filter((write) => isPodDelete(write) && podName(write) === 'removed').map(({ outcome }) => outcome)).toEqual([
@@ -190,7 +180,6 @@ export const orderLines: readonly Line<Room>[] = [
   },
   {
     id: 'order-replacement-left-alone',
-    part: 'order/gone-or-replaced',
     claim: 'a pod of that name with another uid (409) is left alone: it is the replacement',
     check: async ({ writes, events, uids }, bed) => {
       expect(writes.filter((write) => isPodDelete(write) && podName(write) === 'taken-0').map(({ outcome }) => outcome)).toEqual([

@@ -70,7 +70,6 @@ export const orderPressure = scene({
   lines: [
     {
       id: 'order-retry-after-honoured',
-      part: 'order/concurrency',
       claim: 'after a 429 nothing more is begun until the time that Retry-After asks for is over, and then everything is done',
       check: async ({ deletes, events, result, refusedAtMs, resumedAtMs }, bed) => {
         const refused = deletes.findIndex(({ status }) => status === 429)
@@ -84,7 +83,6 @@ export const orderPressure = scene({
     },
     {
       id: 'order-concurrency-bounded-and-halved',
-      part: 'order/concurrency',
       claim: 'calls under way at once are bounded, and a 429 halves their number',
       check: ({ calls, resumedAtMs }) => {
         const inFlightAt = (atMs: number): number => calls.filter((call) => call.startedAtMs <= atMs && atMs < call.endedAtMs).length

@@ -97,7 +97,6 @@ export const orderProofs = scene({
   lines: [
     {
       id: 'order-out-of-service-node-by-node',
-      part: 'order/out-of-service-taint',
       claim:
         'each node gets the out-of-service taint for itself when its storage workloads have their proof: a node that waits does not keep the other one',
       check: ({ soon, late, waiting, keysWhileWaiting }, bed) => {
@@ -116,7 +115,6 @@ export const orderProofs = scene({
     },
     {
       id: 'order-nothing-with-storage-goes-unproved',
-      part: 'order/out-of-service-taint',
       claim:
         'a VM and a StatefulSet pod stay where they are without a proof, the Fence says what each node and workload waits for, and they go when it comes',
       check: async ({ late, waiting, lateUids, lateUidsWhileWaiting, result }, bed) => {
@@ -136,7 +134,6 @@ export const orderProofs = scene({
     },
     {
       id: 'order-without-storage-no-wait',
-      part: 'order/out-of-service-taint',
       claim: 'a pod that has no storage and may run twice needs no proof: it is replaced while others on its node still wait',
       check: ({ lateUids, lateUidsWhileWaiting }) => {
         expect(lateUidsWhileWaiting.get('late-web')).toBeDefined()
@@ -145,7 +142,6 @@ export const orderProofs = scene({
     },
     {
       id: 'kubevirt-leases-need-the-proof',
-      part: 'kubevirt/leases',
       claim: 'a leader Lease is released only with the proof that its holder’s node has stopped',
       check: ({ holders, late }) => {
         expect(holders).toEqual([`${late}_1`, ''])

@@ -32,7 +32,6 @@ export const orderWaves = scene({
   lines: [
     {
       id: 'order-wave-size-and-readiness-gate',
-      part: 'order/wave-size',
       claim:
         'with the readiness gate a wave of VMs is deleted only when every VM of the wave before runs again; the wave’s size can be set, and is 20 by default',
       check: ({ result, events }, { namespace }) => {
@@ -56,7 +55,6 @@ export const orderWaves = scene({
     },
     {
       id: 'order-waves-in-the-cluster',
-      part: 'order/wave-size',
       claim: 'the API server saw it so, too: no launcher of a wave is deleted before the instances of the wave before are Running',
       check: (_, bed) => {
         const { log, namespace } = bed
@@ -78,7 +76,6 @@ export const orderWaves = scene({
     },
     {
       id: 'kubevirt-once-restarted-by-policy',
-      part: 'kubevirt/once',
       claim: 'a VM of strategy Once runs again where the policy says so: its failed instance, and no other, is deleted by uid',
       check: async ({ writes, onceUid }, bed) => {
         const deletes = writes.filter(({ verb, path }) => verb === 'delete' && path.includes('/virtualmachineinstances/'))

@@ -4,7 +4,7 @@ import type { FailoverResult } from '../../src/failover/run/progress.ts'
 import type { UnfenceResult } from '../../src/unfence/unfence.ts'
 import { nodeId } from '../../src/protocol/ids.ts'
 import type { Bed, FenceObject, ObservedFailover } from './bed.ts'
-import { type LineElsewhere, scene } from './lines.ts'
+import { scene } from './lines.ts'
 import { createDeployment, createStatefulSet, createVm } from './line-objects.ts'
 import { nodesReady } from './readiness.ts'
 import type { AnyObject } from './recording.ts'
@@ -91,7 +91,6 @@ export const singleNode = scene<Observed>({
   lines: [
     {
       id: 'single-node-same-path',
-      part: 'single-node/same-path',
       claim:
         'a node of a room that lives goes the same way: fenced, out of service, cleared, its VM and pods run on other nodes, its Fence finishes',
       check: ({ result, fence, lost, movedTo, nodes }, bed) => {
@@ -105,7 +104,6 @@ export const singleNode = scene<Observed>({
     },
     {
       id: 'single-node-room-mates-untouched',
-      part: 'single-node/same-path',
       claim: 'the other nodes of its room are not touched: no taint, no pod deleted, and they may take what moves',
       check: ({ nodes, lost, mate, matesBefore, matesAfter, writes }) => {
         for (const [name, node] of nodes) if (name !== lost) expect(ourKeys(node)).toEqual([])
@@ -116,7 +114,6 @@ export const singleNode = scene<Observed>({
     },
     {
       id: 'unfence-of-one-node',
-      part: 'unfence/node',
       claim: 'one node alone is un-fenced by the same checks, and has no taint of ours then',
       check: ({ back, nodeBack }) => {
         expect(back.outcome).toBe('unfenced')
@@ -125,67 +122,3 @@ export const singleNode = scene<Observed>({
     },
   ],
 })
-
-/** Decided by the agents' votes, before an API server is asked for anything. */
-const voted = (test: string, file = 'src/protocol/proposal.brakes.test.ts'): Pick<LineElsewhere, 'embedded' | 'real'> => ({
-  embedded: { file, test },
-  real: { cannot: 'no API server has a part in it: the agents decide it by their votes' },
-})
-
-export const brakeLines = [
-  {
-    id: 'single-node-brake',
-    part: 'single-node/own-brake',
-    claim: 'nodes of a room that lives are fenced one by one up to a share of their room, and no further',
-    ...voted('are fenced one by one up to the share of their room, and no further'),
-  },
-  {
-    id: 'single-node-brake-is-reported',
-    part: 'single-node/own-brake',
-    claim: 'what the brake stops is reported',
-    ...voted('are not proposed beyond it, which is logged'),
-  },
-  {
-    id: 'brake-share-of-nodes',
-    part: 'brakes/brakes',
-    claim: 'a room that is lost whole is limited by votes alone, however large it is',
-    ...voted('is limited by votes alone, however large it is'),
-  },
-  {
-    id: 'brake-never-both-rooms',
-    part: 'brakes/brakes',
-    claim: 'both rooms are never fenced',
-    ...voted('is never the last one: whoever remains to vote is alive itself'),
-  },
-  {
-    id: 'brake-api-away',
-    part: 'brakes/brakes',
-    claim: 'an API server that is away while the nodes are heard is no loss of a room',
-    ...voted('is not fenced because an API server is away while the nodes are heard'),
-  },
-  {
-    id: 'brake-paused',
-    part: 'brakes/brakes',
-    claim: 'while an operator has suspended fencing nothing is fenced but by an operator confirmation',
-    ...voted(
-      'while it is suspended is vetoed, with who suspended it, but for a forced epoch',
-      'src/protocol/step.operator-requests.test.ts',
-    ),
-  },
-  {
-    id: 'brake-maintenance',
-    part: 'brakes/brakes',
-    claim:
-      'a node in maintenance consents to its fence once its agent has killed what ran there, and stays fenced until the maintenance is over',
-    ...voted(
-      'kills what it contains, consents to its fence, and does not come back before the maintenance is over',
-      'src/protocol/step.operator-requests.test.ts',
-    ),
-  },
-  {
-    id: 'brake-without-majority',
-    part: 'brakes/brakes',
-    claim: 'a survivor without a majority fences nobody: it has no permit, and without one nothing is proposed',
-    ...voted('not without a permit', 'src/protocol/proposal.test.ts'),
-  },
-] as const satisfies readonly LineElsewhere[]

@@ -30,13 +30,11 @@ async function expectImmune(bed: Bed, name: string): Promise<void> {
 export const skipLines: readonly Line<Room>[] = [
   {
     id: 'skip-mirror-pods',
-    part: 'skips/mirror',
     claim: 'a mirror pod (of a static pod) is skipped, and the event says why',
     check: async (observed, bed) => expectLeftAlone(observed, bed, 'mirror', /static pod/),
   },
   {
     id: 'skip-daemonset-pods',
-    part: 'skips/daemonset',
     claim: 'pods of DaemonSets stay with their nodes, and the event says why',
     check: async (observed, bed) => {
       const names = [...observed.uids.keys()].filter((name) => name.startsWith('everywhere-'))
@@ -50,13 +48,11 @@ export const skipLines: readonly Line<Room>[] = [
   },
   {
     id: 'skip-pods-that-tolerate-everything',
-    part: 'skips/tolerates-everything',
     claim: 'a pod that tolerates every taint is skipped, and the event says why',
     check: async (observed, bed) => expectLeftAlone(observed, bed, 'stays', /tolerates every taint/),
   },
   {
     id: 'skip-pods-that-tolerate-our-taints',
-    part: 'skips/tolerates-everything',
     claim:
       'a StatefulSet’s pod that tolerates our taints but not eviction is left alone, since its replacement could be placed there again, made immune and recorded as skipped',
     check: async (observed, bed) => {
@@ -67,7 +63,6 @@ export const skipLines: readonly Line<Room>[] = [
   },
   {
     id: 'skip-opted-out-pods',
-    part: 'skips/opted-out',
     claim: 'an opted-out pod is left alone, made immune to Kubernetes’ own eviction, and recorded as skipped',
     check: async (observed, bed) => {
       await expectLeftAlone(observed, bed, 'opted-out', /opted out/)
@@ -77,7 +72,6 @@ export const skipLines: readonly Line<Room>[] = [
   },
   {
     id: 'skip-opted-out-vms',
-    part: 'skips/opted-out',
     claim: 'an opted-out VM keeps its instance and its launcher pod, and is recorded as skipped',
     check: async (observed, bed) => {
       const vmi = await bed.vmiRuns('left-alone', DEAD_ROOM)
@@ -89,7 +83,6 @@ export const skipLines: readonly Line<Room>[] = [
   },
   {
     id: 'jobs-fail-before-they-go',
-    part: 'skips/jobs',
     claim:
       'a Job’s pod gets phase Failed and the condition DisruptionTarget before it is deleted, so that the Job makes another and counts it, unless its policy ignores disruptions',
     check: async ({ writes, uids }, bed) => {
@@ -116,7 +109,6 @@ export const skipLines: readonly Line<Room>[] = [
   },
   {
     id: 'finalizers-of-others-stay',
-    part: 'skips/finalizers',
     claim: 'a finalizer of others is never taken off a pod: the pod is reported as stuck, with the finalizer’s name',
     check: async ({ writes, uids, status }, bed) => {
       const pod = await bed.api.get(`/api/v1/namespaces/${bed.namespace}/pods/kept`)

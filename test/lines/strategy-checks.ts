@@ -18,7 +18,6 @@ const starts = ({ writes }: Room, name: string): number =>
 export const strategyLines: readonly Line<Room>[] = [
   {
     id: 'kubevirt-always',
-    part: 'kubevirt/always',
     claim: 'a VM of strategy Always comes back by itself in another instance, and no start is asked for',
     check: async (observed, bed) => {
       await expectMoved(observed, bed, 'always')
@@ -27,7 +26,6 @@ export const strategyLines: readonly Line<Room>[] = [
   },
   {
     id: 'kubevirt-rerun-on-failure',
-    part: 'kubevirt/rerun-on-failure',
     claim: 'a VM of strategy RerunOnFailure comes back by itself in another instance, and no start is asked for',
     check: async (observed, bed) => {
       await expectMoved(observed, bed, 'rerun')
@@ -36,7 +34,6 @@ export const strategyLines: readonly Line<Room>[] = [
   },
   {
     id: 'kubevirt-manual-started-once',
-    part: 'kubevirt/manual',
     claim: 'a VM of strategy Manual that ran is started once, by its start call',
     check: async (observed, bed) => {
       await expectMoved(observed, bed, 'manual')
@@ -46,7 +43,6 @@ export const strategyLines: readonly Line<Room>[] = [
   },
   {
     id: 'kubevirt-manual-idle-stays',
-    part: 'kubevirt/manual',
     claim: 'a VM of strategy Manual that did not run is not started',
     check: async (observed, bed) => {
       expect(starts(observed, 'idle')).toBe(0)
@@ -59,7 +55,6 @@ export const strategyLines: readonly Line<Room>[] = [
   },
   {
     id: 'kubevirt-control-label',
-    part: 'kubevirt/manual',
     claim:
       'a VM whose template has a control label, and so its launcher, is a VM all the same: it has its turn, is followed, and being Manual is started',
     check: async (observed, bed) => {
@@ -69,7 +64,6 @@ export const strategyLines: readonly Line<Room>[] = [
   },
   {
     id: 'kubevirt-once-left',
-    part: 'kubevirt/once',
     claim: 'a VM of strategy Once is not started again unless the policy says so, and the record says why',
     check: async (observed, bed) => {
       const once = observed.status.workloads.find(({ name }) => name === 'once')
@@ -85,7 +79,6 @@ export const strategyLines: readonly Line<Room>[] = [
   },
   {
     id: 'kubevirt-halted-stays',
-    part: 'kubevirt/halted',
     claim: 'a Halted VM stays halted: it has no instance, and its strategy is as before',
     check: async (observed, bed) => {
       expect(starts(observed, 'halted')).toBe(0)
@@ -102,7 +95,6 @@ export const strategyLines: readonly Line<Room>[] = [
   },
   {
     id: 'kubevirt-receiver-stays',
-    part: 'kubevirt/wait-as-receiver',
     claim:
       'a VM of strategy WaitAsReceiver that waits for a migration from another cluster is left as it is: no call, no record, its waiting instance untouched',
     check: async (observed, bed) => {
@@ -121,7 +113,6 @@ export const strategyLines: readonly Line<Room>[] = [
   },
   {
     id: 'kubevirt-followed-until-running',
-    part: 'kubevirt/followed',
     claim:
       'each VM of the room is followed by the uid of its lost instance until another one runs on a survivor, whose name is recorded, or a reason why not',
     check: async ({ status, uids, events }, bed) => {
@@ -150,7 +141,6 @@ export const strategyLines: readonly Line<Room>[] = [
   },
   {
     id: 'kubevirt-nothing-is-stopped',
-    part: 'kubevirt/followed',
     claim: 'no VM is ever asked to stop or to restart, and a VM that ran elsewhere keeps its instance',
     check: async ({ writes, uids }, bed) => {
       expect(writes.filter(({ path }) => /\/virtualmachines\/[^/]+\/(?:stop|restart)$/.test(path))).toEqual([])
@@ -159,7 +149,6 @@ export const strategyLines: readonly Line<Room>[] = [
   },
   {
     id: 'kubevirt-leader-leases-released',
-    part: 'kubevirt/leases',
     claim: 'a leader Lease whose holder died with the room is released; one of a living holder is not',
     check: async ({ events, status }, bed) => {
       const holder = async (name: string): Promise<string | undefined> =>

@@ -24,7 +24,6 @@ const workloadsIn = ({ body }: Write): readonly FenceWorkload[] =>
 export const transactionLines: readonly Line<Room>[] = [
   {
     id: 'transaction-fence-object',
-    part: 'transaction/fence-object',
     claim: 'the Fence is cluster-scoped, with a schema, a status subresource and printer columns',
     check: async (_, { api }) => {
       const { spec } = await api.get<Definition>('/apis/apiextensions.k8s.io/v1/customresourcedefinitions/fences.roomfence.io')
@@ -39,7 +38,6 @@ export const transactionLines: readonly Line<Room>[] = [
   },
   {
     id: 'transaction-fence-shows-all',
-    part: 'transaction/fence-object',
     claim:
       'the Fence shows every node with its proof and taints, every workload with its state, proof, reason and time, released Leases and what is stuck',
     check: async ({ committed, writes }, bed) => {
@@ -77,7 +75,6 @@ export const transactionLines: readonly Line<Room>[] = [
   },
   {
     id: 'transaction-written-before-acting',
-    part: 'transaction/written-first',
     claim:
       'the Fence object is there before the first taint, and a workload stands in it as ordered, with its proof, before its pod is deleted',
     check: ({ writes, uids }) => {
@@ -97,7 +94,6 @@ export const transactionLines: readonly Line<Room>[] = [
   },
   {
     id: 'transaction-idempotent',
-    part: 'transaction/plan',
     claim: 'executed again by another agent, a fence of which everything is done changes nothing in the cluster but its own record',
     check: ({ again, committed }) => {
       expect(again.committed.id).toBe(committed.id)

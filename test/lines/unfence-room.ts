@@ -145,7 +145,6 @@ export const unfenceRoom = scene<Observed>({
   lines: [
     {
       id: 'unfence-rejected-while-off',
-      part: 'unfence/checks',
       claim:
         'while the room is off its un-fence is rejected: not Ready or not fresh, no statement of a kill, no report of its replicas; the reply with its next step is on each node, and as an event',
       check: ({ whileOff, answer, rejectionEvents }, bed) => {
@@ -157,7 +156,6 @@ export const unfenceRoom = scene<Observed>({
     },
     {
       id: 'unfence-needs-the-kill',
-      part: 'unfence/checks',
       claim:
         'a room that was booted anew is refused, by force, too, as long as its agents do not state that they killed under this fence; nobody is asked for an epoch before the checks hold',
       check: ({ withoutKill, askedForAnEpoch }, bed) => {
@@ -167,7 +165,6 @@ export const unfenceRoom = scene<Observed>({
     },
     {
       id: 'unfence-of-a-room',
-      part: 'unfence/room',
       claim:
         'un-fenced, every node of the room has lost our taints and kept all others, and who, when and under which epoch is in the Fence and on the node',
       check: ({ firstBack, nodesBack, firstStatus, first }, bed) => {
@@ -186,7 +183,6 @@ export const unfenceRoom = scene<Observed>({
     },
     {
       id: 'no-failback',
-      part: 'unfence/no-failback',
       claim: 'nothing is moved back: VM and pods that prefer the room that came back stay where they run',
       check: ({ placesBefore, placesAfter }) => {
         expect(placesAfter).toEqual(placesBefore)
@@ -195,7 +191,6 @@ export const unfenceRoom = scene<Observed>({
     },
     {
       id: 'flapping-is-reported',
-      part: 'unfence/flapping',
       claim:
         'a room that is fenced again soon after its un-fence is reported as flapping: in the Fence with the time from which its un-fence is accepted, as progress, and as an event on each node',
       check: ({ flappingStatus, second, firstStatus, flappingEvents }, bed) => {
@@ -208,7 +203,6 @@ export const unfenceRoom = scene<Observed>({
     },
     {
       id: 'flapping-waits',
-      part: 'unfence/flapping',
       claim: 'its un-fence is rejected until the back-off is over, with the time on the node and as an event, and accepted after it',
       check: ({ tooEarly, earlyAnswer, rejectionEvents, inTime }, bed) => {
         expect(checksOf(tooEarly)).toContain(`${bed.nodesOf()[0] ?? ''} flapping`)
@@ -219,7 +213,6 @@ export const unfenceRoom = scene<Observed>({
     },
     {
       id: 'flapping-forced',
-      part: 'unfence/flapping',
       claim: '“force” overrides the back-off, and the Fence records that it did',
       check: ({ forced, secondStatus }, bed) => {
         const [first = ''] = bed.nodesOf()

@@ -124,7 +124,6 @@ export const volumesRoom = scene<Observed>({
   lines: [
     {
       id: 'attachments-watched-until-gone',
-      part: 'volumes/attachments',
       claim:
         'the Fence lists what is still attached to the lost nodes, does not finish before the last of it is gone, and is empty then; roomfence itself detaches nothing',
       check: ({ seen, late, end, result, deletedByUs }, bed) => {
@@ -137,7 +136,6 @@ export const volumesRoom = scene<Observed>({
     },
     {
       id: 'attachment-past-its-deadline-is-reported',
-      part: 'volumes/deadline',
       claim:
         'past the deadline an attachment is reported with the finalizers that keep it: in the Fence, as progress and as an event on its node',
       check: ({ late, events, lateEvents, seen }, bed) => {
@@ -154,7 +152,6 @@ export const volumesRoom = scene<Observed>({
     },
     {
       id: 'access-modes-distinguished',
-      part: 'volumes/access-modes',
       claim:
         'a ReadWriteOnce volume that stays attached keeps its new pod from running elsewhere, and is reported as blocking; a ReadWriteMany one does neither',
       check: ({ seen, hasRunWhileKept, late }, bed) => {
@@ -166,7 +163,6 @@ export const volumesRoom = scene<Observed>({
     },
     {
       id: 'claim-made-again',
-      part: 'volumes/claims',
       claim:
         'of a claim that was deleted and made again, proof and data gate are asked about the volume that it has, not about the released one that still names it',
       check: ({ asked }) => {

@@ -30,7 +30,7 @@ async function expectGoodEnd(scenario: string): Promise<void> {
   expect(wrongs).toEqual([])
 }
 
-test('a room loses its power: its VMs write in the other one, and it returns', async () => {
+test('a room loses its power: its VMs write in the other one, and it returns', { tags: 'extended' }, async () => {
   await expectGoodEnd('room-power')
 })
 
