@@ -82,6 +82,7 @@ export function createFactCollector(context: AgentContext, subsystems: Subsystem
     losses: report.losses(),
     lossesProblem: report.problem(),
     protection: report.protection(),
+    ...report.versions(),
     blindness: guard.blindness(),
     openVolumes: [...new Set(guard.openVolumes().map(({ name }) => name))],
     host: host(),

@@ -5,11 +5,12 @@ import type { AgentFacts } from '../conditions/agent-facts.ts'
 import { failingHere } from '../conditions/report.ts'
 import { UNKNOWN_NODE } from '../config/remains.ts'
 import type { Configuration } from '../config/schema.ts'
+import { fullVersion } from '../config/version.ts'
 import type { Log } from '../observe/log.ts'
 import type { Metrics } from '../observe/metrics.ts'
 import { nodeId } from '../protocol/ids.ts'
 import type { State } from '../protocol/state.ts'
-import { nowMs, sleep } from '../time/clock.ts'
+import { nowMs, sleep, wallMs } from '../time/clock.ts'
 import { identityOf, introduceAgent } from './genesis/introduce.ts'
 import { type InertReason, runInert, type RunningAgent } from './guard/inert.ts'
 import type { Loop } from './loop.ts'
@@ -27,6 +28,8 @@ export const announceStart = async (
     ...loop,
     client,
     self,
+    version: fullVersion(),
+    wallMs,
     namespace: configuration.cluster.namespace,
     leftoverBootGuard: bootGuardMismatch(configuration, process.argv[1] ?? ''),
     introduce: network.introduce,
@@ -41,7 +44,7 @@ export const announceStart = async (
 
 /** For an agent that leaves its workloads running. From now on, the kubelet's Lease protects this node from a fence. */
 export async function announceExit({ client, self, log }: AgentContext, state: State): Promise<void> {
-  const writing = publishIdentity(client, self.node, identityOf(state, true)).then(
+  const writing = publishIdentity(client, self.node, identityOf(state, fullVersion(), true)).then(
     () => true,
     () => false,
   )

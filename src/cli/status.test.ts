@@ -8,6 +8,7 @@ const AT_MS = 20_000
 const shell = {
   paths: ['node'],
   heardOnMs: new Map([['a2 node', AT_MS - 500]]),
+  agents: [{ node: 'a2', version: '0.1.0' }],
   underWay: ['fence-1'],
   returns: ['b1', 'b2'].map((node) => ({
     node,
@@ -27,10 +28,10 @@ function linesOf(membership: typeof first, isWide = false, more: object = {}): r
 test('begins with the answer that matters, then has a line for each node, and what waits with what ends it', () => {
   const lines = linesOf(fencing(first, 'b1', 'b2'))
   expect(lines[0]).toBe('May room a be lost now? NO:')
-  expect(lines).toContain('NODE  ROOM  STATE             HEARD        DRBD CONNECTED')
-  expect(lines).toContain('a1    a     votes             answers you')
-  expect(lines).toContain('a2    a     votes             0.5 s ago    -')
-  expect(lines).toContain('b2    b     fenced (fence-1)  no           -')
+  expect(lines).toContain('NODE  ROOM  STATE             HEARD        DRBD CONNECTED  VERSION')
+  expect(lines).toContain('a1    a     votes             answers you                  1.2.3+0123abcd')
+  expect(lines).toContain('a2    a     votes             0.5 s ago    -               0.1.0')
+  expect(lines).toContain('b2    b     fenced (fence-1)  no           -               unknown')
   expect(lines).toContain('  - b1, b2 fenced, waiting for an operator, as its whole room was lost')
   expect(lines).toContain('    next: roomfence unfence --node b1,b2 --by NAME')
   expect(lines).not.toContain('roomsWithoutVote: []')
@@ -85,9 +86,15 @@ test('names the last fence when it is over, and not before', () => {
   expect([...ofFence(fenced), ...ofFence(first)]).toEqual([])
 })
 
-test('gives the whole time that is left for a rollback', () => {
-  const { state } = agent('a1', { durable: { membership: first } })
+test('gives the time that is left for a rollback, which the agent that has run longest ends', () => {
+  const made = agent('a1', { durable: { membership: first } })
+  const { state } = made
+  made.hear('a2', heartbeat(first), AT_MS)
   Object.assign(state, { formats: { least: 1, most: 99 }, timings: { ...state.timings, formatRaiseMs: 86_400_000 } })
+  const textWith = (...agents: readonly object[]): string => statusText(statusIn(state, AT_MS, { agents }), false)
+  expect(textWith()).toMatch(/A rollback is possible\. Its time limit begins after the upgrade of a2, b1, b2/)
   state.process.newerFormatSinceMs = AT_MS
-  expect(statusText(statusIn(state, AT_MS), false)).toContain('A rollback to the previous version is possible for 24 h more')
+  expect(textWith()).toContain('A rollback to the previous version is possible for 24 h more')
+  const silent = { node: 'b1', raisesFormatAtMs: AT_MS }
+  expect(textWith({ node: 'a2', raisesFormatAtMs: AT_MS + 7_200_000 }, silent)).toContain('possible for 2 h more')
 })

@@ -5,6 +5,7 @@ import { lossLines } from '../conditions/room-loss.ts'
 import { durationText, lossesLines, protectionLines } from '../conditions/vm-lines.ts'
 import type { AgentStatus } from '../agent/queries/status.ts'
 import { inColumns } from '../conditions/columns.ts'
+import { firstNames } from '../protocol/first-names.ts'
 
 /** An agent caps durations at one hour. */
 const NEVER_SECONDS = 3600
@@ -58,15 +59,15 @@ const conditionLines = (conditions: readonly Condition[]): readonly string[] =>
   ])
 
 function nodeLines({ node: self, members, peers }: AgentStatus): readonly string[] {
-  const rows = members.map(({ node, room, standing, lastFence, isInMaintenance }) => {
+  const rows = members.map(({ node, room, standing, version, lastFence, isInMaintenance }) => {
     const peer = peers.find((one) => one.node === node)
     const state = standing === 'fenced' ? `fenced (fence-${lastFence})` : standing === 'voting' ? 'votes' : 'no vote yet'
     // Nodes that share no volume never have a DRBD connection, which is no fault.
     const drbd = ago(peer?.storageSecondsAgo).replace(/^no$/, '-')
-    const evidence = node === self ? ['answers you'] : [ago(peer?.heardSecondsAgo), drbd]
-    return [node, room, isInMaintenance ? 'in maintenance' : state, ...evidence]
+    const evidence = node === self ? ['answers you', ''] : [ago(peer?.heardSecondsAgo), drbd]
+    return [node, room, isInMaintenance ? 'in maintenance' : state, ...evidence, version ?? 'unknown']
   })
-  return rows.length === 0 ? [] : inColumns([['NODE', 'ROOM', 'STATE', 'HEARD', 'DRBD CONNECTED'], ...rows])
+  return rows.length === 0 ? [] : inColumns([['NODE', 'ROOM', 'STATE', 'HEARD', 'DRBD CONNECTED', 'VERSION'], ...rows])
 }
 
 function ownLine({ node, epoch, clusterId, isDryRun, permitRemainingSeconds, witness, api }: AgentStatus): string {
@@ -94,7 +95,10 @@ const workLines = ({ operatorWork }: AgentStatus): readonly string[] =>
   })
 
 /** After an upgrade, the previous version can return until the cluster raises its format. */
-const rollbackLines = ({ formats }: AgentStatus): readonly string[] =>
-  formats === null || formats.raisedInSeconds === null || formats.inUse >= formats.newest
-    ? []
-    : [`A rollback to the previous version is possible for ${durationText(Math.max(0, formats.raisedInSeconds))} more: docs/upgrade.md`]
+function rollbackLines({ formats }: AgentStatus): readonly string[] {
+  if (formats === null || formats.inUse >= formats.newest) return []
+  const { raisedInSeconds, waitsFor } = formats
+  if (raisedInSeconds !== null)
+    return [`A rollback to the previous version is possible for ${durationText(Math.max(0, raisedInSeconds))} more: docs/upgrade.md`]
+  return waitsFor.length === 0 ? [] : [`A rollback is possible. Its time limit begins after the upgrade of ${firstNames(waitsFor)}.`]
+}

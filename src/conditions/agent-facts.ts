@@ -33,6 +33,9 @@ export interface AgentFacts extends LossFacts {
   readonly lossesProblem?: string | undefined
   /** The coordinator's last forecast for each VM. */
   readonly protection?: Protection | undefined
+  /** This agent's version, and what the others publish. They are read only when an operator asks. */
+  readonly version?: string
+  readonly agents?: readonly OtherAgent[]
   /** Why the agent cannot see the pods of its node, if it cannot. */
   readonly blindness: string | undefined
   /** Volumes that a pause of this node does not stop. */
@@ -76,6 +79,13 @@ export interface AgentFacts extends LossFacts {
   readonly lastSave?: { readonly tookMs: number; readonly failure: string | undefined }
   /** Only `roomfence check` reads the stored state. */
   readonly storedMismatches?: readonly CheckFinding[]
+}
+
+export interface OtherAgent {
+  readonly node: string
+  readonly version: string
+  /** When this agent will propose the newer format, which ends the time for a rollback. */
+  readonly raisesFormatAtMs: number | undefined
 }
 
 interface WatchdogFacts {

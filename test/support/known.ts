@@ -92,5 +92,6 @@ export function testTracker(types = conditionTypes, isCoordinator = false) {
 /** The status of an agent in this state. All that `more` does not set is healthy. */
 export function statusIn(state: AgentFacts['state'], nowMs: number, more: object = {}) {
   const known = { ...healthy().known, state, nowMs, ...more }
-  return statusOf(state, nowMs, { conditions: testTracker().review(known), lastVeto: undefined, operatorWork: [], ...known })
+  const shell = { version: '1.2.3+0123abcd', agents: [], lastVeto: undefined, operatorWork: [] }
+  return statusOf(state, nowMs, { conditions: testTracker().review(known), ...shell, ...known })
 }

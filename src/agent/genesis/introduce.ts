@@ -16,6 +16,8 @@ export interface IntroduceOptions extends AnsweringOptions {
   readonly namespace: string
   /** See `AgentIdentity`. */
   readonly leftoverBootGuard: string | undefined
+  readonly version: string
+  readonly wallMs: () => number
   readonly feed: (input: Input) => void
   readonly sleep: (ms: number) => Promise<void>
   readonly signal: AbortSignal
@@ -29,14 +31,26 @@ const RARELY_EVERY_TRIES = 30
 /** A failover has the API server to itself before every agent writes the new epoch. */
 const PUBLISH_EPOCH_AFTER_MS = 60_000
 
-export function identityOf(state: State, hasExited = false): AgentIdentity {
+export function identityOf(state: State, version: string, hasExited = false): AgentIdentity {
   const { incarnation, addresses, bootId } = state.self
   const { membership, bootId: savedBoot } = state.durable
   // An empty state directory starts with the current boot id, although the node has had no permit.
   const permitted = (state.process.hasHadPermit || savedBoot !== bootId) && { permittedIn: savedBoot }
   const { formats, times } = setupOf(state)
   const cluster = membership && { id: membership.clusterId, epoch: membership.epoch }
-  return { incarnation, addresses, setup: { formats, times }, ...(cluster && { cluster }), exitedIn: hasExited ? bootId : '', ...permitted }
+  const exitedIn = hasExited ? bootId : ''
+  return { incarnation, addresses, version, setup: { formats, times }, ...(cluster && { cluster }), exitedIn, ...permitted }
+}
+
+/** Converts the time once, so that the identity does not change with each reading of the two clocks. */
+function createRaiseTime({ state, nowMs, wallMs }: IntroduceOptions): () => Pick<AgentIdentity, 'raisesFormatAt'> {
+  let last: { readonly dueMs: number; readonly raisesFormatAt: number } | undefined
+  return () => {
+    const dueMs = state().process.newerFormatSinceMs + state().timings.formatRaiseMs
+    if (dueMs === Infinity) return {}
+    if (last?.dueMs !== dueMs) last = { dueMs, raisesFormatAt: Math.floor((wallMs() + dueMs - nowMs()) / 1_000) }
+    return { raisesFormatAt: last.raisesFormatAt }
+  }
 }
 
 /**
@@ -63,12 +77,18 @@ async function findMembership(
 
 /** Runs until the agent stops. */
 export async function introduceAgent(options: IntroduceOptions): Promise<void> {
-  const { client, self, state, namespace, nowMs, send, log, signal, leftoverBootGuard } = options
+  const { client, self, state, namespace, nowMs, send, log, signal, leftoverBootGuard, version } = options
+  const raiseTime = createRaiseTime(options)
   const answerRollCall = createAnswering(options)
   let published: AgentIdentity | undefined
   let peers: readonly NodeAgent[] = []
   const publish = async (more: Pick<AgentIdentity, 'rollCall'> = {}): Promise<void> => {
-    const identity = { ...identityOf(state()), ...(leftoverBootGuard !== undefined && { leftoverBootGuard }), ...more }
+    const identity = {
+      ...identityOf(state(), version),
+      ...raiseTime(),
+      ...(leftoverBootGuard !== undefined && { leftoverBootGuard }),
+      ...more,
+    }
     const isPressing = published?.cluster === undefined || published.permittedIn !== identity.permittedIn
     const mayWait = !isPressing && nowMs() - state().epoch.learnedAtMs < PUBLISH_EPOCH_AFTER_MS
     if (mayWait || JSON.stringify(identity) === JSON.stringify(published)) return

@@ -7,7 +7,7 @@ import { otherTimes, whoLacks } from '../../protocol/agreement.ts'
 import { coordinator, isHeard } from '../../protocol/contact.ts'
 import { type Waiting, waitingFences } from '../../protocol/fence-proposal.ts'
 import { formatOf } from '../../protocol/formats.ts'
-import type { NodeId } from '../../protocol/ids.ts'
+import { type NodeId, nodeId } from '../../protocol/ids.ts'
 import { JSON_NULL } from '../../protocol/json.ts'
 import { digestOf, fencedNodes, memberOf, type Membership, roomsWithoutVote, votesOf } from '../../protocol/membership.ts'
 import { permitWait } from '../../protocol/permit-wait.ts'
@@ -16,7 +16,7 @@ import { hasPermit, mayRunUntilMs } from '../../protocol/running.ts'
 import { proofTimesOf, type State } from '../../protocol/state.ts'
 import { agreedOf, fenceWithinMs } from '../../protocol/timings.ts'
 import { isWitnessInReach } from '../../protocol/witness-view.ts'
-import type { AgentFacts } from '../../conditions/agent-facts.ts'
+import type { AgentFacts, OtherAgent } from '../../conditions/agent-facts.ts'
 import type { Condition } from '../../conditions/condition.ts'
 import { mayBeInQuarantine } from '../../conditions/quarantine.ts'
 import { type LossFacts, roomLosses, volumesWithoutReplica, waitForVote } from '../../conditions/room-loss.ts'
@@ -73,13 +73,15 @@ export function statusOf(state: State, nowMs: number, shell: ShellStatus) {
     isInstalled: state.epoch.isInstalled,
     fencingPausedBy: membership?.fencingPausedBy ?? JSON_NULL,
     operatorWork: shell.operatorWork,
-    formats: membership ? formatsStatus(state, membership, nowMs) : JSON_NULL,
+    formats: membership ? formatsStatus(state, membership, shell.agents ?? [], nowMs) : JSON_NULL,
     times: membership ? timesStatus(state, membership, nowMs) : JSON_NULL,
     members:
       membership?.members.map((member) => ({
         node: member.node,
         room: member.room,
         standing: member.standing,
+        version:
+          (member.node === state.self.node ? shell.version : shell.agents?.find(({ node }) => node === member.node)?.version) ?? JSON_NULL,
         lastFence: member.lastFence,
         isInMaintenance: member.isInMaintenance,
         ...(mayBeInQuarantine(state, member, nowMs) && { mayBeInQuarantine: true }),
@@ -120,16 +122,18 @@ const fencedAfter = ({ timings }: State) => ({
   node: seconds(timings.detectNodeMs + timings.attemptMs),
 })
 
-/** Which format is in use, and what a newer one waits for. */
-function formatsStatus(state: State, membership: Membership, nowMs: number) {
+/** Which format is in use, and what a newer one waits for. Each agent counts from its own start at the earliest, and the first raises it. */
+function formatsStatus(state: State, membership: Membership, agents: readonly OtherAgent[], nowMs: number) {
   const { formats, process, timings } = state
   const inUse = formatOf(membership)
   const isSpoken = process.newerFormatSinceMs !== Infinity
+  const others = agents.filter(({ node }) => node !== state.self.node && isHeard(state, nodeId(node), nowMs))
+  const dueMs = Math.min(process.newerFormatSinceMs + timings.formatRaiseMs, ...others.map((one) => one.raisesFormatAtMs ?? Infinity))
   return {
     inUse,
     newest: formats.most,
     waitsFor: inUse < formats.most ? whoLacks(state, membership, formats.most, nowMs) : [],
-    raisedInSeconds: isSpoken ? Math.round((process.newerFormatSinceMs + timings.formatRaiseMs - nowMs) / 1000) : JSON_NULL,
+    raisedInSeconds: isSpoken ? Math.round((dueMs - nowMs) / 1000) : JSON_NULL,
   }
 }
 

@@ -1,9 +1,10 @@
 /** Connects the parts that report on VMs to the agent. Adapter shell. */
 import type { Condition } from '../../conditions/condition.ts'
-import type { AgentFacts } from '../../conditions/agent-facts.ts'
+import type { AgentFacts, OtherAgent } from '../../conditions/agent-facts.ts'
 import { roomLosses } from '../../conditions/room-loss.ts'
 import type { Protection } from '../../failover/outcome/protection.ts'
 import type { Configuration } from '../../config/schema.ts'
+import { fullVersion } from '../../config/version.ts'
 import type { KubeClient } from '../../kubernetes/client.ts'
 import type { Log } from '../../observe/log.ts'
 import type { Metrics } from '../../observe/metrics.ts'
@@ -13,6 +14,7 @@ import { nowMs, wallMs } from '../../time/clock.ts'
 import { createFollowedLosses, type FollowedLosses } from './follow-losses.ts'
 import { cachedFor } from '../../time/poll.ts'
 import { showLosses, showMembers, showProtection } from './loss-gauges.ts'
+import { createOtherAgents } from './other-agents.ts'
 import { createPublisher, readPublishedProtection } from './published-status.ts'
 
 export interface ReportOptions {
@@ -32,6 +34,7 @@ export interface Report extends FollowedLosses {
   /** Sets the gauges, before a scrape. */
   readonly show: () => void
   readonly protection: () => Protection | undefined
+  readonly versions: () => Pick<AgentFacts, 'version' | 'agents'>
   /** Does nothing unless this agent coordinates. */
   readonly publish: (known: AgentFacts, conditions: readonly Condition[]) => void
 }
@@ -56,11 +59,18 @@ export function createReport(options: ReportOptions): Report {
     if (!isCoordinator() && state().process.isApiReachable)
       published = { protection: await readPublishedProtection(publishing), atMs: nowMs() }
   })
+  const version = fullVersion()
+  const readAgents = createOtherAgents({ ...publishing, isApiReachable: () => state().process.isApiReachable })
+  let agents: readonly OtherAgent[] = []
   return {
     review,
     losses,
     problem,
-    refresh: async () => void (await Promise.all([refresh(), readPublished()])),
+    refresh: async () => {
+      const [read] = await Promise.all([readAgents(), refresh(), readPublished()])
+      agents = read
+    },
+    versions: () => ({ version, agents }),
     protection: () =>
       isCoordinator() ? counted() : published && nowMs() - published.atMs < PUBLISHED_KEPT_MS ? published.protection : undefined,
     publish: (known, conditions) => {

@@ -10,6 +10,7 @@ import type { Setup } from '../../protocol/messages.ts'
 import type { RollCallAnswer } from './roll-call.ts'
 
 const NOT_OF_AN_AGENT = `its annotation ${AGENT_ANNOTATION} is not what an agent writes`
+const MAX_VERSION_LENGTH = 64
 export const GENESIS_NAME = 'roomfence-genesis'
 export const genesisPath = (namespace: string): string => `/api/v1/namespaces/${namespace}/configmaps/${GENESIS_NAME}`
 
@@ -26,6 +27,10 @@ export interface AgentIdentity {
   readonly permittedIn?: string
   /** How the boot guard on its host differs from this installation, if it does. */
   readonly leftoverBootGuard?: string
+  /** With the commit. Absent in earlier versions, which also remove it when they return. */
+  readonly version?: string
+  /** When the agent will propose the newer format, in seconds since 1970. Absent unless all members support one. */
+  readonly raisesFormatAt?: number
   /** Only while `roomfence init` asks. */
   readonly rollCall?: RollCallAnswer
 }
@@ -83,7 +88,8 @@ const setupSchema = z.object({ formats: z.object({ least: z.int(), most: z.int()
 export function parseIdentity(value: string | undefined): AgentIdentity | string {
   if (value === undefined) return 'its agent has not started yet (no annotation roomfence.io/agent)'
   try {
-    const { incarnation, addresses, setup, cluster, exitedIn, permittedIn, leftoverBootGuard } = JSON.parse(value) as Partial<AgentIdentity>
+    const parsed = JSON.parse(value) as Partial<AgentIdentity>
+    const { incarnation, addresses, setup, cluster, exitedIn, permittedIn, leftoverBootGuard, version, raisesFormatAt } = parsed
     if (typeof incarnation !== 'string' || !Array.isArray(addresses)) return NOT_OF_AN_AGENT
     return {
       incarnation,
@@ -93,6 +99,8 @@ export function parseIdentity(value: string | undefined): AgentIdentity | string
       ...(typeof exitedIn === 'string' && { exitedIn }),
       ...(typeof permittedIn === 'string' && { permittedIn }),
       ...(typeof leftoverBootGuard === 'string' && { leftoverBootGuard }),
+      ...(typeof version === 'string' && { version: version.slice(0, MAX_VERSION_LENGTH) }),
+      ...(typeof raisesFormatAt === 'number' && { raisesFormatAt }),
     }
   } catch {
     return NOT_OF_AN_AGENT
