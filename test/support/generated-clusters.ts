@@ -29,7 +29,7 @@ const spread = (app: string, key: string, more: object = {}) => ({
 
 const RULES: Readonly<Record<string, (app: string) => object>> = {
   none: () => ({}),
-  selector: () => ({ nodeSelector: { disk: 'fast' } }),
+  selector: () => ({}),
   nodeAffinity: () => ({
     affinity: { nodeAffinity: { [REQUIRED]: { nodeSelectorTerms: [{ matchExpressions: [{ key: 'disk', operator: 'DoesNotExist' }] }] } } },
   }),
@@ -46,7 +46,7 @@ const RULES: Readonly<Record<string, (app: string) => object>> = {
 }
 
 const nodeArbitrary = fc.record({
-  gibi: fc.constantFrom(192, 384, 384, 576),
+  size: fc.constantFrom(1, 2, 2, 3),
   isFast: fc.boolean(),
   devices: fc.integer({ min: 0, max: 2 }),
 })
@@ -65,34 +65,33 @@ const siteArbitrary = fc.record({
 
 type Site = typeof siteArbitrary extends fc.Arbitrary<infer Value> ? Value : never
 
-function clusterOf({ perRoom, machines, apps }: Site, id: string): GeneratedCluster {
-  // A room has the same capacity on average, however many nodes it has. Most sites have a reserve for the other room, and some do not.
-  const hosts = machines.slice(0, 2 * perRoom).map((machine, index) => ({
-    ...machine,
-    gibi: machine.gibi / perRoom,
-    room: index < perRoom ? 'a' : 'b',
-    name: `${id}-n${index}`,
-    cores: 192 / perRoom,
-  }))
-  const nodes = hosts.map(({ name, room, gibi, cores, isFast, devices }) => {
-    const allocatable = { cpu: `${cores}`, memory: `${gibi}Gi`, pods: '110', 'example.com/gpu': `${devices}` }
-    const labels = { [ZONE]: room, [HOST]: name, ...(isFast && { disk: 'fast' }) }
-    return { metadata: { name, labels }, status: { allocatable, capacity: allocatable, conditions: [{ type: 'Ready', status: 'True' }] } }
-  })
+/**
+ * The memory that all pods request, as a share of what the surviving room has. A site that installs a fencing agent has bought a reserve
+ * for the other room, but it grows into that reserve. Of ten sites, five have a wide margin, three are tight, one has no margin, and one
+ * is short.
+ */
+const LOADS = [0.5, 0.8, 0.6, 1, 0.7, 0.9, 0.5, 1.2, 0.6, 0.8]
+
+function clusterOf({ perRoom, machines, apps }: Site, load: number, id: string): GeneratedCluster {
+  const hosts = machines
+    .slice(0, 2 * perRoom)
+    .map((machine, index) => ({ ...machine, isLost: index >= perRoom, name: `${id}-n${index}`, usedGibi: 0, usedDevices: 0 }))
   const volumes: GeneratedCluster['volumes'][number][] = []
   const pods = apps.flatMap(({ rule, gibi, cores, priority, places }, index) =>
     places.flatMap((place, replica): readonly GeneratedPod[] => {
       const [app, host] = [`app-${index}`, hosts[place % hosts.length]]
       const devices = Number(rule === 'device')
-      // A kubelet would refuse a pod for which its node has no resources.
-      if (!host || host.gibi < gibi || host.cores < cores || host.devices < devices) return []
-      Object.assign(host, { gibi: host.gibi - gibi, cores: host.cores - cores, devices: host.devices - devices })
+      // A kubelet would refuse a pod for which its node has no device.
+      if (!host || host.usedDevices + devices > host.devices) return []
+      host.usedGibi += gibi
+      host.usedDevices += devices
       const name = `${app}-${replica}`
       const requests = { cpu: `${cores}`, memory: `${gibi}Gi`, ...(devices > 0 && { 'example.com/gpu': '1' }) }
       const ports = rule === 'hostPort' ? [{ containerPort: 80, hostPort: 8_080 }] : []
       if (rule === 'volume') volumes.push(volumeOf(id, name, [host.name, hosts[(place + 1) % hosts.length]?.name ?? '']))
       const spec = {
         nodeName: host.name,
+        nodeSelector: { site: id, ...(rule === 'selector' && { disk: 'fast' }) },
         containers: [{ name: 'main', image: 'registry.example/pause:1', resources: { requests, limits: requests }, ports }],
         ...(priority && { priorityClassName: priority, priority: PRIORITIES[priority] }),
         ...(rule === 'volume' && { volumes: [{ name: 'disk', persistentVolumeClaim: { claimName: name } }] }),
@@ -101,7 +100,16 @@ function clusterOf({ perRoom, machines, apps }: Site, id: string): GeneratedClus
       return [{ metadata: { name, namespace: id, labels: { app } }, spec }]
     }),
   )
-  return { nodes, pods, volumes, lost: new Set(hosts.flatMap(({ room, name }) => (room === 'b' ? [name] : []))) }
+  const survivors = hosts.slice(0, perRoom)
+  const sum = (ones: typeof hosts, field: 'usedGibi' | 'size'): number => ones.reduce((total, host) => total + host[field], 0)
+  const freeGibi = Math.max(0, sum(hosts, 'usedGibi') / load - sum(survivors, 'usedGibi'))
+  const nodes = hosts.map(({ name, isLost, usedGibi, size, isFast, devices }) => {
+    const memory = `${usedGibi + Math.ceil((freeGibi * size) / sum(survivors, 'size'))}Gi`
+    const allocatable = { cpu: `${192 / perRoom}`, memory, pods: '110', 'example.com/gpu': `${devices}` }
+    const labels = { site: id, [ZONE]: `${id}-${isLost ? 'b' : 'a'}`, [HOST]: name, ...(isFast && { disk: 'fast' }) }
+    return { metadata: { name, labels }, status: { allocatable, capacity: allocatable, conditions: [{ type: 'Ready', status: 'True' }] } }
+  })
+  return { nodes, pods, volumes, lost: new Set(hosts.flatMap(({ isLost, name }) => (isLost ? [name] : []))) }
 }
 
 const volumeOf = (namespace: string, claim: string, values: readonly string[]) => ({
@@ -116,9 +124,11 @@ const volumeOf = (namespace: string, claim: string, values: readonly string[]) =
   status: { phase: 'Bound' },
 })
 
-/** Each cluster has its own namespace and node names. */
+/** Each cluster has its own namespace, and its pods select its nodes. So one scheduler can judge many clusters at once. */
 export const generatedClusters = (count: number, seed: number): readonly GeneratedCluster[] =>
-  fc.sample(fc.noBias(siteArbitrary), { seed, numRuns: count }).map((site, index) => clusterOf(site, `site-${index}`))
+  fc
+    .sample(fc.noBias(siteArbitrary), { seed, numRuns: count })
+    .map((site, index) => clusterOf(site, LOADS[index % LOADS.length] ?? 1, `site-${index}`))
 
 /** The product's count for these objects, which are listed by the plural of their kind. */
 export async function countAfterLoss(objects: object, lost: ReadonlySet<string>): Promise<Capacity> {

@@ -99,6 +99,28 @@ test('a pod preempts pods of a negative class, unless its policy forbids that', 
   expect(await answers([podOf('db', 'b1', 3, { preemptionPolicy: 'Never' }), expendable], twoNodes)).toEqual(['db Insufficient'])
 })
 
+test('a pod fits if the pod that it requires is certain to land in its domain', async () => {
+  const inRoom = (app: string) => ({ affinity: { podAffinity: { [REQUIRED]: [term(app, ZONE)] } } })
+  const db = podOf('db', 'b1', 1)
+  expect(await answers([podOf('web', 'b1', 1, inRoom('db')), db])).toEqual(['web fits', 'db fits'])
+  expect(await answers([podOf('web', 'b1', 1, near('db')), db])).toEqual(['web Order', 'db fits'])
+  expect(await answers([1, 2].map((index) => podOf(`web-${index}`, 'b1', 1, inRoom('web'))))).toEqual(['web-1 fits', 'web-2 fits'])
+})
+
+test('a pod fits if its rivals could fill every node only by being split', async () => {
+  const nodes = [...['a1', 'a2'].map((name) => nodeOf(name, { allocatable: { memory: '10Gi' } })), nodeOf('b1')]
+  const rivals = [4, 4, 4].map((gibi, index) => podOf(`rival-${index}`, 'b1', gibi))
+  expect(await answers([podOf('web', 'b1', 5), ...rivals], nodes)).toContain('web fits')
+  expect(await answers([podOf('web', 'b1', 5), ...rivals, podOf('last', 'b1', 2)], nodes)).toContain('web Order')
+})
+
+test("preemption ends a conflict with the pod's own anti-affinity, but not with its victim's", async () => {
+  const low = { priority: -10 }
+  expect(await answers([podOf('db', 'b1', 1, apart('batch', HOST)), podOf('batch', 'a1', 1, low)], twoNodes)).toEqual(['db fits'])
+  const repelling = podOf('batch', 'a1', 1, { ...low, ...apart('db', HOST) })
+  expect(await answers([podOf('db', 'b1', 1), repelling], twoNodes)).toEqual(['db AntiAffinity'])
+})
+
 test('the selectors that a live migration added to a launcher do not pin its VM', async () => {
   const metadata = {
     labels: { 'kubevirt.io/migrationJobUID': 'x' },

@@ -5,8 +5,20 @@
  */
 import type { Amounts, Constraints, SchedulableNode } from '../../kubernetes/scheduling.ts'
 import { fullName } from '../fence/names.ts'
-import { type Contest, createGuarantee } from './guarantee.ts'
-import { cached, type CountedPod, type Filter, lacking, type Mover, moversOf, nearAnchors, type Placed, slackOf } from './placement.ts'
+import { certainToFit } from './certain.ts'
+import {
+  type CountedPod,
+  type Filter,
+  type Free,
+  freeOf,
+  lacking,
+  type Mover,
+  moversOf,
+  nearAnchors,
+  type Placed,
+  slackOf,
+  take,
+} from './placement.ts'
 
 export interface Amount {
   readonly cpuMilli: number
@@ -53,13 +65,13 @@ export function capacityAfterLoss(
     }),
   )
   const movers = moversOf(pods.filter(isMoving), { nodes, pods, survivors })
-  const certain = certainToFit(movers, survivors, placed)
+  const certain = certainToFit({ movers, survivors, placed })
   const { refusals, preempted } = simulate(movers, survivors, placed)
   const fitOf = (mover: Mover): Fit => {
     const { unsupported } = mover.pod.constraints
     const refusal = refusals.get(mover.pod)
     if (unsupported !== undefined && mover.refusedBy === undefined) return { answer: 'unknown', code: unsupported }
-    if (certain.has(mover)) return { answer: 'fits' }
+    if (certain.has(mover.pod)) return { answer: 'fits' }
     return refusal ? { answer: 'does-not-fit', ...refusal } : { answer: 'unknown', code: 'Order' }
   }
   const fits = new Map(movers.map((mover) => [fullName(mover.pod), fitOf(mover)]))
@@ -93,83 +105,6 @@ export const fitText = (fit: Exclude<Fit, { answer: 'fits' }>): string =>
 function totalOf(amounts: readonly Amounts[]): Amount {
   const sum = (resource: string): number => amounts.reduce((total, one) => total + (one[resource] ?? 0), 0)
   return { cpuMilli: sum('cpu'), memoryBytes: sum('memory'), pods: sum('pods') }
-}
-
-type Free = Record<string, number>
-
-function take(free: Free | undefined, { constraints }: CountedPod, sign = 1): void {
-  if (free) for (const [resource, amount] of Object.entries(constraints.requests)) free[resource] = (free[resource] ?? 0) - sign * amount
-}
-
-function freeOf(survivors: readonly SchedulableNode[], placed: Iterable<readonly [CountedPod, SchedulableNode]>) {
-  const free = new Map(survivors.map((node): readonly [SchedulableNode, Free] => [node, { ...node.amounts }]))
-  for (const [pod, node] of placed) take(free.get(node), pod)
-  return free
-}
-
-/** The nodes that the pods in `fixed` leave to a mover. A spread excludes none, because it changes while the old pods are deleted. */
-function reachOf(
-  { pod, nodes, limits, anchors }: Mover,
-  fixed: Placed,
-  free: ReadonlyMap<SchedulableNode, Free>,
-): readonly SchedulableNode[] {
-  if (pod.constraints.affinity.length > 0 && anchors.length === 0) return []
-  const slacks = limits.filter(({ spread }) => !spread).map((limit) => slackOf(limit, pod, fixed))
-  return nodes.filter(
-    (node) => lacking(pod.constraints.requests, free.get(node)) === undefined && slacks.every((slack) => slack(node) >= 0),
-  )
-}
-
-/**
- * If every pod that can preempt is certain to fit without it, nothing is preempted. Otherwise pods of lower priority are no obstacle to a
- * pod, but those that others preempt are scheduled again, and become its rivals.
- */
-function certainToFit(movers: readonly Mover[], survivors: readonly SchedulableNode[], placed: Placed): ReadonlySet<Mover> {
-  const residents = [...placed].filter(([, node]) => survivors.includes(node))
-  const free = freeOf(survivors, residents)
-  const lists = new Map<string, readonly SchedulableNode[]>()
-  const rivalsBeside = (fixed: Placed) => {
-    const left = freeOf(survivors, fixed)
-    return movers.map((mover) => {
-      const nodes = reachOf(mover, fixed, left)
-      return [mover.pod, cached(lists, nodes.map(({ name }) => name).join(), () => nodes)] as const
-    })
-  }
-  const calm = createGuarantee({ placed, free, rivals: new Map(rivalsBeside(placed)), mayBePreempted: () => false })
-  const certain = new Set(movers.filter(calm))
-  // The scheduler preempts only where that makes space.
-  const ceilings = new Map<number, { readonly fixed: Placed; readonly left: ReturnType<typeof freeOf> }>()
-  const preempting = movers.filter((mover) => {
-    const { priority, constraints } = mover.pod
-    if (certain.has(mover) || !constraints.mayPreempt) return false
-    const { fixed, left } = cached(ceilings, priority, () => {
-      const kept = new Map([...placed].filter(([pod]) => pod.priority >= priority))
-      return { fixed: kept, left: freeOf(survivors, kept) }
-    })
-    return reachOf(mover, fixed, left).length > 0
-  })
-  const highest = preempting.reduce((most, { pod }) => Math.max(most, pod.priority), -Infinity)
-  const mayBePreempted = ({ priority }: CountedPod): boolean => priority < highest
-  if (![...residents.map(([pod]) => pod), ...movers.map(({ pod }) => pod)].some(mayBePreempted)) return certain
-  const displaced = residents.flatMap(([pod]) => (mayBePreempted(pod) && !pod.isStayingBehind ? [[pod, survivors] as const] : []))
-  const all = [...rivalsBeside(new Map([...placed].filter(([pod]) => !mayBePreempted(pod)))), ...displaced]
-  const contestFrom = (priority: number): Contest => ({
-    placed,
-    free: freeOf(
-      survivors,
-      residents.filter(([pod]) => pod.priority >= priority && (!mayBePreempted(pod) || pod.isStayingBehind)),
-    ),
-    rivals: new Map(all.filter(([pod]) => pod.priority >= priority)),
-    mayBePreempted,
-  })
-  const guarantees = new Map<number, (mover: Mover) => boolean>()
-  return new Set(
-    movers.filter((mover) => {
-      // Preemption frees only the node that it is tried on, so it cannot be relied on to end a conflict with a whole domain.
-      const priority = mover.pod.constraints.mayPreempt && mover.limits.length === 0 ? mover.pod.priority : -Infinity
-      return cached(guarantees, priority, () => createGuarantee(contestFrom(priority)))(mover)
-    }),
-  )
 }
 
 interface Simulation {

@@ -8,6 +8,7 @@
  */
 import type { Amounts, SchedulableNode } from '../../kubernetes/scheduling.ts'
 import { cached, type CountedPod, lacking, type Mover, nearAnchors, type Placed, slackOf } from './placement.ts'
+import { createSearch, type Margin, MAX_NODES, MAX_RIVALS } from './search.ts'
 
 export interface Contest {
   /** The pods that stay where they are. */
@@ -18,6 +19,15 @@ export interface Contest {
   readonly rivals: ReadonlyMap<CountedPod, readonly SchedulableNode[]>
   /** Whether a pod that stays may be preempted, and so cannot be relied on for an affinity. */
   readonly mayBePreempted: (pod: CountedPod) => boolean
+  /** Moving pods that are already proved to find a node. */
+  readonly certain: ReadonlySet<CountedPod>
+  /** Whether a node may hold more than it has space for: a pod keeps its claim to a node that it was nominated for and then lost. */
+  readonly mayOverfill: boolean
+}
+
+interface Slack {
+  readonly limit: Mover['limits'][number]
+  readonly slack: (node: SchedulableNode) => number
 }
 
 interface Group {
@@ -87,28 +97,85 @@ function attemptsOf(
   })
 }
 
+/** @returns whether a node will satisfy the pod's affinity, wherever the pods that it requires end up. */
+function certainlyNear(mover: Mover, { placed, rivals, mayBePreempted, certain }: Contest): (node: SchedulableNode) => boolean {
+  const { pod, anchors } = mover
+  const stays = (anchor: CountedPod): SchedulableNode | undefined => (mayBePreempted(anchor) ? undefined : placed.get(anchor))
+  const isNearStaying = nearAnchors(
+    mover,
+    anchors.flatMap((anchor) => stays(anchor) ?? []),
+  )
+  const nearEach = new Map<readonly SchedulableNode[], readonly ((node: SchedulableNode) => boolean)[]>()
+  const landsNear = (anchor: CountedPod, node: SchedulableNode): boolean => {
+    const nodes = rivals.get(anchor)
+    return (
+      nodes !== undefined && cached(nearEach, nodes, () => nodes.map((one) => nearAnchors(mover, [one]))).every((isNear) => isNear(node))
+    )
+  }
+  return (node) =>
+    isNearStaying(node) ||
+    anchors.some((anchor) => anchor !== pod && certain.has(anchor) && landsNear(anchor, node)) ||
+    // The first of several pods that require each other may go anywhere.
+    (anchors.includes(pod) && anchors.every((anchor) => anchor === pod || (!placed.has(anchor) && landsNear(anchor, node))))
+}
+
+function marginsOf(
+  requests: Amounts,
+  slacks: readonly Slack[],
+  open: readonly SchedulableNode[],
+  free: Contest['free'],
+): readonly Margin[] {
+  const limits = slacks.map(({ limit: { pods, domainOf }, slack }) => ({ pods: new Set(pods), domainOf, slack }))
+  return open.flatMap((node): readonly Margin[] => [
+    ...Object.entries(requests).map(
+      ([resource, amount]): Margin => ({
+        node,
+        spare: (free.get(node)?.[resource] ?? 0) - amount,
+        own: amount,
+        usedBy: ({ constraints }, landsOn) => (landsOn === node ? (constraints.requests[resource] ?? 0) : 0),
+      }),
+    ),
+    ...limits.map(
+      ({ pods, domainOf, slack }): Margin => ({
+        node,
+        spare: slack(node),
+        own: Infinity,
+        usedBy: (rival, landsOn) => Number(pods.has(rival) && domainOf(landsOn) === domainOf(node)),
+      }),
+    ),
+  ])
+}
+
 /** @returns whether a pod is certain to find a node in this contest. */
-export function createGuarantee({ placed, free, rivals, mayBePreempted }: Contest): (mover: Mover) => boolean {
+export function createGuarantee(contest: Contest): (mover: Mover) => boolean {
+  const { placed, free, rivals, mayBePreempted } = contest
   const groups = groupsOf(rivals)
   const known = new Map<string, readonly Attempt[]>()
+  const isOneNodeLeft = createSearch()
   return (mover) => {
-    const { pod, limits, anchors } = mover
+    const { pod, limits } = mover
     const own = groups.findIndex(({ pods }) => pods.has(pod))
-    const slacks = limits.map((limit) => ({ limit, slack: slackOf(limit, pod, placed) }))
-    const isNear = nearAnchors(
-      mover,
-      anchors.flatMap((anchor) => (mayBePreempted(anchor) ? [] : (placed.get(anchor) ?? []))),
-    )
+    const slacks = limits.map((limit) => ({ limit, slack: slackOf(limit, pod, placed, mayBePreempted) }))
+    const isNear = certainlyNear(mover, contest)
     const allowed = mover.nodes.filter((node) => isNear(node) && slacks.every(({ slack }) => slack(node) >= 0))
-    // Where the largest pod of its group fits, it fits too. So one computation usually serves the whole group.
-    return [groups[own]?.requests ?? pod.constraints.requests, pod.constraints.requests].some((requests) => {
-      const open = allowed.filter((node) => lacking(requests, free.get(node)) === undefined)
+    const openFor = (requests: Amounts) => allowed.filter((node) => lacking(requests, free.get(node)) === undefined)
+    const isProvedByWeights = (requests: Amounts): boolean => {
+      const open = openFor(requests)
       const key = `${own} ${JSON.stringify(requests)} ${open.map(({ name }) => name).join()}`
       if (!known.has(key) && known.size * open.length >= MAX_WORK) return false
       return cached(known, key, () => attemptsOf(requests, own, open, groups, free)).some(
         ({ weights, left }) => left > 0 && slacks.reduce((sum, one) => sum + filledByLimit(one, weights, pod, rivals), 0) < left,
       )
-    })
+    }
+    const { requests } = pod.constraints
+    // Where the largest pod of its group fits, it fits too. So one computation usually serves the whole group.
+    if ([groups[own]?.requests ?? requests, requests].some(isProvedByWeights)) return true
+    if (rivals.size > MAX_RIVALS || allowed.length > MAX_NODES) return false
+    const margins = marginsOf(requests, slacks, openFor(requests), free)
+    const others = [...rivals].filter(([rival]) => rival !== pod)
+    // The search is much shorter if rivals may overfill a node, and that is usually enough.
+    const unbounded = margins.map((margin) => ({ ...margin, own: Infinity }))
+    return isOneNodeLeft(unbounded, others) || (!contest.mayOverfill && isOneNodeLeft(margins, others))
   }
 }
 
@@ -120,12 +187,7 @@ function weightings(shares: readonly (readonly number[])[], counts: readonly num
 }
 
 /** A rival under a limit fills every node of the domain in which it lands. */
-function filledByLimit(
-  { limit: { pods, domainOf }, slack }: { readonly limit: Mover['limits'][number]; readonly slack: (node: SchedulableNode) => number },
-  weights: Weights,
-  own: CountedPod,
-  rivals: Contest['rivals'],
-): number {
+function filledByLimit({ limit: { pods, domainOf }, slack }: Slack, weights: Weights, own: CountedPod, rivals: Contest['rivals']): number {
   const byDomain = new Map<string | undefined, number>()
   for (const [node, weight] of weights) byDomain.set(domainOf(node), (byDomain.get(domainOf(node)) ?? 0) + weight / (slack(node) + 1))
   const best = new Map<readonly SchedulableNode[], number>()

@@ -29,6 +29,8 @@ export type Filter = 'NoNode' | 'Taint' | 'NodeAffinity' | 'VolumeAffinity' | 'P
 export interface Limit {
   readonly filter: 'AntiAffinity' | 'HostPort' | 'Spread'
   readonly pods: readonly CountedPod[]
+  /** The rule belongs to `pods`, and not to the pod that it keeps out. */
+  readonly isTheirs?: true
   /** Undefined if the node is in no domain. */
   readonly domainOf: (node: SchedulableNode) => string | undefined
   /** For a topology spread: the domains that it compares, and the nodes whose pods count. */
@@ -121,7 +123,12 @@ function limitsByOthers(
   for (const holders of Map.groupBy(held, ({ term }) => JSON.stringify(term)).values()) {
     const term = holders[0]?.term
     if (!term) continue
-    const limit: Limit = { filter: 'AntiAffinity', pods: holders.map(({ pod }) => pod), domainOf: byLabel(term.topologyKey) }
+    const limit: Limit = {
+      filter: 'AntiAffinity',
+      isTheirs: true,
+      pods: holders.map(({ pod }) => pod),
+      domainOf: byLabel(term.topologyKey),
+    }
     const holding = new Set(limit.pods)
     const selected = select(term)
     // Among replicas that all hold the term and all match it, this limit repeats each one's own.
@@ -189,17 +196,28 @@ export function moversOf(
 /** Where each pod runs. Moving pods that have no node yet are absent. */
 export type Placed = ReadonlyMap<CountedPod, SchedulableNode>
 
-/** @returns how many more of the limit's pods a node's domain can take before it refuses `pod`. Negative if it refuses already. */
-export function slackOf({ pods, domainOf, spread }: Limit, pod: CountedPod, placed: Placed): (node: SchedulableNode) => number {
+/**
+ * @param mayLeave pods that count against their own domain, but cannot be relied on to even out a spread
+ * @returns how many more of the limit's pods a node's domain can take before it refuses `pod`. Negative if it refuses already.
+ */
+export function slackOf(
+  { pods, domainOf, spread }: Limit,
+  pod: CountedPod,
+  placed: Placed,
+  mayLeave: (other: CountedPod) => boolean = () => false,
+): (node: SchedulableNode) => number {
   // With a single domain there is no skew.
   if (spread && spread.domains.length === 1 && spread.rule.minDomains <= 1) return () => Infinity
   const counts = new Map<string | undefined, number>()
+  const staying = new Map<string | undefined, number>()
   for (const other of pods) {
     const node = placed.get(other)
-    if (node && spread?.nodes.has(node) !== false) counts.set(domainOf(node), (counts.get(domainOf(node)) ?? 0) + 1)
+    if (!node || spread?.nodes.has(node) === false) continue
+    counts.set(domainOf(node), (counts.get(domainOf(node)) ?? 0) + 1)
+    if (spread && !mayLeave(other)) staying.set(domainOf(node), (staying.get(domainOf(node)) ?? 0) + 1)
   }
   const fewest =
-    spread && spread.domains.length >= spread.rule.minDomains ? Math.min(...spread.domains.map((one) => counts.get(one) ?? 0)) : 0
+    spread && spread.domains.length >= spread.rule.minDomains ? Math.min(...spread.domains.map((one) => staying.get(one) ?? 0)) : 0
   const allowed = spread ? spread.rule.maxSkew + fewest - Number(matchesAll(spread.rule.selector ?? [], pod.labels)) : 0
   return (node) => (domainOf(node) === undefined ? Infinity : allowed - (counts.get(domainOf(node)) ?? 0))
 }
@@ -217,4 +235,16 @@ export function nearAnchors({ pod }: Mover, anchorNodes: readonly SchedulableNod
 export function lacking(requests: Amounts, free: Amounts | undefined): string | undefined {
   for (const resource in requests) if ((requests[resource] ?? 0) > (free?.[resource] ?? 0)) return resource
   return undefined
+}
+
+export type Free = Record<string, number>
+
+export function take(free: Free | undefined, { constraints }: CountedPod, sign = 1): void {
+  if (free) for (const [resource, amount] of Object.entries(constraints.requests)) free[resource] = (free[resource] ?? 0) - sign * amount
+}
+
+export function freeOf(survivors: readonly SchedulableNode[], placed: Iterable<readonly [CountedPod, SchedulableNode]>) {
+  const free = new Map(survivors.map((node): readonly [SchedulableNode, Free] => [node, { ...node.amounts }]))
+  for (const [pod, node] of placed) take(free.get(node), pod)
+  return free
 }
