@@ -18,7 +18,7 @@ const filesOf = (...names: readonly (keyof typeof suites)[]): string[] =>
 
 /** These start agents or other programs, or wait for real timeouts. `npm run test:integration` runs them. */
 const slowFiles = [
-  'test/{agent,alerts,bench,contract,datastore,deploy,failover,kernel,kubernetes,lines}/**/*.test.ts',
+  'test/{agent,alerts,bench,contract,deploy,failover,kernel,kubernetes,lines}/**/*.test.ts',
   'test/conventions/lint.test.ts',
   'test/released/released-agent.test.ts',
   'src/{boot-guard,cli/planned,power}/**/*.test.ts',

@@ -219,11 +219,6 @@ interface Servers {
   readonly stop: () => Promise<unknown>
 }
 
-interface Running {
-  readonly probe: ApiProbe
-  readonly pulse: Pulse
-}
-
 /** Starts the metrics port and the control socket. */
 async function startServers(
   context: AgentContext,
@@ -295,7 +290,12 @@ async function startServers(
 async function stopInOrder(
   context: AgentContext,
   subsystems: Subsystems,
-  { probe, pulse, servers, isPaused }: Running & { readonly isPaused: boolean; readonly servers: Servers },
+  {
+    probe,
+    pulse,
+    servers,
+    isPaused,
+  }: { readonly probe: ApiProbe; readonly pulse: Pulse; readonly isPaused: boolean; readonly servers: Servers },
 ): Promise<void> {
   const {
     configuration,

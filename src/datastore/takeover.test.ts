@@ -1,4 +1,4 @@
-/** Each rule by an example; test/datastore runs them together, in schedules by chance. */
+/** One example for each rule. The simulator runs them together, under random faults. */
 import { expect, test } from 'vitest'
 import { fencing, first, unfencing } from '../../test/support/protocol-states.ts'
 import type { DatastoreStatement } from '../evidence/datastore-statement.ts'
@@ -153,6 +153,7 @@ test('an instance without which the other one went on is closed, and opens only 
   expect(step({ ...closed, heard: wentOn })).toMatchObject({ kind: 'wait', next: expect.stringContaining('standby') })
   const membership = unfencing(back.membership, 'b1')
   expect(step({ ...closed, membership, isContained: false, heard: stated({ epoch: membership.epoch }) })).toMatchObject({ action: 'open' })
+  expect(isNewest({ ...lost, ...closed, membership, heard: stated({ epoch: membership.epoch, wentOnFor: 1 }) })).toBe(false)
 })
 
 test('a primary is not called old by a node that remembers as little, and whose instance does not answer', () => {

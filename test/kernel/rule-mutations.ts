@@ -1,15 +1,28 @@
-/** Rules that the simulator does not run, each with the unit test that must fail without it. */
+/** Rules that the simulator's mutations do not cover, each with the unit test that must fail without it. */
 import { edit } from '../support/mutation.ts'
 
 const caughtBy = (test: string, file: string, changes: Readonly<Record<string, string>>) =>
   Object.entries(changes).map(([find, replace]) => ({ test, edit: edit(file, find, replace) }))
 
 const REAL = 'test/kernel/real-volumes'
+const DATASTORE = 'src/datastore/takeover'
 const HELD = 'src/failover/plan/held-mounts'
 const NEXT_STEP = 'src/storage/drbd/replicas/next-step'
 const SELF_RESET = 'src/protocol/self-reset'
 
 export const ruleMutations = [
+  ...caughtBy(DATASTORE, 'datastore/takeover.ts', {
+    'OLDEST_STATEMENT_MS = 10_000': 'OLDEST_STATEMENT_MS = Infinity',
+    'lastFence === 0 || epoch > lastFence': 'lastFence === 0 || epoch !== lastFence',
+    'latest < 0 || !isSinceFence(own, latest)': 'false',
+    'if (mayOpen) return': 'if (mayServe) return',
+    'isAgreed && facts.isWithdrawn': 'isAgreed',
+    'heard.statement.wentOnFor <= latest': 'true',
+  }),
+  ...caughtBy(DATASTORE, 'datastore/own-statement.ts', {
+    ' && followedTo >= since': '',
+    '(isHandingOver(pair) && isShut(reading, pair.lastAction))': 'isHandingOver(pair)',
+  }),
   ...caughtBy(REAL, 'containment/pods.ts', { ', ...writes.pending(open).map(stillOpen)': '' }),
   ...caughtBy(REAL, 'containment/open-volumes.ts', {
     '...ofPods, ...staged': '...ofPods',

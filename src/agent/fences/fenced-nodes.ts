@@ -43,9 +43,10 @@ export function watchFencedNodes(options: FencedNodeWatchOptions): FencedNodeWat
   /** The names of the watched Nodes. */
   let watched = ''
   let expectedUntilMs = -Infinity
-  const noticeEviction = createEvictionNotice(options)
+  /** The evicting taints that were last reported for each node. */
+  const reported = new Map<NodeId, string>()
   const look = (membership: Membership, views: ReadonlyMap<string, NodeView>): Promise<void> =>
-    lookAtFenced(membership, views, { ...options, noticeEviction })
+    checkFenced(membership, views, reported, options)
   const poll = createPoll(look, {
     nowMs,
     everyMs: LOOK_EVERY_MS,
@@ -86,11 +87,12 @@ export function watchFencedNodes(options: FencedNodeWatchOptions): FencedNodeWat
   }
 }
 
-interface Looking extends FencedNodeWatchOptions {
-  readonly noticeEviction: (member: Member, view: NodeView) => void
-}
-
-async function lookAtFenced(membership: Membership, views: ReadonlyMap<string, NodeView>, options: Looking): Promise<void> {
+async function checkFenced(
+  membership: Membership,
+  views: ReadonlyMap<string, NodeView>,
+  reported: Map<NodeId, string>,
+  options: FencedNodeWatchOptions,
+): Promise<void> {
   const { unfencing, log } = options
   const asked: { readonly epoch: number; readonly request: NodeUnfence }[] = []
   for (const member of membership.members) {
@@ -99,7 +101,7 @@ async function lookAtFenced(membership: Membership, views: ReadonlyMap<string, N
     // Its Node was deleted.
     if (standing !== 'fenced' || unfencing.isUnderWay(node) || !view) continue
     noticeLostTaint(member, membership.clusterId, view, options)
-    options.noticeEviction(member, view)
+    noticeEviction(member, view, reported, options)
     // A failure must not block the requests of other nodes.
     const request = await hearOperator(member, view, options).catch((error: unknown) =>
       log.debug({ node, error }, `could not reply to the operator request on ${node}`),
@@ -129,20 +131,22 @@ function noticeLostTaint(
 }
 
 /** Reports once per taint that another controller evicts a fenced node's pods. A finished fence is executed again to record the effect. */
-function createEvictionNotice({ executing, log }: FencedNodeWatchOptions): Looking['noticeEviction'] {
-  const known = new Map<NodeId, string>()
-  return ({ node, lastFence }, { taints }) => {
-    const text = evictingTaints(taints).map(taintText).join(', ')
-    if ((known.get(node) ?? '') === text) return
-    known.set(node, text)
-    if (text === '') return
-    const fence = fenceId(lastFence)
-    log.warn(
-      { node, fence, taint: text },
-      `${node} has the taint ${text} of others: it evicts what ${fence} keeps there, unless that tolerates it`,
-    )
-    if (executing.isExecuted(lastFence)) executing.again(lastFence)
-  }
+function noticeEviction(
+  { node, lastFence }: Member,
+  { taints }: NodeView,
+  reported: Map<NodeId, string>,
+  { executing, log }: FencedNodeWatchOptions,
+): void {
+  const text = evictingTaints(taints).map(taintText).join(', ')
+  if ((reported.get(node) ?? '') === text) return
+  reported.set(node, text)
+  if (text === '') return
+  const fence = fenceId(lastFence)
+  log.warn(
+    { node, fence, taint: text },
+    `${node} has the taint ${text} from another controller, which evicts the pods that ${fence} holds there unless they tolerate it`,
+  )
+  if (executing.isExecuted(lastFence)) executing.again(lastFence)
 }
 
 /** A malformed request is answered on the Node, like a rejected one. */

@@ -79,18 +79,11 @@ export interface Datastore {
 
 /** A slower answer may already be out of date. */
 const FRESH_MS = 2_000
-/** A takeover needs five reads. The limit ends a loop that makes no progress. */
-const MOST_LOOKS = 10
+/** A takeover needs five rounds. The limit ends a loop that makes no progress. */
+const MAX_ROUNDS = 10
 const IN_SYNC_MS = 10_000
 
-interface Place extends DatastoreOptions {
-  /** The last action that succeeded. */
-  lastAction: Action | undefined
-  /** The last statements to the other node. */
-  readonly sent: Sent
-}
-
-interface Look {
+interface LastRead {
   readonly beganAtMs: number
   readonly reading: InstanceReading | undefined
   /** It is not running, so it has no clients. */
@@ -102,7 +95,7 @@ interface Look {
   readonly kept: KeptDatastore
 }
 
-const NOT_LOOKED: Look = {
+const NOT_READ: LastRead = {
   beganAtMs: -Infinity,
   reading: undefined,
   isDown: false,
@@ -111,21 +104,48 @@ const NOT_LOOKED: Look = {
   kept: newMemory(0),
 }
 
-/** Reads the instance, and sends the statement to the other node. */
-function createLooking(place: Place): (membership: Membership, kept: KeptDatastore, heard: OtherStatement | undefined) => Promise<Look> {
-  const { instance, other, nowMs, send, log, firstSequence } = place
-  const self = place.state().self.node
+const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error))
+
+export function runDatastore(options: DatastoreOptions): Datastore {
+  const { instance, other, lookEveryMs, mayGiveUpMs, isDryRun, nowMs, state, log, metrics } = options
+  const self = state().self.node
+  const memories = createMemories(options.openStore, log)
+  const mustRebuild = watchForLostWal()
+  /** The last statements to the other node. */
+  const sent: Sent = new Map()
+  const stopping = new AbortController()
+  /** The stored membership. Nothing is done for a fence that a crash could lose. */
+  let { membership } = state().durable
+  let heard: OtherStatement | undefined
+  let last = NOT_READ
+  let facts: TakeoverFacts | undefined
+  let step: TakeoverStep = { kind: 'none' }
+  /** The last action that succeeded. */
+  let lastAction: Action | undefined
   let since: LockedSince
-  let sequence = firstSequence
+  let sequence = options.firstSequence
   let weakness = ''
-  const isSecuring = place.mayGiveUpMs > 0 && !place.isDryRun
-  return async (membership, kept, heard) => {
+  let followedAtMs = -Infinity
+  let securedAtMs = -Infinity
+  let isPromoting = false
+  let isRunning = false
+  let isRoundWanted = false
+
+  const isInSync = (): boolean => isVouchedFor(last, heard, self, nowMs())
+  const voting = createVoting(
+    () => membership && { membership, self, other, reading: last.reading, heard, kept: last.kept, nowMs: nowMs() },
+  )
+
+  /** Reads the instance, and sends a statement about it to the other node. */
+  const read = async (decidedOn: Membership, kept: KeptDatastore): Promise<LastRead> => {
+    // The statement may only answer what was heard before the read began.
+    const answered = heard
     const beganAtMs = nowMs()
     const [answer] = await Promise.allSettled([instance.read()])
     const isFresh = nowMs() - beganAtMs <= FRESH_MS
     const reading = answer.status === 'fulfilled' && isFresh ? answer.value : undefined
     const problem = answer.status === 'rejected' ? messageOf(answer.reason) : isFresh ? '' : 'it took too long to answer'
-    const pair = { membership, self, other, kept, lastAction: place.lastAction }
+    const pair = { membership: decidedOn, self, other, kept, lastAction }
     since = reading && lockedSince(since, reading, pair)
     if (reading?.role === 'primary' && reading.weakness !== weakness) {
       weakness = reading.weakness
@@ -133,34 +153,28 @@ function createLooking(place: Place): (membership: Membership, kept: KeptDatasto
       else log.warn(`datastore: the standby may lack writes: ${weakness}`)
     }
     sequence += 1
-    const statement = datastoreStatement(reading, since, { ...pair, sequence, isSecuring, heard })
-    noteSent(place.sent, statement, nowMs())
-    send(other, { ...statement, ...readinessStatement(reading, heard?.statement) })
+    const statement = datastoreStatement(reading, since, { ...pair, sequence, isSecuring: mayGiveUpMs > 0 && !isDryRun, heard: answered })
+    noteSent(sent, statement, nowMs())
+    options.send(other, { ...statement, ...readinessStatement(reading, answered?.statement) })
     return { beganAtMs, reading, isDown: answer.status === 'rejected' && answer.reason instanceof NotRunning, problem, statement, kept }
   }
-}
 
-type Act = Extract<TakeoverStep, { readonly kind: 'act' }>
-
-/** Performs the step if this node still may. @returns whether to read again immediately */
-function createPerforming(place: Place) {
-  const { instance, onPromotion, nowMs, state, log, metrics } = place
-  const mustRebuild = watchForLostWal()
-  let isPromoting = false
-  const may = (isPermitNeeded: boolean, decidedOn: Membership): boolean => {
+  const mayAct = (isPermitNeeded: boolean, decidedOn: Membership): boolean => {
     const now = state()
-    if (place.isDryRun || now.process.broken || now.durable.membership !== decidedOn) return false
+    if (isDryRun || now.process.broken || now.durable.membership !== decidedOn) return false
     return !isPermitNeeded || hasPermit(now, nowMs()) || waitsForApiAlone(now, nowMs())
   }
-  const perform = async ({ action, why, isPermitNeeded }: Act, decidedOn: Membership): Promise<boolean> => {
-    if (!may(isPermitNeeded, decidedOn)) return false
+
+  /** @returns whether the action succeeded */
+  const act = async ({ action, why, isPermitNeeded }: Extract<TakeoverStep, { kind: 'act' }>, decidedOn: Membership): Promise<boolean> => {
+    if (!mayAct(isPermitNeeded, decidedOn)) return false
     log.warn({ action }, `datastore: ${action}: ${why}`)
     try {
       // An action that fails may still have taken effect.
-      place.lastAction = undefined
+      lastAction = undefined
       isPromoting ||= action === 'promote'
-      await instance.act(action, () => may(isPermitNeeded, decidedOn))
-      place.lastAction = action
+      await instance.act(action, () => mayAct(isPermitNeeded, decidedOn))
+      lastAction = action
       metrics.datastoreActions.inc({ action, outcome: 'ok' })
       return true
     } catch (error) {
@@ -169,68 +183,21 @@ function createPerforming(place: Place) {
       return false
     }
   }
-  return async (step: TakeoverStep, facts: TakeoverFacts, memory: DatastoreMemory): Promise<boolean> => {
-    const decidedOn = facts.membership
-    // A promotion may complete after the call for it has failed.
-    if (isPromoting && facts.reading.role === 'primary') {
-      isPromoting = false
-      await onPromotion()
-    }
-    if (mustRebuild(facts) && may(false, decidedOn)) place.makeAnew()
-    switch (step.kind) {
-      case 'act':
-        return perform(step, decidedOn)
-      case 'settled':
-        await memory.change({ settledFence: step.fence })
-        log.info(`datastore: ${step.why}`)
-        return true
-      case 'released':
-        await memory.change({ releasedFence: step.fence })
-        log.warn({ fence: step.fence }, 'datastore: the local instance now accepts writes without a standby')
-        return false
-      case 'wait':
-        if (step.mayBeMadeAnew === true && may(false, decidedOn)) place.makeAnew()
-        break
-      case 'none':
-        break
-    }
-    return false
-  }
-}
 
-const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error))
-
-export function runDatastore(options: DatastoreOptions): Datastore {
-  const place: Place = { ...options, lastAction: undefined, sent: new Map() }
-  const { other, nowMs, state, log, metrics } = options
-  const look = createLooking(place)
-  const perform = createPerforming(place)
-  const memories = createMemories(options.openStore, log)
-  /** The stored membership. Nothing is done for a fence that a crash could lose. */
-  let { membership } = state().durable
-  let heard: OtherStatement | undefined
-  let last = NOT_LOOKED
-  let facts: TakeoverFacts | undefined
-  let step: TakeoverStep = { kind: 'none' }
-  let followedAtMs = -Infinity
-  let securedAtMs = -Infinity
-
-  const isInSync = (): boolean => isVouchedFor(last, heard, state().self.node, nowMs())
-  const voting = createVoting(
-    () => membership && { membership, self: state().self.node, other, reading: last.reading, heard, kept: last.kept, nowMs: nowMs() },
-  )
-
-  const lookOnce = async (): Promise<boolean> => {
+  /** Reads, plans and performs one step. @returns whether another round must follow immediately */
+  const round = async (): Promise<boolean> => {
     if (!membership) return false
     const memory = await memories.open(membership.epoch)
     const decidedOn = membership
-    last = await look(decidedOn, memory.current(), heard)
+    last = await read(decidedOn, memory.current())
     const { reading, beganAtMs } = last
-    showReading(metrics, reading, isInSync())
+    metrics.datastorePrimary.set(reading?.role === 'primary' ? 1 : 0)
+    metrics.datastoreInSync.set(isInSync() ? 1 : 0)
     if (last.isDown) securedAtMs = beganAtMs
     if (!reading) return false
     if (reading.isFollowing) followedAtMs = nowMs()
-    facts = { ...nodesNow(state(), place, { followedAtMs, heard }, nowMs()), membership: decidedOn, reading, kept: memory.current() }
+    const nodes = nodesNow(state(), { other, lastAction, mayGiveUpMs, sent, followedAtMs, heard }, nowMs())
+    facts = { ...nodes, membership: decidedOn, reading, kept: memory.current() }
     if (isSecured(facts)) securedAtMs = beganAtMs
     // Without a permit, the other node may not have learned of this node's un-fence yet.
     if (hasPermit(state(), nowMs())) facts = await rememberNewest(facts, memory)
@@ -238,10 +205,44 @@ export function runDatastore(options: DatastoreOptions): Datastore {
     step = takeoverStep(facts)
     metrics.datastoreWaiting.set(step.kind === 'wait' ? 1 : 0)
     if (step.kind === 'wait' && before.kind !== 'wait') log.error({ next: step.next }, step.reason)
-    return perform(step, facts, memory)
+
+    // A promotion may complete after the call for it has failed.
+    if (isPromoting && reading.role === 'primary') {
+      isPromoting = false
+      await options.onPromotion()
+    }
+    if (mustRebuild(facts) && mayAct(false, decidedOn)) options.makeAnew()
+    if (step.kind === 'act') return act(step, decidedOn)
+    if (step.kind === 'settled') {
+      await memory.change({ settledFence: step.fence })
+      log.info(`datastore: ${step.why}`)
+      return true
+    }
+    if (step.kind === 'released') {
+      await memory.change({ releasedFence: step.fence })
+      log.warn({ fence: step.fence }, 'datastore: the local instance now accepts writes without a standby')
+    }
+    if (step.kind === 'wait' && step.mayBeMadeAnew === true && mayAct(false, decidedOn)) options.makeAnew()
+    return false
   }
-  const running = createRunning(lookOnce, log)
-  const decision = (): Decision => ({ facts, step })
+
+  const runRounds = async (): Promise<void> => {
+    for (let rounds = 0; rounds < MAX_ROUNDS && !stopping.signal.aborted; rounds++) {
+      isRoundWanted = false
+      if (!(await round()) && !isRoundWanted) return
+    }
+  }
+  /** Rounds never overlap. A call during a round causes another one. */
+  const run = (): void => {
+    isRoundWanted = true
+    if (isRunning) return
+    isRunning = true
+    runRounds()
+      .catch((error: unknown) => log.error({ error }, 'datastore: the state could not be saved, so no action is taken'))
+      .finally(() => (isRunning = false))
+  }
+  /** An operator's decision is stored, and takes effect in the next round. */
+  const remember = (change: Partial<KeptDatastore>): void => void memories.change(change).then(run, () => {})
 
   return {
     onStatement: ({ from, incarnation, life, atMs }, statement) => {
@@ -249,46 +250,36 @@ export function runDatastore(options: DatastoreOptions): Datastore {
       if (isOther === true) heard = afterStatement(heard, statement, life, atMs)
     },
     review: () => {
-      if (nowMs() - last.beganAtMs >= place.lookEveryMs) running.run()
+      if (nowMs() - last.beganAtMs >= lookEveryMs) run()
     },
     onLearned: (learned) => {
       membership = learned
-      running.run()
+      run()
     },
     status: () => datastoreStatus(other, last, { isInSync: isInSync(), facts, step, voteWait: voting.wait() }),
-    decision,
+    decision: () => ({ facts, step }),
     voting,
-    securedUntilMs: () => (place.mayGiveUpMs > 0 ? securedUntilMs(state(), { securedAtMs, lookEveryMs: place.lookEveryMs }) : Infinity),
+    securedUntilMs: () => (mayGiveUpMs > 0 ? securedUntilMs(state(), { securedAtMs, lookEveryMs }) : Infinity),
     isHandedOver: () => last.reading?.role !== 'primary' || heard?.statement.role === 'primary',
-    ...takeRequests(decision, voting, (change) => void memories.change(change).then(running.run, () => {})),
-    stop: async () => running.stop().then(memories.close),
-  }
-}
-
-/** An operator's decision is stored, and takes effect at the next read. */
-function takeRequests(
-  known: () => Decision,
-  voting: Voting,
-  remember: (change: Partial<KeptDatastore>) => void,
-): Pick<Datastore, 'useDatastore' | 'releaseDatastore'> {
-  return {
     useDatastore: (by) => {
-      const { facts, step } = known()
       const reply = voting.excuse(by) ?? replyToApproval(step, facts, by)
       if (reply.isAccepted && reply.approvedFence !== undefined) remember({ approvedFence: reply.approvedFence })
       return reply
     },
     releaseDatastore: (isOn, by) => {
-      const { facts } = known()
       const reply = replyToRelease(facts, isOn, by)
       if (reply.isAccepted && facts) remember({ releaseAskedIn: isOn ? facts.membership.epoch : -1 })
       return reply
+    },
+    stop: async () => {
+      stopping.abort()
+      await memories.close()
     },
   }
 }
 
 /** Whether the primary's node reports that both instances have every acknowledged write. */
-const isVouchedFor = ({ statement }: Look, heard: OtherStatement | undefined, self: NodeId, nowMs: number): boolean =>
+const isVouchedFor = ({ statement }: LastRead, heard: OtherStatement | undefined, self: NodeId, nowMs: number): boolean =>
   typeof statement?.vouchesFor === 'string' || (heard?.statement.vouchesFor === self && nowMs - heard.atMs < IN_SYNC_MS)
 
 async function rememberNewest(facts: TakeoverFacts, memory: DatastoreMemory): Promise<TakeoverFacts> {
@@ -298,16 +289,17 @@ async function rememberNewest(facts: TakeoverFacts, memory: DatastoreMemory): Pr
   return { ...facts, kept: memory.current() }
 }
 
-function showReading(metrics: DatastoreMetrics, reading: InstanceReading | undefined, isInSync: boolean): void {
-  metrics.datastorePrimary.set(reading?.role === 'primary' ? 1 : 0)
-  metrics.datastoreInSync.set(isInSync ? 1 : 0)
-}
-
 /** The facts about the two nodes, apart from their instances. */
 function nodesNow(
   state: State,
-  { other, lastAction, mayGiveUpMs, sent }: Place,
-  { followedAtMs, heard }: { readonly followedAtMs: number; readonly heard: OtherStatement | undefined },
+  {
+    other,
+    lastAction,
+    mayGiveUpMs,
+    sent,
+    followedAtMs,
+    heard,
+  }: Pick<TakeoverFacts, 'other' | 'lastAction' | 'mayGiveUpMs' | 'heard'> & { readonly sent: Sent; readonly followedAtMs: number },
   nowMs: number,
 ): Omit<TakeoverFacts, 'membership' | 'reading' | 'kept'> {
   const proof = nodeProof(state, other, nowMs)
@@ -327,37 +319,5 @@ function nodesNow(
     isWithdrawn: isWithdrawn(sent, heard),
     otherStopsAtMs: stopsAtMs(state, other, countedOnUntilMs(heard, proofTimesOf(state).clockRateError)),
     nowMs,
-  }
-}
-
-interface Running {
-  readonly run: () => void
-  readonly stop: () => Promise<void>
-}
-
-/** Runs one read at a time. A request during a read causes another one. */
-function createRunning(lookOnce: () => Promise<boolean>, log: Log): Running {
-  let isRunning = false
-  let isWanted = false
-  const stopping = new AbortController()
-  const runAll = async (): Promise<void> => {
-    for (let looks = 0; looks < MOST_LOOKS && !stopping.signal.aborted; looks++) {
-      isWanted = false
-      const isMore = await lookOnce()
-      if (!isMore && !isWanted) return
-    }
-  }
-  return {
-    run: () => {
-      isWanted = true
-      if (isRunning) return
-      isRunning = true
-      runAll()
-        .catch((error: unknown) => log.error({ error }, 'datastore: the state could not be saved, so no action is taken'))
-        .finally(() => {
-          isRunning = false
-        })
-    },
-    stop: async () => stopping.abort(),
   }
 }

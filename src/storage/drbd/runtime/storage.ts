@@ -11,7 +11,7 @@ import type { Membership } from '../../../protocol/membership.ts'
 import { nodeProof } from '../../../protocol/proof.ts'
 import { mayDiverge } from '../replicas/divergence.ts'
 import { isInSync } from '../replicas/in-sync.ts'
-import { createKnowledge, type Knowledge, knownOf, type KnowledgeOptions } from './knowledge.ts'
+import { createKnowledge, knownOf, type KnowledgeOptions } from './knowledge.ts'
 import { nextStep } from '../replicas/next-step.ts'
 import { connectedNodes, ownEntries } from '../replicas/own-replicas.ts'
 import { createPlans, type Plans } from './plans.ts'
@@ -20,10 +20,9 @@ import { createRaisedAlarms } from './raised-alarms.ts'
 import { createReporter } from './reporter.ts'
 import { leaveInOrder } from './leave.ts'
 import { leavingNodes, livingNodes, REPORT_AGE_MS } from '../replicas/reports.ts'
-import type { ApprovalReply } from './takeovers.ts'
 import { goodReplicas, type StorageFacts, storageProof } from '../replicas/storage-proof.ts'
 import { type StorageStatus, storageStatus } from './storage-status.ts'
-import { createTakeovers, type Takeovers } from './takeovers.ts'
+import { type ApprovalReply, createTakeovers } from './takeovers.ts'
 import type { PlanFacts } from '../replicas/views.ts'
 import type { DrbdHost } from './host.ts'
 
@@ -70,26 +69,13 @@ const PLAN_EVERY_MS = 300
 
 const NOBODY: ReadonlySet<string> = new Set()
 
-const difference = (of: ReadonlySet<string>, without: ReadonlySet<string>): ReadonlySet<string> =>
-  new Set([...of].filter((one) => !without.has(one)))
-
-interface Acting {
-  readonly plans: Plans
-  readonly planFacts: () => PlanFacts
-  readonly takeovers: Takeovers
-  /** This node's report. Undefined while the DRBD state is unknown. */
-  readonly own: () => readonly StorageEntry[] | undefined
-  /** The reports of all nodes. */
-  readonly facts: () => StorageFacts | undefined
-  /** Empty while the DRBD state is unknown. */
-  readonly resources: () => readonly Resource[]
-}
-
-function createActing(options: StorageOptions, knowledge: Knowledge, onDecision: () => void): Acting {
-  const { state, nowMs } = options
+export function createStorage(options: StorageOptions): Storage {
+  const { host, nowMs, state, onChange, sleep, log } = options
+  const knowledge = createKnowledge(options)
   const { drbd, memory } = knowledge
   const { node: self, incarnation } = state().self
   const membership = (): Membership | undefined => state().durable.membership
+  /** This node's report. Undefined while the DRBD state is unknown. */
   const own = (): readonly StorageEntry[] | undefined =>
     ownEntries({
       snapshot: knowledge.snapshot(),
@@ -134,18 +120,9 @@ function createActing(options: StorageOptions, knowledge: Knowledge, onDecision:
     nextStep: (snapshot, resource) => nextStep(planFacts(), snapshot, resource),
   })
   const resources = (): readonly Resource[] => known()?.resources ?? []
-  const takeovers = createTakeovers({ self, membership, resources, memory, isDone: plans.isDone, onDecision, nowMs: options.nowMs })
-  return { plans, planFacts, takeovers, own, facts, resources }
-}
-
-export function createStorage(options: StorageOptions): Storage {
-  const { host, nowMs, state, onChange, log } = options
-  const knowledge = createKnowledge(options)
-  const { drbd, memory } = knowledge
-  const membership = (): Membership | undefined => state().durable.membership
+  const takeovers = createTakeovers({ self, membership, resources, memory, isDone: plans.isDone, onDecision: reviewAtOnce, nowMs })
   let plannedAtMs = -Infinity
-  const { plans, planFacts, takeovers, own, facts, resources } = createActing(options, knowledge, () => reviewAtOnce())
-  const reporter = createReporter({ self: state().self.node, nowMs, send: options.send, onChange })
+  const reporter = createReporter({ self, nowMs, send: options.send, onChange })
   const logProtection = createProtectionLog(log)
   const alarms = createRaisedAlarms(log, options.onAlarm)
 
@@ -153,7 +130,7 @@ export function createStorage(options: StorageOptions): Storage {
 
   const review = (): void => {
     const snapshot = knowledge.snapshot()
-    const isCaughtUp = isInSync({ snapshot, membership: membership(), self: state().self.node, reported: knowledge.reported })
+    const isCaughtUp = isInSync({ snapshot, membership: membership(), self, reported: knowledge.reported })
     options.onEvidence(connectedNodes(snapshot), isCaughtUp, mayDiverge(knowledge, remembered, state()))
     knowledge.rememberReading()
     if (nowMs() - plannedAtMs >= PLAN_EVERY_MS) {
@@ -200,16 +177,15 @@ export function createStorage(options: StorageOptions): Storage {
     }),
     leave: async (withinMs) => {
       plans.end()
-      return options.isDryRun ? [] : leave(options, knowledge, withinMs)
+      const staying = (): ReadonlySet<string> => {
+        const leaving = leavingNodes(state(), nowMs())
+        return new Set([...livingNodes(state(), nowMs())].filter((node) => !leaving.has(node)))
+      }
+      return options.isDryRun ? [] : leaveInOrder({ drbd, beforeCommand: memory.beforeCommand, staying, nowMs, sleep, log }, withinMs)
     },
     stop: async () => {
       drbd.stop()
       await memory.stop()
     },
   }
-}
-
-function leave({ state, nowMs, sleep, log }: StorageOptions, { drbd, memory }: Knowledge, withinMs: number): Promise<readonly string[]> {
-  const staying = (): ReadonlySet<string> => difference(livingNodes(state(), nowMs()), leavingNodes(state(), nowMs()))
-  return leaveInOrder({ drbd, beforeCommand: memory.beforeCommand, staying, nowMs, sleep, log }, withinMs)
 }
