@@ -70,8 +70,8 @@ const spoiled: Readonly<Record<string, readonly [level: 'warn' | 'fail', known: 
   PowerSwitchUnusable: ['warn', withKnown({ bmcs: [{ node: 'b1', problem: 'it answers 401' }] }), 'b1: it answers 401'],
   NetworkFenceUnusable: [
     'warn',
-    withKnown({ unnamedClients: ['rbd.csi.example.com has named no address of b1', 'and one more'] }),
-    'rbd.csi.example.com has named no address of b1',
+    withKnown({ unnamedClients: ['rbd.csi.example.com has reported no address for b1', 'and one more'] }),
+    'rbd.csi.example.com has reported no address for b1',
   ],
   ArrayPrefersOtherRoom: [
     'fail',

@@ -69,16 +69,16 @@ function failedChecks(facts: UnfenceFacts): readonly FailedCheck[] {
   }
   if (!facts.isThere)
     fail('exists', 'its Node object does not exist', 'start its kubelet, or put the node in maintenance if it will not return')
-  else if (!facts.isReady) fail('ready', 'it is not Ready', 'wait for its kubelet, or look at the node conditions')
+  else if (!facts.isReady) fail('ready', 'it is not Ready', 'wait for its kubelet, or check the node conditions')
   else if (!facts.isFresh)
-    fail('ready', 'its kubelet has not renewed its Lease while we looked, so Ready may be old', 'look at its kubelet')
+    fail('ready', 'its kubelet has not renewed its Lease during the check, so its Ready condition may be stale', 'check its kubelet')
   const killed = killProblem(facts)
   if (killed !== undefined)
     fail('killed', killed, 'start its agent, which kills the remaining workloads and reports it, also after a reboot')
   if (facts.oldPods.length > 0)
     fail(
       'old-pods',
-      `it still has ${firstNames(facts.oldPods)} of before the fence`,
+      `it still has ${firstNames(facts.oldPods)} from before the fence`,
       'wait until they are cleared, or read the reason in the Fence object',
     )
   if (facts.volumeAttachments.length > 0) {
@@ -92,16 +92,16 @@ function failedChecks(facts: UnfenceFacts): readonly FailedCheck[] {
   if (apart.length > 0)
     fail(
       'storage',
-      `DRBD ${firstNames(apart.map(({ name }) => name))} not connected to the survivors: what is there may be old`,
+      `DRBD ${firstNames(apart.map(({ name }) => name))} not connected to the survivors, so its replicas may be stale`,
       'if drbdsetup status on the node does not list them, wait for its LINSTOR satellite or read its log; otherwise repair the storage network. If LINSTOR has evicted the node: linstor node restore NODE',
     )
   const storage = storageProblem(report)
-  if (storage !== undefined) fail('storage', storage, 'look at drbdsetup status on the node')
+  if (storage !== undefined) fail('storage', storage, 'check drbdsetup status on the node')
   if (facts.remediation.length > 0)
     fail(
       'remediation',
       `Medik8s is at work on it (taint ${firstNames(facts.remediation)}), and will evict everything that runs there`,
-      'wait until it takes that taint away: kubectl get selfnoderemediations -A',
+      'wait until Medik8s removes that taint: kubectl get selfnoderemediations -A',
     )
   const { flapping } = facts
   if (flapping !== undefined)

@@ -63,7 +63,7 @@ export function createLeftovers(options: {
       const isTaken = (node: NodeId): boolean => isUnderWay(node) || found.has(node)
       takeAwayLeftovers({ client, clock, membership, isClosingStorage, isUnderWay: isTaken, onFound, onOver, signal }).catch(
         (error: unknown) => {
-          log.debug({ error }, 'taints that were left over could not be looked for')
+          log.debug({ error }, 'cannot check the Nodes for leftover taints')
           expect()
         },
       )
@@ -73,9 +73,9 @@ export function createLeftovers(options: {
 
 function logFound({ node, lastFence, isKnown }: LeftOver, log: Log): void {
   if (!isKnown) {
-    log.warn({ node, lastFence }, `${node} has a taint of roomfence whose fence is not known here: it is left alone`)
+    log.warn({ node, lastFence }, `${node} has a roomfence taint from an unknown fence, so the taint is kept`)
     return
   }
   const fence = fenceId(lastFence)
-  log.warn({ node, fence }, `${node} still has the taint of ${fence}, or storage is closed to it, and that is over: it is taken away`)
+  log.warn({ node, fence }, `${node} is no longer fenced: removing the taint or network fence that is left from ${fence}`)
 }

@@ -64,5 +64,5 @@ it('a driver that says nothing for ten seconds is named on the Node: CSI-Addons 
     overridden: [],
     signal: stopping.signal,
   })
-  expect(replies).toEqual([[10_000, expect.stringContaining('its storage is still closed to it')]])
+  expect(replies).toEqual([[10_000, expect.stringContaining('its storage still blocks it')]])
 })

@@ -59,7 +59,7 @@ export async function openStorage(
         .patchMerge(`${NETWORK_FENCES}/${name}`, { metadata: { resourceVersion }, spec: { fenceState: 'Unfenced' } }, call)
         .catch(unlessGone)
     const hasFailed = result === 'Failed'
-    const reason = `its storage is still closed to it: NetworkFence ${name}${hasFailed ? `: ${message}` : ''}`
+    const reason = `its storage still blocks it: NetworkFence ${name}${hasFailed ? `: ${message}` : ''}`
     closed.set(node, { reason, isStuck: hasFailed })
     waiting.push(fence)
   }
@@ -82,7 +82,7 @@ async function withoutClass(
     .filter(({ fenceClass }) => !classes.items.includes(fenceClass))
     .map(({ name, fenceClass, ofNode }) => [
       ofNode?.node ?? '',
-      `its storage is still closed to it, and nobody can open it: NetworkFenceClass ${fenceClass} of NetworkFence ${name} is gone. Make it again (kubectl apply -f FILE); or open the storage by hand, then: kubectl delete --wait=false networkfence ${name}`,
+      `its storage still blocks it, and cannot be unblocked: NetworkFenceClass ${fenceClass} of NetworkFence ${name} is missing. Create it again (kubectl apply -f FILE), or unblock the node manually and run: kubectl delete --wait=false networkfence ${name}`,
     ])
 }
 

@@ -137,7 +137,7 @@ function createReplies({ client, clock, state, signal }: RejoiningOptions) {
 
 function rejectionOf(result: UnfenceResult | undefined): string {
   if (result?.outcome === 'rejected') return result.checks.map(({ reason, nextStep }) => `${reason}; ${nextStep}`).join(' | ')
-  return result?.outcome === 'not-chosen' ? `an epoch without its fence: ${result.reason}` : 'its un-fence, which is tried again'
+  return result?.outcome === 'not-chosen' ? `an epoch without its fence: ${result.reason}` : 'its un-fence, which will be retried'
 }
 
 /** Writes what changed, one fence at a time. */

@@ -21,5 +21,5 @@ test('a request that waits for the API server is one line in the log, which is k
     log: createLog('warn', 'a1', (line) => void lines.push(line)),
   })
   for (let times = 0; times < 3; times += 1) await unfencing.start(1, [nodeId('b1')], false, 'ada')
-  expect(lines).toEqual([expect.stringContaining('un-fence of b1: it failed and is tried again')])
+  expect(lines).toEqual([expect.stringContaining('un-fence of b1: it failed and will be retried')])
 })

@@ -80,7 +80,7 @@ export function createUnfencing(options: UnfencingOptions): Unfencing {
     for (const node of nodes) underWay.add(node)
     try {
       const result = await unfenceOnce(call, { ...options, untilLearned, renewals }).catch((error: unknown) => {
-        logNew(nodes, 'failed', { error }, 'it failed and is tried again')
+        logNew(nodes, 'failed', { error }, 'it failed and will be retried')
         return undefined
       })
       if (result !== undefined) logResult(call, result)

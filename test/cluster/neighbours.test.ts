@@ -188,9 +188,9 @@ describe.skipIf(definitions === undefined)('the custom resources of others', () 
     for (const fence of await fences()) expect(judgeNetworkFence(fence, [fence])).toEqual({ isProved: true })
 
     const open = async () => openStorage(client, new Set([b1]), exampleFence, { signal })
-    expect((await open()).get('b1')?.reason).toContain('still closed')
+    expect((await open()).get('b1')?.reason).toContain('still blocks it')
     // The result of before says nothing of what is wanted now.
-    expect((await open()).get('b1')?.reason).toContain('still closed')
+    expect((await open()).get('b1')?.reason).toContain('still blocks it')
     await answer('unfencing operation successful')
     expect(await open()).toEqual(new Map())
     expect(await fences()).toEqual([])

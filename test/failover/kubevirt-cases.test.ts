@@ -63,9 +63,9 @@ describe('VMs of a dead room', () => {
     const result = await bed.start({ config: { ...testConfig, vmDeadlineMs: 1_500 } }).done
     expect(bed.events.find((event) => event.kind === 'vm-unplaced')).toMatchObject({
       vm: 'vms/nowhere',
-      reason: expect.stringContaining('no node takes it') as string,
+      reason: expect.stringContaining('it cannot be scheduled') as string,
     })
-    expect(result.failed).toMatchObject([{ workload: 'vms/nowhere', reason: expect.stringContaining('no node takes it') as string }])
+    expect(result.failed).toMatchObject([{ workload: 'vms/nowhere', reason: expect.stringContaining('it cannot be scheduled') as string }])
   })
 
   test('in a room of one dead node come back by the same path, and the other node is left alone', async () => {

@@ -144,7 +144,7 @@ describe('what SelfNodeRemediation evicts', () => {
     const optedOut = exampleLauncher('one', { annotations: { 'roomfence.io/opt-out': 'true' } })
     const before = planFailover(exampleInput({ vms: ['one'], snapshot: { nodes: nodesWith(theirs()), pods: [optedOut] } })).status
     expect(before.stuck).toEqual([
-      'the taint node.kubernetes.io/out-of-service=nodeshutdown:NoExecute of others on b1 evicts what must stay: apps/launcher-one',
+      'the taint node.kubernetes.io/out-of-service=nodeshutdown:NoExecute from another controller on b1 evicts a pod that must stay: apps/launcher-one',
     ])
     const recorded = { ...exampleInput().snapshot.recorded, workloads: [held] }
     const after = planFailover(exampleInput({ isoTime: 'now', snapshot: { nodes: nodesWith(theirs()), recorded } })).status

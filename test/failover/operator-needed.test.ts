@@ -61,7 +61,7 @@ test('a machine that starts elsewhere since somebody deleted its Node, without a
   for (const name of ['b1', 'b2']) bed.store.remove('nodes', undefined, name)
   await eventually('the fence needs an operator', () => fence()?.status?.phase === 'NeedsOperator', PATIENCE_MS)
   expect(workload('twice')).toMatchObject({ state: 'moved', newNode: 'a1', reason: expect.stringContaining('may run twice') })
-  expect(fence()?.status?.operator.next).toContain('check at once whether b1 is off')
+  expect(fence()?.status?.operator.next).toContain('check immediately whether b1 is off')
   await eventually('an event on it', () => bed.store.list('events').some(({ reason }) => reason === 'MovedByOthers'), PATIENCE_MS)
 })
 

@@ -229,11 +229,7 @@ export const mutations: readonly LineMutation[] = [
     'kubevirt-not-installed': ['keepCurrent', "if (ending === 'absent') items.listed(undefined)", '', 'the fence ends'],
   }),
   ...inFile('src/failover/plan/pod-verdict.ts', {
-    'finalizers-of-others-stay': [
-      'decideAnew',
-      "kept by finalizers of others: ${pod.finalizers.join(', ')}`",
-      'kept by finalizers of others`',
-    ],
+    'finalizers-of-others-stay': ['decideAnew', "other finalizers keep it: ${pod.finalizers.join(', ')}`", 'other finalizers keep it`'],
     'blocked-goes-on-when-fresh': [
       'decideAnew',
       'reason !== undefined',

@@ -206,7 +206,7 @@ export const unfenceRoom = scene<Observed>({
       claim: 'its un-fence is rejected until the back-off is over, with the time on the node and as an event, and accepted after it',
       check: ({ tooEarly, earlyAnswer, rejectionEvents, inTime }, bed) => {
         expect(checksOf(tooEarly)).toContain(`${bed.nodesOf()[0] ?? ''} flapping`)
-        expect(earlyAnswer).toMatch(/rejected \(flapping\): fenced again after 1 fence .* accepted from \d{4}-/)
+        expect(earlyAnswer).toMatch(/rejected \(flapping\): fenced again after 1 fence .* not accepted before \d{4}-/)
         expect(rejectionEvents.some((note) => note.includes('rejected (flapping)'))).toBe(true)
         expect(inTime).toMatchObject({ outcome: 'unfenced', overridden: [] })
       },

@@ -95,7 +95,7 @@ test('a VM starts elsewhere once its storage refuses its node, which stays in se
 test('nothing is closed, and nothing starts elsewhere, when the driver names no address of the node', async () => {
   const { b1: _, ...others } = clients
   await loseRoom(others)
-  await eventually('the Fence says why', () => waitingFor().includes(`${CSI_DRIVER} has named no address of b1`))
+  await eventually('the Fence says why', () => waitingFor().includes(`${CSI_DRIVER} has reported no address for b1`))
   expect(vmOn()).toBe('b1')
   expect(storage.fences()).toEqual([])
 })

@@ -17,7 +17,7 @@ export type TakeoverReply = YesOrNo<
 
 /** Answers `use-datastore`. */
 export function replyToApproval(step: TakeoverStep, facts: TakeoverFacts | undefined, by: string): TakeoverReply {
-  if (by.trim() === '') return { isAccepted: false, reason: 'say who asks: --by NAME' }
+  if (by.trim() === '') return { isAccepted: false, reason: 'give your name with --by NAME' }
   const lost = facts && memberOf(facts.membership, facts.other)
   if (step.kind !== 'wait' || !facts || lost?.standing !== 'fenced')
     return { isAccepted: false, reason: 'the local datastore instance is not waiting for an operator' }
@@ -32,7 +32,7 @@ export function replyToApproval(step: TakeoverStep, facts: TakeoverFacts | undef
 
 /** Answers `release-datastore` and `end-release-datastore`. */
 export function replyToRelease(facts: TakeoverFacts | undefined, isOn: boolean, by: string): TakeoverReply {
-  if (by.trim() === '') return { isAccepted: false, reason: 'say who asks: --by NAME' }
+  if (by.trim() === '') return { isAccepted: false, reason: 'give your name with --by NAME' }
   if (!facts) return { isAccepted: false, reason: 'the local datastore instance has not been read yet: roomfence status shows why' }
   const { self, other, reading, membership } = facts
   const accepted = (text: string): TakeoverReply => ({ isAccepted: true, nodes: [], text, approvedFence: undefined })

@@ -25,7 +25,7 @@ export function createVoting(factsNow: () => Omit<VoteFacts, 'excusedFence'> | u
       const own = facts && memberOf(facts.membership, facts.self)
       const reason = wait()
       if (!own || reason === undefined) return undefined
-      if (by.trim() === '') return { isAccepted: false, reason: 'say who asks: --by NAME' }
+      if (by.trim() === '') return { isAccepted: false, reason: 'give your name with --by NAME' }
       excusedFence = own.lastFence
       const text = `${by} allowed ${facts.self} to vote as soon as its replicas are in sync, although ${reason}. If ${facts.other} is lost while that is the case, the datastore waits for an operator`
       return { isAccepted: true, nodes: [], text, approvedFence: undefined }

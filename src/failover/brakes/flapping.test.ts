@@ -54,7 +54,7 @@ describe('a node that was fenced again', () => {
 
   test('is reported with the time from which on its un-fence is accepted', () => {
     expect(flappingNote({ fencesBefore: 2, unfenceNotBefore: at(52) })).toBe(
-      'fenced again after 2 fences and un-fences not long ago: an un-fence is accepted from 2026-01-01T12:52:00.000Z on',
+      'fenced again after 2 fences and un-fences in a short time: an un-fence is not accepted before 2026-01-01T12:52:00.000Z',
     )
   })
 })

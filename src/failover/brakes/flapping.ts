@@ -46,4 +46,4 @@ export const waitsForMs = ({ unfenceNotBefore }: RecordedFlapping, isoTime: stri
   Math.min(unfenceBackoffMaxMs, Math.max(0, Date.parse(unfenceNotBefore) - Date.parse(isoTime)))
 
 export const flappingNote = ({ fencesBefore, unfenceNotBefore }: RecordedFlapping): string =>
-  `fenced again after ${fencesBefore} ${fencesBefore === 1 ? 'fence' : 'fences'} and un-fences not long ago: an un-fence is accepted from ${unfenceNotBefore} on`
+  `fenced again after ${fencesBefore} ${fencesBefore === 1 ? 'fence' : 'fences'} and un-fences in a short time: an un-fence is not accepted before ${unfenceNotBefore}`

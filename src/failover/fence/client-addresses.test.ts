@@ -32,7 +32,7 @@ it('addresses are those that the driver names, and stay known when its objects a
   const known = knownOf(['b1', '192.0.2.1/32'], ['b1', '198.51.100.1/32'], ['b2'])
   noteClients(known, [])
   expect(addressesOf(known, DRIVER, 'b1')).toEqual({ isNamed: true, cidrs: ['192.0.2.1/32', '198.51.100.1/32'] })
-  expect(addressesOf(known, DRIVER, 'b2')).toMatchObject({ isNamed: false, reason: `${DRIVER} has named no address of b2` })
+  expect(addressesOf(known, DRIVER, 'b2')).toMatchObject({ isNamed: false, reason: `${DRIVER} has reported no address for b2` })
   expect(addressesOf(known, 'other', 'b1').isNamed).toBe(false)
   noteClients(known, [{ driver: DRIVER, node: 'b1', cidrs: ['192.0.2.9/32'] }])
   expect(addressesOf(known, DRIVER, 'b1')).toMatchObject({ cidrs: ['192.0.2.9/32'] })
@@ -40,9 +40,9 @@ it('addresses are those that the driver names, and stay known when its objects a
 
 it('an address that a survivor has, too, or that is none, is not fenced', () => {
   expect(addressesOf(knownOf(['a1', '192.0.2.0/24'], ['b1', '192.0.2.1/32']), DRIVER, 'b1')).toMatchObject({
-    reason: `${DRIVER} names the same address for b1 and a1`,
+    reason: `${DRIVER} reports the same address for b1 and a1`,
   })
   expect(addressesOf(knownOf(['b1', '192.0.2.1:0/32']), DRIVER, 'b1')).toMatchObject({
-    reason: expect.stringContaining('no address') as string,
+    reason: expect.stringContaining('not an address') as string,
   })
 })

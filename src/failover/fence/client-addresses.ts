@@ -71,9 +71,9 @@ export const haveCommon = (ones: readonly string[], others: readonly string[]): 
 export function addressesOf(known: KnownClients, driver: string, node: string): YesOrNo<'isNamed', { readonly cidrs: readonly string[] }> {
   const byNode = known.get(driver)
   const cidrs = byNode?.get(node)
-  if (!byNode || !cidrs) return { isNamed: false, reason: `${driver} has named no address of ${node}` }
+  if (!byNode || !cidrs) return { isNamed: false, reason: `${driver} has reported no address for ${node}` }
   const unreadable = cidrs.find((cidr) => !rangeOf(cidr))
-  if (unreadable !== undefined) return { isNamed: false, reason: `${driver} names ${unreadable} for ${node}, which is no address` }
+  if (unreadable !== undefined) return { isNamed: false, reason: `${driver} reports ${unreadable} for ${node}, which is not an address` }
   const other = [...byNode].find(([name, theirs]) => name !== node && haveCommon(cidrs, theirs))
-  return other ? { isNamed: false, reason: `${driver} names the same address for ${node} and ${other[0]}` } : { isNamed: true, cidrs }
+  return other ? { isNamed: false, reason: `${driver} reports the same address for ${node} and ${other[0]}` } : { isNamed: true, cidrs }
 }

@@ -41,16 +41,16 @@ it('only a success of fencing counts', () => {
   expect(judged(fence({ message: 'unfencing operation successful' }))).toContain('unfencing')
   expect(judged(fence({ result: '', message: '' }))).toContain('has not answered yet')
   expect(judged(fence({ result: 'Failed', message: 'no leader' }))).toContain('Failed: no leader')
-  expect(judged(fence({ isTerminating: true }))).toContain('takes NetworkFence')
+  expect(judged(fence({ isTerminating: true }))).toContain('is being lifted')
   // The result of before stays for a while when another state is wanted.
-  expect(judged(fence({ wanted: 'Unfenced' }))).toContain('takes NetworkFence')
+  expect(judged(fence({ wanted: 'Unfenced' }))).toContain('is being lifted')
   expect(isOpenAgain(fence({ wanted: 'Unfenced' }))).toBe(false)
   expect(isOpenAgain(fence({ wanted: 'Unfenced', message: 'unfencing operation successful' }))).toBe(true)
 })
 
 it('another one that opens the storage to the same address undoes it', () => {
   const other = fence({ name: 'before', wanted: 'Unfenced', cidrs: ['192.0.2.0/24'] })
-  expect(judged(fence(), other)).toContain('before opens the storage')
+  expect(judged(fence(), other)).toContain('before unblocks the same address')
   expect(whyNotYet(['192.0.2.1/32'], [other])).toContain('before opens')
   expect(judged(fence(), { ...other, cidrs: ['198.51.100.0/24'] })).toBeUndefined()
   expect(judged(fence(), { ...other, wanted: 'Fenced' })).toBeUndefined()
@@ -61,10 +61,10 @@ it('one of somebody else that is taken back undoes it, also when nobody saw more
   expect(newBeside(fence(), [fence(), rooks])).toEqual(['rook'])
   const own = fence({ beside: ['rook'] })
   expect(judged(own, rooks)).toBeUndefined()
-  expect(judged(own)).toContain('may have opened')
+  expect(judged(own)).toContain('may have unblocked')
   expect(isUndone(own, [own, { ...rooks, wanted: 'Unfenced' }])).toBe(true)
   // Another one of the same name, for a later fence of Rook's.
-  expect(judged(own, { ...rooks, uid: 'later' })).toContain('may have opened')
+  expect(judged(own, { ...rooks, uid: 'later' })).toContain('may have unblocked')
   expect(newBeside(own, [rooks, { ...rooks, uid: 'far', cidrs: ['198.51.100.1/32'] }, { ...own, uid: 'ours' }])).toEqual([])
 })
 

@@ -64,8 +64,8 @@ export const isOpenAgain = (fence: NetworkFence): boolean => hasDone(fence, 'Unf
 /** Why the node is not blocked, or may be unblocked by someone else. Undefined if the block is reliable. */
 function weakness(fence: NetworkFence, all: readonly NetworkFence[]): string | undefined {
   const { name, result, message, isTerminating, cidrs, wanted } = fence
-  if (isTerminating || wanted !== 'Fenced') return `somebody takes NetworkFence ${name} back`
-  if (isUndone(fence, all)) return `a NetworkFence that was not ours was taken back, and may have opened what ${name} had closed`
+  if (isTerminating || wanted !== 'Fenced') return `NetworkFence ${name} is being lifted by someone else`
+  if (isUndone(fence, all)) return `another NetworkFence was lifted, which may have unblocked the addresses of ${name}`
   if (hasDone(fence, 'Fenced')) return whyNotYet(cidrs, all)
   return `NetworkFence ${name}: ${result === '' ? 'its driver has not answered yet' : `${result}: ${message}`}`
 }
@@ -73,7 +73,7 @@ function weakness(fence: NetworkFence, all: readonly NetworkFence[]): string | u
 /** An `Unfenced` object for the same address would eventually undo a new block. */
 export function whyNotYet(cidrs: readonly string[], all: readonly NetworkFence[]): string | undefined {
   const opening = all.find(({ wanted, cidrs: theirs }) => wanted !== 'Fenced' && haveCommon(theirs, cidrs))
-  return opening && `NetworkFence ${opening.name} opens the storage to the same address: delete it when it is done`
+  return opening && `NetworkFence ${opening.name} unblocks the same address: delete it when it has finished`
 }
 
 /**

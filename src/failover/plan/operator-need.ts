@@ -68,7 +68,7 @@ function firstNeed(
   if (twice)
     return {
       waitingFor: `${fullName(twice)}: ${twice.reason}`,
-      next: `check at once whether ${twice.node} is off; then: roomfence confirm-dead --node ${twice.node} --by NAME`,
+      next: `check immediately whether ${twice.node} is off; then: roomfence confirm-dead --node ${twice.node} --by NAME`,
     }
   const waiting = verdicts.filter(({ kind }) => kind === 'waiting')
   const unproved = [...new Set([...nodesOf(waiting), ...keepingVolumes(input)])]
@@ -76,7 +76,7 @@ function firstNeed(
     .filter((name) => !overtaken.has(name) && !hasDate(name) && isOld(name))
   if (unproved.length > 0)
     return {
-      waitingFor: `nothing proves that ${unproved.join(', ')} stopped, and no proof comes by itself`,
+      waitingFor: `nothing proves that ${unproved.join(', ')} stopped, and no proof will arrive automatically`,
       next: `check that they are off; then: roomfence confirm-dead --node ${unproved.join(',')} --by NAME`,
     }
   const blocked = verdicts.filter(({ kind, pod }) => kind === 'blocked' && isOld(pod.uid))
@@ -84,7 +84,7 @@ function firstNeed(
   if (first)
     return {
       waitingFor: `${blocked.length} pods are blocked; ${fullName(first.pod)}: ${first.reason}`,
-      next: `bring ${nodesOf(blocked).join(', ')} back; if that cannot be: docs/runbook.md, "A workload is blocked"`,
+      next: `bring ${nodesOf(blocked).join(', ')} back; if that is not possible, see docs/runbook.md, "A workload is blocked"`,
     }
   const mounting = unreleased.filter((name) => isOld(`unmount ${name}`, input.config.volumeAttachmentDeadlineMs)).sort(compareText)
   if (mounting.length > 0)

@@ -47,7 +47,9 @@ const endangered = ({ committed, snapshot }: PlanInput, verdicts: readonly PodVe
           ),
       )
       const [first] = evicted
-      return first ? [`the taint ${taintText(taint)} of others on ${name} evicts what must stay: ${fullName(first.pod)}`] : []
+      return first
+        ? [`the taint ${taintText(taint)} from another controller on ${name} evicts a pod that must stay: ${fullName(first.pod)}`]
+        : []
     }),
   )
 

@@ -107,7 +107,7 @@ describe('the instances of a set', () => {
     const one = plan([before, other, made('farm-x', { phase: 'Scheduling', nodeName: '' }), made('farm-m')], recorded).status.workloads
     expect(one).toMatchObject([
       { name: 'farm-a', state: 'running', newNode: 'a1', replacedBy: 'farm-m' },
-      { name: 'farm-b', state: 'ordered', reason: 'farm-x, which its set made, is Scheduling' },
+      { name: 'farm-b', state: 'ordered', reason: 'its replacement farm-x is Scheduling' },
     ])
     const both = plan([before, made('farm-x', { nodeName: 'a2' }), made('farm-m')], one).status
     expect(both.workloads).toMatchObject([

@@ -190,7 +190,7 @@ describe('a plan', () => {
     const kept = examplePod('kept', { isTerminating: true, deletionGracePeriodSeconds: 0, finalizers: ['example.org/keep'] })
     const plan = planFailover(exampleInput({ snapshot: { pods: [kept] } }))
     expect(deleted(plan)).toEqual([])
-    expect(plan.status.stuck).toEqual(['pod apps/kept: it is deleted, and kept by finalizers of others: example.org/keep'])
+    expect(plan.status.stuck).toEqual(['pod apps/kept: it is deleted, but other finalizers keep it: example.org/keep'])
     expect(plan.status.phase).not.toBe('Finished')
   })
 

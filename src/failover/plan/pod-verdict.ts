@@ -54,7 +54,7 @@ function decideAnew(classified: ClassifiedPod, { proofs, dataGate, committed }: 
     }
   }
   if (pod.isTerminating && pod.deletionGracePeriodSeconds === 0 && pod.finalizers.length > 0) {
-    return { ...base, kind: 'stuck', reason: `it is deleted, and kept by finalizers of others: ${pod.finalizers.join(', ')}` }
+    return { ...base, kind: 'stuck', reason: `it is deleted, but other finalizers keep it: ${pod.finalizers.join(', ')}` }
   }
   // Deleting the migration target of a VM that runs on a survivor starts nothing.
   const startsNothing =

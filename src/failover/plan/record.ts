@@ -116,7 +116,7 @@ function podlessVmis(
         phaseBefore: phaseOf(vmi),
         state: 'ordered',
         proof: '',
-        reason: 'its pod was gone already',
+        reason: 'its pod was already gone',
         newNode: '',
         startAsked: false,
         ...setOf(vmi),
@@ -136,7 +136,7 @@ function withoutPods(workload: RecordedWorkload, { nodes }: Snapshot): RecordedW
   // Medik8s may delete pods without a NoExecute taint. On a node that is back, the power loss or our own kill ended them.
   const [by] = [...evictingTaints(taints), ...(node?.isReady ? [] : remediationTaints(taints))]
   if (by && (workload.state === 'held' || workload.state === 'skipped'))
-    return { ...workload, state: 'moved', reason: `others moved it, by the taint ${taintText(by)} on ${workload.node}` }
+    return { ...workload, state: 'moved', reason: `another controller moved it, by the taint ${taintText(by)} on ${workload.node}` }
   return workload.kind === 'Pod' ? { ...workload, state: 'cleared', reason: '' } : { ...workload, state: 'ordered' }
 }
 
@@ -159,7 +159,7 @@ function bringUpToDate(recorded: RecordedWorkload, verdicts: readonly PodVerdict
       verdicts.some((verdict) => clearedNow.has(verdict.pod.uid) || verdict.kind === 'stuck')
     return isOrdered
       ? { ...workload, state: 'ordered', proof, reason: first.reason }
-      : { ...workload, state: 'waiting', proof, reason: 'waits for the wave before it' }
+      : { ...workload, state: 'waiting', proof, reason: 'waits for the previous wave' }
   }
   const state: WorkloadState = open.kind === 'blocked' ? 'held' : open.kind === 'skipped' ? 'skipped' : 'waiting'
   return { ...workload, state, reason: open.reason, ...(open.isLeftToKubelet && open.proof !== 'none' && { proof: open.proof }) }

@@ -19,7 +19,7 @@ test('a machine that others started without a proof is said to run twice, and an
   expect(status).toMatchObject({
     phase: 'NeedsOperator',
     counts: { running: 1 },
-    operator: { next: 'check at once whether b1 is off; then: roomfence confirm-dead --node b1 --by NAME' },
+    operator: { next: 'check immediately whether b1 is off; then: roomfence confirm-dead --node b1 --by NAME' },
   })
 })
 

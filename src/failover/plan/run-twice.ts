@@ -24,5 +24,5 @@ export const runsTwice = (workload: RecordedWorkload, newNode: string): Recorded
   ...workload,
   state: 'moved',
   newNode,
-  reason: `others started it on ${newNode} before anything proved that ${workload.node} has stopped: it may run twice`,
+  reason: `another controller started it on ${newNode} before there was a proof that ${workload.node} has stopped: it may run twice`,
 })

@@ -147,7 +147,7 @@ describe('a VM whose pods were cleared', () => {
   test('an instance of a set runs when another that its set made since runs on a survivor', () => {
     const record = { kind: 'VirtualMachineInstance', set: 'set-uid' } as const
     expect(follow('', exampleVmi('one'), { record })).toMatchObject({ state: 'ordered' })
-    expect(follow('', failed, { record })).toMatchObject({ state: 'ordered', reason: 'its set has made no other instance yet' })
+    expect(follow('', failed, { record })).toMatchObject({ state: 'ordered', reason: 'its replica set has not created a replacement yet' })
     const two = exampleVmi('two', { uid: 'two', nodeName: '', phase: 'Scheduling' })
     expect(follow('', undefined, { record, replacement: two })).toMatchObject({
       state: 'ordered',

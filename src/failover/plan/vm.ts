@@ -69,7 +69,7 @@ export function followVm(situation: VmSituation, config: FailoverConfig): VmFoll
     return vmi.isTerminating ? wait('its old instance is being deleted') : waitForController(vmi, situation, config)
   }
   if (vmi?.phase === 'Succeeded' && vm.runStrategy !== 'Always' && record.phaseBefore !== NODE_SHUTDOWN_PHASE)
-    return settled('stopped', 'its guest had shut down by itself')
+    return settled('stopped', 'its guest had shut down')
   if (vm.isManualRecoveryNeeded) return settled('failed', 'KubeVirt asks for manual recovery (condition ManualRecoveryRequired)')
   if (vmi?.isTerminating === true) return wait('its old instance is being deleted')
   return startAgain(situation, vm, wait, settled, config)
@@ -83,7 +83,7 @@ function waitForController(vmi: VirtualMachineInstanceView, situation: VmSituati
   const action = touch(vmi, situation, config)
   return {
     state: 'ordered',
-    reason: 'virt-controller has not made its old instance Failed yet, though its pod is gone',
+    reason: 'its pod is gone, but virt-controller has not yet marked its old instance as Failed',
     newNode: '',
     ...(action === undefined ? {} : { action }),
     ...(situation.clearedForMs > config.vmDeadlineMs ? { isUnplaced: true } : {}),
@@ -125,17 +125,17 @@ function followLoneInstance(situation: VmSituation, wait: Wait, settled: Settled
   }
   if (record.set === undefined)
     return settled('failed', 'an instance without a VirtualMachine: nothing starts it again, so create it again if it is needed')
-  if (replacement === undefined || isFinal(replacement.phase)) return wait('its set has made no other instance yet')
+  if (replacement === undefined || isFinal(replacement.phase)) return wait('its replica set has not created a replacement yet')
   const survivor = survivorOf(replacement, fencedNodes)
   if (survivor !== undefined)
-    return { state: 'running', reason: `its set runs ${replacement.name} in its place`, newNode: survivor, replacedBy: replacement.name }
+    return { state: 'running', reason: `its replica set runs ${replacement.name} in its place`, newNode: survivor, replacedBy: replacement.name }
   if (replacement.unschedulable !== undefined)
-    return { ...wait(`no node takes ${replacement.name}, which its set made: ${replacement.unschedulable}`), isUnplaced: true }
-  return wait(`${replacement.name}, which its set made, is ${replacement.phase === '' ? 'Pending' : replacement.phase}`)
+    return { ...wait(`its replacement ${replacement.name} cannot be scheduled: ${replacement.unschedulable}`), isUnplaced: true }
+  return wait(`its replacement ${replacement.name} is ${replacement.phase === '' ? 'Pending' : replacement.phase}`)
 }
 
 function followNewInstance(vmi: VirtualMachineInstanceView, vm: VirtualMachineView, wait: Wait, settled: Settled): VmFollowUp {
-  if (vmi.unschedulable !== undefined) return { ...wait(`no node takes it: ${vmi.unschedulable}`), isUnplaced: true }
+  if (vmi.unschedulable !== undefined) return { ...wait(`it cannot be scheduled: ${vmi.unschedulable}`), isUnplaced: true }
   if (vmi.phase === 'Succeeded') return settled('stopped', 'its new instance was shut down')
   if (vmi.phase === 'Failed' && (vm.runStrategy === 'Manual' || vm.runStrategy === 'Once'))
     return settled('failed', 'its new instance failed')
@@ -153,8 +153,8 @@ function startAgain(
 ): VmFollowUp {
   const isComing = (): VmFollowUp => {
     const backoff = vm.startFailure
-    if (backoff === undefined) return wait('virt-controller makes its new instance')
-    if (backoff.vmiUid !== record.uid) return wait(`start back-off until ${backoff.retryAfter}, after ${backoff.count} starts that failed`)
+    if (backoff === undefined) return wait('virt-controller is creating its new instance')
+    if (backoff.vmiUid !== record.uid) return wait(`start back-off until ${backoff.retryAfter}, after ${backoff.count} failed starts`)
     // The only failure was caused by the fence, so the back-off can be skipped.
     const reason = `start back-off until ${backoff.retryAfter}, because it was starting when its node was fenced`
     return wait(reason, config.skipStartBackoff && backoff.count <= 1 ? { kind: 'skip-backoff' } : undefined)
@@ -178,7 +178,7 @@ function startAgain(
     case 'Manual':
       if (wasStopped) return stays()
       if (isFinal(record.phaseBefore)) return settled('stopped', 'Manual, and it was not running')
-      if (record.startAsked || isStartQueued) return wait('its start was asked for')
+      if (record.startAsked || isStartQueued) return wait('its start was requested')
       return wait('Manual, and it was running: started', { kind: 'start' })
     case 'Once':
       if (vmi === undefined) return isComing()

@@ -26,7 +26,7 @@ export function needOf(subject: string, { reason }: Failure): OperatorNeed {
   const webhook = failedWebhook(reason)
   const next =
     webhook === undefined
-      ? 'remove the cause in that message; the step is retried by itself'
+      ? 'fix the cause in that message; the step is retried automatically'
       : `start the webhook ${webhook} in the surviving room, or set its failurePolicy to Ignore: kubectl get validatingwebhookconfigurations,mutatingwebhookconfigurations`
   return { waitingFor: `${subject} keeps failing: ${reason}`, next }
 }

@@ -28,7 +28,7 @@ export function withRefusedDeletes(plan: Plan, refused: ReadonlyMap<string, stri
       status.operator.next === ''
         ? {
             waitingFor,
-            next: `let the ServiceAccount of roomfence delete them, or delete them yourself: kubectl delete pod --force -n ${first.pod.replace('/', ' ')}`,
+            next: `allow the ServiceAccount of roomfence to delete them, or delete them yourself: kubectl delete pod --force -n ${first.pod.replace('/', ' ')}`,
           }
         : status.operator,
     message: `${status.message}; ${waiting.length} deletes refused`,

@@ -20,11 +20,11 @@ export function withRefusedTaints(plan: Plan, refused: ReadonlyMap<string, strin
       ...status,
       phase: 'NeedsOperator',
       operator: {
-        waitingFor: `nothing is cleared before a taint is on ${nodes}: ${first.reason}`,
-        next: `let the ServiceAccount of roomfence taint it, or do it yourself: kubectl taint node ${nodes} ${first.taint}`,
+        waitingFor: `no pod is deleted until the taint is on ${nodes}: ${first.reason}`,
+        next: `allow the ServiceAccount of roomfence to taint it, or do it yourself: kubectl taint node ${nodes} ${first.taint}`,
       },
       message: `${status.message}; ${waiting.length} taints refused`,
-      stuck: [...status.stuck, ...waiting.map(({ node, taint, reason }) => `node ${node} cannot have the taint ${taint}: ${reason}`)],
+      stuck: [...status.stuck, ...waiting.map(({ node, taint, reason }) => `node ${node} cannot be tainted with ${taint}: ${reason}`)],
     },
   }
 }

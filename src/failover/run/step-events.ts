@@ -160,7 +160,7 @@ function emitDoubled(started: readonly RecordedWorkload[], { pods, vms, vmis }: 
     const { uid, node, newNode } = workload
     if (!there.has(uid) || !isNew(`doubled ${uid}`)) continue
     const where = newNode === '' ? 'elsewhere' : `on ${newNode}`
-    const reason = `the API server was set back in time: it shows the instance on ${node} again, and another one may still run ${where}, unknown to it`
+    const reason = `the API server was rolled back: it shows the instance on ${node} again, while another instance may still run ${where}`
     onProgress({ kind: 'doubled', workload: fullName(workload), node: newNode, reason, atMs: clock.nowMs() })
     events.write({ subject: workloadSubject(workload, vms), type: 'Warning', reason: 'Doubled', action: 'Recover', note: reason })
   }

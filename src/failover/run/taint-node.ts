@@ -12,7 +12,7 @@ import { type CallLimits, type StepOutcome, unlessReplaced } from './outcome.ts'
 /** A node carries the taint of a later fence: this one is out of date and must do nothing more. */
 export class SupersededError extends Error {
   constructor(node: string, byEpoch: number) {
-    super(`node ${node} is fenced by epoch ${byEpoch} already, which is later than this fence`)
+    super(`node ${node} is already fenced by the later epoch ${byEpoch}`)
     this.name = 'SupersededError'
   }
 }

@@ -27,7 +27,7 @@ export async function recover(on: Execution, error: KubeError): Promise<Failover
   if (fence === undefined && isKubeError(error, 'not-found') && error.method === 'POST') {
     await backOff(
       on,
-      'the API server knows no Fence objects, and nothing is done unrecorded: kubectl apply -f deploy/crds',
+      'the Fence CRD is not installed, and the failover cannot start without it: kubectl apply -f deploy/crds',
       error.retryAfterMs,
     )
     return undefined

@@ -28,7 +28,7 @@ export function staleReason(
   if (fence.spec.epoch > committed.epoch) {
     return {
       outcome: 'superseded',
-      reason: `Fence ${fence.name} is of epoch ${fence.spec.epoch}, later than ${committed.epoch}`,
+      reason: `Fence ${fence.name} has epoch ${fence.spec.epoch}, which is later than ${committed.epoch}`,
     }
   }
   return fence.status.phase === 'Unfenced' ? { outcome: 'stopped', reason: `Fence ${fence.name} has been un-fenced` } : undefined

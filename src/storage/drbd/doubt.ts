@@ -36,14 +36,14 @@ export function doubtAboutData(view: SurvivorView, lost: readonly string[]): Nex
       return {
         kind: 'wait',
         mayNeedApproval: true,
-        reason: `asking the voters for their last ack to ${peer}; if they cannot say, ${nextStepOf(view)}`,
+        reason: `asking the voters for their last ack to ${peer}; if they do not know, ${nextStepOf(view)}`,
       }
   }
   return undefined
 }
 
 const nextStepOf = ({ resource }: SurvivorView): string =>
-  `bring the lost room back, or accept what is missing: roomfence use-replica --resource ${resource.name} --by NAME, on this node`
+  `bring the lost room back, or accept the loss of the missing writes: roomfence use-replica --resource ${resource.name} --by NAME, on this node`
 
 /** Why a replica that calls itself UpToDate may lack writes that `peer` has acknowledged. */
 function reasonAgainst(view: SurvivorView, peer: string): string | undefined {
@@ -132,7 +132,7 @@ function doubtOfDisk(view: SurvivorView, { volume, diskState }: Volume): NextSte
     return {
       kind: 'wait',
       mayNeedApproval: true,
-      reason: `volume ${volume} is Consistent: settling after the loss, or restarted while the peer was away; if it stays so, ${nextStepOf(view)}`,
+      reason: `volume ${volume} is Consistent: DRBD is settling after the loss, or was restarted while the peer was away; if this lasts, ${nextStepOf(view)}`,
     }
   }
   return {

@@ -151,7 +151,7 @@ describe('DRBD on this node', () => {
     program('echo "Failed to modprobe drbd" >&2; exit 20')
     expect(await drbdWith({}).refresh()).toMatchObject({
       kind: 'unknown',
-      reason: expect.stringMatching(/ended with 20: Failed to modprobe/),
+      reason: expect.stringMatching(/exited with code 20: Failed to modprobe/),
     })
     program('exec sleep 30')
     expect(await drbdWith({ timeoutMs: 100 }).refresh()).toMatchObject({

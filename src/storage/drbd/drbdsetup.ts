@@ -282,7 +282,8 @@ const withNodeNames = <T extends Named>(resource: T, names: Readonly<Record<stri
 
 async function ask(program: string, parameters: readonly string[], limits: ProgramLimits): Promise<string> {
   const { exitCode, stdout, stderr } = await runProgram(program, parameters, limits)
-  if (exitCode !== 0) throw new Error(`"${[program, ...parameters].join(' ')}" ended with ${exitCode}: ${stderr.trim().slice(0, 500)}`)
+  if (exitCode !== 0)
+    throw new Error(`"${[program, ...parameters].join(' ')}" exited with code ${exitCode}: ${stderr.trim().slice(0, 500)}`)
   return stdout
 }
 

@@ -90,16 +90,17 @@ function reasonsOf({ peer }: Connection, options: ShownConnection | undefined): 
 function warningsOf(shown: ShownResource | undefined, replicas: readonly Connection[]): string[] {
   const warnings: string[] = []
   const outdated = shown?.onSuspendedPrimaryOutdated
-  if (outdated !== 'force-secondary') warnings.push(`on-suspended-primary-outdated is ${outdated ?? 'not shown'}, better force-secondary`)
+  if (outdated !== 'force-secondary')
+    warnings.push(`on-suspended-primary-outdated is ${outdated ?? 'not shown'}, but should be force-secondary`)
   if (shown?.quorum !== undefined && shown.quorum !== 'off')
-    warnings.push(`quorum is ${shown.quorum}, better off: the agent must turn it off during a failover (docs/linstor.md)`)
+    warnings.push(`quorum is ${shown.quorum}, but should be off: the agent must turn it off during a failover (docs/linstor.md)`)
   for (const connection of replicas) {
     const options = optionsOf(shown, connection)
     if (options === undefined) continue
     const { peer, pingIntMs, rrConflict, allowTwoPrimaries } = options
     if (pingIntMs !== 1000)
-      warnings.push(`ping-int to ${peer} is ${pingIntMs ?? 'not shown'} ms, better 1000: until then a lost room answers reads`)
-    if (rrConflict !== 'retry-connect') warnings.push(`rr-conflict to ${peer} is ${rrConflict ?? 'not shown'}, better retry-connect`)
+      warnings.push(`ping-int to ${peer} is ${pingIntMs ?? 'not shown'} ms, but should be 1000: a lost room answers reads for that long`)
+    if (rrConflict !== 'retry-connect') warnings.push(`rr-conflict to ${peer} is ${rrConflict ?? 'not shown'}, but should be retry-connect`)
     if (allowTwoPrimaries !== false) warnings.push(`allow-two-primaries to ${peer} is on: a cut during a live migration freezes both sides`)
   }
   return warnings

@@ -75,7 +75,7 @@ test('the last good replica is not left, and neither is one in use', async () =>
   if (connection === undefined) throw new Error('no connection')
   const behind = { ...connection, volumes: connection.volumes.map((one) => ({ ...one, peerDiskState: 'Inconsistent' as const })) }
   expect(planLeaver({ resource: { ...resource, connections: [behind] }, staying: a1 })).toMatchObject({ kind: 'blocked' })
-  expect(planLeaver({ resource, staying: new Set() })).toMatchObject({ kind: 'done', outcome: 'nobody who stays is connected' })
+  expect(planLeaver({ resource, staying: new Set() })).toMatchObject({ kind: 'done', outcome: 'no remaining node is connected' })
   // DRBD would refuse it while another peer is away, and what that one needs would never be done.
   const [own] = read(a).connections
   if (own === undefined) throw new Error('no connection')

@@ -18,7 +18,7 @@ export function planLeaver({ resource, staying }: LeaverView): NextStep<Extract<
   if (volumes.every(({ isClient }) => isClient)) return { kind: 'done', outcome: 'no disk here' }
   if (role === 'Primary') return { kind: 'wait', reason: `${name} is still in use here` }
   const stayers = connections.filter(({ peer, connectionState }) => connectionState === 'Connected' && staying.has(peer))
-  if (stayers.length === 0) return { kind: 'done', outcome: 'nobody who stays is connected' }
+  if (stayers.length === 0) return { kind: 'done', outcome: 'no remaining node is connected' }
   // Outdating this replica would make the skipped one count as the newest.
   const skipped = stayers.find(isSkippedPeer)
   if (skipped !== undefined)
@@ -31,11 +31,11 @@ export function planLeaver({ resource, staying }: LeaverView): NextStep<Extract<
   if (!isOutdated && !stayers.some(isConnectedUpToDate))
     return {
       kind: 'blocked',
-      reason: `no node that stays has an UpToDate replica of ${name}`,
-      nextStep: 'let the resync end before this node is switched off',
+      reason: `no remaining node has an UpToDate replica of ${name}`,
+      nextStep: 'let the resync finish before this node is powered off',
     }
   const next = stayers.find(({ peerRole }) => peerRole === 'Primary') ?? (isOutdated ? stayers[0] : undefined)
-  if (next === undefined) return { kind: 'wait', reason: `nobody has ${name} open: a node that stays takes it for a moment` }
+  if (next === undefined) return { kind: 'wait', reason: `${name} is not open on any node: a remaining node promotes it briefly` }
   const { peer, peerNodeId } = next
   return { kind: 'run', command: { kind: 'disconnect', resource: name, peer, peerNodeId }, why: `this node leaves, and ${peer} stays` }
 }

@@ -77,7 +77,7 @@ describe('a survivor without quorum', () => {
     const b1: ReadonlySet<string> = new Set(['b1'])
     expect(planSurvivor(viewOf(resource, { fenced: b1 }))).toMatchObject({
       kind: 'blocked',
-      reason: expect.stringMatching(/b2 is away without being fenced/),
+      reason: expect.stringMatching(/b2 is unreachable but not fenced/),
     })
     expect(ran(viewOf(resource, { shown: shownAs(resource, undefined) }))).toBe('wait')
   })
@@ -115,5 +115,5 @@ test('that quorum is on is logged before anything is lost', () => {
     peerRoom: () => 'b',
     usermodeHelper: 'disabled',
   })
-  expect(warnings.join()).toMatch(/quorum is majority, better off/)
+  expect(warnings.join()).toMatch(/quorum is majority, but should be off/)
 })

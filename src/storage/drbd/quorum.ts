@@ -15,11 +15,11 @@ export function planWithoutQuorum(view: SurvivorView): NextStep | undefined {
   if (missing !== undefined)
     return {
       kind: 'blocked',
-      reason: `DRBD has no quorum for ${name}, and ${missing.peer} is away without being fenced: it may be on the side that has one`,
+      reason: `DRBD has no quorum for ${name}, and ${missing.peer} is unreachable but not fenced, so it may be on the side that has quorum`,
       nextStep: `bring ${missing.peer} back, or have it fenced`,
     }
   if (shown?.quorum === undefined) return { kind: 'wait', reason: `DRBD has no quorum for ${name}, and its quorum option is not known yet` }
-  if (shown.quorum === 'off') return { kind: 'wait', reason: `quorum is off for ${name}, and DRBD does not say so yet` }
+  if (shown.quorum === 'off') return { kind: 'wait', reason: `quorum is off for ${name}, but DRBD does not report that yet` }
   const command = { kind: 'quorum-off', resource: name, former: shown.quorum } as const
   return { kind: 'run', command, why: 'every voter that is missing is fenced: roomfence arbitrates here' }
 }

@@ -97,8 +97,8 @@ function outsiderAway({ resource, memory, members, approvedBy }: SurvivorView): 
   if (outsider === undefined) return undefined
   return {
     kind: 'blocked',
-    reason: `its peer ${outsider} is away, and no node has that name, so there is no proof that it has stopped`,
-    nextStep: `if it is a node, name that in the configuration (drbd.peerNames: { ${outsider}: NODE }); if it is gone for good: roomfence use-replica --resource ${resource.name} --by NAME, on this node`,
+    reason: `its peer ${outsider} is unreachable, and no node has that name, so there is no proof that it has stopped`,
+    nextStep: `if it is a node, map it in the configuration (drbd.peerNames: { ${outsider}: NODE }); if it is permanently gone: roomfence use-replica --resource ${resource.name} --by NAME, on this node`,
     mayNeedApproval: true,
   }
 }
@@ -120,7 +120,7 @@ function staysSuspended({ name, suspended }: Resource, causes: readonly ('noData
   return {
     kind: 'blocked',
     reason: `I/O stays suspended for ${found.join(', ')}, and roomfence resumes only what fencing has suspended`,
-    nextStep: `look at drbdsetup status ${name}; after a failed snapshot, run drbdadm resume-io ${name}`,
+    nextStep: `check drbdsetup status ${name}; after a failed snapshot, run drbdadm resume-io ${name}`,
   }
 }
 

@@ -32,10 +32,10 @@ const ask = askHookWithin({ timeoutMs: 1_500 })
 it.each([
   ['usable', `echo '{"data":"usable","reason":"in step","more":1}'`, 'in step'],
   ['stale', `echo '{"data":"stale","reason":"behind"}'`, 'behind'],
-  ['unknown', `echo '{"data":"usable"'`, 'half of it'],
-  ['unknown', `echo '{"data":"yes","reason":""}'`, 'not as docs'],
+  ['unknown', `echo '{"data":"usable"'`, 'not valid JSON'],
+  ['unknown', `echo '{"data":"yes","reason":""}'`, 'does not match docs'],
   ['unknown', `echo '{"data":"usable"}'`, 'reason'],
-  ['unknown', `echo '{"data":"usable","reason":"in step"}'; exit 3`, 'ends with 3'],
+  ['unknown', `echo '{"data":"usable","reason":"in step"}'; exit 3`, 'exited with code 3'],
   ['unknown', 'sleep 5', '1500 ms'],
   ['unknown', 'yes', 'printed more than'],
 ])('%s is what comes of: %s', async (data, script, reason) => {

@@ -36,7 +36,7 @@ async function post(url: string, body: string, { timeoutMs, caFile }: HookLimits
 
 async function run(program: string, question: string, { timeoutMs }: HookLimits): Promise<string> {
   const { exitCode, stdout, stderr } = await runProgram(program, [question], { timeoutMs, outputLimitBytes: LONGEST_ANSWER })
-  if (exitCode !== 0) throw new Error(`it ends with ${exitCode}: ${stderr.trim().slice(0, 200)}`)
+  if (exitCode !== 0) throw new Error(`it exited with code ${exitCode}: ${stderr.trim().slice(0, 200)}`)
   return stdout
 }
 

@@ -30,10 +30,10 @@ export function parseAnswer(text: string): DataAnswer {
   try {
     value = JSON.parse(text)
   } catch {
-    return unknownData('its answer is no JSON, or half of it')
+    return unknownData('its answer is not valid JSON')
   }
   const parsed = answerSchema.safeParse(value, { error: ({ input }) => (input === undefined ? 'missing' : undefined) })
   if (parsed.success) return { data: parsed.data.data, reason: parsed.data.reason }
   const [issue] = parsed.error.issues
-  return unknownData(`its answer is not as docs/storage-hooks.md says: ${issue?.path.join('.') ?? ''}: ${issue?.message ?? ''}`)
+  return unknownData(`its answer does not match docs/storage-hooks.md: ${issue?.path.join('.') ?? ''}: ${issue?.message ?? ''}`)
 }

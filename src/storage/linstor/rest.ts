@@ -28,7 +28,7 @@ function dataOf(secret: string): SecretData {
   } catch {
     // Usually the Secret was given as YAML.
   }
-  throw new Error('the Secret for LINSTOR is none as JSON: kubectl get secret NAME -o json')
+  throw new Error('the Secret for LINSTOR must be given as JSON: kubectl get secret NAME -o json')
 }
 
 function tlsOf(data: SecretData | undefined, hostname: string): Tls {

@@ -119,7 +119,7 @@ it('a late un-fence from an earlier fence does not open the storage to a node th
 
 it('a driver with a volume on another storage than that of its class proves nothing', async () => {
   const { fences, answer, unnamed } = createBed({ clusterID: 'two' })
-  expect(await unnamed()).toEqual([expect.stringContaining('does not close all of rbd.csi.ceph.com: pv-1')])
+  expect(await unnamed()).toEqual([expect.stringContaining('does not cover all volumes of rbd.csi.ceph.com: pv-1')])
   expect(await answer()).toMatchObject({
     isProved: false,
     reason: expect.stringContaining('pv-1 has clusterID two, and not one') as string,

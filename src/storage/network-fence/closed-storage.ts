@@ -181,7 +181,11 @@ function createClosing(closing: Closing): IsClosed {
   }
   return (node, driver) => {
     const key = `${node} ${driver}`
-    const one = wanted.get(key) ?? { node, driver, answer: { isProved: false, reason: `${driver} is not asked yet to refuse ${node}` } }
+    const one = wanted.get(key) ?? {
+      node,
+      driver,
+      answer: { isProved: false, reason: `${driver} has not yet been asked to block ${node}` },
+    }
     wanted.set(key, one)
     if (!isUnderWay && !committed.isDryRun && !signal.aborted) void look()
     return one.answer
@@ -232,7 +236,7 @@ const textOf = (error: unknown): string => (isKubeError(error) ? refusalReason(e
 function whyNotFenced({ node }: Wanted, { committed, state }: Closing): string | undefined {
   const { membership } = state().durable
   const member = membership && memberOf(membership, node)
-  return member?.standing === 'fenced' && member.lastFence === committed.epoch ? undefined : `${node} is not in this fence any more`
+  return member?.standing === 'fenced' && member.lastFence === committed.epoch ? undefined : `${node} is no longer in this fence`
 }
 
 async function close(
@@ -245,5 +249,5 @@ async function close(
   if (reason !== undefined) return { isProved: false, reason }
   const beside = newBeside({ cidrs, beside: [] }, all)
   await client.create(NETWORK_FENCES, newNetworkFence({ fence: committed, node, driver, fenceClass: classes[driver] ?? '', cidrs, beside }))
-  return { isProved: false, reason: `${driver} was asked to refuse ${node}` }
+  return { isProved: false, reason: `${driver} was asked to block ${node}` }
 }

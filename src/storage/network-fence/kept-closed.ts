@@ -33,7 +33,7 @@ export function createKeptClosed(options: KeptClosedOptions): (membership: Membe
   const poll = createPoll(keepClosed, {
     nowMs: () => clock.nowMs(),
     everyMs: EVERY_MS,
-    onError: (error) => log.debug({ error }, 'cannot check that the storage is still closed'),
+    onError: (error) => log.debug({ error }, 'cannot check that the storage still blocks the fenced nodes'),
   })
   return (membership) => {
     if (fencedNodes(membership).length > 0) poll.runIfDue(membership, options)
@@ -55,7 +55,7 @@ async function keepClosed(membership: Membership, { client, log, signal }: KeptC
     // An object that is still unblocking the address would undo the new block.
     if (!isUndone({ beside: [...fence.beside, ...uids] }, all) || whyNotYet(fence.cidrs, all) !== undefined) continue
     const node = fence.ofNode?.node
-    log.warn({ node, networkFence: fence.name }, `somebody may have opened the storage to ${node}, which is fenced: it is closed again`)
+    log.warn({ node, networkFence: fence.name }, `the fenced node ${node} may have been unblocked at the storage: blocking it again`)
     await client.create(NETWORK_FENCES, closingAgain(fence), { signal })
   }
 }

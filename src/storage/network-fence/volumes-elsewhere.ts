@@ -25,7 +25,7 @@ export async function volumesElsewhere(client: KubeClient, classes: FenceClasses
       if (other !== undefined)
         reasons.set(
           driver,
-          `NetworkFenceClass ${classes[driver]} does not close all of ${driver}: ${textAt(object, 'metadata', 'name')} has ${other}`,
+          `NetworkFenceClass ${classes[driver]} does not cover all volumes of ${driver}: ${textAt(object, 'metadata', 'name')} has ${other}`,
         )
       return undefined
     },

@@ -40,7 +40,7 @@ describe('the data gate', () => {
 
   test('stays shut for a replica in doubt, whoever else of its own side it is connected to', () => {
     const doubted = end('b1', { isUnlocked: false })
-    const reason = 'pvc-1 is not yet free to be written on a survivor'
+    const reason = 'pvc-1 is not yet writable on a survivor'
     expect(gate([doubted])).toBe(reason)
     expect(gate([doubted, end('a2', { isConnected: true, isUnlocked: false })])).toBe(reason)
     expect(
@@ -56,12 +56,12 @@ describe('the data gate', () => {
   test('is not opened by a replica that was made since from one in doubt: it never met the lost peer', () => {
     const doubted = [end('b1', { isUnlocked: false }), end('a2', { isConnected: true, isUnlocked: false })]
     const young = [end('a1', { isConnected: true, isUnlocked: false })]
-    expect(gate(doubted, { a2: young })).toBe('pvc-1 is not yet free to be written on a survivor')
+    expect(gate(doubted, { a2: young })).toBe('pvc-1 is not yet writable on a survivor')
     expect(gate([end('b1'), end('a2', { isConnected: true, isUnlocked: false })], { a2: young })).toBe('held')
   })
 
   test('stays shut for a lost peer that bears no node’s name, until its replica is free', () => {
-    expect(gate([end('b1.example.org', { isUnlocked: false })])).toBe('pvc-1 is not yet free to be written on a survivor')
+    expect(gate([end('b1.example.org', { isUnlocked: false })])).toBe('pvc-1 is not yet writable on a survivor')
   })
 
   test('is opened by the nodes that a diskless survivor may read and write through', () => {
@@ -103,8 +103,8 @@ describe('the storage proof', () => {
   })
 
   test('waits for every survivor to know its own ends, this one among them', () => {
-    expect(proof([end('b1')], { a2: undefined })).toMatch(/^a2 did not yet report its replicas/)
-    expect(proof(undefined, { a2: [end('b1', tieBreaker)] })).toMatch(/^a1 did not yet report its replicas/)
+    expect(proof([end('b1')], { a2: undefined })).toMatch(/^a2 has not yet reported its replicas/)
+    expect(proof(undefined, { a2: [end('b1', tieBreaker)] })).toMatch(/^a1 has not yet reported its replicas/)
   })
 
   test('holds for no volume, and for none that no survivor has', () => {

@@ -48,7 +48,7 @@ export function storageProof(facts: StorageFacts, resources: readonly string[]):
   if (resources.length === 0) return { isProved: false, reason: 'it has no DRBD volume' }
   const { entriesOf, silent } = survey(facts)
   if (silent.length > 0)
-    return { isProved: false, reason: `${silent.join(', ')} did not yet report its replicas in epoch ${facts.membership.epoch}` }
+    return { isProved: false, reason: `${silent.join(', ')} has not yet reported its replicas in epoch ${facts.membership.epoch}` }
   const fenced = new Set<string>(fencedNodes(facts.membership))
   for (const resource of resources) {
     const lost = [...entriesOf].flatMap(([node, entries]) =>
@@ -75,7 +75,7 @@ export function dataGate(facts: StorageFacts, resources: readonly string[]): Sto
     const missing = missingReplica(facts, [resource])
     if (missing !== undefined) return { isProved: false, reason: missing }
     if (replicasOf(facts, resource).good.length === 0)
-      return { isProved: false, reason: `${resource} is not yet free to be written on a survivor${notesOn(facts, resource)}` }
+      return { isProved: false, reason: `${resource} is not yet writable on a survivor${notesOn(facts, resource)}` }
   }
   return { isProved: true }
 }

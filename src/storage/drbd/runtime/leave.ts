@@ -35,7 +35,7 @@ export async function leaveInOrder(
     const left = (await Promise.all(steps)).flat()
     const isOver = snapshot.kind === 'known' && left.every(({ mayChange }) => !mayChange)
     if (isOver || nowMs() >= untilMs)
-      return snapshot.kind === 'known' ? left.flatMap(({ text }) => text ?? []) : [`DRBD is not known here: ${snapshot.reason}`]
+      return snapshot.kind === 'known' ? left.flatMap(({ text }) => text ?? []) : [`the DRBD state is unknown: ${snapshot.reason}`]
     await sleep(LOOK_EVERY_MS)
   }
 

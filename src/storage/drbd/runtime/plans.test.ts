@@ -44,7 +44,7 @@ test('a command that fails is an error once, counted each time, and noted until 
     await vi.waitFor(() => expect(failed).toHaveLength(tries))
     await new Promise(setImmediate)
   }
-  expect(errors).toEqual([`pvc-1: drbdsetup resume-io failed (20): ${LOCK_MESSAGE}; it was to be done because: frozen for the loss of b1`])
+  expect(errors).toEqual([`pvc-1: drbdsetup resume-io failed (20): ${LOCK_MESSAGE}; the reason for the command: frozen for the loss of b1`])
   expect(plans.notes()).toEqual([{ resource: 'pvc-1', text: `drbdsetup resume-io failed (20): ${LOCK_MESSAGE}` }])
   expect(plans.isDone('pvc-1')).toBe(false)
   plans.runPlan()
@@ -67,7 +67,7 @@ test('a dry run names the command that is due, and leaves it out', async () => {
   const { plans, executed } = plansWith([], true)
   plans.runPlan()
   await vi.waitFor(() =>
-    expect(plans.notes()).toEqual([{ resource: 'pvc-1', text: 'dry run: resume-io is due, and left out: frozen for the loss of b1' }]),
+    expect(plans.notes()).toEqual([{ resource: 'pvc-1', text: 'dry run: resume-io is due, and skipped: frozen for the loss of b1' }]),
   )
   expect(executed).toEqual([])
 })

@@ -59,7 +59,7 @@ function createFailures({ onFailure, log }: PlansOptions): Failures {
       const failure = `drbdsetup ${kind} failed (${exitCode ?? 'no exit code'}): ${message}`
       // Commands are retried, so each reason is logged once. The metric counts every attempt.
       if (failures.get(resource) !== failure)
-        log.error({ resource, command: kind, exitCode }, `${resource}: ${failure}; it was to be done because: ${why}`)
+        log.error({ resource, command: kind, exitCode }, `${resource}: ${failure}; the reason for the command: ${why}`)
       failures.set(resource, failure)
       onFailure(kind)
     },
@@ -173,7 +173,7 @@ export function createPlans(options: PlansOptions): Plans {
 
 function noteOf(resource: string, step: NextStep, failure: string | undefined, isDryRun: boolean): readonly StorageNote[] {
   if (failure !== undefined) return [{ resource, text: failure }]
-  if (step.kind === 'run') return isDryRun ? [{ resource, text: `dry run: ${step.command.kind} is due, and left out: ${step.why}` }] : []
+  if (step.kind === 'run') return isDryRun ? [{ resource, text: `dry run: ${step.command.kind} is due, and skipped: ${step.why}` }] : []
   if (step.kind === 'wait') return [{ resource, text: step.reason }]
   return step.kind === 'blocked' ? [{ resource, text: `${step.reason}; next: ${step.nextStep}` }] : []
 }

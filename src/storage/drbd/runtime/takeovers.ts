@@ -37,17 +37,17 @@ export function createTakeovers({ self, membership, resources, memory, isDone, o
     useReplica: (name, by) => {
       const now = membership()
       if (now === undefined) return { isAccepted: false, reason: 'no membership yet: run roomfence init' }
-      if (by === '') return { isAccepted: false, reason: 'say who asks: --by NAME' }
+      if (by === '') return { isAccepted: false, reason: 'give your name with --by NAME' }
       const resource = resources().find((one) => one.name === name)
       const answer = approve(resource, memory.current().memory.get(name), now, by)
       if (!answer.isApproved) return { isAccepted: false, reason: answer.reason }
       void memory.change(marksOfApproval(memory.current(), name, answer.approval)).then(onDecision)
       const lost = [...answer.approval.fences.keys()].join(', ')
-      const missing = lost === '' ? 'DRBD skipped' : `${lost} wrote since they were connected last`
+      const missing = lost === '' ? 'DRBD skipped' : `${lost} wrote since they were last connected`
       const known = memory.current().memory.get(name)
       const agoMs = nowMs() - Math.min(...[...answer.approval.fences.keys()].map((peer) => known?.get(peer)?.lostAtMs ?? -Infinity))
       const when = Number.isFinite(agoMs) ? `${Math.round(agoMs / 1_000)} s ago` : 'before this agent started'
-      const text = `${name} is used as it is on ${self}, by ${by}: what ${missing} is given up${lost === '' ? '' : `. They were last connected ${when}`}`
+      const text = `${name} is used as it is on ${self}, as approved by ${by}: what ${missing} is discarded${lost === '' ? '' : `. They were last connected ${when}`}`
       return { isAccepted: true, nodes: [], text }
     },
   }
