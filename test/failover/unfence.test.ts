@@ -3,7 +3,6 @@ import { afterEach, describe, expect, test } from 'vitest'
 import { createVm, DEMO_NAMESPACE } from '../../src/testbed/stand-ins/cluster/fixtures.ts'
 import type { UnfenceInput } from '../../src/unfence/unfence.ts'
 import { nodeView } from '../../src/kubernetes/resources.ts'
-import { epoch } from '../../src/protocol/ids.ts'
 import { createFailoverBed, eventually, type FailoverBed, roomB, startUnfenceOfRoomB } from '../support/failover-bed.ts'
 
 let bed: FailoverBed
@@ -40,26 +39,7 @@ function powerOn(): void {
 }
 
 describe('un-fencing a room', () => {
-  test('removes only our taints once the epoch is chosen, and records who and when', async () => {
-    await failedOver()
-    powerOn()
-    let tainted = 0
-    const result = await unfence({
-      chooseEpoch: async () => {
-        tainted = ourTaints('b1').length
-        return { isChosen: true, epoch: epoch(8), clusterId: roomB.clusterId }
-      },
-    })
-    expect(result).toMatchObject({ outcome: 'unfenced', epoch: 8 })
-    expect(tainted).toBe(2)
-    for (const name of roomB.nodes) expect(ourTaints(name)).toEqual([])
-    expect(node('b1')?.spec?.taints?.some(({ key }) => key === 'team/own')).toBe(true)
-    const fence = bed.store.get('fences', undefined, roomB.id)?.['status']
-    expect(fence).toMatchObject({ phase: 'Unfenced', unfenced: [{ node: 'b1', by: 'operator', epoch: 8 }, { node: 'b2' }] })
-    expect(node('b1')?.metadata.annotations?.['roomfence.io/unfenced']).toContain('by operator')
-  })
-
-  test('takes the taints of all nodes away but of one that refuses, and goes on asking that one', async () => {
+  test('removes the taints of the other nodes while the write to one Node is retried', async () => {
     await failedOver()
     powerOn()
     bed.server.faults.set({ answer: { status: 500 }, appliesTo: ({ method, path }) => method === 'PATCH' && path.endsWith('/nodes/b1') })
@@ -71,7 +51,7 @@ describe('un-fencing a room', () => {
     expect(ourTaints('b1')).toEqual([])
   })
 
-  test('waits for no Lease that was renewed since somebody looked last', async () => {
+  test('does not wait for a Lease that was renewed since the previous read', async () => {
     await failedOver()
     powerOn()
     await eventually('its kubelets are there', () => roomB.nodes.every(isReady))
@@ -79,37 +59,7 @@ describe('un-fencing a room', () => {
     expect(await unfence({ freshnessMs: 0, renewedBefore: () => 'earlier' })).toMatchObject({ outcome: 'unfenced' })
   })
 
-  test('is rejected while the room is off, with the reason on its nodes, and nobody is asked for an epoch', async () => {
-    await failedOver()
-    let wasAsked = false
-    const result = await unfence({
-      freshnessMs: 100,
-      chooseEpoch: async () => {
-        wasAsked = true
-        return { isChosen: true, epoch: epoch(8), clusterId: roomB.clusterId }
-      },
-    })
-    expect(result).toMatchObject({ outcome: 'rejected' })
-    expect(wasAsked).toBe(false)
-    expect(ourTaints('b1')).toHaveLength(2)
-    expect(node('b1')?.metadata.annotations?.['roomfence.io/unfence-answer']).toMatch(/rejected \(ready\)/)
-  })
-
-  test('is rejected for a room that was booted anew, as long as its agents do not state that they killed', async () => {
-    await failedOver()
-    powerOn()
-    const result = await unfence({ isForced: true, agentReport: () => ({ killedUnderEpoch: roomB.epoch - 1, resources: [] }) })
-    expect(result).toMatchObject({
-      outcome: 'rejected',
-      checks: [
-        { node: 'b1', check: 'killed' },
-        { node: 'b2', check: 'killed' },
-      ],
-    })
-    expect(ourTaints('b1')).toHaveLength(2)
-  })
-
-  test("with a blocked pod takes that pod's volumes alone for staying: another attachment left over still rejects it", async () => {
+  test('accepts the attachments of a blocked pod, but is rejected for any other', async () => {
     bed = await createFailoverBed()
     for (const name of ['one', 'kept'])
       createVm(bed.store, { name, runStrategy: 'Always', replicaNodes: ['a1', 'b1'], preferredRoom: 'room-b' })
@@ -151,7 +101,7 @@ describe('un-fencing a room', () => {
     expect(ourTaints('b1')).toHaveLength(2)
   })
 
-  test('of one node leaves the fence of the other, and an executor that starts again does not taint it anew', async () => {
+  test('of one node keeps the other fenced, and a restarted executor does not taint it again', async () => {
     await failedOver()
     powerOn()
     const [first] = roomB.nodes

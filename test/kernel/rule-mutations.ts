@@ -112,7 +112,7 @@ export const ruleMutations = [
     'isAcked(state, nowMs)': 'false',
   }),
   ...caughtBy('src/agent/guard/guard.test', 'containment/kernel-writes.ts', { ' && mayKeepHeldMounts()': '' }),
-  ...caughtBy('test/agent/reinstallation', 'agent/genesis/introduce.ts', {
+  ...caughtBy('src/agent/genesis/introduce', 'agent/genesis/introduce.ts', {
     ' || published.permittedIn !== identity.permittedIn': '',
     'savedBoot !== bootId': 'true',
   }),

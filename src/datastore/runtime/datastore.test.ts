@@ -250,7 +250,7 @@ test('an instance that was left behind is made anew by what is configured, once,
   expect([done, isMadeAnew()]).toEqual([['promote', 'close'], false])
   hear(datastore, { ...wentOn, sequence: 2 })
   datastore.onLearned(membership)
-  await soon(() => expect(isMadeAnew()).toBe(true))
+  await soon(() => expect(readFileSync(join(stateDirectory, 'made-anew'), 'utf8')).toBe('\n'))
   datastore.onLearned(membership)
   await new Promise((resolve) => setTimeout(resolve, 50))
   expect(readFileSync(join(stateDirectory, 'made-anew'), 'utf8')).toBe('\n')
@@ -270,7 +270,7 @@ test('a node that is back does not vote while its instance is old, unless an ope
   expect(datastore.status().voteWait).toBe(JSON_NULL)
 })
 
-test('a disk that could not be written when the agent began is tried again', async () => {
+test('a state file that could not be opened at the start is opened at a later review', async () => {
   const inItsPlace = join(stateDirectory, 'datastore')
   writeFileSync(inItsPlace, '')
   const made = survivor()
@@ -282,8 +282,11 @@ test('a disk that could not be written when the agent began is tried again', asy
   await new Promise((resolve) => setTimeout(resolve, 50))
   expect(done).toEqual([])
   rmSync(inItsPlace)
-  datastore.review()
-  await soon(() => expect(done).toEqual(['promote', 'release']))
+  // The failed attempt may still be in progress, so one review is not enough.
+  await soon(() => {
+    datastore.review()
+    expect(done).toEqual(['promote', 'release'])
+  })
 })
 
 test('an instance that ended a moment before its agent had said enough, and one that is silent for longer had not', () => {

@@ -51,7 +51,7 @@ it('only a success of fencing counts', () => {
 it('another one that opens the storage to the same address undoes it', () => {
   const other = fence({ name: 'before', wanted: 'Unfenced', cidrs: ['192.0.2.0/24'] })
   expect(judged(fence(), other)).toContain('before unblocks the same address')
-  expect(whyNotYet(['192.0.2.1/32'], [other])).toContain('before opens')
+  expect(whyNotYet(['192.0.2.1/32'], [other])).toContain('before unblocks')
   expect(judged(fence(), { ...other, cidrs: ['198.51.100.0/24'] })).toBeUndefined()
   expect(judged(fence(), { ...other, wanted: 'Fenced' })).toBeUndefined()
 })

@@ -126,7 +126,7 @@ describe('a VM whose pods were cleared', () => {
     expect(follow('Always', undefined, { vm: { startFailure: { ...startFailure, count: 3 } } }).action).toBeUndefined()
     expect(follow('Always', undefined, { vm: { startFailure: { ...startFailure, vmiUid: 'another' } } })).toMatchObject({
       state: 'ordered',
-      reason: expect.stringContaining('back-off until later, after 1 starts') as string,
+      reason: expect.stringContaining('back-off until later, after 1 failed start') as string,
     })
     expect(follow('Once', undefined, { vm: { startFailure }, onceVms: 'restart' }).action).toEqual({ kind: 'skip-backoff' })
   })

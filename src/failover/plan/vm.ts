@@ -128,7 +128,12 @@ function followLoneInstance(situation: VmSituation, wait: Wait, settled: Settled
   if (replacement === undefined || isFinal(replacement.phase)) return wait('its replica set has not created a replacement yet')
   const survivor = survivorOf(replacement, fencedNodes)
   if (survivor !== undefined)
-    return { state: 'running', reason: `its replica set runs ${replacement.name} in its place`, newNode: survivor, replacedBy: replacement.name }
+    return {
+      state: 'running',
+      reason: `its replica set runs ${replacement.name} in its place`,
+      newNode: survivor,
+      replacedBy: replacement.name,
+    }
   if (replacement.unschedulable !== undefined)
     return { ...wait(`its replacement ${replacement.name} cannot be scheduled: ${replacement.unschedulable}`), isUnplaced: true }
   return wait(`its replacement ${replacement.name} is ${replacement.phase === '' ? 'Pending' : replacement.phase}`)

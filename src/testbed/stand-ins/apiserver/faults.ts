@@ -33,7 +33,7 @@ export interface Faults {
 }
 
 /** The controls with which faults open and close the server's listener. */
-export interface Doors {
+export interface Listener {
   close(): Promise<void>
   open(): Promise<void>
   dropConnections(): void
@@ -45,7 +45,7 @@ export interface FaultState extends Faults {
   frozen(): Snapshot | undefined
 }
 
-export function createFaults(store: Store, doors: Doors): FaultState {
+export function createFaults(store: Store, listener: Listener): FaultState {
   let faults: readonly Fault[] = []
   let frozen: Snapshot | undefined
   return {
@@ -53,15 +53,15 @@ export function createFaults(store: Store, doors: Doors): FaultState {
       faults = next
     },
     current: () => faults,
-    refuse: () => doors.close(),
-    accept: () => doors.open(),
-    dropConnections: () => doors.dropConnections(),
+    refuse: () => listener.close(),
+    accept: () => listener.open(),
+    dropConnections: () => listener.dropConnections(),
     freeze() {
       frozen ??= store.snapshot()
     },
     thaw() {
       frozen = undefined
-      doors.thawed()
+      listener.thawed()
     },
     isFrozen: () => frozen !== undefined,
     frozen: () => frozen,
@@ -69,7 +69,7 @@ export function createFaults(store: Store, doors: Doors): FaultState {
     snapshot: () => store.snapshot(),
     rollback(snapshot) {
       // Drop the watches first: a real server that restarts from a backup sends them nothing.
-      doors.dropConnections()
+      listener.dropConnections()
       store.rollback(snapshot)
     },
   }

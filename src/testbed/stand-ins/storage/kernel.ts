@@ -39,25 +39,25 @@ export interface Kernel {
 
 type Listener = (resource: Resource, before: ResourceState, after: ResourceState) => void
 
-interface Door {
+interface OpenServer {
   readonly server: Server
   readonly sockets: ReadonlySet<Socket>
 }
 
-function listenAtPath(path: string, onConnection: (socket: Socket) => void): Promise<Door> {
+function listenAtPath(path: string, onConnection: (socket: Socket) => void): Promise<OpenServer> {
   mkdirSync(dirname(path), { recursive: true })
   rmSync(path, { force: true })
   return listen({ path }, onConnection)
 }
 
-async function listenAtPort(portFile: string, onConnection: (socket: Socket) => void): Promise<Door> {
-  const door = await listen({ host: '127.0.0.1', port: 0 }, onConnection)
-  const address = door.server.address()
+async function listenAtPort(portFile: string, onConnection: (socket: Socket) => void): Promise<OpenServer> {
+  const opened = await listen({ host: '127.0.0.1', port: 0 }, onConnection)
+  const address = opened.server.address()
   writeFileSync(portFile, typeof address === 'object' && address !== null ? `${address.port}\n` : '')
-  return door
+  return opened
 }
 
-async function listen(where: ListenOptions, onConnection: (socket: Socket) => void): Promise<Door> {
+async function listen(where: ListenOptions, onConnection: (socket: Socket) => void): Promise<OpenServer> {
   const sockets = new Set<Socket>()
   const server = createServer((socket) => {
     sockets.add(socket)
