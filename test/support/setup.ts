@@ -1,14 +1,12 @@
 /** Runs before each file of the unit and integration tests. */
 import { configureGlobal } from 'fast-check'
-import { afterAll, aroundEach, vi } from 'vitest'
+import { aroundEach, vi } from 'vitest'
 
 // Every run tries the same cases. Set ROOMFENCE_SEED to try others.
 configureGlobal({ seed: Number(process.env['ROOMFENCE_SEED'] ?? 1) })
 
 // The files of a worker share one process. A test that fails halfway must not leave its fakes to the next file.
-afterAll(() => {
-  vi.useRealTimers().restoreAllMocks()
-})
+vi.useRealTimers().restoreAllMocks()
 
 // Agents inside the test process log to standard output. Their lines are shown only if the test fails.
 aroundEach(async (runTest, { task }) => {
