@@ -3,10 +3,10 @@
 import { type Command, CommanderError } from 'commander'
 import { fullVersion } from '../config/version.ts'
 import type { InstallOptions } from './boot-guard.ts'
+import type { CheckOptions } from './check.ts'
 import { configOption, createProgram, outputOption, wholeNumber } from './options.ts'
 import type { PageOptions } from './page/run.ts'
 import { addPlannedWork } from './planned/commands.ts'
-import type { PreflightArguments } from './preflight.ts'
 import { printable } from './printable.ts'
 import type { AnswerOptions } from './read-agent.ts'
 import { addPowerTest } from './power-command.ts'
@@ -134,17 +134,9 @@ reading('check', 'check that a lost room would be fenced and its VMs restarted')
   .option('--room-label <label>', 'with --pre: the label of Nodes that names their room', 'topology.kubernetes.io/zone')
   .option('--linstor <url>', "with --pre: LINSTOR's REST API, where it cannot be asked through the API server")
   .option('--linstor-secret <file>', 'with --linstor: the Secret with the client certificate that it wants, as JSON')
-  .action(async (options: AnswerOptions & PreflightArguments & { pre?: boolean; file?: string }) => {
-    const { checkText, exitCodeOf } = await import('../conditions/report.ts')
-    const { readAndPrint, answerAndPrint } = await import('./read-agent.ts')
-    const { file } = options
-    if (file !== undefined) {
-      const { checkFile } = await import('./check-file.ts')
-      process.exit(await answerAndPrint(async () => checkFile(file), options.output, checkText, exitCodeOf))
-    }
-    if (options.pre !== true) process.exit(await readAndPrint(options, '/check', checkText, exitCodeOf))
-    const { runPreflight } = await import('./preflight.ts')
-    process.exit(await answerAndPrint(async () => runPreflight(options), options.output, checkText, exitCodeOf))
+  .action(async (options: CheckOptions) => {
+    const { runCheck } = await import('./check.ts')
+    process.exit(await runCheck(options))
   })
 
 reading('events', "show the agent's recent log, including earlier runs").action(async (options: AnswerOptions) => {

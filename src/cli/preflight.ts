@@ -2,7 +2,8 @@
 import { MIB, readLimited } from '../disk/limited-read.ts'
 import type { CheckResult } from '../conditions/report.ts'
 import { linstorAt } from '../storage/linstor/rest.ts'
-import { preflight } from '../preflight/preflight.ts'
+import type { Cluster } from '../preflight/preflight-lines.ts'
+import { judgeCluster, readForPreflight } from '../preflight/preflight.ts'
 import { createKubeClient } from '../kubernetes/client.ts'
 import { kubeconfigCredentials } from '../kubernetes/credentials.ts'
 import { isKubeError } from '../kubernetes/errors.ts'
@@ -22,12 +23,13 @@ export async function runPreflight({
   roomLabel,
   linstor: url,
   linstorSecret: file,
-}: PreflightArguments): Promise<readonly CheckResult[]> {
+}: PreflightArguments): Promise<{ readonly results: readonly CheckResult[]; readonly cluster: Cluster }> {
   const linstor =
     url === undefined ? undefined : linstorAt({ url, secret: file === undefined ? undefined : readLimited(file, MIB).toString() })
   const client = createKubeClient({ credentials: kubeconfigCredentials(kubeconfig, context) })
   try {
-    return await preflight(client, roomLabel, true, linstor?.ask)
+    const cluster = await readForPreflight(client, roomLabel, true, linstor?.ask)
+    return { results: judgeCluster(cluster), cluster }
   } catch (cause) {
     if (!isKubeError(cause)) throw cause
     throw new Error(`${cause.message}. Check that kubectl can list Nodes and pods with the same kubeconfig and context.`, { cause })

@@ -37,6 +37,6 @@ test('an armed agent lists none', () => {
 
 test('a node that every majority needs comes first, because arming restarts its agent', () => {
   const pair = { ...first, members: first.members.filter(({ node }) => node.endsWith('1')) }
-  expect(textFor(true, { ...pair, witness: JSON_NULL })).toContain('1. Every majority needs the same node')
+  expect(textFor(true, { ...pair, witness: JSON_NULL })).toMatch(/1\. Every majority needs the same node.*\n.*move all VMs to a1 before/)
   expect(textFor(true, pair)).not.toContain('Every majority')
 })

@@ -142,7 +142,7 @@ const otherValue = ({ connectionOptionOf }: DrbdResource, pairs: readonly Pair[]
 const FREEZING = 'resource-and-stonith'
 
 const setOnController = (option: string, value: string): string =>
-  `set DrbdOptions/${option}=${value} on the controller, and remove other values from groups, definitions and node connections: docs/linstor.md`
+  `set DrbdOptions/${option}=${value} on the controller, and remove other values from groups, definitions and node connections: docs/install.md`
 
 const wrongOptions = (
   resource: DrbdResource,
@@ -249,7 +249,7 @@ export const linstorLines: readonly CheckLine<Stored>[] = [
     // With neither quorum nor fencing, drbd-reactor no longer moves an NFS export.
     const next = usesFreezeMode(resource, rooms)
       ? 'set DrbdOptions/Resource/quorum=off on the controller. LINSTOR up to 1.30 needs more: docs/linstor.md, "Older versions"'
-      : 'keep quorum until you turn freeze mode on, and then change both together: docs/linstor.md'
+      : 'keep quorum until you turn freeze mode on, and then change both together: docs/install.md'
     if (quorum !== 'off') return [warn(`quorum is ${quorum}${where}: without that room, the other room's writers wait for the fence`, next)]
     return when(!isQuorumFixed, () => warn('quorum is automatic: LINSTOR turns it on at the next diskless attach', next))
   }),
@@ -269,7 +269,7 @@ export const linstorLines: readonly CheckLine<Stored>[] = [
     findings: ({ linstor, rooms }) => {
       if (linstor === undefined || linstor.podNetwork.length === 0) return []
       const reason = `${firstNames(linstor.podNetwork, MAX_LISTED)} uses the pod network`
-      const next = 'set spec.podTemplate.spec.hostNetwork: true in a LinstorSatelliteConfiguration: docs/linstor.md'
+      const next = 'set spec.podTemplate.spec.hostNetwork: true in a LinstorSatelliteConfiguration: docs/install.md'
       return linstor.isFreezing === true || linstor.resources.some((resource) => usesFreezeMode(resource, rooms))
         ? [fail(`${reason} in freeze mode: every satellite restart freezes the writers`, next)]
         : [warn(`${reason}: replication stops at every satellite restart`, next)]

@@ -11,6 +11,8 @@ export interface NeighbourPod {
   /** The command line, for programs that delete pods only with certain options. */
   readonly options?: readonly string[]
   readonly isVm: boolean
+  /** It is an agent of roomfence. */
+  readonly isAgent?: boolean
   readonly isInHostNetwork: boolean
   /** How long it may stay silent before a liveness probe kills it. Infinite or absent without a probe. */
   readonly livenessSeconds?: number

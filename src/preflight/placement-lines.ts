@@ -68,7 +68,7 @@ function tolerantControllers({ pods = [], rooms }: Placement): readonly CheckFin
   return when(staying.length > 0, () =>
     fail(
       `${staying.map(({ name }) => name).join(', ')}: tolerates the taint of a fenced node, so it would stay in a lost room and no VM would start`,
-      'remove { operator: Exists } from spec.tolerations of the LinstorCluster; only satellites and csiNode need it: docs/linstor.md',
+      'remove { operator: Exists } from spec.tolerations of the LinstorCluster; only satellites and csiNode need it: docs/install.md',
     ),
   )
 }
@@ -79,7 +79,7 @@ function intolerant({ pods = [] }: Placement): readonly CheckFinding[] {
   return when(programs.length > 0, () =>
     warn(
       `${programs.join(', ')}: a fenced node gets no replacement for this pod, and cannot return without it`,
-      'add tolerations: [{ operator: Exists }] to the pod templates of these DaemonSets, and not to a whole LinstorCluster: docs/linstor.md',
+      'add tolerations: [{ operator: Exists }] to the pod templates of these DaemonSets, and not to a whole LinstorCluster: docs/install.md',
     ),
   )
 }

@@ -28,21 +28,19 @@ const clusterNode = (object: unknown): ClusterNode => ({
  * With `isCounting`, it also reads pods and storage, which needs more rights. `linstor` is a direct connection to LINSTOR. Rejects with
  * `KubeError`.
  */
-export async function preflight(
-  client: KubeClient,
-  roomLabel: string,
-  isCounting: boolean,
-  linstor?: AskLinstor,
-): Promise<readonly CheckResult[]> {
+export async function readForPreflight(client: KubeClient, roomLabel: string, isCounting: boolean, linstor?: AskLinstor): Promise<Cluster> {
   const { items: nodes } = await client.list(paths.nodes, { project: clusterNode })
   const rooms = new Map(nodes.flatMap(({ name, labels: { [roomLabel]: room = '' } }) => (room === '' ? [] : [[name, room] as const])))
   const cluster = { roomLabel, nodes, rooms }
-  if (!isCounting) return judge({ ...cluster, ...unasked })
+  if (!isCounting) return { ...cluster, ...unasked }
   const [losses, neighbours] = await Promise.all([roomLosses(client, cluster), readNeighbours(client, roomLabel)])
-  return judge({ ...cluster, ...neighbours, ...losses, linstor: await readLinstor(client, neighbours.pods ?? [], linstor) })
+  return { ...cluster, ...neighbours, ...losses, linstor: await readLinstor(client, neighbours.pods ?? [], linstor) }
 }
 
-const judge = (cluster: Cluster): readonly CheckResult[] => judged(linesFor(cluster), cluster)
+export const judgeCluster = (cluster: Cluster): readonly CheckResult[] => judged(linesFor(cluster), cluster)
+
+export const preflight = async (...how: Parameters<typeof readForPreflight>): Promise<readonly CheckResult[]> =>
+  judgeCluster(await readForPreflight(...how))
 
 const unasked = {
   unplaced: undefined,

@@ -35,6 +35,7 @@ function isBoundToRoom(pod: unknown, roomLabel: string): boolean {
 
 function podOf(pod: unknown, roomLabel: string): NeighbourPod {
   const tolerations = listAt(pod, 'spec', 'tolerations') as readonly Toleration[]
+  const labels = mapAt(pod, 'metadata', 'labels')
   // Eviction uses the first toleration that matches.
   const first = tolerations.find((one) => toleratesTaint([one], { key: UNREACHABLE, effect: 'NoExecute' }))
   return {
@@ -43,7 +44,8 @@ function podOf(pod: unknown, roomLabel: string): NeighbourPod {
     options: listAt(pod, 'spec', 'containers')
       .filter((container) => isOptionalDeleter(textAt(container, 'image')))
       .flatMap((container) => texts([...listAt(container, 'command'), ...listAt(container, 'args')])),
-    isVm: mapAt(pod, 'metadata', 'labels')['kubevirt.io'] === 'virt-launcher',
+    isVm: labels['kubevirt.io'] === 'virt-launcher',
+    isAgent: labels['app.kubernetes.io/name'] === 'roomfence' && labels['app.kubernetes.io/component'] === 'agent',
     isInHostNetwork: at(pod, 'spec', 'hostNetwork') === true,
     livenessSeconds: Math.min(...listAt(pod, 'spec', 'containers').map((container) => probeSeconds(at(container, 'livenessProbe')))),
     node: textAt(pod, 'spec', 'nodeName'),

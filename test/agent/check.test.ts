@@ -39,6 +39,7 @@ test('ends with 2 where no agent answers, and with 1 and each reason where a lin
   const asText = await run(made.file, 'check')
   expect(asText.exitCode).toBe(1)
   expect(asText.printed).toContain('× the nodes are in two rooms\n    fail: two rooms are needed; found: a\n    next: ')
+  expect(asText.printed).toContain('\nNext step: fix each line that fails')
   const asJson = await run(made.file, 'check', '-o', 'json')
   expect(asJson.exitCode).toBe(1)
   const results = JSON.parse(asJson.printed) as readonly CheckResult[]

@@ -56,7 +56,7 @@ export const titlesOf = (module: string): readonly string[] =>
 const RETIRED_IN_NAMES =
   /\b(?:told|tell|says?|said|saying|human|persons?|people|goodbye|freed|carriers?|carry out|carried out|desired?|demands?)\b/i
 const DECLARED = /^\s*(?:export )?(?:async )?(?:const|let|function|class|interface|type|readonly) (\w+)/gm
-/** Fields that other programs, disks or nodes of another version read: docs/glossary.md, "Names that stay". */
+/** Fields that other programs, disks or nodes of another version read: docs/protocol/README.md, "Names that stay". */
 const STAY = new Set(['carriedOutBy', 'freedEpoch', 'desiredGeneration'])
 
 /** Names that a module declares at the beginning of a line, and that have a word of before in them. */

@@ -79,6 +79,7 @@ test('check --pre logs in through a credential plugin, in the given context', as
   writeFileSync(join(folder, 'kubeconfig'), JSON.stringify(kubeconfig))
   const printed = await roomfence('check', '--pre', '--kubeconfig', 'kubeconfig', '--context', 'west')
   expect(printed).toContain('room-a wins a tie')
+  expect(printed).toContain('Next step: install the chart')
   expect(printed).not.toMatch(/Longhorn|LINSTOR/)
 })
 

@@ -1,4 +1,4 @@
-/** The failover on the embedded API server with stand-ins for kubelet, scheduler, attach-detach and virt-controller: each line of docs/failover.md, "Executing the fence". */
+/** The failover on the embedded API server with stand-ins for kubelet, scheduler, attach-detach and virt-controller: each line of docs/protocol/execution.md. */
 import { afterEach, describe, expect, test } from 'vitest'
 import { createVm, DEMO_NAMESPACE, requestStart } from '../../src/testbed/stand-ins/cluster/fixtures.ts'
 import type { VirtualMachineInstance } from '../../src/testbed/stand-ins/cluster/objects.ts'

@@ -1,6 +1,6 @@
 /** What to decide before a dry run ends, most important first. The reason gives the cost of doing nothing, and the next step the recommendation. Pure. */
 import { firstNames } from '../../protocol/first-names.ts'
-import { votesOf } from '../../protocol/membership.ts'
+import { nodeVoter, votesOf } from '../../protocol/membership.ts'
 import { fenceWithinMs, silentAfterMs } from '../../protocol/timings.ts'
 import { type ConditionFinding, type ConditionType, info } from '../condition.ts'
 import type { AgentFacts } from '../agent-facts.ts'
@@ -15,13 +15,16 @@ type Decision = (known: AgentFacts) => ConditionFinding | false
 
 /** Agents in dry run do not vote, so a witness that was added later gets its vote only after the rollout that arms them. */
 const soleVoter: Decision = ({ state: { durable, timings } }) => {
-  const votes = durable.membership ? [...votesOf(durable.membership).values()] : []
-  const total = votes.reduce((sum, weight) => sum + weight, 0)
+  const { membership } = durable
+  if (!membership) return false
+  const votes = votesOf(membership)
+  const total = [...votes.values()].reduce((sum, weight) => sum + weight, 0)
+  const node = membership.members.find((member) => 2 * (votes.get(nodeVoter(member.node, member.incarnation)) ?? 0) >= total)?.node
   return (
-    votes.some((weight) => 2 * weight >= total) &&
+    node !== undefined &&
     info(
       `Every majority needs the same node: when its agent restarts, as it does for arming, other nodes pause their VMs after ${seconds(timings.permitMs)} and may reset.`,
-      'remove roomfence, set up a witness, and install again with witness.url',
+      `move all VMs to ${node} before arming, and add a witness in the same step`,
     )
   )
 }
@@ -77,7 +80,7 @@ const freezeMode: Decision = ({ storage: { volumes }, configured, state: { timin
     count > 0 &&
     info(
       `${count} of ${volumes.length} DRBD volumes here lack freeze mode: their VMs wait at least ${seconds(waitMs)}, and a link failure can lose the last ${seconds(timings.permitMs + timings.killMs)} of writes.`,
-      'turn freeze mode on after arming (docs/linstor.md)',
+      'turn freeze mode on after arming (docs/install.md)',
     )
   )
 }

@@ -60,7 +60,7 @@ export const storageConditions: readonly ConditionType[] = [
     check: { group: 'storage', claim: "the agent can manage DRBD's connections, and no pod restart freezes them" },
     alert: { severity: 'warning', afterMs: 600_000 },
     findings: ({ storage: { network, volumes } }) => {
-      const next = 'set hostNetwork: true for the satellites: docs/linstor.md'
+      const next = 'set hostNetwork: true for the satellites: docs/install.md, "3. Prepare Piraeus"'
       if (network === 'unreachable')
         return [
           fail(
@@ -105,7 +105,7 @@ export const storageConditions: readonly ConditionType[] = [
     alert: 'RoomfenceFreezeModeMissing',
     findings: ({ storage: { volumes } }) =>
       byText(volumes, ({ reasons }) => (reasons.length === 0 ? [] : [`no freeze mode: ${reasons.join('; ')}`])).map((text) =>
-        warn(text, 'enable it: docs/linstor.md'),
+        warn(text, 'enable it: docs/install.md, "7. Turn on freeze mode"'),
       ),
   },
   {

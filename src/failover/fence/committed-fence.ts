@@ -1,4 +1,4 @@
-/** What the failover is given: which nodes a committed fence names, and why (docs/failover.md, "Executing the fence"). */
+/** What the failover is given: which nodes a committed fence names, and why (docs/protocol/execution.md). */
 import type { FenceEvidence } from './fence.ts'
 import type { ClusterId, Epoch, NodeId, Room } from '../../protocol/ids.ts'
 

@@ -1,4 +1,4 @@
-/** Classifies the pods of fenced nodes, which decides their order and the proof that they need (docs/failover.md, "Executing the fence"). Pure. */
+/** Classifies the pods of fenced nodes, which decides their order and the proof that they need (docs/protocol/execution.md). Pure. */
 import {
   mayServeStorage,
   type PersistentVolumeView,

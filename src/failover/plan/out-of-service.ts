@@ -1,5 +1,5 @@
 /**
- * Decides when a node gets the out-of-service taint (docs/failover.md, "Taints"). Kubernetes evicts pods after five minutes, and with that
+ * Decides when a node gets the out-of-service taint (docs/protocol/execution.md, "Taints"). Kubernetes evicts pods after five minutes, and with that
  * taint it also force-deletes them. So pods that must stay have to be observed as immune first. Pure.
  */
 import type { PodView } from '../../kubernetes/resources.ts'

@@ -1,5 +1,5 @@
 /**
- * Plans the next steps of a failover (docs/failover.md, "Executing the fence"). The plan depends only on the cluster and the Fence, so it
+ * Plans the next steps of a failover (docs/protocol/execution.md). The plan depends only on the cluster and the Fence, so it
  * is idempotent and any agent can continue it. Pure.
  */
 import type { FenceStatus } from '../fence/fence.ts'

@@ -1,4 +1,4 @@
-/** Which volume a claim has: the proof and the data gate are asked about that one (docs/failover.md, "Data gate"). */
+/** Which volume a claim has: the proof and the data gate are asked about that one (docs/protocol/execution.md, "Data gate"). */
 import { describe, expect, test } from 'vitest'
 import { exampleInput, exampleLauncher, examplePod } from '../../../test/support/failover-examples.ts'
 import { persistentVolumeView, type VolumeAttachmentView } from '../../kubernetes/resources.ts'

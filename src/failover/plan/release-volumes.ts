@@ -1,5 +1,5 @@
 /**
- * Releases single DRBD volumes from a fenced node that stays in service (docs/failover.md, "Releasing a volume"). Pure.
+ * Releases single DRBD volumes from a fenced node that stays in service (docs/protocol/execution.md, "Releasing a volume"). Pure.
  *
  * The out-of-service taint detaches all volumes of a node, so it waits for the slowest proof on that node. A VM with a ReadWriteOnce disk
  * would then wait for an unrelated pod. Kubernetes also detaches a volume that no pod names and that the Node does not list as in use. So

@@ -1,4 +1,4 @@
-/** Orders the steps of a plan into stages (docs/failover.md, "Executing the fence"). Pure. */
+/** Orders the steps of a plan into stages (docs/protocol/execution.md). Pure. */
 import type { NodeId } from '../../protocol/ids.ts'
 import { mayExclude } from '../fence/medik8s.ts'
 import { fullName, OUT_OF_SERVICE_TAINT_KEY } from '../fence/names.ts'

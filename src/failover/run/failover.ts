@@ -1,5 +1,5 @@
 /**
- * The failover loop: read, plan, record and act until every workload has settled (docs/failover.md, "Executing the fence"). Two agents may
+ * The failover loop: read, plan, record and act until every workload has settled (docs/protocol/execution.md). Two agents may
  * run it at once, because every step is idempotent and has a uid or version precondition.
  */
 import { isTransient, KubeError } from '../../kubernetes/errors.ts'

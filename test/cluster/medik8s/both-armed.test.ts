@@ -1,6 +1,6 @@
 /**
  * Medik8s and roomfence in one cluster, both armed: the real managers beside real agents. By command alone, since it takes minutes of waiting for Medik8s:
- * `ROOMFENCE_MEDIK8S=FOLDER npm run test:cluster -- test/cluster/medik8s`. The result stands in docs/medik8s.md.
+ * `ROOMFENCE_MEDIK8S=FOLDER npm run test:cluster -- test/cluster/medik8s`. It tests the settings of docs/medik8s.md.
  */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'

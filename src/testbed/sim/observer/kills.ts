@@ -1,4 +1,4 @@
-/** Checks that workloads are killed only under a fence (docs/failover.md, "Executing the fence"). */
+/** Checks that workloads are killed only under a fence (docs/protocol/execution.md). */
 import { hasConsented, wantsFence } from '../../../protocol/consent.ts'
 import { memberOf } from '../../../protocol/membership.ts'
 import type { Copy, ResetCause, SimNode, World } from '../world/world.ts'
