@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto'
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
 import { afterEach, describe, expect, test, vi } from 'vitest'
+import { storageEntry } from '../../test/support/storage-entry.ts'
 import { bootId, epoch, incarnation, nodeId } from '../protocol/ids.ts'
 import type { Ack, Heartbeat } from '../protocol/messages.ts'
 import { pagesOf, type StorageEntry } from './storage-report.ts'
@@ -36,19 +37,7 @@ const heartbeat = (sequence: number): Heartbeat => ({
 })
 const ack = (sequence: number): Ack => ({ kind: 'ack', sequence, epoch: epoch(3), digest: '00ff00ff00ff00' })
 
-const entryOf = (index: number): StorageEntry => ({
-  resource: `pvc-${String(index).padStart(36, '0')}`,
-  peer: 'node-1.example.org',
-  isOwnUpToDate: true,
-  isClient: false,
-  isPrimary: false,
-  isFrozen: false,
-  isConnected: true,
-  isPeerUpToDate: true,
-  hasFreezeMode: true,
-  isUnlocked: false,
-  isCutByForce: false,
-})
+const entryOf = (index: number): StorageEntry => storageEntry('node-1.example.org', { resource: `pvc-${String(index).padStart(36, '0')}` })
 
 const running: { stop(): Promise<void> }[] = []
 afterEach(async () => {

@@ -5,6 +5,7 @@ import { pagesOf } from '../../src/evidence/storage-report.ts'
 import { createTransport, type Transport } from '../../src/evidence/transport.ts'
 import { clusterId, epoch, incarnation, nodeId, room } from '../../src/protocol/ids.ts'
 import { genesis } from '../../src/protocol/genesis.ts'
+import { storageEntry } from '../support/storage-entry.ts'
 
 const [role = '', own = '', peer = ''] = process.argv.slice(2)
 const PORT = 9812
@@ -42,19 +43,9 @@ if (role === 'sender') {
     addresses: [{ path: 'node', host: `10.0.${index >> 8}.${index & 255}`, port: PORT }],
   }))
   const membership = genesis(clusterId('large'), members, room('a'), 'w0')
-  const entries = Array.from({ length: CONNECTIONS }, (_, index) => ({
-    resource: `pvc-${crypto.randomUUID()}`,
-    peer: `node-${index % NODES}.example.org`,
-    isOwnUpToDate: true,
-    isClient: false,
-    isPrimary: false,
-    isFrozen: false,
-    isConnected: true,
-    isPeerUpToDate: true,
-    hasFreezeMode: true,
-    isUnlocked: false,
-    isCutByForce: false,
-  }))
+  const entries = Array.from({ length: CONNECTIONS }, (_, index) =>
+    storageEntry(`node-${index % NODES}.example.org`, { resource: `pvc-${crypto.randomUUID()}` }),
+  )
   const stray = createSocket('udp4')
   let sequence = 0
   setInterval(() => {

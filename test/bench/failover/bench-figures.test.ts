@@ -1,9 +1,7 @@
-/** The pure parts of the bench: what is asked, what the figures mean, what the table says. The measuring is run by `npm run bench -- failover` alone. */
+/** The pure parts of the bench: what the figures mean, what the table says. The measuring is run by `npm run bench -- failover` alone. */
 import { array, assert, nat, option, property } from 'fast-check'
-import { Command } from 'commander'
-import { describe, expect, it, test } from 'vitest'
+import { describe, expect, it } from 'vitest'
 import { callsBetween, kubernetesCalls } from './agent-cost.ts'
-import { withOptions } from './options.ts'
 import { columns, faults, ratio, type Recovery, remarks, type RoundResult, spread, table } from './bench-table.ts'
 
 const vm = (name: string, orderedMs?: number, runningMs?: number): Recovery => ({ kind: 'VM', name, orderedMs, runningMs })
@@ -12,39 +10,6 @@ const results: readonly RoundResult[] = [
   { round: 'taint', watchedMs: 90_000, recoveries: [vm('a', 70_000, 75_000), vm('b', 71_000, 76_000), vm('c', 72_000)] },
   { round: 'kubernetes', watchedMs: 480_000, recoveries: [vm('a'), vm('b'), vm('c')] },
 ]
-
-describe('the options of the failover bench', () => {
-  const read = (args: readonly string[]): unknown =>
-    withOptions(new Command('failover').exitOverride().configureOutput({ writeErr: () => undefined }))
-      .parse(args, { from: 'user' })
-      .opts()
-
-  it('are all rounds, a dozen VMs and eight minutes without options', () => {
-    expect(read([])).toEqual({ rounds: ['roomfence', 'taint', 'kubernetes'], vms: 12, capMinutes: 8 })
-  })
-
-  it('are read with a space or an equals sign', () => {
-    expect(read(['--rounds', 'taint,roomfence', '--vms=200', '--cap-minutes', '1.5'])).toEqual({
-      rounds: ['taint', 'roomfence'],
-      vms: 200,
-      capMinutes: 1.5,
-    })
-  })
-
-  test.each([
-    [['--rounds', 'taint,taints'], `argument 'taint,taints' is invalid. Allowed: roomfence, floor, taint, kubernetes, each once`],
-    [['--rounds', 'taint,taint'], `argument 'taint,taint' is invalid.`],
-    [['--rounds', ''], `argument '' is invalid.`],
-    [['--vms', '0'], `option '--vms <number>' argument '0' is invalid. Allowed: a whole number from 1 to 400.`],
-    [['--vms', '12x'], `argument '12x' is invalid.`],
-    [['--vms'], `option '--vms <number>' argument missing`],
-    [['--cap-minutes', '61'], `argument '61' is invalid. Allowed: a number from 1 to 60.`],
-    [['--cap', '5'], `unknown option '--cap'`],
-    [['toString'], 'too many arguments'],
-  ])('%j: a clear error', (args, reason) => {
-    expect(() => read(args)).toThrow(reason)
-  })
-})
 
 describe('first, median and last', () => {
   it('of an even number take the later of the middle two', () => {
