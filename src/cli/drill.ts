@@ -12,7 +12,7 @@ const section = (title: string, lines: readonly string[]): readonly string[] => 
 const adviceLines = (advice: Drill['obstacles']): readonly string[] =>
   advice.flatMap(({ reason, next }) => [`  - ${reason}`, `    next: ${next}`])
 
-export function forecastText(drill: Drill, isWide: boolean): string {
+export function drillPlanText(drill: Drill, isWide: boolean): string {
   const { room, nodes, obstacles, fenceSeconds, startSeconds, vms, moves, blocked, doubtful, preempted, warnings } = drill
   const start = startSeconds === null ? 'after an operator has confirmed that its nodes are off' : `about ${startSeconds} s after the loss`
   const limited = (lines: readonly string[]): readonly string[] =>
@@ -47,7 +47,7 @@ export function forecastText(drill: Drill, isWide: boolean): string {
   ].join('\n')
 }
 
-export const drillText = (drill: Drill, isWide: boolean): string => `${forecastText(drill, isWide)}\nNothing was changed.\n`
+export const drillText = (drill: Drill, isWide: boolean): string => `${drillPlanText(drill, isWide)}\nNothing was changed.\n`
 
 /** 1 if a workload would not recover without an operator. A VM that stays off by its own policy does not count. */
 export const drillExitCode = ({ obstacles, vms, blocked, unplaced }: Drill): number =>

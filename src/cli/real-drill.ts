@@ -5,7 +5,7 @@ import type { Explained } from '../agent/journal/explain.ts'
 import { requestAndWait } from '../agent/requests/client.ts'
 import type { AgentStatus } from '../agent/queries/status.ts'
 import { fenceId } from '../failover/fence/names.ts'
-import { drillExitCode, forecastText } from './drill.ts'
+import { drillExitCode, drillPlanText } from './drill.ts'
 import { askAgent } from './read-agent.ts'
 
 export interface RealDrill {
@@ -29,7 +29,7 @@ export async function drillForReal({ config, room, by = '' }: RealDrill): Promis
   if (by.trim() === '') throw new Error('--for-real needs --by NAME: it is recorded who did it')
   const plan = async (): Promise<Drill> => (await askAgent(config, `/drill/${encodeURIComponent(room)}`)) as Drill
   const first = await plan()
-  print(forecastText(first, false))
+  print(drillPlanText(first, false))
   const status = (await askAgent(config, '/status')) as AgentStatus
   if (first.nodes.includes(status.node)) return refuse(`this is the agent of ${status.node}, which is in ${room}: ask one of another room`)
   if (drillExitCode(first) !== 0) return refuse('the other rooms could not continue alone: fix the problems above first')

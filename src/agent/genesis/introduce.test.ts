@@ -4,8 +4,8 @@ import { bootId } from '../../protocol/ids.ts'
 import { identityOf, introduceAgent, type IntroduceOptions } from './introduce.ts'
 
 test('an agent with an empty state directory does not claim a permit in this boot', () => {
-  expect(identityOf(agent('b1', { isDiskEmpty: true, boot: 'boot2' }).state)).not.toHaveProperty('permittedIn')
-  expect(identityOf(agent('b1', { boot: 'boot2' }).state)).toHaveProperty('permittedIn', 'boot1')
+  expect(identityOf(agent('b1', { isDiskEmpty: true, boot: 'boot2' }).state, '1.0.0')).not.toHaveProperty('permittedIn')
+  expect(identityOf(agent('b1', { boot: 'boot2' }).state, '1.0.0')).toHaveProperty('permittedIn', 'boot1')
 })
 
 test('the first permit after a reboot is published immediately, even right after an epoch', async () => {
