@@ -100,7 +100,7 @@ function failedChecks(facts: UnfenceFacts): readonly FailedCheck[] {
   if (facts.remediation.length > 0)
     fail(
       'remediation',
-      `Medik8s is at work on it (taint ${firstNames(facts.remediation)}), and will evict everything that runs there`,
+      `Medik8s is remediating it (taint ${firstNames(facts.remediation)}), and will evict everything that runs there`,
       'wait until Medik8s removes that taint: kubectl get selfnoderemediations -A',
     )
   const { flapping } = facts

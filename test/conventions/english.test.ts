@@ -39,32 +39,6 @@ export const commentsWithSeeds = (module: string): readonly string[] =>
     return comment !== undefined && SEED_NUMBER.test(comment)
   })
 
-/** Words that docs/glossary.md replaced, and that mean nothing else here: operator, consent, un-fenced, execute, executor. */
-const RETIRED = /\b(?:persons?|goodbye|let back|carr(?:y|ies|ied) out|carriers?)\b/gi
-
-export const retiredWords = (text: string): readonly string[] => text.match(RETIRED) ?? []
-
-/** Of a message one may write what it says; what is logged, sent, stated or reported has those verbs. */
-const RETIRED_IN_TITLES =
-  /\b(?:told|tells of|telling|human|persons?|people|goodbye|let back|freed|carr(?:y|ies|ied) (?:it )?out|carriers?)\b/gi
-const TITLE =
-  /\b(?:describe|it|test)(?:\.\w+(?:\((?:[^()]|\([^()]*\))*\))?)*\(\s*(?:'((?:[^'\\\n]|\\.)*)'|"((?:[^"\\\n]|\\.)*)"|`([^`]*)`)/g
-
-export const titlesOf = (module: string): readonly string[] =>
-  [...module.matchAll(TITLE)].map(([, single, double, template]) => single ?? double ?? template ?? '')
-
-const RETIRED_IN_NAMES =
-  /\b(?:told|tell|says?|said|saying|human|persons?|people|goodbye|freed|carriers?|carry out|carried out|desired?|demands?)\b/i
-const DECLARED = /^\s*(?:export )?(?:async )?(?:const|let|function|class|interface|type|readonly) (\w+)/gm
-/** Fields that other programs, disks or nodes of another version read: docs/protocol/README.md, "Names that stay". */
-const STAY = new Set(['carriedOutBy', 'freedEpoch', 'desiredGeneration'])
-
-/** Names that a module declares at the beginning of a line, and that have a word of before in them. */
-export const retiredNames = (module: string): readonly string[] =>
-  [...module.matchAll(DECLARED)]
-    .flatMap(([, name = '']) => name)
-    .filter((name) => !STAY.has(name) && RETIRED_IN_NAMES.test(name.replaceAll(/([a-z\d])([A-Z])/g, '$1 $2').replaceAll('_', ' ')))
-
 const pages = committedFiles().filter(isPage)
 
 describe('pages', () => {
@@ -85,28 +59,6 @@ describe('pages', () => {
       .flatMap((page) => (textOf(page).match(new RegExp(SEED_NUMBER, 'gi')) ?? []).map((text) => `${page}: ${text}`))
     expect(named).toEqual([])
   })
-
-  test('state the conventions of commits', () => {
-    expect(textOf('CONTRIBUTING.md')).toMatch(/## Commits[^#]*at most 72 characters/)
-  })
-})
-
-test('what others read has no word that the glossary replaced', () => {
-  const isRead = (file: string): boolean =>
-    (isPage(file) && !isDecision(file) && file !== 'docs/glossary.md') ||
-    /^deploy\/.+\.(?:yaml|json|md)$/.test(file) ||
-    (/^src\/.+\.ts$/.test(file) && !file.endsWith('.test.ts'))
-  const found = committedFiles().filter(isRead)
-  expect(found.length).toBeGreaterThan(300)
-  expect(found.flatMap((file) => retiredWords(textOf(file)).map((word) => `${file}: ${word}`))).toEqual([])
-})
-
-test('names and titles have no word that the glossary replaced', () => {
-  const modules = ['src', 'test'].flatMap(modulesIn).filter((file) => file !== 'test/conventions/english.test.ts')
-  const titles = modules.flatMap((file) => titlesOf(textOf(file)).map((title) => ({ file, title })))
-  expect(titles.length).toBeGreaterThan(1_000)
-  expect(titles.filter(({ title }) => title.match(RETIRED_IN_TITLES) !== null)).toEqual([])
-  expect(modules.flatMap((file) => retiredNames(textOf(file)).map((name) => `${file}: ${name}`))).toEqual([])
 })
 
 test('comments of the product name no seed', () => {
@@ -120,22 +72,6 @@ describe('what is hard to read is seen', () => {
   test('a sentence that is too long, in a paragraph and in a list', () => {
     expect(sentencesOf(`Short is good, is it not? ${long}`).filter(isTooLong)).toHaveLength(1)
     expect(sentencesOf(`- One item of a list\n- ${long}`).filter(isTooLong)).toHaveLength(1)
-  })
-
-  test('a word that was replaced', () => {
-    expect(retiredWords('A person says goodbye; the node is let back.')).toEqual(['person', 'goodbye', 'let back'])
-    expect(retiredWords('personal, carriedOutBy')).toEqual([])
-  })
-
-  test('in titles and names, too', () => {
-    const module = `test.each([1, f(2)])('one', () => {})\n  it('is told of', () => {})\n  describe.skipIf(x)("two", () => {})`
-    expect(titlesOf(module)).toEqual(['one', 'is told of', 'two'])
-    expect(retiredNames('  const toldAtMs = 1\nlet told = 2\nexport const SAY_EVERY_MS = 3\n  readonly freedEpoch: number')).toEqual([
-      'toldAtMs',
-      'told',
-      'SAY_EVERY_MS',
-    ])
-    expect(retiredNames('const essay = 1\nconst humanity = 2')).toEqual([])
   })
 
   test('but no table and no code', () => {

@@ -205,7 +205,7 @@ export const blockedWorkloads = scene({
         expect(unlucky.reported.status?.nodes.find(({ name }) => name === nodes.outOfService)).toMatchObject({
           outOfService: false,
           waitingFor: expect.stringMatching(
-            /unlucky-0 is blocked and not immune .*\(its tolerations cannot be changed: .*\): Outdated on every survivor$/,
+            /unlucky-0 is blocked and is not yet protected .*\(its tolerations cannot be changed: .*\): Outdated on every survivor$/,
           ) as string,
         })
         const evicted = pods.filter(({ metadata }) => metadata.name === 'unlucky-0')
@@ -227,7 +227,7 @@ export const blockedWorkloads = scene({
         expect(last.taints.get(nodes.inService)).not.toContain(out)
         expect(last.fence.status?.nodes.find(({ name }) => name === nodes.inService)).toMatchObject({
           outOfService: false,
-          waitingFor: expect.stringContaining('ending-0 is blocked and terminating already') as string,
+          waitingFor: expect.stringContaining('ending-0 is blocked and is already terminating') as string,
         })
         expect(last.ending.metadata).toMatchObject({
           uid: uidOf(before, 'ending'),

@@ -244,7 +244,7 @@ export const refusalLines: readonly Line<RefusalsObserved>[] = [
       expect(unchanged.find(({ name }) => name === keeping)).toMatchObject({
         outOfService: false,
         waitingFor: expect.stringMatching(
-          /refused-blocked-00 is blocked and not immune .* lacks a rule: .* resources: \["pods"\], verbs: \[patch\]/,
+          /refused-blocked-00 is blocked and is not yet protected .* lacks a rule: .* resources: \["pods"\], verbs: \[patch\]/,
         ) as string,
       })
     },

@@ -161,7 +161,7 @@ describe('a pod that tolerates', () => {
     const stays = plan(tolerations)
     expect(kinds(stays)).toEqual(['fenced', 'tolerate'])
     expect(stays.status.workloads).toMatchObject([{ state: 'skipped', reason: expect.stringContaining('placed there again') as string }])
-    expect(stays.status.nodes[0]?.waitingFor).toMatch(/^apps\/db-0 is to be left alone and not immune/)
+    expect(stays.status.nodes[0]?.waitingFor).toMatch(/^apps\/db-0 is to be left alone and is not yet protected/)
   })
 
   test('our taints, and may run twice, is left to Kubernetes: it moves it in time', () => {

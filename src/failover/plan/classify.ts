@@ -213,7 +213,7 @@ function proofNeeded(pod: PodView, podClass: PodClass, { volumes, unknown }: Sha
   }
   if (podClass === 'launcher' || podClass === 'migration-target')
     return { kind: 'node', why: 'a VM runs at most once, and this one has no storage that could be frozen' }
-  if (pod.owner?.kind === 'StatefulSet') return { kind: 'node', why: 'a StatefulSet promises at most one pod of a name' }
+  if (pod.owner?.kind === 'StatefulSet') return { kind: 'node', why: 'a StatefulSet allows at most one pod with each name' }
   return { kind: 'none' }
 }
 

@@ -52,7 +52,9 @@ describe('a node with a blocked VM', () => {
     const plan = planFailover(withBlocked(evictedLate))
     expect(steps(plan)).toContainEqual(expect.objectContaining({ key: 'tolerate uid-launcher-stale' }))
     expect(outOfService(plan)).toEqual(['b2'])
-    expect(waitsFor(plan)).toBe("apps/launcher-stale is blocked and not immune to Kubernetes' own eviction yet: Outdated on every survivor")
+    expect(waitsFor(plan)).toBe(
+      'apps/launcher-stale is blocked and is not yet protected from eviction by Kubernetes: Outdated on every survivor',
+    )
     expect(outOfService(planFailover(withBlocked(immune)))).toEqual(['b1', 'b2'])
   })
 
@@ -65,7 +67,7 @@ describe('a node with a blocked VM', () => {
     expect(deleted(plan)).toEqual(['launcher-beside', 'launcher-fresh'])
     expect(outOfService(plan)).toEqual(['b2'])
     expect(waitsFor(plan)).toBe(
-      "apps/launcher-stale is blocked and not immune to Kubernetes' own eviction yet (its tolerations cannot be changed: the ServiceAccount lacks a rule: pods, patch): Outdated on every survivor",
+      'apps/launcher-stale is blocked and is not yet protected from eviction by Kubernetes (its tolerations cannot be changed: the ServiceAccount lacks a rule: pods, patch): Outdated on every survivor',
     )
   })
 
@@ -172,7 +174,7 @@ describe('a node with an opted-out pod', () => {
   test('with storage waits for its immunity; without it a second one harms nobody', () => {
     const disk = [{ kind: 'claim', claim: 'mine', isReadOnly: false }] as const
     expect(outOfService(plan(disk, evictedLate))).toEqual(['b2'])
-    expect(waitsFor(plan(disk, evictedLate))).toMatch(/^apps\/mine is to be left alone and not immune/)
+    expect(waitsFor(plan(disk, evictedLate))).toMatch(/^apps\/mine is to be left alone and is not yet protected/)
     expect(outOfService(plan(disk, immune))).toEqual(['b1', 'b2'])
     expect(outOfService(plan([], evictedLate))).toEqual(['b1', 'b2'])
   })
@@ -194,7 +196,7 @@ describe('a VM with pods on two nodes', () => {
     expect(outOfService(planFailover(input({})))).toEqual([])
     expect(outOfService(planFailover(input({ tolerations: immune, isTerminating: true })))).toEqual([])
     expect(waitsFor(planFailover(input({ isTerminating: true })))).toMatch(
-      /is waiting and terminating already: apps\/target of the same VM/,
+      /is waiting and is already terminating: apps\/target of the same VM/,
     )
     expect(outOfService(planFailover(input({ tolerations: immune })))).toEqual(['b1'])
   })

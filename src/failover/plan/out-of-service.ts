@@ -37,7 +37,7 @@ export function immunitySteps(verdicts: readonly PodVerdict[], isAwaitingProofs:
     if (!isToBeImmune(verdict) || pod.isTerminating || (isAwaitingProofs && lacksProof(verdict))) return []
     const tolerations = immuneTolerations(pod.tolerations)
     if (tolerations === undefined) return []
-    return [{ kind: 'tolerate', key: tolerateKey(pod), pod, tolerations, why: `kept from Kubernetes' own eviction: ${verdict.reason}` }]
+    return [{ kind: 'tolerate', key: tolerateKey(pod), pod, tolerations, why: `protected from eviction by Kubernetes: ${verdict.reason}` }]
   })
 }
 
@@ -77,16 +77,19 @@ export function outOfServiceNodes(
     if (classified.proofNeeded.kind === 'none' || verdict.kind === 'ready' || verdict.kind === 'stuck') continue
     const what = classified.skipped === undefined ? verdict.kind : 'to be left alone'
     if (classified.skipped === undefined && !verdict.isProved) blocks(pod.nodeName, `${fullName(pod)}: ${verdict.reason}`)
-    else if (pod.isTerminating) blocks(pod.nodeName, `${fullName(pod)} is ${what} and terminating already: ${verdict.reason}`)
+    else if (pod.isTerminating) blocks(pod.nodeName, `${fullName(pod)} is ${what} and is already terminating: ${verdict.reason}`)
     // A dry run makes nothing immune, and shows what would be done if it did.
     else if (isVulnerable(verdict) && !committed.isDryRun) {
       const refusal = refused?.get(tolerateKey(pod))
       const cause = refusal === undefined ? '' : ` (its tolerations cannot be changed: ${refusal})`
-      const reason = `${fullName(pod)} is ${what} and not immune to Kubernetes' own eviction yet${cause}: ${verdict.reason}`
+      const reason = `${fullName(pod)} is ${what} and is not yet protected from eviction by Kubernetes${cause}: ${verdict.reason}`
       if (isToBeImmune(verdict)) vulnerable.set(pod.nodeName, reason)
       else blocks(pod.nodeName, reason)
     } else if (deletesPodsBy !== undefined && (verdict.kind === 'blocked' || classified.isToStay))
-      blocks(pod.nodeName, `${fullName(pod)} is ${what}, and Medik8s may delete it (${deletesPodsBy}): its volume would be free at once`)
+      blocks(
+        pod.nodeName,
+        `${fullName(pod)} is ${what}, and Medik8s may delete it (${deletesPodsBy}), which would release its volume immediately`,
+      )
   }
   const withVolumes: NodeId[] = []
   for (const { node, what, answer, mayBeMounted } of attachedVolumes(input)) {

@@ -302,6 +302,6 @@ async function restAfter(on: Execution, plan: Plan, round: Round, isLeftForLater
 function refusalOf(committed: CommittedFence): string | undefined {
   if (committed.nodes.length === 0) return 'the fence names no node'
   if (committed.nodes.includes(committed.carriedOutBy))
-    return `${committed.carriedOutBy} is itself in the fence: a fenced node executes nothing`
+    return `${committed.carriedOutBy} is fenced itself, and a fenced node must not execute a fence`
   return undefined
 }

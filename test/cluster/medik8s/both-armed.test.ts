@@ -247,7 +247,7 @@ describe('Medik8s and roomfence, both armed', () => {
     })
     // Held until its node was back. Nobody else moved it, though Medik8s has its taint there.
     await until('what was held runs again', 60_000, async () => (await stateIn(fence, 'stale-3')) === 'running')
-    expect(reply).toContain('Medik8s is at work on it (taint remediation.medik8s.io/self-node-remediation')
+    expect(reply).toContain('Medik8s is remediating it (taint remediation.medik8s.io/self-node-remediation')
     await isUnfenced(fence)
     expect((await node(lost)).spec.taints ?? []).toEqual([])
     expect((await vmi('moved-3')).metadata.uid).toBe(moved)
