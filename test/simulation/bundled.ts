@@ -1,4 +1,4 @@
 /** The unchanged simulator as one module. It runs several times faster than through the test runner's imports. */
 import { buildMutant } from './mutant.ts'
 
-export const { runSchedule } = await buildMutant([])
+export const { runSchedule, sweep } = await buildMutant([])

@@ -5,6 +5,7 @@ import type { generate } from '../../src/testbed/sim/schedule/generate.ts'
 import type { runSchedule } from '../../src/testbed/sim/run/run.ts'
 import type { Profile, Schedule } from '../../src/testbed/sim/schedule/schedule.ts'
 import type { shrink } from '../../src/testbed/sim/sweep/shrink.ts'
+import type { sweep } from '../../src/testbed/sim/sweep/sweep.ts'
 import type { Property } from '../../src/testbed/sim/world/observations.ts'
 import type { DirectedSchedule } from './directed-schedules.ts'
 import { importEdited } from '../support/edited-module.ts'
@@ -52,12 +53,13 @@ export interface Simulator {
   readonly runSchedule: typeof runSchedule
   readonly shrink: typeof shrink
   readonly explain: typeof explain
+  readonly sweep: typeof sweep
 }
 
 /** @throws when an edit's text is not found exactly once. */
 export const buildMutant = async (edits: readonly Edit[]): Promise<Simulator> =>
   importEdited(
-    ['sweep/explain', 'schedule/generate', 'sweep/shrink']
+    ['sweep/explain', 'schedule/generate', 'sweep/shrink', 'sweep/sweep']
       .map((path) => `export { ${basename(path)} } from './testbed/sim/${path}.ts'\n`)
       .join('') + "export { runSchedule } from './testbed/sim/run/run.ts'",
     edits,

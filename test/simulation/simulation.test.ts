@@ -3,10 +3,9 @@ import { describe, expect, it } from 'vitest'
 import { timelineOf } from '../../src/testbed/sim/sweep/explain.ts'
 import { generate } from '../../src/testbed/sim/schedule/generate.ts'
 import type { Schedule } from '../../src/testbed/sim/schedule/schedule.ts'
-import { sweep } from '../../src/testbed/sim/sweep/sweep.ts'
 import { buildMutant, firstFailure } from './mutant.ts'
 import { editsOf } from './mutations.ts'
-import { runSchedule } from './bundled.ts'
+import { runSchedule, sweep } from './bundled.ts'
 
 /** Always the same schedules. `npm run simulate` draws new ones. */
 const FIRST_SEED = 10_000_000
