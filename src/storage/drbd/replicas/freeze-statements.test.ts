@@ -79,6 +79,13 @@ describe('a statement of freeze mode', () => {
     expect(count({ lostAtMs: undefined })).toEqual(['b1', 'b2'])
   })
 
+  test('counts if it came before the first reading of a connection, but identifies that connection', () => {
+    const memory = { connectedAtMs: 100_001, peerLosses: 3 }
+    const count = (losses: number, formerPeerLosses: number) =>
+      counted(learned(noStatements, fence, first, { entries: [{ ...end('a2'), losses }], memory: { ...memory, formerPeerLosses } }), fence)
+    expect([count(3, 0), count(2, 0), count(3, 3)]).toEqual([['b1', 'b2'], [], []])
+  })
+
   test('does not count for a peer that was fenced anew while this node knew of one fence only', () => {
     const again = fencing(unfencing(fence, 'b1'), 'b1')
     expect(counted(learned(learned(noStatements, fence, first), again, fence), again)).toEqual(['b2'])
