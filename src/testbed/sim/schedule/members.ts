@@ -72,7 +72,7 @@ const COPIED_FOR_MS = 9_000
 
 /**
  * Some schedules begin with a copied state directory. Other faults wait until it is removed, because an unheard copy cannot be detected
- * (docs/limits.md).
+ * (docs/protocol/corner-cases.md).
  */
 export function withCopy(seed: number, nodes: readonly string[], schedule: Schedule): Schedule {
   const random = randomFrom(Math.imul(seed, 104_395_301) + 41)
