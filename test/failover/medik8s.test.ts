@@ -130,6 +130,7 @@ describe('what SelfNodeRemediation evicts', () => {
     const launcher = () => made.store.list('pods').find(({ metadata }) => metadata.name.startsWith('virt-launcher-held'))
     const tolerations = () => (launcher()?.['spec'] as { tolerations?: { key?: string }[] })?.tolerations ?? []
     await eventually('it is immune', () => tolerations().some(({ key }) => key === 'node.kubernetes.io/out-of-service'))
+    made.cluster.startController('taint-eviction')
     const { taints } = await nodeOf(made, 'b1')
     await made.client.patchMerge(paths.node('b1'), { spec: { taints: [...taints, ...theirs()] } })
     await new Promise((resolve) => setTimeout(resolve, 500))

@@ -83,6 +83,8 @@ export async function createFailoverBed(
     client,
     events,
     start: (input = {}) => {
+      // At these times Kubernetes would evict three seconds after the loss, and win the race on a busy machine.
+      bed.cluster.stopController('taint-eviction')
       const failover = startFailover({
         committed: roomB,
         client,
