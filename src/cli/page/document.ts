@@ -11,14 +11,15 @@ p { margin: .3rem 0 }
 .wait { border: .4rem dashed }
 .no { border: .4rem solid; background: CanvasText; color: Canvas }
 .next { font-weight: 700 }
-.next span { display: inline-block; max-width: 100%; overflow-wrap: anywhere }
+li span { display: inline-block; max-width: 100%; overflow-wrap: anywhere }
 #rooms { display: grid; gap: .6rem; grid-template-columns: repeat(auto-fit, minmax(15rem, 1fr)) }
 .room { border: 1px solid var(--line); border-radius: .4rem; padding: .1rem .8rem .5rem }
 .room h2 { margin-top: .5rem }
 .wide { overflow-x: auto }
 table { border-collapse: collapse; font-size: .92rem; font-variant-numeric: tabular-nums }
-#evidence td, #way td:not(:last-child), #history td:nth-child(-n+2) { white-space: nowrap }
-#way td:last-child { min-width: 14rem }
+#evidence td, #way td, #history td:nth-child(-n+2) { white-space: nowrap }
+#way tr:not(:last-child) td { border: 0 }
+.why { margin: 0; max-width: min(90vw, 60rem); white-space: normal; font-size: .85rem }
 th, td { border-bottom: 1px solid var(--line); padding: .2rem .8rem .2rem 0; text-align: left; vertical-align: top }
 #stale { background: CanvasText; color: Canvas; font-weight: 700; padding: .6rem; position: sticky; top: 0 }
 footer { margin: 1.5rem 0; font-size: .85rem }

@@ -42,7 +42,7 @@ test('every part says in words what is so', () => {
   expect(plain(parts.rooms)).toContain('a: RUNS 2 of 2 nodes heard, 0 fenced. May be lost now: NO. b: FENCED 0 of 2 nodes heard, 2 fenced.')
   expect(plain(parts.evidence)).toContain('a2 a votes 0.2 s never')
   expect(plain(parts.evidence)).toContain('b1 b FENCED never never ? ?')
-  expect(plain(parts.way)).toMatch(/starting 0 s b1 no replica shop\/db runs - b1 -&gt; a2$/)
+  expect(plain(parts.way)).toMatch(/starting shop\/\S+ 0 s b1 no replica runs shop\/db - b1 -&gt; a2$/)
   expect(parts.way).toContain('&lt;b&gt;web&lt;/b&gt;')
   expect(plain(parts.history)).toContain('2026-12-22 01:23:59 UTC fence-1 room b silent on every path Acting. 1 of 2 VMs run again')
 })

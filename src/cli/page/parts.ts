@@ -32,11 +32,23 @@ const table = (head: readonly string[], rows: readonly (readonly (string | Html)
     (row) => html`<tr>${row.map((cell) => html`<td>${cell}</td>`)}</tr>`,
   )}</table></div>`
 
-/** Prevents line breaks inside options such as `--by`. */
+/** A reason has a row of its own, because on a phone a last column is out of sight and only makes its row tall. */
+const vmTable = (
+  head: readonly string[],
+  rows: readonly { readonly cells: readonly (string | Html)[]; readonly reason: string | undefined }[],
+): Html =>
+  html`<div class="wide"><table><tr>${head.map((cell) => html`<th>${cell}</th>`)}</tr>${rows.map(
+    ({ cells, reason }) =>
+      html`<tbody><tr>${cells.map((cell) => html`<td>${cell}</td>`)}</tr>${
+        reason === undefined ? html`` : html`<tr><td colspan="${head.length}"><p class="why">${reason}</p></td></tr>`
+      }</tbody>`,
+  )}</table></div>`
+
+/** Prevents line breaks inside names, and inside options such as `--by`. */
 const wordsOf = (text: string): readonly Html[] => text.split(' ').map((word) => html`<span>${word}</span> `)
 
 const needList = (needs: readonly OperatorNeed[]): Html =>
-  html`<ol>${needs.map(({ waitingFor, next }) => html`<li>${waitingFor}<p class="next">${wordsOf(next)}</p></li>`)}</ol>`
+  html`<ol>${needs.map(({ waitingFor, next }) => html`<li>${wordsOf(waitingFor)}<p class="next">${wordsOf(next)}</p></li>`)}</ol>`
 
 const KINDS = { Yes: 'yes', 'Not yet': 'wait', No: 'no' } as const
 
@@ -93,16 +105,18 @@ function wayPart(losses: Losses): Html {
   const current = currentFences(losses)
   const [newest] = current
   if (!newest) return html`<p>No VM has been lost.</p>`
-  const rows = losses.vms.map((vm) => [
-    fullName(vm),
-    vm.state === 'down' ? html`<b>${STATE_WORDS.down}</b>` : STATE_WORDS[vm.state],
-    durationText(vm.downSeconds),
-    nodeText(vm),
-    vm.reason?.message ?? '',
-  ])
+  const rows = losses.vms.map((vm) => ({
+    cells: [
+      vm.state === 'down' ? html`<b>${STATE_WORDS.down}</b>` : STATE_WORDS[vm.state],
+      fullName(vm),
+      durationText(vm.downSeconds),
+      nodeText(vm),
+    ],
+    reason: vm.reason?.message,
+  }))
   const more = Object.values(losses.counts).reduce((sum, count) => sum + count, 0) - rows.length
   return html`${current.map((summary) => html`<p>${fenceText(summary)}</p>`)}${
-    rows.length === 0 ? html`` : table(['VM', 'now', 'downtime', 'node', 'reason'], rows)
+    rows.length === 0 ? html`` : vmTable(['now', 'VM', 'downtime', 'node'], rows)
   }${more > 0 ? html`<p>And ${more} more: roomfence explain ${newest.fence}</p>` : html``}`
 }
 
@@ -110,8 +124,8 @@ function protectionPart({ protection }: AgentStatus): Html {
   if (!protection) return html``
   const rows = protection.vms
     .filter(({ state }) => state === 'unprotected' || state === 'unknown')
-    .map((vm) => [fullName(vm), vm.room, PROTECTION_WORDS[vm.state], forecastText(vm)])
-  return html`<p>${protectionText(protection)}</p>${rows.length === 0 ? html`` : table(['VM', 'room', 'state', 'reason'], rows)}`
+    .map((vm) => ({ cells: [PROTECTION_WORDS[vm.state], fullName(vm), vm.room], reason: forecastText(vm) }))
+  return html`<p>${protectionText(protection)}</p>${rows.length === 0 ? html`` : vmTable(['state', 'VM', 'room'], rows)}`
 }
 
 function historyPart(fences: readonly Fence[], losses: Losses): Html {
