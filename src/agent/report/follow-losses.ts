@@ -16,6 +16,7 @@ import {
   MAX_FENCES,
   noLosses,
 } from '../../failover/outcome/losses.ts'
+import { followSurvivors } from '../../failover/outcome/survivors.ts'
 import { recordedOutcome, vmOutcomes } from '../../failover/outcome/vm-outcome.ts'
 import type { KubeClient } from '../../kubernetes/client.ts'
 import { paths } from '../../kubernetes/resources.ts'
@@ -188,7 +189,9 @@ class Follower implements FollowedLosses {
     const live = this.#live()
     // A judgement of the Fence alone is no observation, so it must not time a VM's return.
     const before = known && this.#observed.has(known) ? new Map(known.outcomes.map((one) => [fullName(one), one])) : undefined
-    const result = { fence, outcomes: vmOutcomes({ fence, live, before, nowMs: wallMs(), proofWithinMs: proofWithinMs() }) }
+    const nowMs = wallMs()
+    const survivors = live ? followSurvivors(known?.survivors, fence, live, nowMs) : known?.survivors
+    const result = { fence, survivors, outcomes: vmOutcomes({ fence, live, before, survivors, nowMs, proofWithinMs: proofWithinMs() }) }
     if (live || before) this.#observed.add(result)
     return result
   }

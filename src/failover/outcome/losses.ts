@@ -1,6 +1,7 @@
 /** The recent fences and their VMs, in a form of bounded size. Pure. */
 import type { Fence } from '../fence/fence.ts'
 import { compareText, fenceId, fullName } from '../fence/names.ts'
+import type { Survivor } from './survivors.ts'
 import { byAttention, lastSeenAtOf, type VmOutcome, type VmState } from './vm-outcome.ts'
 
 export interface FenceSummary {
@@ -27,6 +28,7 @@ export interface Losses {
 export interface FenceOutcomes {
   readonly fence: Fence
   readonly outcomes: readonly VmOutcome[]
+  readonly survivors?: readonly Survivor[] | undefined
 }
 
 export const MAX_FENCES = 20

@@ -5,6 +5,7 @@
 import type { Fence, RecordedOutcome, RecordedWorkload, VmReason } from '../fence/fence.ts'
 import { compareText, fenceId, fullName } from '../fence/names.ts'
 import type { LiveInstance, LiveVm, LiveVms } from './live-vms.ts'
+import type { Survivor } from './survivors.ts'
 
 /** `down` needs an operator. `off` is intended: by the VM's policy, or because an operator stopped or deleted it. */
 export type VmState = 'down' | 'starting' | 'off' | 'running'
@@ -34,6 +35,7 @@ export interface OutcomeInput {
   readonly live?: LiveVms | undefined
   /** The previous result for this fence, by `namespace/name`. */
   readonly before?: ReadonlyMap<string, VmOutcome> | undefined
+  readonly survivors?: readonly Survivor[] | undefined
   /** The wall clock. */
   readonly nowMs: number
   /** The longest time from a node's last sign of life to a proof that comes by itself. */
@@ -54,7 +56,11 @@ export function vmOutcomes(input: OutcomeInput): readonly VmOutcome[] {
   // A VM has two records if a second instance was started on a fenced node. The later one counts.
   const records = [...new Map(status.workloads.filter(({ kind }) => kind !== 'Pod').map((one) => [fullName(one), one])).values()]
   const lastOrderMs = records.reduce((latest, record) => Math.max(latest, Date.parse(orderedAtOf(record) ?? '') || 0), 0)
-  return [...records.map((record) => outcomeOf(record, input, lastOrderMs)), ...stalledSurvivors(records, input)]
+  return [
+    ...records.map((record) => outcomeOf(record, input, lastOrderMs)),
+    ...stalledSurvivors(records, input),
+    ...stoppedSurvivors(records, input),
+  ]
 }
 
 /** The plan sets `at` when it orders the restart, and keeps it while it follows the VM. */
@@ -126,7 +132,9 @@ interface Progress {
   readonly hasReturned: boolean
 }
 
-function judge(record: RecordedWorkload, instance: LiveInstance | undefined, input: OutcomeInput, progress: Progress): Judgement {
+type Judged = Pick<RecordedWorkload, 'kind' | 'namespace' | 'name' | 'state' | 'reason' | 'proof' | 'newNode' | 'set' | 'replacedBy'>
+
+function judge(record: Judged, instance: LiveInstance | undefined, input: OutcomeInput, progress: Progress): Judgement {
   const { live } = input
   const vm = live?.vms.get(fullName(record))
   if (instance?.ioError !== undefined) return judged('down', 'IOError', instance.ioError)
@@ -155,10 +163,11 @@ function errorOf(vm: LiveVm | undefined, instance: LiveInstance | undefined): Vm
 }
 
 /** Whether an operator, or the guest, has ended the VM on purpose. */
-function switchedOff(record: RecordedWorkload, instance: LiveInstance | undefined, live: LiveVms, hasReturned: boolean) {
+function switchedOff(record: Judged, instance: LiveInstance | undefined, live: LiveVms, hasReturned: boolean) {
   const hasInstance = live.instances.has(`${record.namespace}/${record.replacedBy ?? record.name}`)
   // Until the failover is done with a VM, a missing instance is one that is being replaced.
   const isLeftAlone = !hasInstance && (hasReturned || record.state === 'failed' || record.state === 'running')
+  if (record.kind === 'VirtualMachineInstance' && instance?.phase === 'Succeeded') return judged('off', 'Stopped', 'it was shut down')
   if (record.kind === 'VirtualMachineInstance')
     return isLeftAlone && (record.set === undefined || record.replacedBy !== undefined)
       ? judged('off', 'Deleted', 'its instance was deleted')
@@ -171,7 +180,7 @@ function switchedOff(record: RecordedWorkload, instance: LiveInstance | undefine
 }
 
 /** What the Fence alone says. */
-function byRecord({ state, reason, proof, newNode }: RecordedWorkload): Judgement {
+function byRecord({ state, reason, proof, newNode }: Judged): Judgement {
   switch (state) {
     case 'running':
       return { state: 'running' }
@@ -202,6 +211,26 @@ function stalledSurvivors(records: readonly RecordedWorkload[], { fence, live, b
     const lastSeenAt = before?.get(key)?.lastSeenAt ?? new Date(nowMs).toISOString()
     const about = { namespace, name, fence: fenceId(fence.spec.epoch), node, lastSeenAt }
     return [{ ...about, ...judged('down', 'IOError', ioError), downSeconds: secondsBetween(lastSeenAt, nowMs) }]
+  })
+}
+
+/** A VM in the surviving room can be preempted, or fail without the other room. It is listed only while it needs an operator. */
+function stoppedSurvivors(records: readonly RecordedWorkload[], input: OutcomeInput): readonly VmOutcome[] {
+  const { fence, live, before, nowMs, survivors = [] } = input
+  const listed = new Set(records.map(({ namespace, name, replacedBy }) => `${namespace}/${replacedBy ?? name}`))
+  return survivors.flatMap(({ namespace, name, node, stoppedAtMs }) => {
+    const key = `${namespace}/${name}`
+    if (!live || stoppedAtMs === undefined || listed.has(key) || (fence.status.phase === 'Unfenced' && before?.has(key) !== true)) return []
+    const instance = live.instances.get(key)
+    const kind = live.vms.has(key) ? 'VirtualMachine' : 'VirtualMachineInstance'
+    if (instance?.ioError !== undefined) return []
+    const ages = { lateMs: nowMs - stoppedAtMs, stateMs: nowMs - stoppedAtMs, hasReturned: true }
+    const judgement = judge({ kind, namespace, name, state: 'running', reason: '', proof: '', newNode: node }, instance, input, ages)
+    if (judgement.state !== 'down') return []
+    const lastSeenAt = new Date(stoppedAtMs).toISOString()
+    return [
+      { namespace, name, fence: fenceId(fence.spec.epoch), ...judgement, node, lastSeenAt, downSeconds: secondsBetween(lastSeenAt, nowMs) },
+    ]
   })
 }
 
