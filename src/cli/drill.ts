@@ -42,6 +42,7 @@ export function drillPlanText(drill: Drill, isWide: boolean): string {
       moves.length === 0 ? ['  nothing'] : moves.map(({ stage, workloads }) => `  ${stage}: ${named(workloads, isWide)}`),
     ),
     ...(preempted.length === 0 ? [] : ['', `To make space, the scheduler preempts: ${named(preempted, isWide)}`]),
+    ...section('What adds to the downtime:', adviceLines(drill.delays)),
     ...section('Warnings:', adviceLines(warnings)),
     '',
   ].join('\n')

@@ -21,6 +21,7 @@ export interface AgentFacts extends LossFacts {
     readonly hasWitness: boolean
     /** The timeout that the watchdog would have if it were opened now. */
     readonly watchdogMs: () => number | undefined
+    readonly kubeletStatusMs?: () => number | undefined
   }
   /** Whether the host runs this agent, outside a pod. */
   readonly isOnHost: boolean

@@ -2,6 +2,7 @@
 import type { CheckLine, CheckFinding } from './check-line.ts'
 import { findingsOf } from './condition.ts'
 import type { AgentFacts } from './agent-facts.ts'
+import { kubeletDelay, watchdogDelay } from './delays.ts'
 import { conditionTypes } from './list.ts'
 
 export interface CheckResult {
@@ -22,7 +23,21 @@ export const judged = <Subject>(lines: readonly CheckLine<Subject>[], known: Sub
     return { group, claim, detail: outcome === 'pass' ? (detail?.(known) ?? '') : '', outcome, findings: found }
   })
 
-export const checkAll = (known: AgentFacts): readonly CheckResult[] =>
+/** A delay is a choice and no fault, so it is neither a condition nor a warning. */
+function delayResults(known: AgentFacts): readonly CheckResult[] {
+  const delays = [watchdogDelay(known, known.state.process.watchdogMs ?? 0), kubeletDelay(known)].filter((one) => one !== undefined)
+  return delays.map(({ reason, next }) => ({
+    group: 'this node',
+    claim: 'a failover could be faster',
+    detail: `${reason}; ${next}`,
+    outcome: 'pass',
+    findings: [],
+  }))
+}
+
+export const checkAll = (known: AgentFacts): readonly CheckResult[] => [...conditionResults(known), ...delayResults(known)]
+
+const conditionResults = (known: AgentFacts): readonly CheckResult[] =>
   conditionTypes.flatMap((type) => {
     const findings = (): readonly CheckFinding[] =>
       findingsOf(type, known).flatMap(({ level, reason, next }) => (level === 'info' ? [] : [{ level, reason, next }]))

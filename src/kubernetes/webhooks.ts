@@ -15,6 +15,8 @@ export interface Webhook {
 const WRITES = [
   { group: '', resource: 'nodes', operations: ['UPDATE'] },
   { group: '', resource: 'pods', operations: ['CREATE', 'UPDATE', 'DELETE'] },
+  { group: 'coordination.k8s.io', resource: 'leases', operations: ['UPDATE'] },
+  { group: 'storage.k8s.io', resource: 'volumeattachments', operations: ['CREATE', 'DELETE'] },
   { group: 'roomfence.io', resource: 'fences', operations: ['CREATE', 'UPDATE'] },
   { group: 'kubevirt.io', resource: 'virtualmachines', operations: ['UPDATE'] },
   { group: 'kubevirt.io', resource: 'virtualmachineinstances', operations: ['CREATE', 'UPDATE', 'DELETE'] },

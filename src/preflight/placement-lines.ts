@@ -1,5 +1,6 @@
 /** The placement checks of `roomfence check --pre`, for the pods that a failover or a returning node depends on. Pure. */
 import { type CheckFinding, type CheckLine, fail, warn, when } from '../conditions/check-line.ts'
+import { CONTROLLERS, controllersInOneRoom } from '../failover/capacity/controllers.ts'
 import type { NeighbourPod } from './neighbour-lines.ts'
 
 export interface Placement {
@@ -17,54 +18,23 @@ export interface Placement {
   }[]
 }
 
-/** Without one of these, no VM starts. */
-const CONTROL = /(?:^|-)(virt-api|virt-controller|linstor-controller|linstor-csi-controller|coredns)-/
 /** Every node needs these pods for its volumes and VMs. */
 const ON_NODE = /(?:^|-)(linstor-satellite|linstor-csi-node|virt-handler|csi-[\w-]*(?:node|plugin))[-.]/
 const DESCHEDULER = /(?:^|\/)descheduler(?:[:@]|$)/
 const DECKHOUSE_FENCING = 'node-manager.deckhouse.io/fencing-enabled'
 const AUTOSCALER = /cluster-autoscaler|karpenter/
 
-interface Loss {
-  readonly cost: string
-  readonly next: string
-}
-
-const ANY_LOSS: Loss = {
-  cost: 'without it, VMs wait until another one runs',
-  next: 'more replicas, with topologySpreadConstraints on the room label',
-}
-
-/** Each waits for a Lease of 15 s, and then for its own start. Piraeus runs only one LINSTOR controller. */
-const LOSSES: Readonly<Record<string, Loss>> = {
-  'linstor-controller': {
-    cost: 'if that room is lost, VMs wait 15 s for its Lease, and then for a new controller to start',
-    next: 'run it outside both rooms, or shorten its start: docs/linstor.md, "Speed"',
-  },
-  'linstor-csi-controller': {
-    cost: 'if that room is lost, VMs wait at least 15 s for its Lease',
-    next: 'set csiController.replicas: 2 in the LinstorCluster, with one in each room: docs/linstor.md, "Speed"',
-  },
-}
-
 const shortName = ({ name }: NeighbourPod): string => name.slice(name.indexOf('/') + 1)
 const programOf = (pod: NeighbourPod, names: RegExp): string | undefined => names.exec(shortName(pod))?.[1]
 
-function together({ pods = [], rooms }: Placement): readonly CheckFinding[] {
-  const copies = Map.groupBy(pods, (pod) => programOf(pod, CONTROL))
-  return [...copies].flatMap(([program, ones]) => {
-    const inRooms = [...new Set(ones.flatMap(({ node }) => rooms.get(node) ?? []))]
-    // A pod outside both rooms survives the loss of either.
-    const areAllInside = ones.every(({ node }) => rooms.has(node))
-    if (program === undefined || !areAllInside || inRooms.length !== 1) return []
-    const { cost, next } = LOSSES[program] ?? ANY_LOSS
-    return [warn(`${ones.length === 1 ? 'the only copy' : `all ${ones.length} copies`} of ${program} in room ${inRooms[0]}: ${cost}`, next)]
-  })
-}
+const together = ({ pods = [], rooms }: Placement): readonly CheckFinding[] =>
+  controllersInOneRoom(pods.map((pod) => ({ name: shortName(pod), room: rooms.get(pod.node) }))).map(({ reason, next }) =>
+    warn(reason, next),
+  )
 
 /** The failover does not delete a pod that tolerates its taint, and no volume is attached without these two. */
 function tolerantControllers({ pods = [], rooms }: Placement): readonly CheckFinding[] {
-  const staying = pods.filter((pod) => pod.isToleratingFence && rooms.has(pod.node) && programOf(pod, CONTROL)?.startsWith('linstor-'))
+  const staying = pods.filter((pod) => pod.isToleratingFence && rooms.has(pod.node) && programOf(pod, CONTROLLERS)?.startsWith('linstor-'))
   return when(staying.length > 0, () =>
     fail(
       `${staying.map(({ name }) => name).join(', ')}: tolerates the taint of a fenced node, so it would stay in a lost room and no VM would start`,

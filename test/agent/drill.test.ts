@@ -22,9 +22,9 @@ afterEach(async () => bed.close())
 
 type Instance = { readonly status?: { readonly phase?: string } } | undefined
 
-function optionsOf(storageFacts?: DrillOptions['storageFacts']): DrillOptions {
+function optionsOf(storageFacts?: DrillOptions['storageFacts'], watchdogMs = 5_000): DrillOptions {
   const made = agent('a1', { durable: { membership: first } })
-  for (const node of ['a2', 'b1', 'b2']) made.hear(node, heartbeat(first, undefined, { watchdogMs: 5_000 }), AT_MS)
+  for (const node of ['a2', 'b1', 'b2']) made.hear(node, heartbeat(first, undefined, { watchdogMs }), AT_MS)
   made.state.process.watchdogMs = 5_000
   made.state.process.witness.answeredAtMs = AT_MS
   made.state.process.isApiReachable = true
@@ -32,7 +32,7 @@ function optionsOf(storageFacts?: DrillOptions['storageFacts']): DrillOptions {
   return {
     client: bed.client,
     configuration: { failover: testConfig, containment: { localDrivers: [] }, timings: { apiCallMs: 2_000 } } as never,
-    known: { state: made.state, nowMs: AT_MS, storage: { volumes: [] }, arrays: [], bmcs: [] } as unknown as AgentFacts,
+    known: { state: made.state, nowMs: AT_MS, storage: { volumes: [] }, arrays: [], configured: {} } as unknown as AgentFacts,
     storageFacts,
     signal: new AbortController().signal,
   }
@@ -62,4 +62,19 @@ test('says what would stay down, as no survivor has its data', async () => {
   const result = await drill('b', optionsOf(facts as never))
   expect(result.blocked).toEqual([{ workload: `${DEMO_NAMESPACE}/one`, reason: expect.stringContaining('no survivor reports a replica') }])
   expect(drillExitCode(result)).toBe(1)
+})
+
+test('says what a controller in the room, a long watchdog and the kubelet add to the downtime, and still passes', async () => {
+  const spec = { nodeName: 'b2', containers: [{ name: 'main', image: 'registry.example/linstor:1' }] }
+  bed.store.create('pods', { metadata: { name: 'linstor-controller-0', namespace: DEMO_NAMESPACE }, spec })
+  const options = optionsOf(undefined, 60_000)
+  const known = { ...options.known, configured: { ...options.known.configured, kubeletStatusMs: () => 10_000 } }
+  const result = await drill('b', { ...options, known })
+  expect(result.delays.map(({ reason }) => reason)).toEqual([
+    expect.stringContaining('the only copy of linstor-controller in room b'),
+    expect.stringContaining('with a watchdog timeout of 60 s'),
+    expect.stringContaining('reports its status every 10 s'),
+  ])
+  expect(drillText(result, false)).toContain('What adds to the downtime:')
+  expect(drillExitCode(result)).toBe(0)
 })

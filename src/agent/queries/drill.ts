@@ -1,24 +1,30 @@
 /** `roomfence drill ROOM`: predicts a healthy room's failover with the real planner, and changes nothing. Adapter shell. */
 import type { AgentFacts } from '../../conditions/agent-facts.ts'
+import { kubeletDelay, watchdogDelay } from '../../conditions/delays.ts'
 import { roomLosses } from '../../conditions/room-loss.ts'
 import type { Configuration } from '../../config/schema.ts'
 import type { Fit } from '../../failover/brakes/capacity.ts'
-import { type Dependency, dependenciesOn, readWebhooksIfAllowed } from '../../failover/capacity/dependencies.ts'
+import { controllersInOneRoom } from '../../failover/capacity/controllers.ts'
+import { type Dependency, dependenciesOn, lastingWebhooks, readWebhooksIfAllowed } from '../../failover/capacity/dependencies.ts'
 import { type Forecast, forecast, type ForecastInput } from '../../failover/capacity/forecast.ts'
 import { readCluster, type SeenCluster } from '../../failover/capacity/read-cluster.ts'
 import { fenceId, fullName, PRIORITY_ANNOTATION } from '../../failover/fence/names.ts'
 import type { DataGate } from '../../failover/fence/proofs.ts'
 import type { VmForecast } from '../../failover/outcome/protection.ts'
+import { waitsInSets } from '../../failover/plan/ordered-sets.ts'
+import { isSingleNode } from '../../failover/plan/release-volumes.ts'
 import { rehearsalSnapshot } from '../../failover/run/rehearse.ts'
 import type { KubeClient } from '../../kubernetes/client.ts'
 import type { Advice } from '../../protocol/advice.ts'
 import { contactOf } from '../../protocol/contact.ts'
+import { firstNames } from '../../protocol/first-names.ts'
 import { type Epoch, type NodeId, nodeId } from '../../protocol/ids.ts'
 import { JSON_NULL, type OrNull } from '../../protocol/json.ts'
 import { fencedNodes, type Membership, withStanding } from '../../protocol/membership.ts'
 import { proofTimesOf } from '../../protocol/state.ts'
 import { fenceWithinMs, graceLastsMs, silentAfterMs } from '../../protocol/timings.ts'
 import { missingReplica, type StorageFacts } from '../../storage/drbd/replicas/storage-proof.ts'
+import { mayReleaseVolumes } from './own-rights.ts'
 
 export interface Drill {
   readonly room: string
@@ -39,6 +45,8 @@ export interface Drill {
   readonly doubtful: readonly { readonly pod: string; readonly fit: Exclude<Fit, { answer: 'fits' }> }[]
   /** Pods in other rooms that the scheduler would remove to make space. */
   readonly preempted: readonly string[]
+  /** What the site's layout and settings add to the downtime. */
+  readonly delays: readonly Advice[]
   readonly warnings: readonly (Dependency | (Advice & { readonly code: 'PriorityAnnotation' }))[]
 }
 
@@ -51,8 +59,6 @@ export interface DrillOptions {
 }
 
 const LONGHORN_DRIVER = 'driver.longhorn.io'
-/** A power switch usually confirms within this time of the fence. */
-const POWER_OFF_MS = 15_000
 
 const priorityAdvice = {
   code: 'PriorityAnnotation',
@@ -76,23 +82,53 @@ export async function drill(room: string, options: DrillOptions): Promise<Drill>
     nodes,
     obstacles: [
       ...obstaclesOf(known, room),
+      ...lastingWebhooks(new Set<string>(nodes), webhooks, capacity),
+      ...preemptedVms(cluster, capacity),
       ...(operator ? [{ reason: operator.waitingFor, next: `after the loss: ${operator.next}` }] : []),
     ],
     fenceSeconds: Math.ceil(fenceMs / 1000),
     startSeconds: starts.length > 0 ? Math.min(...starts) : isWaiting ? JSON_NULL : Math.ceil(fenceMs / 1000),
     vms,
     moves,
-    blocked: plan.verdicts
-      .filter(({ kind }) => kind !== 'ready' && kind !== 'skipped')
-      .map(({ pod, classified, reason }) => ({ workload: fullName(classified.vmi ?? pod), reason })),
+    blocked: blockedOf(plan),
     unplaced: capacity.unplaced,
     doubtful: [...capacity.fits].flatMap(([pod, fit]) => (fit.answer === 'fits' || launchers.has(pod) ? [] : [{ pod, fit }])),
     preempted: capacity.preempted,
+    delays: vms.length === 0 ? [] : delaysOf(known, room, cluster, vms),
     warnings: [
       ...dependenciesOn(new Set<string>(nodes), cluster.pods, webhooks),
       ...(isAnnotated && capacity.unplaced.length > 0 ? [priorityAdvice] : []),
     ],
   }
+}
+
+function blockedOf({ verdicts }: Forecast['plan']): Drill['blocked'] {
+  const unskipped = verdicts.filter(({ kind }) => kind !== 'skipped')
+  const waitOf = waitsInSets(unskipped)
+  return unskipped.flatMap(({ kind, pod, classified, reason: own }) => {
+    const reason = kind === 'ready' ? waitOf(pod) : own
+    return reason === undefined ? [] : [{ workload: fullName(classified.vmi ?? pod), reason }]
+  })
+}
+
+/** A negative priority marks a VM as expendable. Any other would be a victim of the failover. */
+function preemptedVms({ pods }: SeenCluster, { preempted }: Forecast['capacity']): readonly Advice[] {
+  const victims = new Set(preempted)
+  const names = pods.flatMap((pod) =>
+    pod.ownerKind === 'VirtualMachineInstance' && pod.priority >= 0 && victims.has(fullName(pod))
+      ? [`${pod.namespace}/${pod.ownerName}`]
+      : [],
+  )
+  const reason = `to make space, the scheduler would shut down VMs in the surviving room: ${firstNames(names)}`
+  return names.length === 0 ? [] : [{ reason, next: 'add capacity, or give expendable pods a PriorityClass with a negative value' }]
+}
+
+function delaysOf(known: AgentFacts, room: string, { pods }: SeenCluster, vms: readonly VmForecast[]): readonly Advice[] {
+  const lost = new Set<string>(roomIn(known, room).nodes)
+  const waitedFor = new Set(vms.flatMap(({ node, proof }) => (proof === 'timed' ? [nodeId(node)] : [])))
+  const watchdogMs = Math.max(0, ...[...waitedFor].map((node) => statementOf(known, node)?.watchdogMs ?? 0))
+  const controllers = controllersInOneRoom(pods.map(({ name, nodeName }) => ({ name, room: lost.has(nodeName) ? room : undefined })))
+  return [...controllers, watchdogDelay(known, watchdogMs), kubeletDelay(known)].filter((one) => one !== undefined)
 }
 
 function roomIn({ state }: AgentFacts, name: string): { readonly membership: Membership; readonly nodes: readonly NodeId[] } {
@@ -123,10 +159,11 @@ export async function forecastRoom(room: string, cluster: SeenCluster, options: 
   const epoch = (membership.epoch + 1) as Epoch
   const { clusterId } = membership
   const snapshot = await rehearsalSnapshot(client, nodes, signal)
+  const hasExclusive = [...snapshot.volumes.values()].some(({ accessModes }) => isSingleNode(accessModes))
   const hasNetworkFence = known.unnamedClients !== undefined
   const otherDrivers = [...snapshot.volumes.values()].map(({ driver }) => driver).filter((driver) => !failover.drbdDrivers.includes(driver))
-  const proofOf = (node: string): ReturnType<ForecastInput['proofOf']> => nodeProofOf(known, nodeId(node))
-  const isNetworkNeeded = hasNetworkFence && nodes.some((node) => proofOf(node) === undefined)
+  const provedAfterMs = (node: string): number | undefined => timedProofMs(known, nodeId(node))
+  const isNetworkNeeded = hasNetworkFence && nodes.some((node) => provedAfterMs(node) === undefined)
   return forecast({
     committed: {
       id: fenceId(epoch),
@@ -144,9 +181,10 @@ export async function forecastRoom(room: string, cluster: SeenCluster, options: 
     cluster,
     fenced: new Set<string>(fencedNodes(membership)),
     fenceMs: fenceWithinMs(known.state.timings),
-    proofOf,
+    provedAfterMs,
     isFreezing: freezingOf(known, storageFacts),
     unaskedDrivers: [LONGHORN_DRIVER, ...known.arrays.map(({ driver }) => driver), ...new Set(isNetworkNeeded ? otherDrivers : [])],
+    mayReleaseVolumes: hasExclusive && (await mayReleaseVolumes(client, signal)) === true,
     obstacle: obstaclesOf(known, room)[0]?.reason,
   })
 }
@@ -174,13 +212,10 @@ const statementOf = ({ state }: AgentFacts, node: NodeId) =>
     ? { watchdogMs: state.process.watchdogMs, graceMs: state.process.terms?.graceMs }
     : contactOf(state, node).statement
 
-/** The timed proof is certain, so it is preferred to a power switch, which a room without power takes with it. */
-function nodeProofOf(known: AgentFacts, node: NodeId): ReturnType<ForecastInput['proofOf']> {
+function timedProofMs(known: AgentFacts, node: NodeId): number | undefined {
   const { watchdogMs, graceMs = 0 } = statementOf(known, node) ?? {}
   const times = proofTimesOf(known.state)
-  if (watchdogMs !== undefined) return { kind: 'timed', afterMs: silentAfterMs(times, watchdogMs) + graceLastsMs(times, graceMs) }
-  const hasSwitch = known.bmcs.some((one) => one.node === node && one.problem === undefined)
-  return hasSwitch ? { kind: 'power', afterMs: fenceWithinMs(known.state.timings) + POWER_OFF_MS } : undefined
+  return watchdogMs === undefined ? undefined : silentAfterMs(times, watchdogMs) + graceLastsMs(times, graceMs)
 }
 
 /** Uses the writer's own report where there is one, and otherwise the replica on this node. */

@@ -4,6 +4,8 @@ import { isKubeError } from '../../kubernetes/errors.ts'
 import { readWebhooks, type Webhook } from '../../kubernetes/webhooks.ts'
 import type { Advice } from '../../protocol/advice.ts'
 import { firstNames } from '../../protocol/first-names.ts'
+import type { Capacity } from '../brakes/capacity.ts'
+import { fullName } from '../fence/names.ts'
 import type { SeenPod } from './read-cluster.ts'
 
 export interface Dependency extends Advice {
@@ -31,12 +33,27 @@ const notRead: Dependency = {
   next: 'grant the right to list webhook configurations and EndpointSlices, as deploy/10-rbac.yaml does',
 }
 
+const lostWith = (lost: ReadonlySet<string>, webhooks: readonly Webhook[] = []): readonly Webhook[] =>
+  webhooks.filter((hook) => hook.pods.length > 0 && hook.pods.every(({ node }) => lost.has(node)))
+
+/** The webhooks that would not return, because none of their pods would move or find a node. */
+export function lastingWebhooks(
+  lost: ReadonlySet<string>,
+  webhooks: readonly Webhook[] | undefined,
+  { fits }: Pick<Capacity, 'fits'>,
+): readonly Advice[] {
+  const mayReturn = (pod: Webhook['pods'][number]): boolean => (fits.get(fullName(pod))?.answer ?? 'does-not-fit') !== 'does-not-fit'
+  const names = lostWith(lost, webhooks).flatMap(({ name, pods }) => (pods.some(mayReturn) ? [] : [name]))
+  const reason = `webhook ${firstNames(names)} would block the failover, and none of its pods would start in another room`
+  return names.length === 0 ? [] : [{ reason, next: SPREAD }]
+}
+
 export function dependenciesOn(
   lost: ReadonlySet<string>,
   pods: readonly SeenPod[],
   webhooks: readonly Webhook[] | undefined,
 ): readonly Dependency[] {
-  const dead = (webhooks ?? []).filter((hook) => hook.pods.length > 0 && hook.pods.every(({ node }) => lost.has(node)))
+  const dead = lostWith(lost, webhooks)
   const controllers = Map.groupBy(
     pods.filter(({ ownerKind }) => ownerKind === 'ReplicaSet' || ownerKind === 'StatefulSet'),
     ({ namespace, ownerName }) => `${namespace}/${ownerName}`,

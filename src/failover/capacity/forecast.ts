@@ -10,8 +10,10 @@ import { byRisk, type VmForecast } from '../outcome/protection.ts'
 import type { PlanInput } from '../plan/plan-input.ts'
 import { type Plan, planFailover } from '../plan/plan.ts'
 import type { PodVerdict } from '../plan/pod-verdict.ts'
+import { isSingleNode } from '../plan/release-volumes.ts'
 import { volumesByClaim } from '../plan/snapshot.ts'
 import { followVm, isFinal } from '../plan/vm.ts'
+import { writePathOf } from '../plan/write-path.ts'
 import type { SeenCluster } from './read-cluster.ts'
 
 export interface ForecastInput extends Pick<PlanInput, 'committed' | 'snapshot' | 'dataGate' | 'config'> {
@@ -20,12 +22,17 @@ export interface ForecastInput extends Pick<PlanInput, 'committed' | 'snapshot' 
   readonly fenced: ReadonlySet<string>
   /** The time from the loss to the fence. */
   readonly fenceMs: number
-  /** The proof that a node would get without an operator, and the time from the loss until it holds. */
-  readonly proofOf: (node: string) => { readonly kind: 'timed' | 'power'; readonly afterMs: number } | undefined
+  /**
+   * The time from the loss until the node's timed proof holds, or undefined if it has no watchdog. A power switch does not count: it is in
+   * the room, so it loses its power or its link together with the node.
+   */
+  readonly provedAfterMs: (node: string) => number | undefined
   /** Whether these DRBD resources would freeze on the node, which is a proof as soon as it is fenced. */
   readonly isFreezing: (node: string, resources: readonly string[]) => boolean
   /** Drivers whose storage is asked for its data or a proof only after a fence. */
   readonly unaskedDrivers: readonly string[]
+  /** The RBAC rules of earlier releases do not allow that. */
+  readonly mayReleaseVolumes: boolean
   /** Why the room itself might not be fenced, if there is a reason. */
   readonly obstacle: string | undefined
 }
@@ -44,13 +51,16 @@ export interface Forecast {
 /** Longer than any wait after which the planner calls an operator. */
 const LATER_MS = 3_600_000
 
-function proofsAt(afterMs: number, { proofOf, isFreezing }: ForecastInput): Proofs {
+function proofsAt(afterMs: number, { provedAfterMs, isFreezing }: ForecastInput): Proofs {
   const ofNode = (node: string): ProofAnswer => {
-    const proof = proofOf(node)
-    if (!proof)
-      return { isProved: false, reason: `${node} has no watchdog and no power switch, so only an operator can confirm that it is off` }
-    if (proof.afterMs > afterMs) return { isProved: false, reason: 'its proof is not due yet', readyInMs: proof.afterMs - afterMs }
-    return { isProved: true, proof: proof.kind === 'timed' ? { kind: 'timed', sinceMs: 0 } : { kind: 'power' } }
+    const dueMs = provedAfterMs(node)
+    if (dueMs === undefined)
+      return {
+        isProved: false,
+        reason: `${node} has no watchdog, and a power switch is lost with its room, so an operator must confirm that it is off`,
+      }
+    if (dueMs > afterMs) return { isProved: false, reason: 'its proof is not due yet', readyInMs: dueMs - afterMs }
+    return { isProved: true, proof: { kind: 'timed', sinceMs: 0 } }
   }
   return {
     node: ofNode,
@@ -186,18 +196,17 @@ function restartOf(verdict: PodVerdict, fit: Fit | undefined, { input, early, pl
   if (fit?.answer === 'does-not-fit') return judged('unprotected', 'NoPlace', fitText(fit))
   if (kind === 'blocked') return judged('unprotected', 'Blocked', reason)
   if (kind === 'waiting') return unasked === undefined ? judged('unprotected', 'NoProof', reason) : ofStorage
-  // A volume for a single node is detached only when that node is out of service, which takes the proofs of all its pods.
+  // A DRBD volume is released by itself. Any other for a single node is detached only when that node is out of service, which takes the
+  // proofs of all its pods.
   const isExclusive = pod.volumes
     .flatMap((volume) => (volume.kind === 'claim' ? (byClaim.get(`${pod.namespace}/${volume.claim}`) ?? []) : []))
-    .some(
-      ({ name, accessModes }) =>
-        !accessModes.includes('ReadWriteMany') && input.snapshot.volumeAttachments.some((one) => one.persistentVolume === name),
-    )
+    .filter((volume) => isSingleNode(volume.accessModes) && !(input.mayReleaseVolumes && writePathOf(volume, input.config).kind === 'drbd'))
+    .some(({ name }) => input.snapshot.volumeAttachments.some((one) => one.persistentVolume === name))
   const attachedFor = ({ status }: Plan): string =>
     (isExclusive ? status.nodes.find(({ name }) => name === pod.nodeName)?.waitingFor : '') ?? ''
   if (attachedFor(plan) !== '')
     return judged('unprotected', 'VolumeAttached', `its volume stays attached to ${pod.nodeName}: ${attachedFor(plan)}`)
-  const afterMs = first.has(pod.uid) && attachedFor(early) === '' ? 0 : (input.proofOf(pod.nodeName)?.afterMs ?? 0)
+  const afterMs = first.has(pod.uid) && attachedFor(early) === '' ? 0 : (input.provedAfterMs(pod.nodeName) ?? 0)
   const restart = {
     ...(verdict.proof !== 'none' && { proof: verdict.proof }),
     seconds: Math.ceil(Math.max(input.fenceMs, afterMs) / 1_000),

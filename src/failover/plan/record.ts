@@ -6,6 +6,7 @@ import { fullName } from '../fence/names.ts'
 import { evictingTaints, taintText } from '../fence/taints.ts'
 import type { CommittedFence } from '../fence/committed-fence.ts'
 import type { ClassifiedPod } from './classify.ts'
+import { waitsInSets } from './ordered-sets.ts'
 import type { PodVerdict } from './pod-verdict.ts'
 import type { Snapshot } from './snapshot.ts'
 import { isFinal, NODE_SHUTDOWN_PHASE, STOPPING_PHASE } from './vm.ts'
@@ -34,9 +35,12 @@ export function recordWorkloads(
   for (const workload of firstSeen) if (!known.has(workload.uid)) known.set(workload.uid, workload)
   const ofKnown = verdicts.filter(({ classified }) => known.has(workloadUid(classified)))
   const verdictsByUid = Map.groupBy(ofKnown, ({ classified }) => workloadUid(classified))
+  const waitOf = waitsInSets(verdicts)
   return [...known.values()].map((workload) => {
     const ofIt = verdictsByUid.get(workload.uid) ?? []
-    const next = ofIt.length === 0 ? withoutPods(workload, snapshot) : bringUpToDate(workload, ofIt, clearedNow)
+    const found = ofIt.length === 0 ? withoutPods(workload, snapshot) : bringUpToDate(workload, ofIt, clearedNow)
+    const reason = found.kind === 'Pod' && found.state === 'cleared' ? (waitOf(found) ?? '') : found.reason
+    const next = reason === found.reason ? found : { ...found, reason }
     return next.state === workload.state && next.proof === workload.proof ? next : { ...next, at: isoTime }
   })
 }
