@@ -90,6 +90,7 @@ async function perform(bed: Bed): Promise<Observed> {
   const uids = async (): Promise<readonly string[]> =>
     (await api.list(`/api/v1/namespaces/${namespace}/pods`)).map(({ metadata }) => metadata.uid).toSorted()
   const uidsBefore = await uids()
+  bed.withoutEviction()
   await bed.powerOff()
   const dry = await bed.failedOver({ committed: { isDryRun: true } })
   const afterDry = { result: dry.result, writes: [...dry.writes], uids: await uids(), fence: await bed.fence(dry.committed.id) }
