@@ -39,6 +39,7 @@ describe('usual spellings', () => {
 
 test.each([
   ['failover: { maxFencedShare: 0.5 }', 'failover.maxFencedShare is deprecated'],
+  ['power: { fenceAgents: { b1: { feeds: [{ agent: fence_ecloud, options: { apikey: k } }] } } }', 'the credential apikey'],
   ['timings: { heartbeatMs: 250 }', 'timings.heartbeatMs is deprecated'],
   ['watchdog: { kind: device, device: /host/dev/watchdog }', '/host/dev/watchdog0'],
   ['witness: { kind: http, url: "https://witness", caFile: /ca, tokenFile: /token }', 'port 9811'],

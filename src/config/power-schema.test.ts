@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { power, powerProblems } from './power-schema.ts'
+import { isCredential, power, powerProblems } from './power-schema.ts'
 
 const feeds = (options: object) => ({ b1: { feeds: [{ agent: 'fence_ipmilan', options }] } })
 
@@ -14,4 +14,8 @@ test.each([
   const problems = powerProblems(power.parse(value))
   expect(problems.map(({ path }) => path)).toEqual(paths)
   expect(JSON.stringify(problems)).not.toContain('hidden')
+})
+
+test('the Secret may hold an API key, but nothing that selects a device', () => {
+  expect(['apikey', 'api_key', 'plug', 'ip'].filter(isCredential)).toEqual(['apikey', 'api_key'])
 })

@@ -83,7 +83,21 @@ export function whyRefused(agent: string, options: readonly string[]): string | 
   return undefined
 }
 
-export const isCredential = (option: string): boolean => /(?:passw(?:or)?d|community|token|secret|secret_key|_kg)$/.test(option)
+/** Version 0.1.0 accepted an API key only among the options, so it gets a warning there instead of an error. */
+const isApiKey = (option: string): boolean => /api_?key$/.test(option)
+
+export const isCredential = (option: string): boolean =>
+  isApiKey(option) || /(?:passw(?:or)?d|community|token|secret|secret_key|_kg)$/.test(option)
+
+export const powerWarnings = ({ fenceAgents }: PowerDevices): readonly string[] =>
+  Object.entries(fenceAgents).flatMap(([node, ofNode]) =>
+    ofNode.feeds
+      .flatMap(({ options }) => Object.keys(options).filter(isApiKey))
+      .map(
+        (name) =>
+          `power.fenceAgents.${node} has the credential ${name} among its options. Move it to the Secret, and repeat the power test.`,
+      ),
+  )
 
 /** The same for every order of the options, and for quoted and unquoted values. */
 export const feedText = ({ agent, options }: FeedConfiguration): string =>
@@ -107,7 +121,7 @@ export const powerProblems = ({ bmcs, fenceAgents }: PowerDevices): readonly Pro
       return [{ path, seen: 'a feed that is listed twice', allowed: 'feeds that power only this node' }]
     return ofNode.feeds.flatMap(({ options }, index) =>
       Object.keys(options)
-        .filter(isCredential)
+        .filter((name) => isCredential(name) && !isApiKey(name))
         .map((name) => ({
           path: `${path}.feeds[${index}].options.${name}`,
           seen: 'a credential',

@@ -2,6 +2,7 @@
 import { addressProblems } from './addresses.ts'
 import { problemText } from './errors.ts'
 import { isDeprecated, meaningOf } from './fields.ts'
+import { powerWarnings } from './power-schema.ts'
 import { type ConfigurationFile, configurationSchema } from './schema.ts'
 import { leavesOf, valueAt } from './shape.ts'
 
@@ -16,5 +17,5 @@ export function warningsAbout(file: ConfigurationFile): readonly string[] {
     )
   if (witness.kind === 'http' && !/^https:\/\/[^/]+:\d+(?:\/|$)/.test(witness.url))
     warnings.push('witness.url has no port, so port 443 is used. The witness listens on port 9811 by default.')
-  return [...warnings, ...addressProblems(file).warnings.map(problemText)]
+  return [...warnings, ...powerWarnings(file.power), ...addressProblems(file).warnings.map(problemText)]
 }
