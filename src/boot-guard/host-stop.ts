@@ -25,14 +25,27 @@ if [ "$1" = watch ]; then
   # A soft reboot keeps the boot id.
   rm -f "$state/host-stopping"
   logind=org.freedesktop.login1
-  busctl monitor --match "type='signal',interface='$logind.Manager',member='PrepareForShutdown'" | while read -r line; do
-    case $line in *PrepareForShutdown*) ;; *) continue ;; esac
-    # Any client can send the signal, so ask logind itself.
-    case $(busctl get-property $logind /org/freedesktop/login1 $logind.Manager PreparingForShutdown) in
-      'b true') mark ;;
-      'b false') rm -f "$state/host-stopping" ;;
-    esac
-  done
+  # CRI-O lets systemd stop containers in no order with this unit. The lock delays the shutdown until the marker is written.
+  lock() {
+    systemd-inhibit --what=shutdown --mode=delay --who=roomfence --why='the agent must learn of the shutdown' sleep infinity &
+    holder=$!
+  }
+  unlock() {
+    [ -z "$holder" ] || { kill "$holder"; wait "$holder"; } 2>/dev/null
+    holder=
+  }
+  busctl monitor --match "type='signal',interface='$logind.Manager',member='PrepareForShutdown'" | {
+    lock
+    while read -r line; do
+      case $line in *PrepareForShutdown*) ;; *) continue ;; esac
+      # Any client can send the signal, so ask logind itself.
+      case $(busctl get-property $logind /org/freedesktop/login1 $logind.Manager PreparingForShutdown) in
+        'b true') mark; unlock ;;
+        'b false') rm -f "$state/host-stopping"; [ -n "$holder" ] || lock ;;
+      esac
+    done
+    unlock
+  }
   exit 0
 fi
 # Older systemd reports "starting" during a shutdown if the boot never finished.
@@ -51,7 +64,7 @@ done
 exit 0
 `
 
-/** The unit starts last, so systemd stops it first. */
+/** The unit starts after the kubelet and the runtime, so systemd stops it before them. */
 export const hostStopUnit = (stateDirectory: string, kubelets: readonly string[]): string => `# Written by roomfence. Taken away with it.
 [Unit]
 Description=roomfence: notify the agent of a host shutdown

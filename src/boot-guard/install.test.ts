@@ -106,8 +106,24 @@ test.each([
   writeFileSync(join(folder, 'busctl'), `#!/bin/sh\nif [ "$1" = monitor ]; then echo ${signal}; else echo b ${property}; fi\n`, {
     mode: 0o755,
   })
+  writeFileSync(join(folder, 'systemd-inhibit'), '#!/bin/sh\n', { mode: 0o755 })
   spawnSync('/bin/sh', [installed('host-stop'), 'watch'], { env: { PATH: `${folder}:/usr/bin:/bin` } })
   expect(existsSync(marker)).toBe(isMarked)
+})
+
+test('a delay lock holds the shutdown until the marker is written, and no longer', async () => {
+  await install()
+  const [locked, released] = [join(folder, 'locked'), join(folder, 'released')]
+  const waitFor = (file: string): string => `for i in $(seq 200); do [ -s ${file} ] && break; sleep 0.1; done`
+  const programs = {
+    'systemd-inhibit': `trap 'ls ${settings.stateDirectory} > ${released}; exit' TERM; echo "$@" > ${locked}; ${waitFor(released)}`,
+    // The monitor outlasts the lock, as it does on a host.
+    busctl: `[ "$1" = monitor ] || exec echo b true; ${waitFor(locked)}; echo PrepareForShutdown; ${waitFor(released)}; cp ${released} ${released}.seen`,
+  }
+  for (const [name, text] of Object.entries(programs)) writeFileSync(join(folder, name), `#!/bin/sh\n${text}\n`, { mode: 0o755 })
+  spawnSync('/bin/sh', [installed('host-stop'), 'watch'], { env: { PATH: `${folder}:/usr/bin:/bin` } })
+  expect(readFileSync(locked, 'utf8')).toContain('--what=shutdown --mode=delay')
+  expect(readFileSync(`${released}.seen`, 'utf8').split('\n')).toContain('host-stopping')
 })
 
 test('sleep is masked unless the host has its own sleep.target, and check learns which', async () => {
