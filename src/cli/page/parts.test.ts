@@ -47,6 +47,12 @@ test('every part says in words what is so', () => {
   expect(plain(parts.history)).toContain('2026-12-22 01:23:59 UTC fence-1 room b silent on every path Acting. 1 of 2 VMs run again')
 })
 
+test('a failover that has recorded no VM yet does not count "0 of 0"', () => {
+  const fences = [fenceOfRoomB({ phase: 'Recorded', workloads: [] })]
+  const { history } = partsOf(watched({ membership: fencing(first, 'b1', 'b2'), fences }), '03:00:00')
+  expect(plain(history)).toContain('No VM is recorded for it.')
+})
+
 test('nothing but the time of day changes while all is well', () => {
   const [one, other] = ['03:00:00', '03:00:01'].map((time) => partsOf(watched(), time))
   expect({ ...one, foot: '' }).toEqual({ ...other, foot: '' })

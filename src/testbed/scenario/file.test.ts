@@ -20,6 +20,10 @@ describe('a scenario file', () => {
     expect(typeof demo === 'string' ? demo.length : demo.scale).toBeGreaterThan(0)
   })
 
+  it.each([1, 2, 3, 4])('can start its agents with format %i', (format) => {
+    expect(parseScenario(`${GOOD}newestFormat: ${format}\n`, 'test').newestFormat).toBe(format)
+  })
+
   it('names rooms and nodes', () => {
     expect(nodesOf({ rooms: [2, 1] }, ['a', 'b1'])).toEqual(['a1', 'a2', 'b1'])
     expect(nodesOf({ rooms: [2, 1] }, ['a2', 'witness'])).toEqual(['a2'])
