@@ -1,6 +1,6 @@
 /** Watches fenced Nodes for operator annotations, and passes the requests on. Runs on the coordinator. Adapter shell. */
 import { fenceId, UNFENCE_ANNOTATION } from '../../failover/fence/names.ts'
-import { evictingTaints, isFenceLost, taintText } from '../../failover/fence/taints.ts'
+import { evictingTaints, fencedEpoch, isFenceLost, taintText } from '../../failover/fence/taints.ts'
 import { writeReply } from '../../unfence/annotations.ts'
 import type { KubeClient } from '../../kubernetes/client.ts'
 import { type NodeView, nodeView, paths } from '../../kubernetes/resources.ts'
@@ -19,6 +19,8 @@ export interface FencedNodeWatchOptions {
   readonly nowMs: () => number
   readonly executing: Pick<Executing, 'isExecuted' | 'again' | 'statuses'>
   readonly unfencing: Pick<Unfencing, 'isUnderWay' | 'start'>
+  /** The epochs of the fences that roomfence executes. Nodes of other fences never get its taint. */
+  readonly executed: () => ReadonlySet<number>
   /** Checks again for an expected request. */
   readonly lookAgain: () => void
   readonly signal: AbortSignal
@@ -102,6 +104,8 @@ async function checkFenced(
     if (standing !== 'fenced' || unfencing.isUnderWay(node) || !view) continue
     noticeLostTaint(member, membership.clusterId, view, options)
     noticeEviction(member, view, reported, options)
+    // A request counts only beside the taint. An older one is removed when the taint is set.
+    if (fencedEpoch(view.taints) === undefined && options.executed().has(lastFence)) continue
     // A failure must not block the requests of other nodes.
     const request = await hearOperator(member, view, options).catch((error: unknown) =>
       log.debug({ node, error }, `could not reply to the operator request on ${node}`),

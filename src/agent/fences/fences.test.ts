@@ -99,9 +99,31 @@ test('hears what is asked on the other nodes when one of them was deleted', asyn
   await eventually('it is answered', () => answerOn('b2') !== undefined)
 })
 
+test('an un-fence that was written before the fence is removed, and never considered', async () => {
+  bed = await createFailoverBed()
+  annotate('b1', { 'roomfence.io/unfence': 'true,force,ada' })
+  bed.server.faults.set({ answer: { status: 500 }, appliesTo: ({ method, path }) => method === 'PATCH' && path.endsWith('/nodes/b1') })
+  let replies = 0
+  const patchMerge = bed.client.patchMerge.bind(bed.client)
+  Object.assign(bed.client, {
+    patchMerge: async (...call: Parameters<typeof patchMerge>) => {
+      if (call[0].endsWith('/b1') && JSON.stringify(call[1]).includes('unfence-answer')) replies++
+      return patchMerge(...call)
+    },
+  })
+  startCoordinator()
+  await eventually('the other node is tainted', () => isFenced('b2'))
+  await isLookedAt()
+  bed.server.faults.set()
+  await completed()
+  expect(bed.store.get('nodes', undefined, 'b1')?.metadata.annotations?.['roomfence.io/unfence']).toBeUndefined()
+  expect(replies).toBe(0)
+})
+
 test('an un-fence of another fence gets its reply where it stands', async () => {
   bed = await createFailoverBed()
   startCoordinator()
+  await completed()
   annotate('b2', { 'roomfence.io/unfence': 'fence-9,ada' })
   await eventually('it is answered', () => answerOn('b2') !== undefined)
   expect(answerOn('b2')).toContain('node b2 roomfence.io/unfence=fence-1,YOUR-NAME')

@@ -111,9 +111,10 @@ export function createFences(options: FencesOptions): Fences {
   /** The fences that were learned since this agent started. */
   const learned = new Map<number, { readonly reason: string; readonly evidence: FenceEvidence | undefined; readonly atMs: number }>()
   const unfencing = createUnfencing({ ...options, clock, signal: stopping.signal })
-  const rejoining = createRejoining({ ...options, clock, unfencing, executed: () => executedIn(options), signal: stopping.signal })
+  const shared = { ...options, clock, unfencing, executed: () => executedIn(options), signal: stopping.signal }
+  const rejoining = createRejoining(shared)
   const executing = createExecuting({ ...options, clock, learnedAtMs: (epoch) => learned.get(epoch)?.atMs, signal: stopping.signal })
-  const fencedNodeWatch = watchFencedNodes({ ...options, executing, unfencing, lookAgain: () => review(), signal: stopping.signal })
+  const fencedNodeWatch = watchFencedNodes({ ...shared, executing, lookAgain: () => review() })
   const isCoordinator = (): boolean => coordinates(options.state(), nowMs()) && isReliable(options.state())
   const onRequestWritten = (): void => {
     if (!isCoordinator()) return
@@ -127,7 +128,6 @@ export function createFences(options: FencesOptions): Fences {
     unfencing.expectLeftovers()
     executing.allAgain()
   })
-
   const noticeProofs = createChangeNotice(executing.poke)
 
   const review = (): void => {

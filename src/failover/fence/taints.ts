@@ -1,10 +1,12 @@
 /** Our taints in a Node's taint list, which is atomic and shared with other writers. Pure. */
-import type { Taint, Toleration } from '../../kubernetes/resources.ts'
+import type { NodeView, Taint, Toleration } from '../../kubernetes/resources.ts'
+import { JSON_NULL } from '../../protocol/json.ts'
 import type { Membership } from '../../protocol/membership.ts'
 import {
   FENCED_TAINT_KEY,
   OUT_OF_SERVICE_TAINT_KEY,
   OUT_OF_SERVICE_TAINT_VALUE,
+  UNFENCE_ANNOTATION,
   UNFENCED_CLUSTER_ANNOTATION,
   UNFENCED_EPOCH_ANNOTATION,
 } from './names.ts'
@@ -54,6 +56,13 @@ export function isFenceLost(
   const isMissing = (fencedEpoch(node.taints) ?? -1) < fence.epoch || (wasOutOfService && !isOutOfService(node.taints))
   return isMissing && !isUnfencedSince(node.annotations, fence)
 }
+
+/**
+ * Without the admission policies, an un-fence can be requested on a node that is not fenced. It is not meant for a later fence, so the
+ * patch of the metadata that comes with the first taint removes it.
+ */
+export const staleUnfencePatch = ({ taints, annotations }: Pick<NodeView, 'taints' | 'annotations'>): object =>
+  fencedEpoch(taints) === undefined && UNFENCE_ANNOTATION in annotations ? { annotations: { [UNFENCE_ANNOTATION]: JSON_NULL } } : {}
 
 /** Adds the taint and keeps foreign ones. A foreign out-of-service taint with the same effect stays, because the API rejects duplicates. */
 export function withTaint(taints: readonly Taint[], added: Taint): readonly Taint[] {

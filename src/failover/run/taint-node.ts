@@ -5,7 +5,7 @@ import { type NodeView, nodeView, paths } from '../../kubernetes/resources.ts'
 import { nodeWithVolumes } from '../../kubernetes/volumes-in-use.ts'
 import { EXCLUDE_LABEL, mayExclude } from '../fence/medik8s.ts'
 import { EXCLUDED_ANNOTATION } from '../fence/names.ts'
-import { type FencedIn, fencedEpoch, hasTaint, isUnfencedSince, outOfServiceTaint, withTaint } from '../fence/taints.ts'
+import { type FencedIn, fencedEpoch, hasTaint, isUnfencedSince, outOfServiceTaint, staleUnfencePatch, withTaint } from '../fence/taints.ts'
 import type { Step } from '../plan/steps.ts'
 import { type CallLimits, type StepOutcome, unlessReplaced } from './outcome.ts'
 
@@ -44,8 +44,9 @@ export async function taintNode(
     if (taints === node.taints) return 'done'
     // After an outage of the API server, the plan may predate a reboot in which the kubelet has mounted the volumes again.
     if (bootId !== undefined && bootId !== node.bootId) return 'replaced'
+    const metadata = { resourceVersion: node.resourceVersion, ...staleUnfencePatch(node) }
     try {
-      await client.patchMerge(paths.node(name), { metadata: { resourceVersion: node.resourceVersion }, spec: { taints } }, call)
+      await client.patchMerge(paths.node(name), { metadata, spec: { taints } }, call)
       return 'done'
     } catch (error) {
       if (!isKubeError(error, 'conflict') || attempt >= TAINT_ATTEMPTS) throw error
