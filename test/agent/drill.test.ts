@@ -3,6 +3,7 @@ import { afterEach, beforeEach, expect, test } from 'vitest'
 import type { AgentFacts } from '../../src/conditions/agent-facts.ts'
 import { drill, type DrillOptions } from '../../src/agent/queries/drill.ts'
 import { drillExitCode, drillText } from '../../src/cli/drill.ts'
+import { schedulableNode } from '../../src/kubernetes/scheduling.ts'
 import { createVm, DEMO_NAMESPACE } from '../../src/testbed/stand-ins/cluster/fixtures.ts'
 import { eventually } from '../support/cluster-testbed.ts'
 import { createFailoverBed, type FailoverBed, testConfig } from '../support/failover-bed.ts'
@@ -77,4 +78,24 @@ test('says what a controller in the room, a long watchdog and the kubelet add to
   ])
   expect(drillText(result, false)).toContain('What adds to the downtime:')
   expect(drillExitCode(result)).toBe(0)
+})
+
+test('fails if the scheduler would preempt a VM in the surviving room', async () => {
+  createVm(bed.store, { name: 'victim', runStrategy: 'Always', replicaNodes: ['a2'] })
+  const victim = (): Instance => bed.store.get('virtualmachineinstances', DEMO_NAMESPACE, 'victim') as Instance
+  await eventually('the other VM runs', () => victim()?.status?.phase === 'Running')
+  const { memory } = schedulableNode(bed.store.get('nodes', undefined, 'a2'), { taints: [] } as never).amounts
+  bed.store.create('priorityclasses', { metadata: { name: 'urgent' }, value: 1_000 })
+  const containers = [{ name: 'main', image: 'registry.example/app:1', resources: { requests: { memory: `${memory}` } } }]
+  const spec = {
+    nodeName: 'b2',
+    nodeSelector: { 'kubernetes.io/hostname': 'a2' },
+    priorityClassName: 'urgent',
+    priority: 1_000,
+    containers,
+  }
+  bed.store.create('pods', { metadata: { name: 'large', namespace: DEMO_NAMESPACE }, spec })
+  const result = await drill('b', optionsOf())
+  expect(result.obstacles).toMatchObject([{ reason: expect.stringContaining(`surviving room: ${DEMO_NAMESPACE}/victim`) as string }])
+  expect(drillExitCode(result)).toBe(1)
 })
