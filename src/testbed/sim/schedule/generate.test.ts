@@ -20,6 +20,16 @@ it('draws the same hostile schedule as a steady one, but for what changes in it'
   expect(same.length).toBeGreaterThan(60)
 })
 
+it('draws upgrades from format 3 with a rollback, recoveries and false confirmations', () => {
+  const schedules = seeds.map((seed) => generate(seed, 'hostile'))
+  const installs = ({ planned }: Schedule, format: number): boolean =>
+    planned.some(({ fault }) => fault.kind === 'install' && fault.newestFormat === format)
+  expect(schedules.filter((one) => one.options.newestFormat === 3 && installs(one, 4) && installs(one, 3)).length).toBeGreaterThan(15)
+  const confirmed = schedules.filter(({ planned }) => planned.some(({ fault }) => fault.kind === 'type-confirm-dead'))
+  const byTruth = Map.groupBy(confirmed, ({ planned }) => planned.some(({ fault }) => fault.kind === 'power-off'))
+  expect(Math.min(byTruth.get(true)?.length ?? 0, byTruth.get(false)?.length ?? 0)).toBeGreaterThan(10)
+})
+
 it.each(['hostile', 'ordinary'] as const)('gives at least half of the %s schedules the recommended storage settings', (profile) => {
   const recommended = seeds
     .map((seed) => generate(seed, profile).options)

@@ -22,6 +22,7 @@ import {
   type WorldOptions,
 } from './schedule.ts'
 import { absencesOf } from './absences.ts'
+import { withEnding } from './endings.ts'
 import { withArray } from './array-worlds.ts'
 
 type Drawn = Exclude<Profile, 'array' | 'steady' | 'linstor'>
@@ -122,7 +123,7 @@ function draw(seed: number, profile: Drawn, isSteady: boolean, storageOf = stora
     finale: finaleOf(random, rooms),
     finaleHow: profile === 'hostile' && random.chance(0.6) ? 'cut' : 'power',
   }
-  return isChanging ? withCopy(seed, nodes, schedule) : schedule
+  return withEnding(isChanging ? withCopy(seed, nodes, schedule) : schedule, rooms, nodes, isSteady)
 }
 
 const failuresOf = (seed: number, profile: Drawn): Pick<WorldOptions, 'commandFailureRate'> =>
