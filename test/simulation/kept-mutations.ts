@@ -79,7 +79,7 @@ export const keptMutations: readonly DirectedMutation[] = [
   {
     name: 'who is fenced and had no disk is never believed to have left a volume',
     edits: [edit('storage/drbd/replicas/reports.ts#peerStatements', '|| epoch === membership.epoch))', '))')],
-    caughtBy: 'P5 nothing forgotten',
+    caughtBy: 'P7 no stall',
     ...replayed('hostile 850600360'),
   },
   {

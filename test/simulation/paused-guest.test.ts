@@ -12,7 +12,7 @@ async function brokenBy(watchdogMs: number | undefined, isFreezeMode: boolean): 
     untilMs: 26_000,
     isLeftUnrepaired: true,
   })
-  const { violations, counts } = await runSchedule(schedule)
+  const { violations, counts } = await runSchedule(schedule, true)
   expect(counts.get('epochs fence')).toBeGreaterThan(0)
   return [...new Set(violations.map(({ property }) => property))]
 }

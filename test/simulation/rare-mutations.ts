@@ -6,7 +6,7 @@ import { acceptAfterHigherPromise, backWithoutKill, crashedWhilePaused, fullForA
 const stories: readonly Omit<DirectedMutation, 'edits'>[] = [
   { name: 'freeze mode is thawed before the commit', caughtBy: 'P1 single writer', schedule: losingProposal },
   { name: 'a node is un-fenced without having killed', caughtBy: 'P1 single writer', schedule: backWithoutKill },
-  { name: 'a failed write is not tried again', caughtBy: 'P7 no stall', schedule: fullForAMoment },
+  { name: 'a failed write is not tried again', caughtBy: 'P3 no self-made outage', schedule: fullForAMoment },
   { name: 'what a dead process paused is not thawed', caughtBy: 'P7 no stall', schedule: crashedWhilePaused },
   { name: 'a voter accepts under a lower ballot than it promised', caughtBy: 'P2 single survivor', schedule: acceptAfterHigherPromise },
 ]

@@ -53,7 +53,7 @@ export function actAsOperator(
 }
 
 function typeConfirmation(world: World, named: readonly SimNode[], at: readonly SimNode[]): void {
-  if (named.some(({ isPowered }) => isPowered)) world.observer.isOperatorMistaken = true
+  for (const { name, isPowered } of named) if (isPowered) world.observer.wronglyConfirmed.add(name)
   for (const node of at) world.feed(node, { kind: 'confirm-dead', nodes: named.map(({ name }) => name), by: 'operator', isRecovery: true })
 }
 

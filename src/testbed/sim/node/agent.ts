@@ -1,7 +1,7 @@
 /** The simulated agent. It runs the shipped step(), and the observer checks each result. */
 import type { Input } from '../../../protocol/state.ts'
 import { step } from '../../../protocol/step.ts'
-import { noteAccepted, noteLearned } from '../observer/epochs.ts'
+import { noteAccepted, noteLearned, noteProposed } from '../observer/epochs.ts'
 import { checkAcks, checkPromise } from '../observer/invariants.ts'
 import { checkRelease } from '../observer/writers.ts'
 import { violate } from '../observer/violations.ts'
@@ -25,12 +25,13 @@ function run(world: World, node: SimNode, given: Input): void {
   const input = throughGuard(world, node, given)
   if (!node.state || !input) return
   const { durable } = node.state
-  const { isInstalled } = node.state.epoch
+  const { isInstalled, attempt } = node.state.epoch
   const { life } = node
   const wasBroken = node.state.process.broken !== undefined
   const result = step(node.state, input, localMs(world, node))
   node.state = result.state
   const { membership, accepted } = node.state.durable
+  if (node.state.epoch.attempt && node.state.epoch.attempt !== attempt) noteProposed(world, node.state.epoch.attempt.proposal)
   if (accepted && accepted !== durable.accepted) noteAccepted(world, node, accepted)
   if (membership && membership !== durable.membership) noteLearned(world, node, membership)
   checkPromise(world, node, durable, node.state.durable)

@@ -71,8 +71,7 @@ export function executeOnArray(world: World, node: SimNode, step: Step): boolean
   const volume = array?.volumes.find((one) => uidOf(one) === step.pod.uid)
   const holder = world.nodes[volume?.node ?? -1]
   if (!volume || !holder) return false
-  if (runsRelease(node) && array?.releasedBoot.get(holder.index) === holder.boot)
-    excuseWrites(world, holder, 'a released agent believed a released node')
+  if (runsRelease(node) && array?.releasedBoot.get(holder.index) === holder.boot) excuseWrites(world, holder, 'releasedAgents')
   writeToApi(world, node, {
     isAsRead: () => uidOf(volume) === step.pod.uid,
     apply: () => {

@@ -1,4 +1,6 @@
 /** Simulated kernels: DRBD's timers, and one write per running VM and turn. */
+import { recordConfirmations } from '../observer/confirmed.ts'
+import { recordHistory, TURN_MS } from '../observer/history.ts'
 import { checkStalls } from '../observer/stalls.ts'
 import { violate } from '../observer/violations.ts'
 import { checkWriters, isFencedInTruth } from '../observer/writers.ts'
@@ -7,8 +9,6 @@ import { isAwake, storagePasses } from '../world/links.ts'
 import { writeToMesh, type Mesh } from '../world/mesh.ts'
 import type { World } from '../world/world.ts'
 import { turnMeshes } from './linstor.ts'
-
-const KERNEL_TURN_MS = 250
 
 /** DRBD with ping-int 1: a lost peer is noticed well within the detection. */
 const PING_TIMEOUT_SHARE = 0.57
@@ -50,10 +50,12 @@ export function startKernels(world: World): void {
       if (mesh && writeToMesh(mesh, copy.node, wireOf(copy.node))) copy.wroteAtMs = timeline.nowMs
     }
     if (options.isFreezeMode) for (const volume of world.volumes) checkWriters(world, volume.vm)
+    recordHistory(world)
+    recordConfirmations(world)
     checkStalls(world)
-    timeline.in(KERNEL_TURN_MS, turn)
+    timeline.in(TURN_MS, turn)
   }
-  timeline.in(KERNEL_TURN_MS, turn)
+  timeline.in(TURN_MS, turn)
 }
 
 /** A fenced node's writes are not binding, even if a later epoch fences its peer too. */

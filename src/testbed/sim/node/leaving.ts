@@ -79,6 +79,7 @@ function terminate(world: World, node: SimNode, { isWithHost, graceMs }: Termina
     state: () => state,
     feed: (input) => {
       node.wellSinceMs = Infinity
+      node.announcedExitAtMs = world.timeline.nowMs
       // The repair restarts the agents that are leaving, but misses one that still waited to begin.
       if (world.isRepaired && !wasRepaired) crashAgent(world, node, 100)
       else world.feed(node, input)

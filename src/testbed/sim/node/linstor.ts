@@ -1,7 +1,8 @@
 /** LINSTOR and the storage administrator: they bring volumes up, adjust them, and repair what no agent may decide. */
 import { formatOf } from '../../../protocol/formats.ts'
 import { FORMAT_WITH_DISK_FLAGS } from '../../../storage/drbd/replicas/own-replicas.ts'
-import { resourceName } from '../world/volumes.ts'
+import { outOfStep, resourceName } from '../world/volumes.ts'
+import { allow } from '../observer/exceptions.ts'
 import { violate } from '../observer/violations.ts'
 import { isFencedInTruth } from '../observer/writers.ts'
 import { adjustMesh, copyAnew, replaceEvicted } from '../world/mesh-changes.ts'
@@ -22,13 +23,14 @@ export function turnMeshes(world: World, known: Omit<MeshEvents, 'isRaceLost' | 
     isRaceLost: () => world.storageRandom.chance(RACE_SHARE),
     split: (mesh) => {
       world.count('split brains')
-      if (mesh.isFreezeMode && !mesh.hasWrittenAlone) violate(world, 'lost-write', `vm${mesh.vm}: split brain in freeze mode`)
+      if (!mesh.isFreezeMode) return
+      if (mesh.hasWrittenAlone) allow(world, 'divergedReplicas')
+      else violate(world, 'lost-write', `vm${mesh.vm}: split brain in freeze mode`)
     },
     givenUp: (mesh, loser, kept) => {
       world.count('replicas that were given up')
-      // One of the two has to be.
-      if (!mesh.isFreezeMode && mesh.hasWrittenAlone) return
       if (contains(kept.head, mesh.binding) || !contains(loser.head, mesh.binding)) return
+      if (!mesh.isFreezeMode && mesh.hasWrittenAlone) return allow(world, 'divergedReplicas')
       const [at, by] = [loser, kept].map(({ node }) => world.nodes[node]?.name)
       violate(world, 'P4 no stale start', `vm${mesh.vm}: ${at} gives up writes that are not on ${by}, and were acknowledged for long`)
     },
@@ -37,6 +39,7 @@ export function turnMeshes(world: World, known: Omit<MeshEvents, 'isRaceLost' | 
     for (const side of mesh.sides) if (!side.isUp) bringUp(world, mesh, side)
     runSatellites(world, mesh)
     turnMesh(mesh, events)
+    if (mesh.hasWrittenAlone && isOneHistory(mesh)) mesh.hasWrittenAlone = false
     decideSplits(world, mesh, events)
     invalidateSkipped(mesh, events)
     if (world.isRepaired) invalidateUnreported(world, mesh, events)
@@ -46,6 +49,11 @@ export function turnMeshes(world: World, known: Omit<MeshEvents, 'isRaceLost' | 
     if (given?.isUp && node && reachesApi(world, node)) replaceEvicted(mesh, given.node, events.nowMs + events.resyncMs())
   }
 }
+
+/** Every replica has exactly the acknowledged writes again, so an earlier divergence excuses nothing. */
+const isOneHistory = (mesh: Mesh): boolean =>
+  outOfStep(mesh) === undefined &&
+  mesh.sides.every(({ part, head, claim }) => part !== 'replica' || (head === mesh.acknowledged && claim === head))
 
 /** Resolves a split brain as an administrator would: keep the replica in use, or else that of the surviving room. */
 function loserOf(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): MeshSide | 'neither' {

@@ -6,7 +6,10 @@ import { GRACE_FORMAT } from '../../../protocol/self-reset.ts'
 import { type ArrayMount, dirtyMountsOn, type SimArray } from '../world/array.ts'
 import { readClock } from '../world/clock.ts'
 import type { SimNode, World } from '../world/world.ts'
+import { allow, type Exception } from './exceptions.ts'
+import { historyOf, TURN_MS } from './history.ts'
 import { violate } from './violations.ts'
+import { isFencedInTruth } from './writers.ts'
 
 export const runsRelease = ({ state }: SimNode): boolean => state !== undefined && state.formats.most < GRACE_FORMAT
 
@@ -21,11 +24,11 @@ export function landWrite(world: World, mount: ArrayMount): void {
   mount.hasLanded = true
 }
 
-export function excuseWrites(world: World, holder: SimNode, limit: string): void {
+export function excuseWrites(world: World, holder: SimNode, limit: Exception): void {
   for (const { volume, writer } of dirtyMountsOn(world.array, holder))
     if (volume.excusedWriter < writer) {
       volume.excusedWriter = writer
-      world.count(`array: ${limit}`)
+      allow(world, limit)
     }
 }
 
@@ -39,17 +42,28 @@ export function checkKernelProofs(world: World, array: SimArray, holder: SimNode
     if (!state || known?.lastFence !== truth.lastFence) continue
     const proof = nodeProof(state, holder.name, readClock(node.clock, world.timeline.nowMs), runsRelease(node) ? 'workloads' : 'kernel')
     if (!proof.isProved) continue
-    if (proof.kind === 'timed' && array.sleepingBoot.get(holder.index) === holder.boot)
-      return excuseWrites(world, holder, 'a suspended host outlived its timed proof')
+    if (proof.kind === 'timed' && array.sleepingBoot.get(holder.index) === holder.boot) return excuseWrites(world, holder, 'suspendedHost')
     if (runsRelease(node)) continue
-    if (proof.kind === 'timed' && array.rolledBack.has(holder.index)) return excuseWrites(world, holder, 'a node was rolled back unheard')
+    if (proof.kind === 'timed' && array.rolledBack.has(holder.index)) return excuseWrites(world, holder, 'rolledBack')
     violate(world, 'P1 single writer', `${node.name} has a proof for the kernel of ${holder.name} (${proof.kind}), which still has writes`)
   }
 }
 
-/** A node that is contained with open volumes has to be reset. Its watchdog may fire just after the permit has returned. */
-export const isResetForVolumes = ({ array, timeline, options }: World, node: SimNode): boolean =>
-  array !== undefined && timeline.nowMs - (array.containedAtMs[node.index] ?? -Infinity) <= (options.watchdogMs ?? options.timings.killMs)
+/**
+ * A node that is contained with open volumes has to be reset, but not before the grace period that it was granted. Its watchdog may fire
+ * just after the permit has returned.
+ */
+export function resetForVolumes(world: World, node: SimNode): Exception | undefined {
+  const { array, timeline, options } = world
+  const containedAtMs = array?.containedAtMs[node.index] ?? -Infinity
+  if (timeline.nowMs - containedAtMs > (options.watchdogMs ?? options.timings.killMs) || isFencedInTruth(world, node.index))
+    return undefined
+  const { grace, lapse } = historyOf(world, node)
+  if (grace.grantedMs === 0) return 'resetWithoutGrace'
+  return lapse.untilMs - lapse.sinceMs + 2 * TURN_MS >= grace.grantedMs / (1 + options.timings.clockRateError)
+    ? 'resetAfterGrace'
+    : undefined
+}
 
 /**
  * Before format 3 there is no grace period, so survivors that wait for an operator reset themselves (docs/limits.md).
@@ -58,10 +72,10 @@ export const isResetForVolumes = ({ array, timeline, options }: World, node: Sim
 export function watchEarlyResets(world: World, lostRoom: string): () => boolean {
   if (!world.array || formatOf(world.observer.latest ?? world.genesis) >= GRACE_FORMAT) return () => false
   const survivors = world.nodes.filter(({ room }) => room !== lostRoom).map((node) => ({ node, boot: node.boot }))
-  const name = 'stands still: survivors without a majority reset themselves before format 3'
   return () => {
-    if (!world.counts.has(name) && survivors.some(({ node, boot }) => node.boot !== boot)) world.count(name)
-    return world.counts.has(name)
+    const hasReset = survivors.some(({ node, boot }) => node.boot !== boot)
+    if (hasReset) allow(world, 'earlyReset')
+    return hasReset
   }
 }
 

@@ -16,7 +16,8 @@ import { giveUp } from '../world/volumes.ts'
 import type { SimNode, World } from '../world/world.ts'
 import { giveUpWrites } from './datastore.ts'
 import { checkRegister, checkUnfenced } from './invariants.ts'
-import { checkOutage } from './outage.ts'
+import { allow } from './exceptions.ts'
+import { judgeFence } from './outage.ts'
 import { violate } from './violations.ts'
 import { isDecidedBy, isForced, isSuccessor } from '../../../protocol/forced.ts'
 
@@ -40,7 +41,7 @@ export function noteLearned(world: World, node: SimNode, membership: Membership)
   if (!isForced(membership)) return noteRemembered(world, membership)
   // It also fences the already fenced nodes again.
   const lost = fencedNodes(membership).map((name) => world.nodeByName.get(name)?.index)
-  for (const volume of world.volumes) if (volume.sides.some(({ node: index }) => lost.includes(index))) giveUp(volume)
+  for (const volume of world.volumes) if (giveUp(volume, (index) => lost.includes(index))) allow(world, 'forcedEpoch')
   const { datastore } = world
   if (datastore && lost.includes(datastore.current.node)) giveUpWrites(datastore, otherInstance(datastore, datastore.current))
 }
@@ -50,22 +51,39 @@ export function noteRemembered({ observer }: World, membership: Membership): voi
   if (membership.epoch > (observer.latest?.epoch ?? -1)) observer.latest = membership
 }
 
+export const noteProposed = ({ observer, timeline }: World, value: Membership): void =>
+  void observer.proposedAtMs.set(digestOf(value), timeline.nowMs)
+
+/** A value that may have been chosen must be finished, however late. So its fences are judged when it is first accepted. */
+function judgeValue(world: World, value: Membership): void {
+  const { judgements, chosen, proposedAtMs, fenceBegunAtMs } = world.observer
+  const digest = digestOf(value)
+  const before = chosen.get(value.epoch - 1)
+  if (judgements.has(digest) || !before) return
+  // A consented fence is not an outage.
+  const victims = newlyFenced(before, value).flatMap((name) => (consentedNodes(value).has(name) ? [] : (world.nodeByName.get(name) ?? [])))
+  for (const { name } of victims) fenceBegunAtMs.set(name, world.timeline.nowMs)
+  const atMs = proposedAtMs.get(digest) ?? world.timeline.nowMs
+  judgements.set(
+    digest,
+    victims.flatMap((victim) => judgeFence(world, victim, before, value, atMs) ?? []),
+  )
+}
+
 export function noteAccepted(world: World, node: SimNode, accepted: Accepted): void {
-  const { acceptedAtMs } = world.observer
   const digest = digestOf(accepted.membership)
-  if (!acceptedAtMs.has(digest)) acceptedAtMs.set(digest, world.timeline.nowMs)
+  judgeValue(world, accepted.membership)
   noteVote(world, digest, accepted.ballot, nodeVoter(node.name, node.incarnation))
   checkDoor(world, node, accepted.membership)
 }
 
 export function noteRegister(world: World, before: Register): void {
   const { register } = world.witness
-  const { acceptedAtMs } = world.observer
   checkRegister(world, before, register)
   if (register.accepted) {
     const digest = digestOf(register.accepted.membership)
     // The witness accepts first. From then on any node may finish the value.
-    if (!acceptedAtMs.has(digest)) acceptedAtMs.set(digest, world.timeline.nowMs)
+    judgeValue(world, register.accepted.membership)
     noteVote(world, digest, register.accepted.ballot, witnessVoter(register.incarnation))
   }
   if (register.accepted && register.accepted.membership.clusterId !== register.membership.clusterId)
@@ -143,13 +161,5 @@ function checkSuccession(world: World, before: Membership, after: Membership): v
         `${node} is fenced in epoch ${before.epoch} and no more in ${after.epoch} (${after.cause.kind})`,
       )
   checkRoomVotes(world, before, after)
-  // A value that may have been chosen must be finished, so judge it at the time of its first acceptance.
-  const acceptedAtMs = world.observer.acceptedAtMs.get(digestOf(after)) ?? world.timeline.nowMs
-  if (world.timeline.nowMs - acceptedAtMs > 2 * world.options.timings.attemptMs) return
-  for (const name of newlyFenced(before, after)) {
-    // A consented fence is not an outage.
-    if (consentedNodes(after).has(name)) continue
-    const node = world.nodeByName.get(name)
-    if (node) checkOutage(world, node, 'fenced', before)
-  }
+  for (const pass of world.observer.judgements.get(digestOf(after)) ?? []) pass()
 }

@@ -1,35 +1,47 @@
-/** The accepted reasons for a stalled VM on a healthy node. Each holds only while the agents report it. */
+/** The limits under which a VM may stall. Each applies only if it is true of the world, and if the agents tell the operator so. */
+import { hasExited, isAgentless, isRestarting } from '../../../protocol/agentless.ts'
+import { isBeyondBrake } from '../../../protocol/brake.ts'
 import { isWaitingForRooms } from '../../../protocol/cold-start.ts'
 import { lacksVotes, waitingFences } from '../../../protocol/fence-proposal.ts'
 import type { NodeId } from '../../../protocol/ids.ts'
+import {
+  isMajority,
+  isSameVotes,
+  type Member,
+  memberOf,
+  type Membership,
+  nodeVoter,
+  votesBeforeOf,
+  votesOf,
+  weightsOf,
+} from '../../../protocol/membership.ts'
 import { nodeProof } from '../../../protocol/proof.ts'
 import { hasMajority, hasPermit, isInQuarantine } from '../../../protocol/running.ts'
 import type { State } from '../../../protocol/state.ts'
-import { memberOf } from '../../../protocol/membership.ts'
 import { isWitnessUntaught } from '../../../protocol/witness-view.ts'
+import { waitsForOperator } from '../world/agent-storage.ts'
 import { readClock } from '../world/clock.ts'
-import { placementSeenBy } from '../world/links.ts'
+import { placementSeenBy, storagePasses } from '../world/links.ts'
+import { endTo, type Mesh } from '../world/mesh.ts'
 import type { SimNode, World } from '../world/world.ts'
-import { isUndecidable } from './lost.ts'
-import { hasExited, isAgentless, isRestarting } from '../../../protocol/agentless.ts'
+import { isConfirmed } from './confirmed.ts'
+import type { Exception } from './exceptions.ts'
+import type { Group } from './group.ts'
+import { heardWithinMs, historyOf, mayReach } from './history.ts'
+import { durableOf, isUndecidable } from './lost.ts'
+import { isFencedInTruth } from './writers.ts'
 
-interface OwnExcuse {
-  readonly name: string
-  /** @param state what the agent of the VM's node knows and says. */
-  readonly holds: (world: World, state: State) => boolean
-}
-
-interface Excuse {
-  readonly name: string
-  /** @param peer a node that has something of the volume. @param blockedBy what keeps a replica. */
-  readonly holds: (world: World, state: State, peer: SimNode, blockedBy: string | undefined) => boolean
+/** A healthy node in a majority, on which a VM ought to run. */
+export interface Waiter {
+  readonly world: World
+  readonly node: SimNode
+  readonly state: State
+  readonly group: Group
+  readonly latest: Membership
 }
 
 const mayRun = (world: World, { state, clock }: SimNode): boolean =>
   state !== undefined && hasPermit(state, readClock(clock, world.timeline.nowMs))
-
-const isFenced = ({ durable }: State, { name }: SimNode): boolean =>
-  durable.membership !== undefined && memberOf(durable.membership, name)?.standing === 'fenced'
 
 /** The nodes whose fence waits for an operator, according to `status`. */
 const waiting = (state: State): readonly NodeId[] => {
@@ -38,71 +50,136 @@ const waiting = (state: State): readonly NodeId[] => {
 }
 
 /** One agent's report is enough, because others may hear fewer nodes. */
-const isWaitedFor = (world: World, { name }: SimNode): boolean =>
+const isWaitedFor = ({ world }: Waiter, { name }: SimNode): boolean =>
   world.nodes.some((node) => node.state !== undefined && mayRun(world, node) && waiting(node.state).includes(name))
 
+const hasJustBooted = (world: World, node: SimNode): boolean =>
+  readClock(node.clock, world.timeline.nowMs) - node.bootedAtMs < node.timings.bootGraceMs + node.timings.detectNodeMs
+
+/** An epoch was begun and is not chosen, or the group lacks the votes to install the last one. */
+function isEpochUnfinished({ world, group, latest }: Waiter): boolean {
+  const accepted = [world.witness.register.accepted, ...world.nodes.map((node) => durableOf(node)?.accepted)]
+  const isKnown = (voter: string): boolean => group.voters.has(voter)
+  return accepted.some((one) => (one?.membership.epoch ?? -1) > latest.epoch) || !isMajority(votesBeforeOf(latest), isKnown)
+}
+
+/** More than the allowed share of the peer's room is missing, and the rest of it lives. */
+function isBraked({ world, group, latest }: Waiter, peer: SimNode): boolean {
+  const room = memberOf(latest, peer.name)?.room
+  const members = latest.members.filter((member) => member.room === room)
+  const counted = members.filter(({ isInMaintenance }) => !isInMaintenance)
+  const missing = counted.filter(({ node, incarnation }) => !group.voters.has(nodeVoter(node, incarnation)))
+  const isAlive = ({ node, standing }: Member): boolean => {
+    const other = world.nodeByName.get(node)
+    if (standing === 'fenced' || other === peer || !other?.state) return false
+    return group.nodes.some(({ index }) => mayReach(world, other.index, index))
+  }
+  return members.some(isAlive) && missing.length > world.options.brakes.maxFencedShareOfRoom * counted.length
+}
+
+/** No node is in contact with half of the votes that reach the witness, so no side is the larger one. */
+function isEveryGroupOutnumbered({ world, latest }: Waiter): boolean {
+  const weightOf = (nodes: readonly SimNode[]): number =>
+    nodes.reduce((sum, { name, incarnation }) => sum + (votesOf(latest).get(nodeVoter(name, incarnation)) ?? 0), 0)
+  const asking = world.nodes.filter(({ state, index }) => state && mayReach(world, index, world.witnessSite))
+  const heardBy = (node: SimNode): readonly SimNode[] =>
+    asking.filter((other) => other === node || world.network.contactSinceMs(node.index, other.index) !== Infinity)
+  return latest.witness?.isVoting === true && asking.every((node) => 2 * weightOf(heardBy(node)) < weightOf(asking))
+}
+
+/** Its agent announced an exit, and no successor has had the time and the means to withdraw that. */
+const isAbsent = ({ timeline }: World, peer: SimNode): boolean =>
+  peer.announcedExitAtMs !== undefined &&
+  (peer.startedAtMs <= peer.announcedExitAtMs ||
+    peer.exitedInBoot !== undefined ||
+    timeline.nowMs - peer.startedAtMs < peer.timings.restartMs)
+
+function isReportedAbsent({ world, state }: Waiter, { name }: SimNode): boolean {
+  const isUnread = (node: SimNode): boolean => {
+    const contact = node.state?.process.contacts.get(name)
+    return contact !== undefined && hasExited(contact) && mayRun(world, node) && placementSeenBy(world, node) === undefined
+  }
+  return (
+    isRestarting(state, name, state.process.lastTickMs) ||
+    world.nodes.some((node) => (node.state && isAgentless(node.state, name, node.state.process.lastTickMs)) || isUnread(node))
+  )
+}
+
+/** Whether a majority of the peer's voters heard of its watchdog under the votes of its fence, and still runs the same agents. */
+function isWatchdogKnown({ world, group, latest }: Waiter, peer: SimNode): boolean {
+  const { chosen, chosenAtMs } = world.observer
+  const { votes, epoch = 0 } = latest.fenceVotes.find((fence) => fence.epoch === memberOf(latest, peer.name)?.lastFence) ?? {}
+  if (!votes || world.options.watchdogMs === undefined || world.options.array?.watchdogs?.[peer.name] === 'dead') return false
+  const changes = [...chosen.values()].filter((one) => one.epoch < epoch && !isSameVotes(votesOf(one), votesBeforeOf(one)))
+  const sinceMs = Math.max(peer.startedAtMs, peer.announcedExitAtMs ?? 0, ...changes.map((one) => chosenAtMs.get(one.epoch) ?? 0))
+  const hasHeard = (node: SimNode): boolean =>
+    (historyOf(world, node).peers[peer.index]?.togetherAtMs ?? -Infinity) > Math.max(node.startedAtMs, sinceMs + heardWithinMs(world))
+  return group.nodes.every(hasHeard) && isMajority(weightsOf(votes), (voter) => group.voters.has(voter))
+}
+
+function lacksProof(waiter: Waiter, peer: SimNode): boolean {
+  const { world, state } = waiter
+  if (!isFencedInTruth(world, peer.index) || isWatchdogKnown(waiter, peer)) return false
+  const proof = nodeProof(state, peer.name, state.process.lastTickMs)
+  return !proof.isProved && proof.readyAtMs === undefined
+}
+
+/** The peer lives and needs no fence, but DRBD cannot reach it. */
+function isStorageCut({ world, node }: Waiter, peer: SimNode): boolean {
+  const isInUse = mayRun(world, peer) || (peer.state && isInQuarantine(peer.state) && placementSeenBy(world, peer) === undefined)
+  return isInUse === true && !storagePasses(world, node.index, peer.index)
+}
+
 /** Reasons that concern the VM's own node. */
-const ownExcuses: readonly OwnExcuse[] = [
-  { name: 'dry run', holds: (_, { brakes }) => brakes.isDryRun },
-  {
-    name: 'its node booted, and a room that may go on by itself waits for an operator',
-    holds: (_, state) => isWaitingForRooms(state, state.process.lastTickMs) && waiting(state).length > 0,
-  },
-  {
-    name: 'the witness missed an epoch, and too few nodes are back to write it there',
-    holds: (_, state) => isWitnessUntaught(state),
-  },
-  { name: 'a value that nobody can choose or rule out waits for an operator', holds: (world) => isUndecidable(world) },
-  {
-    name: 'an epoch that was begun waits for who may know of it, or for an operator',
-    holds: (_, state) =>
-      hasMajority(state, state.process.lastTickMs) && lacksVotes(state, state.process.lastTickMs) && waiting(state).length > 0,
-  },
-]
-
-/** Reasons that concern a peer. */
-const excuses: readonly Excuse[] = [
-  {
-    name: 'fencing is suspended',
-    holds: (_, state, peer) => typeof state.durable.membership?.fencingPausedBy === 'string' && !isFenced(state, peer),
-  },
-  {
-    name: 'a fence waits for an operator',
-    holds: (world, _, peer) => isWaitedFor(world, peer),
-  },
-  {
-    name: 'an agent is restarting, and is waited for',
-    holds: (_, state, { name }) => isRestarting(state, name, state.process.lastTickMs),
-  },
-  {
-    name: 'its peer is alive without an agent, and an alert says so',
-    holds: (world, _, { name }) => world.nodes.some(({ state }) => state && isAgentless(state, name, state.process.lastTickMs)),
-  },
-  {
-    name: 'its agent has exited, and its Lease cannot be read',
-    holds: (world, _, { name }) =>
-      world.nodes.some((node) => {
-        const contact = node.state?.process.contacts.get(name)
-        return contact !== undefined && hasExited(contact) && placementSeenBy(world, node) === undefined
-      }),
-  },
-  {
-    name: 'only an operator can say that its peer has stopped',
-    holds: (_, state, peer) => {
-      if (!isFenced(state, peer)) return false
-      const proof = nodeProof(state, peer.name, state.process.lastTickMs)
-      return !proof.isProved && proof.readyAtMs === undefined
+const ownExcuses: readonly (readonly [Exception, (waiter: Waiter) => boolean])[] = [
+  ['dryRun', ({ world }) => world.options.brakes.isDryRun],
+  [
+    'bootGrace',
+    ({ world, node, state }) =>
+      hasJustBooted(world, node) && isWaitingForRooms(state, state.process.lastTickMs) && waiting(state).length > 0,
+  ],
+  ['untaughtWitness', ({ world, state, latest }) => world.witness.register.membership.epoch < latest.epoch && isWitnessUntaught(state)],
+  ['undecidable', ({ world }) => isUndecidable(world)],
+  [
+    'halfChosenEpoch',
+    (waiter) => {
+      const { state } = waiter
+      const { lastTickMs } = state.process
+      return isEpochUnfinished(waiter) && hasMajority(state, lastTickMs) && lacksVotes(state, lastTickMs) && waiting(state).length > 0
     },
-  },
-  { name: 'its replica may lack writes, and an operator decides', holds: (_, __, ___, blockedBy) => blockedBy !== undefined },
-  { name: 'the storage path is cut', holds: (world, _, peer) => mayRun(world, peer) },
-  {
-    name: 'the storage path is cut, and its peer waits for the API server',
-    holds: (world, _, peer) => peer.state !== undefined && isInQuarantine(peer.state) && placementSeenBy(world, peer) === undefined,
-  },
+  ],
 ]
 
-export const ownExcuse = (world: World, state: State): string | undefined => ownExcuses.find(({ holds }) => holds(world, state))?.name
+/** Reasons that concern a peer which the VM waits for. */
+const peerExcuses: readonly (readonly [Exception, (waiter: Waiter, peer: SimNode) => boolean])[] = [
+  ['suspended', ({ world, latest }, peer) => latest.fencingPausedBy !== null && !isFencedInTruth(world, peer.index)],
+  ['absentAgent', (waiter, peer) => isAbsent(waiter.world, peer) && isReportedAbsent(waiter, peer)],
+  ['brake', (waiter, peer) => isBraked(waiter, peer) && isWaitedFor(waiter, peer)],
+  ['bootGrace', (waiter, peer) => waiter.group.nodes.some((node) => hasJustBooted(waiter.world, node)) && isWaitedFor(waiter, peer)],
+  ['halfChosenEpoch', (waiter, peer) => isEpochUnfinished(waiter) && isWaitedFor(waiter, peer)],
+  ['outnumbered', (waiter, peer) => isEveryGroupOutnumbered(waiter) && isWaitedFor(waiter, peer)],
+  ['noProof', lacksProof],
+  ['storagePath', isStorageCut],
+]
 
-export const excuseFor = (world: World, state: State, peer: SimNode, blockedBy: string | undefined): string | undefined =>
-  excuses.find(({ holds }) => holds(world, state, peer, blockedBy))?.name
+export function excuseFor(waiter: Waiter, peers: readonly SimNode[]): Exception | undefined {
+  const [exception] =
+    peerExcuses.find(([, holds]) => peers.some((peer) => holds(waiter, peer))) ?? ownExcuses.find(([, holds]) => holds(waiter)) ?? []
+  return exception
+}
+
+/** The brake keeps the VMs of a node that was fenced beyond it from restarting. */
+export const isHeldByBrake = ({ world, latest }: Waiter, host: SimNode): boolean =>
+  isFencedInTruth(world, host.index) && isBeyondBrake(latest, host.name, world.options.brakes.maxFencedShareOfRoom)
+
+/** The agent of this node, or of a replica that it would read, asks for an operator, and could not have known better. */
+export function lacksConfirmation(world: World, volume: Mesh, index: number): boolean {
+  const own = volume.sides.find(({ node }) => node === index)
+  const isRead = (node: number): boolean => own?.disk !== 'UpToDate' && (!own || endTo(own, node)?.connection === 'Connected')
+  return volume.sides.some(
+    (side) =>
+      (side === own || isRead(side.node)) &&
+      waitsForOperator(world.nodes[side.node]?.storage, volume.vm) !== undefined &&
+      !isConfirmed(world, volume, side),
+  )
+}

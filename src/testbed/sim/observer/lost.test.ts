@@ -49,13 +49,14 @@ describe('a disk that dies between its promise and the first accepted value', ()
   const asItAccepts = (target: string): readonly Strike[] => [{ moment: 'accept', nth: 1, fault: diskDies(target) }]
 
   it('leaves a value to an operator that those who are left can neither choose nor rule out', async () => {
-    expect((await countsOf({}, fenceOfNode, asItAccepts('b1'))).get('left to an operator')).toBe(1)
+    const counts = await countsOf({}, fenceOfNode, asItAccepts('b1'))
+    expect(counts.get('exception P6: state was lost while an epoch was being chosen (Lost state directories)')).toBe(1)
   })
 
   it('leaves nothing to an operator where the others finish it', async () => {
     const counts = await countsOf({}, fenceOfNode, asItAccepts('a3'))
     expect(counts.get('fault disk')).toBe(1)
-    expect(counts.get('left to an operator')).toBeUndefined()
+    expect([...counts.keys()].filter((what) => what.startsWith('exception P6'))).toEqual([])
   })
 })
 
@@ -78,10 +79,10 @@ describe('a disk that died and a register that was restored', () => {
   it('are no majority any more, also where nobody was up to notice', async () => {
     const counts = await lostWith([{ atMs: 13_800, fault: { kind: 'witness', how: 'restore' } }])
     expect(counts.get('witness restores')).toBe(1)
-    expect(counts.get('majority lost with its disks')).toBe(1)
+    expect(counts.get('exception P6: a majority of the votes lost its state (Lost state directories)')).toBe(1)
   })
 
   it('are one while the register is the one that was known', async () => {
-    expect((await lostWith([])).get('majority lost with its disks')).toBeUndefined()
+    expect((await lostWith([])).get('exception P6: a majority of the votes lost its state (Lost state directories)')).toBeUndefined()
   })
 })

@@ -1,6 +1,7 @@
-/** P3, no self-made outage: nothing happens to a node that has long been in contact with more than half of the votes. */
+/** P3, no self-made outage: nothing happens to a healthy node that is in contact with more than half of the votes. */
 import type { NodeId } from '../../../protocol/ids.ts'
 import {
+  confirmationIn,
   isMajority,
   memberOf,
   type Membership,
@@ -17,43 +18,80 @@ import { groupAround } from './group.ts'
 import { checkKilledByReset } from './kills.ts'
 import { violate } from './violations.ts'
 import { isDecidedBy } from '../../../protocol/forced.ts'
-import { isResetForVolumes } from './array.ts'
+import type { Timings } from '../../../protocol/timings.ts'
+import { resetForVolumes } from './array.ts'
+import { allow, type Exception } from './exceptions.ts'
+import { historyOf } from './history.ts'
+import { isFencedInTruth } from './writers.ts'
 import { knowsAddress } from '../world/addresses.ts'
 
-/** After this long in contact, no earlier permit, retry or vote shift can still take effect. */
-const settledMs = (world: World): number => {
-  const { permitMs, detectMs, lingerMs, attemptMs } = world.options.timings
-  return permitMs + detectMs + 3 * (lingerMs + attemptMs)
-}
+/** The time in which agents that are in contact again hear each other, ask the witness, and state the result. */
+const reactionMs = ({ options: { timings } }: World): number => 3 * timings.heartbeatMs + timings.witnessReadMs
+
+/** Reports a violation or counts an exception. */
+type Judgement = () => void
 
 export function checkReset(world: World, node: SimNode, cause: ResetCause, hasHadPermit: boolean): void {
-  if (isResetForVolumes(world, node)) return world.count('outage: a node with open volumes reset itself')
-  checkKilledByReset(world, node, cause, hasHadPermit)
-  const isAwake = world.timeline.nowMs - node.wellSinceMs > settledMs(world)
   if (cause !== 'watchdog' && cause !== 'agent') return
-  if (isAwake && node.stuckUntilMs < world.timeline.nowMs - 5_000) checkOutage(world, node, `reset by its ${cause}`)
+  const exception = resetForVolumes(world, node)
+  if (exception) return allow(world, exception)
+  checkKilledByReset(world, node, cause, hasHadPermit)
+  // A reset follows its cause by the time for a pause and the watchdog's timeout.
+  const { timings, watchdogMs = 0 } = world.options
+  const causedAtMs = world.timeline.nowMs - 2 * (timings.killMs + watchdogMs)
+  if (node.stuckUntilMs < causedAtMs) checkOutage(world, node, `reset by its ${cause}`, causedAtMs)
 }
 
-export const checkPause = (world: World, node: SimNode): void => checkOutage(world, node, 'paused')
+export const checkPause = (world: World, node: SimNode): void => checkOutage(world, node, 'paused', world.timeline.nowMs)
 
-/** P3: nothing happens to a node that has long been in contact with more than half of the votes, itself among them. */
-export function checkOutage(world: World, victim: SimNode, what: string, epoch?: Membership): void {
-  const membership = epoch ?? victim.state?.durable.membership ?? world.genesis
-  // A node may pause before it learns of its fence.
-  if (world.observer.latest && memberOf(world.observer.latest, victim.name)?.standing === 'fenced' && what !== 'fenced') return
+function checkOutage(world: World, victim: SimNode, what: string, causedAtMs: number): void {
+  const { observer, options } = world
+  // A node may pause before it learns of its fence, or while that is being chosen. The fence itself is judged.
+  const isBeingFenced = causedAtMs - (observer.fenceBegunAtMs.get(victim.name) ?? -Infinity) < finishMs(options.timings)
+  if (isBeingFenced || isFencedInTruth(world, victim.index)) return
+  judgeOutage(world, victim, what, victim.state?.durable.membership ?? world.genesis, causedAtMs)?.()
+}
+
+/** The time in which other voters finish or rule out a value that its proposer has abandoned. */
+const finishMs = ({ lingerMs, attemptMs }: Timings): number => 3 * (lingerMs + attemptMs)
+
+export function judgeFence(
+  world: World,
+  victim: SimNode,
+  before: Membership,
+  value: Membership,
+  proposedAtMs: number,
+): Judgement | undefined {
+  const judge = value.cause.kind === 'fence' ? world.nodeByName.get(value.cause.by) : undefined
+  const isConfirmed = confirmationIn(value, value.epoch)?.nodes.includes(victim.name) === true
+  if (!judge || isConfirmed || !isLostInOutage(world, judge, victim)) return judgeOutage(world, victim, 'fenced', before, proposedAtMs)
+  return () => violate(world, 'P3 no self-made outage', `${victim.name} was fenced by ${judge.name}, which had just been cut off itself`)
+}
+
+/**
+ * After a switch restart, the ports return one by one. So a healthy node that was lost together with the judge's own majority has
+ * `detectNodeMs` to return. Up to `detectMs` of that may have passed before the outage was complete.
+ */
+function isLostInOutage(world: World, judge: SimNode, victim: SimNode): boolean {
+  const { detectNodeMs, detectMs, clockRateError } = judge.timings
+  const peer = historyOf(world, judge).peers[victim.index]
+  if (!peer || peer.reachedAtMs > peer.outageAtMs || Math.max(judge.wellSinceMs, victim.wellSinceMs) > peer.togetherAtMs) return false
+  return world.timeline.nowMs - peer.outageAtMs < detectNodeMs / (1 + clockRateError) - detectMs
+}
+
+/** P3: nothing happens to a healthy node that is in contact with more than half of the votes, itself among them. */
+function judgeOutage(world: World, victim: SimNode, what: string, membership: Membership, causedAtMs: number): Judgement | undefined {
   const member = memberOf(membership, victim.name)
-  if (!member || member.standing === 'fenced' || member.incarnation !== victim.incarnation) return
-  const { nowMs } = world.timeline
-  const isSettled = (sinceMs: number): boolean => nowMs - sinceMs >= settledMs(world)
-  if (!isSettled(victim.wellSinceMs)) return
-  const around = groupAround(world, victim, membership, isSettled)
-  if (!around) return
+  if (!member || member.standing === 'fenced' || member.incarnation !== victim.incarnation) return undefined
+  const isSettled = (sinceMs: number): boolean => causedAtMs - sinceMs >= reactionMs(world)
+  const around = isSettled(victim.wellSinceMs) ? groupAround(world, victim, membership, isSettled) : undefined
+  if (!around) return undefined
   const { nodes: group, voters } = around
-  if (!isMajority(votesOf(membership), (voter) => voters.has(voter))) return
-  const exception = exceptions.find(({ holds }) => holds({ world, victim, what, membership, group, voters, isSettled }))
-  if (exception) return world.count(`outage: ${exception.name}`)
+  if (!isMajority(votesOf(membership), (voter) => voters.has(voter))) return undefined
+  const [exception] = limits.find(([, holds]) => holds({ world, victim, what, membership, group, voters, isSettled })) ?? []
+  if (exception) return () => allow(world, exception)
   const names = group.map(({ name }) => name).join(', ')
-  violate(world, 'P3 no self-made outage', `${victim.name} was ${what} while ${names} with a majority had been in contact for long`)
+  return () => violate(world, 'P3 no self-made outage', `${victim.name} was ${what} while ${names} were in contact and had a majority`)
 }
 
 interface Outage {
@@ -91,33 +129,31 @@ const voterOf = (membership: Membership, name: NodeId): VoterKey => {
   return member ? nodeVoter(name, member.incarnation) : (name as string as VoterKey)
 }
 
-/** The sweep prints how often each applied. docs/simulation.md lists them under "Limits of the model". */
-const exceptions: readonly { readonly name: string; readonly holds: (outage: Outage) => boolean }[] = [
-  {
-    name: 'two nodes changed their addresses',
-    holds: ({ group, victim }) => group.some((node) => node !== victim && !knowsAddress(node, victim) && !knowsAddress(victim, node)),
-  },
-  { name: 'the witness chose the other side', holds: isWitnessChoice },
-  {
-    name: 'a new epoch lacked the previous votes',
-    holds: (outage) =>
+const limits: readonly (readonly [Exception, (outage: Outage) => boolean])[] = [
+  [
+    'newAddresses',
+    ({ group, victim }) => group.some((node) => node !== victim && !knowsAddress(node, victim) && !knowsAddress(victim, node)),
+  ],
+  ['witnessChoice', isWitnessChoice],
+  [
+    'formerVotes',
+    (outage) =>
       epochAgeMs(outage) < 2 * outage.world.options.timings.permitMs &&
       !isMajority(votesBeforeOf(outage.membership), (voter) => outage.voters.has(voter)),
-  },
-  {
-    // If the proposer died, the others need one read to learn the epoch, and another for the witness's first ack. A slow witness saves the epoch first.
-    name: 'a new epoch had no acks yet',
-    holds: (outage) =>
-      outage.what === 'paused' && epochAgeMs(outage) < outage.world.options.timings.permitMs / 4 + outage.world.witness.saveMs,
-  },
-  {
-    // A fence cannot excuse itself.
-    name: 'a fence was half chosen',
-    holds: ({ world, what, membership, victim, group, voters }) => what !== 'fenced' && isBlocked(world, membership, victim, group, voters),
-  },
+  ],
+  // If the proposer died, the others need one read to learn the epoch, and another for the witness's first ack. A slow witness saves the epoch first.
+  [
+    'newEpoch',
+    (outage) => outage.what === 'paused' && epochAgeMs(outage) < outage.world.options.timings.permitMs / 4 + outage.world.witness.saveMs,
+  ],
+  // A fence cannot excuse itself.
+  [
+    'halfChosenFence',
+    ({ world, what, membership, victim, group, voters }) => what !== 'fenced' && isBlocked(world, membership, victim, group, voters),
+  ],
 ]
 
-/** Whether a fence of the victim was accepted that the group can neither finish nor rule out (docs/simulation.md, "Limits of the model"). */
+/** Whether a fence of the victim was accepted that the group can neither finish nor rule out. */
 export function isBlocked(
   world: World,
   membership: Membership,

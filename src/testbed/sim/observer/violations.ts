@@ -1,13 +1,23 @@
 /** Records property violations. */
 import type { Property } from '../world/observations.ts'
 import type { World } from '../world/world.ts'
+import { allow } from './exceptions.ts'
 
 /** What a false confirmation may cause (docs/limits.md): VMs run on both sides, and one side's writes are lost. */
 const HARM_OF_A_MISTAKE: ReadonlySet<Property> = new Set<Property>(['P1 single writer', 'P4 no stale start', 'lost-write'])
 
+/** A false confirmation excuses nothing unless an agent has acted on it, and nothing once the cluster is whole again. */
+function isMistakeInForce({ observer, nodes }: World): boolean {
+  const isWrong = (node: string): boolean => observer.wronglyConfirmed.has(node)
+  observer.isMistakeInForce ||=
+    nodes.some(({ state }) => state?.durable.confirmedDeaths.some(({ node }) => isWrong(node))) ||
+    [...observer.chosen.values()].some(({ fenceVotes }) => fenceVotes.some(({ confirmed }) => confirmed?.nodes.some(isWrong)))
+  return observer.isMistakeInForce
+}
+
 export function violate(world: World, property: Property, text: string): void {
   const { violations } = world.observer
-  if (world.observer.isOperatorMistaken && HARM_OF_A_MISTAKE.has(property)) return world.count(`after a false confirmation: ${property}`)
+  if (HARM_OF_A_MISTAKE.has(property) && isMistakeInForce(world)) return allow(world, 'falseConfirmation')
   if (violations.length > 20) return
   violations.push({ property, text, atMs: world.timeline.nowMs })
   world.note(`VIOLATION ${property}: ${text}`)

@@ -8,6 +8,8 @@ import { contains } from '../world/writes.ts'
 import type { Mesh } from '../world/mesh.ts'
 import { readOn } from '../world/volumes.ts'
 import type { Copy, SimNode, World } from '../world/world.ts'
+import { knowsOfGap } from '../world/agent-storage.ts'
+import { allow, type Exception } from './exceptions.ts'
 import { violate } from './violations.ts'
 
 export function isFencedInTruth({ nodes, observer }: World, index: number): boolean {
@@ -26,7 +28,7 @@ export function checkWriters(world: World, vm: number): void {
 }
 
 /** An agent that started while the writer had none does not know that it kept writing, unless it has read the exit on the Node (docs/limits.md). */
-function forgottenExit({ nodes }: World, volume: Mesh, index: number): string | undefined {
+function forgottenExit({ nodes }: World, volume: Mesh, index: number): Exception | undefined {
   const { startedAtMs = 0, state } = nodes[index] ?? {}
   const isRead = ({ name }: SimNode): boolean => {
     const contact = state?.process.contacts.get(name)
@@ -39,7 +41,7 @@ function forgottenExit({ nodes }: World, volume: Mesh, index: number): string | 
     (peer.startedAtMs < peer.exitedAtMs || peer.startedAtMs > startedAtMs)
   const isForgotten =
     !volume.isFreezeMode && volume.sides.some(({ node, head }) => contains(head, volume.binding) && wasAbsent(nodes[node]))
-  return isForgotten ? 'the survivor restarted while the writer had no agent' : undefined
+  return isForgotten ? 'forgottenExit' : undefined
 }
 
 /** @param isOrdered by a failover, and not by Kubernetes itself. */
@@ -47,14 +49,21 @@ export function checkStart(world: World, volume: Mesh, index: number, isOrdered:
   const name = world.nodes[index]?.name
   // A start from an outdated API server has no excuse either.
   const isOurs = isOrdered || world.api.placement[volume.vm] !== index
-  const { head, state, fault = forgottenExit(world, volume, index) } = readOn(volume, index, isOurs, (node) => isFencedInTruth(world, node))
+  const {
+    head,
+    state,
+    from,
+    fault = forgottenExit(world, volume, index),
+  } = readOn(volume, index, isOurs, (node) => isFencedInTruth(world, node))
   // Judge by the content, because DRBD's disk state can be wrong.
   const { acknowledged, binding } = volume
   const missed = world.options.isFreezeMode && !contains(head, acknowledged) ? acknowledged : binding
   // Without a disk it has read nothing yet.
   if (state === 'none' || contains(head, missed)) return
-  if (fault !== undefined) {
-    world.count(`stale start: ${fault}`)
+  // A failover must not use a replica whose agent has recorded the gap.
+  const isKnown = fault === 'hiddenGap' && isOrdered && knowsOfGap(world.nodes[from ?? -1]?.storage, volume.vm)
+  if (fault !== undefined && !isKnown) {
+    allow(world, fault)
     volume.hasWrittenAlone = true
   } else
     violate(

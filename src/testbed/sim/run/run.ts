@@ -6,6 +6,8 @@ import { areConfirmed } from '../node/replicas.ts'
 import { applyFault } from '../faults/faults.ts'
 import { LOST_AMID_CHOICE } from '../faults/services.ts'
 import { datastoreUnrest, isDatastoreStuck } from '../observer/datastore.ts'
+import { isConfirmed } from '../observer/confirmed.ts'
+import { allow } from '../observer/exceptions.ts'
 import { describeCause } from '../observer/epochs.ts'
 import { hasMajority, isRegisterRemembered, isUndecidable } from '../observer/lost.ts'
 import { provedAfterMs } from '../observer/stalls.ts'
@@ -42,7 +44,10 @@ export async function runSchedule(schedule: Schedule, isTracing = false, checkpo
   const unmet: string[] = []
   for (const checkpoint of checkpoints) world.timeline.at(checkpoint.atMs, () => void unmet.push(...checkpoint.unmet(world)))
   let stallMs = 0
-  await world.timeline.runUntil(schedule.untilMs)
+  // A trace and a scenario's checkpoints also need what follows a violation.
+  const isOver = (): boolean => !isTracing && checkpoints.length === 0 && world.observer.violations.length > 0
+  do await world.timeline.runUntil(Math.min(schedule.untilMs, world.timeline.nowMs + 4 * POLL_MS))
+  while (world.timeline.nowMs < schedule.untilMs && !isOver())
   if (world.observer.violations.length === 0 && schedule.isLeftUnrepaired !== true) stallMs = await afterwards(world)
   return {
     violations: world.observer.violations,
@@ -83,7 +88,7 @@ async function afterwards(world: World): Promise<number> {
   // Let stalled agents finish their pending work.
   await world.timeline.runUntil(world.timeline.nowMs + POLL_MS)
   if (!hasMajority(world)) {
-    world.count('majority lost with its disks')
+    allow(world, 'lostVotes')
     return 0
   }
   const isUp = await until(world, rebootMs[1] * 3 + 15_000, 'all nodes boot', () => {
@@ -93,7 +98,7 @@ async function afterwards(world: World): Promise<number> {
   if (isUp === undefined) return 0
   // An operator abandoned one instance and the other was then lost, so only an operator can choose.
   if (world.datastore?.current.isHeld === true) {
-    world.count('datastore left to an operator')
+    allow(world, 'stuckDatastore')
     return 0
   }
   // 30 s with the default times; a witness that was restored must first lose its vote.
@@ -101,7 +106,7 @@ async function afterwards(world: World): Promise<number> {
   if (world.counts.has(LOST_AMID_CHOICE)) {
     await world.timeline.runUntil(world.timeline.nowMs + calmMs)
     if (unrest(world) !== undefined) {
-      world.count('left to an operator')
+      allow(world, 'lostChoice')
       return 0
     }
   }
@@ -116,7 +121,7 @@ async function afterwards(world: World): Promise<number> {
   if (isUndecidable(world)) {
     // The cluster must stay safe while it waits for an operator.
     await world.timeline.runUntil(world.timeline.nowMs + calmMs)
-    world.count('left to an operator')
+    allow(world, 'lostChoice')
     return 0
   }
   const proofMs = watchdogMs === undefined ? 20_000 : provedAfterMs(world, watchdogMs)
@@ -139,6 +144,8 @@ async function afterwards(world: World): Promise<number> {
     // Restarted agents must hear each other's watchdog statements first.
     await world.timeline.runUntil(world.timeline.nowMs + 4 * timings.heartbeatMs)
   } while (notBack(world) !== undefined)
+  world.observer.wronglyConfirmed.clear()
+  world.observer.isMistakeInForce = false
   return world.schedule.finale === undefined ? 0 : loseRoom(world, world.schedule.finale, hasWitness)
 }
 
@@ -192,7 +199,7 @@ function unrest(world: World): string | undefined {
 
 function unexecuted(world: World): string | undefined {
   if (isDatastoreStuck(world)) {
-    world.count('datastore left to an operator')
+    allow(world, 'stuckDatastore')
     return undefined
   }
   const latest = world.observer.latest ?? world.genesis
@@ -211,16 +218,16 @@ function unexecuted(world: World): string | undefined {
   return undefined
 }
 
-/** Some survivor can open it, and its agent does not doubt it. */
-const isFreeElsewhere = ({ api, nodes }: World, volume: Mesh, index: number): boolean =>
-  volume.sides.some(
-    (side) =>
-      side.node !== index &&
-      mayOpenMesh(volume, side.node) &&
-      !api.taints.has(side.node) &&
-      side.part === 'replica' &&
-      waitsForOperator(nodes[side.node]?.storage, volume.vm) === undefined,
+/** Whether some survivor can open it. Its agent may doubt the replica only if that was not confirmed. */
+function isFreeElsewhere(world: World, volume: Mesh, index: number): boolean {
+  const free = volume.sides.filter(
+    ({ node, part }) => node !== index && part === 'replica' && mayOpenMesh(volume, node) && !world.api.taints.has(node),
   )
+  if (free.some((side) => waitsForOperator(world.nodes[side.node]?.storage, volume.vm) === undefined || isConfirmed(world, volume, side)))
+    return true
+  if (free.length > 0) allow(world, 'blockedVm')
+  return false
+}
 
 function notBack(world: World): string | undefined {
   const latest = world.observer.latest ?? world.genesis

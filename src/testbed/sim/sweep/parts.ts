@@ -76,6 +76,15 @@ function countedAs({ counts }: Sweep, heading: string, text: string): readonly s
   return described.length > 0 ? [`${text}: ${described.join(', ')}`] : []
 }
 
+/** One line for each exception of the observer that applied. */
+function exceptionsOf({ counts }: Sweep): readonly string[] {
+  const heading = 'exception '
+  const lines = Object.entries(counts)
+    .filter(([what]) => what.startsWith(heading))
+    .map(([what, times]) => `${thousands(times).padStart(8)}  ${what.slice(heading.length)}`)
+  return lines.length > 0 ? ['schedules in which an exception applied, with its entry in docs/limits.md:', ...lines] : []
+}
+
 function faultsOf({ counts }: Sweep): string {
   const faults = Object.entries(counts).filter(([what]) => what.startsWith('fault ') && what !== 'fault repair')
   return faults.map(([what, times]) => `${what.slice(6)} ${thousands(times)}`).join(', ')
@@ -102,10 +111,7 @@ export function summarise({ commit, total, measuredSeeds, coverage }: Part): rea
     `${count(total, 'failovers')} failovers, ${count(total, 'epochs fence')} fences, ${count(total, 'strikes')} strikes at protocol moments, longest stall after a room's loss ${(total.longestStallMs / 1000).toFixed(1)} s`,
     `faults: ${faultsOf(total)}`,
     ...countedAs(total, 'trouble: ', 'schedules with trouble of an ordinary year'),
-    ...countedAs(total, 'array: ', 'late writes to the array within documented limits'),
-    ...countedAs(total, 'stale start: ', 'stale starts within documented limits'),
-    ...countedAs(total, 'outage: ', 'healthy nodes were fenced, paused or reset because'),
-    ...countedAs(total, 'stands still: ', 'VMs of healthy nodes stood still while'),
+    ...exceptionsOf(total),
     ...(measuredSeeds > 0
       ? [`branches of src/protocol: ${covered} of ${blocks} (${percent(covered, blocks)}), counted in ${measuredSeeds} of them`]
       : []),

@@ -2,6 +2,7 @@
 import type { Boot, KeptReplicas } from '../../../storage/drbd/replicas/kept-replicas.ts'
 import type { Storage } from '../../../storage/drbd/runtime/storage.ts'
 import type { NodeId } from '../../../protocol/ids.ts'
+import { skippedBy } from '../../../storage/drbd/skipped.ts'
 import { resourceName } from './volumes.ts'
 
 export interface AgentStorage {
@@ -15,6 +16,10 @@ export interface AgentStorage {
   /** The result of the latest review. */
   evidence: { readonly connected: readonly NodeId[]; readonly isInSync: boolean; readonly mayDiverge: boolean }
 }
+
+/** Whether the agent has saved that DRBD skipped its replica. */
+export const knowsOfGap = (storage: AgentStorage | undefined, vm: number): boolean =>
+  skippedBy(storage?.file.saved.memory.get(resourceName(vm))).length > 0
 
 /** Why a volume waits for an operator, as the agent of the node says it. */
 export function waitsForOperator(storage: AgentStorage | undefined, vm: number): string | undefined {

@@ -15,8 +15,6 @@ export const newCopy = (vm: number, node: number, state: Copy['state'], nowMs: n
   opensAs: undefined,
   hasErased: false,
   wroteAtMs: -Infinity,
-  stalledSinceMs: Infinity,
-  excuse: undefined,
 })
 
 /** A VM whose I/O is suspended runs, but does not count as writing. */

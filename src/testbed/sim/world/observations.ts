@@ -1,5 +1,6 @@
 /** What the observer has seen so far: the true state of the world, never the agents' opinions. */
 import type { Membership } from '../../../protocol/membership.ts'
+import type { MeshEnd } from './mesh.ts'
 
 export type Property =
   | 'P1 single writer'
@@ -20,10 +21,48 @@ export interface Violation {
   readonly atMs: number
 }
 
+export interface PeerHistory {
+  /** When both nodes had last been healthy and in contact for long enough to hear each other's statements. */
+  togetherAtMs: number
+  /** When a packet of the peer could last arrive. */
+  reachedAtMs: number
+  /** The last moment of an outage that took both the peer and this node's majority. */
+  outageAtMs: number
+}
+
+export interface NodeHistory {
+  /** By node index. */
+  readonly peers: PeerHistory[]
+  /** Since when cut links have kept it from a majority; otherwise Infinity. */
+  cutOffSinceMs: number
+  /** When its kernel last ran while it was not fenced. */
+  unfencedAtMs: number
+  /** Its latest time without a permit. */
+  readonly lapse: { sinceMs: number; untilMs: number }
+  /** The grace period for its open volumes, in one life of its agent. */
+  grace: { readonly life: number; wantedMs: number; sinceMs: number; grantedMs: number }
+}
+
+/** One connection of a replica, in one life of its agent. */
+export interface Confirmation {
+  life: number
+  losses: number
+  /** Since when both agents could report on it; otherwise Infinity. */
+  sinceMs: number
+  confirmedAtMs: number
+  connectedAtMs: number
+}
+
 export interface Observations {
   readonly violations: Violation[]
-  /** An operator has confirmed the death of a node that had power. */
-  isOperatorMistaken?: true
+  /** The nodes that an operator has confirmed dead while they had power. */
+  readonly wronglyConfirmed: Set<string>
+  isMistakeInForce: boolean
+  /** By node index. */
+  readonly history: NodeHistory[]
+  readonly confirmations: WeakMap<MeshEnd, Confirmation>
+  /** By VM: why it should run or may wait, and since when. */
+  readonly stalls: Map<number, { readonly why: string; readonly sinceMs: number }>
   /** Every epoch that anyone ever learned. */
   readonly chosen: Map<number, Membership>
   latest: Membership | undefined
@@ -31,8 +70,12 @@ export interface Observations {
   announcedEpoch: number
   /** When each of them was first learned, by number. */
   readonly chosenAtMs: Map<number, number>
-  /** When a value was first accepted by anyone, by digest. */
-  readonly acceptedAtMs: Map<string, number>
+  /** When a value was last proposed, by digest. */
+  readonly proposedAtMs: Map<string, number>
+  /** A fence is judged when it is first accepted, and the judgement is passed if it is chosen. By digest. */
+  readonly judgements: Map<string, readonly (() => void)[]>
+  /** When a fence of each node was last accepted for the first time. */
+  readonly fenceBegunAtMs: Map<string, number>
   /** Who accepted a value under a ballot, by digest and ballot. */
   readonly acceptedBy: Map<string, Map<string, Set<string>>>
   /** The last fence for which each incarnation has killed. */
@@ -41,11 +84,18 @@ export interface Observations {
 
 export const createObservations = (): Observations => ({
   violations: [],
+  wronglyConfirmed: new Set(),
+  isMistakeInForce: false,
+  history: [],
+  confirmations: new WeakMap(),
+  stalls: new Map(),
   chosen: new Map(),
   latest: undefined,
   announcedEpoch: 0,
   chosenAtMs: new Map(),
-  acceptedAtMs: new Map(),
+  proposedAtMs: new Map(),
+  judgements: new Map(),
+  fenceBegunAtMs: new Map(),
   acceptedBy: new Map(),
   killedFor: new Map(),
 })

@@ -27,8 +27,10 @@ export function findPlace(volume: Mesh, isUsable: (node: number) => boolean): nu
 interface Content {
   readonly head: Write | undefined
   readonly state: string
+  /** The node whose replica it reads. */
+  readonly from: number | undefined
   /** The DRBD limit that explains the missing writes (docs/limits.md). */
-  readonly fault?: string | undefined
+  readonly fault?: 'hiddenGap' | 'lateReplica' | 'cutOffStart' | 'evictedReplica' | undefined
 }
 
 /**
@@ -39,9 +41,10 @@ interface Content {
 export function readOn(volume: Mesh, node: number, isOrdered: boolean, isFenced: (node: number) => boolean): Content {
   const side = meshSideOn(volume, node)
   const feed = side && feedOf(volume, side)
-  // A diskless node reads from any connected replica.
+  // A diskless node reads from any connected replica. A failover has checked that against the fenced ones.
   const isAwaited = ({ head, node: other, isUp }: Mesh['sides'][number]): boolean =>
-    !contains(feed?.head, head) && (feed !== side || (!isUp && !isFenced(other) && contains(head, feed?.head)))
+    !contains(feed?.head, head) &&
+    (feed === side ? !isUp && !isFenced(other) && contains(head, feed?.head) : !isOrdered || !isFenced(other))
   const isFirst = !isOrdered && side !== undefined && !linkedPeers(volume, side).some(({ head }) => contains(head, volume.binding))
   const isEarly = !volume.isFreezeMode && (isFirst || volume.sides.some(isAwaited))
   // No node is lost, so no data gate applies.
@@ -63,18 +66,24 @@ export function readOn(volume: Mesh, node: number, isOrdered: boolean, isFenced:
     endTo(side, other)?.connection !== 'Connected'
   const isCutOff = (!isOrdered || (!volume.isFreezeMode && !volume.hasQuorum)) && volume.sides.some(isUnguarded)
   const excuses = [
-    [hasGap, 'DRBD has hidden a gap'],
-    [isEarly, 'a newer replica was not there yet'],
-    [isCutOff, 'its node was cut off from a good replica, without freeze mode'],
-    [isWithoutNewer, 'LINSTOR has given up the newest replica'],
+    [hasGap, 'hiddenGap'],
+    [isEarly, 'lateReplica'],
+    [isCutOff, 'cutOffStart'],
+    [isWithoutNewer, 'evictedReplica'],
   ] as const
-  return { head: feed?.head, state: feed?.disk ?? 'none', fault: excuses.find(([isSo]) => isSo)?.[1] }
+  return { head: feed?.head, state: feed?.disk ?? 'none', from: feed?.node, fault: excuses.find(([isSo]) => isSo)?.[1] }
 }
 
-/** An operator who forces an epoch vouches that the survivors have the newest data. */
-export function giveUp(volume: Mesh): void {
-  volume.binding = volume.shared
+/**
+ * An operator who forces an epoch vouches that the survivors have the newest data.
+ * @returns whether that gives up writes which only the lost nodes have.
+ */
+export function giveUp(volume: Mesh, isLost: (node: number) => boolean): boolean {
+  if (!volume.sides.some(({ node }) => isLost(node))) return false
   volume.aloneWrites = []
+  if (volume.sides.some(({ node, head }) => !isLost(node) && contains(head, volume.binding))) return false
+  volume.binding = volume.shared
+  return true
 }
 
 /** Why its replicas are not in sync; undefined if they are. */

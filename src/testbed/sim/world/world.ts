@@ -89,6 +89,8 @@ export interface SimNode {
   exitedInBoot?: number | undefined
   /** When its agent last exited and left its workloads running, in true time. */
   exitedAtMs?: number
+  /** When its agent last began to exit, in true time. */
+  announcedExitAtMs?: number
   /** Orders statements, so that an overtaken one is ignored (docs/wire-format.md). */
   sentCount: number
   readonly heardOf: Map<number, { readonly life: number; readonly order: number }>
@@ -147,10 +149,6 @@ export interface Copy {
   hasErased: boolean
   /** When a write was last acknowledged to it, true ms. */
   wroteAtMs: number
-  /** Since when it has been stalled without an excuse; otherwise Infinity. */
-  stalledSinceMs: number
-  /** The last excuse for a stall. */
-  excuse: string | undefined
 }
 
 /** What the API server holds. */

@@ -1,0 +1,70 @@
+/** Whether the agents had every chance to confirm that a replica is the newest (docs/protocol/freeze-mode.md). */
+import { memberOf } from '../../../protocol/membership.ts'
+import { endTo, linkedPeer, type Mesh, type MeshEnd, type MeshSide } from '../world/mesh.ts'
+import type { Confirmation } from '../world/observations.ts'
+import { hasNewestOn } from '../world/volumes.ts'
+import type { SimNode, World } from '../world/world.ts'
+import { areTogether, historyOf } from './history.ts'
+
+/** A report may rest on a reading of 5 s ago, and is repeated every 2 s. */
+const CONFIRMED_AFTER_MS = 8_000
+/** A run begins with confirmed replicas, but the first reports have yet to arrive. */
+const FIRST_REPORT_MS = 1_500
+/** Without freeze mode, the agents accept 10 s in which the peer may have written alone. Clocks and acks use up the difference. */
+const ALONE_MS = 8_000
+
+export function recordConfirmations(world: World): void {
+  const { nowMs } = world.timeline
+  const latest = world.observer.latest ?? world.genesis
+  for (const volume of world.volumes)
+    for (const side of volume.sides) {
+      const node = world.nodes[side.node]
+      if (!node || side.part !== 'replica') continue
+      const isIntact = side.isUp && side.disk === 'UpToDate' && side.head === side.claim && !side.isGapHidden
+      const isTrusted = isIntact && node.guard !== 'kill' && memberOf(latest, node.name)?.standing === 'voting'
+      for (const end of side.ends) {
+        const known = confirmationOf(world, node, end)
+        const isConnected = end.connection === 'Connected'
+        if (isConnected) known.connectedAtMs = nowMs
+        if (!isTrusted || known.life !== node.life || (isConnected && known.losses !== end.losses))
+          Object.assign(known, { life: node.life, losses: end.losses, sinceMs: Infinity, confirmedAtMs: -Infinity })
+        else known.sinceMs = isReported(world, volume, side, end) ? Math.min(known.sinceMs, nowMs) : Infinity
+        if (nowMs - known.sinceMs >= CONFIRMED_AFTER_MS) known.confirmedAtMs = nowMs
+      }
+    }
+}
+
+function confirmationOf({ observer, timeline }: World, { life }: SimNode, end: MeshEnd): Confirmation {
+  const known = observer.confirmations.get(end)
+  if (known) return known
+  const sinceMs = timeline.nowMs < FIRST_REPORT_MS ? FIRST_REPORT_MS - CONFIRMED_AFTER_MS : Infinity
+  const fresh = { life, losses: end.losses, sinceMs, confirmedAtMs: -Infinity, connectedAtMs: -Infinity }
+  observer.confirmations.set(end, fresh)
+  return fresh
+}
+
+/** Both ends of the connection work, and so do their agents. */
+function isReported(world: World, volume: Mesh, side: MeshSide, end: MeshEnd): boolean {
+  const peer = linkedPeer(volume, side, end)
+  const [node, other] = [world.nodes[side.node], world.nodes[end.peer]]
+  if (!peer || !node || !other || endTo(peer, side.node)?.isSkipped === true) return false
+  // An agent cannot match reports to a peer that DRBD knows by another name.
+  if (world.options.storage?.peerNames?.[other.name] !== undefined) return false
+  return Math.max(node.stuckReadsUntilMs, other.stuckReadsUntilMs) <= world.timeline.nowMs && areTogether(world, node, other, 0)
+}
+
+/** Whether this replica has the newest data, and each peer confirmed that until about the loss of their connection. */
+export function isConfirmed(world: World, volume: Mesh, side: MeshSide): boolean {
+  const isWhole = side.ends.length === volume.sides.length - 1 && volume.evictedHead === undefined
+  if (side.part !== 'replica' || !isWhole || !hasNewestOn(volume, new Set([side.node]))) return false
+  const isFrozen = volume.sides.every(({ ends }) => ends.every(({ isLocked }) => isLocked))
+  return side.ends.every((end) => {
+    const known = world.observer.confirmations.get(end)
+    const peer = world.nodes[end.peer]
+    if (!known || !peer || !(known.connectedAtMs - known.confirmedAtMs <= world.options.timings.detectMs)) return false
+    if (isFrozen || end.connection === 'Connected') return true
+    // A voter that has restarted no longer knows its last ack.
+    const isRemembered = world.nodes.every((node) => node === peer || node.startedAtMs < known.confirmedAtMs)
+    return isRemembered && historyOf(world, peer).unfencedAtMs - known.connectedAtMs <= ALONE_MS
+  })
+}
