@@ -132,7 +132,37 @@ export const ruleMutations = [
   ...caughtBy('src/storage/drbd/memory.test', 'storage/drbd/memory.ts#whileAway', {
     'before.isVouched ||': '',
     '|| before.hasFollowed === true': '',
+    'before.losses ?? 0': 'before.losses ?? Infinity',
   }),
+  ...caughtBy('src/storage/drbd/memory.test', 'storage/drbd/memory.ts#whileConnected', {
+    'known.losses ?? -1': 'known.losses ?? Infinity',
+  }),
+  ...caughtBy('src/storage/drbd/memory.test', 'storage/drbd/memory.ts#noticedByPeer', { 'hasMissedOne || ': '' }),
+  ...caughtBy('src/storage/drbd/doubt.test', 'storage/drbd/doubt.ts#behindUntilMs', {
+    '+ LONGEST_SHUTDOWN_MS': '+ Infinity',
+    'absent.every(isKnownBehind)': 'absent.some(isKnownBehind)',
+  }),
+  ...caughtBy('src/storage/drbd/replicas/freeze-statements', 'storage/drbd/replicas/freeze-statements.ts#isOfLastConnection', {
+    'isIdentified || ': '',
+    ' && losses === memory.peerLosses': '',
+  }),
+  ...caughtBy('src/protocol/cut-off', 'protocol/cut-off.ts', {
+    'isOwnRoomSplit && ': '',
+    'lead < 0': 'true',
+    'Math.min(agoMs, memory.startedAgoMs)': 'agoMs',
+    'nowMs - seenAtMs < timings.detectNodeMs': 'false',
+  }),
+  ...caughtBy('src/protocol/shutdown', 'protocol/shutdown.ts#awaitedReturns', {
+    'isLastVoter || ': '',
+    ' || statement?.isLeaving !== false': '',
+  }),
+  ...caughtBy('src/containment/cgroup.test', 'containment/cgroup.ts#cgroupGrip', { "freeze.trim() === '1'": 'false' }),
+  ...caughtBy('src/agent/guard/long-grace', 'agent/guard/long-grace.ts#watchLongGrace', {
+    'mayRelease && evictionMs': 'evictionMs',
+    'evictionMs >= LONG_GRACE_MS': 'true',
+    'isFreezeMode && isAllowed': 'isAllowed',
+  }),
+  ...caughtBy('test/contract/witness-dns', 'witness/last-address.ts#createLastAddress', { 'readAddress(file, host)': 'undefined' }),
   ...caughtBy('src/storage/drbd/version', 'storage/drbd/version.ts#judgeVersion', { "isBefore(version, '9.1.7')": 'false' }),
   ...caughtBy('src/storage/longhorn/judge', 'storage/longhorn/judge.ts#noteModes', { 'dataIds.get(name) ??': '' }),
   ...caughtBy('src/storage/network-fence/closed-storage.proof', 'storage/network-fence/ceph-namespaces.ts#cephNamespaceProblem', {

@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { quietView, readingOf, remembered } from '../../../test/support/survivor-views.ts'
+import { doubtAboutData } from './doubt.ts'
 import { type PeerStatement, remember, type ReplicaMemory } from './memory.ts'
 import type { Connection, Resource } from './model.ts'
 import { parseShow } from './show.ts'
@@ -147,6 +148,31 @@ describe('without freeze mode a fact has a time', () => {
     // It may have been resynced from a third replica that is away.
     const third = connections.map((one) => ({ ...one, peer: 'a2', peerNodeId: 2 }))
     expect(lostAt(560_000, { resource: { ...resource, connections: [...connections, ...third] }, reportedBehindAtMs }).kind).toBe('blocked')
+  })
+
+  test.each([
+    ['Outdated', 'done'],
+    ['DUnknown', 'blocked'],
+  ] as const)('an Outdated peer could have caught up from a second fenced replica, unless that is behind too (%s)', (state, kind) => {
+    const connections = (['Outdated', state] as const).flatMap((peerDiskState, index) =>
+      lostPeer.connections.map((one) => ({
+        ...one,
+        peer: `b${index + 1}`,
+        peerNodeId: index + 1,
+        volumes: one.volumes.map((volume) => ({ ...volume, peerDiskState })),
+      })),
+    )
+    const view = {
+      ...quietView({ ...lostPeer, connections }, undefined),
+      fenced: new Set(['b1', 'b2']),
+      memory: remembered(['b1', 'b2'], { lostAtMs: 0 }),
+      lastAcks: new Map([
+        ['b1', { atMs: 25_000, isWhole: true }],
+        ['b2', { atMs: 0, isWhole: true }],
+      ]),
+      reportedBehindAtMs: new Map([['b1', 25_000]]),
+    }
+    expect(doubtAboutData(view, ['b1', 'b2'])?.kind ?? 'done').toBe(kind)
   })
 
   test('while no voter has stated when it acked the peer last, that is waited for', () => {

@@ -91,10 +91,11 @@ const LONGEST_SHUTDOWN_MS = 30_000
  * Until when the peer is known to have been unable to write. A node that shuts down in order outdates its replica, and may keep its permit
  * for long afterwards. DRBD lets nobody write to that replica alone. Both ends must agree, because an operator can force it to be Primary.
  * Even then the last report says nothing about the time before it, and an agent reports the same after a boot. So it counts only for as long
- * as a shutdown takes.
+ * as a shutdown takes. Every other absent replica must be behind too, or the peer could have caught up from it and written again.
  */
 function behindUntilMs(view: SurvivorView, peer: string): number {
-  const isBehind = view.resource.connections.some((one) => one.peer === peer && isKnownBehind(one)) && areOthersThere(view)
+  const absent = view.resource.connections.filter((one) => one.connectionState !== 'Connected' && !isDisklessPeer(one))
+  const isBehind = absent.some((one) => one.peer === peer) && absent.every(isKnownBehind) && areOthersThere(view)
   const reportedAtMs = (isBehind ? view.reportedBehindAtMs.get(peer) : undefined) ?? -Infinity
   return Math.min(reportedAtMs, (view.memory.get(peer)?.lostAtMs ?? -Infinity) + LONGEST_SHUTDOWN_MS)
 }

@@ -61,6 +61,34 @@ describe('memory', () => {
     expect(readings.reduce(remember, new Map()).get('node-b1')?.isVouched).toBe(isVouched)
   })
 
+  describe('after a restart of the agent while the peer is away', () => {
+    const healthy = recorded('healthy.status-9.22.txt')
+    const away = (change: Partial<Connection> = {}) => withConnections(healthy, { connectionState: 'Connecting', losses: 1, ...change })
+    const stating = (isConnected: boolean, receivedAtMs: number) => ({
+      statementOf: () => ({ isConnected, isUpToDate: isConnected, receivedAtMs }),
+    })
+    // The counters belong to a process, and are not saved.
+    const saved = new Map([
+      ['node-b1', { wasUpToDate: true, isVouched: true, lostAtMs: 0, connectedAtMs: undefined, hasPeerNoticed: false, isClient: false }],
+    ])
+
+    test.each([
+      ['the first connection since', { losses: 1, lossesAtConnect: 1 }, true],
+      ['the second, if no reading saw the first', { losses: 4, lossesAtConnect: 4, lossesAtFormerConnect: 1 }, false],
+    ])('a report at once confirms %s: %j gives %s', (_, counters, isVouched) => {
+      const readings = [
+        readingOf(away(), 1_000, stating(false, 900)),
+        readingOf(withConnections(healthy, counters), 2_000, stating(true, 1_500)),
+      ]
+      expect(readings.reduce(remember, saved).get('node-b1')?.isVouched).toBe(isVouched)
+    })
+
+    test('the saved confirmation ends with a connection that no reading saw', () => {
+      const after = [away(), away({ losses: 4, lossesAtConnect: 1 })].map((resource) => remember(saved, readingOf(resource, 1_000)))
+      expect(after.map((memory) => memory.get('node-b1')?.isVouched)).toEqual([true, false])
+    })
+  })
+
   test.each([
     ['a higher loss counter', [{ losses: 4, isUpToDate: true }], true],
     ['a higher counter, and that the replica is skipped', [{ losses: 4, isUpToDate: false }], false],

@@ -158,9 +158,9 @@ function whileConnected(known: PeerMemory, peer: string, { resource, readAtMs, m
 }
 
 function whileAway(before: PeerMemory, peer: string, { resource, readAtMs, statementOf }: Reading): PeerMemory {
-  // The peer's confirmation does not cover a later connection that no reading saw.
+  // The peer's confirmation does not cover a later connection that no reading saw. A new process counts from zero.
   const { lossesAtConnect = 0 } = resource.connections.find((one) => one.peer === peer) ?? {}
-  const isUnseen = (before.isVouched || before.hasFollowed === true) && lossesAtConnect > (before.losses ?? Infinity)
+  const isUnseen = (before.isVouched || before.hasFollowed === true) && lossesAtConnect > (before.losses ?? 0)
   const unconfirmed = isUnseen ? { ...before, isVouched: false, hasFollowed: false } : before
   const known =
     before.peerLosses !== undefined && lossesAtConnect > (before.losses ?? Infinity)

@@ -10,7 +10,7 @@ import { meshSideOn } from '../world/mesh.ts'
 import { runMeshCommand } from '../world/mesh-changes.ts'
 import { vmOfResource } from '../world/volumes.ts'
 import { type AgentProcess, ignore } from './adapters.ts'
-import { readDrbd } from './drbd-reading.ts'
+import { connectsSoFar, readDrbd } from './drbd-reading.ts'
 
 export interface SimulatedDrbd extends Drbd {
   /** Reads the state, unless drbdsetup hangs. */
@@ -28,10 +28,11 @@ const UNREAD: DrbdSnapshot = { kind: 'unknown', reason: 'not read yet' }
 export function simulatedDrbd(agent: AgentProcess): SimulatedDrbd {
   const { world, node, nowMs, after, sleep } = agent
   const listeners = new Set<(snapshot: DrbdSnapshot) => void>()
+  const earlier = connectsSoFar(world, node)
   let current = UNREAD
   const isHanging = (): boolean => node.stuckReadsUntilMs > world.timeline.nowMs
   const read = (before = current): DrbdSnapshot => {
-    if (!isHanging()) current = readDrbd(world, node, before, nowMs())
+    if (!isHanging()) current = readDrbd(world, node, before, nowMs(), earlier)
     return current
   }
   const execute = async (command: DrbdCommand): Promise<Executed> => {

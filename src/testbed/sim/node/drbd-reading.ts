@@ -9,8 +9,22 @@ import type { SimNode, World } from '../world/world.ts'
 /** Options are read less often than the status, so the two may disagree. */
 const SHOW_EVERY_MS = 2_000
 
+const lossesAtConnectOf = ({ losses, connection }: MeshEnd): number => losses - (connection === 'Connected' ? 0 : 1)
+
+/** The connections that came before the present process. Its counters do not know them. */
+export function connectsSoFar({ volumes }: World, { index }: SimNode): ReadonlyMap<MeshEnd, number> {
+  const ends = volumes.flatMap((mesh) => meshSideOn(mesh, index)?.ends ?? [])
+  return new Map(ends.map((end) => [end, lossesAtConnectOf(end)]))
+}
+
 /** @param before the previous reading, whose options are reused for a while */
-export function readDrbd(world: World, node: SimNode, before: DrbdSnapshot, nowMs: number): DrbdSnapshot {
+export function readDrbd(
+  world: World,
+  node: SimNode,
+  before: DrbdSnapshot,
+  nowMs: number,
+  earlier?: ReadonlyMap<MeshEnd, number>,
+): DrbdSnapshot {
   const up = world.volumes.flatMap((mesh) => {
     const side = meshSideOn(mesh, node.index)
     return side?.isUp ? [{ mesh, side }] : []
@@ -24,7 +38,7 @@ export function readDrbd(world: World, node: SimNode, before: DrbdSnapshot, nowM
   return {
     kind: 'known',
     readAtMs: nowMs,
-    resources: up.map(({ mesh, side }) => resourceOf(world, mesh, side)),
+    resources: up.map(({ mesh, side }) => resourceOf(world, mesh, side, earlier)),
     shownAtMs: options.shownAtMs,
     shown: options.shown,
     usermodeHelper: world.options.storage?.withHelper?.includes(node.name) === true ? '/sbin/drbdadm' : 'disabled',
@@ -38,7 +52,7 @@ const nameOf = ({ nodes, options }: World, index: number): string => {
   return options.storage?.peerNames?.[name] ?? name
 }
 
-function resourceOf(world: World, mesh: Mesh, side: MeshSide): Resource {
+function resourceOf(world: World, mesh: Mesh, side: MeshSide, earlier: ReadonlyMap<MeshEnd, number> | undefined): Resource {
   const isClient = side.part !== 'replica'
   const diskState = side.isAsking && side.disk === 'UpToDate' ? 'Consistent' : side.disk
   const isQuorate = hasQuorum(mesh, side)
@@ -49,11 +63,11 @@ function resourceOf(world: World, mesh: Mesh, side: MeshSide): Resource {
     forceIoFailures: false,
     resyncs: side.resyncs,
     volumes: [{ volume: 0, minor: 1000 + mesh.vm, diskState, isClient, hasQuorum: isQuorate, upperPending: undefined }],
-    connections: side.ends.map((end) => connectionOf(world, mesh, side, end)),
+    connections: side.ends.map((end) => connectionOf(world, mesh, side, end, earlier?.get(end))),
   }
 }
 
-function connectionOf(world: World, mesh: Mesh, side: MeshSide, end: MeshEnd): Connection {
+function connectionOf(world: World, mesh: Mesh, side: MeshSide, end: MeshEnd, earlier: number | undefined): Connection {
   const peer = meshSideOn(mesh, end.peer)
   // Until this kernel notices, it shows what it heard last.
   const seen = end.connection === 'Connected' ? peer : undefined
@@ -66,7 +80,7 @@ function connectionOf(world: World, mesh: Mesh, side: MeshSide, end: MeshEnd): C
     peerNodeId: end.peer,
     connectionState: end.connection,
     losses: end.losses,
-    lossesAtConnect: end.losses - (end.connection === 'Connected' ? 0 : 1),
+    lossesAtConnect: lossesAtConnectOf(end) === earlier ? 0 : lossesAtConnectOf(end),
     resyncs: end.peerResyncs,
     peerRole: seen ? (linkedPeer(mesh, side, end)?.isPrimary ? 'Primary' : 'Secondary') : 'Unknown',
     volumes: [
