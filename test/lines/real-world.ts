@@ -36,7 +36,6 @@ export async function openRealWorld(cluster?: ClusterKind): Promise<World> {
       hasKubeVirt,
       timings: {
         leaseMs: 3_000,
-        statusMs: 2_000,
         podStartMs: 200,
         podStopMs: 200,
         attachMs: 100,

@@ -117,7 +117,8 @@ export const startFakeNodes = async (
   { client, keeper }: { readonly client: ApiClient; readonly keeper: ProcessKeeper },
   { rooms, hasKubeVirt = false, timings, hostVolumes, lab }: FakeNodesOptions,
 ): Promise<FakeNodes> => {
-  const times = { ...defaultNodeTimes, ...defaultAttacherTimes, ...defaultHostTimes, ...timings }
+  // With the kubelet's default, every start would wait up to 10 s for a status report.
+  const times = { ...defaultNodeTimes, statusMs: 500, ...defaultAttacherTimes, ...defaultHostTimes, ...timings }
   const logFile = join(keeper.directory, 'logs', 'fake-nodes.log')
   const report = (who: string, line: string): void => appendFileSync(logFile, `${new Date().toISOString()} ${who}: ${line}\n`)
   const timing = { clock: systemClock, timeFactor: stretched(1), report }

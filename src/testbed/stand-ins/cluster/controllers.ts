@@ -24,11 +24,12 @@ const starters = {
   'taint-eviction': startTaintEviction,
   'volume-binder': startVolumeBinder,
   'attach-detach': startAttachDetach,
-  'external-attacher': (context: ClusterContext) => startExternalAttacher({ ...context, api: storeApi(context.store) }, CSI_DRIVER),
+  'external-attacher': (context: ClusterContext, hosts: readonly NodeHost[]) =>
+    startExternalAttacher({ ...context, hosts, api: storeApi(context.store) }, CSI_DRIVER),
   'owner-gc': startOwnerGc,
   workloads: startWorkloads,
   'virt-controller': startVirtController,
-} as const satisfies Readonly<Record<string, (context: ClusterContext) => Stop>>
+} as const satisfies Readonly<Record<string, (context: ClusterContext, hosts: readonly NodeHost[]) => Stop>>
 
 export type ControllerName = keyof typeof starters
 const controllerNames = Object.keys(starters) as readonly ControllerName[]
@@ -74,7 +75,7 @@ export function startCluster(options: ClusterOptions): Cluster {
       running.delete(name)
     },
     startController(name) {
-      if (!running.has(name)) running.set(name, starters[name](context))
+      if (!running.has(name)) running.set(name, starters[name](context, hosts))
     },
     stop() {
       for (const kubelet of kubelets.values()) kubelet.stop()

@@ -34,6 +34,15 @@ describe('a node', () => {
     expect(node.status?.allocatable?.['cpu']).toBe('32')
   })
 
+  test('starts a pod only after its periodic status has reported the volume as in use', async () => {
+    const host = bed.host('b1')
+    const startsAtReport = new Promise((resolve) => {
+      bed.store.onChange(() => read(bed.store, 'nodes', undefined, 'b1')?.status?.volumesInUse && resolve(host.started.length))
+    })
+    expect(await startsAtReport).toBe(0)
+    await eventually('vm runs', runsOn('b1'))
+  })
+
   test('renews its lease while it has power and the API, and not otherwise', async () => {
     const first = await eventually('a lease', () => lease('b1'))
     await eventually('it is renewed', () => lease('b1') !== first)

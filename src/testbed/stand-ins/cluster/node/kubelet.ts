@@ -114,7 +114,6 @@ export function startKubelet(context: NodeContext, host: NodeHost, ordinal: numb
     hasApi,
     nextPodAddress: () => `10.244.${ordinal}.${podAddresses++}`,
     lookAgain: (uid, afterMs) => (afterMs === 0 ? queue.add(uid) : queue.addAfter(uid, afterMs)),
-    volumesChanged: reporter.reportIfChanged,
   }
   const queue = createWorkQueue(context, `kubelet ${host.name}`, async (uid) => syncPod(worker, uid))
   const follower = createHostFollower(worker, reporter, virtHandler)

@@ -41,7 +41,7 @@ export interface Labels {
 export interface NodeTimes {
   /** kubelet renews its Lease: a quarter of 40 s. */
   readonly leaseMs: number
-  /** kubelet looks whether its node's status changed. */
+  /** `nodeStatusUpdateFrequency`: the kubelet reports changes of its status, such as the volumes in use, only at this interval. */
   readonly statusMs: number
   /** Sandbox, images, mounts: between the volumes' attachment and the processes. */
   readonly podStartMs: number

@@ -36,7 +36,6 @@ export interface NodeReporter {
   readonly address: string
   /** Rejects when the API refuses it. */
   register(): Promise<void>
-  readonly reportIfChanged: () => void
   stop(): void
 }
 
@@ -133,7 +132,8 @@ export function createNodeReporter(
     const state = JSON.stringify([inUse, host.bootId])
     const isDue = clock.nowMs() - reportedAtMs >= STATUS_REPORT_MS * context.timeFactor
     const node = read(api, 'nodes', undefined, host.name)
-    if (!isForced && (node === undefined || (!isDue && state === reported && isReady(node)))) return
+    const isListed = inUse.every((name) => node?.status?.volumesInUse?.includes(name))
+    if (!isForced && (node === undefined || (!isDue && state === reported && isListed && isReady(node)))) return
     reported = state
     reportedAtMs = clock.nowMs()
     await writeStatus(context, host, address, inUse)
@@ -152,7 +152,6 @@ export function createNodeReporter(
       await report(true)
       await renew()
     },
-    reportIfChanged,
     stop: stopAll(every(context, times.leaseMs, attempt('lease', renew), 25), every(context, times.statusMs, reportIfChanged, 25)),
   }
 }

@@ -55,7 +55,6 @@ export interface PodWorker {
   readonly nextPodAddress: () => string
   /** After so many ms of the real components' time. */
   readonly lookAgain: (uid: string, afterMs: number) => void
-  readonly volumesChanged: () => void
 }
 
 const currentPod = ({ context, host, locals }: PodWorker, uid: string): Pod | undefined => {
@@ -71,10 +70,7 @@ export async function syncPod(worker: PodWorker, uid: string): Promise<void> {
   const pod = currentPod(worker, uid)
   if (pod === undefined || isPodFinal(pod)) {
     if (isRunning) void stopPod(worker, uid, local, undefined)
-    else if (local.activity === 'none') {
-      worker.locals.delete(uid)
-      worker.volumesChanged()
-    }
+    else if (local.activity === 'none') worker.locals.delete(uid)
   } else if (isTerminating(pod)) {
     if (local.activity === 'none' && !local.isRemoved) void stopPod(worker, uid, local, pod)
   } else if (isRunning) {
@@ -125,10 +121,9 @@ function startPod(worker: PodWorker, pod: Pod, local: LocalPod): void {
   const volumes = csiVolumesOf(context.api, pod)
   // Volumes count as in use before they are attached, so a node that dies now may have written to them.
   local.volumes = volumes.map(uniqueVolumeName)
-  worker.volumesChanged()
-  const attached = new Set((read(context.api, 'nodes', undefined, host.name)?.status?.volumesAttached ?? []).map(({ name }) => name))
-  // Retried at the node's next change.
-  if (!local.volumes.every((name) => attached.has(name))) return
+  const { volumesAttached = [], volumesInUse = [] } = read(context.api, 'nodes', undefined, host.name)?.status ?? {}
+  // A volume is mounted only after the next periodic status has reported it as in use. Retried at the node's next change.
+  if (!local.volumes.every((name) => volumesInUse.includes(name) && volumesAttached.some((one) => one.name === name))) return
   if (!local.isStartDue) {
     local.isStartDue = true
     return worker.lookAgain(uid, context.times.podStartMs)
@@ -185,7 +180,6 @@ async function stopPod(worker: PodWorker, uid: string, local: LocalPod, pod: Pod
   } finally {
     local.activity = 'none'
     worker.lookAgain(uid, 10)
-    worker.volumesChanged()
   }
 }
 
@@ -207,7 +201,6 @@ async function reportFailed(worker: PodWorker, pod: Pod, local: LocalPod): Promi
   await worker.context.api.amend('pods', locationOf(pod), (failed) => {
     if (!isPodFinal(failed)) failed.status = endedStatus(failed, 'Failed', timestamp(worker.context))
   })
-  worker.volumesChanged()
 }
 
 const reportTo =
