@@ -129,19 +129,23 @@ export function encodePacket(packet: Packet, receiver: NodeId, key: Key, payload
   let at = HEADER
   for (const name of names) at += bytes.write(name, at)
   bytes.set(payload, at)
-  bytes.set(
-    createHmac('sha256', key.secret)
-      .update(whole.subarray(0, before + end))
-      .digest(),
-    end,
-  )
+  writeMac(key, whole.subarray(0, before + end), bytes, end)
   return { isWhole: true, bytes }
 }
 
-function macOf(key: Key, receiver: NodeId, signed: Buffer): Buffer {
-  const before = Buffer.allocUnsafe(sizeOfReceiver(receiver))
-  writeReceiver(before, receiver)
-  return createHmac('sha256', key.secret).update(before).update(signed).digest()
+/** The digest is taken as text. As a Buffer it gets memory outside the heap, which costs half as much again as the HMAC itself. */
+function writeMac(key: Key, signed: Buffer, into: Buffer, at: number): void {
+  into.write(createHmac('sha256', key.secret).update(signed).digest('binary'), at, 'latin1')
+}
+
+function macOf(key: Key, receiver: NodeId, packet: Buffer): Buffer {
+  const before = sizeOfReceiver(receiver)
+  const end = before + packet.length
+  const whole = Buffer.allocUnsafe(end + MAC)
+  writeReceiver(whole.subarray(0, before), receiver)
+  whole.set(packet, before)
+  writeMac(key, whole.subarray(0, end), whole, end)
+  return whole.subarray(end)
 }
 
 export const keyIdOf = (packet: Buffer): number => packet.readUInt32BE(4)

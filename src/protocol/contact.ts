@@ -213,24 +213,22 @@ export function rankOf(state: State, membership: Membership, nowMs: number): num
  * run is chosen only if all are, so that its record never replaces a real failover. `besides` excludes one node, to find the successor.
  */
 export function coordinator(state: State, nowMs: number, besides?: NodeId): NodeId | undefined {
-  const membership = state.durable.membership
-  if (!membership) return undefined
-  const candidates = membership.members.filter(
-    ({ node, standing }) =>
-      standing !== 'fenced' &&
-      node !== besides &&
-      isHeard(state, node, nowMs) &&
-      (node === state.self.node ? !isLeaving(state) : !hasStatedLeaving(state, node)),
-  )
-  const acting = candidates.filter(
-    ({ node }) => !(node === state.self.node ? state.brakes.isDryRun : contactOf(state, node).statement?.isDryRun === true),
-  )
-  const inContact = acting.length > 0 ? acting : candidates
-  const reaching = inContact.filter(({ node }) =>
-    node === state.self.node ? state.process.isApiReachable : contactOf(state, node).statement?.isApiReachable === true,
-  )
-  // A node that was just un-fenced may still lack the permit that it needs to execute a fence.
-  return (reaching.find(({ standing }) => standing === 'voting') ?? reaching[0] ?? inContact[0])?.node
+  let best: { readonly node: NodeId; readonly rank: number } | undefined
+  for (const { node, standing } of state.durable.membership?.members ?? []) {
+    const isSelf = node === state.self.node
+    if (standing === 'fenced' || node === besides || !isHeard(state, node, nowMs)) continue
+    if (isSelf ? isLeaving(state) : hasStatedLeaving(state, node)) continue
+    const statement = isSelf ? undefined : contactOf(state, node).statement
+    const isActing = !(isSelf ? state.brakes.isDryRun : statement?.isDryRun === true)
+    const isReaching = isSelf ? state.process.isApiReachable : statement?.isApiReachable === true
+    // A node that was just un-fenced may still lack the permit that it needs to execute a fence.
+    const isReady = isReaching && standing === 'voting'
+    // This runs several times a second, and the first member is almost always the answer.
+    if (isActing && isReady) return node
+    const rank = (isActing ? 4 : 0) + (isReaching ? 2 : 0) + (isReady ? 1 : 0)
+    if (best === undefined || rank > best.rank) best = { node, rank }
+  }
+  return best?.node
 }
 
 export function isMember(membership: Membership, node: NodeId, incarnation: string | undefined): boolean {
