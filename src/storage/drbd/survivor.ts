@@ -74,7 +74,7 @@ function planTakeover(view: SurvivorView, connections: readonly Connection[], lo
   if (unproved !== undefined) {
     return {
       kind: 'wait',
-      reason: `${unproved} did not state freeze mode shortly before DRBD lost it, because the mode was off or its agent was already down: waiting for another proof that it has stopped`,
+      reason: `${unproved} was not known to be in freeze mode when DRBD lost it: waiting for another proof that it has stopped`,
     }
   }
   const blocking = resource.connections.find((connection) => isMissingReplica(view, connection))

@@ -20,14 +20,17 @@ interface Stated {
   /** In which it was said; else under the membership before. */
   readonly inEpoch?: number
   readonly memory?: Partial<PeerMemory>
+  /** Of the connection to b1. */
+  readonly steadySinceMs?: number
 }
 
 /** Each peer said right before it was lost that it has freeze mode towards both nodes of room A, unless another end is given. */
 function learned(kept: EpochsOfPeers, now: Membership, before: Membership | undefined, stated: Stated = {}): EpochsOfPeers {
-  const { entries = [end('a1'), end('a2')], inEpoch = before?.epoch ?? 0, memory } = stated
+  const { entries = [end('a1'), end('a2')], inEpoch = before?.epoch ?? 0, memory, steadySinceMs = Infinity } = stated
   const report = { entries, epoch: epoch(inEpoch), receivedAtMs: 100_000 }
   return keepStatements(kept, now, before, {
     self,
+    steadySinceMs: (_, peer) => (peer === 'b1' ? steadySinceMs : undefined),
     lastReport: ({ incarnation }): CompleteReport => ({ incarnation, ...report }),
     memoryOf: () => ({ ...wellRemembered, lostAtMs: 100_000, ...memory }),
   })
@@ -84,6 +87,13 @@ describe('a statement of freeze mode', () => {
     const count = (losses: number, formerPeerLosses: number) =>
       counted(learned(noStatements, fence, first, { entries: [{ ...end('a2'), losses }], memory: { ...memory, formerPeerLosses } }), fence)
     expect([count(3, 0), count(2, 0), count(3, 3)]).toEqual([['b1', 'b2'], [], []])
+  })
+
+  test('may be a minute old if the connection has been steady since, as when the agent hung long before its node was reset', () => {
+    const count = (steadySinceMs: number, memory: Partial<PeerMemory> = {}) =>
+      counted(learned(noStatements, fence, first, { steadySinceMs, memory: { lostAtMs: 132_000, ...memory } }), fence)
+    expect([count(100_000), count(100_001), count(0, { connectedAtMs: 100_001 })]).toEqual([['b1'], [], []])
+    expect([count(0, { lostAtMs: 160_000 }), count(0, { lostAtMs: 160_001 })]).toEqual([['b1'], []])
   })
 
   test('does not count for a peer that was fenced anew while this node knew of one fence only', () => {

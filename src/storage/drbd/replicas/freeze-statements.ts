@@ -1,6 +1,6 @@
 /** Which fenced peers are known to have had freeze mode when they were lost, so that cutting them off is proof enough (docs/protocol/freeze-mode.md). Pure. */
 import { type PeerMemory, wasFrozenBeforeBoot } from '../memory.ts'
-import type { CompleteReport } from '../../../evidence/storage-report.ts'
+import type { CompleteReport, StorageEntry } from '../../../evidence/storage-report.ts'
 import type { NodeId } from '../../../protocol/ids.ts'
 import { fencedNodes, type Member, memberOf, type Membership } from '../../../protocol/membership.ts'
 import type { EpochsOfPeers } from './kept-replicas.ts'
@@ -9,11 +9,15 @@ import { excludesTakeover } from './blackout.ts'
 
 /** A peer that said nothing for so long before the connection was lost may have been changed in that time. */
 const OLDEST_STATEMENT_MS = 10_000
+/** The same while this node saw no sign of a change. It covers a watchdog of 30 s and a `ping-int` of 15 s. */
+const OLDEST_STEADY_STATEMENT_MS = 60_000
 
 export interface StatementFacts {
   /** The resources that `memoryOf` knows. */
   readonly resources?: readonly string[]
   readonly self: NodeId
+  /** See steady-connections.ts. Undefined if the connection is not steady. */
+  readonly steadySinceMs?: (resource: string, peer: NodeId) => number | undefined
   /** The last report of a peer, whatever the epoch in which it was made. */
   readonly lastReport: (peer: Member) => CompleteReport | undefined
   readonly memoryOf: (resource: string, peer: string) => PeerMemory | undefined
@@ -55,16 +59,24 @@ export function keepStatements(kept: EpochsOfPeers, now: Membership, before: Mem
     }
     // Epoch 0 fences nobody.
     if (ownFence !== 0 && report.epoch <= ownFence) continue
-    for (const { resource, peer: end, hasFreezeMode, losses } of report.entries)
-      if (hasFreezeMode && end === facts.self && isOfLastConnection(report, losses, facts.memoryOf(resource, peer.node))) keep(resource)
+    for (const entry of report.entries)
+      if (entry.hasFreezeMode && entry.peer === facts.self && isOfLastConnection(report, entry, peer.node, facts)) keep(entry.resource)
   }
   return next
 }
 
-/** Whether the statement is recent, and concerns the connection that was lost. */
-function isOfLastConnection({ receivedAtMs }: CompleteReport, losses: number | undefined, memory: PeerMemory | undefined): boolean {
+/** Whether the statement concerns the connection that was lost, and still held at that time. */
+function isOfLastConnection(
+  { receivedAtMs }: CompleteReport,
+  { resource, losses }: StorageEntry,
+  peer: NodeId,
+  facts: StatementFacts,
+): boolean {
+  const memory = facts.memoryOf(resource, peer)
   if (memory === undefined) return true
-  const isRecent = memory.lostAtMs === undefined || receivedAtMs >= memory.lostAtMs - OLDEST_STATEMENT_MS
+  const isSteady = receivedAtMs >= (facts.steadySinceMs?.(resource, peer) ?? Infinity)
+  const oldestMs = isSteady ? OLDEST_STEADY_STATEMENT_MS : OLDEST_STATEMENT_MS
+  const isRecent = memory.lostAtMs === undefined || receivedAtMs >= memory.lostAtMs - oldestMs
   // The peer may report a new connection before this node has read it.
   const isIdentified = losses !== undefined && losses === memory.peerLosses && losses > (memory.formerPeerLosses ?? Infinity)
   return isRecent && (isIdentified || receivedAtMs >= (memory.connectedAtMs ?? -Infinity))

@@ -96,6 +96,17 @@ describe('the storage proof', () => {
     )
   })
 
+  test('gives the reason of the survivor that has not confirmed it', () => {
+    const notes = [{ resource: 'pvc-1', text: 'b1 was not known to be in freeze mode' }]
+    const a1 = nodeId('a1')
+    const known = facts(
+      [end('b1', { isCutByForce: false })],
+      {},
+      new Map([[a1, { incarnation: lifeOf(a1), epoch: membership.epoch, notes }]]),
+    )
+    expect(refusal(storageProof(known, ['pvc-1']))).toContain('(a1: b1 was not known to be in freeze mode)')
+  })
+
   test('does not ask that a fenced node be cut off that is known to have stopped: it may follow again', () => {
     const known = facts([end('b1'), end('b2', { isCutByForce: false, isConnected: true })])
     expect(storageProof({ ...known, isStopped: (node) => node === 'b2' }, ['pvc-1']).isProved).toBe(true)

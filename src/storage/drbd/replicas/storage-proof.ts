@@ -60,7 +60,7 @@ export function storageProof(facts: StorageFacts, resources: readonly string[]):
     if (open)
       return {
         isProved: false,
-        reason: `${open.node} has not confirmed that ${resource} is frozen on ${open.entry.peer}: it is not disconnected yet, freeze mode was off, or the agent on ${open.entry.peer} stopped long before DRBD lost that node`,
+        reason: `${open.node} has not confirmed that ${resource} is frozen on ${open.entry.peer}${notesOn(facts, resource)}`,
       }
   }
   return { isProved: true }

@@ -14,16 +14,17 @@ import type { Received } from '../../../evidence/transport.ts'
 import type { FreezeJudgement } from '../freeze-mode.ts'
 import type { Log } from '../../../observe/log.ts'
 import type { NodeId } from '../../../protocol/ids.ts'
-import type { Member, Membership } from '../../../protocol/membership.ts'
+import type { Membership } from '../../../protocol/membership.ts'
 import type { State } from '../../../protocol/state.ts'
 import type { KeptReplicas } from '../replicas/kept-replicas.ts'
-import { isCurrent, keepStatements, wasFenced } from '../replicas/freeze-statements.ts'
+import { isCurrent, keepStatements, type StatementFacts, wasFenced } from '../replicas/freeze-statements.ts'
 import { afterReading, mayTrustReplicas, withoutLostDisks } from '../replicas/kept.ts'
 import { createMemory, type Memory } from './memory.ts'
 import type { PlanFacts } from '../replicas/views.ts'
 import { awaitedResources, freshSnapshot, replicasIn } from '../replicas/own-replicas.ts'
 import { judgementOf } from '../replicas/judgement.ts'
 import { afterAcks } from '../replicas/settled.ts'
+import { NOTHING_STEADY, type Steady, steadyAfter } from '../replicas/steady-connections.ts'
 import { isNewReport, NO_STATEMENTS, peerStatements, reportedBy } from '../replicas/reports.ts'
 
 export interface KnowledgeOptions {
@@ -60,6 +61,24 @@ export interface Knowledge {
 
 export const knownOf = (snapshot: DrbdSnapshot): KnownDrbd | undefined => (snapshot.kind === 'known' ? snapshot : undefined)
 
+interface StatementSources {
+  readonly reports: StorageReports
+  readonly lastReports: ReadonlyMap<NodeId, CompleteReport>
+  readonly steady: Steady
+  readonly kept: KeptReplicas
+}
+
+const statementLookups = ({ reports, lastReports, steady, kept }: StatementSources): Omit<StatementFacts, 'self'> => ({
+  lastReport: ({ node, incarnation }) => {
+    const report = lastReports.get(node)
+    return report?.incarnation === incarnation ? report : undefined
+  },
+  memoryOf: (resource, peer) => kept.memory.get(resource)?.get(peer),
+  // A later report from an epoch that is over grants nothing, but may have withdrawn the statement.
+  steadySinceMs: (resource, peer) =>
+    reports.complete.get(peer) === lastReports.get(peer) ? steady.sinceMs.get(resource)?.get(peer) : undefined,
+})
+
 export function createKnowledge({ drbd, configuration, nowMs, state, store, kept, log }: KnowledgeOptions): Knowledge {
   const { readEveryMs, staleReads } = configuration
   const memory = createMemory(kept, store, log)
@@ -71,6 +90,7 @@ export function createKnowledge({ drbd, configuration, nowMs, state, store, kept
   const lastReports = new Map<NodeId, CompleteReport>()
   let learnedAtMs = nowMs()
   let firstReadAtMs = Infinity
+  let steady = NOTHING_STEADY
   const membership = (): Membership | undefined => state().durable.membership
   return {
     drbd,
@@ -94,18 +114,15 @@ export function createKnowledge({ drbd, configuration, nowMs, state, store, kept
     takeMembership: (now, before) => {
       learnedAtMs = nowMs()
       if (wasFenced(state().self.node, now, before)) lastReports.clear()
-      const lastReport = ({ node, incarnation }: Member): CompleteReport | undefined => {
-        const report = lastReports.get(node)
-        return report?.incarnation === incarnation ? report : undefined
-      }
-      const memoryOf = (resource: string, peer: string) => memory.current().memory.get(resource)?.get(peer)
-      const facts = { self: state().self.node, lastReport, memoryOf, resources: remembered }
+      const known = statementLookups({ reports, lastReports, steady, kept: memory.current() })
+      const facts = { ...known, self: state().self.node, resources: remembered }
       void memory.change({ stated: keepStatements(memory.current().stated, now, before, facts) })
     },
     rememberReading: () => {
       const snapshot = knownOf(drbd.snapshot())
       if (!snapshot) return
       firstReadAtMs = Math.min(firstReadAtMs, snapshot.readAtMs)
+      steady = steadyAfter(steady, snapshot)
       const now = membership()
       const mayTrust = mayTrustReplicas(state())
       const statementsOf = now ? peerStatements(lastReports, now, state().self.node, nowMs()) : NO_STATEMENTS

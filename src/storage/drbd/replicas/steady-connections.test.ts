@@ -1,0 +1,32 @@
+import { expect, test } from 'vitest'
+import { snapshotOf } from '../../../../test/support/drbd-node.ts'
+import type { KnownDrbd } from '../drbdsetup.ts'
+import type { Connection, Resource } from '../model.ts'
+import { NOTHING_STEADY, steadyAfter } from './steady-connections.ts'
+
+function reading(connectionState: string, peerDiskState: string, ...unlocked: readonly string[]): KnownDrbd {
+  const volumes = [{ volume: 0, peerDiskState, replicationState: connectionState === 'Connected' ? 'Established' : 'Off' }]
+  const connection = { peer: 'b1', peerNodeId: 1, connectionState, volumes } as unknown as Connection
+  return snapshotOf({ name: 'pvc-1', connections: [connection] } as unknown as Resource, ...unlocked)
+}
+const [well, lost] = [reading('Connected', 'UpToDate'), reading('Connecting', 'DUnknown')]
+
+test.each([
+  ['nothing changed until the loss', [well, well, lost, lost], 0],
+  ['freeze mode was off for a while', [well, reading('Connected', 'UpToDate', 'b1'), well, lost], 2_000],
+  ['freeze mode is found off after the loss', [well, lost, reading('Connecting', 'DUnknown', 'b1'), lost], undefined],
+  ['the disk of the peer failed', [well, reading('Connected', 'Diskless'), lost], undefined],
+  ['the options could not be read', [well, { ...well, shown: [] }, well], 2_000],
+  ['the peer was never connected', [lost, lost], undefined],
+])('since when a connection is steady, if %s', (_, readings, sinceMs) => {
+  const steady = readings.reduce((before, one, index) => steadyAfter(before, { ...one, readAtMs: 1_000 * index }), NOTHING_STEADY)
+  expect(steady.sinceMs.get('pvc-1')?.get('b1')).toBe(sinceMs)
+})
+
+test('time without readings is not steady', () => {
+  const after = (gapMs: number) =>
+    steadyAfter(steadyAfter(NOTHING_STEADY, well), { ...lost, readAtMs: gapMs })
+      .sinceMs.get('pvc-1')
+      ?.get('b1')
+  expect([after(5_000), after(5_001)]).toEqual([0, undefined])
+})
