@@ -93,7 +93,7 @@ function failedChecks(facts: UnfenceFacts): readonly FailedCheck[] {
     fail(
       'storage',
       `DRBD ${firstNames(apart.map(({ name }) => name))} not connected to the survivors, so its replicas may be stale`,
-      'if drbdsetup status on the node does not list them, wait for its LINSTOR satellite or read its log; otherwise repair the storage network. If LINSTOR has evicted the node: linstor node restore NODE',
+      'if drbdsetup status on the node does not list them, wait for its LINSTOR satellite or read its log; otherwise repair the storage network, or see docs/linstor.md, "Fenced and returning nodes". If LINSTOR has evicted the node: linstor node restore NODE',
     )
   const storage = storageProblem(report)
   if (storage !== undefined) fail('storage', storage, 'check drbdsetup status on the node')

@@ -124,8 +124,8 @@ function byText(volumes: readonly Volume[], textsOf: (volume: Volume) => readonl
   return [...Map.groupBy(entries, ({ text }) => text)].map(([text, group]) => `volume ${group.map(({ name }) => name).join(', ')}: ${text}`)
 }
 
-/** A peer's statement of freeze mode counts for 10 s, and DRBD needs up to 2 s to notice the reset. */
-const MAX_WATCHDOG_FOR_FREEZE_PROOF_MS = 8_000
+/** A peer's statement of freeze mode counts for a minute, and DRBD needs up to 15 s to notice the reset. */
+const MAX_WATCHDOG_FOR_FREEZE_PROOF_MS = 45_000
 
 /** A node whose agent has hung writes on until its reset. Its DRBD options may change meanwhile, and no agent would report that. */
 const costOfWatchdog = ({ storage: { volumes }, state: { process } }: AgentFacts): string =>
