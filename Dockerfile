@@ -7,8 +7,8 @@
 #   --build-arg DEBIAN_MIRROR=...               a URL that has debian/ and debian-security/
 #   --build-arg NPM_CONFIG_REGISTRY=...         your npm registry
 #   --secret id=ca,src=FILE                     certificates to trust during the build (PEM)
-ARG BASE_IMAGE=debian:bookworm-slim
-ARG NODE_IMAGE=node:24-bookworm-slim
+ARG BASE_IMAGE=debian:trixie-slim
+ARG NODE_IMAGE=node:24-trixie-slim
 
 FROM ${NODE_IMAGE} AS build
 ARG DEBIAN_MIRROR
