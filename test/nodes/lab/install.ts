@@ -5,6 +5,7 @@ import { defaultTimings } from '../../../src/protocol/timings.ts'
 import { root } from '../../pod/image/inputs.ts'
 import { allBlocks } from '../../support/page-blocks.ts'
 import { stretched } from '../../support/timing.ts'
+import { PREVIOUS_CHECKOUT } from '../build/previous-release.ts'
 import type { Lab } from './real-nodes.ts'
 
 const PAGE = 'docs/install.md'
@@ -25,9 +26,9 @@ const config = {
   },
 }
 
-function blockWith(part: string): string {
-  const block = allBlocks(PAGE, readFileSync(join(root, PAGE), 'utf8')).find(({ text }) => text.includes(part))
-  if (block === undefined) throw new Error(`${PAGE} has no block with "${part}"`)
+export function blockWith(part: string, page = PAGE): string {
+  const block = allBlocks(page, readFileSync(join(root, page), 'utf8')).find(({ text }) => text.includes(part))
+  if (block === undefined) throw new Error(`${page} has no block with "${part}"`)
   return block.text
 }
 
@@ -45,12 +46,15 @@ async function addWitness({ cluster, workstation: { folder, type } }: Lab): Prom
 /** Repeats the page's command for arming, with further arguments. */
 export const upgradeWith = ({ workstation }: Lab, more: string): Promise<string> => workstation.type(`${blockWith('helm upgrade')} ${more}`)
 
-/** The nodes already have the image, so the push to a registry is left out. */
+/** The nodes already have the image, so the push to a registry is left out. With a previous release, its chart is installed. */
 export async function installByPage(lab: Lab): Promise<void> {
   const { folder, type } = lab.workstation
   const step = async (part: string, more = ''): Promise<void> => {
     lab.print(`  ${part}`)
-    appendFileSync(join(lab.cluster.keeper.directory, 'logs/install.log'), `$ ${part}\n${await type(`${blockWith(part)} ${more}`)}\n`)
+    const command = PREVIOUS_CHECKOUT
+      ? blockWith(part).replace(/roomfence-chart-\S+/, `${PREVIOUS_CHECKOUT}/deploy/chart`)
+      : blockWith(part)
+    appendFileSync(join(lab.cluster.keeper.directory, 'logs/install.log'), `$ ${part}\n${await type(`${command} ${more}`)}\n`)
   }
   writeFileSync(join(folder, 'nodes.json'), JSON.stringify({ config }))
   await step('npm install --global')

@@ -68,3 +68,8 @@ export const toWitness = filtered('witness', 'input', `tcp dport ${WITNESS_PORT}
 const refusedApi = (match: string): Link => filtered('api', 'input', `${match} tcp dport ${API_PORT} reject with tcp reset`)
 export const toApiServer = (room: string): Link => refusedApi(`iifname ${room}`)
 export const podsToApiServer = (room: string): Link => refusedApi(`iifname ${room} ip daddr ${HOST}`)
+
+export const switchPort = (node: string): Link => ({
+  cut: () => ip(`link set port-${node} nomaster`),
+  heal: () => ip(`link set port-${node} master room-${node.slice(0, 1)}`),
+})

@@ -18,16 +18,17 @@ const PIRAEUS_DEFAULTS = {
   'DrbdOptions/Resource/on-no-quorum': 'suspend-io',
   'DrbdOptions/AutoEvictAllowEviction': 'false',
 }
+/** A busy connection keeps its former interval, so this is set before the volumes connect. */
+const FAST_PING = { 'DrbdOptions/Net/ping-int': '1' }
 /** As in docs/linstor.md. */
 export const FREEZE_MODE = {
   'DrbdOptions/Net/fencing': 'resource-and-stonith',
-  'DrbdOptions/Net/ping-int': '1',
   'DrbdOptions/Resource/quorum': 'off',
 }
 
 /** Reads the path, or posts the body to it. */
-async function linstor<T = unknown>(path: string, body?: unknown): Promise<T> {
-  const post = body === undefined ? {} : { method: 'POST', body: JSON.stringify(body), headers: { 'content-type': 'application/json' } }
+async function linstor<T = unknown>(path: string, body?: unknown, method = 'POST'): Promise<T> {
+  const post = body === undefined ? {} : { method, body: JSON.stringify(body), headers: { 'content-type': 'application/json' } }
   const answer = await fetch(`${LINSTOR_URL}/v1/${path}`, { ...post, signal: AbortSignal.timeout(180_000) })
   if (!answer.ok) throw new Error(`LINSTOR answers ${answer.status} to ${path}: ${await answer.text()}`)
   return (await answer.json()) as T
@@ -36,8 +37,16 @@ async function linstor<T = unknown>(path: string, body?: unknown): Promise<T> {
 export const setProperties = (properties: Readonly<Record<string, string>>): Promise<unknown> =>
   linstor('controller/properties', { override_props: properties })
 
+/** The remedy of docs/linstor.md for a replica that DRBD refuses after a cut during a live migration. */
+export async function whileTwoPrimariesAllowed(resource: string, work: () => Promise<unknown>): Promise<void> {
+  const option = 'DrbdOptions/Net/allow-two-primaries'
+  await linstor(`resource-definitions/${resource}`, { override_props: { [option]: 'yes' } }, 'PUT')
+  await work()
+  await linstor(`resource-definitions/${resource}`, { delete_props: [option] }, 'PUT')
+}
+
 /** Runs a command in the satellite's container, which has drbd-utils. */
-const inSatellite = ({ shell }: Machine, command: string): Promise<string> =>
+export const inSatellite = ({ shell }: Machine, command: string): Promise<string> =>
   shell(`nsenter --mount --target "$(pgrep --exact java)" ${command}`)
 
 export const areOnline = async (): Promise<boolean> =>
@@ -51,7 +60,7 @@ export async function isInSync(machine: Machine): Promise<boolean> {
 /** @param isZoned whether the group has `replicasOnDifferent`. Without it, LINSTOR adds a tie-breaker if there is a third node. */
 export async function createVolumes(lab: Lab, images: readonly SharedDisk[], isZoned: boolean): Promise<void> {
   await lab.until('LINSTOR answers', areOnline)
-  await setProperties(PIRAEUS_DEFAULTS)
+  await setProperties({ ...PIRAEUS_DEFAULTS, ...(isZoned && FAST_PING) })
   for (const { name, room, address } of lab.machines) {
     cpSync(CSI_PROGRAMS, join(lab.cluster.keeper.directory, name, 'shared/csi'), { recursive: true, dereference: true })
     const net = { name: 'default', address, satellite_port: 3366, satellite_encryption_type: 'PLAIN' }
