@@ -1,7 +1,7 @@
 /** Predicts which VMs cannot migrate to a set of nodes. Pure. */
 import { capacityAfterLoss, fitText } from '../failover/brakes/capacity.ts'
 import type { CountedPod } from '../failover/brakes/placement.ts'
-import { fullName } from '../failover/fence/names.ts'
+import { FENCED_TAINT_KEY, fullName } from '../failover/fence/names.ts'
 import type { Guest, Host, Site } from './cluster.ts'
 
 const CORDON_TAINT = 'node.kubernetes.io/unschedulable'
@@ -28,9 +28,15 @@ function processorLabels({ hasHostModel, launcher }: Guest, source: Host | undef
   ]
 }
 
-function ownObstacle({ refusal }: Guest, processor: readonly string[], targets: readonly Host[]): string | undefined {
+function ownObstacle(
+  { refusal }: Guest,
+  processor: readonly string[],
+  targets: readonly Host[],
+  fenced: ReadonlySet<string>,
+): string | undefined {
   if (refusal !== '') return `it cannot migrate: ${refusal}`
   if (targets.length === 0) return 'there is no uncordoned node to migrate to'
+  if (targets.every(({ name }) => fenced.has(name))) return 'all other nodes are fenced or in maintenance: see kubectl roomfence status'
   const [fewest = []] = targets
     .map(({ labels }) => processor.filter((key) => labels[key] !== 'true'))
     .toSorted((a, b) => a.length - b.length)
@@ -46,11 +52,12 @@ function asTarget(pod: CountedPod, processor: readonly string[]): CountedPod {
 /** Why each of `guests` cannot move to one of `targets`, by its uid. The targets are taken to be uncordoned. */
 export function obstaclesOf({ hosts, usage }: Site, guests: readonly Guest[], targets: readonly Host[]): ReadonlyMap<string, string> {
   const obstacles = new Map<string, string>()
+  const fenced = new Set(usage.nodes.flatMap(({ name, taints }) => (taints.some(({ key }) => key === FENCED_TAINT_KEY) ? [name] : [])))
   const moving = new Map<string, { readonly uid: string; readonly processor: readonly string[] }>()
   for (const guest of guests) {
     const source = hosts.find(({ name }) => name === guest.node)
     const processor = processorLabels(guest, source)
-    const obstacle = ownObstacle(guest, processor, targets)
+    const obstacle = ownObstacle(guest, processor, targets, fenced)
     if (obstacle !== undefined) obstacles.set(guest.uid, obstacle)
     else if (guest.launcher) moving.set(fullName({ ...guest, name: guest.launcher.name }), { uid: guest.uid, processor })
   }

@@ -99,3 +99,13 @@ test('fails if the scheduler would preempt a VM in the surviving room', async ()
   expect(result.obstacles).toMatchObject([{ reason: expect.stringContaining(`surviving room: ${DEMO_NAMESPACE}/victim`) as string }])
   expect(drillExitCode(result)).toBe(1)
 })
+
+test('does not list a finished pod as starting elsewhere', async () => {
+  const { metadata } = bed.store.create('pods', {
+    metadata: { name: 'done', namespace: DEMO_NAMESPACE },
+    spec: { nodeName: 'b2', containers: [{ name: 'main' }], restartPolicy: 'Never' },
+    status: { phase: 'Succeeded' },
+  })
+  const { moves } = await drill('b', optionsOf())
+  expect(moves.flatMap(({ workloads }) => workloads)).toEqual([`${metadata.namespace}/one`])
+})

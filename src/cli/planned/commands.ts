@@ -82,6 +82,7 @@ function addCheckReboot(program: Command): void {
   program
     .command('check-reboot')
     .description('succeed only if this node can be rebooted now without stalling a VM elsewhere or costing the majority')
+    .usage('<node> [options]')
     .argument('<node>')
     .addOption(configOption())
     .addOption(outputOption())

@@ -2,6 +2,7 @@
 import { expect, onTestFinished, test } from 'vitest'
 import { eventually } from '../../../test/support/cluster-testbed.ts'
 import { createFailoverBed } from '../../../test/support/failover-bed.ts'
+import { FENCED_TAINT_KEY } from '../../failover/fence/names.ts'
 import { textAt } from '../../kubernetes/reading.ts'
 import type { MemberStatus } from '../../migration/home.ts'
 import { createVm, type DemoVm } from '../../testbed/stand-ins/cluster/fixtures.ts'
@@ -107,4 +108,11 @@ test('VMs that would not fit, or whose processor the other room lacks, are named
     site.bed.store.create('pods', { metadata: { namespace: 'vms', name: `large-${nodeName}` }, spec: { nodeName, containers } })
   expect(await site.evacuate()).toBe(1)
   expect(site.printed()).toContain('would not fit: no other node has enough free memory')
+})
+
+test('says so if all other nodes are fenced or in maintenance', async () => {
+  const site = await siteWith({ db: {} })
+  for (const node of ['a1', 'a2']) site.bed.taint(node, 'NoSchedule', FENCED_TAINT_KEY)
+  expect(await site.evacuate({ dryRun: true })).toBe(1)
+  expect(site.printed()).toContain('all other nodes are fenced or in maintenance')
 })

@@ -121,14 +121,13 @@ export async function noteHome(client: KubeClient, { namespace, name, hasVm }: V
   })
 }
 
-export const resultTable = (results: readonly Result[]): readonly string[] =>
-  results.length === 0
-    ? []
-    : [
-        '',
-        ...inColumns([['VM', 'FROM', 'RUNS ON', 'RESULT'], ...results.map(({ vm, from, node, text }) => [vm, from, node || '-', text])]),
-        '',
-      ]
+export function resultTable(results: readonly Result[]): readonly string[] {
+  if (results.length === 0) return []
+  const rows = results.map(({ vm, from, node, text }) => [vm, from, node || '-', text])
+  const gone = results.filter(({ kind }) => kind === 'gone').map(({ vm }) => vm)
+  const warning = `warning: these VMs stopped or restarted before they had moved: ${gone.join(', ')}. See kubectl get vmis -A`
+  return ['', ...inColumns([['VM', 'FROM', 'RUNS ON', 'RESULT'], ...rows]), '', ...(gone.length === 0 ? [] : [warning])]
+}
 
 /** The exit code for these results (docs/operations.md, "Exit codes"). */
 export const migrationExitCode = (results: readonly Result[]): 0 | 1 | 3 =>

@@ -12,7 +12,7 @@ export function rebalanceText({ vms }: Homecoming): string {
   return [
     ...inColumns([['VM', 'RUNS ON', 'HOME', 'WAITS FOR'], ...rows]),
     '',
-    `${vms.filter(canGo).length} of ${vms.length} can go home now. To migrate them, run this on a workstation: roomfence rebalance --apply`,
+    `${vms.filter(canGo).length} of ${vms.length} can go home now.${vms.some(canGo) ? ' To migrate them, run this on a workstation: roomfence rebalance --apply' : ''}`,
     '',
   ].join('\n')
 }

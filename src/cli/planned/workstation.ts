@@ -22,6 +22,8 @@ export interface WorkstationOptions {
 
 const LOOK_EVERY_MS = 1_000
 const PLUGIN_WITHIN_MS = 60_000
+/** The exit code by which a shell knows Ctrl-C. */
+const INTERRUPTED = 130
 
 export async function withMigrationRun(options: WorkstationOptions, work: (run: MigrationRun) => Promise<number>): Promise<number> {
   const { kubeconfig = defaultKubeconfig(), context, roomLabel, wait } = options
@@ -29,6 +31,10 @@ export async function withMigrationRun(options: WorkstationOptions, work: (run: 
     throw new Error(`there is no kubeconfig at ${kubeconfig}. Run this command on a workstation where kubectl works, or use --kubeconfig.`)
   const client = createKubeClient({ credentials: kubeconfigCredentials(kubeconfig, context) })
   const print = (line: string): void => void process.stdout.write(`${printable(line)}\n`)
+  process.once('SIGINT', () => {
+    print('Interrupted. Cordons stay, and migrations that have started continue. To go on, run this command again.')
+    process.exit(INTERRUPTED)
+  })
   try {
     return await work({ client, roomLabel, print, untilMs: performance.now() + wait * 1_000, lookEveryMs: LOOK_EVERY_MS })
   } finally {

@@ -103,11 +103,15 @@ export function forecast(input: ForecastInput): Forecast {
     return verdict && !isFinal(record.phaseBefore) ? [{ record, verdict, stop: stopOf(record, verdict, input) }] : []
   })
   const stopped = new Set(vms.flatMap(({ verdict, stop }) => (stop ? [verdict.pod.uid] : [])))
+  // Nothing starts in the place of these.
+  const ended = new Set(
+    plan.verdicts.flatMap(({ pod, classified }) => (classified.isFinished || classified.podClass === 'migration-target' ? [pod.uid] : [])),
+  )
   const first = new Set(deletesOf(early).map(({ step }) => step.pod.uid))
   // Even a storage proof takes a moment, in which the pods without a proof are deleted.
   const turnOf = ({ step }: ReturnType<typeof deletesOf>[number]): number => (step.proof === 'none' ? 0 : first.has(step.pod.uid) ? 1 : 2)
   const deletes = deletesOf(plan)
-    .filter(({ step }) => !stopped.has(step.pod.uid))
+    .filter(({ step }) => !stopped.has(step.pod.uid) && !ended.has(step.pod.uid))
     .sort((a, b) => turnOf(a) - turnOf(b))
   const capacity = countInOrder(
     deletes.map(({ step }) => fullName(step.pod)),

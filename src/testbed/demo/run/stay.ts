@@ -1,6 +1,6 @@
 /** `--stay`: keeps the cluster running for kubectl and the CLI, with keys that inject faults. */
 import { spawn } from 'node:child_process'
-import { mkdirSync, renameSync, symlinkSync, writeFileSync } from 'node:fs'
+import { mkdirSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Controls, runCommand } from './controls.ts'
 import { KUBECONFIG } from './setup.ts'
@@ -161,7 +161,15 @@ exec ${program.map((word) => `'${word}'`).join(' ')} "$@"
 `,
     { mode: 0o755 },
   )
-  symlinkSync('roomfence', join(folder, 'kubectl-roomfence'))
+  // The real plugin adds the Kubernetes user's name in the same way.
+  const plugin = `#!/bin/sh
+case "$* " in
+  *' --by '* | *' --by='*) ;;
+  confirm-* | unfence* | suspend* | resume* | raise-* | maintenance* | end-* | use-* | release-* | drill*--for-real*) set -- "$@" --by admin ;;
+esac
+exec '${folder}/roomfence' "$@"
+`
+  writeFileSync(join(folder, 'kubectl-roomfence'), plugin, { mode: 0o755 })
 }
 
 interface StatusPage {

@@ -2,6 +2,7 @@
  * How virt-handler ends a live migration. No memory is copied: the guest's process stops on the source, and one for the same instance
  * then starts in the target pod. The pause between them is therefore a property of this stand-in, and not of KubeVirt.
  */
+import pRetry from 'p-retry'
 import { csiVolumesOf, isPodFinal, locationOf, type MigrationState, type Pod, type VirtualMachineInstance } from '../objects.ts'
 import { timestamp } from '../work-queue.ts'
 import type { NodeContext } from './node-api.ts'
@@ -11,6 +12,7 @@ import { endedStatus } from './pod-status.ts'
 /** On an instance: how many ms its migrations take, or `fail`. Without it they never end, so that a test can interrupt one. */
 export const MIGRATION_ANNOTATION = 'demo.roomfence.io/migration-ms'
 export const MIGRATION_FAILURE = 'the connection to the target was lost'
+const UNTIL_DEMOTED = { retries: 20, minTimeout: 200, factor: 1, unref: true }
 
 export interface MigratingNode {
   readonly context: NodeContext
@@ -60,7 +62,11 @@ export async function takeOver(node: MigratingNode, vmi: VirtualMachineInstance,
       return
     }
     const volumes = csiVolumesOf(kubeletApi, target).map(({ spec }) => spec.csi?.volumeHandle ?? '')
-    await host.startPod({ uid, namespace, name, volumes, vm: { name: vmi.metadata.name, vmiUid: vmi.metadata.uid } })
+    // In a real migration both nodes are Primary. The stand-in for DRBD allows only one, so the target waits for the source's demotion.
+    await pRetry(
+      () => host.startPod({ uid, namespace, name, volumes, vm: { name: vmi.metadata.name, vmiUid: vmi.metadata.uid } }),
+      UNTIL_DEMOTED,
+    )
     await changeState(node, vmi, { completed: true })
   })
 }
