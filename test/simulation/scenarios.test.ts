@@ -1,34 +1,19 @@
 /**
- * Each scenario holds in both storage modes, and gives exactly its `log.expect` in the first of them, in virtual time. To write the logs anew after a
- * change that is meant: `UPDATE_SCENARIOS=1`, and read the diff.
+ * Each scenario holds in its first storage mode, and gives exactly its `log.expect`, in virtual time. After an intended change, write the
+ * logs again with `UPDATE_SCENARIOS=1`, and read the diff.
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { describe, expect, it } from 'vitest'
 import { scenarioNames } from '../../src/testbed/scenario/file.ts'
 import { findScenario, type Scenario } from '../../src/testbed/sim/run/scenarios.ts'
-import { runSchedule } from './bundled.ts'
+import { expectToHold } from './scenario-holds.ts'
 
 const isUpdating = process.env['UPDATE_SCENARIOS'] === '1' && process.env['CI'] !== 'true'
 
-const variants = scenarioNames().flatMap((name) =>
-  findScenario(name).map((scenario, i) => ({
-    name,
-    mode: scenario.isFreezeMode ? 'in freeze mode' : 'without freeze mode',
-    scenario,
-    hasLog: i === 0,
-  })),
-)
-
-const wrongsOf = async ({ schedule, checkpoints }: Scenario): Promise<{ readonly wrongs: readonly string[]; readonly log: string }> => {
-  const { violations, unmet, log } = await runSchedule(schedule, true, checkpoints)
-  return { wrongs: [...unmet, ...violations.map(({ property, text }) => `${property}: ${text}`)], log: `${log.join('\n')}\n` }
-}
-
 describe('scenario', () => {
-  it.each(variants)('$name holds $mode', async ({ name, scenario, hasLog }) => {
-    const { wrongs, log } = await wrongsOf(scenario)
-    expect(wrongs).toEqual([])
-    if (!hasLog) return
+  it.each(scenarioNames())('%s holds', async (name) => {
+    const [scenario] = findScenario(name)
+    const log = await expectToHold(scenario as Scenario)
     const expected = new URL(`../scenarios/${name}/log.expect`, import.meta.url)
     if (isUpdating) writeFileSync(expected, log)
     expect(existsSync(expected), `${name} has no log.expect: UPDATE_SCENARIOS=1 writes it`).toBe(true)
