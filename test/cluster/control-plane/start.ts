@@ -223,6 +223,8 @@ const start = async (options: ControlPlaneOptions, programs: (name: string) => s
           'service-account-private-key-file': signingKeyFile,
           'use-service-account-credentials': true,
           'service-cluster-ip-range': '10.96.0.0/16',
+          // The binder retries a conflict only at its next sync. With the default of 15 s, a claim took up to 28 s to bind.
+          'pvclaimbinder-sync-period': '1s',
         }),
         ...(options.flags?.controllerManager ?? []),
       ],
