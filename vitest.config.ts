@@ -37,15 +37,18 @@ const otherSuites = ['test/{cluster,demo,docs,power,seen,simulation,takeover}/**
 const longFiles = Object.entries({
   simulation: ['directed', 'scenario-mutations', 'scenarios', 'remembered', 'simulation'],
   agent: ['alert-commands', 'reinstallation', 'two-versions', 'on-host', 'copied-state'],
-  lines: ['lines-embedded'],
   cluster: ['failover', 'admission', 'control-plane', 'planned-work', 'lines'],
   takeover: ['rooms-lost', 'bad-days'],
 }).flatMap(([folder, names]) => names.map((name) => `test/${folder}/${name}.test.ts`))
 
+/** Its cluster runs a hundred times as fast as a real one, so it must not share the cores with starting agents. */
+const LAST_FILE = 'test/lines/lines-embedded.test.ts'
+
 /** Runs the files in the same order every time. The default order depends on the previous run. */
 class FixedOrder extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
-    const rank = ({ moduleId }: TestSpecification): number => [...longFiles, ''].findIndex((file) => moduleId.endsWith(file))
+    const rank = ({ moduleId }: TestSpecification): number =>
+      moduleId.endsWith(LAST_FILE) ? longFiles.length + 1 : [...longFiles, ''].findIndex((file) => moduleId.endsWith(file))
     const key = ({ project }: TestSpecification): string => `${project.config.sequence.groupOrder} ${project.name}`
     return files.toSorted((a, b) => key(a).localeCompare(key(b)) || rank(a) - rank(b) || a.moduleId.localeCompare(b.moduleId))
   }

@@ -142,11 +142,7 @@ export const mutations: readonly LineMutation[] = [
     'blocked-outlasts-eviction': ['immuneTolerations', 'return unlimited', 'return toleration', 'the Fence says that it is not immune'],
   }),
   ...inFile('src/failover/run/taint-node.ts', {
-    'order-taints-carry-the-version': [
-      'taintNode',
-      '{ metadata: { resourceVersion: node.resourceVersion }, spec: { taints } }',
-      '{ spec: { taints } }',
-    ],
+    'order-taints-carry-the-version': ['taintNode', 'resourceVersion: node.resourceVersion, ', ''],
     'transaction-superseded': ['taintNode', 'fencedBy !== undefined && fencedBy > fence.epoch', 'fencedBy === -1'],
   }),
   ...inFile('src/failover/run/execute-step.ts', {
