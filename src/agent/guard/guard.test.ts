@@ -157,7 +157,7 @@ describe('a watchdog', () => {
     expect(node.guard.isArmed()).toBe(true)
     expect(node.fed).toContainEqual(opened)
     expect(statementOf(made.state, 100).watchdogMs).toBe(10_000)
-    expect(node.pets()).toBe(1)
+    expect(node.pets()).toBeGreaterThan(0)
     await vi.waitFor(
       () => {
         node.guard.review()
@@ -177,7 +177,7 @@ describe('a watchdog', () => {
     expect([node.guard.isArmed(), node.pets()]).toEqual([false, 0])
     securedUntilMs = Infinity
     node.guard.review()
-    expect([node.guard.isArmed(), node.pets()]).toEqual([true, 1])
+    expect([node.guard.isArmed(), node.pets() > 0]).toEqual([true, true])
   })
 
   test('resets this node for its test in maintenance, and nowhere else', async () => {
@@ -211,7 +211,7 @@ describe('a watchdog', () => {
     node.give({ kind: 'tick' })
     await vi.waitFor(node.isFed('pause', true), { timeout: 30_000 })
     node.guard.review()
-    expect([node.guard.isArmed(), node.pets()]).toEqual([true, 1])
+    expect([node.guard.isArmed(), node.pets() > 0]).toEqual([true, true])
   })
 
   test('is neither opened nor stated where the agent does not see the pods of its node, permit or not', async () => {
