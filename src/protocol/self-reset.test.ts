@@ -228,6 +228,33 @@ it('a booting node has 20 s to verify its containment', () => {
   expect(runAlone(nodeWith({}, { boot: 'boot2' }), false).resetMs).toBe(20_000)
 })
 
+it('a booting node still leaves a late pause to its watchdog', () => {
+  const made = nodeWith({}, { boot: 'boot2' })
+  made.give({ kind: 'watchdog', timeoutMs: 30_000 }, 0)
+  expect(runAlone(made, false).resetMs).toBe(30_000)
+})
+
+describe('a slow check on a fenced node', () => {
+  const restarted = (facts: Partial<WorkloadFacts>, killedEpoch = 1): Agent =>
+    nodeWith(facts, { durable: { membership: fencing(current, 'b1'), killedEpoch } })
+
+  it('has 20 s after the start of an agent whose predecessor had killed, and nothing pets', () => {
+    expect(runAlone(restarted({}), false)).toEqual({ lastPetMs: undefined, resetMs: 20_000 })
+    expect(runAlone(restarted({}, -1), false).resetMs).toBe(2_200)
+  })
+
+  it.each([
+    [{ isEmpty: true }, 50_000],
+    [{}, 32_100],
+    [{ isEmpty: true, hasOpenVolumes: true }, 32_100],
+  ])('later has 20 s only if the node is empty: %o', (facts, resetMs) => {
+    const made = restarted(facts)
+    made.give({ kind: 'tick' }, 0)
+    made.give({ kind: 'contained', level: 'kill', isVerified: true }, 0)
+    expect(runAlone(made, false, 30_000).resetMs).toBe(resetMs)
+  })
+})
+
 describe('a blind node', () => {
   const rebooted = ({ state: { durable } }: Agent): Agent => nodeWith({ isBlind: true }, { boot: 'boot3', durable })
 

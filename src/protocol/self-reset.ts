@@ -82,14 +82,26 @@ function latePauseUntilMs({ process: { containment, watchdogMs = 0, withdrawal }
   return isLeftToWatchdog ? containment.targetSinceMs + watchdogMs : -Infinity
 }
 
-/** A booting host is slow, and a reset would only repeat the boot. An open watchdog is not petted meanwhile, and fires on time. */
-const BOOT_PATIENCE_MS = 20_000
+const PATIENCE_MS = 20_000
+
+/**
+ * In two cases a slow check is no reason for a reset. A booting host is slow, and a reset would only repeat the boot. A fenced node that has
+ * killed and is empty has nothing left to stop. A new agent there gets the time to find that out: no agent ran just before it, so no proof
+ * can depend on its speed. An open watchdog is not petted meanwhile, and fires on time.
+ */
+function patienceUntilMs({ process, durable, epoch: { own } }: State): number {
+  const { workloads, containment } = process
+  if (workloads.isBlind || containment.isUnmounting) return -Infinity
+  const hasKilled = own?.standing === 'fenced' && durable.killedEpoch >= own.lastFence
+  if (hasKilled && workloads.isEmpty === true && !workloads.hasOpenVolumes) return containment.targetSinceMs + PATIENCE_MS
+  return (process.isFreshBoot || hasKilled) && !process.hasHadPermit ? process.startedAtMs + PATIENCE_MS : -Infinity
+}
 
 /** The node is not reset before this time, although its containment is overdue. */
-export function resetDeferredUntilMs(state: State): number {
+export const resetDeferredUntilMs = (state: State): number => Math.max(patienceUntilMs(state), containedByMs(state))
+
+function containedByMs(state: State): number {
   const { process, durable, timings } = state
-  const isBooting = process.isFreshBoot && !process.hasHadPermit
-  if (isBooting && !process.workloads.isBlind && !process.containment.isUnmounting) return process.startedAtMs + BOOT_PATIENCE_MS
   if (process.watchdogMs !== undefined) return Math.max(graceUntilMs(state), slowKillUntilMs(state), latePauseUntilMs(state))
   // From here on this process has stated no watchdog. One that an earlier process left armed is not petted, and fires on time.
   if (process.workloads.isBlind)
