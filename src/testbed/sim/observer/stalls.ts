@@ -59,18 +59,23 @@ export function checkStalls(world: World): void {
   }
 }
 
-/** The time runs anew when the reason changes. An exception counts only if the stall outlasts its bound. */
+/**
+ * A new reason is a new fault, and gets the whole bound. A reason that returns continues its count, so alternating reasons hide no stall.
+ * An exception counts only if the stall outlasts its bound.
+ */
 function judge(world: World, vm: number, verdict: Verdict, withinMs: number): void {
   const { stalls } = world.observer
   const { nowMs } = world.timeline
   if (verdict === undefined) return void stalls.delete(vm)
   const why = typeof verdict === 'string' ? verdict : verdict.why
   const stall = stalls.get(vm)
-  if (stall?.why !== why) return void stalls.set(vm, { why, sinceMs: nowMs })
-  if (nowMs - stall.sinceMs <= withinMs) return
+  const spentMs = stall?.spentMs ?? new Map<string, number>()
+  const stalledMs = (spentMs.get(why) ?? 0) + (stall?.why === why ? nowMs - stall.atMs : 0)
+  stalls.set(vm, { why, atMs: nowMs, spentMs: spentMs.set(why, stalledMs) })
+  if (stalledMs <= withinMs) return
   if (typeof verdict === 'string') return allow(world, verdict)
   stalls.delete(vm)
-  violate(world, 'P7 no stall', `vm${vm} has not written for ${((nowMs - stall.sinceMs) / 1000).toFixed(1)} s ${why}`)
+  violate(world, 'P7 no stall', `vm${vm} has not written for ${(stalledMs / 1000).toFixed(1)} s ${why}`)
 }
 
 const latestOf = ({ observer, genesis }: World): Membership => observer.latest ?? genesis

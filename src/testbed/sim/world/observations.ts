@@ -62,7 +62,7 @@ export interface Observations {
   readonly history: NodeHistory[]
   readonly confirmations: WeakMap<MeshEnd, Confirmation>
   /** By VM: why it should run or may wait, and since when. */
-  readonly stalls: Map<number, { readonly why: string; readonly sinceMs: number }>
+  readonly stalls: Map<number, { readonly why: string; readonly atMs: number; readonly spentMs: Map<string, number> }>
   /** Every epoch that anyone ever learned. */
   readonly chosen: Map<number, Membership>
   latest: Membership | undefined
