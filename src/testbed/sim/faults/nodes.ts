@@ -57,14 +57,7 @@ export function changeNode(world: World, node: SimNode, fault: NodeFault): void 
     case 'move':
       return carry(world, node, fault)
     case 'shutdown':
-      if (fault.isGraceful === true) endPods(world, node)
-      return shutDown(world, node, () => {
-        powerOff(world, node)
-        const { boot } = node
-        world.timeline.in(fault.backMs, () => {
-          if (node.boot === boot) powerOn(world, node)
-        })
-      })
+      return reboot(world, node, fault)
     case 'stop':
       if (fault.isDeaf === true || fault.isGuest === true) node.deafUntilMs = nowMs + fault.forMs
       if (fault.isGuest === true) pauseGuest(world, node, fault.forMs)
@@ -87,6 +80,18 @@ export function changeNode(world: World, node: SimNode, fault: NodeFault): void 
     case 'overrun':
       node.overrunUntilMs = nowMs + fault.forMs
   }
+}
+
+function reboot(world: World, node: SimNode, { isGraceful, backMs }: FaultOf<'shutdown'>): void {
+  const switchOff = (): void => {
+    powerOff(world, node)
+    const { boot } = node
+    world.timeline.in(backMs, () => {
+      if (node.boot === boot) powerOn(world, node)
+    })
+  }
+  if (isGraceful === true && node.hasBooted) endPods(world, node, switchOff)
+  shutDown(world, node, switchOff)
 }
 
 /** A hypervisor pause, as for a snapshot: no time passes in the guest. */

@@ -46,9 +46,11 @@ function reportEmptiness(world: World, node: SimNode): void {
   world.feed(node, { kind: 'workloads', facts: { ...state.process.workloads, isEmpty: !hasVm && !hasPod } })
 }
 
-/** A kubelet that shuts its node down gracefully, and starts nothing any more. */
-export function endPods(world: World, node: SimNode): void {
+/** A kubelet that shuts its node down gracefully, and starts nothing any more. The host goes off even if its agent has crashed. */
+export function endPods(world: World, node: SimNode, powerOff: () => void): void {
+  const { boot } = node
   node.isShuttingDown = true
+  world.timeline.in(scaleOf(world) * HOST_GRACE_MS + 1, () => (node.boot === boot ? powerOff() : undefined))
   for (const copy of world.copies.slice()) if (copy.node === node.index) kill(world, copy, 'the host shuts down')
 }
 
