@@ -153,8 +153,9 @@ describe('without freeze mode a fact has a time', () => {
   test.each([
     ['Outdated', 'done'],
     ['DUnknown', 'blocked'],
+    ['deleted', 'blocked'],
   ] as const)('an Outdated peer could have caught up from a second fenced replica, unless that is behind too (%s)', (state, kind) => {
-    const connections = (['Outdated', state] as const).flatMap((peerDiskState, index) =>
+    const connections = (state === 'deleted' ? (['Outdated'] as const) : (['Outdated', state] as const)).flatMap((peerDiskState, index) =>
       lostPeer.connections.map((one) => ({
         ...one,
         peer: `b${index + 1}`,

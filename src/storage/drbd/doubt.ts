@@ -94,8 +94,11 @@ const LONGEST_SHUTDOWN_MS = 30_000
  * as a shutdown takes. Every other absent replica must be behind too, or the peer could have caught up from it and written again.
  */
 function behindUntilMs(view: SurvivorView, peer: string): number {
-  const absent = view.resource.connections.filter((one) => one.connectionState !== 'Connected' && !isDisklessPeer(one))
-  const isBehind = absent.some((one) => one.peer === peer) && absent.every(isKnownBehind) && areOthersThere(view)
+  const { connections } = view.resource
+  const absent = connections.filter((one) => one.connectionState !== 'Connected' && !isDisklessPeer(one))
+  // DRBD knows nothing of a replica whose connection LINSTOR has deleted.
+  const areAllKnown = [...view.memory].every(([other, { isClient }]) => isClient || connections.some((one) => one.peer === other))
+  const isBehind = areAllKnown && absent.some((one) => one.peer === peer) && absent.every(isKnownBehind) && areOthersThere(view)
   const reportedAtMs = (isBehind ? view.reportedBehindAtMs.get(peer) : undefined) ?? -Infinity
   return Math.min(reportedAtMs, (view.memory.get(peer)?.lostAtMs ?? -Infinity) + LONGEST_SHUTDOWN_MS)
 }
