@@ -104,8 +104,8 @@ async function checkFenced(
     if (standing !== 'fenced' || unfencing.isUnderWay(node) || !view) continue
     noticeLostTaint(member, membership.clusterId, view, options)
     noticeEviction(member, view, reported, options)
-    // A request counts only beside the taint. An older one is removed when the taint is set.
-    if (fencedEpoch(view.taints) === undefined && options.executed().has(lastFence)) continue
+    // A request counts only beside this fence's taint. An older one is removed when the taint is set.
+    if ((fencedEpoch(view.taints) ?? -1) < lastFence && options.executed().has(lastFence)) continue
     // A failure must not block the requests of other nodes.
     const request = await hearOperator(member, view, options).catch((error: unknown) =>
       log.debug({ node, error }, `could not reply to the operator request on ${node}`),

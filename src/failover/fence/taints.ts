@@ -58,11 +58,11 @@ export function isFenceLost(
 }
 
 /**
- * Without the admission policies, an un-fence can be requested on a node that is not fenced. It is not meant for a later fence, so the
- * patch of the metadata that comes with the first taint removes it.
+ * An un-fence request can be left from an earlier fence or, without the admission policies, be written on a node that is not fenced. It is
+ * not meant for this fence, so the patch of the metadata that comes with this fence's taint removes it.
  */
-export const staleUnfencePatch = ({ taints, annotations }: Pick<NodeView, 'taints' | 'annotations'>): object =>
-  fencedEpoch(taints) === undefined && UNFENCE_ANNOTATION in annotations ? { annotations: { [UNFENCE_ANNOTATION]: JSON_NULL } } : {}
+export const staleUnfencePatch = ({ taints, annotations }: Pick<NodeView, 'taints' | 'annotations'>, { epoch }: FencedIn): object =>
+  (fencedEpoch(taints) ?? -1) < epoch && UNFENCE_ANNOTATION in annotations ? { annotations: { [UNFENCE_ANNOTATION]: JSON_NULL } } : {}
 
 /** Adds the taint and keeps foreign ones. A foreign out-of-service taint with the same effect stays, because the API rejects duplicates. */
 export function withTaint(taints: readonly Taint[], added: Taint): readonly Taint[] {

@@ -44,7 +44,7 @@ export async function taintNode(
     if (taints === node.taints) return 'done'
     // After an outage of the API server, the plan may predate a reboot in which the kubelet has mounted the volumes again.
     if (bootId !== undefined && bootId !== node.bootId) return 'replaced'
-    const metadata = { resourceVersion: node.resourceVersion, ...staleUnfencePatch(node) }
+    const metadata = { resourceVersion: node.resourceVersion, ...staleUnfencePatch(node, fence) }
     try {
       await client.patchMerge(paths.node(name), { metadata, spec: { taints } }, call)
       return 'done'
