@@ -10,7 +10,7 @@ import { podsInGrip, type PodsOptions } from './pods.ts'
 import { processGroupGrip } from './process-group.ts'
 
 /** @param openIn the pod that has an open volume */
-function nodeWith(directories: readonly string[], openIn?: string, options: PodsOptions = {}) {
+function nodeWith(directories: readonly string[], openIn?: string, options: PodsOptions = {}, grip = processGroupGrip()) {
   const kubeletDirectory = mkdtempSync(join(tmpdir(), 'roomfence-pods-'))
   onTestFinished(() => rmSync(kubeletDirectory, { recursive: true }))
   createOwnPod(kubeletDirectory)
@@ -23,7 +23,7 @@ function nodeWith(directories: readonly string[], openIn?: string, options: Pods
   for (const path of [...directories.map((name) => join(kubeletDirectory, 'pods', name)), ...inherited.map((use) => use.path)])
     mkdirSync(path, { recursive: true })
   const configuration = { form: 'processGroup', kubeletDirectory, cgroupRoot: '/nowhere', podUid: OWN_POD_UID, localDrivers: [] } as const
-  return podsInGrip(processGroupGrip(), configuration, { ...options, volumeMemory: { inherited, save: () => undefined } })
+  return { ...podsInGrip(grip, configuration, { ...options, volumeMemory: { inherited, save: () => undefined } }), kubeletDirectory }
 }
 
 const LAUNCHER = 'vm/volumes/kubernetes.io~empty-dir/libvirt-runtime'
@@ -47,6 +47,16 @@ test.each([
   const pods = nodeWith(directories)
   await pods.contain('killed', () => true)
   expect(pods.isEmpty()).toBe(isEmpty)
+})
+
+test('a node is no longer empty once a pod is found, even if the rest of that pass fails', async () => {
+  const grip = processGroupGrip()
+  const pods = nodeWith([], undefined, {}, grip)
+  await pods.contain('killed', () => true)
+  mkdirSync(join(pods.kubeletDirectory, 'pods', LAUNCHER), { recursive: true })
+  Object.assign(grip, { survey: async () => 'the cgroups cannot be read' })
+  await pods.contain('killed', () => true)
+  expect(pods.isEmpty()).toBe(false)
 })
 
 test.each([

@@ -87,6 +87,8 @@ export function podsInGrip(grip: Grip, configuration: ContainmentConfiguration, 
   return {
     contain: async (wanted, isCurrent) => {
       const found = await workloads()
+      // At once, because the steps below may hang.
+      if (found.length > 0) isEmpty = false
       const reason = await grip.survey()
       if (reason !== undefined) return [{ podUid: 'node', reason }]
       // A delayed pass must not pause pods that were resumed meanwhile.
