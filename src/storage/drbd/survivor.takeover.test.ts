@@ -1,9 +1,10 @@
 /** A whole takeover and the way back: the planners and the adapter against the demo's DRBD, over a link that is cut and healed. */
-import { mkdirSync, writeFileSync } from 'node:fs'
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { performance } from 'node:perf_hooks'
 import { afterEach, describe, expect, test } from 'vitest'
 import { drbdsetupProgram } from '../../testbed/stand-ins/storage/drbdsetup.ts'
+import { startKernel } from '../../testbed/stand-ins/storage/kernel.ts'
 import { closeAll, closers, type End, frozen, open, pair, until, written } from '../../../test/support/storage-testbed.ts'
 import { loserView, quietView, readingOf } from '../../../test/support/survivor-views.ts'
 import type { DrbdCommand, NextStep } from './commands.ts'
@@ -59,7 +60,8 @@ async function agentOf(end: End) {
         const view = { ...quietView(resource, known.shown[0]), memory, nowMs: performance.now() }
         return planSurvivor({ ...view, ...change })
       }),
-    lose: () => execute(drbd, async () => planLoser(loserView((await reading()).resource))),
+    lose: (survivors?: ReadonlySet<string>) => execute(drbd, async () => planLoser(loserView((await reading()).resource, survivors))),
+    procDrbd,
   }
 }
 
@@ -128,4 +130,19 @@ describe('a room that is cut off', () => {
     await until(() => expect(hanging.result()).toBe('ok'))
     expect(a.resource().read()).toBe('before the cut\nwhile frozen\n')
   })
+})
+
+test('the agent of a returning node lets LINSTOR finish its adjust', async () => {
+  const { b } = await pair()
+  const agent = await agentOf(b)
+  await b.kernel.close()
+  rmSync(agent.procDrbd)
+  expect((await agent.drbd.refresh()).kind).toBe('absent')
+  let ran: readonly string[] | undefined
+  b.kernel = await startKernel(b.config, async () => {
+    writeFileSync(agent.procDrbd, 'version: 9.2.18\n')
+    ran = (await agent.lose(new Set(['a1']))).ran
+  })
+  expect(ran).toEqual([])
+  await until(() => expect(b.state().connection).toBe('Connected'))
 })

@@ -95,8 +95,11 @@ function serveEvents(socket: Socket, resources: ReadonlyMap<string, Resource>, l
   socket.on('close', () => listeners.delete(listener))
 }
 
-/** Starts all replicas of a node. */
-export async function startKernel(config: KernelConfig): Promise<Kernel> {
+/**
+ * Starts all replicas of a node, as `drbdadm adjust` does: one command creates a connection as StandAlone, and a later one connects it.
+ * @throws as the adjust fails, if something else has connected it in between
+ */
+export async function startKernel(config: KernelConfig, betweenCommands?: () => Promise<void>): Promise<Kernel> {
   const resources = new Map<string, Resource>()
   const listeners = new Set<Listener>()
   const replicas: Replica[] = []
@@ -131,8 +134,7 @@ export async function startKernel(config: KernelConfig): Promise<Kernel> {
   })
   const locals = await listenAtPath(config.localSocket, (socket) => serveLocal(socket, resources, listeners))
   const commands = await listenAtPort(commandPortFile(config.localSocket), (socket) => serveCommand(socket, resources))
-  for (const resource of resources.values()) resource.connect(false)
-  return {
+  const kernel: Kernel = {
     resources,
     async close() {
       for (const replica of replicas) replica.halt()
@@ -143,6 +145,11 @@ export async function startKernel(config: KernelConfig): Promise<Kernel> {
       }
     },
   }
+  if (betweenCommands) await betweenCommands()
+  const refusal = [...resources.values()].map((resource) => resource.connect(false)).find((one) => one !== undefined)
+  if (refusal === undefined) return kernel
+  await kernel.close()
+  throw new Error(`adjust failed: ${refusal.text}`)
 }
 
 /**
