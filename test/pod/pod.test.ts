@@ -103,6 +103,12 @@ test('its host has a command that asks it, without any container tool', () => {
   expect(epoch).toBeGreaterThanOrEqual(0)
 })
 
+test('its nft is newer than 1.0.6, which crashes beside the sets of a current firewall', () => {
+  const [runc = '', ...inside] = agents.get('b1')?.prepared.inside('nft', '--version') ?? []
+  const [, version = ''] = /v([\d.]+)/.exec(execFileSync(runc, inside, { encoding: 'utf8' })) ?? []
+  expect(version.localeCompare('1.0.6', 'en', { numeric: true })).toBe(1)
+})
+
 test('the boot guard that it installs on its host holds a pod until the next agent has taken over, and that one resumes it', async () => {
   const { kubeletDirectory, stateDirectory } = nodes.node('b1')
   const cgroup = nodes.lab.cgroupOf('b1')
