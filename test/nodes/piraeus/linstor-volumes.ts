@@ -49,8 +49,10 @@ export async function whileTwoPrimariesAllowed(resource: string, work: () => Pro
 export const inSatellite = ({ shell }: Machine, command: string): Promise<string> =>
   shell(`nsenter --mount --target "$(pgrep --exact java)" ${command}`)
 
-export const areOnline = async (): Promise<boolean> =>
-  (await linstor<{ connection_status: string }[]>('nodes')).every((node) => node.connection_status === 'ONLINE')
+export async function areOnline(): Promise<boolean> {
+  const nodes = await linstor<{ connection_status: string }[]>('nodes')
+  return nodes.length > 0 && nodes.every((node) => node.connection_status === 'ONLINE')
+}
 
 export async function isInSync(machine: Machine): Promise<boolean> {
   const status = await inSatellite(machine, 'drbdsetup status')
@@ -59,7 +61,7 @@ export async function isInSync(machine: Machine): Promise<boolean> {
 
 /** @param isZoned whether the group has `replicasOnDifferent`. Without it, LINSTOR adds a tie-breaker if there is a third node. */
 export async function createVolumes(lab: Lab, images: readonly SharedDisk[], isZoned: boolean): Promise<void> {
-  await lab.until('LINSTOR answers', areOnline)
+  await lab.until('LINSTOR answers', async () => Array.isArray(await linstor('nodes')))
   await setProperties({ ...PIRAEUS_DEFAULTS, ...(isZoned && FAST_PING) })
   for (const { name, room, address } of lab.machines) {
     cpSync(CSI_PROGRAMS, join(lab.cluster.keeper.directory, name, 'shared/csi'), { recursive: true, dereference: true })

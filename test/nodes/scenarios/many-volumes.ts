@@ -49,7 +49,7 @@ async function lastRelease(lab: Lab, count: number, lostAt: Date): Promise<numbe
     '--field-selector=spec.nodeName=a1,status.phase=Running',
   )
   const releases = async (): Promise<readonly number[]> =>
-    (await lab.cluster.kubectl('logs', '-n', 'roomfence', pod, `--since-time=${lostAt.toISOString()}`))
+    (await lab.cluster.kubectl('logs', '-n', 'roomfence', pod.trim(), `--since-time=${lostAt.toISOString()}`))
       .split('\n')
       .filter((line) => /"command":"(?:unlock|resume-io)","exitCode":0/.test(line))
       .map((line) => Date.parse((JSON.parse(line) as { readonly time: string }).time) - lostAt.getTime())
