@@ -9,6 +9,7 @@ import { nodeView, paths } from '../kubernetes/resources.ts'
 import { defaultPreferredRoom } from '../preflight/preferred-room.ts'
 import { incarnation, nodeId } from '../protocol/ids.ts'
 import { createHttpWitness } from '../witness/http-client.ts'
+import { printLine } from './printable.ts'
 
 export interface InitArguments {
   readonly config: string
@@ -38,7 +39,7 @@ export async function runInit({ config, preferredRoom, nodes, accept, by = '', w
       preferredRoom: preferredRoom ?? (await detectPreferredRoom(client, roomLabel, nodes)),
       ...(nodes ? { nodes } : {}),
       ...(accept.length > 0 ? { accepted: { lines: accept, by } } : {}),
-      print: (line: string) => process.stdout.write(`${line}\n`),
+      print: printLine,
     }
     await whileAgentsStart(() => initialise(options), wait * 1000, options.print)
   } finally {

@@ -7,7 +7,7 @@ import type { CheckOptions } from './check.ts'
 import { configOption, createProgram, outputOption, wholeNumber } from './options.ts'
 import type { PageOptions } from './page/run.ts'
 import { addPlannedWork } from './planned/commands.ts'
-import { printable } from './printable.ts'
+import { printable, printLine } from './printable.ts'
 import type { AnswerOptions } from './read-agent.ts'
 import { addPowerTest } from './power-command.ts'
 import { addSetupCommands } from './setup-commands.ts'
@@ -227,8 +227,7 @@ program
 
 const requestCommands = addRequestCommands(program, async (call) => {
   const { requestAndWait } = await import('../agent/requests/client.ts')
-  const print = (line: string): void => void process.stdout.write(`${printable(line)}\n`)
-  process.exit(await requestAndWait({ ...call, print }).catch((error: unknown) => fail(error, NOT_ASKED)))
+  process.exit(await requestAndWait({ ...call, print: printLine }).catch((error: unknown) => fail(error, NOT_ASKED)))
 })
 for (const command of requestCommands) command.addHelpText('after', EXIT_CODES)
 addPlannedWork(program, (error) => fail(error, NOT_ASKED))

@@ -6,6 +6,7 @@ import { feedText } from '../config/power-schema.ts'
 import { createFeed } from '../power/fence-agent/feed.ts'
 import { mappingDigest, testMapping } from '../power/fence-agent/mapping.ts'
 import { readAgent } from '../agent/requests/client.ts'
+import { printLine } from './printable.ts'
 
 export interface PowerTestArguments {
   readonly config: string
@@ -19,8 +20,6 @@ const ANSWER_WITHIN_MS = 10_000
 /** The node must stop within two seconds of the OFF answer: the feeds then stay off for ten. */
 const SILENT_SECONDS = 8
 
-const print = (line: string): void => void process.stdout.write(`${line}\n`)
-
 export async function runPowerTest({ config, node, by, wait, yes }: PowerTestArguments): Promise<void> {
   const { power, timings, stateDirectory, node: self } = loadConfiguration(config, process.env)
   const status = async (): Promise<AgentStatus> => (await readAgent(stateDirectory, '/status', ANSWER_WITHIN_MS)) as AgentStatus
@@ -30,8 +29,8 @@ export async function runPowerTest({ config, node, by, wait, yes }: PowerTestArg
   const { members, isDryRun } = await status()
   if (!isDryRun && !members.some((one) => one.node === node && one.isInMaintenance))
     throw new Error(`${node} may run workloads. First: roomfence maintenance --node ${node} --by NAME`)
-  for (const [index, feed] of feeds.entries()) print(`Feed ${index + 1}: ${feedText(feed)}`)
-  print('If this command dies during the test, switch these feeds on by hand.')
+  for (const [index, feed] of feeds.entries()) printLine(`Feed ${index + 1}: ${feedText(feed)}`)
+  printLine('If this command dies during the test, switch these feeds on by hand.')
   if (yes !== true) throw new Error(`this cuts the power of ${node}, or of another machine if a feed is wrong. Drain it, then add --yes`)
   // The power must come back even if the operator presses Ctrl-C or the connection drops.
   const interrupted = new AbortController()
@@ -47,8 +46,10 @@ export async function runPowerTest({ config, node, by, wait, yes }: PowerTestArg
     offWithinMs: timings.apiCallMs,
     bootWithinMs: wait * 1000,
     sleep: async (ms) => setTimeout(ms, undefined, { signal: interrupted.signal }),
-    print,
+    print: printLine,
   })
   const record = `${mappingDigest(node, feeds)} on ${new Date().toISOString().slice(0, 10)} by ${by}`
-  print(`The feeds power ${node}. Add this line under power.fenceAgents.${node} in the configuration:\ntested: ${JSON.stringify(record)}`)
+  printLine(
+    `The feeds power ${node}. Add this line under power.fenceAgents.${node} in the configuration:\ntested: ${JSON.stringify(record)}`,
+  )
 }

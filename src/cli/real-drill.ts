@@ -7,6 +7,7 @@ import type { AgentStatus } from '../agent/queries/status.ts'
 import { fenceId } from '../failover/fence/names.ts'
 import { drillExitCode, drillPlanText } from './drill.ts'
 import { askAgent } from './read-agent.ts'
+import { printLine } from './printable.ts'
 
 export interface RealDrill {
   readonly config: string
@@ -21,7 +22,6 @@ const OVER_WITHIN_MS = 600_000
 const LOOK_EVERY_MS = 1_000
 const OVER: ReadonlySet<string> = new Set(['Finished', 'NeedsOperator', 'Unfenced'])
 
-const print = (line: string): void => void process.stdout.write(`${line}\n`)
 const seconds = (ms: number): string => `${(ms / 1000).toFixed(0)} s`
 
 /** @returns the exit code: docs/operations.md, "Exit codes". */
@@ -29,18 +29,18 @@ export async function drillForReal({ config, room, by = '' }: RealDrill): Promis
   if (by.trim() === '') throw new Error('--for-real needs --by NAME: it is recorded who did it')
   const plan = async (): Promise<Drill> => (await askAgent(config, `/drill/${encodeURIComponent(room)}`)) as Drill
   const first = await plan()
-  print(drillPlanText(first, false))
+  printLine(drillPlanText(first, false))
   const status = (await askAgent(config, '/status')) as AgentStatus
   if (first.nodes.includes(status.node)) return refuse(`this is the agent of ${status.node}, which is in ${room}: ask one of another room`)
   if (drillExitCode(first) !== 0) return refuse('the other rooms could not continue alone: fix the problems above first')
   const lines = createInterface({ input: process.stdin })
   try {
     const answers = lines[Symbol.asyncIterator]()
-    print(`ALL THAT RUNS IN ${room} STOPS NOW, and starts elsewhere. To continue, type the name of the room:`)
+    printLine(`ALL THAT RUNS IN ${room} STOPS NOW, and starts elsewhere. To continue, type the name of the room:`)
     if (await isOther(answers, room)) return refuse('that is not its name')
     // A node or replica may have failed during the prompt.
     if (drillExitCode(await plan()) !== 0) return refuse('meanwhile the other rooms could not continue alone')
-    print(`Once more: ${vmsOf(first)} workloads are down for about ${first.startSeconds ?? 0} s. To continue, type "yes":`)
+    printLine(`Once more: ${vmsOf(first)} workloads are down for about ${first.startSeconds ?? 0} s. To continue, type "yes":`)
     if (await isOther(answers, 'yes')) return refuse('that is not "yes"')
   } finally {
     lines.close()
@@ -56,20 +56,25 @@ async function isOther(answers: AsyncIterator<string>, expected: string): Promis
 }
 
 function refuse(reason: string): number {
-  print(`rejected: ${reason}. Nothing was changed.`)
+  printLine(`rejected: ${reason}. Nothing was changed.`)
   return REJECTED
 }
 
 async function perform({ config, room, by }: Required<RealDrill>, planned: Drill): Promise<number> {
   const beganMs = performance.now()
   const request = (isOn: boolean): Promise<number> =>
-    requestAndWait({ config, request: { kind: 'maintenance', rooms: [room], nodes: [], isOn, by }, waitMs: CHOSEN_WITHIN_MS, print })
+    requestAndWait({
+      config,
+      request: { kind: 'maintenance', rooms: [room], nodes: [], isOn, by },
+      waitMs: CHOSEN_WITHIN_MS,
+      print: printLine,
+    })
   const asked = await request(true)
   if (asked !== 0) return asked
   const isDone = await follow(config, planned, beganMs)
   const ended = await request(false)
-  if (ended !== 0) print(`${room} stays in maintenance. To end that: roomfence end-maintenance --room ${room} --by NAME`)
-  else print(`The drill is over. ${room} comes back by itself; to migrate its VMs home: roomfence rebalance --apply`)
+  if (ended !== 0) printLine(`${room} stays in maintenance. To end that: roomfence end-maintenance --room ${room} --by NAME`)
+  else printLine(`The drill is over. ${room} comes back by itself; to migrate its VMs home: roomfence rebalance --apply`)
   return isDone ? ended : STILL_OPEN
 }
 
@@ -87,12 +92,12 @@ async function follow(config: string, planned: Drill, beganMs: number): Promise<
     const fences = explained.flatMap(({ fence }) => fence ?? [])
     const sinceMs = performance.now() - beganMs
     const text = fences.map(({ name, status }) => `${name}: ${status.message}`).join('\n  ')
-    if (text !== shown) print(`After ${seconds(sinceMs)}:\n  ${text}`)
+    if (text !== shown) printLine(`After ${seconds(sinceMs)}:\n  ${text}`)
     shown = text
     if (fences.length < names.length || !fences.every(({ status }) => OVER.has(status.phase))) continue
-    print(`Over after ${seconds(sinceMs)}; planned were about ${planned.startSeconds ?? 0} s to the first start after a loss.`)
+    printLine(`Over after ${seconds(sinceMs)}; planned were about ${planned.startSeconds ?? 0} s to the first start after a loss.`)
     return fences.every(({ status }) => status.phase === 'Finished')
   }
-  print(`not over within ${seconds(OVER_WITHIN_MS)}: roomfence status says what it waits for`)
+  printLine(`not over within ${seconds(OVER_WITHIN_MS)}: roomfence status says what it waits for`)
   return false
 }

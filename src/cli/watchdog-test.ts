@@ -3,31 +3,31 @@ import { createInterface } from 'node:readline'
 import { readAgent, requestAndWait } from '../agent/requests/client.ts'
 import { loadConfiguration } from '../config/load.ts'
 import type { WatchdogTested } from '../containment/watchdog-trial.ts'
+import { printLine } from './printable.ts'
 
 const LOOK_AGAIN_MS = 500
 
 /** @returns the exit code: docs/operations.md, "Exit codes". */
 export async function testWatchdog(config: string, by: string): Promise<number> {
-  const print = (line: string): void => void process.stdout.write(`${line}\n`)
   const { stateDirectory } = loadConfiguration(config, process.env)
   const tested = async (): Promise<WatchdogTested> => (await readAgent(stateDirectory, '/watchdog-test')) as WatchdogTested
   const now = await tested()
-  if (now.measured?.isSurvived) print(`${now.measured.at}: no reset came within ${now.measured.afterMs} ms`)
+  if (now.measured?.isSurvived) printLine(`${now.measured.at}: no reset came within ${now.measured.afterMs} ms`)
   else if (now.measured)
-    print(`${now.measured.at}: reset ${now.measured.afterMs} ms after the last pet; the watchdog said ${now.measured.timeoutMs} ms`)
+    printLine(`${now.measured.at}: reset ${now.measured.afterMs} ms after the last pet; the watchdog said ${now.measured.timeoutMs} ms`)
   if (now.refusal !== undefined) {
-    print(`rejected: ${now.refusal}`)
+    printLine(`rejected: ${now.refusal}`)
     return 1
   }
   if (!(await askTwice(now))) {
-    print('nothing was done')
+    printLine('nothing was done')
     return 1
   }
-  const exitCode = await requestAndWait({ config, request: { kind: 'watchdog-test', by }, waitMs: 0, print })
+  const exitCode = await requestAndWait({ config, request: { kind: 'watchdog-test', by }, waitMs: 0, print: printLine })
   if (exitCode !== 0) return exitCode
-  print('after the boot this command and the log of the agent say how long it took')
+  printLine('after the boot this command and the log of the agent say how long it took')
   while ((await tested()).isRunning) await new Promise((resolve) => setTimeout(resolve, LOOK_AGAIN_MS))
-  print('the node is still there: its watchdog protects nothing. Set watchdog.kind to none, or use another one')
+  printLine('the node is still there: its watchdog protects nothing. Set watchdog.kind to none, or use another one')
   return 1
 }
 

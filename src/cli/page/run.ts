@@ -10,6 +10,7 @@ import { agentDirectory } from '../../config/last-valid.ts'
 import { createAuthority } from '../../tls/certificates.ts'
 import { partsOf, unanswered } from './parts.ts'
 import { type PageServer, servePage } from './serve.ts'
+import { printLine } from '../printable.ts'
 
 export interface PageOptions {
   readonly config: string
@@ -23,8 +24,6 @@ const ANSWER_WITHIN_MS = 4_000
 /** A forgotten page stops after this time. */
 const LONGEST_MS = 24 * 3_600_000
 const CERTIFICATE_DAYS = 2
-
-const print = (line: string): void => void process.stdout.write(`${line}\n`)
 
 /** When a `kubectl exec` client disconnects, the only sign is a closed pipe. */
 function whenLeft(end: () => void): void {
@@ -61,18 +60,18 @@ export async function runPage({ config, listen, port }: PageOptions): Promise<{ 
   const credentials = isHere ? undefined : createAuthority('roomfence ui', CERTIFICATE_DAYS).server(listen, [listen])
   const tls = credentials && { cert: credentials.certificatePem, key: credentials.keyPem }
   const printLink = (): void =>
-    print(`${tls ? 'https' : 'http'}://${isIPv6(listen) ? `[${listen}]` : listen}:${server.port}${server.link()}`)
+    printLine(`${tls ? 'https' : 'http'}://${isIPv6(listen) ? `[${listen}]` : listen}:${server.port}${server.link()}`)
   const server = await servePage({
     host: listen,
     port,
     tls,
     onOpened: () => {
-      print('Opened. For one more browser:')
+      printLine('Opened. For one more browser:')
       printLink()
     },
   })
-  if (tls) print(`Your browser does not know the certificate. Its SHA-256 fingerprint: ${new X509Certificate(tls.cert).fingerprint256}`)
-  print('Open this link. It works once; Ctrl-C ends the page:')
+  if (tls) printLine(`Your browser does not know the certificate. Its SHA-256 fingerprint: ${new X509Certificate(tls.cert).fingerprint256}`)
+  printLine('Open this link. It works once; Ctrl-C ends the page:')
   printLink()
   const end = showEverySecond(server, stateDirectory)
   const stop = async (): Promise<void> => {

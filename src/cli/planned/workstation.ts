@@ -8,7 +8,7 @@ import { createKubeClient } from '../../kubernetes/client.ts'
 import { kubeconfigCredentials } from '../../kubernetes/credentials.ts'
 import type { MemberStatus } from '../../migration/home.ts'
 import { defaultKubeconfig } from '../options.ts'
-import { printable } from '../printable.ts'
+import { printLine } from '../printable.ts'
 import { askAgent } from '../read-agent.ts'
 import type { MigrationRun } from './migrate.ts'
 
@@ -30,13 +30,12 @@ export async function withMigrationRun(options: WorkstationOptions, work: (run: 
   if (!kubeconfig.split(delimiter).some((file) => existsSync(file)))
     throw new Error(`there is no kubeconfig at ${kubeconfig}. Run this command on a workstation where kubectl works, or use --kubeconfig.`)
   const client = createKubeClient({ credentials: kubeconfigCredentials(kubeconfig, context) })
-  const print = (line: string): void => void process.stdout.write(`${printable(line)}\n`)
   process.once('SIGINT', () => {
-    print('Interrupted. Cordons stay, and migrations that have started continue. To go on, run this command again.')
+    printLine('Interrupted. Cordons stay, and migrations that have started continue. To go on, run this command again.')
     process.exit(INTERRUPTED)
   })
   try {
-    return await work({ client, roomLabel, print, untilMs: performance.now() + wait * 1_000, lookEveryMs: LOOK_EVERY_MS })
+    return await work({ client, roomLabel, print: printLine, untilMs: performance.now() + wait * 1_000, lookEveryMs: LOOK_EVERY_MS })
   } finally {
     client.close()
   }
