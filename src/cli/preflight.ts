@@ -1,5 +1,5 @@
 /** `roomfence check --pre`, from a workstation. */
-import { MIB, readLimited } from '../disk/limited-read.ts'
+import { readSmallFile } from '../disk/limited-read.ts'
 import type { CheckResult } from '../conditions/report.ts'
 import { linstorAt } from '../storage/linstor/rest.ts'
 import type { Cluster } from '../preflight/preflight-lines.ts'
@@ -25,7 +25,7 @@ export async function runPreflight({
   linstorSecret: file,
 }: PreflightArguments): Promise<{ readonly results: readonly CheckResult[]; readonly cluster: Cluster }> {
   const linstor =
-    url === undefined ? undefined : linstorAt({ url, secret: file === undefined ? undefined : readLimited(file, MIB).toString() })
+    url === undefined ? undefined : linstorAt({ url, secret: file === undefined ? undefined : readSmallFile(file).toString() })
   const client = createKubeClient({ credentials: kubeconfigCredentials(kubeconfig, context) })
   try {
     const cluster = await readForPreflight(client, roomLabel, true, linstor?.ask)

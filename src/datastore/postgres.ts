@@ -1,7 +1,7 @@
 /** PostgreSQL as the datastore: read and controlled by SQL, over a new connection each time. Adapter; decides nothing. */
-import { readFile } from 'node:fs/promises'
 import { Socket } from 'node:net'
 import type { Client } from 'pg'
+import { readSmallFileAsync } from '../disk/limited-read.ts'
 import type { OrNull } from '../protocol/json.ts'
 import { connectionUrls } from './connection-string.ts'
 import { INSPECTION_QUERY, readHostReport } from './inspection.ts'
@@ -151,7 +151,7 @@ export function watchCheckpointer(): (row: Pick<Row, 'isSettled' | 'loadedAt' | 
 
 /** A lasting connection would keep the settings that its role had at login. */
 async function connected<T>({ connectionFile }: PostgresOptions, timeoutMs: number, work: (client: Client) => Promise<T>): Promise<T> {
-  const { url, withoutTls } = connectionUrls((await readFile(connectionFile, 'utf8')).trim())
+  const { url, withoutTls } = connectionUrls((await readSmallFileAsync(connectionFile)).trim())
   return connectedTo(url, timeoutMs, work).catch((error: unknown) => {
     if (withoutTls === undefined || !String(error).includes('does not support SSL')) throw error
     return connectedTo(withoutTls, timeoutMs, work)

@@ -1,5 +1,5 @@
 /** Reads a user's file up to a size limit, so that a wrong or endless file is refused at once. */
-import { closeSync, openSync, readSync } from 'node:fs'
+import { closeSync, createReadStream, openSync, readSync } from 'node:fs'
 
 export const MIB = 1024 * 1024
 
@@ -38,3 +38,10 @@ export async function readLimitedStream(stream: AsyncIterable<Buffer>, name: str
   }
   return Buffer.concat(pieces)
 }
+
+/** For keys, tokens and certificates. A Kubernetes Secret has the same limit. @throws TooLargeError */
+export const readSmallFile = (file: string): Buffer => readLimited(file, MIB)
+
+/** The same, without blocking on a slow disk. */
+export const readSmallFileAsync = async (file: string): Promise<string> =>
+  (await readLimitedStream(createReadStream(file), file, MIB)).toString()

@@ -33,6 +33,7 @@ describe('a key file', () => {
     ['unreadable', () => join(folder, 'none')],
     ['too-short', () => put('k', 'x'.repeat(31))],
     ['too-long', () => put('k', OLD.repeat(200))],
+    ['too-long', () => '/dev/zero'],
     ['too-plain', () => put('k', 'ab'.repeat(40))],
     ['too-open', () => put('k', OLD, 0o644)],
   ])('is refused when it is %s, without a part of the key', (code, file) => {

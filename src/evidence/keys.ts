@@ -2,8 +2,9 @@
  * The heartbeat keys. Their files are read again when they change. A changed Secret reaches the nodes up to 75 s apart, so packets to a peer are signed with
  * the new key only once that peer has used it, and the old key is retired only when all unfenced members have.
  */
-import { readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { rmSync, statSync, writeFileSync } from 'node:fs'
 import { type Key, keyOf } from './wire.ts'
+import { readSmallFile, TooLargeError } from '../disk/limited-read.ts'
 
 const LEAST_BYTES = 32
 const MOST_BYTES = 4096
@@ -30,8 +31,9 @@ export function readKey(file: string): Key {
   let mode: number
   try {
     mode = statSync(file).mode
-    bytes = readFileSync(file)
+    bytes = readSmallFile(file)
   } catch (cause) {
+    if (cause instanceof TooLargeError) throw new KeyError('too-long', file, 'over 1 MiB', `at most ${MOST_BYTES} bytes`)
     throw new KeyError('unreadable', file, (cause as NodeJS.ErrnoException).code ?? 'an error', 'a key file that this user may read', cause)
   }
   if ((mode & 0o007) !== 0)

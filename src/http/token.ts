@@ -1,5 +1,5 @@
 /** A token from a file that is replaced while we run. Adapter. */
-import { readFile } from 'node:fs/promises'
+import { readSmallFileAsync } from '../disk/limited-read.ts'
 
 export interface Token {
   /** Returns the cached token. Only the first call waits for the disk, for at most `limitMs`. */
@@ -16,7 +16,7 @@ export function tokenIn(file: string): Token {
   let reading: Promise<string> | undefined
   const read = (): Promise<string> => {
     readAtMs = performance.now()
-    reading ??= readFile(file, 'utf8')
+    reading ??= readSmallFileAsync(file)
       .then((text) => {
         known = text.trim()
         return known

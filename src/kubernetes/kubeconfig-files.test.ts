@@ -25,3 +25,7 @@ test('a list of kubeconfig files is merged as kubectl does it', async () => {
   ])
   expect(await kubeconfigCredentials(list).authorization(false)).toBe('Bearer secret')
 })
+
+test('an endless kubeconfig is refused', () => {
+  expect(() => kubeconfigCredentials('/dev/zero')).toThrow('larger than the limit of 16 MiB')
+})

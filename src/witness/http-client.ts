@@ -1,5 +1,4 @@
 /** The HTTPS client for the bundled witness. It reuses one connection, limits each call's time and size, and returns errors as `failed`. */
-import { readFileSync } from 'node:fs'
 import { createConnections } from '../http/connections.ts'
 import { type HttpAnswer, request as send } from '../http/request.ts'
 import { tokenIn } from '../http/token.ts'
@@ -16,6 +15,7 @@ import {
 } from './http-wire.ts'
 import { createLastAddress } from './last-address.ts'
 import type { CreateAnswer, Reader, WitnessClient } from './register.ts'
+import { readSmallFile } from '../disk/limited-read.ts'
 
 export interface HttpWitnessOptions {
   /** `https://host:port` */
@@ -60,10 +60,10 @@ interface Init {
 }
 
 function createCalls({ url, caFile, tokenFile, timeoutMs, addressFile }: Omit<HttpWitnessOptions, 'reader'>) {
-  let ca = readFileSync(caFile)
+  let ca = readSmallFile(caFile)
   const tls = () => {
     try {
-      ca = readFileSync(caFile)
+      ca = readSmallFile(caFile)
     } catch {
       // The file is being replaced, so keep the previous token.
     }

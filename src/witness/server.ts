@@ -1,6 +1,6 @@
 /** The bundled witness, which serves the register over HTTPS and makes no decisions. The agents detect a restored register by its version. */
 import { createHash, timingSafeEqual, X509Certificate } from 'node:crypto'
-import { readFileSync, statSync } from 'node:fs'
+import { statSync } from 'node:fs'
 import { createServer, type Server } from 'node:https'
 import type { Socket } from 'node:net'
 import type { WitnessConfiguration } from '../config/witness-schema.ts'
@@ -8,6 +8,7 @@ import { listenOn } from '../http/listen.ts'
 import { answersOf, refuse, type WitnessLog } from './answers.ts'
 import { openKeptRegister } from './kept-register.ts'
 import { witnessMetrics } from './metrics.ts'
+import { readSmallFile, TooLargeError } from '../disk/limited-read.ts'
 
 const SILENT: WitnessLog = { info: () => undefined, warn: () => undefined, error: () => undefined }
 
@@ -32,8 +33,9 @@ class WitnessStartError extends Error {
 
 function readSecretFile(field: string, file: string): Buffer {
   try {
-    return readFileSync(file)
+    return readSmallFile(file)
   } catch (cause) {
+    if (cause instanceof TooLargeError) throw new WitnessStartError(`${field}: ${cause.message}`)
     throw new WitnessStartError(
       `${field}: saw ${(cause as NodeJS.ErrnoException).code ?? 'an error'} at ${file}; allowed: a file that this user may read`,
       { cause },

@@ -9,7 +9,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   // The product. `src/http` is the only way out for HTTP, and `src/boot-guard` is a separate program on the host.
   'src/disk': [],
   'src/exec': [],
-  'src/http': [],
+  'src/http': ['src/disk'],
   'src/protocol': [],
   'src/time': [],
   'src/tls': [],
@@ -20,7 +20,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   'src/storage/drbd': ['src/exec'],
   'src/storage/linstor': ['src/http'],
   'src/containment': ['src/disk', 'src/storage/drbd'],
-  'src/datastore': ['src/evidence', 'src/exec', 'src/protocol'],
+  'src/datastore': ['src/disk', 'src/evidence', 'src/exec', 'src/protocol'],
   'src/failover/fence': ['src/kubernetes', 'src/protocol'],
   'src/failover/outcome': ['src/failover/fence', 'src/kubernetes'],
   'src/witness': ['src/config', 'src/disk', 'src/evidence', 'src/http', 'src/protocol'],
@@ -146,7 +146,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'src/storage/linstor',
   ],
   'src/storage': ['src/failover/fence', 'src/kubernetes', 'src/plugins', 'src/protocol', 'src/time'],
-  'src/storage/hook': ['src/exec', 'src/failover/fence', 'src/http', 'src/kubernetes', 'src/plugins', 'src/time'],
+  'src/storage/hook': ['src/disk', 'src/exec', 'src/failover/fence', 'src/http', 'src/kubernetes', 'src/plugins', 'src/time'],
   'src/agent/genesis': [
     'src/agent/state',
     'src/evidence',

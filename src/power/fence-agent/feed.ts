@@ -1,11 +1,12 @@
 /** One power feed of a node, switched by a program of the fence-agents package. Options and credentials go to its stdin. Adapter. */
-import { readdirSync, readFileSync } from 'node:fs'
+import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { type FeedConfiguration, isCredential } from '../../config/power-schema.ts'
 import { type ProgramResult, runProgram } from '../../exec/program.ts'
 import { createTurns } from '../../kubernetes/turns.ts'
 import { nowMs } from '../../time/clock.ts'
 import { whyUnsuitable } from './suitability.ts'
+import { readSmallFile } from '../../disk/limited-read.ts'
 
 /** Both calls reject unless the agent gives a clear answer. */
 export interface Feed {
@@ -28,7 +29,7 @@ function readSecret(directory: string, secret: string | undefined): Readonly<Rec
   if (secret === undefined) return {}
   const files = readdirSync(directory).filter((file) => file.replace(/\.[^.]+$/, '.') === `${secret}.`)
   if (files.length === 0) throw new Error(`${directory} has no file such as ${secret}.password`)
-  return Object.fromEntries(files.map((file) => [file.slice(secret.length + 1), readFileSync(join(directory, file), 'utf8').trim()]))
+  return Object.fromEntries(files.map((file) => [file.slice(secret.length + 1), readSmallFile(join(directory, file)).toString().trim()]))
 }
 
 function inputOf(options: Options): string {

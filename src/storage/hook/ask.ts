@@ -1,10 +1,10 @@
 /** Calls a storage hook: a program with the question as its argument, or a URL by POST. Adapter. */
 import type { DataAnswer } from '../../plugins/plugin.ts'
-import { readFileSync } from 'node:fs'
 import { runProgram } from '../../exec/program.ts'
 import { createConnections } from '../../http/connections.ts'
 import { request } from '../../http/request.ts'
 import { parseAnswer, type StorageQuestion, unknownData } from './exchange.ts'
+import { readSmallFile } from '../../disk/limited-read.ts'
 
 export interface HookLimits {
   readonly timeoutMs: number
@@ -19,7 +19,7 @@ const LONGEST_ANSWER = 64_000
 async function post(url: string, body: string, { timeoutMs, caFile }: HookLimits): Promise<string> {
   const connections = createConnections({
     server: new URL(url).origin,
-    tls: () => (caFile === undefined ? {} : { ca: readFileSync(caFile) }),
+    tls: () => (caFile === undefined ? {} : { ca: readSmallFile(caFile) }),
     isKept: false,
   })
   const signal = AbortSignal.timeout(timeoutMs)
