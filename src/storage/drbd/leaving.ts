@@ -69,6 +69,6 @@ export function planStayer({ resource, self, leaving, isTaken }: StayerView): Ne
   return {
     kind: 'run',
     command: { kind: 'take', resource: name },
-    why: `${leavers.map(({ peer }) => peer).join(', ')} leaves, and nobody has it open`,
+    why: `${leavers.map(({ peer }) => peer).join(', ')} is leaving, and the device is not in use`,
   }
 }
