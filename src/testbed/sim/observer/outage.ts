@@ -108,10 +108,10 @@ const epochAgeMs = ({ world, victim: { state, clock } }: Outage): number =>
   state ? readClock(clock, world.timeline.nowMs) - state.epoch.learnedAtMs : Infinity
 
 /**
- * Both sides are a majority with the witness, which has to choose one. That does not excuse a fence by a smaller side whose rooms continue
+ * Both sides are a majority with the witness, which has to choose one. That does not excuse harm done by a smaller side whose rooms continue
  * in the victim's group, such as a single node with a failed network card.
  */
-function isWitnessChoice({ world, victim, what, membership, group, isSettled }: Outage): boolean {
+function isWitnessChoice({ world, victim, membership, group, isSettled }: Outage): boolean {
   const votes = votesOf(membership)
   const weightOf = (nodes: readonly SimNode[]): number =>
     nodes.reduce((sum, { name }) => sum + (votes.get(voterOf(membership, name)) ?? 0), 0)
@@ -121,7 +121,7 @@ function isWitnessChoice({ world, victim, what, membership, group, isSettled }: 
   if (!isMajority(votes, (voter) => rivals.has(voter))) return false
   const roomOf = ({ name }: SimNode): string | undefined => memberOf(membership, name)?.room
   const isSplitOff = (node: SimNode): boolean => weightOf(group.filter((one) => roomOf(one) === roomOf(node))) > 0
-  return what !== 'fenced' || weightOf(outside) >= weightOf(group) || !outside.every(isSplitOff)
+  return weightOf(outside) >= weightOf(group) || !outside.every(isSplitOff)
 }
 
 const voterOf = (membership: Membership, name: NodeId): VoterKey => {
