@@ -37,6 +37,10 @@ test('begins with the answer that matters, then has a line for each node, and wh
   expect(lines).not.toContain('roomsWithoutVote: []')
 })
 
+test('says plainly that the witness was never heard', () => {
+  expect(linesOf(first).join('\n')).toContain('; witness heard: no;')
+})
+
 test('begins with what needs an operator, and says that once', () => {
   const next = 'go and look; if they are off: roomfence confirm-dead --room b --by NAME'
   const lines = linesOf(first, false, { conditions: [{ id: 'NoPermit', isUrgent: true, reason: 'room b is gone', next }] })

@@ -87,15 +87,13 @@ export function podsInGrip(grip: Grip, configuration: ContainmentConfiguration, 
   return {
     contain: async (wanted, isCurrent) => {
       const found = await workloads()
-      // At once, because the steps below may hang.
-      if (found.length > 0) isEmpty = false
+      isEmpty = found.length === 0
       const reason = await grip.survey()
       if (reason !== undefined) return [{ podUid: 'node', reason }]
       // A delayed pass must not pause pods that were resumed meanwhile.
       if (!isCurrent()) return []
       const paused = await pauseAll(grip, found)
       await writes.noteUnstarted(found)
-      isEmpty = found.length === 0
       const judge = async (running: readonly Unverified[]): Promise<readonly Unverified[]> => {
         open = await volumesOf(found, hasProcesses)
         const contained = [...running, ...writes.pending(open).map(stillOpen)]

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { agent, type Agent, fencing, first, heartbeat, unfencing } from '../../test/support/protocol-states.ts'
 import { nodeId } from './ids.ts'
 import { type Membership, nextEpoch, withMaintenance, withStanding } from './membership.ts'
-import { type NodeReturn, reviewReturns, type ReturnPolicy } from './rejoin.ts'
+import { type NodeReturn, returnPolicy, reviewReturns, type ReturnPolicy } from './rejoin.ts'
 import { agreedOf, defaultTimings } from './timings.ts'
 
 const policy: ReturnPolicy = { nodes: 'automatic', rooms: 'manual', rejoinAfterMs: 60_000 }
@@ -105,6 +105,18 @@ it('a room that consented comes back by itself, but not before its maintenance i
   const going = survivor(consented(first))
   going.hear('b1', heartbeat(consented(first), 1, { killedEpoch: 1, isLeaving: true }), 500)
   expect(reviewReturns(going.state, [], policy, 600)).toMatchObject([{ waitsFor: 'agent' }, { waitsFor: 'agent' }])
+})
+
+it.each([
+  [undefined, undefined],
+  [60_000, 'steady'],
+])('a node that consented skips only the default wait: with rejoinAfterMs %s it waits for %s', (rejoinAfterMs, waitsFor) => {
+  const nodes = [nodeId('b1')]
+  const cause = { kind: 'fence', nodes, by: nodeId('a1'), reason: 'stopped in order' } as const
+  const membership = nextEpoch(first, { members: withStanding(first, nodes, 'fenced'), consented: nodes, cause })
+  const made = survivor(membership)
+  made.hear('b1', heartbeat(membership, 1, { killedEpoch: 1 }), 500)
+  expect(reviewReturns(made.state, [], returnPolicy(policy, rejoinAfterMs), 600)).toMatchObject([{ waitsFor }])
 })
 
 it('waits for the version of the others where its own does not know what they use', () => {

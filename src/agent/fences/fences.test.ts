@@ -102,9 +102,9 @@ test('hears what is asked on the other nodes when one of them was deleted', asyn
 test.each([
   ['no taint', []],
   ['the taint of an earlier fence', [{ key: 'roomfence.io/fenced', value: '0', effect: 'NoSchedule' }]],
-])('an un-fence that was written before the fence, beside %s, is removed and never considered', async (_, taints) => {
+])('an un-fence that was written before the fence, beside %s, is removed and never considered', async (_, before) => {
   bed = await createFailoverBed()
-  await bed.client.patchMerge('/api/v1/nodes/b1', { spec: { taints } })
+  await bed.client.patchMerge('/api/v1/nodes/b1', { spec: { taints: before } })
   annotate('b1', { 'roomfence.io/unfence': 'true,force,ada' })
   bed.server.faults.set({ answer: { status: 500 }, appliesTo: ({ method, path }) => method === 'PATCH' && path.endsWith('/nodes/b1') })
   let replies = 0

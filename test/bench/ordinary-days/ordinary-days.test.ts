@@ -3,5 +3,8 @@ import { events } from './events.ts'
 import { harmOf } from './ordinary-days.ts'
 
 test.each(Object.keys(events))('with 2+2 nodes, no VM is harmed by: %s', async (event) => {
-  expect(await harmOf(event, 0)).toMatchObject({ killed: 0, resets: 0, operatorActions: 0, violations: [] })
+  const harm = await harmOf(event, 0)
+  expect(harm).toMatchObject({ killed: 0, resets: 0, operatorActions: 0, violations: [] })
+  // A node that loses its network stalls the VMs that have a replica on it, until it is fenced.
+  expect(harm?.otherDownMs).toBeLessThanOrEqual(event.startsWith('a node ') ? 40_000 : 5_000)
 })
