@@ -35,7 +35,8 @@ export function noteWell(world: World, node: SimNode): void {
     node.stoppedUntilMs <= nowMs &&
     node.disk.how === 'good'
   if (!isWell) node.wellSinceMs = Infinity
-  else if (node.wellSinceMs === Infinity) node.wellSinceMs = nowMs
+  // An agent may start on a host that still loses its packets.
+  else if (node.wellSinceMs === Infinity) node.wellSinceMs = Math.max(nowMs, node.deafUntilMs)
 }
 
 export const isDeaf = (world: World, node: SimNode): boolean => node.deafUntilMs > world.timeline.nowMs
