@@ -150,6 +150,19 @@ describe('the coordinator', () => {
     expect(coordinator(dry.state, 1_300)).toBe('a2')
   })
 
+  it('is not a node that has had no majority for a while, because that one could not act', () => {
+    const made = agent('a2')
+    made.give({ kind: 'api', isReachable: true }, 0)
+    const coordinatorAt = (nowMs: number) => {
+      made.hear('a1', heartbeat(first, nowMs, { isAcked: false }), nowMs)
+      return coordinator(made.state, nowMs)
+    }
+    made.state.process.majoritySinceMs = 0
+    expect([1_000, 4_000, 4_500].map(coordinatorAt)).toEqual(['a1', 'a1', 'a2'])
+    made.state.process.majoritySinceMs = Infinity
+    expect(coordinatorAt(5_000)).toBe('a1')
+  })
+
   it('is the first in contact where nobody reaches one, and never one that is not heard', () => {
     const made = listening('b1', 9_000, { a1: 2_000, a2: 9_000 })
     states(made, 'a2', { isApiReachable: false }, 9_000)

@@ -1,4 +1,4 @@
-/** Finds requests in cluster objects, answers each once, and executes the accepted ones. Only one agent does this. Adapter shell. */
+/** Finds requests in cluster objects, answers each once, and executes the accepted ones. The coordinator does this. Adapter shell. */
 import { readFence, writeConfirmationReply } from '../../failover/fence/fence-object.ts'
 import type { Fence, WrittenReply } from '../../failover/fence/fence.ts'
 import { fenceId } from '../../failover/fence/names.ts'
