@@ -1,7 +1,8 @@
 import { expect, it } from 'vitest'
-import { agent, first, heartbeat, lifeOf } from '../../test/support/protocol-states.ts'
+import { agent, fencing, first, heartbeat, lifeOf } from '../../test/support/protocol-states.ts'
 import { contactOf } from './contact.ts'
-import { isOutnumbered } from './cut-off.ts'
+import { isOutnumbered, mayBeOutnumbered } from './cut-off.ts'
+import type { Attempt } from './epoch.ts'
 import { nodeId } from './ids.ts'
 
 const NOW_MS = 100_000
@@ -34,4 +35,18 @@ it.each<readonly [string, View, boolean]>([
   }))
   Object.assign(made.state.process.witness, { memory: { acks, startedAgoMs }, answeredAtMs: NOW_MS })
   expect(isOutnumbered(made.state, first, NOW_MS)).toBe(expected)
+})
+
+it.each([
+  ['its room mate was last heard before the attempt', { heardAtMs: NOW_MS - 1_000 }, true],
+  ['it was heard since', { heardAtMs: NOW_MS }, false],
+  ['its disk is slow, so that it sends only bare signs', { heardAtMs: NOW_MS - 1_000, aliveAtMs: NOW_MS }, false],
+])('whether b2 holds back a fence of room a if %s', (_, contact, expected) => {
+  const { state } = agent('b2')
+  Object.assign(contactOf(state, nodeId('b1')), contact)
+  const acks = first.members.map(({ node, incarnation }) => ({ node, incarnation, epoch: first.epoch, agoMs: 500 }))
+  Object.assign(state.process.witness, { memory: { acks, startedAgoMs: NOW_MS }, answeredAtMs: NOW_MS })
+  const attempt = { value: fencing(first, 'a1', 'a2'), promises: new Set(), startedAtMs: NOW_MS - 300 } as Attempt
+  expect(isOutnumbered(state, first, NOW_MS)).toBe(false)
+  expect(mayBeOutnumbered(state, first, attempt, NOW_MS)).toBe(expected)
 })

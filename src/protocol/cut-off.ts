@@ -1,7 +1,8 @@
 /** Keeps an agent from taking its own lost connection for the silence of others (docs/protocol/choosing.md, "When the judge is cut off"). Pure. */
 import { contactOf, isHeard, lastLifeMs } from './contact.ts'
+import type { Attempt } from './epoch.ts'
 import type { NodeId } from './ids.ts'
-import { type Membership, nodeVoter, votesOf } from './membership.ts'
+import { confirmationIn, consentedNodes, type Membership, newlyFenced, nodeVoter, votesOf } from './membership.ts'
 import type { State } from './state.ts'
 
 /** After this many missed reads, a node counts as unable to reach the witness. */
@@ -48,17 +49,38 @@ function isSeenByWitnessAlone(state: State, node: NodeId, nowMs: number): boolea
  * in its own room. Both sides have a majority with the witness, and the smaller would be the faster, because it misses a whole room. So
  * it fences nobody for silence, and states that it is stranded. The larger side needs that statement if it still hears this node.
  */
-export function isOutnumbered(state: State, membership: Membership, nowMs: number): boolean {
+export function isOutnumbered(
+  state: State,
+  membership: Membership,
+  nowMs: number,
+  isOnThisSide = (node: NodeId): boolean => isHeard(state, node, nowMs),
+): boolean {
   if (membership.witness?.isVoting !== true) return false
   let lead = 0
   let isOwnRoomSplit = false
   for (const { node, incarnation, room } of membership.members) {
     const weight = votesOf(membership).get(nodeVoter(node, incarnation)) ?? 0
-    if (isHeard(state, node, nowMs)) lead += weight
+    if (isOnThisSide(node)) lead += weight
     else if (weight > 0 && isSeenByWitnessAlone(state, node, nowMs)) {
       lead -= weight
       isOwnRoomSplit ||= room === state.epoch.own?.room
     }
   }
   return isOwnRoomSplit && lead < 0
+}
+
+/**
+ * A node still counts as heard for `detectMs` after its link has failed, but its veto no longer arrives. So before the witness decides a
+ * fence for silence, only the nodes that were heard during this attempt count for this side. A node with a slow disk sends only bare signs.
+ */
+export function mayBeOutnumbered(state: State, now: Membership, attempt: Attempt, nowMs: number): boolean {
+  const { value, hasAdopted, promises, startedAtMs } = attempt
+  const isForSilence = (node: NodeId): boolean =>
+    !consentedNodes(value).has(node) && !confirmationIn(value, value.epoch)?.nodes.includes(node)
+  const isOnThisSide = (node: NodeId): boolean => {
+    const { heardAtMs, aliveAtMs } = contactOf(state, node)
+    const hasPromised = now.members.some((one) => one.node === node && promises.has(nodeVoter(node, one.incarnation)))
+    return node === state.self.node || hasPromised || Math.max(heardAtMs, aliveAtMs) >= startedAtMs
+  }
+  return !hasAdopted && newlyFenced(now, value).some(isForSilence) && isOutnumbered(state, now, nowMs, isOnThisSide)
 }

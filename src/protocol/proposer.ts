@@ -15,7 +15,7 @@ import {
 import type { AcceptedAnswer, Ballot, PromiseAnswer, Refusal, Register, WitnessAnswer } from './messages.ts'
 import { compareBallots } from './acceptor.ts'
 import { hasStatedVersion, isHeard } from './contact.ts'
-import { MISSED_READS } from './cut-off.ts'
+import { mayBeOutnumbered, MISSED_READS } from './cut-off.ts'
 import type { Attempt } from './epoch.ts'
 import { learn } from './learning.ts'
 import { askWitness, changeDurable, note, type Outbox, send } from './outbox.ts'
@@ -183,7 +183,7 @@ function advancePrepare(state: State, out: Outbox, now: Membership, attempt: Att
   const waitMs = state.timings.heartbeatMs * PROMISE_WAIT_HEARTBEATS
   const isAnswered = voterNodes(now, value).every((node) => !isHeard(state, node, nowMs) || promises.has(keyOf(now, node)))
   if (!isAnswered && nowMs - attempt.startedAtMs < waitMs) return
-  if (mustWaitForOthers(state, now, attempt, nowMs)) return
+  if (mustWaitForOthers(state, now, attempt, nowMs) || mayBeOutnumbered(state, now, attempt, nowMs)) return
   // A rolled-back register is detected by the versions that the other voters of this majority remember.
   if (now.members.some((member) => promises.has(nodeVoter(member.node, member.incarnation)) && !hasStatedVersion(state, member))) return
   readWitness(state, out, now, attempt, nowMs)

@@ -149,9 +149,11 @@ export const ruleMutations = [
   ...caughtBy('src/protocol/cut-off', 'protocol/cut-off.ts', {
     'isOwnRoomSplit && ': '',
     'lead < 0': 'true',
+    'Math.max(heardAtMs, aliveAtMs)': 'heardAtMs',
     'Math.min(agoMs, memory.startedAgoMs)': 'agoMs',
     'nowMs - seenAtMs < timings.detectNodeMs': 'false',
   }),
+  ...caughtBy('src/protocol/contact', 'protocol/contact.ts#coordinator', { '!isStranded': 'true' }),
   ...caughtBy('src/protocol/shutdown', 'protocol/shutdown.ts#awaitedReturns', {
     'isLastVoter || ': '',
     ' || statement?.isLeaving !== false': '',

@@ -94,4 +94,10 @@ export const keptMutations: readonly DirectedMutation[] = [
     caughtBy: 'P4 no stale start',
     ...replayed('array 916022040'),
   },
+  {
+    name: 'the witness decides a fence although a room mate has just fallen silent',
+    edits: [edit('protocol/proposer.ts#advancePrepare', 'mayBeOutnumbered(state, now, attempt, nowMs)', 'false')],
+    caughtBy: 'P3 no self-made outage',
+    ...replayed('hostile 201063'),
+  },
 ]
