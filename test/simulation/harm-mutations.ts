@@ -2,8 +2,6 @@
 import { edit } from '../support/mutation.ts'
 import type { ScenarioMutation } from './mutant.ts'
 
-const outnumberedIsMajority = edit('protocol/cut-off.ts#reviewOutage', '!isOutnumbered(state, membership, nowMs)', 'true')
-
 export const harmMutations: readonly ScenarioMutation[] = [
   {
     name: 'silence counts while the agent has no majority itself',
@@ -17,13 +15,13 @@ export const harmMutations: readonly ScenarioMutation[] = [
   },
   {
     name: 'an outnumbered node fences the others',
-    // Such a node also waits for its peers to return, so both rules are removed.
-    edits: [edit('protocol/fence-proposal.ts#lostNodes', '!isOutnumbered(state, now, nowMs)', 'true'), outnumberedIsMajority],
+    // Three rules use this test, and each covers the others.
+    edits: [edit('protocol/cut-off.ts#isOutnumbered', 'isOwnRoomSplit && lead < 0', 'false')],
     scenario: 'isolated-node-reaches-the-witness',
   },
   {
     name: 'silence counts while the agent is outnumbered',
-    edits: [outnumberedIsMajority],
+    edits: [edit('protocol/cut-off.ts#reviewOutage', '!isOutnumbered(state, membership, nowMs)', 'true')],
     scenario: 'switch-restarts-beside-the-witness',
   },
   {
