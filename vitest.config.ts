@@ -80,6 +80,9 @@ const withDemo = {
   fileParallelism: false,
 }
 
+/** The main job mostly waits, so the simulations run beside it, at the lowest priority. */
+const besideMainJob = { sequence: { groupOrder: 2 }, maxWorkers: 3, fileParallelism: true }
+
 export default defineConfig({
   test: {
     silent: 'passed-only',
@@ -89,9 +92,9 @@ export default defineConfig({
     projects: [
       { test: { ...inProcess, name: 'unit', include: ['{src,test}/**/*.test.ts'], exclude: [...otherSuites, ...slowFiles] } },
       { test: { ...inProcess, env, name: 'integration', include: slowFiles, maxWorkers: 3, sequence: { groupOrder: 5 } } },
-      { test: { ...simulated, name: 'scenarios', include: quickSimulations, sequence: { groupOrder: 0 } } },
+      { test: { ...simulated, name: 'scenarios', include: quickSimulations, ...besideMainJob } },
       { test: { ...simulated, name: 'simulation', include: ['test/simulation/**/*.test.ts'], exclude: quickSimulations } },
-      { test: { ...withDemo, name: 'main-job', include: ['test/demo/main-job.test.ts'], sequence: { groupOrder: 2 } } },
+      { test: { ...withDemo, name: 'main-job', include: ['test/demo/main-job.test.ts'], ...besideMainJob } },
       { test: { ...withDemo, name: 'demo', include: filesOf('plays', 'docs', 'seen'), sequence: { groupOrder: 3 } } },
       {
         test: {
