@@ -222,8 +222,8 @@ export function coordinator(state: State, nowMs: number, besides?: NodeId): Node
     const isActing = !(isSelf ? state.brakes.isDryRun : statement?.isDryRun === true)
     const isReaching = isSelf ? state.process.isApiReachable : statement?.isApiReachable === true
     // Executing needs a permit. A node that was just un-fenced may still lack one, and the brake may keep a stranded node from being fenced.
-    const isStranded = state.process.majoritySinceMs !== Infinity && nowMs - contactOf(state, node).unackedSinceMs > state.timings.detectMs
-    const isReady = isReaching && standing === 'voting' && (isSelf || !isStranded)
+    const isUnacked = state.process.majoritySinceMs !== Infinity && nowMs - contactOf(state, node).unackedSinceMs > state.timings.detectMs
+    const isReady = isReaching && standing === 'voting' && (isSelf || !isUnacked)
     // This runs several times a second, and the first member is almost always the answer.
     if (isActing && isReady) return node
     const rank = (isActing ? 4 : 0) + (isReaching ? 2 : 0) + (isReady ? 1 : 0)

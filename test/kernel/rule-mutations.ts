@@ -153,7 +153,7 @@ export const ruleMutations = [
     'Math.min(agoMs, memory.startedAgoMs)': 'agoMs',
     'nowMs - seenAtMs < timings.detectNodeMs': 'false',
   }),
-  ...caughtBy('src/protocol/contact', 'protocol/contact.ts#coordinator', { '!isStranded': 'true' }),
+  ...caughtBy('src/protocol/contact', 'protocol/contact.ts#coordinator', { '!isUnacked': 'true' }),
   ...caughtBy('src/protocol/shutdown', 'protocol/shutdown.ts#awaitedReturns', {
     'isLastVoter || ': '',
     ' || statement?.isLeaving !== false': '',
