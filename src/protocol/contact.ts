@@ -107,7 +107,7 @@ export function signOfLife(state: State, node: NodeId, nowMs: number): string | 
 }
 
 /** How long `node` has been silent. Time in which this agent was stalled or not running does not count. */
-function silentForMs(state: State, node: NodeId, nowMs: number): number {
+export function silentForMs(state: State, node: NodeId, nowMs: number): number {
   if (isStranded(state, node, nowMs)) return Math.max(state.timings.detectMs, state.timings.detectNodeMs)
   const sinceMs = Math.max(lastLifeMs(contactOf(state, node)), state.process.awakeSinceMs)
   const isDeaf = state.process.droppedAtMs > sinceMs && !hearsOthers(state, node, nowMs)

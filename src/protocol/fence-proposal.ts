@@ -2,7 +2,7 @@
 import { holdsWorkloads, whereOff, withinBrake } from './brake.ts'
 import { isWaitingForRooms, unheardRooms } from './cold-start.ts'
 import { isConsenting } from './consent.ts'
-import { contactOf, isAwaited, isHeard, isSparedByLease, lastLifeMs, signOfLife, suspects, type Suspects } from './contact.ts'
+import { contactOf, isAwaited, isHeard, isSparedByLease, lastLifeMs, signOfLife, silentForMs, suspects, type Suspects } from './contact.ts'
 import { isOutnumbered } from './cut-off.ts'
 import type { NodeId } from './ids.ts'
 import { type Confirmation, type Member, type Membership, nextEpoch, withStanding } from './membership.ts'
@@ -114,7 +114,13 @@ export function waitingFences(state: State, now: Membership, nowMs: number, sile
       ({ node, standing }) => standing !== 'fenced' && isSparedByLease(state, node, nowMs) && signOfLife(state, node, nowMs) === undefined,
     )
     .map(({ node }) => node)
-  if (silent.nodes.length + awaited.nodes.length + unread.length === 0) return []
+  // An outnumbered agent waits for its peers to return, so it does not suspect them.
+  const missing = now.members
+    .filter(({ node, standing }) => standing !== 'fenced' && !isHeard(state, node, nowMs))
+    .filter(({ node }) => silentForMs(state, node, nowMs) >= state.timings.detectNodeMs)
+    .map(({ node }) => node)
+  const isCutOff = missing.length + silent.nodes.length > 0 && isOutnumbered(state, now, nowMs)
+  if (!isCutOff && silent.nodes.length + awaited.nodes.length + unread.length === 0) return []
   const { startedAtMs } = state.process
   const waiting = (nodes: readonly NodeId[], reason: string, next: string): readonly Waiting[] => {
     const sinceMs = Math.max(...nodes.map((node) => Math.max(lastLifeMs(contactOf(state, node)), startedAtMs)))
@@ -122,9 +128,9 @@ export function waitingFences(state: State, now: Membership, nowMs: number, sile
   }
   if (now.fencingPausedBy !== null)
     return waiting(silent.nodes, `fencing is suspended by ${now.fencingPausedBy}`, 'to let it go on: roomfence resume --by NAME')
-  if (isOutnumbered(state, now, nowMs))
+  if (isCutOff)
     return waiting(
-      silent.nodes,
+      [...new Set([...silent.nodes, ...missing])],
       `the witness still hears more of the cluster than ${state.self.node} does, so ${state.self.node} fences nobody`,
       `check the cluster network of ${state.self.node}`,
     )

@@ -8,3 +8,9 @@ test.each(Object.keys(events))('with 2+2 nodes, no VM is harmed by: %s', async (
   // A node that loses its network stalls the VMs that have a replica on it, until it is fenced.
   expect(harm?.otherDownMs).toBeLessThanOrEqual(event.startsWith('a node ') ? 40_000 : 5_000)
 })
+
+test('during a long switch restart, outnumbered nodes say why they fence nobody', async () => {
+  const log: string[] = []
+  expect(await harmOf('switch restart, the witness stays reachable', 4, (line) => log.push(line))).toMatchObject({ violations: [] })
+  expect(log.join('\n')).toContain('the witness still hears more of the cluster than a1 does')
+})
