@@ -34,12 +34,14 @@ test('bursts of calls use the connections of the burst before: those that are cl
   expect(made).toHaveLength(24)
 })
 
-/** Of the connection from that port of 127.0.0.1, as the kernel lists it: 02 is the one of who asks whether a silent other end is there. */
-const timerOf = (port: number): string | undefined =>
+const listed = (port = 0): string => `0100007F:${port.toString(16).toUpperCase().padStart(4, '0')}`
+
+/** The kernel's timer at the client's end, where 02 is keep-alive. Both ports must match: a closed connection may still have the client's. */
+const timerOf = ({ remotePort, localPort }: Socket): string | undefined =>
   readFileSync('/proc/self/net/tcp', 'utf8')
     .split('\n')
     .map((line) => line.trim().split(/\s+/))
-    .find(([, local]) => local === `0100007F:${port.toString(16).toUpperCase().padStart(4, '0')}`)?.[5]
+    .find(([, from, to]) => from === listed(remotePort) && to === listed(localPort))?.[5]
     ?.slice(0, 2)
 
 test('a watch does not wait for a server that has lost its power', async () => {
@@ -47,7 +49,7 @@ test('a watch does not wait for a server that has lost its power', async () => {
   const connections = createConnections({ server: url, tls: () => ({}), isKept: false })
   const watching = new AbortController()
   await request(connections, { url: `${url}/watch`, method: 'GET', headers: {} }, watching.signal)
-  expect(made.map(({ remotePort = 0 }) => timerOf(remotePort))).toEqual(['02'])
+  expect(made.map(timerOf)).toEqual(['02'])
   watching.abort()
   connections.close()
 })
