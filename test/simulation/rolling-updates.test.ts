@@ -16,6 +16,8 @@ async function run(seed: number, newestFormat: number, planned: Parameters<typeo
 
 describe.each([
   [1, 2, 1],
+  [1, 2, 2],
+  [1, 2, 3],
   [3, 4, 2],
   [3, 4, 3],
 ])('from format %i to %i, seed %i', (older, newer, seed) => {
