@@ -1,9 +1,10 @@
 import { describe, expect, it } from 'vitest'
+import { isOut } from './state.ts'
 import { ackedBy, agent, type Agent, ballot, first, heartbeat, sent } from '../../test/support/protocol-states.ts'
 import { nodeId } from './ids.ts'
 import { consentedNodes, memberOf, type Membership, nextEpoch, withStanding } from './membership.ts'
 import { nodeProof } from './proof.ts'
-import { hasPermit, isOut, mayCloseWatchdog, mayPet, mayPetUntilMs, mayRunUntilMs } from './running.ts'
+import { hasPermit, mayCloseWatchdog, mayPet, mayPetUntilMs, mayRunUntilMs } from './running.ts'
 import { statementOf } from './step.ts'
 import { vetoOf } from './veto.ts'
 

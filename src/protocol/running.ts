@@ -9,7 +9,7 @@ import { isMajority, nodeVoter, votesOf } from './membership.ts'
 import { changeDurable, contain, note, type Outbox } from './outbox.ts'
 import { addGrant, permitUntilMs } from './permit.ts'
 import { type BrokenInvariant, type ContainmentLevel, newContainment } from './process.ts'
-import { type Input, proofTimesOf, type State } from './state.ts'
+import { type Input, isOut, proofTimesOf, type State } from './state.ts'
 import { isFenceExpected } from './shutdown.ts'
 import { quarantineMs } from './timings.ts'
 import { graceUntilMs, resetDeferredUntilMs, slowKillUntilMs } from './self-reset.ts'
@@ -257,9 +257,6 @@ export function mayPet(state: State, nowMs: number): boolean {
 
 /** A node that kills voluntarily keeps its permit until it has consented. */
 const isPettedByPermit = (state: State, nowMs: number): boolean => state.process.containment.target !== 'pause' && hasPermit(state, nowMs)
-
-/** Fenced, and nothing runs here any more: this node may be switched off. */
-export const isOut = ({ epoch: { own }, durable }: State): boolean => own?.standing === 'fenced' && durable.killedEpoch >= own.lastFence
 
 /**
  * The deadline for the thread that pets the watchdog. It is sent at every tick, and before any message that shortens it. `verifiedAtMs` is

@@ -6,7 +6,7 @@ import { formatOf } from './formats.ts'
 import { isMajority, votesOf } from './membership.ts'
 import { changeDurable, type Outbox } from './outbox.ts'
 import { newTerms } from './process.ts'
-import type { State } from './state.ts'
+import { isOut, type State } from './state.ts'
 
 /** Agents of earlier formats neither wait for an unmount nor add a grace period to their timed proof. */
 export const GRACE_FORMAT = 3
@@ -86,13 +86,14 @@ const PATIENCE_MS = 20_000
 
 /**
  * In two cases a slow check is no reason for a reset. A booting host is slow, and a reset would only repeat the boot. A fenced node that has
- * killed and is empty has nothing left to stop. A new agent there gets the time to find that out: no agent ran just before it, so no proof
- * can depend on its speed. An open watchdog is not petted meanwhile, and fires on time.
+ * killed and is empty has nothing left to stop. A new agent there gets the time to find that out: it might have started much later, so no
+ * proof can depend on its speed. An open watchdog is not petted meanwhile, and fires on time.
  */
-function patienceUntilMs({ process, durable, epoch: { own } }: State): number {
+function patienceUntilMs(state: State): number {
+  const { process } = state
   const { workloads, containment } = process
   if (workloads.isBlind || containment.isUnmounting) return -Infinity
-  const hasKilled = own?.standing === 'fenced' && durable.killedEpoch >= own.lastFence
+  const hasKilled = isOut(state)
   if (hasKilled && workloads.isEmpty === true && !workloads.hasOpenVolumes) return containment.targetSinceMs + PATIENCE_MS
   return (process.isFreshBoot || hasKilled) && !process.hasHadPermit ? process.startedAtMs + PATIENCE_MS : -Infinity
 }

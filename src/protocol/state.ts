@@ -324,3 +324,6 @@ function epochOnDisk(self: Self, durable: Durable | undefined, formats: FormatRa
     fences: new Map(durable?.membership ? fencedNodes(durable.membership).map((node) => [node, newFence(nowMs, nowMs)]) : []),
   })
 }
+
+/** Fenced, and nothing runs here any more: this node may be switched off. */
+export const isOut = ({ epoch: { own }, durable }: State): boolean => own?.standing === 'fenced' && durable.killedEpoch >= own.lastFence

@@ -181,7 +181,7 @@ export const ruleMutations = [
     'workloads.isEmpty === true': 'true',
     '!workloads.hasOpenVolumes': 'true',
     'process.isFreshBoot || hasKilled': 'process.isFreshBoot',
-    'durable.killedEpoch >= own.lastFence': 'true',
+    'isOut(state)': "state.epoch.own?.standing === 'fenced'",
   }),
   ...caughtBy(SELF_RESET, 'protocol/self-reset.ts#SLOW_KILL_MS', { '30_000': '0' }),
   ...caughtBy('src/protocol/rejoin', 'protocol/rejoin.ts#returnPolicy', { 'rejoinAfterMs === undefined': 'true' }),

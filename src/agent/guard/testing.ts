@@ -5,8 +5,7 @@ import type { Watchdog } from '../../containment/watchdog.ts'
 import { createWatchdogTrial, type WatchdogTested } from '../../containment/watchdog-trial.ts'
 import type { Log } from '../../observe/log.ts'
 import { memberOf } from '../../protocol/membership.ts'
-import { isOut } from '../../protocol/running.ts'
-import type { Input, State } from '../../protocol/state.ts'
+import { isOut, type Input, type State } from '../../protocol/state.ts'
 
 export interface Testing {
   /** The watchdog is not petted while this is true. */
