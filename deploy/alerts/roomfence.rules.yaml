@@ -24,7 +24,7 @@ groups:
         annotations:
           runbook_url: docs/runbook.md#roomfencevmdown
           summary: 'VM {{ $labels.vm }} is down since {{ $labels.fence }}: {{ $labels.reason }}'
-          description: 'A VM ran before a fence and does not run now. Either its cause is lasting, or it is two minutes late. At most 50 VMs are named. The alert ends when the VM runs, or when you stop or delete it. Do: read Kubernetes'' or KubeVirt''s reason in `roomfence status`, and follow its next step.'
+          description: 'A VM that ran before a fence has a lasting error, or is two minutes late. At most 50 VMs are named. The alert ends when the VM runs, or when you stop or delete it. Do: read Kubernetes'' or KubeVirt''s reason in `roomfence status`, and follow its next step.'
       - alert: RoomfenceNodesFenced
         expr: max by (cluster) (roomfence_fenced_nodes) > 0
         labels: { severity: critical }
