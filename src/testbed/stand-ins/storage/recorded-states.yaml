@@ -202,6 +202,8 @@
     - cut
     - frozen a1
     - b1 net-options pvc-1 0 --fencing=dont-care
+    - real:
+        b1: Secondary UpToDate a1:Connecting/Unknown/DUnknown
     - open b1
     - reboot a1
     - real:
