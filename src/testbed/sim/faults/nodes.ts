@@ -8,6 +8,7 @@ import { noteWell, stopAgent } from '../node/process.ts'
 import { armWatchdog } from '../node/watchdog.ts'
 import type { FaultOf } from '../schedule/schedule.ts'
 import { changeRate } from '../world/clock.ts'
+import { repairDisk } from '../world/disk.ts'
 import type { SimNode, World } from '../world/world.ts'
 import { startInertAgent } from '../node/absence.ts'
 import { targetNodes } from './targets.ts'
@@ -131,7 +132,8 @@ function changeDisk(world: World, node: SimNode, how: FaultOf<'disk'>['how']): v
     if (node.disk.synced?.membership) world.disksLost += 1
     return loseDisk(world, node)
   }
-  node.disk.how = how
+  if (how === 'good') repairDisk(node.disk, world.timeline)
+  else node.disk.how = how
   noteWell(world, node)
 }
 

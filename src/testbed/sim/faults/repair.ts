@@ -4,6 +4,7 @@ import { formatOf } from '../../../protocol/formats.ts'
 import { crashAgent, loseDisk, startAgent } from '../node/life.ts'
 import { noteWell, stopAgent } from '../node/process.ts'
 import { endTwin } from '../node/twin.ts'
+import { repairDisk } from '../world/disk.ts'
 import type { SimNode, Twin, World } from '../world/world.ts'
 import { powerOn, powerOnLast } from './nodes.ts'
 import { repairStorage } from './storage.ts'
@@ -49,7 +50,7 @@ export function repair(world: World): void {
     node.isStarving = false
     node.deafUntilMs = -Infinity
     node.overrunUntilMs = -Infinity
-    node.disk.how = 'good'
+    repairDisk(node.disk, timeline)
     noteWell(world, node)
     // Upgrade the nodes that are behind.
     const isEarlier = node.newestFormat < newestFormat

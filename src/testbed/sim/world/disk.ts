@@ -19,12 +19,16 @@ export interface SimDisk {
   how: 'good' | 'slow' | 'full'
   /** About how long a slow save takes; undefined: less than a second. */
   saveMs?: number | undefined
+  /** Completes the write in flight. */
+  complete?: () => void
 }
+
+const SLOWEST_GOOD_SAVE_MS = 8
 
 export const createDisk = (): SimDisk => ({ synced: undefined, inFlight: undefined, waiting: undefined, how: 'good' })
 
 export function saveTakesMs({ how, saveMs }: SimDisk, random: Random): number {
-  if (how !== 'slow') return random.between(0.5, 8)
+  if (how !== 'slow') return random.between(0.5, SLOWEST_GOOD_SAVE_MS)
   return saveMs === undefined ? random.between(20, 900) : random.between(0.8 * saveMs, saveMs)
 }
 
@@ -39,15 +43,24 @@ export function writeDisk(disk: SimDisk, write: Write, timeline: Timeline, rando
     return
   }
   disk.inFlight = write.durable
-  timeline.in(saveTakesMs(disk, random), () => {
-    // The agent has crashed meanwhile.
-    if (disk.inFlight !== write.durable) return
+  let isDone = false
+  disk.complete = () => {
+    // The agent may have crashed meanwhile.
+    if (isDone || disk.inFlight !== write.durable) return
+    isDone = true
     disk.inFlight = undefined
     const next = disk.waiting
     disk.waiting = undefined
     if (next !== undefined) writeDisk(disk, next, timeline, random)
     write.done(true)
-  })
+  }
+  timeline.in(saveTakesMs(disk, random), disk.complete)
+}
+
+/** A disk that is good again also completes the slow write that it has in flight. */
+export function repairDisk(disk: SimDisk, timeline: Timeline): void {
+  if (disk.how !== 'good' && disk.inFlight && disk.complete) timeline.in(SLOWEST_GOOD_SAVE_MS, disk.complete)
+  disk.how = 'good'
 }
 
 export function afterProcessCrash(disk: SimDisk, random: Random): void {
