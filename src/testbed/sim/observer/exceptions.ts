@@ -33,7 +33,6 @@ export const exceptions = {
   untaughtWitness: ['P7', 'the witness had missed an epoch', 'After a blackout'],
   undecidable: ['P7', 'state was lost while an epoch was being chosen', 'Lost state directories'],
   halfChosenEpoch: ['P7', 'voters were lost while an epoch was being chosen', 'A second fault during a fence'],
-  outnumbered: ['P7', 'every group of nodes was outnumbered', 'If the cluster network falls into small groups'],
   absentAgent: ['P7', 'the agent of a peer had exited', 'A node without an agent'],
   noProof: ['P7', 'the survivors knew of no watchdog', 'A watchdog counts only if the survivors heard of it'],
   unconfirmedReplica: ['P7', 'the replica was not confirmed', 'A replica must be confirmed'],

@@ -87,6 +87,10 @@ function isEveryGroupOutnumbered({ world, latest }: Waiter): boolean {
   return latest.witness?.isVoting === true && asking.every((node) => 2 * weightOf(heardBy(node)) < weightOf(asking))
 }
 
+/** This looks like a restart of the switches, during which nobody may be fenced. */
+export const waitsForSwitches = (waiter: Waiter, peers: readonly SimNode[]): boolean =>
+  isEveryGroupOutnumbered(waiter) && peers.some((peer) => isWaitedFor(waiter, peer))
+
 /** Its agent announced an exit, and no successor has had the time and the means to withdraw that. */
 const isAbsent = ({ timeline }: World, peer: SimNode): boolean =>
   peer.announcedExitAtMs !== undefined &&
@@ -157,7 +161,6 @@ const peerExcuses: readonly (readonly [Exception, (waiter: Waiter, peer: SimNode
   ['brake', (waiter, peer) => isBraked(waiter, peer) && isWaitedFor(waiter, peer)],
   ['bootGrace', (waiter, peer) => waiter.group.nodes.some((node) => hasJustBooted(waiter.world, node)) && isWaitedFor(waiter, peer)],
   ['halfChosenEpoch', (waiter, peer) => isEpochUnfinished(waiter) && isWaitedFor(waiter, peer)],
-  ['outnumbered', (waiter, peer) => isEveryGroupOutnumbered(waiter) && isWaitedFor(waiter, peer)],
   ['noProof', lacksProof],
   ['storagePath', isStorageCut],
 ]

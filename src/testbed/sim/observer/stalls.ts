@@ -9,7 +9,7 @@ import type { Mesh } from '../world/mesh.ts'
 import { hasNewestOn, missedOn, replicaNodesOf } from '../world/volumes.ts'
 import type { Copy, SimNode, World } from '../world/world.ts'
 import { allow, type Exception } from './exceptions.ts'
-import { excuseFor, isHeldByBrake, lacksConfirmation, type Waiter } from './excuses.ts'
+import { excuseFor, isHeldByBrake, lacksConfirmation, type Waiter, waitsForSwitches } from './excuses.ts'
 import { groupAround } from './group.ts'
 import { mayReach } from './history.ts'
 import { isBlocked } from './outage.ts'
@@ -20,6 +20,8 @@ import { isFencedInTruth } from './writers.ts'
 const STORAGE_MS = 3_000
 /** The time to delete and start one VM's pod, in a wave of its own. */
 const START_MS = 2_000
+/** The longest restart of the switches that a site must survive without a fence. */
+const SWITCH_RESTART_MS = 200_000
 
 /** The longest allowed stall after a replica is lost: the time to strand, fence or prove its node, plus the DRBD commands. */
 function longestStallMs(world: World): number {
@@ -37,7 +39,7 @@ export const provedAfterMs = ({ observer, genesis, options }: World, watchdogMs:
   (options.array ? graceLastsMs(options.timings, longGraceOf(options) ?? options.timings.unmountGraceMs) : 0)
 
 /** Why a VM must run now, or the limit that lets it wait. Undefined if no majority could run it. */
-type Verdict = { readonly why: string } | Exception | undefined
+type Verdict = { readonly why: string; readonly extraMs?: number } | Exception | undefined
 
 /** Called at each turn. */
 export function checkStalls(world: World): void {
@@ -72,7 +74,7 @@ function judge(world: World, vm: number, verdict: Verdict, withinMs: number): vo
   const spentMs = stall?.spentMs ?? new Map<string, number>()
   const stalledMs = (spentMs.get(why) ?? 0) + (stall?.why === why ? nowMs - stall.atMs : 0)
   stalls.set(vm, { why, atMs: nowMs, spentMs: spentMs.set(why, stalledMs) })
-  if (stalledMs <= withinMs) return
+  if (stalledMs <= withinMs + (typeof verdict === 'string' ? 0 : (verdict.extraMs ?? 0))) return
   if (typeof verdict === 'string') return allow(world, verdict)
   stalls.delete(vm)
   violate(world, 'P7 no stall', `vm${vm} has not written for ${(stalledMs / 1000).toFixed(1)} s ${why}`)
@@ -97,7 +99,7 @@ function asWaiter(world: World, node: SimNode): Waiter | undefined {
   return { world, node, state, group, latest }
 }
 
-function excuseOf(waiter: Waiter, volume: Mesh, host?: SimNode): Exception | undefined {
+function excuseOf(waiter: Waiter, volume: Mesh, host?: SimNode): Verdict {
   const { world, node, group, latest } = waiter
   if (isBlocked(world, latest, node, group.nodes, group.voters)) return 'halfChosenEpoch'
   const replicas = replicaNodesOf(volume)
@@ -108,7 +110,9 @@ function excuseOf(waiter: Waiter, volume: Mesh, host?: SimNode): Exception | und
     (other) => replicas.includes(other) || isFencedInTruth(world, other),
   )
   const peers = world.nodes.filter((peer) => peer !== node && (peer === host || missed.includes(peer.index)))
-  return excuseFor(waiter, peers) ?? (lacksConfirmation(world, volume, node.index) ? 'unconfirmedReplica' : undefined)
+  const exception = excuseFor(waiter, peers) ?? (lacksConfirmation(world, volume, node.index) ? 'unconfirmedReplica' : undefined)
+  if (exception || !waitsForSwitches(waiter, peers)) return exception
+  return { why: 'while every group of nodes is outnumbered', extraMs: SWITCH_RESTART_MS }
 }
 
 function mustWrite(world: World, volume: Mesh, copy: Copy, host: SimNode): Verdict {
@@ -136,7 +140,7 @@ function mustMove(world: World, copy: Copy, host: SimNode): Verdict {
 
 /** The VM's node is lost or has not started it, and a healthy majority that reaches the API server has the newest data. */
 function mustRestart(world: World, volume: Mesh, host: SimNode | undefined): Verdict {
-  let excuse: Exception | undefined
+  let excuse: Verdict
   for (const index of replicaNodesOf(volume)) {
     const node = world.nodes[index]
     const waiter = node && hasNewestOn(volume, new Set([index])) ? asWaiter(world, node) : undefined
