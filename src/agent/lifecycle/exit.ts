@@ -76,7 +76,9 @@ async function leaveWithHost({ state, feed, nowMs, sleep, storage, datastore, gu
   const hasKilled = (): boolean => isOut(state()) || hasConsented(state())
   await waitUntil(hasKilled, untilMs)
   const restarted = hasKilled() ? guard.restartGuests() : undefined
-  const isOver = (): boolean => isOut(state()) || (nowMs() >= untilMs && !isFenceExpected(state(), nowMs()))
+  // No further epoch can be chosen until a majority of the previous votes has announced this one, and that may need this node.
+  const hasAnnouncedFence = (): boolean => isOut(state()) && state().process.heartbeatAtMs > -Infinity
+  const isOver = (): boolean => hasAnnouncedFence() || (nowMs() >= untilMs && !isFenceExpected(state(), nowMs()))
   // Leave the volumes even if no fence can be chosen, so that no peer freezes.
   const [left] = await Promise.all([storage.leave(Math.max(0, untilMs - nowMs())), waitUntil(isOver, lastMs), restarted])
   if (isOut(state())) await waitUntil(() => datastore?.isHandedOver() !== false, untilMs)
