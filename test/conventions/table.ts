@@ -17,7 +17,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   'src/evidence': ['src/disk', 'src/protocol'],
   'src/kubernetes': ['src/disk', 'src/http'],
   'src/observe': ['src/http'],
-  'src/storage/drbd': ['src/exec'],
+  'src/storage/drbd': ['src/disk', 'src/exec'],
   'src/storage/linstor': ['src/http'],
   'src/containment': ['src/disk', 'src/storage/drbd'],
   'src/datastore': ['src/disk', 'src/evidence', 'src/exec', 'src/protocol'],

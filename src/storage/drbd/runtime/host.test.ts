@@ -4,7 +4,7 @@ import { fencing, first } from '../../../../test/support/protocol-states.ts'
 import { recordedStatus } from '../../../../test/support/survivor-views.ts'
 import { execFileSync, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdirSync, mkdtempSync, readlinkSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, readlinkSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
@@ -33,7 +33,7 @@ async function startPod() {
     writeFileSync(join(folder, name), `#!/bin/sh\n${text}\n`, { mode: 0o755 })
     return join(folder, name)
   }
-  return { hostProc, script, namespace: `/proc/${pod.pid}/ns/net` }
+  return { folder, hostProc, script, namespace: `/proc/${pod.pid}/ns/net` }
 }
 
 const mayUnshare = spawnSync('unshare', ['--net', 'nft', 'list', 'ruleset']).status === 0
@@ -55,8 +55,8 @@ describe.runIf(mayUnshare)('in a pod network', () => {
     expect(await run(join(hostProc, 'missing'))).toMatchObject({ exitCode: 10, stderr: expect.stringContaining('drbd.hostProc') })
   })
 
-  test('only the DRBD port of a fenced peer is blocked, in both directions, until it may return', async () => {
-    const { hostProc, script, namespace } = await startPod()
+  test('only the DRBD port of a fenced peer is blocked, in both directions, also after a reboot, until it may return', async () => {
+    const { folder, hostProc, script, namespace } = await startPod()
     const inside = (...words: readonly string[]) => execFileSync('nsenter', [`--net=${namespace}`, ...words], { encoding: 'utf8' })
     // Nothing listens, so a connection that passes is refused at once.
     const probe = `for (const [from, to, port] of [[10, 1, 7000], [1, 10, 7000], [10, 2, 7000], [10, 1, 7001]])
@@ -65,20 +65,36 @@ describe.runIf(mayUnshare)('in a pod network', () => {
     const passing = () => inside(process.execPath, '-e', probe).trim().split('\n').toSorted()
     const drbd = { hostProc, procDrbd: script('drbd', ''), nft: script('nft', `exec nsenter --net=${namespace} nft "$@"`) }
     writeFileSync(drbd.procDrbd, 'version: 9.2.18 (api:2/proto:118-124)\n')
-    const host = createHost({ drbd, isDryRun: false, nowMs: () => 0 })
-    host.review(snapshot, planFactsOf(fencing(first, 'b1'), keptAfter(resource)))
+    const start = () => createHost({ drbd, stateDirectory: folder, isDryRun: false, nowMs: () => 0 })
+    const fenced = planFactsOf(fencing(first, 'b1'), keptAfter(resource))
+    start().review(snapshot, fenced)
     await until(() => expect(passing()).toEqual(['10,1,7001', '10,2,7000']))
+
+    // After a reboot the rules are back before DRBD shows anything, and stay until its status has their connections.
+    await until(() => expect(existsSync(join(folder, 'drbd-blocked.json'))).toBe(true))
+    inside('nft', 'flush', 'ruleset')
+    Object.assign(fenced.state.process, { bootedAtMs: 0 })
+    const host = start()
+    await until(() => expect(passing()).toEqual(['10,1,7001', '10,2,7000']))
+    const other = JSON.parse(JSON.stringify(snapshot.shown).replaceAll('"port":7000', '"port":7001'))
+    await until(() => {
+      host.review({ ...snapshot, shown: [...other, ...snapshot.shown.map((one) => ({ ...one, name: 'coming-up' }))] }, fenced)
+      expect(passing()).toEqual(['10,2,7000'])
+    })
+
     await until(() => {
       host.review(snapshot, planFactsOf(first, keptAfter(resource)))
       expect(inside('nft', 'list', 'ruleset')).toBe('')
       expect(host.facts()).toEqual({ version: '9.2.18', network: 'pod' })
     })
     expect(passing()).toHaveLength(4)
+    await until(() => expect(readFileSync(join(folder, 'drbd-blocked.json'), 'utf8')).toBe('[]'))
   })
 })
 
 test('reports a namespace that it cannot find, and a firewall that does not work', async () => {
-  const host = createHost({ drbd: { hostProc: '/nonexistent', procDrbd: '/nonexistent', nft: 'false' }, isDryRun: false, nowMs: () => 0 })
+  const drbd = { hostProc: '/nonexistent', procDrbd: '/nonexistent', nft: 'false' }
+  const host = createHost({ drbd, stateDirectory: '/nonexistent', isDryRun: false, nowMs: () => 0 })
   host.review(snapshot, planFactsOf(first, keptAfter(resource)))
   await until(() => expect(host.facts()).toEqual({ network: 'unreachable', firewallProblem: 'false exited with 1: ' }))
 })

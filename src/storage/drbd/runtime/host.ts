@@ -1,9 +1,11 @@
 /** What the DRBD runtime needs from its host besides drbdsetup: the firewall, the module's version, and the network namespaces. Adapter shell. */
 import { readFile } from 'node:fs/promises'
+import { fencedNodes } from '../../../protocol/membership.ts'
 import { isReliable } from '../../../protocol/running.ts'
 import type { KnownDrbd } from '../drbdsetup.ts'
 import { createFirewall } from '../firewall.ts'
 import { optionsOf } from '../freeze-mode.ts'
+import type { Connection, Resource } from '../model.ts'
 import { createNamespaces, hasAddress } from '../namespaces.ts'
 import { blockedConnections } from '../replicas/next-step.ts'
 import type { PlanFacts } from '../replicas/views.ts'
@@ -11,6 +13,7 @@ import type { Path } from '../show.ts'
 
 export interface HostOptions {
   readonly drbd: { readonly procDrbd: string; readonly hostProc: string; readonly nft: string }
+  readonly stateDirectory: string
   readonly isDryRun: boolean
   readonly nowMs: () => number
 }
@@ -34,9 +37,30 @@ const INSPECT_EVERY_MS = 60_000
 /** A peer on a loopback address is not another machine. */
 const isRemote = ({ remote: { address } }: Path): boolean => !address.startsWith('127.') && address !== '::1'
 
-export function createHost({ drbd: { procDrbd, hostProc, nft }, isDryRun, nowMs }: HostOptions): DrbdHost {
-  const firewall = nft === 'off' ? undefined : createFirewall(nft, nowMs)
+const pathsOf = ({ resources, shown }: KnownDrbd, connectionsOf: (resource: Resource) => readonly Connection[]): readonly Path[] =>
+  resources
+    .flatMap((resource) =>
+      connectionsOf(resource).flatMap(
+        (connection) =>
+          optionsOf(
+            shown.find(({ name }) => name === resource.name),
+            connection,
+          )?.paths ?? [],
+      ),
+    )
+    .filter(isRemote)
+
+const keyOf = ({ local, remote }: Path): string => `${local.address} ${local.port} ${remote.address} ${remote.port}`
+
+function without(paths: readonly Path[], others: readonly Path[]): readonly Path[] {
+  const keys = new Set(others.map(keyOf))
+  return paths.filter((path) => !keys.has(keyOf(path)))
+}
+
+export function createHost({ drbd: { procDrbd, hostProc, nft }, stateDirectory, isDryRun, nowMs }: HostOptions): DrbdHost {
+  const firewall = nft === 'off' ? undefined : createFirewall(nft, isDryRun ? undefined : `${stateDirectory}/drbd-blocked.json`, nowMs)
   const namespaces = createNamespaces(hostProc, nowMs)
+  let notUp = firewall?.restored ?? []
   let found: DrbdHostFacts = {}
   let hasRdma = false
   let inspected = { addresses: '', atMs: -Infinity }
@@ -60,16 +84,18 @@ export function createHost({ drbd: { procDrbd, hostProc, nft }, isDryRun, nowMs 
       const { membership } = facts.state.durable
       // While paths or fences are unknown, the rules stay as they are.
       if (paths.length === 0 || !membership || !isReliable(facts.state)) return
-      const blocked = snapshot.resources.flatMap((resource) =>
-        blockedConnections(facts, membership, resource).flatMap(
-          (connection) =>
-            optionsOf(
-              snapshot.shown.find(({ name }) => name === resource.name),
-              connection,
-            )?.paths ?? [],
-        ),
-      )
-      firewall?.block(isDryRun ? [] : blocked.filter(isRemote))
+      const blocked = pathsOf(snapshot, (resource) => blockedConnections(facts, membership, resource))
+      // After a boot, resources come up one by one. Their restored rules stay until the status shows their connections.
+      const { process, timings } = facts.state
+      const isAwaited = fencedNodes(membership).length > 0 && facts.nowMs - process.bootedAtMs < timings.bootGraceMs
+      if (notUp.length > 0)
+        notUp = isAwaited
+          ? without(
+              notUp,
+              pathsOf(snapshot, ({ connections }) => connections),
+            )
+          : []
+      firewall?.block(isDryRun ? [] : [...blocked, ...notUp])
     },
     facts: () => ({
       ...found,

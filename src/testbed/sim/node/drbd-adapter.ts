@@ -6,7 +6,7 @@ import { blockedConnections } from '../../../storage/drbd/replicas/next-step.ts'
 import type { DrbdHost } from '../../../storage/drbd/runtime/host.ts'
 import { checkWriters } from '../observer/writers.ts'
 import { liveCopy } from '../world/copies.ts'
-import { meshSideOn } from '../world/mesh.ts'
+import { type Mesh, type MeshEnd, meshSideOn } from '../world/mesh.ts'
 import { runMeshCommand } from '../world/mesh-changes.ts'
 import { vmOfResource } from '../world/volumes.ts'
 import { type AgentProcess, ignore } from './adapters.ts'
@@ -78,16 +78,25 @@ function runCommand({ world, node }: AgentProcess, command: DrbdCommand): boolea
   return isDone
 }
 
-export const simulatedHost = ({ world, node }: AgentProcess): DrbdHost => ({
-  facts: () => ({}),
-  review: ({ resources }, facts) => {
-    const { membership } = facts.state.durable
-    if (!membership || !isReliable(facts.state) || world.options.brakes.isDryRun) return
-    for (const resource of resources) {
-      const blocked = blockedConnections(facts, membership, resource)
-      const mesh = world.volumes[vmOfResource(resource.name)]
-      for (const end of (mesh && meshSideOn(mesh, node.index)?.ends) ?? [])
-        end.isBlocked = blocked.some(({ peerNodeId }) => peerNodeId === end.peer)
-    }
-  },
-})
+export function simulatedHost({ world, node }: AgentProcess): DrbdHost {
+  const endsOf = (mesh: Mesh | undefined): readonly MeshEnd[] => (mesh && meshSideOn(mesh, node.index)?.ends) ?? []
+  for (const end of world.volumes.flatMap(endsOf)) {
+    // A simulated disk that dies loses all files.
+    end.isBlockSaved &&= node.disk.synced?.membership !== undefined
+    end.isBlocked ||= end.isBlockSaved
+  }
+  return {
+    facts: () => ({}),
+    review: ({ resources }, facts) => {
+      const { membership } = facts.state.durable
+      if (!membership || !isReliable(facts.state) || world.options.brakes.isDryRun) return
+      for (const resource of resources) {
+        const blocked = blockedConnections(facts, membership, resource)
+        for (const end of endsOf(world.volumes[vmOfResource(resource.name)])) {
+          end.isBlocked = blocked.some(({ peerNodeId }) => peerNodeId === end.peer)
+          if (node.disk.how !== 'full') end.isBlockSaved = end.isBlocked
+        }
+      }
+    },
+  }
+}

@@ -14,6 +14,8 @@ export interface MeshEnd {
   isLocked: boolean
   /** The agent's firewall drops new connections. */
   isBlocked: boolean
+  /** The agent has saved that rule, and restores it when it starts. */
+  isBlockSaved: boolean
   /** The peer's role when it was last heard. */
   isPeerPrimary: boolean
   /** The peer left in order, and this end knows that it has fallen behind. */
@@ -105,6 +107,7 @@ export const newEnd = (
   connection,
   isLocked: hasFencing(node, peer),
   isBlocked: false,
+  isBlockSaved: false,
   isPeerPrimary: false,
   isPeerOutdated: false,
   isSkipped: false,
