@@ -136,7 +136,10 @@ export const ruleMutations = [
   }),
   ...caughtBy('src/storage/drbd/memory.test', 'storage/drbd/memory.ts#whileConnected', {
     'known.losses ?? -1': 'known.losses ?? Infinity',
+    '|| known.isInherited === true': '',
   }),
+  ...caughtBy('src/storage/drbd/runtime/host.test', 'storage/drbd/firewall.ts#createFirewall', { 'restored.length > 0': 'false' }),
+  ...caughtBy('src/storage/drbd/runtime/host.test', 'storage/drbd/runtime/host.ts#createHost', { ', ...notUp': '' }),
   ...caughtBy('src/storage/drbd/memory.test', 'storage/drbd/memory.ts#noticedByPeer', { 'hasMissedOne || ': '' }),
   ...caughtBy('src/storage/drbd/doubt.test', 'storage/drbd/doubt.ts#behindUntilMs', {
     '+ LONGEST_SHUTDOWN_MS': '+ Infinity',

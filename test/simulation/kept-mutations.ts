@@ -100,4 +100,16 @@ export const keptMutations: readonly DirectedMutation[] = [
     caughtBy: 'P3 no self-made outage',
     ...replayed('hostile 201063'),
   },
+  {
+    name: 'a restarted agent relies on the confirmation of a connection that it has not watched',
+    edits: [edit('storage/drbd/memory.ts#whileAway', '|| before.isInherited', '')],
+    caughtBy: 'P4 no stale start',
+    ...replayed('hostile 208982'),
+  },
+  {
+    name: 'a node that shuts down exits before it has announced the epoch of its fence',
+    edits: [edit('agent/lifecycle/exit.ts#leaveWithHost', '&& state().process.heartbeatAtMs > -Infinity', '')],
+    caughtBy: 'P7 no stall',
+    ...replayed('array 201998'),
+  },
 ]

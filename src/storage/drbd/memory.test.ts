@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { readingOf } from '../../../test/support/survivor-views.ts'
-import { distrust, isSameMemory, remember } from './memory.ts'
+import { distrust, isSameMemory, type Reading, remember } from './memory.ts'
 import { type Connection, connectionStates, type Resource } from './model.ts'
 import { parseStatus } from './status.ts'
 
@@ -42,6 +42,22 @@ describe('memory', () => {
     expect([0, 3].map((losses) => remember(good, readingOf(lost(losses), 9)).get('node-b1')?.isVouched)).toEqual([true, false])
     const followed = remember(new Map(), readingOf(healthy, 5, { mayTrust: false }))
     expect([0, 3].map((losses) => remember(followed, readingOf(lost(losses), 9)).get('node-b1')?.hasFollowed)).toEqual([true, false])
+  })
+
+  test('a new process that finds the connection up needs a confirmation of its own before the loss', () => {
+    const healthy = recorded('healthy.status-9.22.txt')
+    const saved = new Map(
+      [...remember(new Map(), readingOf(healthy, 5))].map(([peer, known]) => [
+        peer,
+        { ...known, connectedAtMs: undefined, losses: undefined },
+      ]),
+    )
+    const unheard = readingOf(healthy, 6, { statementOf: () => undefined })
+    const lost = readingOf(withConnections(healthy, { connectionState: 'Connecting' }), 9)
+    const isVouchedAfter = (...readings: readonly Reading[]) => readings.reduce(remember, saved).get('node-b1')?.isVouched
+    expect(isVouchedAfter(unheard, unheard, lost)).toBe(false)
+    expect(isVouchedAfter(unheard, readingOf(healthy, 7), unheard, lost)).toBe(true)
+    expect(isVouchedAfter(lost)).toBe(true)
   })
 
   test.each([

@@ -12,6 +12,8 @@ export interface PeerMemory extends GapMemory {
    * skipped.
    */
   readonly isVouched: boolean
+  /** An earlier process got that confirmation, and DRBD may have reconnected unseen before this one started. It is not saved. */
+  readonly isInherited?: true
   /** When the loss was first read, in monotonic ms. -Infinity if that is unknown, and undefined while connected. */
   readonly lostAtMs: number | undefined
   /** When the latest connection was first read. Undefined if this process has not seen it. */
@@ -142,6 +144,7 @@ function whileConnected(known: PeerMemory, peer: string, { resource, readAtMs, m
   const isVouched = isOfThisConnection ? statement.isUpToDate : !isNew && known.isVouched
   const hasPeerFreezeMode = isOfThisConnection ? statement.hasFreezeMode : !isNew && known.hasPeerFreezeMode
   const hasFollowed = isOfThisConnection ? statement.isUpToDate : !isNew && statement === undefined && known.hasFollowed
+  const isInherited = isVouched && !isOfThisConnection && (known.connectedAtMs === undefined || known.isInherited === true)
   return {
     wasUpToDate: isUpToDate && (mayTrust || known.wasUpToDate),
     isVouched: isVouched && (mayTrust || known.isVouched),
@@ -152,6 +155,7 @@ function whileConnected(known: PeerMemory, peer: string, { resource, readAtMs, m
     losses,
     peerLosses: isOfThisConnection ? statement.losses : isNew ? undefined : known.peerLosses,
     formerPeerLosses,
+    ...(isInherited && { isInherited }),
     ...(mayTrust && hasPeerFreezeMode === true && { hasPeerFreezeMode }),
     ...(isUpToDate && hasFollowed === true && (!mayTrust || known.hasFollowed === true) && { hasFollowed }),
   }
@@ -161,7 +165,7 @@ function whileAway(before: PeerMemory, peer: string, { resource, readAtMs, state
   // The peer's confirmation does not cover a later connection that no reading saw. A new process counts from zero.
   const { lossesAtConnect = 0 } = resource.connections.find((one) => one.peer === peer) ?? {}
   const isUnseen = (before.isVouched || before.hasFollowed === true) && lossesAtConnect > (before.losses ?? 0)
-  const unconfirmed = isUnseen ? { ...before, isVouched: false, hasFollowed: false } : before
+  const unconfirmed = isUnseen || before.isInherited ? { ...before, isVouched: false, hasFollowed: false } : before
   const known =
     before.peerLosses !== undefined && lossesAtConnect > (before.losses ?? Infinity)
       ? { ...unconfirmed, peerLosses: undefined }

@@ -21,6 +21,15 @@ test('a replica is unconfirmed by a peer that has not connected yet', () => {
   expect(storageStatus(snapshotOf(alone), [], [], [], new Map(), false).volumes).toMatchObject([{ unconfirmedBy: ['b1'] }])
 })
 
+test('a confirmation from before a restart of the agent does not count', () => {
+  const idle = { ...recordedStatus('tie-breaker-1-healthy'), role: 'Secondary' as const }
+  const known = keptAfter(idle).memory.get(idle.name) ?? new Map()
+  const inherited = new Map([...known].map(([peer, one]) => [peer, peer === 'b1' ? { ...one, isInherited: true } : one]))
+  const unconfirmed = (peers: typeof known) =>
+    storageStatus(snapshotOf(idle), [], [], [], new Map([[idle.name, peers]]), false).volumes[0]?.unconfirmedBy
+  expect([unconfirmed(known), unconfirmed(inherited)]).toEqual([[], ['b1']])
+})
+
 test('a tie-breaker has no replica to confirm', () => {
   const idle = recordedStatus('tiebreaker-idle.b2')
   expect(storageStatus(snapshotOf(idle), [], [], [], keptAfter(idle).memory, false).volumes).toMatchObject([{ unconfirmedBy: [] }])

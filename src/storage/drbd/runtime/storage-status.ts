@@ -75,7 +75,9 @@ export function storageStatus(
 /** Includes replicas that have never been connected, about which nothing is remembered. */
 const unconfirmed = ({ connections }: Resource, peers: ReplicaMemory = new Map()): readonly string[] => [
   ...[...peers]
-    .filter(([, known]) => lacksWrites(known) || (known.lostAtMs === undefined && !(known.wasUpToDate && known.isVouched)))
+    .filter(
+      ([, known]) => lacksWrites(known) || (known.lostAtMs === undefined && !(known.wasUpToDate && known.isVouched && !known.isInherited)),
+    )
     .map(([peer]) => peer),
   ...connections.filter((connection) => !peers.has(connection.peer) && !isDisklessPeer(connection)).map(({ peer }) => peer),
 ]
