@@ -112,4 +112,10 @@ export const keptMutations: readonly DirectedMutation[] = [
     caughtBy: 'P7 no stall',
     ...replayed('array 201998'),
   },
+  {
+    name: 'freeze mode is turned off although the record of that could not be saved',
+    edits: [edit('storage/drbd/runtime/memory.ts#createMemory', 'return !lacksRecord(saved, command)', 'return true')],
+    caughtBy: 'P4 no stale start',
+    ...replayed('hostile 219947'),
+  },
 ]

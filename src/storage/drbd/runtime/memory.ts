@@ -11,8 +11,8 @@ export interface Memory {
   readonly remember: (memory: KeptReplicas['memory'], isWriteRequired: boolean) => void
   /** A failed write is logged, and does not reject. */
   readonly change: (change: Partial<KeptReplicas>) => Promise<void>
-  /** Persists what is needed to undo the command. */
-  readonly beforeCommand: (command: DrbdCommand) => Promise<void>
+  /** Persists what is needed to undo the command. Resolves to whether the command may run. */
+  readonly beforeCommand: (command: DrbdCommand) => Promise<boolean>
   /** Called after a command succeeded. */
   readonly afterCommand: (command: DrbdCommand) => Promise<void>
   /** Rejects when it cannot be written. */
@@ -20,11 +20,28 @@ export interface Memory {
   readonly stop: () => Promise<void>
 }
 
+/** Without its record, the next process would never turn that protection back on. */
+const lacksRecord = ({ unlocked, quorum }: KeptReplicas, command: DrbdCommand): boolean =>
+  command.kind === 'unlock'
+    ? unlocked.get(command.resource)?.has(command.peer) !== true
+    : command.kind === 'quorum-off' && !quorum.has(command.resource)
+
 export function createMemory(first: KeptReplicas, store: DurableStore<KeptReplicas>, log: Log): Memory {
   let kept = first
-  const change = async (fields: Partial<KeptReplicas>): Promise<void> => {
+  let saved = first
+  let isFailing = false
+  const save = async (): Promise<void> => {
+    const value = kept
+    await store.save(value)
+    saved = value
+    isFailing = false
+  }
+  const change = (fields: Partial<KeptReplicas>): Promise<void> => {
     kept = { ...kept, ...fields }
-    await store.save(kept).catch((error: unknown) => log.error({ error }, 'the state of the replicas could not be saved'))
+    return save().catch((error: unknown) => {
+      if (!isFailing) log.error({ error }, 'the state of the replicas could not be saved')
+      isFailing = true
+    })
   }
   return {
     current: () => kept,
@@ -35,7 +52,8 @@ export function createMemory(first: KeptReplicas, store: DurableStore<KeptReplic
     change,
     beforeCommand: async (command) => {
       const fields = marksBefore(kept, command)
-      if (fields) await change(fields)
+      if (fields || lacksRecord(saved, command)) await change(fields ?? {})
+      return !lacksRecord(saved, command)
     },
     afterCommand: async (command) => {
       const fields = marksAfter(kept, command)
@@ -43,7 +61,7 @@ export function createMemory(first: KeptReplicas, store: DurableStore<KeptReplic
     },
     distrustAll: async () => {
       kept = distrustAll(kept)
-      await store.save(kept)
+      await save()
     },
     stop: async () => store.close(),
   }

@@ -26,7 +26,7 @@ function plansWith(answers: readonly number[], isDryRun = false, epoch = () => 0
     drbd: { execute },
     known: () => known,
     nextStep: () => (isThawed ? { kind: 'done', outcome: 'writing' } : thaw),
-    memory: { beforeCommand: async () => undefined, afterCommand: async () => undefined },
+    memory: { beforeCommand: async () => true, afterCommand: async () => undefined },
     onChange: () => undefined,
     onFailure: (command) => failed.push(command),
     isDryRun,
@@ -86,7 +86,7 @@ function connecting(exitCode: number) {
     known: () => known,
     nextStep: () =>
       plans.tried('pvc-1').has('b1') ? { kind: 'wait', reason: 'kept apart' } : { kind: 'run', command, why: 'b1 may follow' },
-    memory: { beforeCommand: async () => undefined, afterCommand: async () => undefined },
+    memory: { beforeCommand: async () => true, afterCommand: async () => undefined },
     onChange: () => undefined,
     onFailure: () => undefined,
     isDryRun: false,

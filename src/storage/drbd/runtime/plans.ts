@@ -46,7 +46,7 @@ export interface Plans {
 const MOST_COMMANDS = 12
 
 interface Failures {
-  readonly add: (command: DrbdCommand, why: string, executed: Executed) => void
+  readonly add: (command: DrbdCommand, why: string, failure: string, exitCode?: Executed['exitCode']) => void
   readonly end: (resource: string) => void
   /** Why the last command of a resource failed. */
   readonly of: (resource: string) => string | undefined
@@ -55,8 +55,7 @@ interface Failures {
 function createFailures({ onFailure, log }: PlansOptions): Failures {
   const failures = new Map<string, string>()
   return {
-    add: ({ kind, resource }, why, { exitCode, message }) => {
-      const failure = `drbdsetup ${kind} failed (${exitCode ?? 'no exit code'}): ${message}`
+    add: ({ kind, resource }, why, failure, exitCode) => {
       // Commands are retried, so each reason is logged once. The metric counts every attempt.
       if (failures.get(resource) !== failure)
         log.error({ resource, command: kind, exitCode }, `${resource}: ${failure}; the reason for the command: ${why}`)
@@ -77,14 +76,16 @@ function createExecution({ drbd, memory, nowMs, log }: PlansOptions, failures: F
   const connects = createConnects()
   const runOne = async (command: DrbdCommand, why: string): Promise<{ readonly mayGoOn: boolean }> => {
     const name = command.resource
-    await memory.beforeCommand(command)
-    const executed = await drbd.execute(command)
-    const { exitCode, message, snapshot: after } = executed
+    if (!(await memory.beforeCommand(command))) {
+      failures.add(command, why, `${command.kind} waits until the agent can save its state; free some space in its state directory`)
+      return { mayGoOn: false }
+    }
+    const { exitCode, message, snapshot: after } = await drbd.execute(command)
     if (command.kind === 'release') releases.note(name, exitCode !== 0, nowMs())
     // Expected if a workload has opened the device.
     if (command.kind === 'release' && exitCode !== 0) return { mayGoOn: true }
     if (exitCode !== 0) {
-      failures.add(command, why, executed)
+      failures.add(command, why, `drbdsetup ${command.kind} failed (${exitCode ?? 'no exit code'}): ${message}`, exitCode)
       return { mayGoOn: false }
     }
     // A failed command does not show that DRBD refuses the peer.

@@ -160,7 +160,7 @@ export function areConfirmed({ storage }: SimNode): boolean {
     const memory = storage.runtime.kept().memory.get(name)
     return connections.every(({ peer }) => {
       const known = memory?.get(peer)
-      return known?.wasUpToDate === true && known.isVouched && known.lostAtMs === undefined
+      return known?.wasUpToDate === true && known.isVouched && !known.isInherited && known.lostAtMs === undefined
     })
   })
 }
