@@ -111,7 +111,8 @@ function excuseOf(waiter: Waiter, volume: Mesh, host?: SimNode): Verdict {
   )
   const peers = world.nodes.filter((peer) => peer !== node && (peer === host || missed.includes(peer.index)))
   const exception = excuseFor(waiter, peers) ?? (lacksConfirmation(world, volume, node.index) ? 'unconfirmedReplica' : undefined)
-  if (exception || !waitsForSwitches(waiter, peers)) return exception
+  // The storage path is down then too, but that limit is about a cut of the storage network alone.
+  if ((exception && exception !== 'storagePath') || !waitsForSwitches(waiter, peers)) return exception
   return { why: 'while every group of nodes is outnumbered', extraMs: SWITCH_RESTART_MS }
 }
 
