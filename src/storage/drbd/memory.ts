@@ -178,6 +178,9 @@ function whileAway(before: PeerMemory, peer: string, { resource, readAtMs, state
   return notices && !known.hasPeerNoticed ? { ...known, hasPeerNoticed: true } : known
 }
 
+/** Whether this replica would count as UpToDate if the connection were lost now. */
+export const isConfirmedBy = (known: PeerMemory): boolean => known.wasUpToDate && known.isVouched && !known.isInherited
+
 /** Compares the persisted fields. */
 export const isSameMemory = (a: ReplicaMemory, b: ReplicaMemory): boolean =>
   a.size === b.size &&

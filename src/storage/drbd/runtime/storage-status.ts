@@ -2,7 +2,7 @@
 import type { Alarm } from '../alarms.ts'
 import type { DrbdSnapshot } from '../drbdsetup.ts'
 import type { FreezeJudgement } from '../freeze-mode.ts'
-import type { ReplicaMemory } from '../memory.ts'
+import { isConfirmedBy, type ReplicaMemory } from '../memory.ts'
 import { isConnectedUpToDate, isDiskless, isDisklessPeer, type Resource } from '../model.ts'
 import type { StorageNote } from '../../../evidence/storage-notes.ts'
 import { JSON_NULL, type OrNull } from '../../../protocol/json.ts'
@@ -74,10 +74,6 @@ export function storageStatus(
 
 /** Includes replicas that have never been connected, about which nothing is remembered. */
 const unconfirmed = ({ connections }: Resource, peers: ReplicaMemory = new Map()): readonly string[] => [
-  ...[...peers]
-    .filter(
-      ([, known]) => lacksWrites(known) || (known.lostAtMs === undefined && !(known.wasUpToDate && known.isVouched && !known.isInherited)),
-    )
-    .map(([peer]) => peer),
+  ...[...peers].filter(([, known]) => lacksWrites(known) || (known.lostAtMs === undefined && !isConfirmedBy(known))).map(([peer]) => peer),
   ...connections.filter((connection) => !peers.has(connection.peer) && !isDisklessPeer(connection)).map(({ peer }) => peer),
 ]

@@ -1,4 +1,5 @@
 /** Runs the shipped DRBD runtime on a simulated node. Only its adapters, its timers and the transport of its reports are simulated. */
+import { isConfirmedBy } from '../../../storage/drbd/memory.ts'
 import { isFree } from '../../../storage/drbd/commands.ts'
 import type { KnownDrbd } from '../../../storage/drbd/drbdsetup.ts'
 import { afterReading } from '../../../storage/drbd/replicas/kept.ts'
@@ -160,7 +161,7 @@ export function areConfirmed({ storage }: SimNode): boolean {
     const memory = storage.runtime.kept().memory.get(name)
     return connections.every(({ peer }) => {
       const known = memory?.get(peer)
-      return known?.wasUpToDate === true && known.isVouched && !known.isInherited && known.lostAtMs === undefined
+      return known !== undefined && isConfirmedBy(known) && known.lostAtMs === undefined
     })
   })
 }
