@@ -1,4 +1,5 @@
 /** The adapter against small shell programs that behave as drbdsetup was recorded to. */
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { existsSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -122,6 +123,24 @@ describe('DRBD on this node', () => {
     const all = await Promise.all(Array.from({ length: 10 }, (_, index) => drbd.execute({ kind: 'release', resource: `r${index}` })))
     expect(all.map(({ exitCode }) => exitCode)).toEqual(Array(10).fill(0))
     expect(new Set(all.map(({ snapshot }) => snapshot)).size).toBeLessThan(10)
+  })
+
+  test('starts one command in each turn of the event loop, so that heartbeats are sent in between', async () => {
+    program()
+    const drbd = drbdWith({ timeoutMs: 30_000 })
+    let starts = 0
+    let most = 0
+    const count = () => {
+      most = Math.max(most, ++starts)
+      setImmediate(() => (starts = 0))
+    }
+    await drbd.refresh()
+    subscribe('child_process', count)
+    await Promise.all(Array.from({ length: 30 }, (_, index) => drbd.execute({ kind: 'release', resource: `r${index}` })))
+    unsubscribe('child_process', count)
+    // Readings start processes too.
+    expect(most).toBeGreaterThan(0)
+    expect(most).toBeLessThanOrEqual(4)
   })
 
   test('has peers by the names of their Nodes', async () => {
