@@ -128,6 +128,10 @@ export const ruleMutations = [
   ...caughtBy('src/storage/drbd/runtime/plans', 'storage/drbd/runtime/plans.ts#stepsOfEpoch', { 'plannedIn !== epoch()': 'false' }),
   ...caughtBy(NEXT_STEP, 'storage/drbd/replicas/views.ts#isInGrace', { 'nowMs - learnedAtMs < GRACE_MS': 'false' }),
   ...caughtBy(NEXT_STEP, 'storage/drbd/tie-breaker.ts#planTieBreakerLeaving', { 'leaving.has(one.peer)': 'false' }),
+  ...caughtBy('src/storage/drbd/replicas/removal', 'storage/drbd/removal.ts#mayBeRemoved', {
+    'isDisklessPeer(connection) &&': '',
+    "connection.peerRole === 'Secondary'": 'true',
+  }),
   ...caughtBy(NEXT_STEP, 'storage/drbd/replicas/releases.ts#createReleases', { 'suspended.fencing ||': '', 'hasPod ||': '' }),
   ...caughtBy('src/storage/drbd/memory.test', 'storage/drbd/memory.ts#whileAway', {
     'before.isVouched ||': '',

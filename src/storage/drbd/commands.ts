@@ -70,7 +70,7 @@ export type NextStep<Command extends DrbdCommand = DrbdCommand> =
       readonly kind: 'run'
       readonly command: Command
       readonly why: string
-      /** The command only reconnects a peer, so the volume may be written meanwhile. */
+      /** The command only reconnects a peer, or lets a diskless one go, so the volume may be written meanwhile. */
       readonly isFree?: boolean
     }
   /** Nothing to do now; plan again when something changes, or at `untilMs`. */
@@ -95,6 +95,6 @@ export function setFencing(
   resource: string,
   { peer, peerNodeId }: Omit<ToPeer, 'resource'>,
   why: string,
-): NextStep {
+): Extract<NextStep, { kind: 'run' }> {
   return { kind: 'run', command: { kind, resource, peer, peerNodeId }, why }
 }

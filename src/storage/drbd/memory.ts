@@ -57,6 +57,8 @@ export interface Reading {
   readonly readAtMs: number
   /** See `mayTrustReplicas`. A node without a vote may still see a connection that the peer has already cut. */
   readonly mayTrust: boolean
+  /** Peers that this agent unlocked. They still have freeze mode at their own end. */
+  readonly unlocked?: ReadonlySet<string> | undefined
   readonly statementOf: (peer: string) => PeerStatement | undefined
   /** Whether the peer reports that it no longer has the resource, which means that it was removed deliberately. */
   readonly hasGivenUp: (peer: string, isClient: boolean) => boolean
@@ -92,12 +94,13 @@ export function remember(memory: ReplicaMemory, reading: Reading): ReplicaMemory
   return next
 }
 
-function withAbsentClients(known: PeerMemory, memory: ReplicaMemory, { resource, shown }: Reading): PeerMemory {
+function withAbsentClients(known: PeerMemory, memory: ReplicaMemory, { resource, shown, unlocked }: Reading): PeerMemory {
   const { absentClients = [], lostAtMs = Infinity } = known
   const added = resource.connections.filter(
     (one) =>
       isDisklessPeer(one) &&
       !absentClients.includes(one.peer) &&
+      unlocked?.has(one.peer) !== true &&
       optionsOf(shown, one)?.fencing === 'dont-care' &&
       (one.connectionState !== 'Connected' || (memory.get(one.peer)?.connectedAtMs ?? Infinity) >= lostAtMs),
   )

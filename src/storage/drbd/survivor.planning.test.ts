@@ -174,7 +174,7 @@ describe('a survivor', () => {
     expect(ran(planSurvivor(viewOf(alone, { ...back, confirmedSecondary: new Set(['node-a1']) })))).toBe(`connect ${name} 0`)
     const connected = withConnections(alone, { connectionState: 'Connected' })
     expect(ran(planSurvivor(viewOf(connected, back)))).toBe(`net-options ${name} 0 --fencing=resource-and-stonith`)
-    expect(planSurvivor(viewOf(connected, { fenced: new Set() })).kind).toBe('done')
+    expect(planSurvivor(viewOf(connected, { fenced: new Set(), unlocked: new Set() })).kind).toBe('done')
     // Where there was no freeze mode before, none is made.
     expect(planSurvivor(viewOf(connected, { ...back, unlocked: new Set() })).kind).toBe('done')
   })

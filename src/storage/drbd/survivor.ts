@@ -5,6 +5,7 @@ import { doubtAboutData } from './doubt.ts'
 import { optionsOf } from './freeze-mode.ts'
 import { type Connection, isConnectedTo, isDiskless, isDisklessPeer, isKnownBehind, isSkippedPeer, type Resource } from './model.ts'
 import { planQuorumBack, planWithoutQuorum } from './quorum.ts'
+import { mayBeRemoved } from './removal.ts'
 import { repairAdvice } from './skipped.ts'
 import type { SurvivorView } from './survivor-view.ts'
 
@@ -147,12 +148,13 @@ function isMissingReplica(view: SurvivorView, connection: Connection): boolean {
 
 const fencingOf = (view: SurvivorView, connection: Connection): string | undefined => optionsOf(view.shown, connection)?.fencing
 
-/** Restores freeze mode as soon as a peer that this agent unlocked is connected again. */
+/** Restores freeze mode as soon as a peer that this agent unlocked is connected again. The command also ends its marks, so it runs even if LINSTOR was faster. */
 function planRelock(view: SurvivorView, connection: Connection): NextStep | undefined {
   const { peer, connectionState } = connection
   if (!view.touched.has(peer)) return undefined
   if (connectionState !== 'Connected') return { kind: 'wait', reason: `the connection to ${peer} is ${connectionState}` }
-  if (!view.unlocked.has(peer) || fencingOf(view, connection) === 'resource-and-stonith') return undefined
+  if (!view.unlocked.has(peer)) return undefined
   if (view.leaving.has(peer) && isDisklessPeer(connection)) return undefined
+  if (mayBeRemoved(view, connection)) return undefined
   return setFencing('relock', view.resource.name, connection, `${peer} is connected again`)
 }

@@ -2,6 +2,7 @@ rooms: [2, 2]
 paths: 2
 volumes:
   - { home: a1, replicas: [a1, b1], tieBreaker: a2 }
+quorum: true
 freezeMode: yes, because without it nothing stands still
 steps:
   - { atMs: 10000, fault: { kind: maintenance, target: b2, isOn: true } }

@@ -66,6 +66,18 @@ export function marksAfter(
   return { touched: withoutPeer(touched, resource, command.peer), unlocked: withoutPeer(unlocked, resource, command.peer) }
 }
 
+/** Drops the marks of diskless peers that were removed deliberately, because they may be added again with a disk. @param memory after a reading */
+export function marksAfterRemoval(kept: KeptReplicas, memory: KeptReplicas['memory']): Partial<KeptReplicas> | undefined {
+  let { touched, unlocked } = kept
+  for (const [resource, peers] of kept.unlocked)
+    for (const peer of peers) {
+      if (kept.memory.get(resource)?.get(peer)?.isClient !== true || memory.get(resource)?.has(peer) !== false) continue
+      touched = withoutPeer(touched, resource, peer)
+      unlocked = withoutPeer(unlocked, resource, peer)
+    }
+  return unlocked === kept.unlocked ? undefined : { touched, unlocked }
+}
+
 function withoutOwnGaps(memory: KeptReplicas['memory'], resource: string): KeptReplicas['memory'] {
   const peers = [...(memory.get(resource) ?? [])]
   return new Map(memory).set(

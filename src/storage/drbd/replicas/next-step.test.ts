@@ -23,7 +23,7 @@ describe('a peer that shuts down', () => {
   const facts = planFactsOf(fencing(first, 'b1'), kept, 'b1')
 
   test('gets five seconds after its fence to disconnect by itself', () => {
-    expect(planned(facts, writer)).toBe('done')
+    expect(planned(facts, writer, 'b2')).toBe('done')
     expect(planned({ ...facts, learnedAtMs: facts.nowMs - 5_000 }, writer)).toBe('disconnect vm-03 1 --force')
   })
 
@@ -36,8 +36,9 @@ describe('a peer that shuts down', () => {
     const fence = fencing(first, 'b2')
     expect(planned({ ...planFactsOf(fence, kept, 'b2'), learnedAtMs: 0 }, writer)).toBe('net-options vm-03 2 --fencing=dont-care')
     const after = { ...kept, ...marksBefore(kept, { kind: 'unlock', resource: 'vm-03', peer: 'b2', peerNodeId: 2 }) }
-    expect(planned(planFactsOf(fence, after, 'b2'), writer, 'b2')).toBe('done')
-    expect(planned(planFactsOf(first, after), writer, 'b2')).toBe('net-options vm-03 2 --fencing=resource-and-stonith')
+    const unused = { ...writer, role: 'Secondary' as const }
+    expect(planned(planFactsOf(fence, after, 'b2'), unused, 'b2')).toBe('done')
+    expect(planned(planFactsOf(first, after), unused, 'b2')).toBe('net-options vm-03 2 --fencing=resource-and-stonith')
   })
 })
 
@@ -94,7 +95,7 @@ test('a device that was promoted for a leaving peer is demoted when its pod ends
   const releases = createReleases()
   const facts = planFactsOf(first, { ...keptAfter(writer, frozen), taken: new Set(['vm-03']) })
   const plan = (resource: Resource, hasPod: boolean, nowMs: number) =>
-    planned({ ...facts, isInUse: () => releases.isInUse(resource, hasPod, nowMs) }, resource)
+    planned({ ...facts, isInUse: () => releases.isInUse(resource, hasPod, nowMs) }, resource, 'b2')
   expect(plan(frozen, true, 0)).toBe('resume-io 1002')
   releases.note('vm-03', true, 0)
   expect(plan(writer, true, 600_000)).toBe('done')

@@ -8,6 +8,7 @@ import type { KnownDrbd } from '../drbdsetup.ts'
 import { planStayer } from '../leaving.ts'
 import { planLoser } from '../loser.ts'
 import { type Connection, isDiskless, type Resource } from '../model.ts'
+import { planRemoval } from '../removal.ts'
 import { planRepair, skippedBy } from '../skipped.ts'
 import type { ShownResource } from '../show.ts'
 import type { SurvivorView } from '../survivor-view.ts'
@@ -68,7 +69,13 @@ function planUnfenced(facts: PlanFacts, membership: Membership, resource: Resour
   // A node that shuts down is still connected, so its volumes look healthy.
   const help = helpLeavingPeer(situation)
   if (help !== undefined) return help
-  if (isHealthy(facts, membership, resource)) return { kind: 'done', outcome: 'nothing is fenced' }
+  const step: NextStep = isHealthy(facts, membership, resource) ? { kind: 'done', outcome: 'nothing is fenced' } : planAfterLoss(situation)
+  if (step.kind !== 'done' || isTaken) return step
+  return planRemoval({ resource, shown, formerQuorum: facts.kept.quorum.get(resource.name) }) ?? step
+}
+
+function planAfterLoss(situation: Situation): NextStep {
+  const { facts, membership, resource, shown, isTaken } = situation
   // A device that was only promoted for a leaving node has not been written, so its role says nothing about its data.
   const view = survivorView(facts, membership, isTaken ? { ...resource, role: 'Secondary' } : resource, shown)
   const takeover = { ...situation, view, step: planSurvivor(view) }

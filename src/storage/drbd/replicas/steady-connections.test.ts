@@ -19,13 +19,16 @@ test.each([
   ['the options could not be read', [well, { ...well, shown: [] }, well], 2_000],
   ['the peer was never connected', [lost, lost], undefined],
 ])('since when a connection is steady, if %s', (_, readings, sinceMs) => {
-  const steady = readings.reduce((before, one, index) => steadyAfter(before, { ...one, readAtMs: 1_000 * index }), NOTHING_STEADY)
+  const steady = readings.reduce(
+    (before, one, index) => steadyAfter(before, { ...one, readAtMs: 1_000 * index }, new Map()),
+    NOTHING_STEADY,
+  )
   expect(steady.sinceMs.get('pvc-1')?.get('b1')).toBe(sinceMs)
 })
 
 test('time without readings is not steady', () => {
   const after = (gapMs: number) =>
-    steadyAfter(steadyAfter(NOTHING_STEADY, well), { ...lost, readAtMs: gapMs })
+    steadyAfter(steadyAfter(NOTHING_STEADY, well, new Map()), { ...lost, readAtMs: gapMs }, new Map())
       .sinceMs.get('pvc-1')
       ?.get('b1')
   expect([after(5_000), after(5_001)]).toEqual([0, undefined])

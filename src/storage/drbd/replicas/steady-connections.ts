@@ -9,6 +9,7 @@
 import type { KnownDrbd } from '../drbdsetup.ts'
 import { isFreezing } from '../freeze-mode.ts'
 import { isConnectedUpToDate, isDisklessPeer } from '../model.ts'
+import type { KeptReplicas } from './kept-replicas.ts'
 
 /** It is not saved, because no statement outlives this process either. */
 export interface Steady {
@@ -22,13 +23,15 @@ export const NOTHING_STEADY: Steady = { readAtMs: -Infinity, sinceMs: new Map() 
 /** Anything may have happened in a longer gap between two readings. */
 const LONGEST_GAP_MS = 5_000
 
-export function steadyAfter(before: Steady, { resources, shown, readAtMs }: KnownDrbd): Steady {
+/** @param unlocked the peers that this agent unlocked. It does that to diskless ones in normal operation, so it is no sign of a change. */
+export function steadyAfter(before: Steady, { resources, shown, readAtMs }: KnownDrbd, unlocked: KeptReplicas['unlocked']): Steady {
   const known = (readAtMs - before.readAtMs > LONGEST_GAP_MS ? NOTHING_STEADY : before).sinceMs
   const optionsByName = new Map(shown.map((one) => [one.name, one]))
   const entries = resources.map(({ name, connections }) => {
     const steady = connections.flatMap((connection): (readonly [string, number])[] => {
       const sinceMs = known.get(name)?.get(connection.peer)
-      if (!isFreezing(optionsByName.get(name), connection)) return []
+      const isOwnChange = isDisklessPeer(connection) && unlocked.get(name)?.has(connection.peer) === true
+      if (!isOwnChange && !isFreezing(optionsByName.get(name), connection)) return []
       if (connection.connectionState !== 'Connected') return sinceMs === undefined ? [] : [[connection.peer, sinceMs]]
       return isConnectedUpToDate(connection) || isDisklessPeer(connection) ? [[connection.peer, sinceMs ?? readAtMs]] : []
     })

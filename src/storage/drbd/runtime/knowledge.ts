@@ -18,7 +18,7 @@ import type { Membership } from '../../../protocol/membership.ts'
 import type { State } from '../../../protocol/state.ts'
 import type { KeptReplicas } from '../replicas/kept-replicas.ts'
 import { isCurrent, keepStatements, type StatementFacts, wasFenced } from '../replicas/freeze-statements.ts'
-import { afterReading, mayTrustReplicas, withoutLostDisks } from '../replicas/kept.ts'
+import { afterReading, marksAfterRemoval, mayTrustReplicas, withoutLostDisks } from '../replicas/kept.ts'
 import { createMemory, type Memory } from './memory.ts'
 import type { PlanFacts } from '../replicas/views.ts'
 import { awaitedResources, freshSnapshot, replicasIn } from '../replicas/own-replicas.ts'
@@ -122,11 +122,18 @@ export function createKnowledge({ drbd, configuration, nowMs, state, store, kept
       const snapshot = knownOf(drbd.snapshot())
       if (!snapshot) return
       firstReadAtMs = Math.min(firstReadAtMs, snapshot.readAtMs)
-      steady = steadyAfter(steady, snapshot)
+      const { unlocked } = memory.current()
+      steady = steadyAfter(steady, snapshot, unlocked)
       const now = membership()
       const mayTrust = mayTrustReplicas(state())
       const statementsOf = now ? peerStatements(lastReports, now, state().self.node, nowMs()) : NO_STATEMENTS
-      const after = afterReading(memory.current().memory, snapshot, seen, ({ name }) => ({ mayTrust, ...statementsOf(name) }))
+      const after = afterReading(memory.current().memory, snapshot, seen, ({ name }) => ({
+        mayTrust,
+        unlocked: unlocked.get(name),
+        ...statementsOf(name),
+      }))
+      const marks = marksAfterRemoval(memory.current(), after.memory)
+      if (marks) void memory.change(marks)
       memory.remember(after.memory, after.isWriteRequired)
       for (const { name } of snapshot.resources) seen.add(name)
       const left = withoutLostDisks(memory.current(), snapshot.resources)
