@@ -19,7 +19,7 @@ const PIRAEUS_DEFAULTS = {
   'DrbdOptions/AutoEvictAllowEviction': 'false',
 }
 /** A busy connection keeps its former interval, so this is set before the volumes connect. */
-const FAST_PING = { 'DrbdOptions/Net/ping-int': '1' }
+export const FAST_PING = { 'DrbdOptions/Net/ping-int': '1' }
 /** As in docs/linstor.md. */
 export const FREEZE_MODE = {
   'DrbdOptions/Net/fencing': 'resource-and-stonith',

@@ -33,6 +33,7 @@ async function measure(lab: Lab, lost: Machine, hasLeaders: boolean, isDetected:
   }
   const ends: string[] = []
   const result = await failOver(lab, lost, async () => {
+    lab.print('  the fault')
     const startedMs = performance.now()
     await Promise.all(machinesIn(lab, lost.room).map((machine) => machine.powerOff()))
     // A new process waits for the Lease to expire, as a standby in the other room does.
