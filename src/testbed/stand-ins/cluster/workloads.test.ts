@@ -74,6 +74,9 @@ describe('a Job', () => {
   test('lets go of a force-deleted pod, and starts another', async () => {
     create('jobs', 'backup', {})
     const first = await eventually('backup', () => pods().find((pod) => isReady(pod) && isTracked(pod)))
+    // A live kubelet could end the pod as Succeeded first, which would complete the Job.
+    bed.host(first.spec.nodeName ?? '').setPower(false)
+    bed.taint(first.spec.nodeName ?? '', 'NoSchedule')
     bed.forceDelete(first)
     await eventually('another', () => pods().some((pod) => pod.metadata.uid !== first.metadata.uid && isReady(pod)))
     await eventually('the first is gone', () => podNamed(first.metadata.name) === undefined)
