@@ -48,6 +48,22 @@ const withoutImmunityFor = (client: KubeClient, pod: string): KubeClient => ({
   },
 })
 
+/** The embedded eviction takes seconds instead of minutes. It starts only here, so that a busy machine cannot let it overtake the failover. */
+async function outlastEviction(bed: Bed, offAtMs: number): Promise<void> {
+  const { api, namespace, world } = bed
+  const podOf = async (name: string): Promise<AnyObject> => api.get<AnyObject>(`/api/v1/namespaces/${namespace}/pods/${name}-0`)
+  await bed.until(
+    'the one without proof is immune',
+    async () => !JSON.stringify((await podOf('unproved')).spec).includes('tolerationSeconds'),
+  )
+  world.embedded?.testbed.cluster.startController('taint-eviction')
+  const sinceMs = world.embedded ? performance.now() : offAtMs
+  // The one that was not made immune shows when Kubernetes has done its work; then a quarter longer than it takes with all nodes.
+  const isEvicted = async (): Promise<boolean> => (await podOf('unlucky')).metadata.deletionTimestamp !== undefined
+  await bed.until('Kubernetes evicts it', isEvicted, world.evictedAfterMs * 3)
+  await sleep(Math.max(0, sinceMs + world.evictedAfterMs * 1.25 - performance.now()))
+}
+
 async function perform(bed: Bed): Promise<Blocked> {
   const { api, namespace } = bed
   const [outOfService = '', inService = ''] = bed.nodesOf()
@@ -58,6 +74,7 @@ async function perform(bed: Bed): Promise<Blocked> {
   const before = new Map<string, ApiObject>()
   for (const name of ['stale', 'fresh']) before.set(name, await bed.vmiRuns(name, DEAD_ROOM))
   for (const name of sets) for (const pod of await bed.podsRun(name, DEAD_ROOM)) before.set(name, pod)
+  bed.withoutEviction()
   await bed.powerOff()
   const offAtMs = performance.now()
   await api.remove(`/api/v1/namespaces/${namespace}/pods/ending-0`)
@@ -84,11 +101,7 @@ async function perform(bed: Bed): Promise<Blocked> {
     return waitingFor.includes('its tolerations cannot be changed') ? seen : undefined
   })
   await bed.vmiRuns('fresh', LIVING_ROOM)
-  // The one that was not made immune shows when Kubernetes has done its work; then a quarter longer than it takes with all nodes.
-  const unluckyPath = `/api/v1/namespaces/${namespace}/pods/unlucky-0`
-  const isEvicted = async (): Promise<boolean> => (await api.get(unluckyPath)).metadata.deletionTimestamp !== undefined
-  await bed.until('Kubernetes evicts it', isEvicted, bed.world.evictedAfterMs * 3)
-  await sleep(Math.max(0, offAtMs + bed.world.evictedAfterMs * 1.25 - performance.now()))
+  await outlastEviction(bed, offAtMs)
   const fence = await bed.fence(one.committed.id)
   const pods = await api.list<AnyObject>(`/api/v1/namespaces/${namespace}/pods`)
   const unlucky = { reported, taints: await taintsOf(bed) }
