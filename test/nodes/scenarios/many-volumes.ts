@@ -1,5 +1,6 @@
 /** How long a survivor needs to thaw or unlock its volumes, with the two of the guests and with 50. */
 import assert from 'node:assert/strict'
+import { defaultTimings } from '../../../src/protocol/timings.ts'
 import { until } from '../../support/timing.ts'
 import type { Machine } from '../lab/machines.ts'
 import type { Lab } from '../lab/real-nodes.ts'
@@ -75,6 +76,8 @@ export const manyVolumes = (count: number): NodeScenario => ({
       await inSatellite(a1, `drbdsetup down extra-${number}`)
       await a1.shell(`losetup --detach /dev/loop${number}; rm /dev/loop${number} /run/extra-${number}`)
     }
-    return `all volumes are thawed or unlocked after ${inSeconds(lastMs)}; ${result}; ${await unfenceAll(lab, [b1])}`
+    // The added volumes never come up on b1 again, and its agent waits for them after its boot.
+    const unfenced = await unfenceAll(lab, [b1], numbers.length > 0 ? defaultTimings.bootGraceMs : 0)
+    return `all volumes are thawed or unlocked after ${inSeconds(lastMs)}; ${result}; ${unfenced}`
   },
 })

@@ -66,7 +66,7 @@ export async function failOver(lab: Lab, lost: Machine, fault: () => unknown): P
 }
 
 /** Powers the fenced machines on and un-fences them. No guest may write there meanwhile. */
-export async function unfenceAll(lab: Lab, machines: readonly Machine[]): Promise<string> {
+export async function unfenceAll(lab: Lab, machines: readonly Machine[], knownWaitMs = 0): Promise<string> {
   const names = machines.map(({ name }) => name)
   const startedMs = performance.now()
   for (const machine of machines) machine.powerOn()
@@ -77,7 +77,7 @@ export async function unfenceAll(lab: Lab, machines: readonly Machine[]): Promis
     ),
   )
   await lab.cluster.kubectl('annotate', 'node', ...names, 'roomfence.io/unfence=true,test-admin')
-  const tookMs = await lab.until(`${names.join(', ')}: permit`, () => holdsForAll(machines, mayRun))
+  const tookMs = await lab.until(`${names.join(', ')}: permit`, () => holdsForAll(machines, mayRun), knownWaitMs)
   assert.ok(!lab.runs().some(({ node, lastMs }) => names.includes(node) && lastMs > startedMs), 'a guest wrote on a fenced node')
   return `un-fence ${inSeconds(tookMs)}`
 }
