@@ -101,12 +101,14 @@ const withPeer = (peers: Peers, resource: string, peer: string): Peers =>
 const withoutPeer = (peers: Peers, resource: string, peer: string): Peers =>
   new Map(peers).set(resource, new Set([...(peers.get(resource) ?? [])].filter((one) => one !== peer)))
 
+export type ReadingOf = (resource: Resource) => Omit<Reading, 'resource' | 'readAtMs'>
+
 /** The memory after one more reading. @param seen resources that this process has read before. If one is gone, it was deleted deliberately. */
 export function afterReading(
   memory: KeptReplicas['memory'],
   snapshot: KnownDrbd,
   seen: ReadonlySet<string>,
-  readingOf: (resource: Resource) => Omit<Reading, 'resource' | 'readAtMs'>,
+  readingOf: ReadingOf,
 ): { readonly memory: KeptReplicas['memory']; readonly isWriteRequired: boolean } {
   const isGone = (name: string): boolean => seen.has(name) && !snapshot.resources.some((resource) => resource.name === name)
   const next = new Map([...memory].filter(([name]) => !isGone(name)))

@@ -18,7 +18,7 @@ import type { Membership } from '../../../protocol/membership.ts'
 import type { State } from '../../../protocol/state.ts'
 import type { KeptReplicas } from '../replicas/kept-replicas.ts'
 import { isCurrent, keepStatements, type StatementFacts, wasFenced } from '../replicas/freeze-statements.ts'
-import { afterReading, marksAfterRemoval, mayTrustReplicas, withoutLostDisks } from '../replicas/kept.ts'
+import { afterReading, marksAfterRemoval, mayTrustReplicas, type ReadingOf, withoutLostDisks } from '../replicas/kept.ts'
 import { createMemory, type Memory } from './memory.ts'
 import type { PlanFacts } from '../replicas/views.ts'
 import { awaitedResources, freshSnapshot, replicasIn } from '../replicas/own-replicas.ts'
@@ -63,6 +63,7 @@ export const knownOf = (snapshot: DrbdSnapshot): KnownDrbd | undefined => (snaps
 
 interface StatementSources {
   readonly reports: StorageReports
+  /** Kept across epochs, which do not change the state of a connection. */
   readonly lastReports: ReadonlyMap<NodeId, CompleteReport>
   readonly steady: Steady
   readonly kept: KeptReplicas
@@ -86,7 +87,6 @@ export function createKnowledge({ drbd, configuration, nowMs, state, store, kept
   const notes = new Map<NodeId, NotesOfNode>()
   const remembered = replicasIn(kept.memory)
   const seen = new Set<string>()
-  /** Kept across epochs, which do not change the state of a connection. */
   const lastReports = new Map<NodeId, CompleteReport>()
   let learnedAtMs = nowMs()
   let firstReadAtMs = Infinity
@@ -127,11 +127,8 @@ export function createKnowledge({ drbd, configuration, nowMs, state, store, kept
       const now = membership()
       const mayTrust = mayTrustReplicas(state())
       const statementsOf = now ? peerStatements(lastReports, now, state().self.node, nowMs()) : NO_STATEMENTS
-      const after = afterReading(memory.current().memory, snapshot, seen, ({ name }) => ({
-        mayTrust,
-        unlocked: unlocked.get(name),
-        ...statementsOf(name),
-      }))
+      const readingOf: ReadingOf = ({ name }) => ({ mayTrust, unlocked: unlocked.get(name), ...statementsOf(name) })
+      const after = afterReading(memory.current().memory, snapshot, seen, readingOf)
       const marks = marksAfterRemoval(memory.current(), after.memory)
       if (marks) void memory.change(marks)
       memory.remember(after.memory, after.isWriteRequired)
