@@ -54,12 +54,17 @@ async function agentOf(end: End) {
       const peerRoom = (peer: string) => peer.slice(0, 1)
       return judgeFreezeMode({ resource, shown: known.shown[0], ownRoom, peerRoom, usermodeHelper: known.usermodeHelper })
     },
-    survive: (change: Partial<SurvivorView>) =>
-      execute(drbd, async () => {
+    survive: (change: Partial<SurvivorView>) => {
+      let marks: Partial<SurvivorView> = {}
+      return execute(drbd, async () => {
         const { known, resource } = await reading()
         const view = { ...quietView(resource, known.shown[0]), memory, nowMs: performance.now() }
-        return planSurvivor({ ...view, ...change })
-      }),
+        const step = planSurvivor({ ...view, ...change, ...marks })
+        // As in `marksAfter`, a relock ends the marks of the peer.
+        if (step.kind === 'run' && step.command.kind === 'relock') marks = { touched: new Set(), unlocked: new Set() }
+        return step
+      })
+    },
     lose: (survivors?: ReadonlySet<string>) => execute(drbd, async () => planLoser(loserView((await reading()).resource, survivors))),
     procDrbd,
   }

@@ -1,13 +1,13 @@
 import { describe, expect, test } from 'vitest'
-import { keptAfter, planFactsOf, planned, snapshotOf } from '../../../test/support/drbd-node.ts'
-import { fencing, first } from '../../../test/support/protocol-states.ts'
-import { readingOf, recordedStatus } from '../../../test/support/survivor-views.ts'
-import { isFree } from './commands.ts'
-import { remember } from './memory.ts'
-import type { Connection, Resource } from './model.ts'
-import { marksAfterRemoval, marksBefore } from './replicas/kept.ts'
-import { nextStep } from './replicas/next-step.ts'
-import { NOTHING_STEADY, steadyAfter } from './replicas/steady-connections.ts'
+import { keptAfter, planFactsOf, planned, snapshotOf } from '../../../../test/support/drbd-node.ts'
+import { fencing, first } from '../../../../test/support/protocol-states.ts'
+import { readingOf, recordedStatus } from '../../../../test/support/survivor-views.ts'
+import { isFree } from '../commands.ts'
+import { remember } from '../memory.ts'
+import type { Connection, Resource } from '../model.ts'
+import { marksAfterRemoval, marksBefore } from './kept.ts'
+import { nextStep } from './next-step.ts'
+import { NOTHING_STEADY, steadyAfter } from './steady-connections.ts'
 
 /** a1 is Primary, b1 has the other replica, and b2 has no disk. */
 const secondary = recordedStatus('tie-breaker-1-healthy')
