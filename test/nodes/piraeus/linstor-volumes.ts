@@ -54,6 +54,12 @@ export async function areOnline(): Promise<boolean> {
   return nodes.length > 0 && nodes.every((node) => node.connection_status === 'ONLINE')
 }
 
+/** linstor-csi allows a second Primary only if LINSTOR has already heard of the first. */
+export async function isKnownInUse(resource: string): Promise<boolean> {
+  const replicas = await linstor<{ state?: { in_use?: boolean } }[]>(`resource-definitions/${resource}/resources`)
+  return replicas.some(({ state }) => state?.in_use === true)
+}
+
 export async function isInSync(machine: Machine): Promise<boolean> {
   const status = await inSatellite(machine, 'drbdsetup status')
   return VMS.every((vm) => status.includes(`pvc-${vm}`)) && !/connection:|replication:|disk:(?!UpToDate|Diskless)/.test(status)

@@ -4,7 +4,7 @@
  */
 import { betweenRooms } from '../lab/network.ts'
 import type { Lab } from '../lab/real-nodes.ts'
-import { inSatellite, isInSync, whileTwoPrimariesAllowed } from '../piraeus/linstor-volumes.ts'
+import { inSatellite, isInSync, isKnownInUse, whileTwoPrimariesAllowed } from '../piraeus/linstor-volumes.ts'
 import { createHolder } from '../vm/vm-workload.ts'
 import { prepareDrbdOn, stalledBy, timedFailOver } from './drbd.ts'
 import { machinesIn, type NodeScenario } from './state.ts'
@@ -17,6 +17,7 @@ const migration = (source: string, target: string, cut: (lab: Lab) => Promise<st
   name: `drbd-migration-from-${source}`,
   run: async (lab) => {
     const machine = await prepareDrbdOn(lab, source)
+    await lab.until('LINSTOR knows that the volume is in use', () => isKnownInUse('pvc-block'))
     await undisturbed(lab, async () => {
       await createHolder(lab.cluster.client, TARGET, 'block', target)
       await lab.cluster.kubectl('wait', 'pod', TARGET, '--for=condition=Ready', '--timeout=2m')
