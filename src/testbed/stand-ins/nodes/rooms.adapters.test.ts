@@ -44,7 +44,9 @@ async function execute(drbd: Drbd, view: (planned: Pick<SurvivorView, 'resource'
   const ran: string[] = []
   for (;;) {
     const { snapshot, resource } = await resourceOf(drbd)
-    const step = planSurvivor(view({ resource, shown: snapshot.shown[0], nowMs: nowMs() }))
+    // As in `marksAfter`, a relock ends the marks of the peer.
+    const marks: Partial<SurvivorView> = ran.includes('relock') ? { touched: new Set(), unlocked: new Set() } : {}
+    const step = planSurvivor({ ...view({ resource, shown: snapshot.shown[0], nowMs: nowMs() }), ...marks })
     if (step.kind === 'done') return ran
     if (step.kind === 'blocked') throw new Error(step.reason)
     if (step.kind === 'wait') await new Promise((resolve) => setTimeout(resolve, 30))
