@@ -56,8 +56,8 @@ export async function areOnline(): Promise<boolean> {
 
 /** linstor-csi allows a second Primary only if LINSTOR has already heard of the first. */
 export async function isKnownInUse(resource: string): Promise<boolean> {
-  const replicas = await linstor<{ state?: { in_use?: boolean } }[]>(`resource-definitions/${resource}/resources`)
-  return replicas.some(({ state }) => state?.in_use === true)
+  const replicas = await linstor<{ state?: Record<string, unknown> }[]>(`resource-definitions/${resource}/resources`)
+  return replicas.some(({ state }) => state?.['in_use'] === true)
 }
 
 export async function isInSync(machine: Machine): Promise<boolean> {
