@@ -128,7 +128,7 @@ export const ruleMutations = [
   ...caughtBy('src/storage/drbd/runtime/plans', 'storage/drbd/runtime/plans.ts#stepsOfEpoch', { 'plannedIn !== epoch()': 'false' }),
   ...caughtBy(NEXT_STEP, 'storage/drbd/replicas/views.ts#isInGrace', { 'nowMs - learnedAtMs < GRACE_MS': 'false' }),
   ...caughtBy(NEXT_STEP, 'storage/drbd/tie-breaker.ts#planTieBreakerLeaving', { 'leaving.has(one.peer)': 'false' }),
-  ...caughtBy('src/storage/drbd/replicas/removal', 'storage/drbd/removal.ts#mayBeRemoved', {
+  ...caughtBy(NEXT_STEP, 'storage/drbd/removal.ts#mayBeRemoved', {
     'isDisklessPeer(connection) &&': '',
     "connection.peerRole === 'Secondary'": 'true',
   }),
