@@ -40,7 +40,7 @@ export interface Subsystems {
 function guardOf(
   { configuration, client, isOnHost, stopping, log, metrics }: AgentContext,
   { state, feed }: Loop,
-  storage: Pick<GuardOptions, 'drbd' | 'distrustReplicas' | 'elseSecuredUntilMs'>,
+  storage: Pick<GuardOptions, 'drbd' | 'distrustReplicas' | 'pausedVolumes' | 'elseSecuredUntilMs'>,
 ): Guard {
   if (isOnHost) return guardOnHost(configuration.node, { state, feed })
   const mayRelease = async () => mayReleaseVolumes(client, stopping.signal)
@@ -78,15 +78,16 @@ export function createSubsystems(context: AgentContext): Subsystems {
     send: (to, message) => transport.send(to, message),
     onEvidence: evidenceOf(configuration, loop, datastore, () => storage.facts()),
     onChange: () => fences.poke(),
+    onPausedVolumes: () => guard.pauseVolumeUsers(),
     onAlarm: createAlarmEvents(context),
     onFailure: (command) => metrics.drbdFailures.inc({ command }),
     isDryRun: configuration.isDryRun,
     sleep,
     log,
   })
-  const { distrustReplicas, drbd } = storage
+  const { distrustReplicas, pausedVolumes, drbd } = storage
   const elseSecuredUntilMs = (): number => datastore?.securedUntilMs() ?? Infinity
-  const guard = guardOf(context, loop, { drbd, distrustReplicas, elseSecuredUntilMs })
+  const guard: Guard = guardOf(context, loop, { drbd, distrustReplicas, pausedVolumes, elseSecuredUntilMs })
   const fences = createFences({
     configuration,
     client,

@@ -117,6 +117,26 @@ describe('containment by process group', () => {
     expect(containment.state()).toBe('killed')
   })
 
+  test('pauses only the pods of a thawed volume, and keeps them paused when the node resumes', async () => {
+    const [thawed, other] = [startPod(UID), startPod('second')]
+    makePod(UID, 'volumes', 'pv-2')
+    writeFileSync(join(podDirectory(UID), 'volumes/kubernetes.io~csi/pv-2/vol_data.json'), '{"volumeHandle":"pvc-2/0"}')
+    let volumes = [{ resource: 'pvc-2', minors: [1002] }]
+    const containment = containmentOf({ pausedVolumes: () => volumes })
+    await writes(thawed)
+    await containment.pauseVolumeUsers(() => true)
+    await containment.pause()
+    await containment.resume(() => true)
+    await writes(other)
+    await isStill(thawed)
+    volumes = []
+    await containment.pauseVolumeUsers(() => false)
+    await isStill(thawed)
+    expect(await containment.pauseVolumeUsers(() => true)).toEqual([])
+    await writes(thawed)
+    expect(containment.hasPausedVolumes()).toBe(false)
+  })
+
   test('finds the pods that have processes, paused ones among them', async () => {
     const file = startPod(UID)
     await writes(file)

@@ -35,6 +35,9 @@ export interface Containment {
   /** Also allows pods to start after a kill. Checks the permit before each pod and after the last. */
   readonly resume: (mayResume: () => boolean) => Promise<Resumed>
   readonly kill: () => Promise<ContainmentResult>
+  /** Applies `pausedVolumes`. The protocol does not rely on this pause, so its failure never causes a reset. */
+  readonly pauseVolumeUsers: Pods['pauseVolumeUsers']
+  readonly hasPausedVolumes: Pods['hasPausedVolumes']
   /** The uids of workloads that have processes, paused or not. Rejects if the agent is blind. */
   readonly alive: () => Promise<readonly string[]>
   readonly openVolumes: Pods['openVolumes']
@@ -103,6 +106,11 @@ export function createContainment(configuration: ContainmentConfiguration, optio
     state: () => state,
     pause: () => contain('paused'),
     kill: () => contain('killed'),
+    hasPausedVolumes: pods.hasPausedVolumes,
+    pauseVolumeUsers: (mayResume) =>
+      turns
+        .take(async () => (state === 'free' ? pods.pauseVolumeUsers(() => state === 'free' && mayResume()) : []))
+        .catch((error: unknown) => [{ podUid: 'node', reason: String(error) }]),
     alive: pods.alive,
     openVolumes: pods.openVolumes,
     areVmsOnDrbd: pods.areVmsOnDrbd,

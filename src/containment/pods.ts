@@ -7,6 +7,7 @@ import { type KernelFiles, type OpenVolume, openVolumeFinder, type VolumeMemory 
 import { pauseAll, resumeAll } from './pause.ts'
 import { type ContainmentConfiguration, whyBlind } from './sight.ts'
 import { isSlow, type Unverified } from './verification.ts'
+import { type DrbdVolume, usersOf } from './volume-users.ts'
 import { isHotplugPod, isLauncher, type Workload, workloadFinder } from './workloads.ts'
 
 export interface PodsOptions {
@@ -24,12 +25,18 @@ export interface PodsOptions {
   readonly volumeMemory?: VolumeMemory
   /** Called at each look at an unfinished kill that finds all pods paused and no volume open. */
   readonly onPausedForKill?: () => void
+  /** Volumes whose pods must be paused although this node has a permit. */
+  readonly pausedVolumes?: () => readonly DrbdVolume[]
 }
 
 export interface Pods {
   /** Returns what is not contained, or nothing if the call was superseded. */
   readonly contain: (wanted: 'paused' | 'killed', isCurrent: () => boolean) => Promise<readonly Unverified[]>
   readonly thaw: (mayResume: () => boolean) => Promise<{ readonly isResumed: boolean; readonly failed: readonly Unverified[] }>
+  /** Pauses the pods of `pausedVolumes`, and resumes those that are paused for no other reason. Returns the failures. */
+  readonly pauseVolumeUsers: (mayResume: () => boolean) => Promise<readonly Unverified[]>
+  /** Whether any pod is paused for one of its volumes, or should be. */
+  readonly hasPausedVolumes: () => boolean
   /** Call at every look while nothing is contained. It reads pods and volumes now and then, so that none can hide later. Never rejects. */
   readonly notice: () => Promise<void>
   /** As last seen. */
@@ -84,7 +91,21 @@ export function podsInGrip(grip: Grip, configuration: ContainmentConfiguration, 
     areVmsOnDrbd = open.length > 0 && (await hasOnlyDrbdVms(found, open))
   }
   const hasProcesses = async (workload: Workload) => (await grip.whyNotGone(workload)) !== undefined
+  let pausedForVolume = new Set<string>()
+  const volumeUsers = (found: readonly Workload[]) =>
+    usersOf(options.pausedVolumes?.() ?? [], found, configuration.kubeletDirectory, options.kernelFiles?.mountinfo)
   return {
+    hasPausedVolumes: () => pausedForVolume.size > 0 || (options.pausedVolumes?.().length ?? 0) > 0,
+    pauseVolumeUsers: async (mayResume) => {
+      const [found] = await Promise.all([workloads(), grip.survey()])
+      const users = await volumeUsers(found)
+      const released = found.filter((workload) => pausedForVolume.has(workload.podUid) && !users.includes(workload))
+      pausedForVolume = new Set([...users, ...released].map(({ podUid }) => podUid))
+      const running = await pauseAll(grip, users)
+      const { isResumed, failed } = await resumeAll(grip, released, mayResume)
+      if (isResumed && failed.length === 0) for (const { podUid } of released) pausedForVolume.delete(podUid)
+      return [...running.filter(({ waitsFor }) => waitsFor === undefined), ...failed]
+    },
     contain: async (wanted, isCurrent) => {
       const found = await workloads()
       isEmpty = found.length === 0
@@ -113,7 +134,10 @@ export function podsInGrip(grip: Grip, configuration: ContainmentConfiguration, 
       try {
         const found = await workloads()
         if (found.length > 0) await grip.survey()
-        return await resumeAll(grip, found, mayResume)
+        const users = await volumeUsers(found)
+        for (const { podUid } of users) pausedForVolume.add(podUid)
+        const others = found.filter((workload) => !users.includes(workload))
+        return await resumeAll(grip, others, mayResume)
       } catch (error) {
         return { isResumed: false, failed: [{ podUid: 'node', reason: error instanceof Error ? error.message : String(error) }] }
       }

@@ -83,16 +83,19 @@ const sharedVolumesOf =
     return volumes.flat()
   }
 
-/** The CSI driver in a volume's metadata; empty if it is unknown. */
-export async function driverIn(file: string): Promise<string> {
+/** The kubelet's metadata of a CSI volume. The fields are missing until it has written that file. */
+export async function volumeData(file: string): Promise<{ readonly driverName?: string; readonly volumeHandle?: string }> {
   const { text } = await beginningOf(file, LONGEST_VOLUME_DATA)
   try {
-    const { driverName } = JSON.parse(text) as { readonly driverName?: unknown }
-    return typeof driverName === 'string' ? driverName : ''
+    const { driverName, volumeHandle } = JSON.parse(text) as Readonly<Record<string, unknown>>
+    return { ...(typeof driverName === 'string' && { driverName }), ...(typeof volumeHandle === 'string' && { volumeHandle }) }
   } catch {
-    return ''
+    return {}
   }
 }
+
+/** Empty if it is unknown. */
+export const driverIn = async (file: string): Promise<string> => (await volumeData(file)).driverName ?? ''
 
 /** KubeVirt gives each launcher, migration targets too, an emptyDir for libvirt's sockets. */
 export const isLauncher = async (directory: string): Promise<boolean> =>

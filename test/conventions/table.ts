@@ -19,7 +19,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   'src/observe': ['src/http'],
   'src/storage/drbd': ['src/disk', 'src/exec'],
   'src/storage/linstor': ['src/http'],
-  'src/containment': ['src/disk', 'src/storage/drbd'],
+  'src/containment': ['src/disk', 'src/kubernetes', 'src/storage/drbd'],
   'src/datastore': ['src/disk', 'src/evidence', 'src/exec', 'src/protocol'],
   'src/failover/fence': ['src/kubernetes', 'src/protocol'],
   'src/failover/outcome': ['src/failover/fence', 'src/kubernetes'],

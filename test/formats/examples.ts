@@ -206,6 +206,7 @@ const replicas: Full<KeptReplicas> = {
   quorum: new Map([['pvc-1', 'majority']]),
   taken: new Set(['pvc-1']),
   left: new Map([['pvc-1', new Set(['b1'])]]),
+  frozen: new Map([['pvc-1', { peers: ['b1'], isPaused: true }]]),
 }
 
 const register: Full<Register> = { incarnation: 'w0', version: 4, membership, accepted }

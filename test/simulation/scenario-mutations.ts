@@ -10,6 +10,18 @@ export const scenarioMutations: readonly ScenarioMutation[] = [
   ...livenessMutations,
   ...harmMutations,
   {
+    name: 'a writer keeps running when a snapshot lifts its freeze',
+    edits: [edit('storage/drbd/frozen-writers.ts#frozenWriter', 'suspended.user || !suspended.fencing', 'false')],
+    scenario: 'snapshot-ends-after-a-link-cut',
+    isFreezeMode: true,
+  },
+  {
+    name: 'a pause for a snapshot ends with the snapshot',
+    edits: [edit('storage/drbd/frozen-writers.ts#frozenWriter', '|| !suspended.fencing', '')],
+    scenario: 'snapshot-while-the-storage-path-is-cut',
+    isFreezeMode: true,
+  },
+  {
     name: 'a node that states for ever that no majority acks it is alive',
     edits: [edit('protocol/contact.ts#isStranded', "member !== undefined && member.standing !== 'fenced'", 'false')],
     scenario: 'room-heard-but-not-reached',

@@ -1,6 +1,6 @@
 /** Applies the protocol's containment level and reports the result. Adapter shell. */
 import type { Configuration } from '../../config/schema.ts'
-import { type Containment, createContainment } from '../../containment/containment.ts'
+import { type Containment, type ContainmentOptions, createContainment } from '../../containment/containment.ts'
 import type { KernelFiles } from '../../containment/open-volumes.ts'
 import { type ContainmentResult, isUnmounting } from '../../containment/verification.ts'
 import type { Drbd } from '../../storage/drbd/drbdsetup.ts'
@@ -24,6 +24,7 @@ export interface ContainingOptions {
   readonly log: Log
   readonly metrics: Metrics
   readonly kernelFiles?: KernelFiles
+  readonly pausedVolumes?: ContainmentOptions['pausedVolumes']
 }
 
 type WithServing = ContainingOptions & Pick<ServingPods, 'isServing'>
@@ -32,6 +33,8 @@ export interface Containing {
   readonly contain: (level: ContainmentLevel) => void
   /** Call at every tick. Resumes what an earlier agent paused, and retries failed resumes. */
   readonly review: () => void
+  /** Call when `pausedVolumes` changes. */
+  readonly pauseVolumeUsers: () => void
   readonly pauseAll: Containment['pause']
   readonly alive: Containment['alive']
   readonly openVolumes: Containment['openVolumes']
@@ -49,7 +52,8 @@ const GUARD_GONE_MS = 5_000
 
 type Contained = Extract<Input, { kind: 'contained' }>
 
-const settingsOf = ({ configuration, nowMs, state, kernelFiles, isServing, drbd }: WithServing) => ({
+const settingsOf = ({ configuration, nowMs, state, kernelFiles, isServing, drbd, pausedVolumes }: WithServing) => ({
+  pausedVolumes: () => pausedVolumes?.() ?? [],
   killWithinMs: configuration.timings.killMs,
   lookEveryMs: LOOK_EVERY_MS,
   nowMs,
@@ -115,10 +119,14 @@ export function createContaining(options: WithServing): Containing {
     )
   }
 
+  const volumePause = new VolumePause(containment, options)
+
   return {
     contain,
+    pauseVolumeUsers: () => volumePause.apply(),
     review: () => {
       if (releasing.isDue()) contain('none')
+      volumePause.review()
     },
     pauseAll: containment.pause,
     alive: containment.alive,
@@ -134,6 +142,41 @@ function logResult(level: ContainmentLevel, { unverified, isVerified }: Containm
   const severity = isUnmounting(unverified) ? 'warn' : 'error'
   for (const { podUid, reason } of unverified) log[severity]({ podUid }, `${level} of a workload is not verified: ${reason}`)
   log.warn({ containment: level, isVerified }, `${level}: ${isVerified ? 'verified' : 'not verified'}`)
+}
+
+/** Pauses the pods of single volumes while the node itself runs. It repeats that, for new pods and after failures. */
+class VolumePause {
+  readonly #containment: Containment
+  readonly #options: ContainingOptions
+  #pending = 0
+  #dueAtMs = -Infinity
+  #loggedFailures = ''
+
+  constructor(containment: Containment, options: ContainingOptions) {
+    this.#containment = containment
+    this.#options = options
+  }
+
+  review(): void {
+    if (this.#pending === 0 && this.#options.nowMs() >= this.#dueAtMs) this.apply()
+  }
+
+  apply(): void {
+    const { configuration, state, nowMs, log } = this.#options
+    // One pass that has not begun yet serves all later changes.
+    if (configuration.isDryRun || this.#pending > 1 || !this.#containment.hasPausedVolumes()) return
+    this.#pending += 1
+    void this.#containment
+      .pauseVolumeUsers(() => state().process.containment.target === 'none' && hasPermit(state(), nowMs()))
+      .then((failures) => {
+        this.#pending -= 1
+        this.#dueAtMs = nowMs() + LOOK_EVERY_MS
+        const text = JSON.stringify(failures)
+        if (text !== this.#loggedFailures)
+          for (const { podUid, reason } of failures) log.error({ podUid }, `cannot pause or resume the pod of a thawed volume: ${reason}`)
+        this.#loggedFailures = text
+      })
+  }
 }
 
 interface Releasing {

@@ -26,6 +26,7 @@ export interface Guard extends Pick<Sight, 'blindness'>, Pick<Resetting, 'reboot
   /** The uids of the workloads that have processes. */
   readonly alive: () => Promise<readonly string[]>
   readonly openVolumes: Containing['openVolumes']
+  readonly pauseVolumeUsers: Containing['pauseVolumeUsers']
   /** Pauses regardless of the protocol's target. */
   readonly pauseAll: Containing['pauseAll']
   /** Withdraws the watchdog, which needs a majority. Returns true if none is left armed. */
@@ -105,6 +106,7 @@ export function createGuard(options: GuardOptions): Guard {
     alive: containing.alive,
     openVolumes: containing.openVolumes,
     pauseAll: containing.pauseAll,
+    pauseVolumeUsers: containing.pauseVolumeUsers,
     leave: async (withinMs) => petting.leave(withinMs, containing.pauseAll),
     isHostStopping: async () => host !== undefined && isHostStopping(host),
     untilVolumesReleased: async () => host === undefined || untilVolumesReleased(host),

@@ -10,6 +10,7 @@ const nothing = (): void => undefined
 
 export const guardOnHost = (node: string, { state, feed }: Pick<GuardOptions, 'state' | 'feed'>): Guard => ({
   contain: nothing,
+  pauseVolumeUsers: nothing,
   limitPets: nothing,
   review: () => {
     const { workloads } = state().process

@@ -81,7 +81,7 @@ describe('an OperatorRequest', () => {
     ['maintenance', { nodes: ['b1'] }, 'in which b1 is in maintenance'],
     ['end-maintenance', { nodes: ['b1'] }, 'in which b1 is no longer in maintenance'],
     ['unfence', { nodes: ['b1'] }, 'b1 not fenced'],
-    ['raise-format', {}, 'format 4 is not spoken by a2, b1, b2'],
+    ['raise-format', {}, 'format 5 is not spoken by a2, b1, b2'],
   ])('to %s is answered by who has a majority, and left to it by others', (verb, change, text) => {
     const { state } = agent('a1')
     const asked = requestOf({ ...asking, rooms: [], verb, ...change })

@@ -1,4 +1,5 @@
 /** Storage states that an operator must know about at once (docs/protocol/freeze-mode.md). Pure. */
+import type { FrozenWriter } from './frozen-writers.ts'
 import type { ReplicaMemory } from './memory.ts'
 import { isDisklessPeer, isSkippedPeer, type Resource } from './model.ts'
 import { hasOwnGap, repairAdvice } from './skipped.ts'
@@ -12,7 +13,7 @@ export interface Alarm {
 }
 
 /** @param living unfenced nodes that were heard a moment ago. */
-export function alarmsOf(resource: Resource, living: ReadonlySet<string>, memory?: ReplicaMemory): readonly Alarm[] {
+export function alarmsOf(resource: Resource, living: ReadonlySet<string>, memory?: ReplicaMemory, frozen?: FrozenWriter): readonly Alarm[] {
   const { name, suspended } = resource
   const isWriter = resource.role === 'Primary'
   const alarms: Alarm[] = []
@@ -20,7 +21,8 @@ export function alarmsOf(resource: Resource, living: ReadonlySet<string>, memory
     const { peer, connectionState } = connection
     const known = memory?.get(peer)
     const raise = (kind: Alarm['kind'], text: string): void => void alarms.push({ kind, resource: name, peer, text })
-    if (isWriter && suspended.fencing && connectionState !== 'Connected' && !isDisklessPeer(connection) && living.has(peer))
+    const isFrozen = suspended.fencing || frozen?.peers.includes(peer) === true
+    if (isWriter && isFrozen && connectionState !== 'Connected' && !isDisklessPeer(connection) && living.has(peer))
       raise(
         'path-cut',
         `the writer of ${name} is frozen: DRBD has no connection to ${peer}, which is alive. Repair the storage network between them, and it resumes`,

@@ -77,7 +77,7 @@ const fault = z.discriminatedUnion('kind', [
   z.strictObject({
     kind: z.literal('storage'),
     target,
-    how: z.enum(['disk-fails', 'adjust', 'dont-care', 'evict', 'skip', 'hang', 'use']),
+    how: z.enum(['disk-fails', 'adjust', 'dont-care', 'evict', 'skip', 'hang', 'use', 'snapshot']),
     forMs: z.optional(duration),
   }),
 ])

@@ -133,6 +133,7 @@ describe('on disk', () => {
     quorum: new Map([['pvc-1', 'majority']]),
     taken: new Set(['pvc-2']),
     left: new Map(),
+    frozen: new Map([['r0', { peers: ['b1'], isPaused: true }]]),
   }
   const read = (value: unknown, by = boot): KeptReplicas => parseKeptReplicas(JSON.parse(JSON.stringify(value)), by)
 

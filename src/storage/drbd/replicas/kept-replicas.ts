@@ -2,6 +2,7 @@
 import type { PeerMemory, ReplicaMemory } from '../memory.ts'
 import type { BootId } from '../../../protocol/ids.ts'
 import { fieldsOf, textField, wholeField } from '../../../disk/fields.ts'
+import type { FrozenWriter } from '../frozen-writers.ts'
 import { gaps } from '../skipped.ts'
 
 /** By resource and peer: the number of an epoch. */
@@ -45,6 +46,8 @@ export interface KeptReplicas {
   readonly taken: ReadonlySet<string>
   /** Peers that this node disconnected for a shutdown in this boot, by resource. */
   readonly left: ReadonlyMap<string, ReadonlySet<string>>
+  /** Primaries of this boot that wait for a replica, by resource. */
+  readonly frozen: ReadonlyMap<string, FrozenWriter>
 }
 
 export const NO_REPLICAS: KeptReplicas = {
@@ -58,6 +61,7 @@ export const NO_REPLICAS: KeptReplicas = {
   quorum: new Map(),
   taken: new Set(),
   left: new Map(),
+  frozen: new Map(),
 }
 
 const setsOf = (value: unknown, what: string): ReadonlyMap<string, ReadonlySet<string>> =>
@@ -150,14 +154,24 @@ export function parseKeptReplicas(value: unknown, boot: Boot): KeptReplicas {
     taken: new Set(zeroMs !== undefined && Array.isArray(fields['taken']) ? fields['taken'].map(String) : []),
     // A reboot reconnects everything.
     left: zeroMs === undefined ? new Map() : setsOf(fields['left'] ?? {}, 'left'),
+    frozen: zeroMs === undefined ? new Map() : frozenWritersOf(fields['frozen']),
   }
 }
+
+const frozenWritersOf = (value: unknown): ReadonlyMap<string, FrozenWriter> =>
+  new Map(
+    Object.entries(fieldsOf(value ?? {}, 'frozen')).map(([resource, writer]) => {
+      const { peers, isPaused } = fieldsOf(writer, `frozen.${resource}`)
+      if (!Array.isArray(peers)) throw new Error(`frozen.${resource}.peers is not a list of nodes`)
+      return [resource, { peers: peers.map(String), isPaused: isPaused === true }]
+    }),
+  )
 
 const objectOf = <T, U>(map: ReadonlyMap<string, T>, convert: (value: T) => U): { readonly [key: string]: U } =>
   Object.fromEntries([...map].map(([key, value]) => [key, convert(value)]))
 
 export function replicasAsJson(
-  { memory, touched, unlocked, stated, settled, approved, acked, quorum, taken, left }: KeptReplicas,
+  { memory, touched, unlocked, stated, settled, approved, acked, quorum, taken, left, frozen }: KeptReplicas,
   boot: Boot,
 ): unknown {
   const epochs = (ofResource: ReadonlyMap<string, number>) => Object.fromEntries(ofResource)
@@ -184,6 +198,7 @@ export function replicasAsJson(
     quorum: Object.fromEntries(quorum),
     taken: [...taken],
     left: objectOf(left, (peers) => [...peers]),
+    ...(frozen.size > 0 && { frozen: Object.fromEntries(frozen) }),
     approved: objectOf(approved, ({ by, fences }) => ({ by, fences: epochs(fences) })),
   }
 }

@@ -3,6 +3,7 @@ import { isKilling } from '../../../protocol/running.ts'
 import type { State } from '../../../protocol/state.ts'
 import type { DrbdCommand } from '../commands.ts'
 import type { KnownDrbd } from '../drbdsetup.ts'
+import { type FrozenWriter, frozenWriter } from '../frozen-writers.ts'
 import { distrust, isSameMemory, type Reading, remember } from '../memory.ts'
 import { isDetached, type Resource } from '../model.ts'
 import type { Approval, KeptReplicas } from './kept-replicas.ts'
@@ -53,12 +54,13 @@ export function marksBefore(
 }
 
 export function marksAfter(
-  { memory, touched, unlocked, quorum, taken, left }: KeptReplicas,
+  { memory, touched, unlocked, quorum, taken, left, frozen }: KeptReplicas,
   command: DrbdCommand,
 ): Partial<KeptReplicas> | undefined {
   const { resource } = command
   // DRBD itself now records that the replica is incomplete.
   if (command.kind === 'invalidate') return { memory: withoutOwnGaps(memory, resource) }
+  if (command.kind === 'resume-io') return { frozen: new Map([...frozen].filter(([name]) => name !== resource)) }
   if (command.kind === 'quorum-back') return { quorum: new Map([...quorum].filter(([name]) => name !== resource)) }
   if (command.kind === 'release') return { taken: new Set([...taken].filter((name) => name !== resource)) }
   if (command.kind === 'connect') return left.has(resource) ? { left: withoutPeer(left, resource, command.peer) } : undefined
@@ -100,6 +102,28 @@ const withPeer = (peers: Peers, resource: string, peer: string): Peers =>
 
 const withoutPeer = (peers: Peers, resource: string, peer: string): Peers =>
   new Map(peers).set(resource, new Set([...(peers.get(resource) ?? [])].filter((one) => one !== peer)))
+
+/** The frozen writers after one more reading. Returns `kept.frozen` itself if nothing changes. */
+export function frozenAfterReading(
+  { frozen, memory }: KeptReplicas,
+  { resources, shown, usermodeHelper }: KnownDrbd,
+  mayContinueWithout: (resource: string, peer: string) => boolean,
+): KeptReplicas['frozen'] {
+  const next = new Map<string, FrozenWriter>()
+  for (const resource of resources) {
+    const { name, role, connections } = resource
+    if (role !== 'Primary' || (!frozen.has(name) && connections.every(({ connectionState }) => connectionState === 'Connected'))) continue
+    const writer = frozenWriter(frozen.get(name), {
+      resource,
+      shown: shown.find((one) => one.name === name),
+      usermodeHelper,
+      memory: memory.get(name),
+      mayContinueWithout: (peer) => mayContinueWithout(name, peer),
+    })
+    if (writer) next.set(name, writer)
+  }
+  return JSON.stringify([...next]) === JSON.stringify([...frozen]) ? frozen : next
+}
 
 export type ReadingOf = (resource: Resource) => Omit<Reading, 'resource' | 'readAtMs'>
 

@@ -98,7 +98,7 @@ function shownEntries({ ownRoom, kept, isDone }: OwnReplicas, snapshot: KnownDrb
         isOwnUpToDate,
         isClient,
         isPrimary: role === 'Primary',
-        isFrozen: suspended.fencing,
+        isFrozen: suspended.fencing || kept.frozen.has(name),
         isConnected,
         isPeerUpToDate: isConnected && isConnectedUpToDate(connection) && !isPeerSkipped,
         hasFreezeMode: isOn && connection !== undefined && isFreezing(shown, connection) && (isConnected || !isWriting),

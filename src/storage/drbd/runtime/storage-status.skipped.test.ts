@@ -8,6 +8,7 @@ import type { Resource } from '../model.ts'
 import type { KeptReplicas } from '../replicas/kept-replicas.ts'
 import { marksAfter, marksOfApproval } from '../replicas/kept.ts'
 import { rememberGap, skippedBy } from '../skipped.ts'
+import { NO_REPLICAS } from '../replicas/kept-replicas.ts'
 import { storageStatus } from './storage-status.ts'
 import { remember } from '../memory.ts'
 import { approve } from '../replicas/settled.ts'
@@ -27,7 +28,7 @@ test.each([
   const resource = recordedStatus(`skipped-3-after-reconnect.${node}`)
   const { memory } = rebooted(keptAfter(...story(node)))
   expect(alarmsOf(resource, new Set(), memory.get('vm-05'))).toMatchObject([{ kind: 'replica-skipped' }])
-  expect(storageStatus(snapshotOf(resource), [], [], [], memory, false).volumes).toMatchObject([volume])
+  expect(storageStatus(snapshotOf(resource), [], [], [], { ...NO_REPLICAS, memory }, false).volumes).toMatchObject([volume])
 })
 
 test('the stale replica is resynced from the named peer, and only while that peer is connected', () => {

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest'
 import type { DrbdSnapshot } from '../drbdsetup.ts'
 import type { FreezeJudgement } from '../freeze-mode.ts'
+import { NO_REPLICAS } from '../replicas/kept-replicas.ts'
 import { storageStatus } from './storage-status.ts'
 import { keptAfter, snapshotOf } from '../../../../test/support/drbd-node.ts'
 import { recordedStatus } from '../../../../test/support/survivor-views.ts'
@@ -11,14 +12,14 @@ const inFreezeMode: FreezeJudgement = { resource: 'pvc-1', isConfigured: true, i
 
 test('a dry run warns of each volume that will stand still for a lost peer', () => {
   const warnings = (isOn: boolean, isDryRun: boolean) =>
-    storageStatus(snapshot, [{ ...inFreezeMode, isOn }], [], [], new Map(), isDryRun).volumes.flatMap((volume) => volume.warnings)
+    storageStatus(snapshot, [{ ...inFreezeMode, isOn }], [], [], NO_REPLICAS, isDryRun).volumes.flatMap((volume) => volume.warnings)
   expect(warnings(true, true)).toEqual([expect.stringContaining('dry run: roomfence will not thaw it')])
   expect([...warnings(true, false), ...warnings(false, true)]).toEqual([])
 })
 
 test('a replica is unconfirmed by a peer that has not connected yet', () => {
   const alone = recordedStatus('lost-peer')
-  expect(storageStatus(snapshotOf(alone), [], [], [], new Map(), false).volumes).toMatchObject([{ unconfirmedBy: ['b1'] }])
+  expect(storageStatus(snapshotOf(alone), [], [], [], NO_REPLICAS, false).volumes).toMatchObject([{ unconfirmedBy: ['b1'] }])
 })
 
 test('a confirmation from before a restart of the agent does not count', () => {
@@ -26,11 +27,11 @@ test('a confirmation from before a restart of the agent does not count', () => {
   const known = keptAfter(idle).memory.get(idle.name) ?? new Map()
   const inherited = new Map([...known].map(([peer, one]) => [peer, peer === 'b1' ? { ...one, isInherited: true } : one]))
   const unconfirmed = (peers: typeof known) =>
-    storageStatus(snapshotOf(idle), [], [], [], new Map([[idle.name, peers]]), false).volumes[0]?.unconfirmedBy
+    storageStatus(snapshotOf(idle), [], [], [], { ...NO_REPLICAS, memory: new Map([[idle.name, peers]]) }, false).volumes[0]?.unconfirmedBy
   expect([unconfirmed(known), unconfirmed(inherited)]).toEqual([[], ['b1']])
 })
 
 test('a tie-breaker has no replica to confirm', () => {
   const idle = recordedStatus('tiebreaker-idle.b2')
-  expect(storageStatus(snapshotOf(idle), [], [], [], keptAfter(idle).memory, false).volumes).toMatchObject([{ unconfirmedBy: [] }])
+  expect(storageStatus(snapshotOf(idle), [], [], [], keptAfter(idle), false).volumes).toMatchObject([{ unconfirmedBy: [] }])
 })

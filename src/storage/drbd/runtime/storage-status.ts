@@ -43,7 +43,7 @@ export function storageStatus(
   judgements: readonly FreezeJudgement[],
   notes: readonly StorageNote[],
   alarms: readonly Alarm[],
-  memory: KeptReplicas['memory'],
+  { memory, frozen }: Pick<KeptReplicas, 'memory' | 'frozen'>,
   isDryRun: boolean,
 ): StorageStatus {
   if (snapshot.kind !== 'known') return { problem: snapshot.kind === 'unknown' ? snapshot.reason : JSON_NULL, volumes: [], alarms }
@@ -56,7 +56,7 @@ export function storageStatus(
       return {
         resource: name,
         role,
-        isFrozen: suspended.fencing || suspended.quorum || suspended.noData,
+        isFrozen: suspended.fencing || suspended.quorum || suspended.noData || frozen.has(name),
         hasFreezeMode: judgement?.isOn === true,
         reasons: judgement?.reasons ?? [],
         warnings: [...(judgement?.warnings ?? []), ...(judgement?.isOn === true && isDryRun ? [DRY_RUN_WARNING] : [])],

@@ -12,6 +12,7 @@ import { nodeProof } from '../../../protocol/proof.ts'
 import { mayDiverge } from '../replicas/divergence.ts'
 import { isInSync } from '../replicas/in-sync.ts'
 import { createKnowledge, knownOf, type KnowledgeOptions } from './knowledge.ts'
+import { frozenAfterReading } from '../replicas/kept.ts'
 import { nextStep } from '../replicas/next-step.ts'
 import { connectedNodes, ownEntries } from '../replicas/own-replicas.ts'
 import { createPlans, type Plans } from './plans.ts'
@@ -37,6 +38,8 @@ export interface StorageOptions extends KnowledgeOptions {
   /** A command of drbdsetup failed. */
   readonly onFailure: (command: DrbdCommand['kind']) => void
   readonly onAlarm: (alarm: Alarm) => void
+  /** `pausedVolumes` has changed. */
+  readonly onPausedVolumes: () => void
   readonly isDryRun: boolean
   readonly sleep: (ms: number) => Promise<void>
 }
@@ -52,6 +55,8 @@ export interface Storage {
   readonly review: () => void
   /** Persists that no local replica counts as the newest. If that fails it rejects, and the kill is not reported. */
   readonly distrustReplicas: () => Promise<void>
+  /** Volumes whose pods must be paused. See frozen-writers.ts. */
+  readonly pausedVolumes: () => readonly { readonly resource: string; readonly minors: readonly number[] }[]
   readonly facts: () => StorageFacts | undefined
   /** See `reportedBy`. */
   readonly reported: (node: NodeId) => readonly StorageEntry[] | undefined
@@ -128,7 +133,34 @@ export function createStorage(options: StorageOptions): Storage {
 
   const remembered = [...options.kept.memory.keys()]
 
+  const pausedVolumes: Storage['pausedVolumes'] = () =>
+    [...memory.current().frozen].flatMap(([resource, { isPaused }]) => {
+      if (!isPaused) return []
+      const volumes = knownOf(drbd.snapshot())?.resources.find(({ name }) => name === resource)?.volumes ?? []
+      return [{ resource, minors: volumes.map(({ minor }) => minor) }]
+    })
+  const mayContinueWithout = (resource: string, peer: string): boolean => {
+    const step = plans.steps().get(resource)
+    if (step?.kind === 'run' && step.command.kind === 'resume-io') return true
+    const members = membership()?.members ?? []
+    const isLost = (node: string): boolean => !members.some((member) => member.node === node && member.standing !== 'fenced')
+    return plans.isDone(resource) && isLost(peer) && !isLost(self)
+  }
+  let paused = ''
+  const reviewWriters = (): void => {
+    const snapshot = knownOf(drbd.snapshot())
+    const frozen = snapshot && frozenAfterReading(memory.current(), snapshot, mayContinueWithout)
+    if (frozen && frozen !== memory.current().frozen) void memory.change({ frozen })
+    const names = pausedVolumes().map(({ resource }) => resource)
+    if (paused === names.join()) return
+    paused = names.join()
+    options.onPausedVolumes()
+    if (names.length === 0) log.info({}, 'no pod is paused for a thawed volume any more')
+    else log.warn({ resources: names }, `pausing the pods of ${names.join(', ')}: a snapshot or another program lifts DRBD's freeze`)
+  }
+
   const review = (): void => {
+    reviewWriters()
     const snapshot = knowledge.snapshot()
     const isCaughtUp = isInSync({ snapshot, membership: membership(), self, reported: knowledge.reported })
     options.onEvidence(connectedNodes(snapshot), isCaughtUp, mayDiverge(knowledge, remembered, state()))
@@ -141,7 +173,9 @@ export function createStorage(options: StorageOptions): Storage {
     const now = membership()
     if (now) logProtection(knowledge.judgements(), nowMs())
     const living = livingNodes(state(), nowMs())
-    const holding = resources().flatMap((resource) => alarmsOf(resource, living, memory.current().memory.get(resource.name)))
+    const holding = resources().flatMap((resource) =>
+      alarmsOf(resource, living, memory.current().memory.get(resource.name), memory.current().frozen.get(resource.name)),
+    )
     alarms.review(holding, nowMs())
     if (now) takeovers.remember(now)
     const entries = own()
@@ -167,13 +201,14 @@ export function createStorage(options: StorageOptions): Storage {
     },
     review,
     distrustReplicas: memory.distrustAll,
+    pausedVolumes,
     facts,
     reported: knowledge.reported,
     useReplica: takeovers.useReplica,
     awaitingApproval: () => [...plans.steps()].flatMap(([resource, step]) => (awaitsApproval(step) ? [resource] : [])),
     status: () => ({
       ...host.facts(),
-      ...storageStatus(drbd.snapshot(), knowledge.judgements(), plans.notes(), alarms.raised(), memory.current().memory, options.isDryRun),
+      ...storageStatus(drbd.snapshot(), knowledge.judgements(), plans.notes(), alarms.raised(), memory.current(), options.isDryRun),
     }),
     leave: async (withinMs) => {
       plans.end()

@@ -1,10 +1,11 @@
 /** Faults of DRBD volumes other than lost links and nodes. */
 import { useReplicas } from '../node/replicas.ts'
-import { isFencedInTruth } from '../observer/writers.ts'
+import { checkWriters, isFencedInTruth } from '../observer/writers.ts'
 import type { FaultOf } from '../schedule/schedule.ts'
-import { adjustMesh, copyAnew, evict, failDisk, loseNetwork, loseRace } from '../world/mesh-changes.ts'
+import { adjustMesh, copyAnew, evict, failDisk, loseNetwork, loseRace, runMeshCommand } from '../world/mesh-changes.ts'
 import { linkedPeers, type Mesh, type MeshSide, meshSideOn } from '../world/mesh.ts'
 import { reachesApi } from '../world/links.ts'
+import { resourceName } from '../world/volumes.ts'
 import { contains } from '../world/writes.ts'
 import type { SimNode, World } from '../world/world.ts'
 
@@ -39,7 +40,22 @@ function changeMesh(world: World, mesh: Mesh, index: number, how: Exclude<FaultO
       return
     case 'skip':
       return loseRace(mesh, index)
+    case 'snapshot':
+      return snapshot(world, mesh, node, forMs)
   }
+}
+
+/** LINSTOR runs `suspend-io`, and later `resume-io`, whatever has happened meanwhile. */
+function snapshot(world: World, mesh: Mesh, node: SimNode, forMs: number): void {
+  const { boot } = node
+  const side = meshSideOn(mesh, node.index)
+  if (!side?.isUp) return
+  side.isSuspended = true
+  world.timeline.in(forMs, () => {
+    if (node.boot !== boot) return
+    runMeshCommand(mesh, side, { kind: 'resume-io', resource: resourceName(mesh.vm), minor: 0 }, world.timeline.nowMs)
+    checkWriters(world, mesh.vm)
+  })
 }
 
 /** LINSTOR does not evict the last UpToDate replica. */

@@ -4,7 +4,7 @@ import type { ContainmentLevel } from '../../../protocol/process.ts'
 import { noteKillDone } from '../observer/kills.ts'
 import { isLive } from '../world/copies.ts'
 import { closeMesh } from '../world/mesh.ts'
-import { isOpenOn } from '../world/volumes.ts'
+import { isOpenOn, resourceName } from '../world/volumes.ts'
 import type { Copy, SimNode, World } from '../world/world.ts'
 import { localMs, whenAwake } from './process.ts'
 import { kill, setCopy } from './workloads.ts'
@@ -37,7 +37,9 @@ export function containNode(world: World, node: SimNode, level: ContainmentLevel
   const next = (done: number): void => {
     if (level !== 'none' && node.stuckUntilMs > world.timeline.nowMs) return later(150, 250, () => next(done))
     if (isRefused()) return
-    const copy = world.copies.find((one) => one.node === node.index && needs(one, level))
+    const copy = world.copies.find(
+      (one) => one.node === node.index && needs(one, level) && (level !== 'none' || !hasPausedVolume(node, one)),
+    )
     if (!copy || done > world.options.vms) {
       if (level !== 'kill') return world.feed(node, { kind: 'contained', level, isVerified: true })
       demoteAll(world, node)
@@ -59,6 +61,24 @@ export function containNode(world: World, node: SimNode, level: ContainmentLevel
     node.guard = level
     next(0)
   })
+}
+
+const hasPausedVolume = ({ storage }: SimNode, { vm }: Copy): boolean =>
+  storage?.runtime.pausedVolumes().some(({ resource }) => resource === resourceName(vm)) === true
+
+/** Pauses the copies whose volume another program thaws. The next release resumes them once that is over. */
+export function pauseVolumeUsers(world: World, node: SimNode): void {
+  const { life } = node
+  if (world.options.brakes.isDryRun) return
+  world.timeline.in(world.storageRandom.between(5, 30), () =>
+    whenAwake(world, node, () => {
+      if (node.life !== life) return
+      for (const copy of world.copies.slice())
+        if (copy.node === node.index && copy.state === 'running' && hasPausedVolume(node, copy))
+          setCopy(world, copy, 'paused', 'thawed volume')
+      node.isReleaseDue = true
+    }),
+  )
 }
 
 /** A pause never weakens a kill. If an un-fence interrupts one, the workloads whose devices it has demoted still die. */

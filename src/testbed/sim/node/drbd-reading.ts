@@ -59,7 +59,7 @@ function resourceOf(world: World, mesh: Mesh, side: MeshSide, earlier: ReadonlyM
   return {
     name: resourceName(mesh.vm),
     role: side.isPrimary ? 'Primary' : 'Secondary',
-    suspended: { user: false, noData: false, fencing: side.isFrozen, quorum: side.isPrimary && !isQuorate },
+    suspended: { user: side.isSuspended, noData: false, fencing: side.isFrozen, quorum: side.isPrimary && !isQuorate },
     forceIoFailures: false,
     resyncs: side.resyncs,
     volumes: [{ volume: 0, minor: 1000 + mesh.vm, diskState, isClient, hasQuorum: isQuorate, upperPending: undefined }],

@@ -15,6 +15,7 @@ import { meshSideOn } from '../world/mesh.ts'
 import { vmOfResource } from '../world/volumes.ts'
 import type { SimNode, World } from '../world/world.ts'
 import { type AgentProcess, ignore, processOf, simulatedLog, simulatedStore } from './adapters.ts'
+import { pauseVolumeUsers } from './containment.ts'
 import { type SimulatedDrbd, simulatedDrbd, simulatedHost } from './drbd-adapter.ts'
 import { readDrbd } from './drbd-reading.ts'
 import { isDeaf, localMs, whenAwake } from './process.ts'
@@ -65,6 +66,7 @@ export function startStorage(world: World, node: SimNode, state: State): void {
     onChange: () => void (activity.changedAtMs = nowMs()),
     onFailure: ignore,
     onAlarm: ignore,
+    onPausedVolumes: () => pauseVolumeUsers(world, node),
     isDryRun: world.options.brakes.isDryRun,
     log: simulatedLog(agent, 'exitCode'),
   })

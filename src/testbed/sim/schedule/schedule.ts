@@ -182,12 +182,13 @@ export type Fault =
   | { readonly kind: 'migrate'; readonly vm: number }
   /**
    * Of all volumes of a node: its disk fails; LINSTOR adjusts connections and options to what is configured; somebody takes freeze
-   * mode off; LINSTOR gives the node up; its writers take it for Outdated though it is connected; drbdsetup hangs `forMs`; an operator has its replicas used.
+   * mode off; LINSTOR gives the node up; its writers take it for Outdated though it is connected; drbdsetup hangs `forMs`; an operator has its replicas used;
+   * LINSTOR suspends them `forMs` for a snapshot.
    */
   | {
       readonly kind: 'storage'
       readonly target: string
-      readonly how: 'disk-fails' | 'adjust' | 'dont-care' | 'evict' | 'skip' | 'hang' | 'use'
+      readonly how: 'disk-fails' | 'adjust' | 'dont-care' | 'evict' | 'skip' | 'hang' | 'use' | 'snapshot'
       readonly forMs?: number | undefined
     }
   /** Stops the node's datastore instance for `forMs`. */

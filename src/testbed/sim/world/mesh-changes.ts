@@ -50,6 +50,7 @@ export function runMeshCommand(mesh: Mesh, side: MeshSide, command: DrbdCommand,
       return true
     case 'resume-io':
       side.isFrozen = false
+      side.isSuspended = false
       return true
     case 'quorum-off':
     case 'quorum-back':
@@ -98,6 +99,7 @@ export function rebootMesh(mesh: Mesh, node: number): boolean {
     end.silentSinceMs = Infinity
   }
   side.isUp = false
+  side.isSuspended = false
   side.upAtMs = Infinity
   setAsConfigured(mesh, side)
   return true

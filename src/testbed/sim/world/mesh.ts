@@ -46,6 +46,8 @@ export interface MeshSide {
   isGapHidden: boolean
   isPrimary: boolean
   isFrozen: boolean
+  /** LINSTOR has suspended it for a snapshot. */
+  isSuspended: boolean
   /** Its own disk was worse than that of a peer when it froze: DRBD thaws it by itself. */
   isFrozenInVain: boolean
   /** DRBD thawed it although a peer is away: freeze mode does not hold for what it writes then. */
@@ -128,6 +130,7 @@ export const newMeshSide = (node: number, part: MeshSide['part'], disk: MeshDisk
   isGapHidden: false,
   isPrimary: false,
   isFrozen: false,
+  isSuspended: false,
   isFrozenInVain: false,
   isThawedAlone: false,
   isHanging: false,
@@ -255,7 +258,7 @@ export function closeMesh(mesh: Mesh, node: number): void {
 /** Whether a write would be acknowledged now. */
 export function isMeshWritable(mesh: Mesh, node: number): boolean {
   const side = meshSideOn(mesh, node)
-  if (!side?.isPrimary || side.isFrozen || !hasQuorum(mesh, side) || !feedOf(mesh, side)) return false
+  if (!side?.isPrimary || side.isFrozen || side.isSuspended || !hasQuorum(mesh, side) || !feedOf(mesh, side)) return false
   return !side.ends.some((end) => end.isLocked && end.connection === 'Connected' && !linkedPeer(mesh, side, end))
 }
 
@@ -269,7 +272,7 @@ interface Wire {
 /** A writer on this node writes once, if the kernels let it. @returns whether it was acknowledged. */
 export function writeToMesh(mesh: Mesh, node: number, { passes, isLostFor, nowMs }: Wire): boolean {
   const side = meshSideOn(mesh, node)
-  if (!side?.isPrimary || side.isFrozen || !hasQuorum(mesh, side)) return false
+  if (!side?.isPrimary || side.isFrozen || side.isSuspended || !hasQuorum(mesh, side)) return false
   const skipped: MeshSide[] = []
   const mirrors: MeshSide[] = []
   for (const end of side.ends) {
