@@ -54,13 +54,12 @@ export function marksBefore(
 }
 
 export function marksAfter(
-  { memory, touched, unlocked, quorum, taken, left, frozen }: KeptReplicas,
+  { memory, touched, unlocked, quorum, taken, left }: KeptReplicas,
   command: DrbdCommand,
 ): Partial<KeptReplicas> | undefined {
   const { resource } = command
   // DRBD itself now records that the replica is incomplete.
   if (command.kind === 'invalidate') return { memory: withoutOwnGaps(memory, resource) }
-  if (command.kind === 'resume-io') return { frozen: new Map([...frozen].filter(([name]) => name !== resource)) }
   if (command.kind === 'quorum-back') return { quorum: new Map([...quorum].filter(([name]) => name !== resource)) }
   if (command.kind === 'release') return { taken: new Set([...taken].filter((name) => name !== resource)) }
   if (command.kind === 'connect') return left.has(resource) ? { left: withoutPeer(left, resource, command.peer) } : undefined

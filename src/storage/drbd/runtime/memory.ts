@@ -9,6 +9,8 @@ export interface Memory {
   readonly current: () => KeptReplicas
   /** Only some changes need a write. */
   readonly remember: (memory: KeptReplicas['memory'], isWriteRequired: boolean) => void
+  /** Only a pause needs a write of its own. Other changes are saved with the loss or the takeover that causes them. */
+  readonly setFrozen: (frozen: KeptReplicas['frozen']) => void
   /** A failed write is logged, and does not reject. */
   readonly change: (change: Partial<KeptReplicas>) => Promise<void>
   /** Persists what is needed to undo the command. Resolves to whether the command may run. */
@@ -43,7 +45,12 @@ export function createMemory(first: KeptReplicas, store: DurableStore<KeptReplic
       isFailing = true
     })
   }
+  const setFrozen: Memory['setFrozen'] = (frozen) => {
+    if ([...kept.frozen.values(), ...frozen.values()].some(({ isPaused }) => isPaused)) void change({ frozen })
+    else kept = { ...kept, frozen }
+  }
   return {
+    setFrozen,
     current: () => kept,
     remember: (memory, isWriteRequired) => {
       if (isWriteRequired) void change({ memory })
@@ -56,6 +63,7 @@ export function createMemory(first: KeptReplicas, store: DurableStore<KeptReplic
       return !lacksRecord(saved, command)
     },
     afterCommand: async (command) => {
+      if (command.kind === 'resume-io') setFrozen(new Map([...kept.frozen].filter(([name]) => name !== command.resource)))
       const fields = marksAfter(kept, command)
       if (fields) await change(fields)
     },

@@ -150,7 +150,7 @@ export function createStorage(options: StorageOptions): Storage {
   const reviewWriters = (): void => {
     const snapshot = knownOf(drbd.snapshot())
     const frozen = snapshot && frozenAfterReading(memory.current(), snapshot, mayContinueWithout)
-    if (frozen && frozen !== memory.current().frozen) void memory.change({ frozen })
+    if (frozen && frozen !== memory.current().frozen) memory.setFrozen(frozen)
     const names = pausedVolumes().map(({ resource }) => resource)
     if (paused === names.join()) return
     paused = names.join()
