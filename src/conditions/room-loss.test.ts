@@ -73,7 +73,6 @@ test('a witness that went back to an old version does not count', () => {
 })
 
 test('without a witness only the other room than the preferred one may be lost', () => {
-  // eslint-disable-next-line dialect/no-null
   const membership: Membership = { ...first, witness: null }
   expect(answers({ membership })).toEqual({ a: ['there is no witness, and the others have too few votes without one'], b: [] })
 })

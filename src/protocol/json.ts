@@ -1,6 +1,5 @@
 /** JSON has no `undefined`, so fields that are sent, hashed or stored use null. All other code uses `undefined`. */
 
-// oxlint-disable-next-line dialect/no-null -- the one place that names it
 export const JSON_NULL = null
 
 export type OrNull<T> = T | typeof JSON_NULL

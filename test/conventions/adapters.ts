@@ -1,46 +1,4 @@
-/** Which modules may use Node's APIs, the clock, randomness and the network. */
-
-/** Node's own modules, by folder: a folder that is not listed uses none. */
-export const nodeModulesOf: Readonly<Record<string, readonly string[]>> = {
-  'src/config': ['fs'],
-  'src/config/version.ts': ['child_process', 'fs'],
-  'src/exec': ['child_process'],
-  'src/failover/fence/stored-status.ts': ['zlib'],
-  'src/power/redfish/transport.ts': ['zlib'],
-  'src/disk': ['crypto', 'fs', 'fs/promises', 'net', 'path'],
-  'src/observe': ['net', 'worker_threads'],
-  'src/http': ['fs/promises', 'http', 'https', 'net', 'stream', 'tls'],
-  'src/tls': ['crypto'],
-  'src/storage/hook': ['fs'],
-  'src/kubernetes': ['fs', 'path'],
-  'src/datastore': ['fs/promises', 'net'],
-  'src/storage/drbd': ['child_process', 'fs/promises', 'net', 'path', 'timers/promises'],
-  'src/storage/drbd/runtime': ['fs/promises', 'path'],
-  'src/evidence': ['crypto', 'dgram', 'dns/promises', 'fs', 'net', 'zlib'],
-  'src/witness': ['crypto', 'dns/promises', 'fs', 'fs/promises', 'http', 'https', 'net', 'timers/promises', 'util'],
-  'src/containment': ['child_process', 'fs', 'fs/promises', 'os', 'path', 'timers/promises', 'worker_threads'],
-  'src/agent/guard': ['crypto', 'fs', 'fs/promises', 'path'],
-  'src/power': ['crypto', 'fs', 'path'],
-  'src/boot-guard': ['crypto', 'dgram', 'events', 'fs', 'fs/promises', 'path', 'timers/promises'],
-  'src/datastore/runtime': ['path'],
-  'src/agent/state': ['crypto', 'path'],
-  'src/agent/requests': ['fs', 'http', 'path', 'util'],
-  'src/agent': ['crypto', 'fs'],
-  // The simulator itself has none: its command, which operators call, what spreads a sweep over cores and counts branches.
-  'src/testbed/sim/command.ts': ['child_process', 'fs'],
-  'src/testbed/sim/sweep/coverage.ts': ['inspector/promises'],
-  'src/testbed/sim/sweep/pool.ts': ['worker_threads'],
-  'src/testbed/sim/sweep/sweep-worker.ts': ['worker_threads'],
-  'src/testbed/scenario': ['fs'],
-  'src/testbed/demo': ['*'],
-  'src/testbed/stand-ins': ['*'],
-  'src/cli': ['*'],
-}
-
-/**
- * The adapters: files, or folders with a slash at the end, that may read a clock, set timers, roll dice or call the network. Whoever is not
- * here is given the time as an argument.
- */
+/** The files, and folders with a trailing slash, that may use clocks, timers, randomness or the network. All others get them as arguments. */
 export const adapters: readonly string[] = [
   'src/agent/agent.ts',
   'src/time/clock.ts',

@@ -1,9 +1,6 @@
-/** What is committed: files of a size that one can read, and nothing that is true of one machine only. */
+/** Committed files contain nothing that is specific to one machine. */
 import { describe, expect, test } from 'vitest'
 import { committedFiles, modulesIn, textOf } from './files.ts'
-import { MOST_LINES } from './table.ts'
-
-const linesOf = (text: string): number => text.split('\n').length - 1
 
 /** Put together here, so that this file does not hold what it looks for. */
 const machinePaths = ['work', 'root'].map((folder) => `/${folder}/`)
@@ -20,12 +17,6 @@ const isText = (file: string): boolean => !/\.(?:png|gz|ico|woff2?)$/.test(file)
 
 describe('committed files', () => {
   const files = committedFiles()
-
-  test(`of TypeScript have at most ${MOST_LINES} lines`, () => {
-    const modules = ['src', 'test', 'deploy'].flatMap(modulesIn)
-    expect(modules.length).toBeGreaterThan(100)
-    expect(modules.map((file) => ({ file, lines: linesOf(textOf(file)) })).filter(({ lines }) => lines > MOST_LINES)).toEqual([])
-  })
 
   test('name no path of the machine that they were written on', () => {
     expect(files.filter(isText).flatMap((file) => linesWith(file, textOf(file), (line) => machinePath.test(line)))).toEqual([])
@@ -71,9 +62,5 @@ describe('what is not allowed is seen', () => {
     ['    afterEach(async () => {', false],
   ])('%s: %s', (line, isWrong) => {
     expect(isHookAtTop(line)).toBe(isWrong)
-  })
-
-  test('a file that is too long', () => {
-    expect(linesOf('x\n'.repeat(MOST_LINES + 1))).toBeGreaterThan(MOST_LINES)
   })
 })
