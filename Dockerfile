@@ -53,7 +53,7 @@ COPY LICENSE ./LICENSE
 RUN printf '#!/bin/sh\nexec /app/node --optimize-for-size --v8-pool-size=1 --no-concurrent-recompilation --no-concurrent-sparkplug /app/roomfence.mjs "$@"\n' > /usr/local/bin/roomfence \
  && chmod 0755 /usr/local/bin/roomfence
 # The first two flags make V8 favour memory over speed, which saves 27 MB with 200 nodes. The others prevent a deadlock at exit
-# (src/boot-guard/node-flags.ts).
+# (src/app/boot-guard/host-files.ts).
 # The compile cache halves the start time and saves 10 MB. V8 accepts it only with the same flags and writes it only when the program exits, so the agent
 # is run with a missing file. Node keeps one cache for each user: root runs the agent, and 65532 runs witness and init.
 ENV NODE_COMPILE_CACHE=/app/cache

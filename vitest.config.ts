@@ -4,13 +4,13 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node'
 
 /** The tests that start real programs. Each npm script `test:NAME` selects one suite through ROOMFENCE_SUITE. */
 const suites = {
-  plays: 'test/demo/{core-scenarios,other-scenarios,npm-package}.test.ts',
-  docs: 'test/docs/*.test.ts',
-  seen: 'test/seen/*.test.ts',
-  pod: 'test/pod/*.test.ts',
-  power: 'test/power/*.test.ts',
-  takeover: 'test/takeover/*.test.ts',
-  cluster: 'test/cluster/**/*.test.ts',
+  plays: 'test/e2e/demo/{core-scenarios,other-scenarios,npm-package}.test.ts',
+  docs: 'test/e2e/docs/*.test.ts',
+  seen: 'test/e2e/ui/*.test.ts',
+  pod: 'test/e2e/pod/*.test.ts',
+  power: 'test/e2e/power/*.test.ts',
+  takeover: 'test/e2e/takeover/*.test.ts',
+  cluster: 'test/e2e/cluster/**/*.test.ts',
 }
 const suite = process.env['ROOMFENCE_SUITE']
 const filesOf = (...names: readonly (keyof typeof suites)[]): string[] =>
@@ -20,18 +20,18 @@ const filesOf = (...names: readonly (keyof typeof suites)[]): string[] =>
 const slowFiles = [
   'test/{agent,alerts,bench,contract,deploy,failover,kernel,kubernetes,lines}/**/*.test.ts',
   'test/conventions/lint.test.ts',
-  'test/released/released-agent.test.ts',
+  'test/compatibility/released/released-agent.test.ts',
   'src/{boot-guard,cli/planned,power}/**/*.test.ts',
-  'src/agent/{fences/fences*,guard/guard,requests/written}.test.ts',
-  'src/cli/{check-file,watchdog-test}.test.ts',
-  'src/containment/containment.test.ts',
-  'src/evidence/life-watch.test.ts',
-  'src/protocol/consent.test.ts',
-  'src/storage/drbd/survivor.{laws,takeover}.test.ts',
+  'src/app/agent/{fences/fences*,guard/guard,requests/written}.test.ts',
+  'src/app/cli/{check-file,watchdog-test}.test.ts',
+  'src/domain/containment/containment.test.ts',
+  'src/consensus/wire/transport.life-watch.test.ts',
+  'src/consensus/protocol/consent.test.ts',
+  'src/domain/drbd/survivor.{laws,takeover}.test.ts',
   'src/testbed/stand-ins/{cluster/node-lifecycle,nodes/*,storage/kernel*}.test.ts',
 ]
 const quickSimulations = ['test/simulation/{scenarios,remembered}.test.ts']
-const otherSuites = ['test/{cluster,demo,docs,power,seen,simulation,takeover}/**', 'test/pod/*.test.ts']
+const otherSuites = ['test/{cluster,demo,docs,power,seen,simulation,takeover}/**', 'test/e2e/pod/*.test.ts']
 
 /** These start first, in this order, so that no long file is left to run alone at the end. */
 const longFiles = Object.entries({
@@ -42,7 +42,7 @@ const longFiles = Object.entries({
 }).flatMap(([folder, names]) => names.map((name) => `test/${folder}/${name}.test.ts`))
 
 /** Its cluster runs a hundred times as fast as a real one, so it must not share the cores with starting agents. */
-const LAST_FILE = 'test/lines/lines-embedded.test.ts'
+const LAST_FILE = 'test/integration/lines/lines-embedded.test.ts'
 
 /** Runs the files in the same order every time. The default order depends on the previous run. */
 class FixedOrder extends BaseSequencer {
@@ -74,7 +74,7 @@ const simulated = { setupFiles: ['test/simulation/behind.ts'], testTimeout: 600_
 /** A demo scenario needs about one core, and more while it starts, so they run one at a time. */
 const withDemo = {
   tags,
-  globalSetup: ['test/demo/bundle.ts'],
+  globalSetup: ['test/e2e/demo/bundle.ts'],
   testTimeout: 240_000,
   hookTimeout: 600_000,
   fileParallelism: false,
@@ -94,7 +94,7 @@ export default defineConfig({
       { test: { ...inProcess, env, name: 'integration', include: slowFiles, maxWorkers: 3, sequence: { groupOrder: 5 } } },
       { test: { ...simulated, name: 'scenarios', include: quickSimulations, ...besideMainJob } },
       { test: { ...simulated, name: 'simulation', include: ['test/simulation/**/*.test.ts'], exclude: quickSimulations } },
-      { test: { ...withDemo, name: 'main-job', include: ['test/demo/main-job.test.ts'], ...besideMainJob } },
+      { test: { ...withDemo, name: 'main-job', include: ['test/e2e/demo/main-job.test.ts'], ...besideMainJob } },
       { test: { ...withDemo, name: 'demo', include: filesOf('plays', 'docs', 'seen'), sequence: { groupOrder: 3 } } },
       {
         test: {
@@ -103,7 +103,7 @@ export default defineConfig({
           env,
           include: filesOf('cluster', 'pod', 'power', 'takeover'),
           // The Medik8s test needs two programs that are not in the repository.
-          exclude: process.env['ROOMFENCE_MEDIK8S'] ? [] : ['test/cluster/medik8s/**'],
+          exclude: process.env['ROOMFENCE_MEDIK8S'] ? [] : ['test/e2e/cluster/medik8s/**'],
           testTimeout: 600_000,
           hookTimeout: 900_000,
           sequence: { groupOrder: 4 },

@@ -1,6 +1,6 @@
 /** Installs what test:power needs. Exit code 3 means that this machine cannot have it, and the reason is printed. */
 import { existsSync } from 'node:fs'
-import { installEmulator } from '../test/power/emulator.ts'
+import { installEmulator } from '../test/e2e/power/emulator.ts'
 import { install } from './install.ts'
 
 const programs = { 'fence-agents': 'sbin/fence_ipmilan', ipmitool: 'bin/ipmitool', openipmi: 'bin/ipmi_sim', snmp: 'bin/snmpset', snmpd: 'sbin/snmpd' }

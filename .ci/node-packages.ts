@@ -1,5 +1,5 @@
 /** Installs the packages of test:nodes. Exits with 3, and prints why, if the nodes cannot run on this machine. */
-import { missing, missingNodePackages } from '../test/nodes/machine-needs.ts'
+import { missing, missingNodePackages } from '../test/e2e/nodes/machine-needs.ts'
 import { install } from './install.ts'
 
 const packages = process.getuid?.() === 0 ? missingNodePackages() : []

@@ -1,6 +1,6 @@
 /** Installs PostgreSQL and HAProxy for test:takeover. Ends with 0: they are there; with 3: they cannot be had on this machine, and prints why. */
 import { existsSync } from 'node:fs'
-import { POSTGRES_PROGRAMS } from '../test/takeover/postgres.ts'
+import { POSTGRES_PROGRAMS } from '../test/e2e/takeover/postgres.ts'
 import { install } from './install.ts'
 
 const areThere = (): boolean => existsSync(POSTGRES_PROGRAMS) && existsSync('/usr/sbin/haproxy')

@@ -1,5 +1,5 @@
 # Rendered from deploy/chart/templates/10-rbac.yaml (npm run render): do not edit.
-# The agents' rights. test/deploy checks that each one is used (src/failover/run/rbac.ts).
+# The agents' rights. test/integration/deploy checks that each one is used (src/domain/failover/executor/rbac.ts).
 # After a 403, an agent reports the missing rule.
 apiVersion: v1
 kind: ServiceAccount

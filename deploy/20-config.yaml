@@ -1,5 +1,5 @@
 # Rendered from deploy/chart/templates/20-config.yaml (npm run render): do not edit.
-# The configuration of all agents (docs/configuration.md). The DaemonSet sets ${NODE_NAME} and ${NODE_IP} for each node.
+# The configuration of all agents (docs/reference/configuration.md). The DaemonSet sets ${NODE_NAME} and ${NODE_IP} for each node.
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -1,10 +1,10 @@
-/** Builds the two forms of the program: a small bundle for the image, and the complete one for the npm package (docs/decisions/0006-bundle-and-node.md). */
+/** Builds the two forms of the program: a small bundle for the image, and the complete one for the npm package (docs/develop/decisions/0006-bundle-and-node.md). */
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { build, type BuildOptions, type Metafile, type Plugin } from 'esbuild'
-import { commit } from '../src/config/version.ts'
+import { commit } from '../src/domain/config/version.ts'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
 
@@ -113,9 +113,9 @@ export function writeSbom(file: string, metafile: Metafile, hasNode = true): voi
 /** Writes the image's bundle, its worker threads and the licences. Returns the bundle's inputs. */
 export async function buildBundle(outfile: string): Promise<Metafile> {
   mkdirSync(dirname(outfile), { recursive: true })
-  await bundled('src/containment/pet-worker.ts', join(dirname(outfile), 'pet-worker.mjs'))
-  await bundled('src/observe/http-worker.ts', join(dirname(outfile), 'http-worker.mjs'))
-  const metafile = await bundled('src/cli/main.ts', outfile)
+  await bundled('src/domain/containment/pet-worker.ts', join(dirname(outfile), 'pet-worker.mjs'))
+  await bundled('src/lib/observe/http-worker.ts', join(dirname(outfile), 'http-worker.mjs'))
+  const metafile = await bundled('src/app/cli/main.ts', outfile)
   writeFileSync(join(dirname(outfile), 'licences.txt'), licencesOf(Object.keys(metafile.inputs)))
   return metafile
 }
@@ -128,8 +128,8 @@ export async function buildPackage(outdir: string): Promise<Metafile> {
   rmSync(outdir, { recursive: true, force: true })
   const options = { ...commonOptions(), outdir, outExtension: { '.js': '.mjs' } }
   const helpers = {
-    'pet-worker': 'src/containment/pet-worker.ts',
-    'http-worker': 'src/observe/http-worker.ts',
+    'pet-worker': 'src/domain/containment/pet-worker.ts',
+    'http-worker': 'src/lib/observe/http-worker.ts',
     'version-before': 'src/testbed/demo/run/version-before.ts',
     ...Object.fromEntries(
       ['nodes/supervisor', 'storage/kernel', 'storage/driven-kernel', 'storage/events2', 'vm/vm'].map((name) => [
@@ -139,7 +139,7 @@ export async function buildPackage(outdir: string): Promise<Metafile> {
     ),
   }
   await build({ ...options, entryPoints: helpers })
-  const entryPoints = { roomfence: 'src/cli/main.ts', 'sweep-worker': 'src/testbed/sim/sweep/sweep-worker.ts' }
+  const entryPoints = { roomfence: 'src/app/cli/main.ts', 'sweep-worker': 'src/testbed/sim/sweep/sweep-worker.ts' }
   const { metafile } = await build({ ...options, entryPoints, splitting: true, metafile: true, plugins: [withoutUndici] })
   writeFileSync(join(outdir, 'licences.txt'), licencesOf(Object.keys(metafile.inputs)))
   return metafile

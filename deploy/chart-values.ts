@@ -1,8 +1,8 @@
-/** The values of the Helm chart. values.schema.json and the table in docs/values.md are generated from this file. Pure. */
+/** The values of the Helm chart. values.schema.json and the table in docs/reference/values.md are generated from this file. Pure. */
 import * as z from 'zod/mini'
-import { field, type Meaning, meaningOf } from '../src/config/fields.ts'
-import { configurationSchema } from '../src/config/schema.ts'
-import { childrenOf, elementOf, unwrap } from '../src/config/shape.ts'
+import { field, type Meaning, meaningOf } from '../src/domain/config/fields.ts'
+import { configurationSchema } from '../src/domain/config/schema.ts'
+import { childrenOf, elementOf, unwrap } from '../src/domain/config/shape.ts'
 
 const text = (meaning: string, pattern: RegExp, allowed: string) => field(z.string().check(z.regex(pattern)), meaning, allowed)
 /** Without quotes, YAML and `--set` read a name that consists of digits as a number. */
@@ -259,7 +259,7 @@ function configSchema(): Json {
   const { watchdog, containment, drbd, failover, ...others } = config.properties as Record<string, Json>
   return {
     type: 'object',
-    description: 'The agent’s own configuration: docs/configuration.md.',
+    description: 'The agent’s own configuration: docs/reference/configuration.md.',
     properties: {
       ...others,
       drbd: orBoolean(drbd, 'nft'),

@@ -4,7 +4,7 @@ import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { crc32, deflateSync } from 'node:zlib'
 import { parse, parseDocument, stringify } from 'yaml'
-import { createProgram } from '../src/cli/options.ts'
+import { createProgram } from '../src/app/cli/options.ts'
 import { chartDirectory, helm } from './render.ts'
 
 const root = fileURLToPath(new URL('..', import.meta.url))

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { cpSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join, relative } from 'node:path'
-import { version } from '../src/config/version.ts'
+import { version } from '../src/domain/config/version.ts'
 import { buildPackage, writeSbom } from './build.ts'
 import { chartDirectory, helm } from './render.ts'
 

@@ -75,7 +75,7 @@ const withTable = (page: string): string => {
 }
 
 if (import.meta.main) {
-  const page = `${deploy}../docs/values.md`
+  const page = `${deploy}../docs/reference/values.md`
   writeFileSync(page, withTable(readFileSync(page, 'utf8')))
   writeFileSync(`${chartDirectory}/values.schema.json`, valuesSchemaText())
   for (const [file, text] of dashboardFiles()) writeFileSync(`${deploy}${file}`, text)

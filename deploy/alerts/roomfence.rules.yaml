@@ -1,4 +1,4 @@
-# Prometheus alert rules. docs/runbook.md has an entry for each, and test/alerts has the cases.
+# Prometheus alert rules. docs/runbook.md has an entry for each, and test/integration/alerts has the cases.
 #
 # Every rule keeps the label `cluster`, so one Prometheus can watch several clusters. A single cluster does not need that label.
 #

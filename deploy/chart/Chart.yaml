@@ -2,7 +2,7 @@ apiVersion: v2
 name: roomfence
 description: Safe room fencing for Kubernetes clusters stretched over two server rooms
 type: application
-# Both are the version of the package: test/deploy compares them.
+# Both are the version of the package: test/integration/deploy compares them.
 version: 0.3.0
 appVersion: 0.3.0
 # ValidatingAdmissionPolicies are stable since 1.30.

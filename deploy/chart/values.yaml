@@ -1,4 +1,4 @@
-# docs/values.md explains each value. Only image.repository is required. Unknown values are rejected.
+# docs/reference/values.md explains each value. Only image.repository is required. Unknown values are rejected.
 image:
   registry: ""
   repository: roomfence
@@ -41,11 +41,11 @@ witness:
   url: ""
   secretName: roomfence-witness-client
 
-# The Secret with the account of your nodes' BMCs (docs/power.md); their addresses are config.power.bmcs. Empty: none is used.
+# The Secret with the account of your nodes' BMCs (docs/integrations/power.md); their addresses are config.power.bmcs. Empty: none is used.
 bmcs:
   secretName: ""
 
-# The agent's own configuration, as in docs/configuration.md. What is set above is not repeated here.
+# The agent's own configuration, as in docs/reference/configuration.md. What is set above is not repeated here.
 config:
   paths:
     - name: node

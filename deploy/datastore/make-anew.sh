@@ -1,5 +1,5 @@
 #!/bin/sh
-# Rebuilds this node's instance as a standby of the other one (docs/datastore.md, "Rebuild an instance").
+# Rebuilds this node's instance as a standby of the other one (docs/integrations/datastore.md, "Rebuild an instance").
 # Nothing is deleted before the copy is complete. If the script is interrupted, run it again.
 # Usage: make-anew.sh UNIT DATA_DIRECTORY CONNECTION_STRING_OF_THE_OTHER_INSTANCE NAME_OF_THE_OTHER_INSTANCE
 set -eu

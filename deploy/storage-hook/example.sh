@@ -1,5 +1,5 @@
 #!/bin/sh
-# A storage hook (docs/storage-hooks.md) for volumes that are mirrored to both rooms all the time. It asks the array itself: put your own
+# A storage hook (docs/integrations/storage-hooks.md) for volumes that are mirrored to both rooms all the time. It asks the array itself: put your own
 # driver, and in the place of `array-status` your own command, which prints `synchronized` or something else for the volume.
 driver=csi.example.com
 # From the beginning on: whoever makes a volume chooses its attributes, which come later.

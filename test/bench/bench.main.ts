@@ -5,10 +5,10 @@ import { cpus, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Argument, Option } from 'commander'
 import { buildBundle } from '../../deploy/build.ts'
-import { aNumber, createProgram, wholeNumber } from '../../src/cli/options.ts'
+import { aNumber, createProgram, wholeNumber } from '../../src/app/cli/options.ts'
 import { runDemo } from '../../src/testbed/demo/demo.ts'
-import { decodePacket, keyOf } from '../../src/evidence/wire.ts'
-import { nodeId } from '../../src/protocol/ids.ts'
+import { decodePacket, keyOf } from '../../src/consensus/wire/packet.ts'
+import { nodeId } from '../../src/consensus/protocol/ids.ts'
 import { benchmarkSimulation } from '../../src/testbed/sim/sweep/benchmark.ts'
 import { benchCoordinator, type CoordinatorBenchOptions } from './coordinator/bench-coordinator.ts'
 import { benchUnfence, type UnfenceBenchOptions } from './coordinator/bench-unfence.ts'
@@ -47,7 +47,7 @@ const benches: Readonly<Record<string, () => Promise<void>>> = {
       const bundle = join(directory, 'roomfence.mjs')
       await buildBundle(bundle)
       const args = ['agent', '--config', join(directory, 'none')]
-      const source = await runOf([process.execPath, 'src/cli/main.ts', ...args])
+      const source = await runOf([process.execPath, 'src/app/cli/main.ts', ...args])
       const bundled = await runOf([process.execPath, bundle, ...args])
       print(
         `start: bundle ${bundled.ms} ms, ${bundled.peakMb} MB; source ${source.ms} ms, ${source.peakMb} MB; ratio ${(bundled.ms / source.ms).toFixed(2)}`,

@@ -1,8 +1,8 @@
 /** roomfence on a test's control plane as the image runs it: the bundle with its compile cache, and Node's flags. */
 import { join } from 'node:path'
-import type { ControlPlane } from '../cluster/control-plane/start.ts'
-import type { FakeNodes } from '../cluster/nodes/fake-nodes.ts'
-import { type Roomfence, startRoomfence } from '../cluster/roomfence.ts'
+import type { ControlPlane } from '../e2e/cluster/control-plane/start.ts'
+import type { FakeNodes } from '../e2e/cluster/nodes/fake-nodes.ts'
+import { type Roomfence, startRoomfence } from '../e2e/cluster/roomfence.ts'
 import { imageFlags } from '../support/image-flags.ts'
 import { sleep, stretched } from '../support/timing.ts'
 import { buildProgram } from './node/shipped-agent.ts'

@@ -10,8 +10,8 @@ interface Package {
 const namesIn = (page: string): readonly string[] => [...page.matchAll(/^\| `([^`]+)` \| .{4,} \|$/gm)].map(([, name = '']) => name)
 const { dependencies, devDependencies } = JSON.parse(textOf('package.json')) as Package
 
-test('docs/dependencies.md has one line for each', () => {
-  expect(namesIn(textOf('docs/dependencies.md')).toSorted()).toEqual(Object.keys(devDependencies).toSorted())
+test('docs/develop/dependencies.md has one line for each', () => {
+  expect(namesIn(textOf('docs/develop/dependencies.md')).toSorted()).toEqual(Object.keys(devDependencies).toSorted())
 })
 
 test('the package has no run-time dependencies, because it ships a bundle', () => {

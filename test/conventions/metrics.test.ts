@@ -34,10 +34,10 @@ const rules = (parse(textOf('deploy/alerts/roomfence.rules.yaml')) as { groups: 
   (group) => group.rules,
 )
 
-test('docs/metrics.md lists every metric with its type, labels and meaning (UPDATE_DOCS=1 writes it)', () => {
-  const page = textOf('docs/metrics.md')
+test('docs/reference/metrics.md lists every metric with its type, labels and meaning (UPDATE_DOCS=1 writes it)', () => {
+  const page = textOf('docs/reference/metrics.md')
   const made = withTable(withTable(page, 'agent', agent), 'witness', witness)
-  if (process.env['UPDATE_DOCS'] === '1') writeFileSync(new URL('../../docs/metrics.md', import.meta.url), made)
+  if (process.env['UPDATE_DOCS'] === '1') writeFileSync(new URL('../../docs/reference/metrics.md', import.meta.url), made)
   expect(process.env['UPDATE_DOCS'] === '1' ? made : page).toBe(made)
 })
 

@@ -1,6 +1,6 @@
-/** The metrics that there are, the tables of docs/metrics.md made from them, and the names in dashboards and rules. */
-import { createMetrics } from '../../src/observe/metrics.ts'
-import { witnessMetrics } from '../../src/witness/metrics.ts'
+/** The metrics that there are, the tables of docs/reference/metrics.md made from them, and the names in dashboards and rules. */
+import { createMetrics } from '../../src/lib/observe/metrics.ts'
+import { witnessMetrics } from '../../src/consensus/witness/server.ts'
 
 export interface Metric {
   readonly name: string
@@ -48,7 +48,7 @@ export function withTable(page: string, name: string, metrics: readonly Metric[]
   const [before, rest] = page.split(mark(name, 'begin'))
   const after = rest?.split(mark(name, 'end'))[1]
   if (before === undefined || after === undefined)
-    throw new Error(`docs/metrics.md has no marks ${mark(name, 'begin')} and ${mark(name, 'end')}`)
+    throw new Error(`docs/reference/metrics.md has no marks ${mark(name, 'begin')} and ${mark(name, 'end')}`)
   return `${before}${mark(name, 'begin')}\n\n${tableOf(metrics)}\n\n${mark(name, 'end')}${after}`
 }
 

@@ -1,7 +1,7 @@
 /** Finds a mutation whose condition has changed in a second, without running the simulator. */
 import { fileURLToPath } from 'node:url'
 import { expect, it } from 'vitest'
-import { ruleMutations } from '../kernel/rule-mutations.ts'
+import { ruleMutations } from '../integration/kernel/rule-mutations.ts'
 import { directed } from '../simulation/directed.ts'
 import { mutations } from '../simulation/mutations.ts'
 import { scenarioMutations } from '../simulation/scenario-mutations.ts'

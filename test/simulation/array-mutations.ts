@@ -39,17 +39,17 @@ export const arrayMutations: readonly DirectedMutation[] = [
   twoWriters(
     'a kill counts while volumes are open',
     onArray([[9_000, { kind: 'host', target: 'b1', how: 'lose-array', forMs: 6_000 }], maintenance]),
-    edit('protocol/step.ts#onContained', 'isVerified: input.isVerified', 'isVerified: input.isVerified || isUnmounting'),
+    edit('consensus/protocol/step.ts#onContained', 'isVerified: input.isVerified', 'isVerified: input.isVerified || isUnmounting'),
   ),
   twoWriters(
     'the grace period never ends',
     onArray([roomCut]),
-    edit('protocol/self-reset.ts#graceUntilMs', 'permitSeenAtMs + usedGraceMs(state, grantedGraceMs(state))', 'Infinity'),
+    edit('consensus/protocol/self-reset.ts#graceUntilMs', 'permitSeenAtMs + usedGraceMs(state, grantedGraceMs(state))', 'Infinity'),
   ),
   twoWriters(
     'the timed proof leaves out the grace period',
     onArray([roomCut]),
-    edit('protocol/proof.ts#timedProof', '+ graceLastsMs(times, graceMs)', ''),
+    edit('consensus/protocol/proof.ts#timedProof', '+ graceLastsMs(times, graceMs)', ''),
   ),
   twoWriters(
     'the grace period is used before a majority has acked it',
@@ -60,48 +60,48 @@ export const arrayMutations: readonly DirectedMutation[] = [
       roomCut,
       [10_100, { kind: 'suspension', isSuspended: false }],
     ]),
-    edit('protocol/self-reset.ts#grantedGraceMs', 'terms.isAcked', 'true'),
+    edit('consensus/protocol/self-reset.ts#grantedGraceMs', 'terms.isAcked', 'true'),
   ),
   twoWriters(
     'the grace period is used while survivors run a released version',
     onArray([[2_000, upgrade('b1')], roomCut, healed], { newestFormat: 2 }),
-    edit('protocol/self-reset.ts#wantedGraceMs', '|| format < GRACE_FORMAT', ''),
+    edit('consensus/protocol/self-reset.ts#wantedGraceMs', '|| format < GRACE_FORMAT', ''),
   ),
   twoWriters(
     "a released node's timed proof covers its kernel",
     oldLoser(roomCut),
-    edit('protocol/proof.ts#lastAckOf', 'graceMs !== undefined', 'true'),
+    edit('consensus/protocol/proof.ts#lastAckOf', 'graceMs !== undefined', 'true'),
   ),
   twoWriters(
     "a released node's kill covers its kernel",
     oldLoser(linkCut, [14_000, ...mend('b', 'a')]),
-    edit('protocol/proof.ts#nodeProof', 'contact.statement?.graceMs === undefined', 'false'),
+    edit('consensus/protocol/proof.ts#nodeProof', 'contact.statement?.graceMs === undefined', 'false'),
   ),
   twoWriters(
     "a released node's consent covers its kernel",
     oldLoser(maintenance),
-    edit('protocol/proof.ts#isKernelConsent', '?? 1) >= GRACE_FORMAT', '?? 1) >= 1'),
+    edit('consensus/protocol/proof.ts#isKernelConsent', '?? 1) >= GRACE_FORMAT', '?? 1) >= 1'),
     // This rule covers the other one while the node's statement is remembered.
-    edit('protocol/proof.ts#isKernelConsent', 'statement.graceMs === undefined', 'false'),
+    edit('consensus/protocol/proof.ts#isKernelConsent', 'statement.graceMs === undefined', 'false'),
   ),
   twoWriters(
     'the plan takes any proof for storage other than DRBD',
     oldLoser(roomCut, healed),
-    edit('failover/plan/pod-verdict.ts#proofOf', ', proofNeeded.scope', ''),
+    edit('domain/failover/plan/pod-verdict.ts#proofOf', ', proofNeeded.scope', ''),
   ),
   twoWriters(
     'a Lease is released on any proof',
     onArray([maintenance]),
-    edit('failover/fence/proofs.ts#isOff', "answer.proof.kind === 'power'", 'true'),
+    edit('domain/failover/fence/proofs.ts#isOff', "answer.proof.kind === 'power'", 'true'),
   ),
   twoWriters(
     'a host that wakes up keeps its grants',
     onArray([[...roomCut, { kind: 'host', target: 'b', how: 'suspend', forMs: 12_000 }]], { vms: 4, array: { homes: [] } }),
-    edit('protocol/step.ts#take', 'dropGrants(state, nowMs)', ''),
+    edit('consensus/protocol/step.ts#take', 'dropGrants(state, nowMs)', ''),
   ),
   twoWriters(
     "the driver's timeout counts although the measured one is longer",
     onArray([roomCut], { vms: 4, array: { homes: [], watchdogs: { b1: 'late', b2: 'late' } } }, { strikes: lastPets }),
-    edit('protocol/reset-time.ts#resetsAfterMs', '!measured', 'measured'),
+    edit('consensus/protocol/self-reset.ts#resetsAfterMs', '!measured', 'measured'),
   ),
 ]

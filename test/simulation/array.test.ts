@@ -1,6 +1,6 @@
 /** Sites whose volumes are on a storage array. Long sweeps: `npm run simulate -- --profile array`. */
 import { expect, it } from 'vitest'
-import { defaultTimings } from '../../src/protocol/timings.ts'
+import { defaultTimings } from '../../src/consensus/protocol/timings.ts'
 import { generate } from '../../src/testbed/sim/schedule/generate.ts'
 import { onArray } from './array-mutations.ts'
 import { cut } from './directed-schedules.ts'

@@ -124,13 +124,13 @@ describe('after a blackout', () => {
   }, 120_000)
 
   it('healthy nodes are fenced where whoever was not heard yet is suspected', async () => {
-    const mutant = await buildMutant([edit('protocol/contact.ts#isAwaited', '-Infinity', 'Infinity'), ...withoutInvariants])
+    const mutant = await buildMutant([edit('consensus/protocol/contact.ts#isAwaited', '-Infinity', 'Infinity'), ...withoutInvariants])
     expect(await firstWrong(mutant, connected, nobodyIsFenced)).toMatchObject({ unmet: expect.stringContaining('fenced') })
   }, 120_000)
 
   it('both rooms write where the first permit of a boot waits for nothing', async () => {
     const mutant = await buildMutant([
-      edit('protocol/cold-start.ts#isWaitingForRooms', 'state.process.mayDiverge', 'nowMs < -1'),
+      edit('consensus/protocol/cold-start.ts#isWaitingForRooms', 'state.process.mayDiverge', 'nowMs < -1'),
       ...withoutInvariants,
     ])
     expect(await firstWrong(mutant, apart, neverApart)).toMatchObject({ unmet: 'both rooms write, and the link is cut' })

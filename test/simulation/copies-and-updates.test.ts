@@ -3,8 +3,8 @@
  * rooms; and every order in which agents are updated while a room is lost and comes back.
  */
 import { expect, test } from 'vitest'
-import { formatOf } from '../../src/protocol/formats.ts'
-import { fencedNodes } from '../../src/protocol/membership.ts'
+import { formatOf } from '../../src/consensus/protocol/formats.ts'
+import { fencedNodes } from '../../src/consensus/protocol/membership.ts'
 import type { Checkpoint } from '../../src/testbed/sim/run/expectation.ts'
 import type { Fault, Schedule } from '../../src/testbed/sim/schedule/schedule.ts'
 import { edit } from '../support/mutation.ts'
@@ -47,7 +47,7 @@ const copied = everyOf(everyOf([5_200, 5_700, 6_200], [13_500, 14_500, 16_000]),
 
 test('of two agents that run as one node neither decides, once both were heard', async () => {
   expect(await firstWrong({ runSchedule }, copied)).toBeUndefined()
-  const without = edit('protocol/step.ts#onMessage', 'if (isCopied(state, from, incarnation)) return', '')
+  const without = edit('consensus/protocol/step.ts#onMessage', 'if (isCopied(state, from, incarnation)) return', '')
   expect(await firstWrong(await buildMutant([without, ...withoutInvariants]), copied)).toBeDefined()
 })
 
@@ -87,8 +87,12 @@ const understood = Array.from(
 test('a newer format is used when all speak it, whatever order they are updated in', async () => {
   expect(await firstWrong({ runSchedule }, updated, understood)).toBeUndefined()
   const early = [
-    edit('protocol/agreement.ts#speaks', '(setupFrom(state, member, nowMs)?.formats.most ?? FIRST_FORMAT) >= format', 'format > 0'),
-    edit('protocol/acceptor.ts#mayVote', 'isUnderstood(next, state.formats) &&', ''),
+    edit(
+      'consensus/protocol/agreement.ts#speaks',
+      '(setupFrom(state, member, nowMs)?.formats.most ?? FIRST_FORMAT) >= format',
+      'format > 0',
+    ),
+    edit('consensus/protocol/acceptor.ts#mayVote', 'isUnderstood(next, state.formats) &&', ''),
   ]
   expect(await firstWrong(await buildMutant([...early, ...withoutInvariants]), updated, understood)).toBeDefined()
 })

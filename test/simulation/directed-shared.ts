@@ -7,7 +7,7 @@ import { longerBeforeLoss, otherConfiguration, shorterBeforeProof, shorterBefore
 export const directedShared: readonly DirectedMutation[] = [
   {
     name: 'each node goes by its own configuration, whatever all agreed on',
-    edits: [edit('protocol/timings.ts#timesInForce', '...membership?.times,', '')],
+    edits: [edit('consensus/protocol/timings.ts#timesInForce', '...membership?.times,', '')],
     caughtBy: 'P1 single writer',
     schedule: otherConfiguration,
   },
@@ -15,7 +15,7 @@ export const directedShared: readonly DirectedMutation[] = [
     name: 'the proofs count with longer times only later',
     edits: [
       edit(
-        'protocol/agreement.ts#timesProposal',
+        'consensus/protocol/agreement.ts#timesProposal',
         'largerOf(times, isShortened ? now.times : now.proofTimes)',
         'isShortened ? now.times : now.proofTimes',
       ),
@@ -25,31 +25,33 @@ export const directedShared: readonly DirectedMutation[] = [
   },
   {
     name: 'the proofs count with shorter times at once',
-    edits: [edit('protocol/agreement.ts#timesProposal', 'largerOf(times, isShortened ? now.times : now.proofTimes)', 'times')],
+    edits: [edit('consensus/protocol/agreement.ts#timesProposal', 'largerOf(times, isShortened ? now.times : now.proofTimes)', 'times')],
     caughtBy: 'P1 single writer',
     schedule: shorterUnheard,
   },
   {
     name: 'the proofs count with shorter times before the longer ones have run out',
-    edits: [edit('protocol/agreement.ts#hasSettled', 'nowMs - epoch.installedAtMs >', 'nowMs >= 0 *')],
+    edits: [edit('consensus/protocol/agreement.ts#hasSettled', 'nowMs - epoch.installedAtMs >', 'nowMs >= 0 *')],
     caughtBy: 'P1 single writer',
     schedule: shorterUnheard,
   },
   {
     name: 'a proof counts with the times of today, and not of its fence',
-    edits: [edit('protocol/proof.ts#timedProof', 'silentAfterMs(times, watchdogMs)', 'silentAfterMs(proofTimesOf(state), watchdogMs)')],
+    edits: [
+      edit('consensus/protocol/proof.ts#timedProof', 'silentAfterMs(times, watchdogMs)', 'silentAfterMs(proofTimesOf(state), watchdogMs)'),
+    ],
     caughtBy: 'P1 single writer',
     schedule: shorterBeforeProof,
   },
   {
     name: 'the quarantine counts with the times in force',
-    edits: [edit('protocol/running.ts#reviewQuarantine', 'proofTimesOf(state)', 'state.timings')],
+    edits: [edit('consensus/protocol/running.ts#reviewQuarantine', 'proofTimesOf(state)', 'state.timings')],
     caughtBy: 'P1 single writer',
     schedule: shorterBeforeUnfence,
   },
   {
     name: 'of two agents that run as one node the last one is believed',
-    edits: [edit('protocol/step.ts#onMessage', 'if (isCopied(state, from, incarnation)) return', '')],
+    edits: [edit('consensus/protocol/step.ts#onMessage', 'if (isCopied(state, from, incarnation)) return', '')],
     caughtBy: 'P2 single survivor',
     schedule: copiedState,
   },
@@ -57,7 +59,7 @@ export const directedShared: readonly DirectedMutation[] = [
     name: 'a member never has another address',
     edits: [
       edit(
-        'protocol/proposal.ts#joinProposal',
+        'consensus/protocol/proposal.ts#joinProposal',
         'isPresent && room === before.room && isSameAddresses(before.addresses, addresses)',
         'isPresent',
       ),

@@ -32,7 +32,7 @@ import { bornTwice, installedLongAgo, taughtWithoutMemory, watchdogOfBefore } fr
 import { quarantineWhileStopped, quarantineWithoutApi } from './quarantine-schedules.ts'
 import { aloneForLong, unfencedWithoutResync } from './storage-schedules.ts'
 import { type Edit, edit } from '../support/mutation.ts'
-import { keptMutations } from './kept-mutations.ts'
+import { keptMutations } from './regression-mutations.ts'
 import { rareMutations } from './rare-mutations.ts'
 import { rememberedAs } from './remembered.ts'
 import { directedShared } from './directed-shared.ts'
@@ -43,17 +43,17 @@ import { arrayMutations } from './array-mutations.ts'
 
 const noKillBeforeUnfence: readonly Edit[] = [
   edit(
-    'protocol/proposal.ts#unfenceProposal',
+    'consensus/protocol/proposal.ts#unfenceProposal',
     '!statement || statement.isLeaving || statement.killedEpoch < member.lastFence',
     '!statement',
   ),
-  edit('protocol/veto.ts#unfenceVeto', 'statement.killedEpoch < before.lastFence', 'statement.killedEpoch < -1'),
+  edit('consensus/protocol/veto.ts#unfenceVeto', 'statement.killedEpoch < before.lastFence', 'statement.killedEpoch < -1'),
 ]
 
 /** This rule must be removed too, or it would prevent the timed proof for a node that missed an epoch. */
 const oldStatementOfWatchdog: readonly Edit[] = [
-  edit('protocol/lost-watchdogs.ts#knownWatchdog', 'isStatedInTime || isOfFormerVotes', 'epoch > -Infinity'),
-  edit('protocol/lost-watchdogs.ts#knownWatchdog', '!isStatedInTime', 'epoch === -Infinity'),
+  edit('consensus/protocol/lost-watchdogs.ts#knownWatchdog', 'isStatedInTime || isOfFormerVotes', 'epoch > -Infinity'),
+  edit('consensus/protocol/lost-watchdogs.ts#knownWatchdog', '!isStatedInTime', 'epoch === -Infinity'),
 ]
 
 export const directed: readonly DirectedMutation[] = [
@@ -67,27 +67,31 @@ export const directed: readonly DirectedMutation[] = [
   {
     name: 'each attempt of those who lost the API server waits anew',
     edits: [
-      edit('protocol/proposer.ts#mustWaitForOthers', 'Math.min(attempt.startedAtMs, state.process.proposalSinceMs)', 'attempt.startedAtMs'),
+      edit(
+        'consensus/protocol/proposer.ts#mustWaitForOthers',
+        'Math.min(attempt.startedAtMs, state.process.proposalSinceMs)',
+        'attempt.startedAtMs',
+      ),
     ],
     caughtBy: 'P6 it ends',
     schedule: lostWithItsApi,
   },
   {
     name: 'what this node dropped counts as silence of the others',
-    edits: [edit('protocol/contact.ts#silentForMs', 'state.process.droppedAtMs > sinceMs', 'nowMs < 0')],
+    edits: [edit('consensus/protocol/contact.ts#silentForMs', 'state.process.droppedAtMs > sinceMs', 'nowMs < 0')],
     caughtBy: 'P3 no self-made outage',
     schedule: overrunRoom,
   },
   {
     name: 'who consented to its fence and stays after all runs again in the same epoch',
     edits: [
-      edit('protocol/running.ts#mayRunUntilMs', 'isInQuarantine(state) || hasConsented(state) ||', 'isInQuarantine(state) ||'),
+      edit('consensus/protocol/running.ts#mayRunUntilMs', 'isInQuarantine(state) || hasConsented(state) ||', 'isInQuarantine(state) ||'),
       edit(
-        'protocol/running.ts#isKilling',
+        'consensus/protocol/running.ts#isKilling',
         'mustKill(state) || hasConsented(state) || wantsFence(state)',
         'mustKill(state) || wantsFence(state)',
       ),
-      edit('protocol/proposal.ts#stayProposal', 'isStaying(state, now, node)', 'false'),
+      edit('consensus/protocol/proposal.ts#stayProposal', 'isStaying(state, now, node)', 'false'),
     ],
     caughtBy: 'P1 single writer',
     schedule: shutdownAborted,
@@ -96,7 +100,7 @@ export const directed: readonly DirectedMutation[] = [
     name: 'a consent proves a later fence than the one that it was given for',
     edits: [
       edit(
-        'protocol/consent.ts#isConsenting',
+        'consensus/protocol/consent.ts#isConsenting',
         'consentOf(state, now, node)',
         'node !== state.self.node && state.process.contacts.get(node)?.statement',
       ),
@@ -107,8 +111,8 @@ export const directed: readonly DirectedMutation[] = [
   {
     name: 'a node consents before its kill is verified',
     edits: [
-      edit('protocol/running.ts#reviewContainment', "level === 'kill' && isVerified", "level === 'kill'"),
-      edit('protocol/consent.ts#statedKill', 'isClaimed && !isTrue', 'false'),
+      edit('consensus/protocol/running.ts#reviewContainment', "level === 'kill' && isVerified", "level === 'kill'"),
+      edit('consensus/protocol/consent.ts#statedKill', 'isClaimed && !isTrue', 'false'),
     ],
     caughtBy: 'P1 single writer',
     schedule: shutdownStuck,
@@ -119,31 +123,31 @@ export const directed: readonly DirectedMutation[] = [
   ].map((name) => ({ name, edits: editsOf(name), caughtBy: 'P4 no stale start' as const, schedule: unfencedWithoutResync })),
   {
     name: 'nobody asks for how long a lost room had written alone',
-    edits: [edit('storage/drbd/doubt.ts#MOST_LOST_MS', 'MOST_LOST_MS = 10_000', 'MOST_LOST_MS = Infinity')],
+    edits: [edit('domain/drbd/doubt.ts#MAX_LOST_MS', 'MAX_LOST_MS = 10_000', 'MAX_LOST_MS = Infinity')],
     caughtBy: 'P4 no stale start',
     schedule: aloneForLong,
   },
   {
     name: 'a node without an agent is taken to have stopped at its last ack',
-    edits: [edit('protocol/last-acked.ts#agentlessUntilMs', '!hasKilled', 'false')],
+    edits: [edit('consensus/protocol/last-acked.ts#agentlessUntilMs', '!hasKilled', 'false')],
     caughtBy: 'P4 no stale start',
     schedule: () => rememberedAs('ordinary 912000499'),
   },
   {
     name: 'a wait for slow disks outlasts its epoch',
-    edits: [edit('protocol/learning.ts#learn', 'state.epoch.slowAttempts > 0', 'false')],
+    edits: [edit('consensus/protocol/learning.ts#learn', 'state.epoch.slowAttempts > 0', 'false')],
     caughtBy: 'P6 it ends',
     schedule: (seed) => reordered(rememberedAs('ordinary 912001551'), seed),
   },
   {
     name: 'the witness is not asked until when it acked a lost room',
-    edits: [edit('protocol/last-acked.ts#lastAck', 'fence.witnessAckedAtMs ?? Infinity', '-1e9')],
+    edits: [edit('consensus/protocol/last-acked.ts#lastAck', 'fence.witnessAckedAtMs ?? Infinity', '-1e9')],
     caughtBy: 'P4 no stale start',
     schedule: () => rememberedAs('ordinary 987041308'),
   },
   {
     name: 'the witness is taken to have acked nobody whom it acked until the fence',
-    edits: [edit('protocol/witness-view.ts#hearLastAcks', 'certainlyByMs(proofTimesOf(state), agoMs, nowMs)', '-1e9')],
+    edits: [edit('consensus/protocol/witness-view.ts#hearLastAcks', 'certainlyByMs(proofTimesOf(state), agoMs, nowMs)', '-1e9')],
     caughtBy: 'P1 single writer',
     schedule: ackedByWitness,
   },
@@ -156,9 +160,13 @@ export const directed: readonly DirectedMutation[] = [
   {
     name: 'acks of another epoch count',
     edits: [
-      edit('protocol/step.ts#onAck', '|| ack.epoch !== membership.epoch || ack.digest !== digestOf(membership)) return', ') return'),
       edit(
-        'protocol/step.ts#onHeartbeat',
+        'consensus/protocol/step.ts#onAck',
+        '|| ack.epoch !== membership.epoch || ack.digest !== digestOf(membership)) return',
+        ') return',
+      ),
+      edit(
+        'consensus/protocol/step.ts#onHeartbeat',
         'if (heartbeat.epoch < membership.epoch) return teach(state, out, from, nowMs)',
         'if (heartbeat.epoch < membership.epoch) teach(state, out, from, nowMs)\n  else',
       ),
@@ -169,14 +177,14 @@ export const directed: readonly DirectedMutation[] = [
   },
   {
     name: 'an epoch is proposed before the last one is installed',
-    edits: [edit('protocol/proposal.ts#proposeNext', 'if (!state.epoch.isInstalled) return', ''), ...oldStatementOfWatchdog],
+    edits: [edit('consensus/protocol/proposal.ts#proposeNext', 'if (!state.epoch.isInstalled) return', ''), ...oldStatementOfWatchdog],
     caughtBy: 'P1 single writer',
     schedule: notInstalled,
   },
   {
     name: 'the proof has no floor: acks of the epoch before count alone',
     edits: [
-      edit('protocol/proof.ts#lastAckOf', 'Math.max(fence.floorMs, majority.ackedAtMs)', 'majority.ackedAtMs'),
+      edit('consensus/protocol/proof.ts#lastAckOf', 'Math.max(fence.floorMs, majority.ackedAtMs)', 'majority.ackedAtMs'),
       ...oldStatementOfWatchdog,
     ],
     caughtBy: 'P1 single writer',
@@ -185,8 +193,8 @@ export const directed: readonly DirectedMutation[] = [
   {
     name: 'a confirmation of a node that is not fenced is kept for its next fence',
     edits: [
-      edit('protocol/step.ts#takeRequest', 'input.nodes.filter((node) => state.epoch.fences.has(node))', 'input.nodes'),
-      edit('protocol/proof.ts#isOfStandingFence', "&& member.standing === 'fenced' && member.lastFence === epoch)", ')'),
+      edit('consensus/protocol/step.ts#takeRequest', 'input.nodes.filter((node) => state.epoch.fences.has(node))', 'input.nodes'),
+      edit('consensus/protocol/proof.ts#isOfStandingFence', "&& member.standing === 'fenced' && member.lastFence === epoch)", ')'),
     ],
     caughtBy: 'P1 single writer',
     schedule: statementKept,
@@ -200,7 +208,11 @@ export const directed: readonly DirectedMutation[] = [
   {
     name: 'the register is taught from what was read of it before others saw it newer',
     edits: [
-      edit('protocol/witness-view.ts#teachWitness', '(isStale || isOlderThanSeen(state, register) || register', '(isStale || register'),
+      edit(
+        'consensus/protocol/witness-view.ts#teachWitness',
+        '(isStale || isOlderThanSeen(state, register) || register',
+        '(isStale || register',
+      ),
     ],
     caughtBy: 'P2 single survivor',
     schedule: rememberedFromBefore,
@@ -212,7 +224,7 @@ export const directed: readonly DirectedMutation[] = [
     edits: [
       ...noKillBeforeUnfence,
       edit(
-        'protocol/running.ts#mustKill',
+        'consensus/protocol/running.ts#mustKill',
         "member.standing === 'fenced' || (member.lastFence > 0 && member.lastFence > state.durable.killedEpoch)",
         "member.standing === 'fenced'",
       ),
@@ -228,7 +240,7 @@ export const directed: readonly DirectedMutation[] = [
   },
   {
     name: 'an un-fenced node does not wait for what is under way to the API server',
-    edits: [edit('protocol/timings.ts#quarantineMs', '(permitMs + 2 * apiCallMs)', 'permitMs')],
+    edits: [edit('consensus/protocol/timings.ts#quarantineMs', '(permitMs + 2 * apiCallMs)', 'permitMs')],
     caughtBy: 'P1 single writer',
     schedule: quarantineWhileUnderWay,
     seeds: 40,
@@ -238,7 +250,7 @@ export const directed: readonly DirectedMutation[] = [
     // Room b also gets no vote while a voter sends no storage report.
     edits: [
       ...oldStatementOfWatchdog,
-      edit('storage/drbd/replicas/in-sync.ts#isInSync', 'return isWell && voters.every(', 'return isWell || voters.every('),
+      edit('domain/drbd/replicas/in-sync.ts#isInSync', 'return isWell && voters.every(', 'return isWell || voters.every('),
     ],
     caughtBy: 'P1 single writer',
     schedule: watchdogOfBefore,
@@ -247,7 +259,7 @@ export const directed: readonly DirectedMutation[] = [
     name: 'who remembers nothing of the witness teaches it',
     edits: [
       edit(
-        'protocol/witness-view.ts#teachWitness',
+        'consensus/protocol/witness-view.ts#teachWitness',
         'if (!isMember(membership, state.self.node, state.self.incarnation) || !mayTeach(state, membership)) return',
         '',
       ),
@@ -259,21 +271,23 @@ export const directed: readonly DirectedMutation[] = [
   {
     name: 'a witness that was restored once more is written anew as if it had never been born',
     edits: [
-      edit('protocol/witness-view.ts#teachWitness', '&& !isSeatSeen(state)', ''),
-      edit('protocol/proposer.ts#isOlderThanSeen', 'isSeatSeen(state)', 'register.version < 0'),
+      edit('consensus/protocol/witness-view.ts#teachWitness', '&& !isSeatSeen(state)', ''),
+      edit('consensus/protocol/proposer.ts#isOlderThanSeen', 'isSeatSeen(state)', 'register.version < 0'),
     ],
     caughtBy: 'P2 single survivor',
     schedule: bornTwice,
   },
   {
     name: 'that an epoch is installed is forgotten on restart',
-    edits: [edit('protocol/state.ts#epochOnDisk', 'durable.installedEpoch === durable.membership.epoch', 'durable.installedEpoch < -1')],
+    edits: [
+      edit('consensus/protocol/state.ts#epochOnDisk', 'durable.installedEpoch === durable.membership.epoch', 'durable.installedEpoch < -1'),
+    ],
     caughtBy: 'P6 it ends',
     schedule: installedLongAgo,
   },
   {
     name: 'that wait does not count a stop right before the call',
-    edits: [edit('protocol/timings.ts#quarantineMs', '2 * apiCallMs', 'apiCallMs')],
+    edits: [edit('consensus/protocol/timings.ts#quarantineMs', '2 * apiCallMs', 'apiCallMs')],
     caughtBy: 'P1 single writer',
     schedule: quarantineWhileStopped,
     seeds: 40,
@@ -282,7 +296,7 @@ export const directed: readonly DirectedMutation[] = [
     name: 'an un-fenced node runs what it has, whether it belongs there or not',
     edits: [
       edit(
-        'protocol/running.ts#reviewQuarantine',
+        'consensus/protocol/running.ts#reviewQuarantine',
         "out.push({ kind: 'check-bound', lastFence: quarantine.lastFence })",
         'changeDurable(state, out, { freedEpoch: quarantine.lastFence })',
       ),
@@ -330,21 +344,21 @@ export const directed: readonly DirectedMutation[] = [
   },
   {
     name: 'the second watchdog interval is dropped',
-    edits: [edit('protocol/timings.ts#silentAfterMs', '2 * watchdogMs', 'watchdogMs')],
+    edits: [edit('consensus/protocol/timings.ts#silentAfterMs', '2 * watchdogMs', 'watchdogMs')],
     caughtBy: 'P1 single writer',
     schedule: killedAtTheBrink,
     seeds: 20,
   },
   {
     name: "the kernel's pet at the death of the agent is not counted",
-    edits: [edit('protocol/timings.ts#silentAfterMs', 'Math.max(killMs, watchdogMs)', 'killMs')],
+    edits: [edit('consensus/protocol/timings.ts#silentAfterMs', 'Math.max(killMs, watchdogMs)', 'killMs')],
     caughtBy: 'P1 single writer',
     schedule: killedAtTheBrink,
     seeds: 20,
   },
   {
     name: 'I/O still in flight after a reset is not waited for',
-    edits: [edit('protocol/timings.ts#silentAfterMs', '+ ioResidueMs }', '}')],
+    edits: [edit('consensus/protocol/timings.ts#silentAfterMs', '+ ioResidueMs }', '}')],
     caughtBy: 'P1 single writer',
     schedule: killedWithWritesInFlight,
     seeds: 40,
@@ -353,13 +367,13 @@ export const directed: readonly DirectedMutation[] = [
     name: 'silence counts while the observer itself was asleep',
     edits: [
       edit(
-        'protocol/contact.ts#silentForMs',
+        'consensus/protocol/contact.ts#silentForMs',
         'Math.max(lastLifeMs(contactOf(state, node)), state.process.awakeSinceMs)',
         'lastLifeMs(contactOf(state, node))',
       ),
-      edit('protocol/contact.ts#mayStillReturn', 'contact.returnWithinMs > 0', 'false'),
-      edit('protocol/veto.ts#fenceVeto', 'nowMs - state.process.awakeSinceMs < detectMs', 'detectMs < 0'),
-      edit('protocol/proposal.ts#proposeNext', '|| nowMs - state.process.awakeSinceMs < state.timings.heartbeatMs', ''),
+      edit('consensus/protocol/contact.ts#mayStillReturn', 'contact.returnWithinMs > 0', 'false'),
+      edit('consensus/protocol/veto.ts#fenceVeto', 'nowMs - state.process.awakeSinceMs < detectMs', 'detectMs < 0'),
+      edit('consensus/protocol/proposal.ts#proposeNext', '|| nowMs - state.process.awakeSinceMs < state.timings.heartbeatMs', ''),
     ],
     caughtBy: 'P3 no self-made outage',
     schedule: hostStoodStill,
@@ -382,12 +396,12 @@ export const directed: readonly DirectedMutation[] = [
     name: 'a voter keeps acking what it accepted to fence, and dates its last ack to before',
     edits: [
       edit(
-        'protocol/acceptor.ts#isDoorOpen',
+        'consensus/protocol/acceptor.ts#isDoorOpen',
         "accepted === undefined || memberOf(accepted.membership, node)?.standing !== 'fenced'",
         'true',
       ),
       edit(
-        'protocol/step.ts#onHeartbeat',
+        'consensus/protocol/step.ts#onHeartbeat',
         'contact.ackedAtMs',
         "if (!state.durable.accepted || memberOf(state.durable.accepted.membership, from)?.standing !== 'fenced') contact.ackedAtMs",
       ),

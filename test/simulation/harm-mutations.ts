@@ -5,53 +5,53 @@ import type { ScenarioMutation } from './mutant.ts'
 export const harmMutations: readonly ScenarioMutation[] = [
   {
     name: 'silence counts while the agent has no majority itself',
-    edits: [edit('protocol/contact.ts#mayStillReturn', 'contact.returnWithinMs > 0', 'false')],
+    edits: [edit('consensus/protocol/contact.ts#mayStillReturn', 'contact.returnWithinMs > 0', 'false')],
     scenario: 'switch-ports-return-one-by-one',
   },
   {
     name: 'each loss of the majority starts the wait again',
-    edits: [edit('protocol/cut-off.ts#reviewOutage', 'lastLifeMs(contact) >= contact.outageAtMs', 'true')],
+    edits: [edit('consensus/protocol/cut-off.ts#reviewOutage', 'lastLifeMs(contact) >= contact.outageAtMs', 'true')],
     scenario: 'room-lost-while-majority-flaps',
   },
   {
     name: 'an outnumbered node fences the others',
     // Three rules use this test, and each covers the others.
-    edits: [edit('protocol/cut-off.ts#isOutnumbered', 'isOwnRoomSplit && lead < 0', 'false')],
+    edits: [edit('consensus/protocol/cut-off.ts#isOutnumbered', 'isOwnRoomSplit && lead < 0', 'false')],
     scenario: 'isolated-node-reaches-the-witness',
   },
   {
     name: 'silence counts while the agent is outnumbered',
-    edits: [edit('protocol/cut-off.ts#reviewOutage', '!isOutnumbered(state, membership, nowMs)', 'true')],
+    edits: [edit('consensus/protocol/cut-off.ts#reviewOutage', '!isOutnumbered(state, membership, nowMs)', 'true')],
     scenario: 'switch-restarts-beside-the-witness',
   },
   {
     name: 'an outnumbered node does not state that it is stranded',
-    edits: [edit('protocol/step.ts#statementOf', 'isOutnumbered(state, membership, nowMs)', 'false')],
+    edits: [edit('consensus/protocol/step.ts#statementOf', 'isOutnumbered(state, membership, nowMs)', 'false')],
     scenario: 'deaf-node-reaches-the-witness',
   },
   {
     name: 'a report does not identify its connection',
-    edits: [edit('storage/drbd/memory.ts#noticedByPeer', '(statement?.losses ?? -1) > (formerPeerLosses ?? Infinity)', 'false')],
+    edits: [edit('domain/drbd/memory.ts#noticedByPeer', '(statement?.losses ?? -1) > (formerPeerLosses ?? Infinity)', 'false')],
     scenario: 'room-lost-just-after-a-short-cut',
   },
   {
     name: 'a node that consented must show that it is steady',
-    edits: [edit('protocol/rejoin.ts#reviewReturns', 'policy.isPromptAfterConsent === true', 'false')],
+    edits: [edit('consensus/protocol/rejoin.ts#reviewReturns', 'policy.isPromptAfterConsent === true', 'false')],
     scenario: 'next-host-reboots-at-once',
   },
   {
     name: 'a shutdown does not wait for a returning node',
-    edits: [edit('protocol/shutdown.ts#awaitedReturns', "own?.standing !== 'voting'", "own?.standing !== 'fenced'")],
+    edits: [edit('consensus/protocol/shutdown.ts#awaitedReturns', "own?.standing !== 'voting'", "own?.standing !== 'fenced'")],
     scenario: 'next-host-reboots-at-once',
   },
   {
     name: 'a host goes although its fence is still expected',
-    edits: [edit('protocol/shutdown.ts#isFenceExpected', 'hearsOtherVoter(state, state.durable.membership, nowMs)', 'false')],
+    edits: [edit('consensus/protocol/shutdown.ts#isFenceExpected', 'hearsOtherVoter(state, state.durable.membership, nowMs)', 'false')],
     scenario: 'room-shut-down-node-by-node',
   },
   {
     name: 'a node that left its replica Outdated may have written alone',
-    edits: [edit('storage/drbd/doubt.ts#aloneMs', 'behindUntilMs(view, peer)', '-Infinity')],
+    edits: [edit('domain/drbd/doubt.ts#aloneMs', 'behindUntilMs(view, peer)', '-Infinity')],
     scenario: 'room-shut-down-node-by-node',
     isFreezeMode: true,
   },

@@ -3,7 +3,7 @@
  * (docs/limits.md). Nothing else may happen. `MISTAKES=500` runs more schedules.
  */
 import { expect, it } from 'vitest'
-import { memberOf } from '../../src/protocol/membership.ts'
+import { memberOf } from '../../src/consensus/protocol/membership.ts'
 import { findScenario } from '../../src/testbed/sim/run/scenarios.ts'
 import { randomFrom } from '../../src/testbed/sim/schedule/random.ts'
 import type { Planned } from '../../src/testbed/sim/schedule/schedule.ts'

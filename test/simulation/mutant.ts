@@ -13,8 +13,8 @@ import { type Edit, edit } from '../support/mutation.ts'
 
 /** The code without the eyes that it keeps on itself: what a missing rule does to the properties is to be seen, and not that it is noticed before. */
 export const withoutInvariants: readonly Edit[] = [
-  edit('protocol/step.ts#step', 'const before = beforeStep(state, input)', ''),
-  edit('protocol/step.ts#step', 'brokenInvariant(before, state, input, out, nowMs)', 'undefined'),
+  edit('consensus/protocol/step.ts#step', 'const before = beforeStep(state, input)', ''),
+  edit('consensus/protocol/step.ts#step', 'brokenInvariant(before, state, input, out, nowMs)', 'undefined'),
 ]
 
 export interface Mutation {
@@ -22,7 +22,7 @@ export interface Mutation {
   readonly edits: readonly Edit[]
   readonly caughtBy: Property
   /**
-   * The first hostile seed, counted from 1, that catches it: so many ordinary schedules it took. The search is described in docs/simulation.md.
+   * The first hostile seed, counted from 1, that catches it: so many ordinary schedules it took. The search is described in docs/develop/simulation.md.
    * undefined: ordinary seeds find it too seldom, and a directed schedule shows it.
    */
   readonly firstSeed: number | undefined

@@ -30,7 +30,7 @@ describe('ordinary hostile schedules', () => {
       'P5 nothing forgotten': true,
       'P6 it ends': true,
       'P7 no stall': true,
-      // Whoever misses an erased write was seen to start without it before (docs/simulation.md, "Able to fail").
+      // Whoever misses an erased write was seen to start without it before (docs/develop/simulation.md, "Able to fail").
       'lost-write': false,
       'reboot with permit': true,
       'killed unfenced': true,

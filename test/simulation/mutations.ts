@@ -4,11 +4,15 @@
  */
 import { type Edit, edit } from '../support/mutation.ts'
 import type { Mutation } from './mutant.ts'
-import { mutationsOfDeeds } from './mutations-of-deeds.ts'
+import { mutationsOfDeeds } from './execution-mutations.ts'
 
 /** A node that was un-fenced runs with its first acks. */
 export const noWaitAfterUnfence: readonly Edit[] = [
-  edit('protocol/running.ts#isInQuarantine', 'member.lastFence > 0 && member.lastFence > state.durable.freedEpoch', 'member.lastFence < 0'),
+  edit(
+    'consensus/protocol/running.ts#isInQuarantine',
+    'member.lastFence > 0 && member.lastFence > state.durable.freedEpoch',
+    'member.lastFence < 0',
+  ),
 ]
 
 export const mutations: readonly Mutation[] = [
@@ -17,7 +21,7 @@ export const mutations: readonly Mutation[] = [
     name: 'promises and accepted values are forgotten on restart',
     edits: [
       edit(
-        'protocol/state.ts#start',
+        'consensus/protocol/state.ts#start',
         'durable: durable ??',
         'durable: (durable && { ...durable, promised: undefined, accepted: undefined }) ??',
       ),
@@ -27,34 +31,34 @@ export const mutations: readonly Mutation[] = [
   },
   {
     name: 'values accepted under lower ballots are ignored',
-    edits: [edit('protocol/proposer.ts#onPromise', 'adopt(attempt, message.accepted.ballot, message.accepted.membership)', '')],
+    edits: [edit('consensus/protocol/proposer.ts#onPromise', 'adopt(attempt, message.accepted.ballot, message.accepted.membership)', '')],
     caughtBy: 'P2 single survivor',
     firstSeed: 90,
   },
   {
     name: 'equal votes have no tie-break',
-    edits: [edit('protocol/membership.ts#TIE_BREAK', 'TIE_BREAK = 60', 'TIE_BREAK = 0')],
+    edits: [edit('consensus/protocol/membership.ts#TIE_BREAK', 'TIE_BREAK = 60', 'TIE_BREAK = 0')],
     caughtBy: 'P6 it ends',
     firstSeed: 48,
   },
   {
     name: 'there are no no-op epochs',
-    edits: [edit('protocol/proposal.ts#proposeNext', "if (isTurn(state, membership, 'finish', nowMs))", 'if (nowMs < 0)')],
+    edits: [edit('consensus/protocol/proposal.ts#proposeNext', "if (isTurn(state, membership, 'finish', nowMs))", 'if (nowMs < 0)')],
     caughtBy: 'P6 it ends',
     firstSeed: 34,
   },
   {
     name: 'one node that is back carries the vote of its room',
-    edits: [edit('protocol/membership.ts#maySpeakForRoom', '2 * voters', 'voters > 0 || 0')],
+    edits: [edit('consensus/protocol/membership.ts#maySpeakForRoom', '2 * voters', 'voters > 0 || 0')],
     caughtBy: 'P3 no self-made outage',
     firstSeed: 1,
   },
   {
     name: 'a room votes as soon as it is un-fenced',
     edits: [
-      edit('protocol/proposal.ts#unfenceProposal', "withStanding(now, nodes, 'observing')", "withStanding(now, nodes, 'voting')"),
+      edit('consensus/protocol/proposal.ts#unfenceProposal', "withStanding(now, nodes, 'observing')", "withStanding(now, nodes, 'voting')"),
       edit(
-        'protocol/veto.ts#unfenceVeto',
+        'consensus/protocol/veto.ts#unfenceVeto',
         "if (member.standing !== 'observing') return `${member.node} must first run without a vote`",
         '',
       ),
@@ -64,13 +68,13 @@ export const mutations: readonly Mutation[] = [
   },
   {
     name: 'the watchdog is not waited for at all',
-    edits: [edit('protocol/timings.ts#silentAfterMs', 'Math.max(killMs, watchdogMs) + 2 * watchdogMs)', 'killMs)')],
+    edits: [edit('consensus/protocol/timings.ts#silentAfterMs', 'Math.max(killMs, watchdogMs) + 2 * watchdogMs)', 'killMs)')],
     caughtBy: 'P1 single writer',
     firstSeed: 29,
   },
   {
     name: 'half of the votes are a majority',
-    edits: [edit('protocol/membership.ts#isMajority', 'present * 2 > total', 'present * 2.02 >= total')],
+    edits: [edit('consensus/protocol/membership.ts#isMajority', 'present * 2 > total', 'present * 2.02 >= total')],
     caughtBy: 'P3 no self-made outage',
     firstSeed: 10,
   },
@@ -78,7 +82,7 @@ export const mutations: readonly Mutation[] = [
     name: 'a voter accepts under a lower ballot than it promised',
     edits: [
       edit(
-        'protocol/acceptor.ts#onAccept',
+        'consensus/protocol/acceptor.ts#onAccept',
         "if (promised && compareBallots(ballot, promised) < 0) return send(state, out, from, { kind: 'refusal', ballot, epoch: value.epoch, reason: { code: 'ballot', promised } })",
         '',
       ),
@@ -90,15 +94,15 @@ export const mutations: readonly Mutation[] = [
     name: 'votes and promises are sent before they are on disk',
     // They are held all the same, so that a write that failed is tried again, and let go without being said twice.
     edits: [
-      edit('protocol/outbox.ts', 'else out.push(effect) } export const send', 'out.push(effect)\n}\n\nexport const send'),
-      edit('protocol/outbox.ts#persisted', 'out.push(effect) released += 1', 'released += 1'),
+      edit('consensus/protocol/outbox.ts', 'else out.push(effect) } export const send', 'out.push(effect)\n}\n\nexport const send'),
+      edit('consensus/protocol/outbox.ts#persisted', 'out.push(effect) released += 1', 'released += 1'),
     ],
     caughtBy: 'P2 single survivor',
     firstSeed: 292,
   },
   {
     name: 'evidence of life is no veto',
-    edits: [edit('protocol/veto.ts#fenceVeto', '(life) => life !== undefined', '() => false')],
+    edits: [edit('consensus/protocol/veto.ts#fenceVeto', '(life) => life !== undefined', '() => false')],
     caughtBy: 'P3 no self-made outage',
     firstSeed: 51,
   },
@@ -106,7 +110,7 @@ export const mutations: readonly Mutation[] = [
     name: 'a value that was found gives way although it may have been chosen',
     edits: [
       edit(
-        'protocol/proposer.ts#ruleOut',
+        'consensus/protocol/proposer.ts#ruleOut',
         '!isMajority(votesOf(now), (voter) => voter !== also && !attempt.unbound.has(voter))',
         'also === also',
       ),
@@ -116,54 +120,70 @@ export const mutations: readonly Mutation[] = [
   },
   {
     name: 'what the witness has is overwritten, not adopted',
-    edits: [edit('protocol/proposer.ts#swap', "if (attempt.ruledOut === 'no') adopt(attempt, accepted.ballot, accepted.membership)", '')],
+    edits: [
+      edit(
+        'consensus/protocol/proposer.ts#swap',
+        "if (attempt.ruledOut === 'no') adopt(attempt, accepted.ballot, accepted.membership)",
+        '',
+      ),
+    ],
     caughtBy: 'P2 single survivor',
     firstSeed: 30,
   },
   {
     name: 'an agent with a conflict or a fence of its own still thaws: the kill is skipped',
-    edits: [edit('protocol/running.ts#targetLevel', "if (isKilling(state)) return 'kill'", '')],
+    edits: [edit('consensus/protocol/running.ts#targetLevel', "if (isKilling(state)) return 'kill'", '')],
     caughtBy: 'P6 it ends',
     firstSeed: 1,
   },
   {
     name: 'what a dead process paused is not thawed',
-    edits: [edit('protocol/running.ts#reviewContainment', "if (state.process.containment.target === 'none') contain(out, 'none')", '')],
+    edits: [
+      edit('consensus/protocol/running.ts#reviewContainment', "if (state.process.containment.target === 'none') contain(out, 'none')", ''),
+    ],
     caughtBy: 'P7 no stall',
     firstSeed: undefined,
   },
   {
     name: 'a failed write is not tried again',
     edits: [
-      edit('protocol/outbox.ts#retryPersist', 'if (state.disk.failure === undefined || state.disk.unsent.length === 0) return', 'return'),
+      edit(
+        'consensus/protocol/outbox.ts#retryPersist',
+        'if (state.disk.failure === undefined || state.disk.unsent.length === 0) return',
+        'return',
+      ),
     ],
     caughtBy: 'P6 it ends',
     firstSeed: undefined,
   },
   {
     name: 'the witness never loses its vote',
-    edits: [edit('protocol/proposal.ts#witnessProposal', '!isLost', 'isLost')],
+    edits: [edit('consensus/protocol/proposal.ts#witnessProposal', '!isLost', 'isLost')],
     caughtBy: 'P6 it ends',
     firstSeed: 1,
   },
   {
     name: 'a node accepts its own fence',
     edits: [
-      edit('protocol/consent.ts#agreesTo', "memberOf(next, self.node)?.standing !== 'fenced'", 'memberOf(next, self.node) !== undefined'),
       edit(
-        'protocol/proposer.ts#voterNodes',
+        'consensus/protocol/consent.ts#agreesTo',
+        "memberOf(next, self.node)?.standing !== 'fenced'",
+        'memberOf(next, self.node) !== undefined',
+      ),
+      edit(
+        'consensus/protocol/proposer.ts#voterNodes',
         "if (memberOf(next, member.node)?.standing !== 'fenced' || consented.has(member.node)) nodes.add",
         'nodes.add',
       ),
-      edit('protocol/proposer.ts#advancePrepare', 'promises.has(voter) && !never.has(voter)', 'promises.has(voter)'),
-      edit('protocol/proposer.ts#swap', '(attempt.promises.has(voter) && !never.has(voter))', 'attempt.promises.has(voter)'),
+      edit('consensus/protocol/proposer.ts#advancePrepare', 'promises.has(voter) && !never.has(voter)', 'promises.has(voter)'),
+      edit('consensus/protocol/proposer.ts#swap', '(attempt.promises.has(voter) && !never.has(voter))', 'attempt.promises.has(voter)'),
     ],
     caughtBy: 'P3 no self-made outage',
     firstSeed: 2,
   },
   {
     name: 'a change needs no majority of the new votes',
-    edits: [edit('protocol/proposer.ts#advanceAccept', 'isDecidedBy(now, attempt.value, has)', 'isDecidedBy(now, now, has)')],
+    edits: [edit('consensus/protocol/proposer.ts#advanceAccept', 'isDecidedBy(now, attempt.value, has)', 'isDecidedBy(now, now, has)')],
     caughtBy: 'P6 it ends',
     firstSeed: 10,
   },
@@ -172,7 +192,7 @@ export const mutations: readonly Mutation[] = [
     name: 'the restart grace frees a contained node',
     edits: [
       edit(
-        'protocol/running.ts#targetLevel',
+        'consensus/protocol/running.ts#targetLevel',
         "state.process.containment.target === 'none' && !state.process.hasHadPermit",
         '!state.process.hasHadPermit',
       ),
@@ -185,7 +205,7 @@ export const mutations: readonly Mutation[] = [
     name: "the others accept before the witness's swap held",
     edits: [
       edit(
-        'protocol/proposer.ts#swap',
+        'consensus/protocol/proposer.ts#swap',
         "attempt.phase = 'witness-swap'",
         "attempt.phase = 'witness-swap'\n  for (const node of voterNodes(now, attempt.value)) send(state, out, node, { kind: 'accept', ballot: attempt.ballot, membership: attempt.value })",
       ),
@@ -197,12 +217,12 @@ export const mutations: readonly Mutation[] = [
     name: 'the watchdog is petted without a permit',
     edits: [
       edit(
-        'protocol/running.ts#isPettedByPermit',
+        'consensus/protocol/running.ts#isPettedByPermit',
         "containment.target !== 'pause' && hasPermit(state, nowMs)",
         "containment.target !== 'pause'",
       ),
       edit(
-        'protocol/running.ts#mayPetUntilMs',
+        'consensus/protocol/running.ts#mayPetUntilMs',
         'Math.min(mayRunUntilMs(state), nowMs + state.timings.permitMs)',
         'nowMs + state.timings.permitMs',
       ),
@@ -212,7 +232,7 @@ export const mutations: readonly Mutation[] = [
   },
   {
     name: 'the watchdog is petted before the pause is verified',
-    edits: [edit('protocol/running.ts#mayPet', "(target !== 'none' && level === target && isVerified)", "target !== 'none'")],
+    edits: [edit('consensus/protocol/running.ts#mayPet', "(target !== 'none' && level === target && isVerified)", "target !== 'none'")],
     caughtBy: 'P1 single writer',
     firstSeed: 1172,
   },
@@ -220,7 +240,7 @@ export const mutations: readonly Mutation[] = [
     name: 'a heartbeat that was received extends the permit, not only an echo',
     edits: [
       edit(
-        'protocol/step.ts#onHeartbeat',
+        'consensus/protocol/step.ts#onHeartbeat',
         'noteInstalled(state, out, nowMs) if (!mayAck',
         'noteInstalled(state, out, nowMs)\n  if (votesOf(membership).has(nodeVoter(from, incarnation))) addGrant(state.epoch, nodeVoter(from, incarnation), nowMs, state.timings.permitMs)\n  if (!mayAck',
       ),
@@ -232,7 +252,7 @@ export const mutations: readonly Mutation[] = [
     name: 'an ack counts from its arrival, not from the heartbeat that it echoes',
     edits: [
       edit(
-        'protocol/step.ts#onAck',
+        'consensus/protocol/step.ts#onAck',
         'addGrant(state.epoch, voter, sentAtMs, state.timings.permitMs)',
         'addGrant(state.epoch, voter, nowMs, state.timings.permitMs)',
       ),
@@ -244,7 +264,7 @@ export const mutations: readonly Mutation[] = [
     name: 'a voter promises to a lower ballot',
     edits: [
       edit(
-        'protocol/acceptor.ts#onPrepare',
+        'consensus/protocol/acceptor.ts#onPrepare',
         "if (promised && compareBallots(ballot, promised) < 0) return refuse({ code: 'ballot', promised })",
         '',
       ),
@@ -254,7 +274,9 @@ export const mutations: readonly Mutation[] = [
   },
   {
     name: 'a register swap may lower the ballot',
-    edits: [edit('protocol/proposer.ts#swap', 'compareBallots(accepted.ballot, attempt.ballot) >= 0', 'accepted.ballot.round < 0')],
+    edits: [
+      edit('consensus/protocol/proposer.ts#swap', 'compareBallots(accepted.ballot, attempt.ballot) >= 0', 'accepted.ballot.round < 0'),
+    ],
     caughtBy: 'P2 single survivor',
     firstSeed: 380,
   },
@@ -270,7 +292,7 @@ export const mutations: readonly Mutation[] = [
     name: 'a voter keeps acking what it accepted to fence',
     edits: [
       edit(
-        'protocol/acceptor.ts#isDoorOpen',
+        'consensus/protocol/acceptor.ts#isDoorOpen',
         "accepted === undefined || memberOf(accepted.membership, node)?.standing !== 'fenced'",
         'true',
       ),
@@ -280,16 +302,22 @@ export const mutations: readonly Mutation[] = [
   },
   {
     name: 'permits are carried over without a cap',
-    edits: [edit('protocol/learning.ts#learn', 'Math.min(mayRunUntilMs(state), nowMs + state.timings.permitMs)', 'mayRunUntilMs(state)')],
+    edits: [
+      edit(
+        'consensus/protocol/learning.ts#learn',
+        'Math.min(mayRunUntilMs(state), nowMs + state.timings.permitMs)',
+        'mayRunUntilMs(state)',
+      ),
+    ],
     caughtBy: 'P1 single writer',
     firstSeed: 80,
   },
   {
     name: 'a node that learns its fence pauses, and states that it killed',
     edits: [
-      edit('protocol/running.ts#targetLevel', "return 'kill'", "return 'pause'"),
-      edit('protocol/running.ts#reviewContainment', "level === 'kill' && isVerified", "level !== 'none' && isVerified"),
-      edit('protocol/consent.ts#statedKill', 'isClaimed && !isTrue', 'false'),
+      edit('consensus/protocol/running.ts#targetLevel', "return 'kill'", "return 'pause'"),
+      edit('consensus/protocol/running.ts#reviewContainment', "level === 'kill' && isVerified", "level !== 'none' && isVerified"),
+      edit('consensus/protocol/consent.ts#statedKill', 'isClaimed && !isTrue', 'false'),
     ],
     caughtBy: 'P1 single writer',
     firstSeed: 10,
@@ -297,9 +325,9 @@ export const mutations: readonly Mutation[] = [
   {
     name: 'a witness read that was no ack grants',
     edits: [
-      edit('protocol/witness-view.ts#onWitness', 'answer.isCounted', 'answer.id > 0'),
+      edit('consensus/protocol/witness-view.ts#onWitness', 'answer.isCounted', 'answer.id > 0'),
       edit(
-        'protocol/witness-view.ts#onCountedRead',
+        'consensus/protocol/witness-view.ts#onCountedRead',
         "if (register.membership.epoch !== membership.epoch || digestOf(register.membership) !== digestOf(membership)) return if (register.accepted && memberOf(register.accepted.membership, state.self.node)?.standing === 'fenced') return",
         '',
       ),
@@ -311,11 +339,11 @@ export const mutations: readonly Mutation[] = [
     name: 'a node is un-fenced without having killed',
     edits: [
       edit(
-        'protocol/proposal.ts#unfenceProposal',
+        'consensus/protocol/proposal.ts#unfenceProposal',
         '!statement || statement.isLeaving || statement.killedEpoch < member.lastFence',
         '!statement',
       ),
-      edit('protocol/veto.ts#unfenceVeto', 'statement.killedEpoch < before.lastFence', 'statement.killedEpoch < -1'),
+      edit('consensus/protocol/veto.ts#unfenceVeto', 'statement.killedEpoch < before.lastFence', 'statement.killedEpoch < -1'),
     ],
     caughtBy: 'P1 single writer',
     firstSeed: undefined,
@@ -323,27 +351,27 @@ export const mutations: readonly Mutation[] = [
   {
     name: 'a register that went back is believed',
     edits: [
-      edit('protocol/witness-view.ts#see', 'isOlderThanSeen(state, register)', 'register.version < 0'),
-      edit('protocol/proposer.ts#swap', 'isOlderThanSeen(state, register)', 'register.version < 0'),
+      edit('consensus/protocol/witness-view.ts#see', 'isOlderThanSeen(state, register)', 'register.version < 0'),
+      edit('consensus/protocol/proposer.ts#swap', 'isOlderThanSeen(state, register)', 'register.version < 0'),
     ],
     caughtBy: 'P6 it ends',
     firstSeed: 42,
   },
   {
     name: 'permits last twice as long as the voters believe',
-    edits: [edit('protocol/permit.ts#addGrant', 'sentAtMs + permitMs', 'sentAtMs + 2 * permitMs')],
+    edits: [edit('consensus/protocol/permit.ts#addGrant', 'sentAtMs + permitMs', 'sentAtMs + 2 * permitMs')],
     caughtBy: 'P1 single writer',
     firstSeed: 55,
   },
   {
     name: 'an invariant sees what is sent before it is written',
-    edits: [edit('protocol/outbox.ts#emit', 'state.disk.persistedVersion < state.disk.version', 'state.disk.version < 0')],
+    edits: [edit('consensus/protocol/outbox.ts#emit', 'state.disk.persistedVersion < state.disk.version', 'state.disk.version < 0')],
     caughtBy: 'invariant',
     firstSeed: 1,
   },
   {
     name: 'an invariant sees workloads that run in quarantine',
-    edits: [edit('protocol/running.ts#mayRunUntilMs', 'const isWaiting = isInQuarantine(state) ||', 'const isWaiting =')],
+    edits: [edit('consensus/protocol/running.ts#mayRunUntilMs', 'const isWaiting = isInQuarantine(state) ||', 'const isWaiting =')],
     caughtBy: 'invariant',
     firstSeed: 1,
   },

@@ -7,15 +7,15 @@ export const powerMutations: readonly DirectedMutation[] = [
   {
     name: 'an Off that a BMC was asked for before the fence counts',
     edits: [
-      edit('protocol/power.ts#seePower', '!epoch.isInstalled || sentAtMs < epoch.installedAtMs', '!epoch.isInstalled'),
-      edit('protocol/power.ts#seePower', 'sentAtMs - fence.offSeenAtMs', 'nowMs - fence.offSeenAtMs'),
+      edit('consensus/protocol/power.ts#seePower', '!epoch.isInstalled || sentAtMs < epoch.installedAtMs', '!epoch.isInstalled'),
+      edit('consensus/protocol/power.ts#seePower', 'sentAtMs - fence.offSeenAtMs', 'nowMs - fence.offSeenAtMs'),
     ],
     caughtBy: 'P1 single writer',
     schedule: answerOfAnotherLife,
   },
   {
     name: 'an un-fence does not wait for an open order to switch the node off',
-    edits: [edit('protocol/power-orders.ts#openOrder', 'durable.powerOrders.length === 0', 'durable.powerOrders.length >= 0')],
+    edits: [edit('consensus/protocol/power-orders.ts#openOrder', 'durable.powerOrders.length === 0', 'durable.powerOrders.length >= 0')],
     caughtBy: 'killed unfenced',
     schedule: switchedOffLate,
   },

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { parse } from 'yaml'
-import type { DrbdCommand } from '../../src/storage/drbd/commands.ts'
+import type { DrbdCommand } from '../../src/domain/drbd/commands.ts'
 import { readDrbd } from '../../src/testbed/sim/node/drbd-reading.ts'
 import { createWorld } from '../../src/testbed/sim/run/make-world.ts'
 import { closeMesh, meshSideOn, writeToMesh } from '../../src/testbed/sim/world/mesh.ts'

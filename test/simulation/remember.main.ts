@@ -3,7 +3,7 @@
  *   node test/simulation/remember.main.ts SEED 'what it found'
  */
 import { Option } from 'commander'
-import { createProgram, wholeNumber } from '../../src/cli/options.ts'
+import { createProgram, wholeNumber } from '../../src/app/cli/options.ts'
 import { runSchedule } from '../../src/testbed/sim/run/run.ts'
 import { generate } from '../../src/testbed/sim/schedule/generate.ts'
 import type { Profile } from '../../src/testbed/sim/schedule/schedule.ts'

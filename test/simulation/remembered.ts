@@ -3,8 +3,8 @@
  * `remembered.jsonl` has one a line, shrunk to the faults that it took where the failure could be made again.
  */
 import { appendFileSync, readFileSync } from 'node:fs'
-import type { Brakes } from '../../src/protocol/state.ts'
-import type { Timings } from '../../src/protocol/timings.ts'
+import type { Brakes } from '../../src/consensus/protocol/state.ts'
+import type { Timings } from '../../src/consensus/protocol/timings.ts'
 import { type Fault, hostileTimings, type Planned, type Schedule, type WorldOptions } from '../../src/testbed/sim/schedule/schedule.ts'
 
 export interface Remembered {

@@ -1,6 +1,6 @@
 /** Reboots every node in turn, as a tool does that continues when a host is up, and measures the stalls of the VMs on the other nodes. */
 import { expect, test } from 'vitest'
-import { rebootAnswer } from '../../src/conditions/reboot.ts'
+import { rebootAnswer } from '../../src/report/conditions/reboot.ts'
 import { applyFault } from '../../src/testbed/sim/faults/faults.ts'
 import { localMs } from '../../src/testbed/sim/node/process.ts'
 import { createWorld } from '../../src/testbed/sim/run/make-world.ts'

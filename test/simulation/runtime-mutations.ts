@@ -6,7 +6,7 @@ import type { DirectedMutation } from './mutant.ts'
 export const runtimeMutations: readonly DirectedMutation[] = [
   {
     name: 'a plan of the previous epoch counts as a completed takeover',
-    edits: [edit('storage/drbd/runtime/plans.ts#stepsOfEpoch', 'plannedIn !== epoch()', 'false')],
+    edits: [edit('domain/drbd/runtime/plans.ts#stepsOfEpoch', 'plannedIn !== epoch()', 'false')],
     caughtBy: 'P4 no stale start',
     // Room b writes alone for long, and is then lost. The survivors review their replicas while they save its fence.
     schedule: (seed) =>
@@ -23,7 +23,7 @@ export const runtimeMutations: readonly DirectedMutation[] = [
   },
   {
     name: 'an agent exits while the announcement of its exit waits for the disk',
-    edits: [edit('agent/lifecycle/exit.ts#exitInOrder', 'isLeft ? SAVE_WITHIN_MS : 0', '0')],
+    edits: [edit('app/agent/lifecycle.ts#exitInOrder', 'isLeft ? SAVE_TIMEOUT_MS : 0', '0')],
     caughtBy: 'P3 no self-made outage',
     // The agent is stopped while it saves an epoch. It has no watchdog to withdraw, and no DRBD connection shows that its node is alive.
     schedule: (seed) =>

@@ -11,74 +11,76 @@ export const scenarioMutations: readonly ScenarioMutation[] = [
   ...harmMutations,
   {
     name: 'a writer keeps running when a snapshot lifts its freeze',
-    edits: [edit('storage/drbd/frozen-writers.ts#frozenWriter', 'suspended.user || !suspended.fencing', 'false')],
+    edits: [edit('domain/drbd/frozen-writers.ts#frozenWriter', 'suspended.user || !suspended.fencing', 'false')],
     scenario: 'snapshot-ends-after-a-link-cut',
     isFreezeMode: true,
   },
   {
     name: 'a pause for a snapshot ends with the snapshot',
-    edits: [edit('storage/drbd/frozen-writers.ts#frozenWriter', '|| !suspended.fencing', '')],
+    edits: [edit('domain/drbd/frozen-writers.ts#frozenWriter', '|| !suspended.fencing', '')],
     scenario: 'snapshot-while-the-storage-path-is-cut',
     isFreezeMode: true,
   },
   {
     name: 'a node that states for ever that no majority acks it is alive',
-    edits: [edit('protocol/contact.ts#isStranded', "member !== undefined && member.standing !== 'fenced'", 'false')],
+    edits: [edit('consensus/protocol/contact.ts#isStranded', "member !== undefined && member.standing !== 'fenced'", 'false')],
     scenario: 'room-heard-but-not-reached',
   },
   {
     name: 'a node in maintenance does not consent to its fence',
-    edits: [edit('protocol/consent.ts#wantsFence', '|| member.isInMaintenance', '')],
+    edits: [edit('consensus/protocol/consent.ts#wantsFence', '|| member.isInMaintenance', '')],
     scenario: 'all-others-leave',
   },
   {
     name: 'a node whose maintenance is over must show that it is steady',
     // It also consented, so each rule covers the other.
     edits: [
-      edit('protocol/rejoin.ts#reviewReturns', 'member.isInMaintenance || known?.wasMaintained === true', 'false'),
-      edit('protocol/rejoin.ts#reviewReturns', 'policy.isPromptAfterConsent === true', 'false'),
+      edit('consensus/protocol/rejoin.ts#reviewReturns', 'member.isInMaintenance || known?.wasMaintained === true', 'false'),
+      edit('consensus/protocol/rejoin.ts#reviewReturns', 'policy.isPromptAfterConsent === true', 'false'),
     ],
     scenario: 'empty-disk-after-witness-restore',
     isFreezeMode: true,
   },
   {
     name: 'a host that stops does not consent to its fence',
-    edits: [edit('protocol/consent.ts#wantsFence', 'return process.isHostStopping ||', 'return')],
+    edits: [edit('consensus/protocol/consent.ts#wantsFence', 'return process.isHostStopping ||', 'return')],
     scenario: 'node-rebooted-in-order',
   },
   {
     name: 'who was not heard since a boot is taken for dead, and not for booting',
-    edits: [edit('protocol/contact.ts#isAwaited', 'nowMs - state.process.bootedAtMs < state.timings.bootGraceMs', 'false')],
+    edits: [edit('consensus/protocol/contact.ts#isAwaited', 'nowMs - state.process.bootedAtMs < state.timings.bootGraceMs', 'false')],
     scenario: 'blackout-with-staggered-boots',
   },
   {
     name: 'the veto of format 2 counts nodes that an operator confirmed dead',
     edits: [
-      edit('protocol/veto.ts#fenceVeto', 'braked && !holdsWorkloads(now)', 'braked'),
-      edit('protocol/veto.ts#fenceVeto', 'lost.filter((node) => !isConfirmed(node))', 'lost'),
+      edit('consensus/protocol/veto.ts#fenceVeto', 'braked && !holdsWorkloads(now)', 'braked'),
+      edit('consensus/protocol/veto.ts#fenceVeto', 'lost.filter((node) => !isConfirmed(node))', 'lost'),
     ],
     scenario: 'two-of-three-nodes-lost',
   },
   {
     name: 'votes change while a room falls silent',
-    edits: [edit('protocol/veto.ts#vetoOf', 'stagedVeto(state, now, next, nowMs),', '')],
+    edits: [edit('consensus/protocol/veto.ts#vetoOf', 'stagedVeto(state, now, next, nowMs),', '')],
     scenario: 'room-lost-after-two-nodes',
   },
   {
     name: 'what a node stated under the votes before the last ones is forgotten',
-    edits: [edit('protocol/proof.ts#lastAckOf', 'fence.formerVotes && earliestMajority', 'false && earliestMajority')],
+    edits: [edit('consensus/protocol/proof.ts#lastAckOf', 'fence.formerVotes && earliestMajority', 'false && earliestMajority')],
     scenario: 'room-lost-after-two-nodes',
   },
   {
     name: 'a node that was moved stays a member of its former room',
-    edits: [edit('protocol/proposal.ts#joinProposal', 'isPresent && !isMovable(before) ? before.room', 'isPresent ? before.room')],
+    edits: [
+      edit('consensus/protocol/proposal.ts#joinProposal', 'isPresent && !isMovable(before) ? before.room', 'isPresent ? before.room'),
+    ],
     scenario: 'node-moved-to-the-other-room',
   },
   {
     name: 'a node with too old a version is un-fenced',
     edits: [
       edit(
-        'protocol/agreement.ts#isTooOld',
+        'consensus/protocol/agreement.ts#isTooOld',
         'formatOf(now) > (contactOf(state, node).setup?.formats.most ?? Infinity)',
         'formatOf(now) < 0',
       ),
@@ -87,37 +89,43 @@ export const scenarioMutations: readonly ScenarioMutation[] = [
   },
   {
     name: 'a node that was taken out for good counts for the vote of its room',
-    edits: [edit('protocol/membership.ts#maySpeakForRoom', 'member.room === room && !member.isInMaintenance', 'member.room === room')],
+    edits: [
+      edit('consensus/protocol/membership.ts#maySpeakForRoom', 'member.room === room && !member.isInMaintenance', 'member.room === room'),
+    ],
     scenario: 'node-taken-out-for-good',
   },
   {
     name: 'the brake counts a node that was given up',
-    edits: [edit('protocol/brake.ts#countedIn', '!member.isInMaintenance &&', '')],
+    edits: [edit('consensus/protocol/brake.ts#countedIn', '!member.isInMaintenance &&', '')],
     scenario: 'node-fails-after-one-was-given-up',
   },
   {
     name: 'another incarnation of a fenced node may run',
-    edits: [edit('protocol/proposal.ts#joinProposal', "before?.standing === 'fenced' ? 'fenced' : 'observing'", "'observing'")],
+    edits: [edit('consensus/protocol/proposal.ts#joinProposal', "before?.standing === 'fenced' ? 'fenced' : 'observing'", "'observing'")],
     scenario: 'node-replaced',
   },
   {
     // A node that does not know the next epoch cannot vote in it, so each rule covers the other.
     name: 'a newer format is used before all speak it',
     edits: [
-      edit('protocol/agreement.ts#speaks', '(setupFrom(state, member, nowMs)?.formats.most ?? FIRST_FORMAT) >= format', 'format > 0'),
-      edit('protocol/acceptor.ts#mayVote', 'isUnderstood(next, state.formats) &&', ''),
+      edit(
+        'consensus/protocol/agreement.ts#speaks',
+        '(setupFrom(state, member, nowMs)?.formats.most ?? FIRST_FORMAT) >= format',
+        'format > 0',
+      ),
+      edit('consensus/protocol/acceptor.ts#mayVote', 'isUnderstood(next, state.formats) &&', ''),
     ],
     scenario: 'version-rolled-forth-and-back',
   },
   {
     name: 'who restarts forgets the watchdogs of the lost nodes',
-    edits: [edit('protocol/lost-watchdogs.ts#keptWatchdog', 'kept?.watchdogMs', 'undefined')],
+    edits: [edit('consensus/protocol/lost-watchdogs.ts#keptWatchdog', 'kept?.watchdogMs', 'undefined')],
     scenario: 'survivors-restart-before-the-proof',
     isFreezeMode: false,
   },
   {
     name: 'no node comes back by itself',
-    edits: [edit('protocol/rejoin.ts#waitOf', "? 'kill' : 'steady'", "? 'kill' : 'kill'")],
+    edits: [edit('consensus/protocol/rejoin.ts#waitOf', "? 'kill' : 'steady'", "? 'kill' : 'kill'")],
     scenario: 'node-panics-and-returns',
   },
 ]

@@ -1,4 +1,4 @@
-/** The simulation in CI: the same seed twice, the report of a failure, and a short sweep (docs/simulation.md). */
+/** The simulation in CI: the same seed twice, the report of a failure, and a short sweep (docs/develop/simulation.md). */
 import { describe, expect, it } from 'vitest'
 import { timelineOf } from '../../src/testbed/sim/sweep/explain.ts'
 import { generate } from '../../src/testbed/sim/schedule/generate.ts'

@@ -3,29 +3,29 @@ import { edit } from '../support/mutation.ts'
 import type { ScenarioMutation } from './mutant.ts'
 
 /** A fenced node that has killed counts as connected, whatever DRBD says. */
-const awayButHeard = edit('storage/drbd/survivor.ts#isLost', 'view.fenced.has(peer)', 'view.nowMs < 0')
+const awayButHeard = edit('domain/drbd/survivor.ts#isLost', 'view.fenced.has(peer)', 'view.nowMs < 0')
 
 export const storageMutations: readonly ScenarioMutation[] = [
   {
     name: 'a Consistent disk is remembered as not UpToDate',
-    edits: [edit('storage/drbd/memory.ts#whileConnected', 'if (isUndecided) return known', '')],
+    edits: [edit('domain/drbd/memory.ts#whileConnected', 'if (isUndecided) return known', '')],
     scenario: 'writer-and-tie-breaker-lost',
   },
   {
     name: 'a skipped replica is not resynced',
-    edits: [edit('storage/drbd/skipped.ts#planRepair', 'source === undefined', 'true')],
+    edits: [edit('domain/drbd/skipped.ts#planRepair', 'source === undefined', 'true')],
     scenario: 'skipped-replica-is-repaired',
   },
   {
     name: 'freeze mode is stated for connections without it',
-    edits: [edit('storage/drbd/replicas/own-replicas.ts#shownEntries', 'isFreezing(shown, connection)', 'true')],
+    edits: [edit('domain/drbd/replicas/own-replicas.ts#shownEntries', 'isFreezing(shown, connection)', 'true')],
     scenario: 'stale-replica-in-own-room',
   },
   {
     name: 'the traffic of a fenced peer is not blocked',
     edits: [
       edit(
-        'storage/drbd/replicas/next-step.ts#blockedConnections',
+        'domain/drbd/replicas/next-step.ts#blockedConnections',
         "connectionsToBe('disconnected', connectionView(facts, membership, resource))",
         '[]',
       ),
@@ -34,78 +34,78 @@ export const storageMutations: readonly ScenarioMutation[] = [
   },
   {
     name: 'a writer whose disk failed connects any returning replica',
-    edits: [edit('storage/drbd/replicas/views.ts#mayBeRead', '&& !isDetached(resource)', '')],
+    edits: [edit('domain/drbd/replicas/views.ts#mayBeRead', '&& !isDetached(resource)', '')],
     scenario: 'older-replica-beside-failed-disk',
   },
   {
     name: 'a survivor does not cut its replicas off from those who are fenced',
-    edits: [edit('storage/drbd/survivor.ts#planCut', "planConnections('disconnected', view)", 'undefined')],
+    edits: [edit('domain/drbd/survivor.ts#planCut', "planConnections('disconnected', view)", 'undefined')],
     scenario: 'diskless-vms-without-watchdog',
   },
   {
     name: 'a peer that LINSTOR took out of a volume is forgotten',
     edits: [
       edit(
-        'storage/drbd/survivor.ts#planSurvivor',
+        'domain/drbd/survivor.ts#planSurvivor',
         'const removed = [...view.memory.keys()].filter((peer) => isLost',
         'const removed = [...view.memory.keys()].filter((peer) => peer === "" && isLost',
       ),
-      edit('storage/drbd/replicas/own-replicas.ts#shownEntries', 'kept.memory.get(name)?.keys', 'kept.memory.get("")?.keys'),
+      edit('domain/drbd/replicas/own-replicas.ts#shownEntries', 'kept.memory.get(name)?.keys', 'kept.memory.get("")?.keys'),
     ],
     scenario: 'lost-peer-given-up',
   },
   {
     name: 'a peer that bears no node’s name is harmless',
-    edits: [edit('storage/drbd/survivor.ts#planTakeover', 'outsider !== undefined', 'outsider === undefined && view.nowMs < 0')],
+    edits: [edit('domain/drbd/survivor.ts#planTakeover', 'outsider !== undefined', 'outsider === undefined && view.nowMs < 0')],
     scenario: 'peer-with-another-name',
   },
   {
     name: 'a peer that an operator has given up is waited for',
-    edits: [edit('storage/drbd/connections.ts#targetState', '|| isGivenUp(view, peer)', '')],
+    edits: [edit('domain/drbd/connections.ts#targetState', '|| isGivenUp(view, peer)', '')],
     scenario: 'peer-with-another-name-in-freeze-mode',
   },
   {
     name: 'freeze mode is stated with a disk that has failed',
-    edits: [edit('storage/drbd/freeze-mode.ts#judgeFreezeMode', 'reasons.push(...reasonsOfDisks(resource))', '')],
+    edits: [edit('domain/drbd/freeze-mode.ts#judgeFreezeMode', 'reasons.push(...reasonsOfDisks(resource))', '')],
     scenario: 'disk-fails-then-rooms-cut',
     isFreezeMode: true,
   },
   {
     name: 'a replica is believed that calls itself UpToDate',
-    edits: [edit('storage/drbd/doubt.ts#reasonAgainst', '!known.isVouched', 'view.nowMs < 0')],
+    edits: [edit('domain/drbd/doubt.ts#reasonAgainst', '!known.isVouched', 'view.nowMs < 0')],
     scenario: 'replica-skipped-by-drbd',
   },
   {
     name: 'it does not matter for how long a lost room wrote alone',
-    edits: [edit('storage/drbd/doubt.ts#MOST_LOST_MS', 'MOST_LOST_MS = 10_000', 'MOST_LOST_MS = Infinity')],
+    edits: [edit('domain/drbd/doubt.ts#MAX_LOST_MS', 'MAX_LOST_MS = 10_000', 'MAX_LOST_MS = Infinity')],
     scenario: 'storage-path-cut-then-room-lost',
   },
   {
     name: 'a fenced node that has killed and follows again has nothing newer',
     // Two other rules cover this one while the peer is not connected: it counts as lost, and the volume waits for its connection.
     edits: [
-      edit('storage/drbd/replicas/next-step.ts#AFTER_A_LOSS', '({ view }) => doubtWithoutLosers(view),', ''),
+      edit('domain/drbd/replicas/next-step.ts#AFTER_A_LOSS', '({ view }) => doubtWithoutLosers(view),', ''),
       awayButHeard,
-      edit('storage/drbd/survivor.ts#planSurvivor', 'if (awaited[0] !== undefined) return awaited[0].step', ''),
+      edit('domain/drbd/survivor.ts#planSurvivor', 'if (awaited[0] !== undefined) return awaited[0].step', ''),
     ],
     scenario: 'storage-path-cut-then-maintenance',
   },
   {
     name: 'a node without a disk never hears which replicas are good',
-    edits: [edit('storage/drbd/replicas/views.ts#survivorView', 'isClient ? facts.goodReplicas(name) : NOBODY', 'new Set()')],
+    edits: [edit('domain/drbd/replicas/views.ts#survivorView', 'isClient ? facts.goodReplicas(name) : NOBODY', 'new Set()')],
     scenario: 'diskless-vms-lose-a-room',
     isFreezeMode: true,
   },
   {
     name: 'a node that uses a volume only since the fence waits for what the lost peer stated to it',
-    edits: [edit('storage/drbd/replicas/views.ts#survivorView', 'facts.isProvedByStorage(name)', 'nowMs < 0')],
+    edits: [edit('domain/drbd/replicas/views.ts#survivorView', 'facts.isProvedByStorage(name)', 'nowMs < 0')],
     scenario: 'diskless-vms-without-watchdog',
   },
   {
     name: 'a survivor forgets with a restart that its replica is the newest',
     edits: [
       edit(
-        'storage/drbd/doubt.ts#doubtAboutData',
+        'domain/drbd/doubt.ts#doubtAboutData',
         'view.settled.has(peer) && areOthersThere(view)',
         'view.settled.has(peer) && peer === "" && areOthersThere(view)',
       ),
@@ -115,29 +115,27 @@ export const storageMutations: readonly ScenarioMutation[] = [
   },
   {
     name: 'a fenced node takes its replicas for the newest',
-    edits: [
-      edit('storage/drbd/replicas/settled.ts#afterTakeovers', 'if (presentFence(membership, self) !== undefined) return settled', ''),
-    ],
+    edits: [edit('domain/drbd/replicas/settled.ts#afterTakeovers', 'if (presentFence(membership, self) !== undefined) return settled', '')],
     scenario: 'stale-survivor-restarts',
   },
   {
     name: "DRBD's own quorum is nobody's business",
-    edits: [edit('storage/drbd/survivor.ts#planTakeover', 'return planWithoutQuorum(view) ?? (', 'return (')],
+    edits: [edit('domain/drbd/survivor.ts#planTakeover', 'return planWithoutQuorum(view) ?? (', 'return (')],
     scenario: 'tie-breaker-and-quorum-lost',
   },
   {
     name: 'a node is in sync by its own list of volumes',
-    edits: [edit('storage/drbd/replicas/in-sync.ts#isInSync', 'return isWell && voters.every(', 'return isWell || voters.every(')],
+    edits: [edit('domain/drbd/replicas/in-sync.ts#isInSync', 'return isWell && voters.every(', 'return isWell || voters.every(')],
     scenario: 'drbd-up-long-after-boot',
   },
   {
     name: 'a host that stops leaves no volume',
-    edits: [edit('storage/drbd/leaving.ts#planLeaver', 'stayers.length === 0', 'stayers.length >= 0')],
+    edits: [edit('domain/drbd/leaving.ts#planLeaver', 'stayers.length === 0', 'stayers.length >= 0')],
     scenario: 'volumes-left-beside-a-helpless-agent',
   },
   {
     name: 'a host that stays after all does not follow the volumes that it has left',
-    edits: [edit('storage/drbd/connections.ts#targetState', '|| view.returning.has(peer)', '')],
+    edits: [edit('domain/drbd/connections.ts#targetState', '|| view.returning.has(peer)', '')],
     scenario: 'host-stays-after-all',
   },
   {
@@ -148,23 +146,23 @@ export const storageMutations: readonly ScenarioMutation[] = [
   },
   {
     name: 'the storage proof asks for a cut also from those that have killed',
-    edits: [edit('storage/drbd/replicas/storage-proof.ts#storageProof', '&& !facts.isStopped(entry.peer as NodeId)', '')],
+    edits: [edit('domain/drbd/replicas/storage-proof.ts#storageProof', '&& !facts.isStopped(entry.peer as NodeId)', '')],
     scenario: 'node-lost-beside-one-in-maintenance',
   },
   {
     name: 'the fence of one node keeps writers still for the loss of a tie-breaker',
-    edits: [edit('storage/drbd/replicas/next-step.ts#thawWithoutTieBreaker', 'thaw !== undefined', 'false')],
+    edits: [edit('domain/drbd/replicas/next-step.ts#thawWithoutTieBreaker', 'thaw !== undefined', 'false')],
     scenario: 'tie-breaker-path-cut-beside-a-fenced-node',
     isFreezeMode: true,
   },
   {
     name: 'a fenced node keeps what it wrote alone, and DRBD keeps it apart for that',
-    edits: [edit('storage/drbd/connections.ts#planConnection', 'view.newest.has(peer)', 'false')],
+    edits: [edit('domain/drbd/connections.ts#planConnection', 'view.newest.has(peer)', 'false')],
     scenario: 'written-in-both-rooms',
   },
   {
     name: 'a volume stays closed while a tie-breaker is away',
-    edits: [edit('storage/drbd/replicas/next-step.ts#AFTER_A_LOSS', 'unlockWithoutTieBreaker(facts, membership, view)', 'undefined')],
+    edits: [edit('domain/drbd/replicas/next-step.ts#AFTER_A_LOSS', 'unlockWithoutTieBreaker(facts, membership, view)', 'undefined')],
     scenario: 'tie-breaker-path-cut-then-room-lost',
     isFreezeMode: true,
   },

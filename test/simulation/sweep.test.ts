@@ -11,7 +11,7 @@ afterAll(() => {
   rmSync(folder, { recursive: true })
 })
 
-const program = new URL('../../src/cli/main.ts', import.meta.url).pathname
+const program = new URL('../../src/app/cli/main.ts', import.meta.url).pathname
 
 interface Ended {
   readonly status: unknown
@@ -52,11 +52,11 @@ describe('npm run simulate', () => {
     const { stdout } = await simulate('--seeds', '30', '--seed', '1', '--coverage', '--resume', join(folder, 'counted'))
     const [part] = partsIn('counted')
     expect(part?.measuredSeeds).toBe(30)
-    expect(Object.keys(part?.coverage ?? {})).toContain('src/protocol/proposer.ts')
+    expect(Object.keys(part?.coverage ?? {})).toContain('src/consensus/protocol/proposer.ts')
     const [, covered, all] = /coverage of protocol branches: (\d+) of (\d+)/.exec(stdout) ?? []
     expect(Number(covered)).toBeGreaterThan(500)
     expect(Number(all)).toBeGreaterThan(Number(covered))
-    expect(stdout).toMatch(/ src\/protocol\/[a-z-]+\.ts:\d+(?:-\d+)? {2}\S/)
+    expect(stdout).toMatch(/ src\/consensus\/protocol\/[a-z-]+\.ts:\d+(?:-\d+)? {2}\S/)
   })
 
   it.each([

@@ -6,7 +6,7 @@
  */
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { createProgram } from '../../src/cli/options.ts'
+import { createProgram } from '../../src/app/cli/options.ts'
 import { runSchedule } from '../../src/testbed/sim/run/run.ts'
 import { remembered } from './remembered.ts'
 import { renamed } from './renamed.ts'

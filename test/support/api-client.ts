@@ -1,6 +1,6 @@
 /**
  * A small Kubernetes client for the tests: requests, and a watch that keeps a copy.
- * It shares nothing with src/kubernetes, so that a fault there cannot hide in a test.
+ * It shares nothing with src/lib/kubernetes, so that a fault there cannot hide in a test.
  */
 import { Agent, request as httpsRequest } from 'node:https'
 import type { ClientRequest, IncomingMessage, RequestOptions } from 'node:http'

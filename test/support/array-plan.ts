@@ -1,7 +1,7 @@
 /** The failover plan for one VM on b1 whose volume is on a storage array. */
-import type { Proofs } from '../../src/failover/fence/proofs.ts'
-import { planFailover } from '../../src/failover/plan/plan.ts'
-import type { Snapshot } from '../../src/failover/plan/snapshot.ts'
+import type { Proofs } from '../../src/domain/failover/fence/proofs.ts'
+import { planFailover } from '../../src/domain/failover/plan/plan.ts'
+import type { Snapshot } from '../../src/domain/failover/plan/snapshot.ts'
 import { exampleInput, exampleVolume } from './failover-examples.ts'
 
 export function inputOnArray(node: Proofs['node'], isReady: boolean, more: Partial<Snapshot> = {}) {

@@ -2,7 +2,7 @@
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import { createServer as createSecureServer } from 'node:https'
 import type { AddressInfo } from 'node:net'
-import type { CertifiedKey } from '../../src/tls/certificates.ts'
+import type { CertifiedKey } from '../../src/lib/tls.ts'
 
 export interface BmcServer {
   readonly url: string

@@ -1,16 +1,16 @@
 /** One node's storage decisions on given DRBD readings, without any I/O. */
-import { NO_REPORTS } from '../../src/evidence/storage-report.ts'
-import type { Membership } from '../../src/protocol/membership.ts'
-import { commandLine } from '../../src/storage/drbd/commands.ts'
-import type { KnownDrbd } from '../../src/storage/drbd/drbdsetup.ts'
-import { remember, type ReplicaMemory } from '../../src/storage/drbd/memory.ts'
-import type { Resource } from '../../src/storage/drbd/model.ts'
-import { type KeptReplicas, NO_REPLICAS, parseKeptReplicas, replicasAsJson } from '../../src/storage/drbd/replicas/kept-replicas.ts'
-import { nextStep } from '../../src/storage/drbd/replicas/next-step.ts'
-import type { PlanFacts } from '../../src/storage/drbd/replicas/views.ts'
+import { NO_REPORTS } from '../../src/consensus/wire/storage-report.ts'
+import type { Membership } from '../../src/consensus/protocol/membership.ts'
+import { commandLine } from '../../src/domain/drbd/commands.ts'
+import type { KnownDrbd } from '../../src/domain/drbd/drbdsetup.ts'
+import { remember, type ReplicaMemory } from '../../src/domain/drbd/memory.ts'
+import type { Resource } from '../../src/domain/drbd/model.ts'
+import { type KeptReplicas, NO_REPLICAS, parseKeptReplicas, replicasAsJson } from '../../src/domain/drbd/replicas/stored-replicas.ts'
+import { nextStep } from '../../src/domain/drbd/replicas/next-step.ts'
+import type { PlanFacts } from '../../src/domain/drbd/replicas/views.ts'
 import { agent, heartbeat } from './protocol-states.ts'
 import { readingOf } from './survivor-views.ts'
-import { bootId } from '../../src/protocol/ids.ts'
+import { bootId } from '../../src/consensus/protocol/ids.ts'
 
 /** @param unlocked peers towards which freeze mode is off. */
 export function snapshotOf(resource: Resource, ...unlocked: readonly string[]): KnownDrbd {

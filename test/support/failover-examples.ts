@@ -1,13 +1,12 @@
 /** Objects for the tests of the failover, as small as can be. */
-import type { PersistentVolumeView, PodView, VirtualMachineInstanceView, VirtualMachineView } from '../../src/kubernetes/resources.ts'
-import { clusterId, epoch, nodeId, room } from '../../src/protocol/ids.ts'
-import { emptyFenceStatus, type RecordedWorkload } from '../../src/failover/fence/fence.ts'
-import type { CommittedFence } from '../../src/failover/fence/committed-fence.ts'
-import type { FailoverConfig } from '../../src/failover/plan/config.ts'
-import type { PlanInput } from '../../src/failover/plan/plan-input.ts'
-import type { Snapshot } from '../../src/failover/plan/snapshot.ts'
+import type { PersistentVolumeView, PodView, VirtualMachineInstanceView, VirtualMachineView } from '../../src/lib/kubernetes/resources.ts'
+import { clusterId, epoch, nodeId, room } from '../../src/consensus/protocol/ids.ts'
+import { type CommittedFence, emptyFenceStatus, type RecordedWorkload } from '../../src/domain/failover/fence/fence.ts'
+import type { FailoverConfig } from '../../src/domain/failover/plan/config.ts'
+import type { PlanInput } from '../../src/domain/failover/plan/plan-input.ts'
+import type { Snapshot } from '../../src/domain/failover/plan/snapshot.ts'
 
-/** What the configuration makes of nothing: test/configuration.test.ts compares the two. */
+/** What the configuration makes of nothing: test/conventions/configuration.test.ts compares the two. */
 export const defaultFailoverConfig: FailoverConfig = {
   controlPods: [
     { labels: { 'kubevirt.io': 'virt-api' } },

@@ -1,7 +1,7 @@
 /** Seeded clusters of two rooms with the placement rules that sites use, as Kubernetes objects. Room b is the one that is lost. */
 import * as fc from 'fast-check'
-import { type Capacity, capacityAfterLoss } from '../../src/failover/brakes/capacity.ts'
-import { readCluster } from '../../src/failover/capacity/read-cluster.ts'
+import { type Capacity, capacityAfterLoss } from '../../src/domain/scheduling/capacity.ts'
+import { readCluster } from '../../src/domain/failover/capacity/read-cluster.ts'
 
 const ZONE = 'topology.kubernetes.io/zone'
 const HOST = 'kubernetes.io/hostname'

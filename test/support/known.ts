@@ -1,12 +1,11 @@
 /** What an agent knows in a healthy cluster, for tests of conditions and of the surfaces that print them. */
-import { statusOf } from '../../src/agent/queries/status.ts'
-import type { AgentFacts } from '../../src/conditions/agent-facts.ts'
-import { conditionTypes } from '../../src/conditions/list.ts'
-import { createTracker } from '../../src/conditions/tracker.ts'
-import { createMetrics } from '../../src/observe/metrics.ts'
-import { SPOKEN } from '../../src/protocol/formats.ts'
-import { JSON_NULL } from '../../src/protocol/json.ts'
-import { agreedOf, defaultTimings } from '../../src/protocol/timings.ts'
+import { statusOf } from '../../src/app/agent/queries/status.ts'
+import type { AgentFacts } from '../../src/report/conditions/agent-facts.ts'
+import { conditionTypes } from '../../src/report/conditions/list.ts'
+import { createTracker } from '../../src/report/conditions/tracker.ts'
+import { createMetrics } from '../../src/lib/observe/metrics.ts'
+import { SPOKEN } from '../../src/consensus/protocol/formats.ts'
+import { agreedOf, defaultTimings } from '../../src/consensus/protocol/timings.ts'
 import { type Agent, agent, first, heartbeat } from './protocol-states.ts'
 
 export const AT_MS = 10_000
@@ -18,7 +17,7 @@ export const volume = {
   reasons: [],
   warnings: [],
   unconfirmedBy: [],
-  waitsFor: JSON_NULL,
+  waitsFor: null,
 }
 
 export const setup = (more: object = {}) => ({ kind: 'setup', formats: SPOKEN, times: agreedOf(defaultTimings), ...more }) as const
@@ -54,7 +53,7 @@ export function healthy(membership = first): { readonly made: Agent; readonly kn
     otherKeyAtMs: -Infinity,
     api: { isReachable: true, failure: '' },
     missingPolicies: [],
-    storage: { problem: JSON_NULL, volumes: [volume], alarms: [] },
+    storage: { problem: null, volumes: [volume], alarms: [] },
     datastore: undefined,
     bmcs: [{ node: 'b1', problem: undefined }],
     unnamedClients: [],

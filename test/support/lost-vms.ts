@@ -1,7 +1,7 @@
 /** The Fence of a lost room and KubeVirt's objects for its VM `shop/db`. The room's last sign of life is at second 0. */
-import type { Fence, FenceStatus, RecordedWorkload } from '../../src/failover/fence/fence.ts'
-import { fullName } from '../../src/failover/fence/names.ts'
-import { liveInstance, liveVm, type LiveVms } from '../../src/failover/outcome/live-vms.ts'
+import type { Fence, FenceStatus, RecordedWorkload } from '../../src/domain/failover/fence/fence.ts'
+import { fullName } from '../../src/domain/failover/fence/names.ts'
+import { liveInstance, liveVm, type LiveVms } from '../../src/domain/failover/outcome/live-vms.ts'
 import { exampleRecord } from './failover-examples.ts'
 import { fenceOfRoomB } from './watched.ts'
 

@@ -1,7 +1,7 @@
 /** A stand-in for the kernel's mount table, for tests that do not run as root. */
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { KernelFiles } from '../../src/containment/open-volumes.ts'
+import type { KernelFiles } from '../../src/domain/containment/open-volumes.ts'
 
 /** Gives the pod an NFS volume named `data`. */
 export function mountNfs(folder: string, podDirectory: string): KernelFiles {

@@ -1,12 +1,11 @@
 /** States for the protocol's tests: two rooms of two, all voting, with a witness; nothing here decides. */
-import { bootId, clusterId, type Incarnation, incarnation, type NodeId, nodeId, room } from '../../src/protocol/ids.ts'
-import type { FenceView } from '../../src/protocol/epoch.ts'
-import { genesis } from '../../src/protocol/genesis.ts'
-import { digestOf, type Membership, nextEpoch, withStanding } from '../../src/protocol/membership.ts'
-import type { Ballot, Message, Statement } from '../../src/protocol/messages.ts'
-import { type Durable, type Effect, type Input, newDurable, start, type State } from '../../src/protocol/state.ts'
-import { step } from '../../src/protocol/step.ts'
-import { defaultTimings } from '../../src/protocol/timings.ts'
+import { bootId, clusterId, type Incarnation, incarnation, type NodeId, nodeId, room } from '../../src/consensus/protocol/ids.ts'
+import type { FenceView } from '../../src/consensus/protocol/epoch.ts'
+import { digestOf, genesis, type Membership, nextEpoch, withStanding } from '../../src/consensus/protocol/membership.ts'
+import type { Ballot, Message, Statement } from '../../src/consensus/protocol/messages.ts'
+import { type Durable, type Effect, type Input, newDurable, start, type State } from '../../src/consensus/protocol/state.ts'
+import { step } from '../../src/consensus/protocol/step.ts'
+import { defaultTimings } from '../../src/consensus/protocol/timings.ts'
 
 export const names = ['a1', 'a2', 'b1', 'b2'].map(nodeId)
 

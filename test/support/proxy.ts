@@ -4,7 +4,7 @@ import { type IncomingMessage, request as plainRequest, type RequestOptions, typ
 import { Agent, createServer, request as secureRequest } from 'node:https'
 import type { Socket } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { createAuthority } from '../../src/tls/certificates.ts'
+import { createAuthority } from '../../src/lib/tls.ts'
 import type { Access } from './api-client.ts'
 
 export interface ProxyFault {

@@ -1,5 +1,5 @@
 /** One end of a healthy connection, as a node reports it: for tests. */
-import type { StorageEntry } from '../../src/evidence/storage-report.ts'
+import type { StorageEntry } from '../../src/consensus/wire/storage-report.ts'
 
 export const storageEntry = (peer: string, change: Partial<StorageEntry> = {}): StorageEntry => ({
   resource: 'pvc-1',

@@ -1,9 +1,9 @@
 /** What a survivor's planner is given in tests: everything is known and well, unless a test says otherwise. */
-import type { PeerMemory, Reading, ReplicaMemory } from '../../src/storage/drbd/memory.ts'
-import type { Resource } from '../../src/storage/drbd/model.ts'
-import type { SurvivorView } from '../../src/storage/drbd/survivor-view.ts'
+import type { PeerMemory, Reading, ReplicaMemory } from '../../src/domain/drbd/memory.ts'
+import type { Resource } from '../../src/domain/drbd/model.ts'
+import type { SurvivorView } from '../../src/domain/drbd/survivor-view.ts'
 import { readFileSync } from 'node:fs'
-import { parseStatus } from '../../src/storage/drbd/status.ts'
+import { parseStatus } from '../../src/domain/drbd/status.ts'
 
 /** The memory of a peer that was in sync when it was lost. */
 export const wellRemembered: PeerMemory = {
@@ -70,7 +70,7 @@ export const loserView = (resource: Resource, survivors = nobody, cutOff = nobod
 })
 
 export const drbdFixture = (name: string): string =>
-  readFileSync(new URL(`../../src/storage/drbd/fixtures/${name}.txt`, import.meta.url), 'utf8')
+  readFileSync(new URL(`../../src/domain/drbd/fixtures/${name}.txt`, import.meta.url), 'utf8')
 
 /** The first resource of a status that a real DRBD printed. */
 export function recordedStatus(name: string): Resource {

@@ -1,7 +1,7 @@
 /** What `roomfence ui` reads of a1, in two rooms of two, from the agent's own code. */
-import type { Watched } from '../../src/cli/page/verdict.ts'
-import { emptyFenceStatus, type Fence, type FenceStatus } from '../../src/failover/fence/fence.ts'
-import type { Membership } from '../../src/protocol/membership.ts'
+import type { Watched } from '../../src/app/cli/page/verdict.ts'
+import { emptyFenceStatus, type Fence, type FenceStatus } from '../../src/domain/failover/fence/fence.ts'
+import type { Membership } from '../../src/consensus/protocol/membership.ts'
 import { statusIn } from './known.ts'
 import { ackedBy, agent, first, heartbeat } from './protocol-states.ts'
 

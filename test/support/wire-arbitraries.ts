@@ -1,8 +1,8 @@
 /** Parts of messages, as any peer may send them. */
 import * as fc from 'fast-check'
-import type { StorageEntry } from '../../src/evidence/storage-report.ts'
-import { epoch, nodeId } from '../../src/protocol/ids.ts'
-import type { Power } from '../../src/protocol/messages.ts'
+import type { StorageEntry } from '../../src/consensus/wire/storage-report.ts'
+import { epoch, nodeId } from '../../src/consensus/protocol/ids.ts'
+import type { Power } from '../../src/consensus/protocol/messages.ts'
 
 export const text = (maxLength: number) =>
   fc

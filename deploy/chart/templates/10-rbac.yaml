@@ -1,5 +1,5 @@
 {{- include "roomfence.prepare" . }}
-# The agents' rights. test/deploy checks that each one is used (src/failover/run/rbac.ts).
+# The agents' rights. test/integration/deploy checks that each one is used (src/domain/failover/executor/rbac.ts).
 # After a 403, an agent reports the missing rule.
 apiVersion: v1
 kind: ServiceAccount

@@ -8,7 +8,7 @@
 {{- $value := dig $group $key "" $config }}
 {{- if kindIs "bool" $value }}{{ $_ = set (get $config $group) $key (ternary (ternary "nft" "on" (eq $key "nft")) "off" $value) }}{{ end }}
 {{- end }}
-# The configuration of all agents (docs/configuration.md). The DaemonSet sets ${NODE_NAME} and ${NODE_IP} for each node.
+# The configuration of all agents (docs/reference/configuration.md). The DaemonSet sets ${NODE_NAME} and ${NODE_IP} for each node.
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -175,7 +175,7 @@ spec:
             #   CAP_NET_ADMIN in the host's network namespace, and CAP_SYS_ADMIN for secondary --force and resume-io.
             # - cgroup.freeze and cgroup.kill of other pods: a writable mount of the host's cgroup v2, below.
             # With privileged, Kubernetes ignores seccomp profiles and dropped capabilities, so none are listed here that would not hold.
-            # Clusters with a device plugin can set isPrivileged to false (docs/values.md).
+            # Clusters with a device plugin can set isPrivileged to false (docs/reference/values.md).
             privileged: true
             {{- else }}
             # The watchdog comes from a device plugin, and there is no reset but that. drbdsetup needs both capabilities.

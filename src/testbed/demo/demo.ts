@@ -12,8 +12,8 @@ import { meddle } from './run/meddle.ts'
 import { createPace, measure, type Pace } from './run/pace.ts'
 import { type Prints, startProgress } from './run/progress.ts'
 import { conclusion, type DemoResult } from './run/result.ts'
-import { type Demo, setUp } from './run/setup.ts'
 import { type BrokenRule, stretch } from './run/setup-options.ts'
+import { type Demo, setUp } from './run/setup.ts'
 import { stay } from './run/stay.ts'
 import { measureTimeFactor } from './run/time-factor.ts'
 import { inShort, timeline } from './run/timeline.ts'
@@ -202,7 +202,7 @@ async function untilFound({ demo: running }: Controls): Promise<void> {
 /** The same program as this one: its bundle, or its source. */
 function agentProgram(main: string | undefined): readonly string[] {
   const isProgram = main !== undefined && /(?:roomfence\.mjs|cli\/main\.ts|\/roomfence)$/.test(main)
-  const own = new URL(import.meta.url.endsWith('.ts') ? '../../cli/main.ts' : 'roomfence.mjs', import.meta.url)
+  const own = new URL(import.meta.url.endsWith('.ts') ? '../../app/cli/main.ts' : 'roomfence.mjs', import.meta.url)
   return [process.execPath, isProgram ? main : decodeURIComponent(own.pathname)]
 }
 

@@ -2,7 +2,7 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { parse } from 'yaml'
 import * as z from 'zod/mini'
-import { SPOKEN } from '../../protocol/formats.ts'
+import { SPOKEN } from '../../consensus/protocol/formats.ts'
 
 /** A room (`a`), a node (`a1`), `witness` or `api`. */
 const target = z.string().check(z.minLength(1))

@@ -1,19 +1,19 @@
-/** `npm run simulate`: a sweep, one traced seed, or a named scenario (docs/simulation.md). */
+/** `npm run simulate`: a sweep, one traced seed, or a named scenario (docs/develop/simulation.md). */
 import { execFileSync } from 'node:child_process'
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { InvalidArgumentError } from 'commander'
+import { scenarioNames } from '../scenario/file.ts'
+import { runSchedule } from './run/run.ts'
+import { findScenario } from './run/scenarios.ts'
+import { generate } from './schedule/generate.ts'
+import type { Profile } from './schedule/schedule.ts'
 import { describeCoverage } from './sweep/coverage.ts'
 import { describeWorld, timelineOf } from './sweep/explain.ts'
-import { generate } from './schedule/generate.ts'
-import { scenarioNames } from '../scenario/file.ts'
 import { addToPart, type Part, readParts, report, resumeParts, startPart, summarise, writeParts } from './sweep/parts.ts'
 import { runPool } from './sweep/pool.ts'
 import { startProgress } from './sweep/progress.ts'
-import { runSchedule } from './run/run.ts'
-import { findScenario } from './run/scenarios.ts'
-import type { Profile } from './schedule/schedule.ts'
 
-/** The options of `roomfence simulate`, as src/cli/main.ts reads them. */
+/** The options of `roomfence simulate`, as src/app/cli/main.ts reads them. */
 export interface SimulateCommand {
   readonly seeds?: number
   readonly seed?: number
@@ -29,20 +29,20 @@ export interface SimulateCommand {
 const CHUNK = 50
 /** The code under simulation. A sweep can resume across commits that leave it unchanged. */
 const simulated = [
-  'src/protocol',
+  'src/consensus/protocol',
   'src/testbed/sim',
-  'src/storage/drbd',
-  'src/datastore',
-  'src/failover/fence',
-  'src/failover/plan',
+  'src/domain/drbd',
+  'src/domain/datastore',
+  'src/domain/failover/fence',
+  'src/domain/failover/plan',
   'src/testbed/scenario',
-  'src/disk',
-  'src/evidence',
-  'src/observe',
-  'src/proofs',
-  'src/agent/lifecycle',
-  'src/unfence',
-  'src/unfence',
+  'src/lib/disk',
+  'src/consensus/wire',
+  'src/lib/observe',
+  'src/domain/proofs',
+  'src/app/agent/lifecycle',
+  'src/domain/unfence',
+  'src/domain/unfence',
 ]
 
 /**

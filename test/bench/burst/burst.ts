@@ -1,6 +1,6 @@
 /** Calls an API server as fast as it answers, from a separate thread that parses nothing. */
 import { Worker } from 'node:worker_threads'
-import { podsPath } from '../../cluster/api/objects.ts'
+import { podsPath } from '../../e2e/cluster/api/objects.ts'
 import type { Access, ApiObject } from '../../support/api-client.ts'
 
 export interface BurstCall {

@@ -1,7 +1,7 @@
 /** The embedded API server with a whole cluster in it, in a process of its own: what it costs is not its client's. Talks to its parent. */
 import { startApiServer } from '../../../src/testbed/stand-ins/apiserver/server.ts'
-import { UNFENCE_ANNOTATION } from '../../../src/failover/fence/names.ts'
-import { allManifests, applyManifests } from '../../deploy/manifests.ts'
+import { UNFENCE_ANNOTATION } from '../../../src/domain/failover/fence/names.ts'
+import { allManifests, applyManifests } from '../../integration/deploy/manifests.ts'
 import { countRequests, type RequestCount } from '../node/asked.ts'
 import { roomOf } from '../node/simulated-peers.ts'
 import {

@@ -18,7 +18,7 @@ export interface UnfenceBenchOptions {
   readonly flags: readonly string[]
 }
 
-const LONGEST_MS = 120_000
+const MAX_MS = 120_000
 
 /** Milliseconds until so many nodes of the room had that standing. */
 async function timesOf(scene: Scene, nodes: number): Promise<ReadonlyMap<string, number>> {
@@ -30,7 +30,7 @@ async function timesOf(scene: Scene, nodes: number): Promise<ReadonlyMap<string,
   const note = (what: string, isSo: boolean): void => {
     if (isSo && !times.has(what)) times.set(what, performance.now() - askedAtMs)
   }
-  await until('all vote', LONGEST_MS, () => {
+  await until('all vote', MAX_MS, () => {
     const back = scene.peers.presentMembership().members.filter(({ node }) => lost.has(node))
     const unfenced = back.filter(({ standing }) => standing !== 'fenced').length
     const voting = back.filter(({ standing }) => standing === 'voting').length
@@ -52,7 +52,7 @@ export async function benchUnfence({ nodes, vms, seconds, flags }: UnfenceBenchO
     try {
       scene.order('lose')
       scene.peers.loseRoom()
-      await until('the fence is executed', LONGEST_MS, scene.isFinished)
+      await until('the fence is executed', MAX_MS, scene.isFinished)
       scene.order('bring-back')
       scene.peers.bringBackRoom()
       await sleep(seconds * 1_000)

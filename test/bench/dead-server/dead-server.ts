@@ -1,8 +1,8 @@
 /** `npm run bench -- dead-server`: what the calls of an agent lose where the first API server in its list has died with its room. */
 import { startApiServer } from '../../../src/testbed/stand-ins/apiserver/server.ts'
 import { createNetwork } from '../../../src/testbed/stand-ins/link/network.ts'
-import { createKubeClient } from '../../../src/kubernetes/client.ts'
-import { paths } from '../../../src/kubernetes/resources.ts'
+import { createKubeClient } from '../../../src/lib/kubernetes/client.ts'
+import { paths } from '../../../src/lib/kubernetes/resources.ts'
 import { columns } from '../failover/bench-table.ts'
 
 const RUNS = 20

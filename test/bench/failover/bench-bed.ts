@@ -1,10 +1,10 @@
 /** The cluster that the rounds are run on: one real control plane, two rooms of fake nodes, the same workloads made anew for each round. */
 import { isApiError } from '../../support/api-client.ts'
-import { type Node, nodesPath, type Pod, podsPath, type VirtualMachineInstance, vmisPath } from '../../cluster/api/objects.ts'
-import { type ControlPlane, ensureNamespace, startControlPlane } from '../../cluster/control-plane/start.ts'
-import { type FakeNodes, startFakeNodes } from '../../cluster/nodes/fake-nodes.ts'
-import { createVm } from '../../cluster/objects/virtual-machines.ts'
-import { createDeployment, createStatefulSet } from '../../cluster/objects/workloads.ts'
+import { type Node, nodesPath, type Pod, podsPath, type VirtualMachineInstance, vmisPath } from '../../e2e/cluster/api/objects.ts'
+import { type ControlPlane, ensureNamespace, startControlPlane } from '../../e2e/cluster/control-plane/start.ts'
+import { type FakeNodes, startFakeNodes } from '../../e2e/cluster/nodes/fake-nodes.ts'
+import { createVm } from '../../e2e/cluster/objects/virtual-machines.ts'
+import { createDeployment, createStatefulSet } from '../../e2e/cluster/objects/workloads.ts'
 import { until } from '../../support/timing.ts'
 
 export const [living, dead] = ['room-a', 'room-b'] as const

@@ -1,5 +1,5 @@
 /** `npm run bench -- failover`: how long workloads of a dead room stay away with roomfence, with the taint alone, with Kubernetes alone, in one run. */
-import { watchdogSeconds } from '../../cluster/roomfence.ts'
+import { watchdogSeconds } from '../../e2e/cluster/roomfence.ts'
 import { stretched } from '../../support/timing.ts'
 import { lookAtMachine } from '../measured-on.ts'
 import { DEPLOYMENT_PODS, NODES_PER_ROOM, startBed, STATEFUL_PODS } from './bench-bed.ts'

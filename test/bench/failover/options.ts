@@ -1,6 +1,6 @@
 /** What can be asked of `npm run bench -- failover`. */
 import { type Command, InvalidArgumentError } from 'commander'
-import { aNumber, wholeNumber } from '../../../src/cli/options.ts'
+import { aNumber, wholeNumber } from '../../../src/app/cli/options.ts'
 
 /** Some of these, each once, with commas between. */
 const someOf =

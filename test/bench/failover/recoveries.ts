@@ -1,6 +1,6 @@
 /** Follows each workload that a power loss takes, from the API alone: its old pod gone, another instance of it running in the living room. */
 import type { ApiClient } from '../../support/api-client.ts'
-import { type Node, nodesPath, type Pod, podsPath, type VirtualMachineInstance, vmisPath } from '../../cluster/api/objects.ts'
+import { type Node, nodesPath, type Pod, podsPath, type VirtualMachineInstance, vmisPath } from '../../e2e/cluster/api/objects.ts'
 import type { Recovery, WorkloadKind } from './bench-table.ts'
 
 export interface Recording {

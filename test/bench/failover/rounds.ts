@@ -1,8 +1,8 @@
 /** The rounds: the same power loss, handled by roomfence, by an immediate script, by an operator's taint, or not at all. */
 import type { ApiObject } from '../../support/api-client.ts'
-import { nodesPath, type Pod, podsPath } from '../../cluster/api/objects.ts'
-import { KUBEVIRT_VERSION } from '../../cluster/control-plane/kubevirt.ts'
-import { startRecorder } from '../../cluster/recorder.ts'
+import { nodesPath, type Pod, podsPath } from '../../e2e/cluster/api/objects.ts'
+import { KUBEVIRT_VERSION } from '../../e2e/cluster/control-plane/kubevirt.ts'
+import { startRecorder } from '../../e2e/cluster/recorder.ts'
 import { sleep, until } from '../../support/timing.ts'
 import { startShippedRoomfence } from '../shipped-roomfence.ts'
 import { burst, removal } from '../burst/burst.ts'

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { defaultTimings } from '../../../src/protocol/timings.ts'
+import { defaultTimings } from '../../../src/consensus/protocol/timings.ts'
 import { alarmsIn } from './false-fences.ts'
 
 const MINUTES = 1 / 60

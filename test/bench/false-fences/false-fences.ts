@@ -2,7 +2,7 @@
  * `npm run bench -- false-fences`: what lost packets and late agents cost a cluster in which nothing is broken, in the simulator. Whatever is fenced or paused
  * there is so by mistake.
  */
-import { defaultTimings, type Timings } from '../../../src/protocol/timings.ts'
+import { defaultTimings, type Timings } from '../../../src/consensus/protocol/timings.ts'
 import { AWAY_FACTOR } from '../../../src/testbed/sim/node/leaving.ts'
 import { runSchedule } from '../../../src/testbed/sim/run/run.ts'
 import { type Random, randomFrom } from '../../../src/testbed/sim/schedule/random.ts'
@@ -127,14 +127,14 @@ const scheduleOf = (trouble: Trouble, timings: Timings, seed: number, untilMs: n
 })
 
 /** The configuration allows no detection that is as long as the permit. */
-const LONGEST_DETECTION = 0.8
+const MAX_DETECTION = 0.8
 
 export async function benchFalseFences(
   { hours, permits, heartbeat, detection }: FalseFencesOptions,
   print: (line: string) => void,
 ): Promise<void> {
   for (const permit of permits) {
-    const detect = Math.min(detection, LONGEST_DETECTION * permit)
+    const detect = Math.min(detection, MAX_DETECTION * permit)
     const timings = { ...defaultTimings, permitMs: permit * 1_000, heartbeatMs: heartbeat * 1_000, detectMs: detect * 1_000 }
     const rows: string[][] = []
     for (const trouble of Object.keys(troubles) as readonly Trouble[]) {

@@ -2,13 +2,12 @@
  * The other nodes of one agent, simulated: each has a socket and the key, acks what it hears, and says that it is well. No protocol is behind them until one
  * room is to be lost.
  */
-import { readKey } from '../../../src/evidence/keys.ts'
-import { createTransport, type Received, type Transport } from '../../../src/evidence/transport.ts'
-import { genesis, type GenesisNode } from '../../../src/protocol/genesis.ts'
-import { bootId, clusterId, incarnation, nodeId, room } from '../../../src/protocol/ids.ts'
-import { digestOf, type Membership } from '../../../src/protocol/membership.ts'
-import type { Message } from '../../../src/protocol/messages.ts'
-import { defaultTimings } from '../../../src/protocol/timings.ts'
+import { readKey } from '../../../src/consensus/wire/keys.ts'
+import { createTransport, type Received, type Transport } from '../../../src/consensus/wire/transport.ts'
+import { digestOf, genesis, type GenesisNode, type Membership } from '../../../src/consensus/protocol/membership.ts'
+import { bootId, clusterId, incarnation, nodeId, room } from '../../../src/consensus/protocol/ids.ts'
+import type { Message } from '../../../src/consensus/protocol/messages.ts'
+import { defaultTimings } from '../../../src/consensus/protocol/timings.ts'
 import { startSurvivors, type Survivors, type SurvivorsOptions } from './simulated-survivors.ts'
 
 const HOST = '127.0.0.1'

@@ -2,15 +2,14 @@
  * The nodes of the surviving room, and those of the other one once they are back: the shipped protocol and loop for each, in one process. Their disks answer at
  * once, and what they say to each other arrives.
  */
-import { createLoop, type Loop, TICK_MS } from '../../../src/agent/loop.ts'
-import { pagesOf } from '../../../src/evidence/storage-report.ts'
-import type { AgentMessage, Received } from '../../../src/evidence/transport.ts'
-import type { GenesisNode } from '../../../src/protocol/genesis.ts'
-import { bootId, type NodeId } from '../../../src/protocol/ids.ts'
-import type { Membership } from '../../../src/protocol/membership.ts'
-import type { AskDoors, Message } from '../../../src/protocol/messages.ts'
-import { newDurable, start } from '../../../src/protocol/state.ts'
-import { defaultTimings } from '../../../src/protocol/timings.ts'
+import { createLoop, type Loop, TICK_MS } from '../../../src/app/agent/loop.ts'
+import { pagesOf } from '../../../src/consensus/wire/storage-report.ts'
+import type { AgentMessage, Received } from '../../../src/consensus/wire/transport.ts'
+import type { GenesisNode, Membership } from '../../../src/consensus/protocol/membership.ts'
+import { bootId, type NodeId } from '../../../src/consensus/protocol/ids.ts'
+import type { AskDoors, Message } from '../../../src/consensus/protocol/messages.ts'
+import { newDurable, start } from '../../../src/consensus/protocol/state.ts'
+import { defaultTimings } from '../../../src/consensus/protocol/timings.ts'
 
 export interface Survivors {
   hear(node: NodeId, received: Pick<Received, 'from' | 'incarnation' | 'message'>): void

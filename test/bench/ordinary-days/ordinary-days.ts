@@ -1,5 +1,5 @@
 /** `npm run bench -- ordinary-days`: what everyday events do to VMs, judged by the simulated VMs and not by the agents. */
-import { defaultTimings } from '../../../src/protocol/timings.ts'
+import { defaultTimings } from '../../../src/consensus/protocol/timings.ts'
 import { runSchedule } from '../../../src/testbed/sim/run/run.ts'
 import { randomFrom } from '../../../src/testbed/sim/schedule/random.ts'
 import {

@@ -1,9 +1,9 @@
 /** One power loss, run by the simulator with the shipped defaults, and what its time was spent on. */
-import { storageProof } from '../../../src/storage/drbd/replicas/storage-proof.ts'
-import { lastLifeMs } from '../../../src/protocol/contact.ts'
-import type { Membership } from '../../../src/protocol/membership.ts'
-import { nodeProof } from '../../../src/protocol/proof.ts'
-import { defaultTimings } from '../../../src/protocol/timings.ts'
+import { storageProof } from '../../../src/domain/drbd/replicas/storage-proof.ts'
+import { lastLifeMs } from '../../../src/consensus/protocol/contact.ts'
+import type { Membership } from '../../../src/consensus/protocol/membership.ts'
+import { nodeProof } from '../../../src/consensus/protocol/proof.ts'
+import { defaultTimings } from '../../../src/consensus/protocol/timings.ts'
 import { applyFault } from '../../../src/testbed/sim/faults/faults.ts'
 import { localMs } from '../../../src/testbed/sim/node/process.ts'
 import { storageFacts } from '../../../src/testbed/sim/node/replicas.ts'
@@ -48,7 +48,7 @@ const PING_MS = 1_250
 const LOOK_EVERY_MS = 20
 /** Everybody has heard the others for so long, and all replicas are vouched for. */
 const SETTLED_MS = 8_000
-const LONGEST_MS = 120_000
+const MAX_MS = 120_000
 
 export async function perform(loss: Loss): Promise<Recovery> {
   const world = createWorld(scheduleOf(loss), false)
@@ -64,7 +64,7 @@ export async function perform(loss: Loss): Promise<Recovery> {
   while (moments.provedMs === 0 || !isOrdered()) {
     await world.timeline.runUntil(world.timeline.nowMs + LOOK_EVERY_MS)
     const { nowMs } = world.timeline
-    if (nowMs - lostAtMs > LONGEST_MS) throw new Error(`seed ${loss.seed}: no end after ${LONGEST_MS} ms`)
+    if (nowMs - lostAtMs > MAX_MS) throw new Error(`seed ${loss.seed}: no end after ${MAX_MS} ms`)
     const fence = fenceIn(world)
     if (!fence) {
       moments.lifeMs = Math.max(moments.lifeMs, ...survivors.flatMap((node) => lost.map((other) => lastLifeOf(world, node, other))))
@@ -164,11 +164,11 @@ function scheduleOf({
       ...(vms === 0 && { array: { homes: lostHomes } }),
       pingMs: PING_MS,
       isFailoverQuick: true,
-      ...(hasBmcs && { bmcs: { answerMs: [50, 500], executeMs: [100, 2_000], backMs: [LONGEST_MS, LONGEST_MS] } }),
+      ...(hasBmcs && { bmcs: { answerMs: [50, 500], executeMs: [100, 2_000], backMs: [MAX_MS, MAX_MS] } }),
     },
     planned: [],
     strikes: [],
-    untilMs: LONGEST_MS,
+    untilMs: MAX_MS,
     finale: undefined,
     isLeftUnrepaired: true,
   }

@@ -6,9 +6,9 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { Worker } from 'node:worker_threads'
 import { parse } from 'yaml'
 import { type Demo, setUp } from '../../../src/testbed/demo/run/setup.ts'
-import { readKey } from '../../../src/evidence/keys.ts'
-import { encodePacket, type Key, NO_NONCE } from '../../../src/evidence/wire.ts'
-import { epoch, incarnation, type NodeId, nodeId } from '../../../src/protocol/ids.ts'
+import { readKey } from '../../../src/consensus/wire/keys.ts'
+import { encodePacket, type Key, NO_NONCE } from '../../../src/consensus/wire/packet.ts'
+import { epoch, incarnation, type NodeId, nodeId } from '../../../src/consensus/protocol/ids.ts'
 import type { Attack, Victim } from './attacker.ts'
 import { makeTrouble } from './trouble.ts'
 
@@ -41,18 +41,18 @@ export interface Figures {
 const HMAC_BYTES = 32
 const WATCHDOG_SECONDS = 5
 const LOOK_MS = 5_000
-const SCRAPE_WITHIN_MS = 3_000
+const SCRAPE_TIMEOUT_MS = 3_000
 /** The share of scrapes that must succeed. Some are lost on a busy machine. */
 const LEAST_ANSWERED = 0.9
 /** The share of the planned packets that must be sent. */
 const LEAST_SENT = 0.5
 /** In a row, before an agent counts as gone. */
-const MOST_MISSED = 12
+const MAX_MISSED = 12
 const LOOKS_A_REPORT = 12
 const BREAK_WATCHES_MS = 60_000
 /** Caches and V8's heap have their size after a while: growth counts from then on. */
 const SETTLED_SHARE = 0.2
-const MOST_GROWTH = 1.15
+const MAX_GROWTH = 1.15
 
 const configurationOf = (directory: string, node: string) =>
   parse(readFileSync(join(directory, `${node}.yaml`), 'utf8')) as {
@@ -89,7 +89,7 @@ function victimOf(directory: string, node: string): Victim {
 }
 
 async function figuresOf({ host, observePort }: Victim, petWaitMs: number): Promise<Figures | undefined> {
-  const text = await fetch(`http://${host}:${observePort}/metrics`, { signal: AbortSignal.timeout(SCRAPE_WITHIN_MS) })
+  const text = await fetch(`http://${host}:${observePort}/metrics`, { signal: AbortSignal.timeout(SCRAPE_TIMEOUT_MS) })
     .then(async (answer) => answer.text())
     .catch(() => '')
   if (text === '') return undefined
@@ -119,9 +119,9 @@ function memoryOf(figures: readonly Figures[]): readonly [first: number, second:
 /** What ends the run at once, in words; empty: nothing of it was. */
 function failures(node: string, figures: readonly Figures[], looks: number): readonly string[] {
   const [first, last] = [figures.at(0), figures.at(-1)]
-  if (!first || !last) return looks > MOST_MISSED ? [`${node} gave no metrics`] : []
+  if (!first || !last) return looks > MAX_MISSED ? [`${node} gave no metrics`] : []
   return [
-    ...(figures.length < looks * LEAST_ANSWERED - MOST_MISSED ? [`${node} gave its metrics ${figures.length} times of ${looks}`] : []),
+    ...(figures.length < looks * LEAST_ANSWERED - MAX_MISSED ? [`${node} gave its metrics ${figures.length} times of ${looks}`] : []),
     ...(last.startedAt === first.startedAt ? [] : [`${node} was started again: its watchdog fired, or it ended`]),
     ...(last.permitsLost === first.permitsLost && last.permitSeconds > 0 ? [] : [`${node} lost its permit`]),
     ...(last.petWaitMs === 0 ? [] : [`${node} petted its watchdog ${Math.round(last.petWaitMs)} ms after the pet before`]),
@@ -137,7 +137,7 @@ export function complaints(node: string, figures: readonly Figures[], looks: num
       ...(isUnanswered ? [`${node} gave its metrics ${figures.length} times of ${looks}`] : []),
       ...figures.flatMap((_, index) => failures(node, figures.slice(0, index + 1), 0)),
       ...(figures.length === 0 ? failures(node, figures, Infinity) : []),
-      ...(after > before * MOST_GROWTH ? [`${node} grew from ${before.toFixed(0)} to ${after.toFixed(0)} MB`] : []),
+      ...(after > before * MAX_GROWTH ? [`${node} grew from ${before.toFixed(0)} to ${after.toFixed(0)} MB`] : []),
     ]),
   ]
 }

@@ -3,10 +3,10 @@
  *
  * The API server stands still from the power loss until the timed proof holds. So all pods may be cleared at one moment, and the order is to be seen.
  */
-import { type ControlPlane, ensureNamespace, startControlPlane } from '../../cluster/control-plane/start.ts'
-import { type Pod, podsPath } from '../../cluster/api/objects.ts'
-import { type FakeNodes, startFakeNodes } from '../../cluster/nodes/fake-nodes.ts'
-import type { Roomfence } from '../../cluster/roomfence.ts'
+import { type ControlPlane, ensureNamespace, startControlPlane } from '../../e2e/cluster/control-plane/start.ts'
+import { type Pod, podsPath } from '../../e2e/cluster/api/objects.ts'
+import { type FakeNodes, startFakeNodes } from '../../e2e/cluster/nodes/fake-nodes.ts'
+import type { Roomfence } from '../../e2e/cluster/roomfence.ts'
 import type { Access } from '../../support/api-client.ts'
 import { sleep, stretched, until } from '../../support/timing.ts'
 import { burst, type BurstCall, removal } from '../burst/burst.ts'

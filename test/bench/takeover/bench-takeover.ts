@@ -1,9 +1,9 @@
 /** Measures the control plane's outage and the VMs' restart after a room loss, on real PostgreSQL, kine, kube-apiserver and KubeVirt controllers. */
 import { readFileSync } from 'node:fs'
-import { fencedAtMs, missingFrom, writeThrough } from '../../takeover/api-writer.ts'
-import { returnOfMachines, startMachines, untilMachinesRunIn } from '../../takeover/moving-vms.ts'
-import { controlNode, ROOMS, startRooms, untilInSync } from '../../takeover/rooms.ts'
-import type { Recorder } from '../../cluster/recorder.ts'
+import { fencedAtMs, missingFrom, writeThrough } from '../../e2e/takeover/api-writer.ts'
+import { returnOfMachines, startMachines, untilMachinesRunIn } from '../../e2e/takeover/moving-vms.ts'
+import { controlNode, ROOMS, startRooms, untilInSync } from '../../e2e/takeover/rooms.ts'
+import type { Recorder } from '../../e2e/cluster/recorder.ts'
 import { allBlocks } from '../../support/page-blocks.ts'
 import { until } from '../../support/timing.ts'
 

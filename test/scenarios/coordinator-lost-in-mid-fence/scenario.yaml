@@ -6,4 +6,4 @@ expect:
   - { atMs: 80000, fenced: [b], run: [a] }
 untilMs: 80000
 repair: false
-demo: no, because the middle of a fence is a moment of the protocol, which no clock hits; test/cluster/failover.test.ts kills the executing agent there
+demo: no, because the middle of a fence is a moment of the protocol, which no clock hits; test/e2e/cluster/failover.test.ts kills the executing agent there

@@ -2,12 +2,12 @@
  * A cluster that is small enough to search exhaustively: a1, b1, b2 and a witness, running the shipped `step`. Messages and saves take no time, and there is no
  * randomness. It is plain data, so that the search can copy it.
  */
-import { SPOKEN } from '../../../src/protocol/formats.ts'
-import { genesis } from '../../../src/protocol/genesis.ts'
-import { bootId, clusterId, incarnation, type NodeId, nodeId, room } from '../../../src/protocol/ids.ts'
-import { type NodeReturn, reviewReturns } from '../../../src/protocol/rejoin.ts'
-import { type Effect, type Input, newDurable, start, type State } from '../../../src/protocol/state.ts'
-import { step } from '../../../src/protocol/step.ts'
+import { SPOKEN } from '../../../src/consensus/protocol/formats.ts'
+import { genesis } from '../../../src/consensus/protocol/membership.ts'
+import { bootId, clusterId, incarnation, type NodeId, nodeId, room } from '../../../src/consensus/protocol/ids.ts'
+import { type NodeReturn, reviewReturns } from '../../../src/consensus/protocol/rejoin.ts'
+import { type Effect, type Input, newDurable, start, type State } from '../../../src/consensus/protocol/state.ts'
+import { step } from '../../../src/consensus/protocol/step.ts'
 import { hostileTimings, shippedBrakes } from '../../../src/testbed/sim/schedule/schedule.ts'
 import { answerRequest, createWitness, type SimWitness } from '../../../src/testbed/sim/world/witness.ts'
 

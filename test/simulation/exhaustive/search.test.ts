@@ -15,10 +15,14 @@ it.each([false, true])(
 )
 
 it.each([
-  ['gets the vote of its room', false, edit('protocol/membership.ts#maySpeakForRoom', 'return 2 * voters >', 'return 2 * voters >=')],
-  ['was chosen twice', false, edit('protocol/forced.ts#FORCED_STEP', '2 ** 20', '1')],
-  ['does not become whole', true, edit('protocol/step.ts#onTick', 'teachWitness(state, out, nowMs)', '')],
-  ['does not become whole', false, edit('protocol/rejoin.ts#waitOf', "? 'kill' : 'steady'", "? 'kill' : 'kill'")],
+  [
+    'gets the vote of its room',
+    false,
+    edit('consensus/protocol/membership.ts#maySpeakForRoom', 'return 2 * voters >', 'return 2 * voters >='),
+  ],
+  ['was chosen twice', false, edit('consensus/protocol/forced.ts#FORCED_STEP', '2 ** 20', '1')],
+  ['does not become whole', true, edit('consensus/protocol/step.ts#onTick', 'teachWitness(state, out, nowMs)', '')],
+  ['does not become whole', false, edit('consensus/protocol/rejoin.ts#waitOf', "? 'kill' : 'steady'", "? 'kill' : 'kill'")],
 ])(
   'finds a missing rule: %s (witness: %s)',
   async (finding, hasWitness, mutation) => {

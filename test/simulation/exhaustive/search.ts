@@ -2,13 +2,13 @@
  * Tries every sequence of events up to a given length on the small model. It covers forced epochs, returning votes, teaching the witness and the automatic
  * return. After each event the cluster either settles, or is interrupted by the next event when the first node accepts or learns an epoch.
  */
-import { lacksVotes } from '../../../src/protocol/fence-proposal.ts'
-import { isForced } from '../../../src/protocol/forced.ts'
-import { digestOf, memberOf, type Membership } from '../../../src/protocol/membership.ts'
-import { hasPermit } from '../../../src/protocol/running.ts'
-import type { State } from '../../../src/protocol/state.ts'
+import { lacksVotes } from '../../../src/consensus/protocol/fence-proposal.ts'
+import { isForced } from '../../../src/consensus/protocol/forced.ts'
+import { digestOf, memberOf, type Membership } from '../../../src/consensus/protocol/membership.ts'
+import { hasPermit } from '../../../src/consensus/protocol/running.ts'
+import type { State } from '../../../src/consensus/protocol/state.ts'
 import { createModel, deliverAll, type Model, type ModelNode, nextInputs, setPower } from './model.ts'
-import { permitWait } from '../../../src/protocol/permit-wait.ts'
+import { permitWait } from '../../../src/consensus/protocol/permit-wait.ts'
 
 interface Position extends Model {
   readonly history: string[]

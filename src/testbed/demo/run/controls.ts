@@ -2,11 +2,11 @@
 import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { fenceId, UNFENCE_ANNOTATION } from '../../../failover/fence/names.ts'
+import { fenceId, UNFENCE_ANNOTATION } from '../../../domain/failover/fence/names.ts'
 import { monotonicMs } from '../../stand-ins/storage/replica.ts'
 import { type AgentStatus, type Progress, writingNow } from './progress.ts'
-import type { Demo } from './setup.ts'
 import { stretch } from './setup-options.ts'
+import type { Demo } from './setup.ts'
 
 export interface Controls {
   readonly demo: Demo

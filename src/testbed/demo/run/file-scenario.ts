@@ -1,16 +1,16 @@
 /** Runs a scenario file with real processes, and reports an unexpected fence at once. */
 import { rmSync } from 'node:fs'
-import { monotonicMs } from '../../stand-ins/storage/replica.ts'
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { ScenarioFile } from '../../scenario/file.ts'
 import { API_SITE } from '../../stand-ins/nodes/rooms.ts'
+import { monotonicMs } from '../../stand-ins/storage/replica.ts'
 import { moveNode, PATHS, setPermit, WITNESS_SITE } from './agent-configurations.ts'
+import { type Controls, type Scenario, switchHosts } from './controls.ts'
 import { PARTED_MOMENT } from './excuse.ts'
 import { safeToUnfence } from './outcomes.ts'
 import { installVersion } from './program.ts'
-import { type Controls, type Scenario, switchHosts } from './controls.ts'
-import { type Act, commandLine, type NodeExpectation, type TimedAct, translate } from './translate.ts'
 import { stretch } from './setup-options.ts'
-import { setTimeout as sleep } from 'node:timers/promises'
+import { type Act, commandLine, type NodeExpectation, type TimedAct, translate } from './translate.ts'
 
 /** How much later than in the simulator an expectation may be met, since forty processes share the machine. Later steps wait for it. */
 const PATIENCE_MS = 60_000

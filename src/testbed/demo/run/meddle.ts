@@ -2,8 +2,8 @@
 import { execFile } from 'node:child_process'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { WITNESS_SITE } from './agent-configurations.ts'
-import type { BrokenRule } from './setup-options.ts'
 import type { Controls } from './controls.ts'
+import type { BrokenRule } from './setup-options.ts'
 
 const PASSES = 8
 

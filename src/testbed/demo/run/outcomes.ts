@@ -1,7 +1,7 @@
 /** The outcomes that scenarios wait for: a fence, VMs that write again, and nodes that return. */
 import { monotonicMs } from '../../stand-ins/storage/replica.ts'
-import type { Demo } from './setup.ts'
 import { returningVms, type Controls } from './controls.ts'
+import type { Demo } from './setup.ts'
 
 export const A = 'room-a'
 export const B = 'room-b'

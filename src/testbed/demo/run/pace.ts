@@ -5,7 +5,7 @@ const PLANNED_MS = 100
 /** With the demo's timings, a longer delay postpones detection and can end a permit. */
 const TOO_LATE_MS = 800
 const LATE_MS = 100
-const MOST_LATE_SHARE = 0.2
+const MAX_LATE_SHARE = 0.2
 
 export interface Pace {
   readonly add: (lateMs: number) => void
@@ -22,7 +22,7 @@ export function createPace(timeFactor = 1): Pace {
       worstMs = Math.max(worstMs, lateMs)
     },
     problem: () => {
-      if (worstMs <= TOO_LATE_MS * timeFactor && late <= count * MOST_LATE_SHARE) return undefined
+      if (worstMs <= TOO_LATE_MS * timeFactor && late <= count * MAX_LATE_SHARE) return undefined
       const percent = Math.round((100 * late) / count)
       return `of timers that were set to ${PLANNED_MS} ms, ${percent} % came more than ${LATE_MS * timeFactor} ms too late, the worst after ${((PLANNED_MS + worstMs) / 1000).toFixed(1)} s`
     },

@@ -13,7 +13,7 @@ import { stretch } from './setup-options.ts'
 import { KUBECONFIG } from './setup.ts'
 
 /** The stand-in's handover starts a process, which can take seconds on a busy machine. */
-const LONGEST_STALL_MS = 8_000
+const MAX_STALL_MS = 8_000
 const EVACUATE = ['evacuate', '--room', B]
 
 const withKubeconfig = ({ demo }: Controls, words: readonly string[]) => [
@@ -96,7 +96,7 @@ async function maintainRoomB(controls: Controls): Promise<void> {
   const stalls = standstills(controls.demo.rooms.observer.events(), { vms, fromMs, toMs: monotonicMs() })
   controls.show(`*** the longest stall of each VM, by the observer: ${stalls.map(({ vm, ms }) => `${vm} ${Math.round(ms)} ms`).join(', ')}`)
   for (const { vm, ms } of stalls)
-    if (ms > stretch(controls.demo.options, LONGEST_STALL_MS)) controls.wrong(`${vm} stalled for ${Math.round(ms)} ms`)
+    if (ms > stretch(controls.demo.options, MAX_STALL_MS)) controls.wrong(`${vm} stalled for ${Math.round(ms)} ms`)
 }
 
 export const plannedMaintenance: Scenario = {

@@ -1,10 +1,10 @@
 /** Follows each agent's status and the observer's view of each VM. */
 import { readFileSync } from 'node:fs'
-import { readStatus } from '../../../agent/requests/client.ts'
+import { readStatus } from '../../../app/agent/requests/client.ts'
 import { monotonicMs } from '../../stand-ins/storage/replica.ts'
+import { stretch } from './setup-options.ts'
 import type { Demo } from './setup.ts'
 import { atTime, createStory, type Story } from './story.ts'
-import { stretch } from './setup-options.ts'
 
 export interface AgentStatus {
   readonly node: string
@@ -52,7 +52,7 @@ export interface Prints {
 }
 
 const ASK_EVERY_MS = 300
-const ASK_WITHIN_MS = 1_000
+const ASK_TIMEOUT_MS = 1_000
 const QUIET_NOTES = new Set(['learned', 'late'])
 
 interface LogLine {
@@ -166,7 +166,7 @@ export function startProgress(demo: Demo, print: Prints): Progress {
     const at = demo.rooms.nodes.get(node)
     if (!at) return
     try {
-      const status = (await readStatus(at.paths.agentState, ASK_WITHIN_MS)) as AgentStatus
+      const status = (await readStatus(at.paths.agentState, ASK_TIMEOUT_MS)) as AgentStatus
       statuses.set(node, status)
       const { target, isVerified } = status.containment
       const level = `${target}${isVerified ? ', verified' : ''}`

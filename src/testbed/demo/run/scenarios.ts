@@ -1,6 +1,6 @@
 /** The demo's scenarios: what happens, and what must come of it. */
-import { monotonicMs } from '../../stand-ins/storage/replica.ts'
 import { API_SITE } from '../../stand-ins/nodes/rooms.ts'
+import { monotonicMs } from '../../stand-ins/storage/replica.ts'
 import { WITNESS_SITE } from './agent-configurations.ts'
 import { compareLoss } from './compare.ts'
 import { controlPlaneLost } from './control-plane-lost.ts'
@@ -8,9 +8,6 @@ import { returningVms, type Controls, type Scenario, switchHosts } from './contr
 import { PARTED_MOMENT } from './excuse.ts'
 import { mishaps } from './mishaps.ts'
 import { ordinaryYear } from './ordinary-year.ts'
-import { plannedMaintenance } from './planned-maintenance.ts'
-import { storageScenarios } from './storage-scenarios.ts'
-import { updates } from './updates.ts'
 import {
   A,
   allWrite,
@@ -26,6 +23,9 @@ import {
   untilReturned,
   vmsOn,
 } from './outcomes.ts'
+import { plannedMaintenance } from './planned-maintenance.ts'
+import { storageScenarios } from './storage-scenarios.ts'
+import { updates } from './updates.ts'
 
 /** A panic, the firmware and the boot: longer than a single node may be silent. */
 const PANIC_MS = 9_500

@@ -1,5 +1,5 @@
 /** The demo's summary: one line for each important event. Times count from the first line. */
-import type { Cause } from '../../../protocol/membership.ts'
+import type { Cause } from '../../../consensus/protocol/membership.ts'
 
 export interface StoryOptions {
   /** Nodes by room. */

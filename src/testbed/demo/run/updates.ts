@@ -1,5 +1,5 @@
 /** Another version of roomfence node by node, and back again; and a node that comes back under another address. */
-import { SPOKEN } from '../../../protocol/formats.ts'
+import { SPOKEN } from '../../../consensus/protocol/formats.ts'
 import { moveNode, setPermit } from './agent-configurations.ts'
 import type { Controls, Scenario } from './controls.ts'
 import { A, allWrite, B, COMES_BACK_MS, everyNode, loseRoom, nodesIn, sameCopies, vmsOn } from './outcomes.ts'

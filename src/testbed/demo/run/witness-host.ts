@@ -1,7 +1,7 @@
 /** The small host outside both rooms: the real witness, which can be stopped and started again. */
 import { join } from 'node:path'
-import { type RunningWitness, runWitness } from '../../../witness/server.ts'
-import type { Authority } from '../../../tls/certificates.ts'
+import { type RunningWitness, runWitness } from '../../../consensus/witness/server.ts'
+import type { Authority } from '../../../lib/tls.ts'
 import type { Address } from '../../stand-ins/link/network.ts'
 import { freeTcpPort, loopbackLike } from '../../stand-ins/link/ports.ts'
 

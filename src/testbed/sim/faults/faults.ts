@@ -1,9 +1,10 @@
 /** Applies a schedule's faults, and the adversary's strikes at critical moments of the protocol. */
 import { askRelease } from '../node/datastore.ts'
-import { startTwin } from '../node/twin.ts'
 import { migrate } from '../node/migration.ts'
+import { startTwin } from '../node/twin.ts'
 import type { Fault, Moment, Strike } from '../schedule/schedule.ts'
 import type { SimNode, World } from '../world/world.ts'
+import { changeHost } from './hosts.ts'
 import { changeLinks } from './links.ts'
 import { changeNode, slowSaves } from './nodes.ts'
 import { actAsOperator } from './operators.ts'
@@ -11,7 +12,6 @@ import { repair } from './repair.ts'
 import { apiFault, witnessFault } from './services.ts'
 import { changeStorage } from './storage.ts'
 import { targetNodes } from './targets.ts'
-import { changeHost } from './hosts.ts'
 
 export function strikeAt(world: World, moment: Moment, nth: number, at: SimNode): void {
   for (const strike of world.schedule.strikes)

@@ -1,8 +1,8 @@
 /** Faults of a host that keep its kernel: a lost path to the array, a suspend, a soft reboot. */
-import { runsRelease } from '../observer/array.ts'
 import { shutDown } from '../node/leaving.ts'
 import { crashAgent } from '../node/life.ts'
 import { kill, setCopy } from '../node/workloads.ts'
+import { runsRelease } from '../observer/array.ts'
 import type { FaultOf } from '../schedule/schedule.ts'
 import type { SimArray } from '../world/array.ts'
 import type { SimNode, World } from '../world/world.ts'

@@ -1,7 +1,8 @@
 /** Faults of one node: its power, its agent, its clock, its disk, its tasks. */
-import { room } from '../../../protocol/ids.ts'
-import { isMovable, memberOf } from '../../../protocol/membership.ts'
-import type { Durable } from '../../../protocol/state.ts'
+import { room } from '../../../consensus/protocol/ids.ts'
+import { isMovable, memberOf } from '../../../consensus/protocol/membership.ts'
+import type { Durable } from '../../../consensus/protocol/state.ts'
+import { startInertAgent } from '../node/absence.ts'
 import { endPods, leave, shutDown } from '../node/leaving.ts'
 import { crashAgent, loseDisk, resetNode } from '../node/life.ts'
 import { noteWell, stopAgent } from '../node/process.ts'
@@ -10,7 +11,6 @@ import type { FaultOf } from '../schedule/schedule.ts'
 import { changeRate } from '../world/clock.ts'
 import { repairDisk } from '../world/disk.ts'
 import type { SimNode, World } from '../world/world.ts'
-import { startInertAgent } from '../node/absence.ts'
 import { targetNodes } from './targets.ts'
 
 type NodeFault = FaultOf<

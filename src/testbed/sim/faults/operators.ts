@@ -1,6 +1,7 @@
 /** Operator requests: un-fence, suspension, maintenance and confirm-dead. */
-import { memberOf } from '../../../protocol/membership.ts'
-import { hasPermit } from '../../../protocol/running.ts'
+import { FORCED_STEP } from '../../../consensus/protocol/forced.ts'
+import { memberOf } from '../../../consensus/protocol/membership.ts'
+import { hasPermit } from '../../../consensus/protocol/running.ts'
 import { localMs } from '../node/process.ts'
 import { durableOf } from '../observer/lost.ts'
 import type { FaultOf } from '../schedule/schedule.ts'
@@ -8,7 +9,6 @@ import { isLive } from '../world/copies.ts'
 import { isApiServing } from '../world/links.ts'
 import type { SimNode, World } from '../world/world.ts'
 import { targetNodes } from './targets.ts'
-import { FORCED_STEP } from '../../../protocol/forced.ts'
 
 /** @param at the node on which a strike was triggered */
 export function actAsOperator(

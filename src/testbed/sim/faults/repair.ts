@@ -1,6 +1,6 @@
 /** The end of all faults: everything works again. */
-import { isCopied } from '../../../protocol/contact.ts'
-import { formatOf } from '../../../protocol/formats.ts'
+import { isCopied } from '../../../consensus/protocol/contact.ts'
+import { formatOf } from '../../../consensus/protocol/formats.ts'
 import { crashAgent, loseDisk, startAgent } from '../node/life.ts'
 import { noteWell, stopAgent } from '../node/process.ts'
 import { endTwin } from '../node/twin.ts'

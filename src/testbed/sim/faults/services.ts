@@ -5,7 +5,7 @@ import { rollBack } from '../world/api.ts'
 import { restartWitness, restoreBackup } from '../world/witness.ts'
 import type { World } from '../world/world.ts'
 
-/** The witness was restored while a value was accepted. That may need an operator (docs/simulation.md). */
+/** The witness was restored while a value was accepted. That may need an operator (docs/develop/simulation.md). */
 export const LOST_AMID_CHOICE = 'memory lost amid a choice'
 
 export function witnessFault(world: World, how: FaultOf<'witness'>['how']): void {

@@ -2,12 +2,12 @@
 import { useReplicas } from '../node/replicas.ts'
 import { checkWriters, isFencedInTruth } from '../observer/writers.ts'
 import type { FaultOf } from '../schedule/schedule.ts'
+import { reachesApi } from '../world/links.ts'
 import { adjustMesh, copyAnew, evict, failDisk, loseNetwork, loseRace, runMeshCommand } from '../world/mesh-changes.ts'
 import { linkedPeers, type Mesh, type MeshSide, meshSideOn } from '../world/mesh.ts'
-import { reachesApi } from '../world/links.ts'
 import { resourceName } from '../world/volumes.ts'
-import { contains } from '../world/writes.ts'
 import type { SimNode, World } from '../world/world.ts'
+import { contains } from '../world/writes.ts'
 
 export function changeStorage(world: World, node: SimNode, { how, forMs = 0 }: FaultOf<'storage'>): void {
   const { index } = node

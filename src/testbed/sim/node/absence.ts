@@ -1,5 +1,5 @@
 /** Agents that are absent from live nodes: the exit that is recorded on the Node, an inert successor, and the peers' reads of the Lease. */
-import { nodesToRead } from '../../../protocol/agentless.ts'
+import { nodesToRead } from '../../../consensus/protocol/agentless.ts'
 import { watchExit } from '../observer/exits.ts'
 import { isAwake, reachesApi } from '../world/links.ts'
 import type { SimNode, World } from '../world/world.ts'
@@ -28,7 +28,7 @@ export function startInertAgent(world: World, node: SimNode): void {
   if (reachesApi(world, node)) node.exitedInBoot = undefined
 }
 
-/** As src/agent/peers/absent-agents.ts. A running agent also withdraws its predecessor's exit. */
+/** As src/app/agent/peers/silent-peers.ts. A running agent also withdraws its predecessor's exit. */
 export function readAbsentPeers(world: World, node: SimNode): void {
   const { state } = node
   if (!state || !reachesApi(world, node)) return

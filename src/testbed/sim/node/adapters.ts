@@ -1,6 +1,6 @@
 /** The clock, the log and the state files that shipped code gets on a simulated node. Each is bound to one process, and ends with it. */
-import type { DurableStore } from '../../../disk/durable-store.ts'
-import type { Log } from '../../../observe/log.ts'
+import type { DurableStore } from '../../../lib/disk/durable-store.ts'
+import type { Log } from '../../../lib/observe/log.ts'
 import { saveTakesMs } from '../world/disk.ts'
 import type { SimNode, World } from '../world/world.ts'
 import { localMs, whenAwake } from './process.ts'

@@ -1,14 +1,14 @@
 /** The simulated agent. It runs the shipped step(), and the observer checks each result. */
-import type { Input } from '../../../protocol/state.ts'
-import { step } from '../../../protocol/step.ts'
+import type { Input } from '../../../consensus/protocol/state.ts'
+import { step } from '../../../consensus/protocol/step.ts'
 import { noteAccepted, noteLearned, noteProposed } from '../observer/epochs.ts'
 import { checkAcks, checkPromise } from '../observer/invariants.ts'
-import { checkRelease } from '../observer/writers.ts'
 import { violate } from '../observer/violations.ts'
+import { checkRelease } from '../observer/writers.ts'
 import type { SimNode, World } from '../world/world.ts'
+import { throughGuard } from './array-guard.ts'
 import { execute } from './effects.ts'
 import { localMs, whenAwake } from './process.ts'
-import { throughGuard } from './array-guard.ts'
 
 export function feed(world: World, node: SimNode, input: Input): void {
   if (!node.state) return

@@ -1,6 +1,6 @@
 /** The array's pods, attachments and the leader's Lease as the failover planner reads them, and its steps on them. */
-import type { Snapshot } from '../../../failover/plan/snapshot.ts'
-import type { Step } from '../../../failover/plan/steps.ts'
+import type { Snapshot } from '../../../domain/failover/plan/snapshot.ts'
+import type { Step } from '../../../domain/failover/plan/steps.ts'
 import { excuseWrites, runsRelease } from '../observer/array.ts'
 import { writeToApi } from '../world/api.ts'
 import type { ArrayVolume } from '../world/array.ts'

@@ -1,7 +1,7 @@
 /** What an agent's guard reports in a world with an array, and what a released agent neither sends nor reads. */
-import type { Message } from '../../../protocol/messages.ts'
-import { resetsAfterMs } from '../../../protocol/reset-time.ts'
-import type { Input } from '../../../protocol/state.ts'
+import type { Message } from '../../../consensus/protocol/messages.ts'
+import { resetsAfterMs } from '../../../consensus/protocol/self-reset.ts'
+import type { Input } from '../../../consensus/protocol/state.ts'
 import { runsRelease } from '../observer/array.ts'
 import { dirtyMountsOn, type SimArray, longGraceOf } from '../world/array.ts'
 import { isLive } from '../world/copies.ts'

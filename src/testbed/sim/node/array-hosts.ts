@@ -1,6 +1,6 @@
 /** What kernels, kubelets, the scheduler and leaders do in a world with an array. */
-import { wantsFence } from '../../../protocol/consent.ts'
-import { hasPermit } from '../../../protocol/running.ts'
+import { wantsFence } from '../../../consensus/protocol/consent.ts'
+import { hasPermit } from '../../../consensus/protocol/running.ts'
 import { checkKernelProofs, landWrite, runsRelease } from '../observer/array.ts'
 import { violate } from '../observer/violations.ts'
 import { isFencedInTruth } from '../observer/writers.ts'

@@ -1,7 +1,7 @@
 /** Simulated BMCs, which answer late and execute orders later still. */
-import { memberOf } from '../../../protocol/membership.ts'
-import { hasPermit } from '../../../protocol/running.ts'
-import type { Effect } from '../../../protocol/state.ts'
+import { memberOf } from '../../../consensus/protocol/membership.ts'
+import { hasPermit } from '../../../consensus/protocol/running.ts'
+import type { Effect } from '../../../consensus/protocol/state.ts'
 import { checkSwitchedOff } from '../observer/kills.ts'
 import type { SimNode, World } from '../world/world.ts'
 import { localMs } from './process.ts'

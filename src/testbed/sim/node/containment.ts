@@ -1,6 +1,6 @@
 /** Simulated containment. */
-import { hasPermit } from '../../../protocol/running.ts'
-import type { ContainmentLevel } from '../../../protocol/process.ts'
+import type { ContainmentLevel } from '../../../consensus/protocol/process.ts'
+import { hasPermit } from '../../../consensus/protocol/running.ts'
 import { noteKillDone } from '../observer/kills.ts'
 import { isLive } from '../world/copies.ts'
 import { closeMesh } from '../world/mesh.ts'

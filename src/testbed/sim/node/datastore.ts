@@ -1,9 +1,9 @@
 /** Runs the shipped datastore runtime beside each simulated instance. Only its adapters and the transport of its statements are simulated. */
-import { type Action, type Instance, NotRunning } from '../../../datastore/instance.ts'
-import { type Datastore, type DatastoreOptions, runDatastore } from '../../../datastore/runtime/run-datastore.ts'
-import { mayVote } from '../../../datastore/runtime/voting.ts'
-import type { KeptDatastore } from '../../../datastore/takeover.ts'
-import type { State } from '../../../protocol/state.ts'
+import type { State } from '../../../consensus/protocol/state.ts'
+import { type Action, type Instance, NotRunning } from '../../../domain/datastore/instance.ts'
+import { type Datastore, type DatastoreOptions, runDatastore } from '../../../domain/datastore/runtime/run-datastore.ts'
+import { mayVote } from '../../../domain/datastore/runtime/voting.ts'
+import type { KeptDatastore } from '../../../domain/datastore/takeover.ts'
 import { giveUpLittle, noteAcknowledged } from '../observer/datastore.ts'
 import { rollBack } from '../world/api.ts'
 import { otherInstance, perform, readingOf, type SimDatastore, type SimInstance } from '../world/datastore.ts'
@@ -13,7 +13,7 @@ import { type AgentProcess, ignore, processOf, simulatedLog, simulatedStore } fr
 import { isDeaf, localMs, whenAwake } from './process.ts'
 
 /** Larger than any process's sequence count, so sequences never repeat across restarts. */
-const LONGEST_LIFE = 1e6
+const MAX_LIFE = 1e6
 const READ_MS = [1, 10] as const
 const CONNECT_MS = [5, 200] as const
 const END_RELEASE_RETRY_MS = 1_000
@@ -51,7 +51,7 @@ export function startDatastoreAgent(world: World, node: SimNode, state: State): 
     nowMs: agent.nowMs,
     state: () => state,
     send: (_, statement) => sendStatement(agent, peer, statement),
-    firstSequence: life * LONGEST_LIFE,
+    firstSequence: life * MAX_LIFE,
     log: simulatedLog(agent),
     metrics: metrics as unknown as DatastoreOptions['metrics'],
   })

@@ -1,13 +1,13 @@
 /** Delivers messages between agents and to the witness over the simulated network. */
-import type { Message, WitnessRequest } from '../../../protocol/messages.ts'
+import type { Message, WitnessRequest } from '../../../consensus/protocol/messages.ts'
+import { isBareSign } from '../../../consensus/protocol/slow-saves.ts'
 import { noteRegister } from '../observer/epochs.ts'
 import { knowsAddress } from '../world/addresses.ts'
 import { answerRequest } from '../world/witness.ts'
 import type { SimNode, World } from '../world/world.ts'
+import { inVersionOf } from './array-guard.ts'
 import { isDeaf } from './process.ts'
 import { believedTwin, feedTwin, isTaken } from './twin.ts'
-import { isBareSign } from '../../../protocol/slow-saves.ts'
-import { inVersionOf } from './array-guard.ts'
 
 const SETUP_DELAY_MS = 1
 
@@ -19,7 +19,7 @@ export function deliver(world: World, from: SimNode, to: string, given: Message)
   const isStatement = message.kind === 'heartbeat' || message.kind === 'consent'
   if (isStatement) from.sentCount += 1
   const order = from.sentCount
-  // A packet is valid for only one process of the receiver (docs/wire-format.md, "Replay").
+  // A packet is valid for only one process of the receiver (docs/develop/wire-format.md, "Replay").
   const receiverLife = receiver.life
   if (receiver === from) {
     const { life } = from

@@ -1,7 +1,7 @@
 /** What drbdsetup shows on a simulated node. */
-import type { KnownDrbd, DrbdSnapshot } from '../../../storage/drbd/drbdsetup.ts'
-import type { Connection, PeerVolume, Resource } from '../../../storage/drbd/model.ts'
-import type { ShownResource } from '../../../storage/drbd/show.ts'
+import type { KnownDrbd, DrbdSnapshot } from '../../../domain/drbd/drbdsetup.ts'
+import type { Connection, PeerVolume, Resource } from '../../../domain/drbd/model.ts'
+import type { ShownResource } from '../../../domain/drbd/show.ts'
 import { hasQuorum, linkedPeer, type Mesh, type MeshEnd, type MeshSide, meshSideOn } from '../world/mesh.ts'
 import { resourceName } from '../world/volumes.ts'
 import type { SimNode, World } from '../world/world.ts'

@@ -1,5 +1,5 @@
 /** Executes the effects of a step. */
-import type { Effect } from '../../../protocol/state.ts'
+import type { Effect } from '../../../consensus/protocol/state.ts'
 import { noteRemembered } from '../observer/epochs.ts'
 import { checkPause } from '../observer/outage.ts'
 import { isAllBound } from '../world/copies.ts'

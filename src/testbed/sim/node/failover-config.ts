@@ -1,5 +1,5 @@
-/** The simulator's failover settings. A test keeps them equal to the defaults in src/config. */
-import type { FailoverConfig } from '../../../failover/plan/config.ts'
+/** The simulator's failover settings. A test keeps them equal to the defaults in src/domain/config. */
+import type { FailoverConfig } from '../../../domain/failover/plan/config.ts'
 import type { World } from '../world/world.ts'
 
 export const shippedFailover = {

@@ -1,5 +1,5 @@
 /** Simulated datastore instances: clients write, the standby follows, and operators follow the agents' advice. */
-import { memberOf } from '../../../protocol/membership.ts'
+import { memberOf } from '../../../consensus/protocol/membership.ts'
 import { giveUpWrites, noteAcknowledged } from '../observer/datastore.ts'
 import { append, isWaiting, makeAnew, otherInstance, type SimDatastore, type SimInstance } from '../world/datastore.ts'
 import { isFollowed, isInstanceUp } from '../world/links.ts'

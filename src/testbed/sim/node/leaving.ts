@@ -1,7 +1,6 @@
 /** Runs the shipped exit of an agent, with or without its host. */
-import { type ExitContext, exitInOrder, SHUTDOWN_TIMEOUTS } from '../../../agent/lifecycle/exit.ts'
-import { awaitWithdrawal } from '../../../agent/lifecycle/watchdog.ts'
-import { defaultTimings } from '../../../protocol/timings.ts'
+import { awaitWithdrawal, type ExitContext, exitInOrder, SHUTDOWN_TIMEOUTS } from '../../../app/agent/lifecycle.ts'
+import { defaultTimings } from '../../../consensus/protocol/timings.ts'
 import { dirtyMountsOn } from '../world/array.ts'
 import { isLive } from '../world/copies.ts'
 import type { SimNode, World } from '../world/world.ts'

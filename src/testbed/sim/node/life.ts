@@ -1,8 +1,8 @@
 /** Starts and crashes of a simulated agent, resets of its node, and the loss of its disk. */
-import { bootId } from '../../../protocol/ids.ts'
-import { memberOf } from '../../../protocol/membership.ts'
-import { hasPermit } from '../../../protocol/running.ts'
-import { start } from '../../../protocol/state.ts'
+import { bootId } from '../../../consensus/protocol/ids.ts'
+import { memberOf } from '../../../consensus/protocol/membership.ts'
+import { hasPermit } from '../../../consensus/protocol/running.ts'
+import { start } from '../../../consensus/protocol/state.ts'
 import { noteRemembered } from '../observer/epochs.ts'
 import { checkReset } from '../observer/outage.ts'
 import { addressesOf } from '../world/addresses.ts'

@@ -1,16 +1,16 @@
 /** LINSTOR and the storage administrator: they bring volumes up, adjust them, and repair what no agent may decide. */
-import { formatOf } from '../../../protocol/formats.ts'
-import { FORMAT_WITH_DISK_FLAGS } from '../../../storage/drbd/replicas/own-replicas.ts'
-import { outOfStep, resourceName } from '../world/volumes.ts'
+import { formatOf } from '../../../consensus/protocol/formats.ts'
+import { FORMAT_WITH_DISK_FLAGS } from '../../../domain/drbd/replicas/own-replicas.ts'
 import { allow } from '../observer/exceptions.ts'
 import { violate } from '../observer/violations.ts'
 import { isFencedInTruth } from '../observer/writers.ts'
+import { reachesApi } from '../world/links.ts'
 import { adjustMesh, copyAnew, replaceEvicted } from '../world/mesh-changes.ts'
 import { type MeshEvents, turnMesh } from '../world/mesh-kernel.ts'
 import { endTo, feedOf, linkedPeers, type Mesh, type MeshSide } from '../world/mesh.ts'
-import { contains } from '../world/writes.ts'
-import { reachesApi } from '../world/links.ts'
+import { outOfStep, resourceName } from '../world/volumes.ts'
 import type { World } from '../world/world.ts'
+import { contains } from '../world/writes.ts'
 
 /** How often DRBD lost this race in recordings. */
 const RACE_SHARE = 1 / 12

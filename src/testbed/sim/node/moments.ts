@@ -1,5 +1,5 @@
 /** Maps effects to the moments at which the adversary can strike. */
-import type { Effect } from '../../../protocol/state.ts'
+import type { Effect } from '../../../consensus/protocol/state.ts'
 import type { SimNode, World } from '../world/world.ts'
 
 export function announce(world: World, node: SimNode, effect: Effect): void {

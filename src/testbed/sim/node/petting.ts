@@ -1,6 +1,6 @@
 /** Pets the watchdog by the shipped rules, while an adversary starves the process. */
-import { mayOpenWatchdog, mayPetNow, mayStateWatchdog, type WatchdogContext } from '../../../agent/lifecycle/watchdog.ts'
-import { mayRunUntilMs } from '../../../protocol/running.ts'
+import { mayOpenWatchdog, mayPetNow, mayStateWatchdog, type WatchdogContext } from '../../../app/agent/lifecycle.ts'
+import { mayRunUntilMs } from '../../../consensus/protocol/running.ts'
 import type { SimNode, World } from '../world/world.ts'
 import { datastoreOn } from './datastore.ts'
 import { localMs, stopToBrink, whenAwake } from './process.ts'

@@ -1,19 +1,19 @@
 /** The timers of a virtual agent: its ticks, and its pets of the watchdog. */
-import { isMovable, memberOf } from '../../../protocol/membership.ts'
-import { hasPermit, mayRunUntilMs } from '../../../protocol/running.ts'
+import { isMovable, memberOf } from '../../../consensus/protocol/membership.ts'
+import { hasPermit, mayRunUntilMs } from '../../../consensus/protocol/running.ts'
+import { stalledBy } from '../../../domain/drbd/replicas/brake.ts'
 import { checkProofs } from '../observer/invariants.ts'
 import { lookUpAddresses } from '../world/addresses.ts'
 import { reachesApi } from '../world/links.ts'
 import type { SimNode, World } from '../world/world.ts'
+import { readAbsentPeers } from './absence.ts'
 import { containNode } from './containment.ts'
 import { datastoreOn, mayVoteOn } from './datastore.ts'
 import { executeFences } from './failover.ts'
 import { pet, petEveryMs } from './petting.ts'
 import { localMs, whenAwake } from './process.ts'
-import { letReturn } from './returning.ts'
 import { storageFacts } from './replicas.ts'
-import { readAbsentPeers } from './absence.ts'
-import { stalledBy } from '../../../storage/drbd/replicas/brake.ts'
+import { letReturn } from './returning.ts'
 
 const STORAGE_READ_MS = 500
 /** The share by which the time between two firings of a timer varies. */
@@ -109,7 +109,7 @@ function tickOf(world: World, node: SimNode): () => void {
   }
 }
 
-/** As the shipped agent (src/agent/state/own-room.ts). */
+/** As the shipped agent (src/app/agent/state/membership-source.ts). */
 function followLabel(world: World, node: SimNode): void {
   const { self, durable } = node.state ?? {}
   if (self === undefined || self.room === node.room || !durable?.membership || !reachesApi(world, node)) return

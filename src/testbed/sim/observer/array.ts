@@ -1,8 +1,8 @@
 /** P1 and P4 on the array, judged by what reaches it, and what must hold there after the repair. */
-import { formatOf } from '../../../protocol/formats.ts'
-import { memberOf } from '../../../protocol/membership.ts'
-import { nodeProof } from '../../../protocol/proof.ts'
-import { GRACE_FORMAT } from '../../../protocol/self-reset.ts'
+import { formatOf } from '../../../consensus/protocol/formats.ts'
+import { memberOf } from '../../../consensus/protocol/membership.ts'
+import { nodeProof } from '../../../consensus/protocol/proof.ts'
+import { GRACE_FORMAT } from '../../../consensus/protocol/self-reset.ts'
 import { type ArrayMount, dirtyMountsOn, type SimArray } from '../world/array.ts'
 import { readClock } from '../world/clock.ts'
 import type { SimNode, World } from '../world/world.ts'

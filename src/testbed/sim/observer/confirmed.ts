@@ -1,5 +1,5 @@
 /** Whether the agents had every chance to confirm that a replica is the newest (docs/protocol/freeze-mode.md). */
-import { memberOf } from '../../../protocol/membership.ts'
+import { memberOf } from '../../../consensus/protocol/membership.ts'
 import { endTo, linkedPeer, type Mesh, type MeshEnd, type MeshSide } from '../world/mesh.ts'
 import type { Confirmation } from '../world/observations.ts'
 import { hasNewestOn } from '../world/volumes.ts'

@@ -1,4 +1,5 @@
 /** Checks that epochs are chosen by majorities, in sequence, and once per number. */
+import { isDecidedBy, isForced, isSuccessor } from '../../../consensus/protocol/forced.ts'
 import {
   digestOf,
   consentedNodes,
@@ -9,17 +10,16 @@ import {
   nodeVoter,
   votesOf,
   witnessVoter,
-} from '../../../protocol/membership.ts'
-import type { Accepted, Ballot, Register } from '../../../protocol/messages.ts'
+} from '../../../consensus/protocol/membership.ts'
+import type { Accepted, Ballot, Register } from '../../../consensus/protocol/messages.ts'
 import { otherInstance } from '../world/datastore.ts'
 import { giveUp } from '../world/volumes.ts'
 import type { SimNode, World } from '../world/world.ts'
 import { giveUpWrites } from './datastore.ts'
-import { checkRegister, checkUnfenced } from './invariants.ts'
 import { allow } from './exceptions.ts'
+import { checkRegister, checkUnfenced } from './invariants.ts'
 import { judgeFence } from './outage.ts'
 import { violate } from './violations.ts'
-import { isDecidedBy, isForced, isSuccessor } from '../../../protocol/forced.ts'
 
 export function noteLearned(world: World, node: SimNode, membership: Membership): void {
   const { chosen, chosenAtMs } = world.observer

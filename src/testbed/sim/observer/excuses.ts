@@ -1,9 +1,9 @@
 /** The limits under which a VM may stall. Each applies only if it is true of the world, and if the agents tell the operator so. */
-import { hasExited, isAgentless, isRestarting } from '../../../protocol/agentless.ts'
-import { isBeyondBrake } from '../../../protocol/brake.ts'
-import { isWaitingForRooms } from '../../../protocol/cold-start.ts'
-import { lacksVotes, waitingFences } from '../../../protocol/fence-proposal.ts'
-import type { NodeId } from '../../../protocol/ids.ts'
+import { hasExited, isAgentless, isRestarting } from '../../../consensus/protocol/agentless.ts'
+import { isBeyondBrake } from '../../../consensus/protocol/brake.ts'
+import { isWaitingForRooms } from '../../../consensus/protocol/cold-start.ts'
+import { lacksVotes, waitingFences } from '../../../consensus/protocol/fence-proposal.ts'
+import type { NodeId } from '../../../consensus/protocol/ids.ts'
 import {
   isMajority,
   isSameVotes,
@@ -14,11 +14,11 @@ import {
   votesBeforeOf,
   votesOf,
   weightsOf,
-} from '../../../protocol/membership.ts'
-import { nodeProof } from '../../../protocol/proof.ts'
-import { hasMajority, hasPermit, isInQuarantine } from '../../../protocol/running.ts'
-import type { State } from '../../../protocol/state.ts'
-import { isWitnessUntaught } from '../../../protocol/witness-view.ts'
+} from '../../../consensus/protocol/membership.ts'
+import { nodeProof } from '../../../consensus/protocol/proof.ts'
+import { hasMajority, hasPermit, isInQuarantine } from '../../../consensus/protocol/running.ts'
+import type { State } from '../../../consensus/protocol/state.ts'
+import { isWitnessUntaught } from '../../../consensus/protocol/witness-view.ts'
 import { waitsForOperator } from '../world/agent-storage.ts'
 import { readClock } from '../world/clock.ts'
 import { placementSeenBy, storagePasses } from '../world/links.ts'

@@ -1,5 +1,5 @@
 /** P3 for an orderly exit: in a healthy cluster, a node whose agent has just exited is not fenced. */
-import { consentedNodes, memberOf } from '../../../protocol/membership.ts'
+import { consentedNodes, memberOf } from '../../../consensus/protocol/membership.ts'
 import type { SimNode, World } from '../world/world.ts'
 import { violate } from './violations.ts'
 

@@ -1,5 +1,5 @@
 /** Which nodes are in contact, by the true state of nodes and links. */
-import { memberOf, type Membership, nodeVoter, witnessVoter } from '../../../protocol/membership.ts'
+import { memberOf, type Membership, nodeVoter, witnessVoter } from '../../../consensus/protocol/membership.ts'
 import type { SimNode, World } from '../world/world.ts'
 import { isRegisterRemembered } from './lost.ts'
 

@@ -1,7 +1,7 @@
 /** What the agents had the chance to learn, by the true past of nodes and links. The observer asks this instead of believing an agent that waits. */
-import { formatOf } from '../../../protocol/formats.ts'
-import { isMajority, memberOf, nodeVoter, votesOf } from '../../../protocol/membership.ts'
-import { hasPermit } from '../../../protocol/running.ts'
+import { formatOf } from '../../../consensus/protocol/formats.ts'
+import { isMajority, memberOf, nodeVoter, votesOf } from '../../../consensus/protocol/membership.ts'
+import { hasPermit } from '../../../consensus/protocol/running.ts'
 import { longGraceOf } from '../world/array.ts'
 import { readClock } from '../world/clock.ts'
 import { isLive } from '../world/copies.ts'

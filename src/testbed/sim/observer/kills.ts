@@ -1,6 +1,6 @@
 /** Checks that workloads are killed only under a fence (docs/protocol/execution.md). */
-import { hasConsented, wantsFence } from '../../../protocol/consent.ts'
-import { memberOf } from '../../../protocol/membership.ts'
+import { hasConsented, wantsFence } from '../../../consensus/protocol/consent.ts'
+import { memberOf } from '../../../consensus/protocol/membership.ts'
 import type { Copy, ResetCause, SimNode, World } from '../world/world.ts'
 import { violate } from './violations.ts'
 import { checkNoWriterLeft } from './writers.ts'

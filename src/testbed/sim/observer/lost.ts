@@ -1,6 +1,6 @@
-/** Detects state that dead disks or a restored witness have lost for good (docs/simulation.md, "Liveness"). */
-import { compareBallots } from '../../../protocol/acceptor.ts'
-import { isHalfOfNodes } from '../../../protocol/witness-view.ts'
+/** Detects state that dead disks or a restored witness have lost for good (docs/develop/simulation.md, "Liveness"). */
+import { compareBallots } from '../../../consensus/protocol/acceptor.ts'
+import { isDecidedBy, isSuccessor } from '../../../consensus/protocol/forced.ts'
 import {
   isMajority,
   type Member,
@@ -10,10 +10,10 @@ import {
   votesBeforeOf,
   votesOf,
   witnessVoter,
-} from '../../../protocol/membership.ts'
-import type { Durable } from '../../../protocol/state.ts'
+} from '../../../consensus/protocol/membership.ts'
+import type { Durable } from '../../../consensus/protocol/state.ts'
+import { isHalfOfNodes } from '../../../consensus/protocol/witness-view.ts'
 import type { SimNode, World } from '../world/world.ts'
-import { isDecidedBy, isSuccessor } from '../../../protocol/forced.ts'
 
 export const durableOf = ({ state, disk }: SimNode): Durable | undefined => state?.durable ?? disk.synced
 

@@ -1,5 +1,6 @@
 /** P3, no self-made outage: nothing happens to a healthy node that is in contact with more than half of the votes. */
-import type { NodeId } from '../../../protocol/ids.ts'
+import { isDecidedBy } from '../../../consensus/protocol/forced.ts'
+import type { NodeId } from '../../../consensus/protocol/ids.ts'
 import {
   confirmationIn,
   isMajority,
@@ -11,19 +12,18 @@ import {
   votesBeforeOf,
   votesOf,
   witnessVoter,
-} from '../../../protocol/membership.ts'
+} from '../../../consensus/protocol/membership.ts'
+import type { Timings } from '../../../consensus/protocol/timings.ts'
+import { knowsAddress } from '../world/addresses.ts'
 import { readClock } from '../world/clock.ts'
 import type { ResetCause, SimNode, World } from '../world/world.ts'
-import { groupAround } from './group.ts'
-import { checkKilledByReset } from './kills.ts'
-import { violate } from './violations.ts'
-import { isDecidedBy } from '../../../protocol/forced.ts'
-import type { Timings } from '../../../protocol/timings.ts'
 import { resetForVolumes } from './array.ts'
 import { allow, type Exception } from './exceptions.ts'
+import { groupAround } from './group.ts'
 import { historyOf } from './history.ts'
+import { checkKilledByReset } from './kills.ts'
+import { violate } from './violations.ts'
 import { isFencedInTruth } from './writers.ts'
-import { knowsAddress } from '../world/addresses.ts'
 
 /** The time in which agents that are in contact again hear each other, ask the witness, and state the result. */
 const reactionMs = ({ options: { timings } }: World): number => 3 * timings.heartbeatMs + timings.witnessReadMs

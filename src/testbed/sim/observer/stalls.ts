@@ -1,7 +1,7 @@
 /** P7, no stall: a VM runs if a healthy majority has a good replica of it. That covers paused, frozen, blocked and never restarted VMs. */
-import { fencedNodes, isMajority, memberOf, type Membership, votesOf } from '../../../protocol/membership.ts'
-import { hasPermit } from '../../../protocol/running.ts'
-import { graceLastsMs, silentAfterMs } from '../../../protocol/timings.ts'
+import { fencedNodes, isMajority, memberOf, type Membership, votesOf } from '../../../consensus/protocol/membership.ts'
+import { hasPermit } from '../../../consensus/protocol/running.ts'
+import { graceLastsMs, silentAfterMs } from '../../../consensus/protocol/timings.ts'
 import { longGraceOf } from '../world/array.ts'
 import { isLive, isWriting, liveCopy } from '../world/copies.ts'
 import { isAwake, reachesApi } from '../world/links.ts'

@@ -1,9 +1,9 @@
 /** Converts a scenario file to a schedule and its checkpoints. */
-import { defaultTimings } from '../../../protocol/timings.ts'
+import { defaultTimings } from '../../../consensus/protocol/timings.ts'
 import { nodesOf, readScenario, type ScenarioFile, scenarioNames } from '../../scenario/file.ts'
 import { type Fault, ORDINARY_WATCHDOG_MS, type Schedule, shippedBrakes, shippedRejoin } from '../schedule/schedule.ts'
-import { type Checkpoint, checkpointsOf } from './expectation.ts'
 import { linstorDefault } from '../schedule/storage-worlds.ts'
+import { type Checkpoint, checkpointsOf } from './expectation.ts'
 
 export interface Scenario {
   readonly name: string

@@ -1,12 +1,13 @@
 /** Makes a schedule from a seed: its world, its faults, and the adversary's strikes. The same seed gives the same schedule. */
-import { defaultTimings } from '../../../protocol/timings.ts'
-import { faultOf } from './draw-fault.ts'
-import { addEpisodes, strikeOf } from './episodes.ts'
+import { defaultTimings } from '../../../consensus/protocol/timings.ts'
+import { absencesOf } from './absences.ts'
+import { withArray } from './array-worlds.ts'
 import { datastoreOf, withDatastore } from './datastore-worlds.ts'
-import { isRecommended, LAST_WITHOUT, linstorWorldOf, storageFaultsOf, storageWorldOf } from './storage-worlds.ts'
-import { addOrdinaryTrouble } from './year.ts'
-import { type Random, randomFrom } from './random.ts'
+import { faultOf } from './draw-fault.ts'
+import { withEnding } from './endings.ts'
+import { addEpisodes, strikeOf } from './episodes.ts'
 import { mayChangeMembers, memberChangesOf, updatesOf, versionOf, withCopy } from './members.ts'
+import { type Random, randomFrom } from './random.ts'
 import { rollOutsOf } from './roll-outs.ts'
 import {
   hostileTimings,
@@ -21,9 +22,8 @@ import {
   type Strike,
   type WorldOptions,
 } from './schedule.ts'
-import { absencesOf } from './absences.ts'
-import { withEnding } from './endings.ts'
-import { withArray } from './array-worlds.ts'
+import { isRecommended, LAST_WITHOUT, linstorWorldOf, storageFaultsOf, storageWorldOf } from './storage-worlds.ts'
+import { addOrdinaryTrouble } from './year.ts'
 
 type Drawn = Exclude<Profile, 'array' | 'steady' | 'linstor'>
 

@@ -1,5 +1,5 @@
 /** Rollouts of new timings and addresses during faults. */
-import type { Timings } from '../../../protocol/timings.ts'
+import type { Timings } from '../../../consensus/protocol/timings.ts'
 import { randomFrom } from './random.ts'
 import type { Planned } from './schedule.ts'
 

@@ -1,8 +1,8 @@
 /** A schedule: the world's shape and the faults that happen in it, as plain data, so that it can be replayed, shrunk and read. */
-import type { Message, WitnessRequest } from '../../../protocol/messages.ts'
-import type { ReturnPolicy } from '../../../protocol/rejoin.ts'
-import type { Brakes } from '../../../protocol/state.ts'
-import { defaultTimings, type Timings } from '../../../protocol/timings.ts'
+import type { Message, WitnessRequest } from '../../../consensus/protocol/messages.ts'
+import type { ReturnPolicy } from '../../../consensus/protocol/rejoin.ts'
+import type { Brakes } from '../../../consensus/protocol/state.ts'
+import { defaultTimings, type Timings } from '../../../consensus/protocol/timings.ts'
 
 /** `array`: hostile schedules with a storage array and faulty hosts. `steady`: the hostile schedules, but members, versions and the two replicas of each volume stay as they are. `linstor`: hostile, always on LINSTOR's default layout. */
 export type Profile = 'array' | 'ordinary' | 'hostile' | 'steady' | 'linstor'
@@ -290,7 +290,7 @@ export const HOSTILE_WATCHDOG_MS = 1_200
 
 export const ORDINARY_WATCHDOG_MS = 5_000
 
-/** A test keeps these equal to the defaults in src/config. */
+/** A test keeps these equal to the defaults in src/domain/config. */
 export const shippedBrakes: Brakes = { isDryRun: false, maxFencedShareOfRoom: 0.5 }
 
 /** As `shippedBrakes`. */

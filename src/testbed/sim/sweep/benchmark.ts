@@ -1,6 +1,6 @@
 /** How many times faster than real time the simulator is: 3+3 nodes with a witness, one core. */
-import { generate } from '../schedule/generate.ts'
 import { runSchedule } from '../run/run.ts'
+import { generate } from '../schedule/generate.ts'
 import type { Profile, Schedule } from '../schedule/schedule.ts'
 
 const SCHEDULES = 40

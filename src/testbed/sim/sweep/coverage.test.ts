@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { addCoverage, countBlocks, coverageOf, describeCoverage } from './coverage.ts'
 
 const TEXT = 'const f = (x) => {\n  if (x) {\n    return 1\n  }\n  return 2\n}\n'
-const FILE = 'src/protocol/step.ts'
+const FILE = 'src/consensus/protocol/step.ts'
 const range = (startOffset: number, endOffset: number, count: number) => ({ startOffset, endOffset, count })
 const script = (...ranges: ReturnType<typeof range>[]) => ({
   url: `file:///somewhere/${FILE}`,
@@ -41,8 +41,8 @@ describe('coverage of the protocol', () => {
     const coverage = coverageOf([script(range(28, 46, 0))])
     expect(describeCoverage(coverage, () => TEXT)).toEqual([
       'coverage of protocol branches: 1 of 2 (50.0 %)',
-      '  src/protocol/step.ts: 1 of 2',
-      '    src/protocol/step.ts:3-4  return 1',
+      '  src/consensus/protocol/step.ts: 1 of 2',
+      '    src/consensus/protocol/step.ts:3-4  return 1',
     ])
   })
 })

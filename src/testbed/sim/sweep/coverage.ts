@@ -11,7 +11,7 @@ export interface FileCoverage {
   readonly uncovered: readonly string[]
 }
 
-/** By file, as `src/protocol/step.ts`. */
+/** By file, as `src/consensus/protocol/step.ts`. */
 export type Coverage = Readonly<Record<string, FileCoverage>>
 
 /** What `Profiler.takePreciseCoverage` gives, as far as it is used here. */
@@ -23,7 +23,7 @@ export interface ScriptCoverage {
   }[]
 }
 
-const WATCHED = /\/(src\/protocol\/[a-z-]+\.ts)$/
+const WATCHED = /\/(src\/consensus\/protocol\/[a-z-]+\.ts)$/
 
 /** The blocks of the protocol's files; a module's own body is no block. */
 export function coverageOf(scripts: readonly ScriptCoverage[]): Coverage {

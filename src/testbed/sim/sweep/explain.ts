@@ -1,6 +1,6 @@
 /** What a failed seed prints: the property, how to replay it, and a schedule shrunk to the faults that it needs, as a timeline. */
-import { generate } from '../schedule/generate.ts'
 import { runSchedule } from '../run/run.ts'
+import { generate } from '../schedule/generate.ts'
 import type { Fault, Profile, Schedule } from '../schedule/schedule.ts'
 import { shrink } from './shrink.ts'
 import type { Failure } from './sweep.ts'

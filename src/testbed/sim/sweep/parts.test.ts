@@ -12,7 +12,7 @@ const swept = (firstSeed: number, seeds: number, failures: Sweep['failures'] = [
   failures,
   counts: { failovers: 2 * seeds, 'epochs fence': seeds, strikes: 3 * seeds, 'fault cut': 5 * seeds, 'fault repair': seeds },
 })
-const coverage = { 'src/protocol/step.ts': { covered: ['1-9'], uncovered: ['3-4'] } }
+const coverage = { 'src/consensus/protocol/step.ts': { covered: ['1-9'], uncovered: ['3-4'] } }
 const first = addToPart(startPart('aaaa', 'hostile', 1000), swept(1000, 200), coverage)
 
 describe('a sweep in parts', () => {
@@ -53,7 +53,7 @@ describe('a sweep in parts', () => {
     ])
     expect(report([])).toEqual(['no part has run'])
     expect(summarise(second).join('\n')).toContain('1 failed\nfailed: P1 single writer in 1 (1203)\n')
-    expect(summarise(first).join('\n')).toContain('branches of src/protocol: 1 of 2 (50.0 %), counted in 200 of them')
+    expect(summarise(first).join('\n')).toContain('branches of src/consensus/protocol: 1 of 2 (50.0 %), counted in 200 of them')
   })
 
   it('says of how many schedules the branches were counted when not of all', () => {

@@ -1,7 +1,7 @@
-/** The file of a resumable sweep: its parts, each with the commit that it ran on, and the table that docs/simulation.md has of them. */
+/** The file of a resumable sweep: its parts, each with the commit that it ran on, and the table that docs/develop/simulation.md has of them. */
 import * as z from 'zod/mini'
-import { addCoverage, type Coverage, countBlocks, percent } from './coverage.ts'
 import type { Profile } from '../schedule/schedule.ts'
+import { addCoverage, type Coverage, countBlocks, percent } from './coverage.ts'
 import { addSweeps, type Sweep } from './sweep.ts'
 
 export interface Part {
@@ -113,7 +113,7 @@ export function summarise({ commit, total, measuredSeeds, coverage }: Part): rea
     ...countedAs(total, 'trouble: ', 'schedules with trouble of an ordinary year'),
     ...exceptionsOf(total),
     ...(measuredSeeds > 0
-      ? [`branches of src/protocol: ${covered} of ${blocks} (${percent(covered, blocks)}), counted in ${measuredSeeds} of them`]
+      ? [`branches of src/consensus/protocol: ${covered} of ${blocks} (${percent(covered, blocks)}), counted in ${measuredSeeds} of them`]
       : []),
     `${(total.virtualMs / 3_600_000).toFixed(1)} h of virtual time`,
   ]

@@ -1,7 +1,7 @@
 /** Runs a range of seeds on several cores: chunks are handed out in order to threads, and their results added up in the order of the seeds. */
 import { Worker } from 'node:worker_threads'
-import type { Coverage } from './coverage.ts'
 import type { Profile } from '../schedule/schedule.ts'
+import type { Coverage } from './coverage.ts'
 import type { Sweep } from './sweep.ts'
 
 export interface WorkerSetup {

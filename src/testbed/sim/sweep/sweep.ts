@@ -1,6 +1,6 @@
 /** Runs many seeds and adds up what happened in them. */
-import { generate } from '../schedule/generate.ts'
 import { runSchedule } from '../run/run.ts'
+import { generate } from '../schedule/generate.ts'
 import type { Profile } from '../schedule/schedule.ts'
 
 export interface Failure {

@@ -1,5 +1,5 @@
 /** Node addresses, and which peers know them. Packets to an old address are lost. */
-import { type Address, memberOf } from '../../../protocol/membership.ts'
+import { type Address, memberOf } from '../../../consensus/protocol/membership.ts'
 import { reachesApi } from './links.ts'
 import type { SimNode, World } from './world.ts'
 

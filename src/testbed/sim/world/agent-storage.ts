@@ -1,8 +1,8 @@
 /** The shipped DRBD runtime of one simulated agent process. */
-import type { Boot, KeptReplicas } from '../../../storage/drbd/replicas/kept-replicas.ts'
-import type { Storage } from '../../../storage/drbd/runtime/storage.ts'
-import type { NodeId } from '../../../protocol/ids.ts'
-import { skippedBy } from '../../../storage/drbd/skipped.ts'
+import type { NodeId } from '../../../consensus/protocol/ids.ts'
+import type { Boot, KeptReplicas } from '../../../domain/drbd/replicas/stored-replicas.ts'
+import type { Storage } from '../../../domain/drbd/runtime/storage.ts'
+import { skippedBy } from '../../../domain/drbd/skipped.ts'
 import { resourceName } from './volumes.ts'
 
 export interface AgentStorage {

@@ -26,7 +26,7 @@ export function writeToApi(world: World, node: SimNode, write: ApiWrite): void {
   })
 }
 
-/** Restores taints and Fences from a backup or an outdated instance. Placements stay (docs/simulation.md). */
+/** Restores taints and Fences from a backup or an outdated instance. Placements stay (docs/develop/simulation.md). */
 export function rollBack(world: World, { taints, fences }: Pick<ApiState, 'taints' | 'fences'>): void {
   const { api } = world
   api.taints.clear()

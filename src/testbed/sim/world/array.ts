@@ -1,6 +1,6 @@
-/** A storage array that every node can attach, and the leader election on the same hosts (docs/simulation.md). */
-import { LONG_GRACE_MS } from '../../../protocol/self-reset.ts'
-import { defaultTimings } from '../../../protocol/timings.ts'
+/** A storage array that every node can attach, and the leader election on the same hosts (docs/develop/simulation.md). */
+import { LONG_GRACE_MS } from '../../../consensus/protocol/self-reset.ts'
+import { defaultTimings } from '../../../consensus/protocol/timings.ts'
 import { type Random, randomFrom } from '../schedule/random.ts'
 import type { WorldOptions } from '../schedule/schedule.ts'
 

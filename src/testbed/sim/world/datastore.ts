@@ -1,9 +1,9 @@
 /** The simulated datastore: a write log on each of two nodes, one replicated to the other (docs/protocol/datastore.md). */
-import type { Action, InstanceReading } from '../../../datastore/instance.ts'
-import type { Datastore } from '../../../datastore/runtime/run-datastore.ts'
-import type { KeptDatastore } from '../../../datastore/takeover.ts'
-import type { FenceStatus } from '../../../failover/fence/fence.ts'
-import type { Incarnation } from '../../../protocol/ids.ts'
+import type { Incarnation } from '../../../consensus/protocol/ids.ts'
+import type { Action, InstanceReading } from '../../../domain/datastore/instance.ts'
+import type { Datastore } from '../../../domain/datastore/runtime/run-datastore.ts'
+import type { KeptDatastore } from '../../../domain/datastore/takeover.ts'
+import type { FenceStatus } from '../../../domain/failover/fence/fence.ts'
 import type { DatastoreWorld } from '../schedule/schedule.ts'
 
 /** The objects that an API server on an outdated instance shows. */

@@ -1,5 +1,5 @@
 /** A simulated state directory. It can fill up, slow down or die, and a power loss drops writes in flight. */
-import type { Durable } from '../../../protocol/state.ts'
+import type { Durable } from '../../../consensus/protocol/state.ts'
 import type { Random } from '../schedule/random.ts'
 import type { Timeline } from './timeline.ts'
 
@@ -32,7 +32,7 @@ export function saveTakesMs({ how, saveMs }: SimDisk, random: Random): number {
   return saveMs === undefined ? random.between(20, 900) : random.between(0.8 * saveMs, saveMs)
 }
 
-/** One at a time, as the shipped store writes (src/disk/durable-store.ts). */
+/** One at a time, as the shipped store writes (src/lib/disk/durable-store.ts). */
 export function writeDisk(disk: SimDisk, write: Write, timeline: Timeline, random: Random): void {
   if (disk.inFlight !== undefined) {
     disk.waiting = write

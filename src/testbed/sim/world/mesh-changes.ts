@@ -1,5 +1,6 @@
 /** External changes to a DRBD volume: commands, reboots, disk failures and LINSTOR. */
-import type { DrbdCommand } from '../../../storage/drbd/commands.ts'
+import type { DrbdCommand } from '../../../domain/drbd/commands.ts'
+import { loseEnd } from './mesh-kernel.ts'
 import {
   closeMesh,
   endTo,
@@ -14,7 +15,6 @@ import {
   newMeshSide,
   openMesh,
 } from './mesh.ts'
-import { loseEnd } from './mesh-kernel.ts'
 import { contains, type Write } from './writes.ts'
 
 const FULL_RESYNC_MS = 2_000

@@ -1,5 +1,5 @@
 /** What the observer has seen so far: the true state of the world, never the agents' opinions. */
-import type { Membership } from '../../../protocol/membership.ts'
+import type { Membership } from '../../../consensus/protocol/membership.ts'
 import type { MeshEnd } from './mesh.ts'
 
 export type Property =

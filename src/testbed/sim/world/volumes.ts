@@ -1,4 +1,4 @@
-/** Questions that VMs, the scheduler and the observer ask about a replicated volume (docs/simulation.md). */
+/** Questions that VMs, the scheduler and the observer ask about a replicated volume (docs/develop/simulation.md). */
 import { endTo, feedOf, linkedPeer, linkedPeers, type Mesh, mayOpenMesh, meshSideOn } from './mesh.ts'
 import { contains, type Write } from './writes.ts'
 

@@ -1,9 +1,8 @@
 /** The witness of the virtual world: one linearizable register, which may be down, slow, or restored from an old backup. */
-import { SPOKEN } from '../../../protocol/formats.ts'
-import type { NodeId } from '../../../protocol/ids.ts'
-import { digestOf, memberOf, type Membership } from '../../../protocol/membership.ts'
-import type { Register, WitnessAnswer, WitnessMemory, WitnessRequest } from '../../../protocol/messages.ts'
-import { JSON_NULL } from '../../../protocol/json.ts'
+import { SPOKEN } from '../../../consensus/protocol/formats.ts'
+import type { NodeId } from '../../../consensus/protocol/ids.ts'
+import { digestOf, memberOf, type Membership } from '../../../consensus/protocol/membership.ts'
+import type { Register, WitnessAnswer, WitnessMemory, WitnessRequest } from '../../../consensus/protocol/messages.ts'
 
 export interface SimWitness {
   isUp: boolean
@@ -28,7 +27,7 @@ export const createWitness = (first: Membership): SimWitness => ({
   isSlow: false,
   saveMs: 0,
   isEmpty: false,
-  register: { incarnation: first.witness?.incarnation ?? 'none', version: 1, membership: first, accepted: JSON_NULL },
+  register: { incarnation: first.witness?.incarnation ?? 'none', version: 1, membership: first, accepted: null },
   backups: [],
   goodSinceMs: 0,
   ackedAtMs: new Map(),
@@ -78,7 +77,7 @@ function memoryOf({ register: { membership }, ackedAtMs, startedAtMs }: SimWitne
 
 /**
  * Puts back the youngest backup that every node would recognise as one. A silent restore while a node that never saw the newer version is
- * away is outside of what the protocol covers (docs/simulation.md).
+ * away is outside of what the protocol covers (docs/develop/simulation.md).
  *
  * @param lowestSeen the lowest version that any node's disk remembers of this incarnation; -1: one of them remembers none.
  * @param isEarlier to a backup of before the present incarnation.

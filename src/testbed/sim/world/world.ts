@@ -1,24 +1,24 @@
 /** The types of the simulated world. */
-import type { Incarnation, NodeId, Room } from '../../../protocol/ids.ts'
-import type { FenceStatus } from '../../../failover/fence/fence.ts'
-import type { Snapshot } from '../../../failover/plan/snapshot.ts'
-import type { Membership } from '../../../protocol/membership.ts'
-import type { ContainmentLevel } from '../../../protocol/process.ts'
-import type { NodeReturn } from '../../../protocol/rejoin.ts'
-import type { Input, State } from '../../../protocol/state.ts'
-import type { Timings } from '../../../protocol/timings.ts'
+import type { Incarnation, NodeId, Room } from '../../../consensus/protocol/ids.ts'
+import type { Membership } from '../../../consensus/protocol/membership.ts'
+import type { ContainmentLevel } from '../../../consensus/protocol/process.ts'
+import type { NodeReturn } from '../../../consensus/protocol/rejoin.ts'
+import type { Input, State } from '../../../consensus/protocol/state.ts'
+import type { Timings } from '../../../consensus/protocol/timings.ts'
+import type { FenceStatus } from '../../../domain/failover/fence/fence.ts'
+import type { Snapshot } from '../../../domain/failover/plan/snapshot.ts'
 import type { Random } from '../schedule/random.ts'
 import type { Moment, Schedule, Strike, WorldOptions } from '../schedule/schedule.ts'
+import type { AgentStorage } from './agent-storage.ts'
+import type { SimArray } from './array.ts'
 import type { Clock } from './clock.ts'
+import type { SimDatastore } from './datastore.ts'
 import type { SimDisk } from './disk.ts'
+import type { Mesh } from './mesh.ts'
 import type { Network } from './network.ts'
 import type { Observations } from './observations.ts'
-import type { AgentStorage } from './agent-storage.ts'
-import type { SimDatastore } from './datastore.ts'
-import type { Mesh } from './mesh.ts'
 import type { Timeline } from './timeline.ts'
 import type { SimWitness } from './witness.ts'
-import type { SimArray } from './array.ts'
 
 type Tolerations = Snapshot['pods'][number]['tolerations']
 
@@ -91,7 +91,7 @@ export interface SimNode {
   exitedAtMs?: number
   /** When its agent last began to exit, in true time. */
   announcedExitAtMs?: number
-  /** Orders statements, so that an overtaken one is ignored (docs/wire-format.md). */
+  /** Orders statements, so that an overtaken one is ignored (docs/develop/wire-format.md). */
   sentCount: number
   readonly heardOf: Map<number, { readonly life: number; readonly order: number }>
   /** It belongs to the group that received a forcing confirmation. */

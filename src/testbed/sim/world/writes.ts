@@ -39,14 +39,14 @@ function hasEach(newer: Write, older: Write): boolean {
 }
 
 /** Ten seconds may be lost (docs/limits.md), plus the time that kernels and voters need to notice a lost peer. */
-const MOST_LOST_ALONE_MS = 20_000
+const MAX_LOST_ALONE_MS = 20_000
 const ALONE_EVERY_MS = 1_000
 
 /** Records a write that some replica lacks. It becomes binding once it is old enough. */
 export function keepAloneWrite(history: WriteHistory, write: Write, nowMs: number): void {
   if (nowMs - (history.aloneWrites.at(-1)?.atMs ?? -Infinity) < ALONE_EVERY_MS) return
-  const old = history.aloneWrites.findLast(({ atMs }) => nowMs - atMs >= MOST_LOST_ALONE_MS)
+  const old = history.aloneWrites.findLast(({ atMs }) => nowMs - atMs >= MAX_LOST_ALONE_MS)
   // Writes of an abandoned history never become binding.
   if (old && contains(old.write, history.binding) && contains(write, old.write)) history.binding = old.write
-  history.aloneWrites = [...history.aloneWrites.filter(({ atMs }) => nowMs - atMs < MOST_LOST_ALONE_MS), { write, atMs: nowMs }]
+  history.aloneWrites = [...history.aloneWrites.filter(({ atMs }) => nowMs - atMs < MAX_LOST_ALONE_MS), { write, atMs: nowMs }]
 }

@@ -1,7 +1,7 @@
 /** The defaults that kube-apiserver sets on create, as far as the demo needs them. */
 import { isJsonObject } from './freeze.ts'
-import type { Resource } from './resources.ts'
 import type { KubeObject } from './objects.ts'
+import type { Resource } from './resources.ts'
 
 const record = (value: unknown): Record<string, unknown> => (isJsonObject(value) ? value : {})
 

@@ -92,7 +92,7 @@ test('a rolled back store has its old state and versions, and watchers are dropp
 
 test('a client certificate names its user and groups; one of another authority is Unauthorized', async () => {
   const { request } = await import('node:https')
-  const { createAuthority } = await import('../../../tls/certificates.ts')
+  const { createAuthority } = await import('../../../lib/tls.ts')
   const authority = createAuthority()
   const certified = await startApiServer({ tokens: {}, authority })
   const status = (from: typeof authority, groups: readonly string[]): Promise<number | undefined> => {

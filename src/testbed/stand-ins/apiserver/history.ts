@@ -1,6 +1,6 @@
 /** The changes of the store, in order, so that a watch can start in the past; old ones are forgotten, as etcd compacts. */
-import { StoreError } from './status.ts'
 import type { StoreChange } from './objects.ts'
+import { StoreError } from './status.ts'
 
 export interface PastChange extends StoreChange {
   readonly version: number

@@ -1,8 +1,8 @@
 /** The answers of virt-api v1.9.0 that were seen on a real control plane, state by state and call by call. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { at, call, type Connection, failure, JSON_PATCH, MERGE_PATCH, type Reply } from '../../../../test/support/api-connection.ts'
-import { type ApiServer, startApiServer } from './server.ts'
 import { isJsonObject } from './freeze.ts'
+import { type ApiServer, startApiServer } from './server.ts'
 
 let server: ApiServer
 let connection: Connection

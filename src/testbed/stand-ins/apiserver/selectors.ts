@@ -1,8 +1,8 @@
 /** Label and field selectors of list and watch requests: parsed to one question per object. */
 import { isJsonObject } from './freeze.ts'
+import type { KubeObject } from './objects.ts'
 import type { Resource } from './resources.ts'
 import { badRequest } from './status.ts'
-import type { KubeObject } from './objects.ts'
 
 export type Selects = (object: KubeObject) => boolean
 

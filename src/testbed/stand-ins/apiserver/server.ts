@@ -1,12 +1,12 @@
 /**
  * The embedded API server: Kubernetes' REST protocol over HTTPS for what the demo and the tests touch, in this process. Its answers are
- * compared with a real kube-apiserver's by the suites in test/contract/api.
+ * compared with a real kube-apiserver's by the suites in test/integration/contract/api.
  */
 import { once } from 'node:events'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { createServer } from 'node:https'
 import type { Socket } from 'node:net'
-import { type Authority, createAuthority, type CertifiedKey } from '../../../tls/certificates.ts'
+import { type Authority, createAuthority, type CertifiedKey } from '../../../lib/tls.ts'
 import type { User } from './authorize.ts'
 import { serveDefinitions } from './crd.ts'
 import { createFaults, type Faults } from './faults.ts'

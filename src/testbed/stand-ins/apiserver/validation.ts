@@ -1,10 +1,10 @@
 /** The checks of built-in kinds that a client of this project can fail, in kube-apiserver's words; and those of custom resources. */
 import { checkDefinition } from './crd.ts'
 import { isJsonObject } from './freeze.ts'
+import type { KubeObject } from './objects.ts'
 import type { Resource } from './resources.ts'
 import { uncheckedRules, violations } from './schema.ts'
 import { badRequest, type FieldError } from './status.ts'
-import type { KubeObject } from './objects.ts'
 
 const record = (value: unknown): Record<string, unknown> => (isJsonObject(value) ? value : {})
 const records = (value: unknown): Record<string, unknown>[] => (Array.isArray(value) ? value.filter(isJsonObject) : [])

@@ -1,6 +1,7 @@
 /** Stand-in of the attach-detach controller: which node has which CSI volume, as VolumeAttachments; Multi-Attach wait, forced detach. */
 import { createHash } from 'node:crypto'
 import type { Store } from '../apiserver/store.ts'
+import { writeEvent } from './events.ts'
 import {
   amend,
   csiVolumesOf,
@@ -17,7 +18,6 @@ import {
   type VolumeAttachment,
 } from './objects.ts'
 import { type ClusterContext, createWorkQueue, type Stop, stopAll, watch } from './work-queue.ts'
-import { writeEvent } from './events.ts'
 
 /** How long to wait for a node to unmount a volume before it is detached by force. */
 const MAX_WAIT_FOR_UNMOUNT_MS = 360_000

@@ -1,5 +1,6 @@
 /** Stand-in of virt-controller's migration controller: a target pod, the phases, and the two ways of losing one side. */
 import type { Store } from '../apiserver/store.ts'
+import { vmiUidOf } from './instances.ts'
 import { launcherPod } from './launcher-pod.ts'
 import {
   amend,
@@ -17,7 +18,6 @@ import {
   splitKey,
   type VirtualMachineInstance,
 } from './objects.ts'
-import { vmiUidOf } from './instances.ts'
 import { CONTROLLER_LATENCY_MS, currentPod } from './vmi-controller.ts'
 import { type ClusterContext, createWorkQueue, type Stop, stopAll, timestamp, watch } from './work-queue.ts'
 

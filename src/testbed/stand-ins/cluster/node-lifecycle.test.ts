@@ -1,9 +1,9 @@
 /** What Kubernetes does by itself to a node that dies, rule by rule: lifecycle, taint eviction, pod GC, attach-detach. */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
+import { createTestbed, eventually, type Testbed } from '../../../../test/support/cluster-testbed.ts'
 import { createVm, createVolume, CSI_DRIVER, DEMO_NAMESPACE, demoVms, createDemoObjects } from './fixtures.ts'
 import { conditionOf, isReady, type Node, type Pod, read, readAll } from './objects.ts'
 import { allowedStayMs } from './taint-eviction.ts'
-import { createTestbed, eventually, type Testbed } from '../../../../test/support/cluster-testbed.ts'
 
 let bed: Testbed
 beforeEach(() => {

@@ -2,11 +2,11 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, describe, expect, test } from 'vitest'
+import { createTestbed, eventually, type Testbed } from '../../../../test/support/cluster-testbed.ts'
 import { recordingsOf } from '../../../../test/support/recordings.ts'
 import type { KubeObject } from '../apiserver/store.ts'
 import { createVm, DEMO_NAMESPACE, requestStart } from './fixtures.ts'
 import { conditionOf, type Pod, type VirtualMachine, type VirtualMachineInstance, readAll } from './objects.ts'
-import { createTestbed, eventually, type Testbed } from '../../../../test/support/cluster-testbed.ts'
 
 /** One life of an object: its notable states, in order, each once. */
 interface Life {

@@ -1,10 +1,19 @@
 /** The KubeVirt stand-ins' rules: as tables for the pure part, as scenes for what the real controllers were seen to do about hanging, backoff, migration, hotplug. */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
-import { createVm, createVolume, DEMO_NAMESPACE, requestStart } from './fixtures.ts'
-import type { Pod, RunStrategy, StateChangeRequest, VirtualMachine, VirtualMachineInstance, VmiPhase } from './objects.ts'
-import { amend, read, readAll } from './objects.ts'
 import { createTestbed, eventually, type Testbed } from '../../../../test/support/cluster-testbed.ts'
+import { createVm, createVolume, DEMO_NAMESPACE, requestStart } from './fixtures.ts'
 import { BOOT_ANNOTATION } from './node/virt-handler.ts'
+import {
+  amend,
+  type Pod,
+  read,
+  readAll,
+  type RunStrategy,
+  type StateChangeRequest,
+  type VirtualMachine,
+  type VirtualMachineInstance,
+  type VmiPhase,
+} from './objects.ts'
 import { type Action, backoffMs, openRequests, wantedAction } from './vm-controller.ts'
 import { nextPhase } from './vmi-controller.ts'
 

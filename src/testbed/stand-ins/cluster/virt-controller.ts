@@ -1,10 +1,10 @@
 /** Stand-in of KubeVirt's virt-controller: the controllers of VMs, instances, migrations and sets, and the watch over virt-handler's heartbeat. */
+import { enterPhase, vmiUidOf } from './instances.ts'
 import { startMigrationController } from './migration-controller.ts'
 import { amend, isPodFinal, isVmiFinal, locationOf, type Node, readAll, type VirtualMachineInstance } from './objects.ts'
 import { startVmController } from './vm-controller.ts'
 import { startVmSets } from './vm-sets.ts'
 import { startVmiController } from './vmi-controller.ts'
-import { enterPhase, vmiUidOf } from './instances.ts'
 import { type ClusterContext, every, type Stop, stopAll, timestamp, watch } from './work-queue.ts'
 
 /** Hard coded in virt-controller's node controller. */

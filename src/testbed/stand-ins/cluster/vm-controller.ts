@@ -19,7 +19,7 @@ import { CONTROLLER_LATENCY_MS, FOREGROUND_FINALIZER, VM_FINALIZER } from './vmi
 import { type ClusterContext, createWorkQueue, type Stop, stopAll, timestamp, watch } from './work-queue.ts'
 
 const FIRST_BACKOFF_MS = 10_000
-const LONGEST_BACKOFF_MS = 300_000
+const MAX_BACKOFF_MS = 300_000
 
 const runStrategyOf = (vm: VirtualMachine): RunStrategy => vm.spec.runStrategy ?? (vm.spec.running === true ? 'Always' : 'Halted')
 
@@ -87,7 +87,7 @@ const hasFailedEarly = (vmi: VirtualMachineInstance): boolean =>
   isVmiFinal(vmi) && !(vmi.status?.phaseTransitionTimestamps ?? []).some(({ phase }) => phase === 'Running')
 
 export const backoffMs = (consecutiveFailures: number, jitter: number): number =>
-  Math.min(FIRST_BACKOFF_MS * consecutiveFailures ** 2 * (1 + jitter / 2), LONGEST_BACKOFF_MS)
+  Math.min(FIRST_BACKOFF_MS * consecutiveFailures ** 2 * (1 + jitter / 2), MAX_BACKOFF_MS)
 
 interface VmController extends ClusterContext {
   /** When a VM in backoff may start again, by its uid: the timestamp in its status is too coarse for scaled time. */

@@ -1,8 +1,8 @@
 /** Pools and replica sets, as virt-controller was seen to keep them. */
 import { afterEach, beforeEach, expect, test } from 'vitest'
+import { createTestbed, eventually, type Testbed } from '../../../../test/support/cluster-testbed.ts'
 import { DEMO_NAMESPACE } from './fixtures.ts'
 import { controllerOf, readAll, type VirtualMachineInstance } from './objects.ts'
-import { createTestbed, eventually, type Testbed } from '../../../../test/support/cluster-testbed.ts'
 
 let bed: Testbed
 beforeEach(() => {

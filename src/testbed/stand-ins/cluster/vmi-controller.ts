@@ -1,5 +1,6 @@
 /** Stand-in of virt-controller's VMI controller: launcher pods, phases, the Ready condition and the foreground finalizer of an instance. */
 import { syncAttachmentPods } from './hotplug.ts'
+import { enterPhase, isLauncher, vmiUidOf } from './instances.ts'
 import { LAUNCHER_IMAGE, launcherPod, claimOf } from './launcher-pod.ts'
 import {
   amend,
@@ -19,7 +20,6 @@ import {
   type VirtualMachineInstance,
   withCondition,
 } from './objects.ts'
-import { enterPhase, isLauncher, vmiUidOf } from './instances.ts'
 import { type ClusterContext, createWorkQueue, later, type Stop, stopAll, timestamp, watch } from './work-queue.ts'
 
 export const FOREGROUND_FINALIZER = 'kubevirt.io/foregroundDeleteVirtualMachine'

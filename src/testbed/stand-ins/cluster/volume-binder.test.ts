@@ -1,8 +1,8 @@
 /** What the persistent volume controller does with claims and the volumes that were made for them. */
 import { afterEach, beforeEach, expect, test } from 'vitest'
+import { createTestbed, eventually, type Testbed } from '../../../../test/support/cluster-testbed.ts'
 import { createVolume, DEMO_NAMESPACE } from './fixtures.ts'
 import { read } from './objects.ts'
-import { createTestbed, eventually, type Testbed } from '../../../../test/support/cluster-testbed.ts'
 
 let bed: Testbed
 beforeEach(() => {

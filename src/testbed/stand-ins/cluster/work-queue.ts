@@ -51,7 +51,7 @@ export interface WorkQueue {
 }
 
 const FIRST_RETRY_MS = 5
-const LONGEST_RETRY_MS = 1_000
+const MAX_RETRY_MS = 1_000
 
 interface Timers {
   readonly plan: (key: string, realDelayMs: number) => void
@@ -106,7 +106,7 @@ export function createWorkQueue(context: Timing, name: string, work: (key: strin
       failures.set(key, count + 1)
       if (!isStopped) {
         context.report(name, `${key}: ${textOf(error)}`)
-        timers.plan(key, Math.min(FIRST_RETRY_MS * 2 ** count, LONGEST_RETRY_MS))
+        timers.plan(key, Math.min(FIRST_RETRY_MS * 2 ** count, MAX_RETRY_MS))
       }
     } finally {
       isWorking = false

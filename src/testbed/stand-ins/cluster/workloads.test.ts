@@ -1,8 +1,8 @@
 /** The workload controllers' rules that matter for a failover. */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
+import { createTestbed, eventually, type Testbed } from '../../../../test/support/cluster-testbed.ts'
 import { DEMO_NAMESPACE } from './fixtures.ts'
 import { isReady, type Pod, read, readAll } from './objects.ts'
-import { createTestbed, eventually, type Testbed } from '../../../../test/support/cluster-testbed.ts'
 
 let bed: Testbed
 beforeEach(() => {

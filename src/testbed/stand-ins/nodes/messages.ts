@@ -1,6 +1,6 @@
 /** What a node's supervisor and the demo's main process send to each other. */
-import type { KernelConfig } from '../storage/kernel.ts'
 import type { StorageDriver } from '../storage/driver.ts'
+import type { KernelConfig } from '../storage/kernel.ts'
 import type { Programs } from './programs.ts'
 
 export interface Pod {

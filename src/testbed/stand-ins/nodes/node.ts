@@ -3,12 +3,12 @@ import { type ChildProcess, fork } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Network } from '../link/network.ts'
+import type { StorageDriver } from '../storage/driver.ts'
 import type { ResourceConfig } from '../storage/state.ts'
 import { belongsToNode, killGroup } from './groups.ts'
 import type { NodeEvent, NodeCommand, CommandMessage, Pod, Report, SupervisorConfig } from './messages.ts'
 import { type NodePaths, nodePaths } from './paths.ts'
 import type { Programs } from './programs.ts'
-import type { StorageDriver } from '../storage/driver.ts'
 
 export type { NodeEvent, Pod } from './messages.ts'
 

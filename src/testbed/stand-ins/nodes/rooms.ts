@@ -2,12 +2,12 @@
 import { join } from 'node:path'
 import type { Network } from '../link/network.ts'
 import { createObserver, type Observer, type Volume } from '../observer/observer.ts'
+import { followLinks, readRecords, type StorageDriver } from '../storage/driver.ts'
 import { pairReplicas } from '../storage/pair.ts'
 import type { ResourceConfig } from '../storage/state.ts'
 import { createNode, type DemoNode, type NodeOptions } from './node.ts'
 import { type NodePaths, nodePaths } from './paths.ts'
 import { preparePrograms } from './programs.ts'
-import { followLinks, readRecords, type StorageDriver } from '../storage/driver.ts'
 
 /** The site at which the API server stands in the network. */
 export const API_SITE = 'api'

@@ -1,6 +1,6 @@
 /** drbdsetup's commands as the demo's kernel executes them: arguments in, exit code and output out, as recorded. */
-import { showObject, statusObject, statusText } from './render.ts'
 import type { Resource } from './device.ts'
+import { showObject, statusObject, statusText } from './render.ts'
 import type { Fencing, Refusal } from './state.ts'
 
 export interface CommandResult {

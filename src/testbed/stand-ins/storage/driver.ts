@@ -1,4 +1,4 @@
-/** Calls a storage driver: a program that gives the demo a real DRBD in place of the stand-in (docs/demo-storage.md). */
+/** Calls a storage driver: a program that gives the demo a real DRBD in place of the stand-in (docs/develop/demo-storage.md). */
 import { execFile, execFileSync } from 'node:child_process'
 import type { Network } from '../link/network.ts'
 

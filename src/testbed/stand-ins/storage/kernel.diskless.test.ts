@@ -1,8 +1,8 @@
 /** A Primary without a disk, as real DRBD 9.2.18 has it: it stands still when either replica is lost, and goes on by the other one when it is told to. */
 import { afterEach, expect, test } from 'vitest'
-import { parseShow } from '../../../storage/drbd/show.ts'
-import { parseStatus } from '../../../storage/drbd/status.ts'
 import { closeAll, frozen, open, pair, until, written } from '../../../../test/support/storage-testbed.ts'
+import { parseShow } from '../../../domain/drbd/show.ts'
+import { parseStatus } from '../../../domain/drbd/status.ts'
 import { runCommand } from './commands.ts'
 
 afterEach(closeAll)

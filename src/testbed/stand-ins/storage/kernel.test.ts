@@ -1,8 +1,8 @@
 /** The DRBD stand-in, two kernels over the faulty link, does what the recordings of real DRBD show. */
 import { connect } from 'node:net'
 import { afterEach, describe, expect, test } from 'vitest'
-import { runCommand } from './commands.ts'
 import { closeAll, closers, frozen, open, pair, until, written } from '../../../../test/support/storage-testbed.ts'
+import { runCommand } from './commands.ts'
 
 afterEach(closeAll)
 

@@ -15,8 +15,8 @@ import {
   missesTieBreaker,
 } from './running-resource.ts'
 import { promotionRefusal, quorumAtBoot, type Refusal, type ResourceConfig, type ResourceState, type ThirdEnd } from './state.ts'
-import { createPendingWrites, createQuestion } from './writes.ts'
 import { awaitTieBreaker, setTieBreaker } from './tie-breaker-link.ts'
+import { createPendingWrites, createQuestion } from './writes.ts'
 
 /** In freeze mode a replica does not claim to be UpToDate before it has met its peer, unless it was unlocked when the power went. */
 function stateAtBoot(config: ResourceConfig, booted: ReturnType<Replica['metadata']>): ResourceState {

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# A storage driver for the demo: DRBD 9 on disposable machines that are reached with ssh, as root (docs/demo-storage.md).
+# A storage driver for the demo: DRBD 9 on disposable machines that are reached with ssh, as root (docs/develop/demo-storage.md).
 set -euo pipefail
 : "${DEMO_HOSTS:?set it to the IPv4 address of each node: a1=ADDRESS a2=ADDRESS b1=ADDRESS b2=ADDRESS}"
 : "${DEMO_POWER:?set it to a program that is called as PROGRAM NODE on|off}"

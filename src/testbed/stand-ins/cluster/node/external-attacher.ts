@@ -36,7 +36,7 @@ async function detach({ api, finalizer }: Attacher, attachment: VolumeAttachment
 
 const COMPONENT = 'app.kubernetes.io/component'
 const CONTROLLERS = ['linstor-controller', 'linstor-csi-controller']
-/** The attacher's `--retry-interval-max`, as docs/linstor.md recommends it. */
+/** The attacher's `--retry-interval-max`, as docs/integrations/linstor.md recommends it. */
 const RETRY_MS = 5_000
 
 /** Whether both of LINSTOR's controllers run and reach the API server. One that has no Deployment runs outside the cluster. */

@@ -1,8 +1,8 @@
 /** The kubelet stand-in: what runs on a node is the host's truth, what the API says may be old. */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
+import { createTestbed, eventually, type Testbed } from '../../../../../test/support/cluster-testbed.ts'
 import { createVm, DEMO_NAMESPACE } from '../fixtures.ts'
 import { isReady, type Lease, read } from '../objects.ts'
-import { createTestbed, eventually, type Testbed } from '../../../../../test/support/cluster-testbed.ts'
 
 let bed: Testbed
 beforeEach(() => {

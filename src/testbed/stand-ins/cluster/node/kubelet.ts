@@ -1,6 +1,5 @@
 /** A stand-in for the kubelet and virt-handler of one node. Without the API server it does nothing, and its pods keep running. */
-import type { Node, Pod, VirtualMachineInstance } from '../objects.ts'
-import { readAll } from '../objects.ts'
+import { type Node, type Pod, readAll, type VirtualMachineInstance } from '../objects.ts'
 import { type Change, createWorkQueue, every, stopAll, textOf } from '../work-queue.ts'
 import type { NodeContext } from './node-api.ts'
 import type { NodeHost } from './node-host.ts'

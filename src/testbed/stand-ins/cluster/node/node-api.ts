@@ -1,6 +1,6 @@
 /**
  * The API server as the programs of a node use it. The demo gives them the embedded store, the cluster tests a real kube-apiserver
- * (test/cluster/nodes/real-api.ts); the programs are the same.
+ * (test/e2e/cluster/nodes/real-api.ts); the programs are the same.
  */
 import type { KubeObject, Store } from '../../apiserver/store.ts'
 import { amend, type KindByPlural, type Plural, type View } from '../objects.ts'

@@ -1,9 +1,9 @@
 /** How a kubelet stand-in makes its Node known: registration, the lease in kube-node-lease, and the status when it changed. */
 import { CSI_DRIVER } from '../fixtures.ts'
 import { type Condition, isReady, read } from '../objects.ts'
-import type { NodeHost } from './node-host.ts'
 import { every, microTimestamp, stopAll, textOf, timestamp } from '../work-queue.ts'
 import type { NodeContext } from './node-api.ts'
+import type { NodeHost } from './node-host.ts'
 
 const LEASE_DURATION_SECONDS = 40
 /** An unchanged status is rewritten at this interval. */

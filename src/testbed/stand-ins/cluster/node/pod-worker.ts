@@ -20,11 +20,11 @@ import { endedStatus, runningStatus } from './pod-status.ts'
 import type { VirtHandler } from './virt-handler.ts'
 
 const FIRST_MOUNT_RETRY_MS = 500
-const LONGEST_MOUNT_RETRY_MS = 122_000
+const MAX_MOUNT_RETRY_MS = 122_000
 const UNKNOWN_CLAIM_MS = 100
 /** CrashLoopBackOff: a container that ended is started again at once, and then after twice the time each. */
 const FIRST_CRASH_BACKOFF_MS = 10_000
-const LONGEST_CRASH_BACKOFF_MS = 300_000
+const MAX_CRASH_BACKOFF_MS = 300_000
 
 /** A local pod, and the operation that is running for it. */
 export interface LocalPod {
@@ -106,7 +106,7 @@ const areClaimsKnown = (api: View, { metadata, spec }: Pod): boolean =>
 /** How long a pod that ended by itself must still wait, in the real components' time. */
 function crashBackoffMs({ context: { clock, timeFactor } }: PodWorker, local: LocalPod): number {
   if (local.hasRun) {
-    const waitMs = local.crashes === 0 ? 0 : Math.min(FIRST_CRASH_BACKOFF_MS * 2 ** (local.crashes - 1), LONGEST_CRASH_BACKOFF_MS)
+    const waitMs = local.crashes === 0 ? 0 : Math.min(FIRST_CRASH_BACKOFF_MS * 2 ** (local.crashes - 1), MAX_CRASH_BACKOFF_MS)
     Object.assign(local, { hasRun: false, crashes: local.crashes + 1, notBeforeMs: clock.nowMs() + waitMs * timeFactor })
   }
   return Math.ceil((local.notBeforeMs - clock.nowMs()) / timeFactor)
@@ -149,7 +149,7 @@ async function launchPod(worker: PodWorker, pod: Pod, local: LocalPod, volumes: 
     worker.lookAgain(uid, 0)
   } catch (error) {
     if (host.bootId !== bootAtStart) return
-    const retryMs = Math.min(FIRST_MOUNT_RETRY_MS * 2 ** local.failures, LONGEST_MOUNT_RETRY_MS)
+    const retryMs = Math.min(FIRST_MOUNT_RETRY_MS * 2 ** local.failures, MAX_MOUNT_RETRY_MS)
     local.failures += 1
     worker.lookAgain(uid, retryMs)
     const event = { about: pod, type: 'Warning', reason: 'FailedMapVolume', component: 'kubelet', message: textOf(error) } as const

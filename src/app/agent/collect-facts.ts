@@ -1,0 +1,150 @@
+/** Collects the facts that conditions are evaluated against. Adapter shell. */
+import type { ApiProbe } from '../../consensus/wire/api-probe.ts'
+import { instanceNodesOf } from '../../domain/datastore/runtime/voting.ts'
+import type { Forecaster } from '../../domain/failover/capacity/capacity.ts'
+import { startEventWriter } from '../../domain/failover/executor/events.ts'
+import { isoTime, nowMs, wallMs } from '../../lib/time/clock.ts'
+import type { AgentFacts } from '../../report/conditions/agent-facts.ts'
+import type { Condition } from '../../report/conditions/condition.ts'
+import { conditionTypes } from '../../report/conditions/list.ts'
+import { type RebootAnswer, rebootAnswer } from '../../report/conditions/reboot.ts'
+import { createClockSteps, createTracker, createWitnessWay } from '../../report/conditions/tracker.ts'
+import { arraySites } from '../../report/conditions/types/storage.ts'
+import { type HostSafeguards, readHostFacts } from '../boot-guard/host-facts.ts'
+import type { AgentContext } from './context.ts'
+import { advanceRotation } from './peers/network.ts'
+import { configuredFacts } from './queries/configured.ts'
+import { forecastRoom } from './queries/drill.ts'
+import { createReport, type Report } from './report/report.ts'
+import type { Subsystems } from './subsystems.ts'
+
+export interface FactCollector {
+  readonly known: () => AgentFacts
+  /** Called several times a second. */
+  readonly review: () => void
+  readonly report: Report
+}
+
+const HOST_EVERY_MS = 10_000
+
+function watchHost({ isDryRun, containment, stateDirectory }: AgentContext['configuration']): () => HostSafeguards | undefined {
+  let last: { readonly facts: HostSafeguards; readonly atMs: number } | undefined
+  return () => {
+    if (isDryRun || containment.form !== 'cgroup') return undefined
+    if (!last || nowMs() - last.atMs > HOST_EVERY_MS) last = { facts: readHostFacts(stateDirectory), atMs: nowMs() }
+    return last.facts
+  }
+}
+
+const reportOf = (context: AgentContext, { loop, fences, capacity }: Subsystems): Report =>
+  createReport({
+    ...context,
+    state: loop.state,
+    isCoordinator: fences.isCoordinator,
+    isExecuting: () => fences.underWay().length > 0,
+    counted: capacity.protection,
+    signal: context.stopping.signal,
+  })
+
+const forecasterOf = (
+  { client, configuration, stopping: { signal } }: AgentContext,
+  { storage }: Subsystems,
+  known: () => AgentFacts,
+): Forecaster => ({
+  isoTime,
+  forecast: async (room, cluster) =>
+    forecastRoom(room, cluster, { client, configuration, known: known(), storageFacts: storage.facts(), signal }),
+})
+
+export function createFactCollector(context: AgentContext, subsystems: Subsystems, probe: ApiProbe): FactCollector {
+  const { configuration, source, network, keyRing, saves, isOnHost } = context
+  const report = reportOf(context, subsystems)
+  const { loop, guard, fences, storage, capacity, datastore, bmcs } = subsystems
+  const paths = configuration.paths.map(({ name }) => name)
+  const { byDriver, preferredRooms } = configuration.storageHooks
+  const instanceNodes = instanceNodesOf(configuration)
+  const arrays = arraySites(byDriver, preferredRooms)
+  const configured = configuredFacts({ configuration, ...source })
+  const host = watchHost(configuration)
+  const clockSteps = createClockSteps()
+  const witnessWay = createWitnessWay()
+  let withoutNewKey: readonly string[] = []
+  const known = (): AgentFacts => ({
+    state: loop.state(),
+    nowMs: nowMs(),
+    configured,
+    isOnHost,
+    underWay: fences.underWay(),
+    blockedFailovers: fences.operatorNeeds(),
+    returns: fences.returns(),
+    losses: report.losses(),
+    lossesProblem: report.problem(),
+    protection: report.protection(),
+    ...report.versions(),
+    blindness: guard.blindness(),
+    openVolumes: [...new Set(guard.openVolumes().map(({ name }) => name))],
+    host: host(),
+    isArmed: guard.isArmed(),
+    watchdog: guard.watchdogFacts(),
+    clockStep: clockSteps.last(),
+    api: probe.current(),
+    storage: storage.status(),
+    datastore: datastore?.status(),
+    instanceNodes,
+    unplacedPods: capacity.unplacedPods(),
+    unguarded: capacity.unguarded(),
+    bmcs: bmcs.status(),
+    arrays,
+    unnamedClients: fences.unnamedClients(),
+    missingPolicies: fences.confirmations.missingPolicies(),
+    witnessLostWith: witnessWay.lostWith(),
+    paths,
+    heardOnMs: network.heardOnMs,
+    unansweredSinceMs: network.probes.unansweredSinceMs,
+    clockRates: network.probes.clockRates,
+    otherKeyAtMs: network.otherKeyAtMs(),
+    withoutNewKey,
+    lastSave: saves.last(),
+  })
+  const forecaster = forecasterOf(context, subsystems, known)
+  return {
+    report,
+    known,
+    review: () => {
+      capacity.review(forecaster)
+      clockSteps.review(wallMs(), nowMs())
+      witnessWay.review(loop.state(), nowMs())
+      report.review()
+      saves.probe(loop.state())
+      withoutNewKey = advanceRotation(keyRing, network.transport, loop.state().self.node, loop.state().durable.membership)
+    },
+  }
+}
+
+export function rebootOf({ configuration }: AgentContext, { loop, storage, datastore }: Subsystems, node: string): RebootAnswer {
+  const facts = {
+    own: storage.facts()?.own,
+    reported: storage.reported,
+    datastore: datastore?.status(),
+    instanceNodes: instanceNodesOf(configuration),
+  }
+  return rebootAnswer(loop.state(), facts, node, nowMs())
+}
+
+/** @returns a function that evaluates the conditions, publishes them, and returns those that hold. */
+export function createConditions(
+  context: AgentContext,
+  { fences }: Subsystems,
+  { known, report }: Omit<FactCollector, 'review'>,
+): () => readonly Condition[] {
+  const { client, configuration, stopping, log, metrics } = context
+  const isEnabled = configuration.failover.events && !configuration.isDryRun
+  const events = startEventWriter({ client, reporter: configuration.node, isoTime, signal: stopping.signal, isEnabled })
+  const track = createTracker({ types: conditionTypes, isoTime, isCoordinator: fences.isCoordinator, events, log, metrics })
+  return () => {
+    const now = known()
+    const conditions = track(now)
+    report.publish(now, conditions)
+    return conditions
+  }
+}

@@ -1,0 +1,37 @@
+import { expect, test } from 'vitest'
+import { fencing, first, unfencing } from '../../../../test/support/protocol-states.ts'
+import { nodeId } from '../../../consensus/protocol/ids.ts'
+import { type Membership, nextEpoch, withStanding } from '../../../consensus/protocol/membership.ts'
+import { fencingEpochs } from './committed-fence.ts'
+
+const b1 = nodeId('b1')
+const alone = fencing(first, 'b1')
+/** With single nodes left to others. */
+const executed = (membership: Membership): readonly number[] => [...fencingEpochs(membership, 'off')]
+
+test('taints and pods of a node that is lost alone are left to others where the configuration says so', () => {
+  expect(executed(alone)).toEqual([])
+  expect([...fencingEpochs(alone, 'on')]).toEqual([alone.epoch])
+})
+
+test('a room is not left to them, whole at once or node by node', () => {
+  const whole = fencing(first, 'b1', 'b2')
+  expect(executed(whole)).toEqual([whole.epoch])
+  const after = fencing(alone, 'b2')
+  expect(executed(after)).toEqual([alone.epoch, after.epoch])
+  expect(executed(unfencing(after, 'b2'))).toEqual([])
+})
+
+test('who went by its own will is not left to them: nobody else knows of that', () => {
+  const consenting = nextEpoch(first, {
+    members: withStanding(first, [b1], 'fenced'),
+    consented: [b1],
+    cause: { kind: 'fence', nodes: [b1], by: nodeId('a1'), reason: 'stopped in order' },
+  })
+  expect(executed(consenting)).toEqual([consenting.epoch])
+})
+
+test('a fence of a whole room stays ours when some of its nodes are back', () => {
+  const lost = fencing(first, 'b1', 'b2')
+  for (const membership of [lost, unfencing(lost, 'b2')]) expect([...fencingEpochs(membership, 'off')]).toEqual([lost.epoch])
+})

@@ -1,0 +1,233 @@
+/** What the coordinator's agent makes of a fence that it has executed already. */
+import { afterEach, expect, test } from 'vitest'
+import { createCoordinator } from '../../../../test/support/coordinator.ts'
+import { createFailoverBed, eventually, type FailoverBed } from '../../../../test/support/failover-bed.ts'
+import { fencing, first, unfencing } from '../../../../test/support/protocol-states.ts'
+import type { Membership } from '../../../consensus/protocol/membership.ts'
+import type { State } from '../../../consensus/protocol/state.ts'
+import { type Fences } from './fences.ts'
+
+let bed: FailoverBed
+let fences: Fences
+let reviews: NodeJS.Timeout
+afterEach(async () => {
+  clearInterval(reviews)
+  fences.stop()
+  await bed.close()
+})
+
+const taints = (node: string): readonly string[] =>
+  ((bed.store.get('nodes', undefined, node)?.['spec'] as { taints?: { key: string }[] } | undefined)?.taints ?? []).map(({ key }) => key)
+const isFenced = (node: string): boolean => taints(node).includes('roomfence.io/fenced')
+const phase = (): string | undefined =>
+  (bed.store.get('fences', undefined, 'fence-1') as { status?: { phase?: string } } | undefined)?.status?.phase
+
+function startCoordinator(membership = fencing(first, 'b1', 'b2'), isReviewed = true): State {
+  const made = createCoordinator(bed, membership)
+  fences = made.fences
+  if (isReviewed)
+    reviews = setInterval(() => {
+      fences.review()
+    }, 50)
+  return made.state
+}
+
+test('executes it again when the API server was set back to before it, and not when the node was un-fenced', async () => {
+  bed = await createFailoverBed()
+  const snapshot = bed.server.faults.snapshot()
+  startCoordinator()
+  expect(fences.isCoordinator()).toBe(true)
+  await eventually('it is carried out', () => phase() === 'Finished' && isFenced('b1') && isFenced('b2'))
+  await eventually('nothing is under way', () => fences.underWay().length === 0)
+  bed.server.faults.rollback(snapshot)
+  expect(isFenced('b1')).toBe(false)
+  await eventually('and again', () => phase() === 'Finished' && isFenced('b1') && isFenced('b2'))
+  await eventually('nothing is under way', () => fences.underWay().length === 0)
+  const b1 = structuredClone(bed.store.get('nodes', undefined, 'b1'))
+  if (b1 === undefined) throw new Error('no node b1')
+  bed.store.update('nodes', {
+    ...b1,
+    metadata: { ...b1.metadata, annotations: { ...b1.metadata.annotations, 'roomfence.io/unfenced-epoch': '2' } },
+    spec: { ...(b1['spec'] as object), taints: [] },
+  })
+  await isLookedAt()
+  expect(isFenced('b1')).toBe(false)
+  expect(fences.underWay()).toEqual([])
+})
+
+const completed = async (): Promise<void> => {
+  await eventually('it is carried out', () => phase() === 'Finished' && isFenced('b1') && isFenced('b2'))
+  await eventually('nothing is under way', () => fences.underWay().length === 0)
+}
+/** For a few reviews, which share this process's timers. */
+const apiWasAway = async (state: State, meanwhile: () => void = () => {}): Promise<void> => {
+  Object.assign(state.process, { isApiReachable: false })
+  await new Promise((resolve) => setTimeout(resolve, 200))
+  meanwhile()
+  Object.assign(state.process, { isApiReachable: true })
+}
+const answerOn = (node: string): string | undefined =>
+  bed.store.get('nodes', undefined, node)?.metadata.annotations?.['roomfence.io/unfence-answer']
+const annotate = (node: string, annotations: Record<string, string>): void => {
+  const found = structuredClone(bed.store.get('nodes', undefined, node))
+  if (found === undefined) throw new Error(`no node ${node}`)
+  bed.store.update('nodes', { ...found, metadata: { ...found.metadata, annotations: { ...found.metadata.annotations, ...annotations } } })
+}
+
+/** What was changed before is known, too: changes come in their order. */
+const isLookedAt = async (): Promise<void> => {
+  annotate('b2', { 'roomfence.io/unfence': 'fence-9,ada' })
+  await eventually('it is answered', () => answerOn('b2') !== undefined)
+}
+
+test('Nodes are not read again and again while they are fenced', async () => {
+  bed = await createFailoverBed()
+  startCoordinator()
+  await completed()
+  let reads = 0
+  bed.server.faults.set({ appliesTo: ({ method, path }) => (method === 'GET' && path.endsWith('/nodes/b1') ? ++reads : reads) < 0 })
+  await isLookedAt()
+  expect(reads).toBe(0)
+})
+
+test('hears what is asked on the other nodes when one of them was deleted', async () => {
+  bed = await createFailoverBed()
+  startCoordinator()
+  await completed()
+  bed.store.remove('nodes', undefined, 'b1')
+  annotate('b2', { 'roomfence.io/unfence': 'true,ada' })
+  await eventually('it is answered', () => answerOn('b2') !== undefined)
+})
+
+test.each([
+  ['no taint', []],
+  ['the taint of an earlier fence', [{ key: 'roomfence.io/fenced', value: '0', effect: 'NoSchedule' }]],
+])('an un-fence that was written before the fence, beside %s, is removed and never considered', async (_, before) => {
+  bed = await createFailoverBed()
+  await bed.client.patchMerge('/api/v1/nodes/b1', { spec: { taints: before } })
+  annotate('b1', { 'roomfence.io/unfence': 'true,force,ada' })
+  bed.server.faults.set({ answer: { status: 500 }, appliesTo: ({ method, path }) => method === 'PATCH' && path.endsWith('/nodes/b1') })
+  let replies = 0
+  const patchMerge = bed.client.patchMerge.bind(bed.client)
+  Object.assign(bed.client, {
+    patchMerge: async (...call: Parameters<typeof patchMerge>) => {
+      if (call[0].endsWith('/b1') && JSON.stringify(call[1]).includes('unfence-answer')) replies++
+      return patchMerge(...call)
+    },
+  })
+  startCoordinator()
+  await eventually('the other node is tainted', () => isFenced('b2'))
+  await isLookedAt()
+  bed.server.faults.set()
+  await completed()
+  expect(bed.store.get('nodes', undefined, 'b1')?.metadata.annotations?.['roomfence.io/unfence']).toBeUndefined()
+  expect(replies).toBe(0)
+})
+
+test('an un-fence of another fence gets its reply where it stands', async () => {
+  bed = await createFailoverBed()
+  startCoordinator()
+  await completed()
+  annotate('b2', { 'roomfence.io/unfence': 'fence-9,ada' })
+  await eventually('it is answered', () => answerOn('b2') !== undefined)
+  expect(answerOn('b2')).toContain('node b2 roomfence.io/unfence=fence-1,YOUR-NAME')
+})
+
+test('a node that cannot be replied to keeps nobody else from being heard', async () => {
+  bed = await createFailoverBed()
+  startCoordinator()
+  await completed()
+  bed.server.faults.set({ answer: { status: 500 }, appliesTo: ({ method, path }) => method === 'PATCH' && path.endsWith('/nodes/b1') })
+  annotate('b1', { 'roomfence.io/unfence': 'fence-9,ada' })
+  annotate('b2', { 'roomfence.io/unfence': 'fence-9,ada' })
+  await eventually('the other one is answered', () => answerOn('b2') !== undefined)
+  expect(answerOn('b1')).toBeUndefined()
+})
+
+test('takes away the taints of a fence that is over, whoever left them, and leaves those of one that it does not know', async () => {
+  bed = await createFailoverBed()
+  const state = startCoordinator()
+  await completed()
+  state.durable = { ...state.durable, membership: unfencing(fencing(first, 'b1', 'b2'), 'b1') }
+  // As if another agent had chosen that epoch and died: nobody here learned it just now.
+  await apiWasAway(state)
+  await eventually('its taints are gone', () => !isFenced('b1'))
+  expect(isFenced('b2')).toBe(true)
+  const b1 = structuredClone(bed.store.get('nodes', undefined, 'b1'))
+  if (b1 === undefined) throw new Error('no node b1')
+  bed.store.update('nodes', {
+    ...b1,
+    spec: { ...(b1['spec'] as object), taints: [{ key: 'roomfence.io/fenced', value: '9', effect: 'NoSchedule' }] },
+  })
+  let lists = 0
+  bed.server.faults.set({ appliesTo: ({ method, path }) => (method === 'GET' && path.endsWith('/nodes') ? ++lists : lists) < 0 })
+  await apiWasAway(state)
+  await eventually('it was looked for', () => lists >= 1)
+  await new Promise((resolve) => setTimeout(resolve, 300))
+  expect(isFenced('b1')).toBe(true)
+})
+
+test('is taken up again when the API server was away: it may have been set back into the middle of it', async () => {
+  bed = await createFailoverBed()
+  const state = startCoordinator()
+  await completed()
+  const fence = structuredClone(bed.store.get('fences', undefined, 'fence-1'))
+  if (fence === undefined) throw new Error('no fence')
+  bed.store.update('fences', { ...fence, status: { ...(fence['status'] as object), phase: 'Acting', finishedAt: '' } }, 'status')
+  await apiWasAway(state, () => expect(phase()).toBe('Acting'))
+  await eventually('it is finished again', () => phase() === 'Finished')
+})
+
+/** As the protocol does: the state has it before the event comes. */
+const learn = (state: State, membership: Membership): void => {
+  const before = state.durable.membership
+  state.durable = { ...state.durable, membership }
+  fences.onLearned(membership, before)
+}
+
+test('a fence is executed when it is learned, and its un-fence ends it, though nobody reviews', async () => {
+  bed = await createFailoverBed()
+  const state = startCoordinator(first, false)
+  learn(state, fencing(first, 'b1', 'b2'))
+  expect(fences.underWay()).toEqual(['fence-1'])
+  // It does not end by itself.
+  await bed.server.faults.refuse()
+  learn(state, unfencing(fencing(first, 'b1', 'b2'), 'b1', 'b2'))
+  await eventually('it is over', () => fences.underWay().length === 0)
+})
+
+test('a fence that is learned while the state is being written is executed once it is written', async () => {
+  bed = await createFailoverBed()
+  const state = startCoordinator(first, false)
+  state.disk.version = state.disk.persistedVersion + 1
+  learn(state, fencing(first, 'b1', 'b2'))
+  expect(fences.underWay()).toEqual([])
+  state.disk.persistedVersion = state.disk.version
+  fences.review()
+  expect(fences.underWay()).toEqual(['fence-1'])
+})
+
+test('a fence that is under way goes on while the state is being written, and lists nothing anew', async () => {
+  bed = await createFailoverBed()
+  const state = startCoordinator(fencing(first, 'b1', 'b2'), false)
+  let reads = 0
+  bed.server.faults.set({ appliesTo: ({ path }) => (path.endsWith('/persistentvolumes') ? ++reads : reads) < 0 })
+  fences.review()
+  await eventually('volumes are listed and watched', () => reads === 2)
+  state.disk.version = state.disk.persistedVersion + 1
+  fences.review()
+  state.disk.persistedVersion = state.disk.version
+  reviews = setInterval(() => fences.review(), 50)
+  await completed()
+  expect(reads).toBe(2)
+})
+
+test('an un-fence that this agent has written on the Node is looked for at once', async () => {
+  bed = await createFailoverBed()
+  startCoordinator(fencing(first, 'b1', 'b2'), false)
+  fences.review()
+  await eventually('it is carried out', () => phase() === 'Finished')
+  annotate('b1', { 'roomfence.io/unfence': 'true,ada' })
+  fences.onRequestWritten()
+  await eventually('the coordinator replies', () => answerOn('b1')?.includes('rejected') === true)
+})

@@ -1,0 +1,28 @@
+import { expect, test } from 'vitest'
+import { agent } from '../../../../test/support/protocol-states.ts'
+import { bootId } from '../../../consensus/protocol/ids.ts'
+import { identityOf, introduceAgent, type IntroduceOptions } from './introduce.ts'
+
+test('an agent with an empty state directory does not claim a permit in this boot', () => {
+  expect(identityOf(agent('b1', { isDiskEmpty: true, boot: 'boot2' }).state, '1.0.0')).not.toHaveProperty('permittedIn')
+  expect(identityOf(agent('b1', { boot: 'boot2' }).state, '1.0.0')).toHaveProperty('permittedIn', 'boot1')
+})
+
+test('the first permit after a reboot is published immediately, even right after an epoch', async () => {
+  const { state } = agent('b1', { boot: 'boot2' })
+  const published: string[] = []
+  const stopping = new AbortController()
+  await introduceAgent({
+    client: { get: async () => ({}), patchMerge: async (_: string, patch: object) => published.push(JSON.stringify(patch)) },
+    self: state.self,
+    state: () => state,
+    nowMs: () => state.epoch.learnedAtMs + 1,
+    sleep: async () => {
+      if (state.process.hasHadPermit) stopping.abort()
+      Object.assign(state.process, { hasHadPermit: true })
+      Object.assign(state.durable, { bootId: bootId('boot2') })
+    },
+    signal: stopping.signal,
+  } as unknown as IntroduceOptions)
+  expect(published).toEqual([expect.stringContaining('boot1'), expect.stringContaining('boot2')])
+})

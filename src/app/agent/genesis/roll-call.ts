@@ -1,0 +1,121 @@
+/** Both sides of the roll call of `roomfence init`. Adapter shell. */
+import { randomUUID } from 'node:crypto'
+import type { NodeId } from '../../../consensus/protocol/ids.ts'
+import type { Message } from '../../../consensus/protocol/messages.ts'
+import type { Self, State } from '../../../consensus/protocol/state.ts'
+import type { KubeClient } from '../../../lib/kubernetes/client.ts'
+import { isKubeError } from '../../../lib/kubernetes/errors.ts'
+import { AGENT_ANNOTATION, nodeView, paths } from '../../../lib/kubernetes/resources.ts'
+import { nowMs, sleep } from '../../../lib/time/clock.ts'
+import {
+  type CalledAgent,
+  doAllHear,
+  type Hearing,
+  hearingOf,
+  ROLL_CALL_NAME,
+  type RollCall,
+  type RollCallAnswer,
+  rollCallPath,
+} from '../state/membership-source.ts'
+
+// Asks all agents which peers they hear, for `roomfence init`, and waits until everybody hears everybody.
+
+const LOOK_EVERY_MS = 500
+
+/** @returns the last answers, once all agents hear each other or `withinMs` has passed. Rejects with `KubeError`. */
+export async function callRoll(
+  client: KubeClient,
+  namespace: string,
+  agents: readonly CalledAgent[],
+  withinMs: number,
+): Promise<readonly Hearing[]> {
+  const call: RollCall = { id: randomUUID(), agents: agents.map(({ node, addresses }) => ({ node, addresses })) }
+  const uid = await writeCall(client, namespace, call)
+  try {
+    const untilMs = nowMs() + withinMs
+    for (;;) {
+      const hearings = await readHearings(client, call)
+      if (doAllHear(hearings) || nowMs() > untilMs) return hearings
+      await sleep(LOOK_EVERY_MS)
+    }
+  } finally {
+    await removeCall(client, namespace, uid)
+  }
+}
+
+async function readHearings(client: KubeClient, { id, agents }: RollCall): Promise<readonly Hearing[]> {
+  const { items } = await client.list(paths.nodes, { project: nodeView })
+  const identities = new Map(items.map(({ name, annotations }) => [name, annotations[AGENT_ANNOTATION]]))
+  return agents.map(({ node }) => hearingOf(node, identities.get(node), id))
+}
+
+async function writeCall(client: KubeClient, namespace: string, call: RollCall): Promise<string> {
+  const body = {
+    apiVersion: 'v1',
+    kind: 'ConfigMap',
+    metadata: { name: ROLL_CALL_NAME, namespace },
+    data: { call: JSON.stringify(call) },
+  }
+  const create = async (): Promise<string> => uidOf(await client.create(rollCallPath(namespace).replace(`/${ROLL_CALL_NAME}`, ''), body))
+  try {
+    return await create()
+  } catch (error) {
+    if (!isKubeError(error, 'already-exists') && !isKubeError(error, 'conflict')) throw error
+    // Left over from an init that was stopped.
+    await removeCall(client, namespace, uidOf(await client.get(rollCallPath(namespace))))
+    return create()
+  }
+}
+
+async function removeCall(client: KubeClient, namespace: string, uid: string): Promise<void> {
+  try {
+    await client.delete(rollCallPath(namespace), { uid })
+  } catch (error) {
+    if (!isKubeError(error, 'not-found') && !isKubeError(error, 'conflict')) throw error
+  }
+}
+
+const uidOf = (object: unknown): string => (object as { readonly metadata: { readonly uid: string } }).metadata.uid
+
+// Answers the roll call of `roomfence init` with the peers that this agent hears. Before that, an agent without a membership sends nothing.
+
+export interface AnsweringOptions {
+  readonly self: Self
+  readonly nowMs: () => number
+  readonly state: () => State
+  readonly introduce: (agents: readonly CalledAgent[]) => void
+  /** When the node's last packet arrived, or -Infinity. */
+  readonly arrivedAtMs: (node: NodeId) => number
+  readonly send: (to: NodeId, message: Message) => void
+  /** The local checks that fail. */
+  readonly failing: () => readonly string[]
+}
+
+/** A killed `init` leaves its roll call behind, so the answers end after this time. */
+const ANSWER_FOR_MS = 60_000
+
+/** Called once a second. @returns undefined if there is nothing to report yet */
+export type AnswerRollCall = (call: RollCall | undefined) => RollCallAnswer | undefined
+
+export function createAnswering({ self, nowMs, state, introduce, arrivedAtMs, send, failing }: AnsweringOptions): AnswerRollCall {
+  let id = ''
+  let sinceMs = 0
+  return (call) => {
+    if (!call) return undefined
+    const now = nowMs()
+    const others = call.agents.filter(({ node }) => node !== self.node)
+    if (call.id !== id) {
+      id = call.id
+      sinceMs = now
+      introduce(others)
+    }
+    if (now - sinceMs > ANSWER_FOR_MS) return undefined
+    // Sends the same join request as any node that is not a member.
+    for (const { node } of others) send(node, { kind: 'join', room: self.room, addresses: self.addresses })
+    const { process, timings } = state()
+    const heardAtMs = (node: NodeId): number => Math.max(arrivedAtMs(node), process.contacts.get(node)?.heardAtMs ?? -Infinity)
+    const unheard = others.map(({ node }) => node).filter((node) => now - heardAtMs(node) > timings.detectMs)
+    // The other agents need time to see the roll call.
+    return unheard.length > 0 && now - sinceMs < timings.detectMs ? undefined : { id, unheard, failing: failing() }
+  }
+}

@@ -1,0 +1,396 @@
+/** The guard of one node: what it says of its containment, also when that came true late. */
+import { execFileSync, spawn } from 'node:child_process'
+import { closeSync, constants, mkdirSync, mkdtempSync, openSync, readFileSync, readSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterEach, describe, expect, test, vi } from 'vitest'
+import { stringify } from 'yaml'
+import { mountNfs } from '../../../../test/support/mount-table.ts'
+import { createOwnPod, OWN_POD_UID } from '../../../../test/support/own-pod.ts'
+import { ackedBy, type Agent, agent, fencing, first } from '../../../../test/support/protocol-states.ts'
+import { nodeId } from '../../../consensus/protocol/ids.ts'
+import { withMaintenance } from '../../../consensus/protocol/membership.ts'
+import type { Input } from '../../../consensus/protocol/state.ts'
+import { statementOf } from '../../../consensus/protocol/step.ts'
+import { defaultTimings } from '../../../consensus/protocol/timings.ts'
+import { parseConfiguration } from '../../../domain/config/load.ts'
+import type { Configuration } from '../../../domain/config/schema.ts'
+import type { Drbd } from '../../../domain/drbd/drbdsetup.ts'
+import { createLog } from '../../../lib/observe/log.ts'
+import { createMetrics } from '../../../lib/observe/metrics.ts'
+import { createGuard } from './guard.ts'
+import { createPetting } from './watchdog.ts'
+
+const endings: (() => void)[] = []
+afterEach(() => {
+  for (const end of endings.splice(0).toReversed()) end()
+})
+
+const absent = { kind: 'absent', readAtMs: 0 } as const
+const noDrbd: Drbd = {
+  snapshot: () => absent,
+  followerProblem: () => undefined,
+  refresh: () => Promise.resolve(absent),
+  onChange: () => () => undefined,
+  execute: () => Promise.resolve({ exitCode: 0, message: '', snapshot: absent }),
+  stop: () => undefined,
+}
+
+function createDirectory(): string {
+  const directory = mkdtempSync(join(tmpdir(), 'roomfence-guard-'))
+  endings.push(() => rmSync(directory, { recursive: true, force: true }))
+  createOwnPod(join(directory, 'kubelet'))
+  return directory
+}
+
+/** The directory of one pod with a CSI volume; `pgid` names its process group. */
+function createPod(directory: string, pgid: string): string {
+  const pod = join(directory, 'kubelet', 'pods', '11111111-2222-3333-4444-555555555555')
+  mkdirSync(join(pod, 'volumeDevices', 'kubernetes.io~csi', 'pv-1'), { recursive: true })
+  writeFileSync(join(pod, 'pgid'), pgid)
+  return pod
+}
+
+const configurationOf = (directory: string, watchdog: object): Configuration =>
+  parseConfiguration(
+    stringify({
+      node: 'b1',
+      cluster: { kubeconfig: '/nonexistent' },
+      paths: [{ name: 'node', listenHost: '127.0.0.1', listenPort: 1 }],
+      stateDirectory: directory,
+      keys: { file: '/nonexistent' },
+      timings: { killMs: 500 },
+      watchdog,
+      containment: { form: 'processGroup', kubeletDirectory: join(directory, 'kubelet'), podUid: OWN_POD_UID, rebootMethod: 'none' },
+    }),
+  )
+const optionsOf = (configuration: Configuration) => ({
+  configuration,
+  client: undefined,
+  drbd: noDrbd,
+  distrustReplicas: () => Promise.resolve(),
+  log: createLog('fatal', 'guard'),
+  metrics: createMetrics(),
+})
+
+/** A fenced node with one pod whose process group cannot be read, so no kill of it is verified; its state takes what the guard feeds. */
+function fencedNode(distrustReplicas: () => Promise<void>) {
+  const directory = createDirectory()
+  const pod = createPod(directory, 'nobody knows')
+  const configuration = configurationOf(directory, { kind: 'none' })
+  const made = agent('b1', { durable: { membership: fencing(first, 'b1', 'b2') } })
+  made.give({ kind: 'tick' }, 0)
+  const fed: boolean[] = []
+  const guard = createGuard({
+    ...optionsOf(configuration),
+    elseSecuredUntilMs: () => Infinity,
+    nowMs: () => performance.now(),
+    state: () => made.state,
+    feed: (input: Input) => {
+      if (input.kind === 'contained') fed.push(input.isVerified)
+      made.give(input, 100)
+    },
+    distrustReplicas,
+  })
+  endings.push(() => guard.stop())
+  return { made, guard, fed, removePod: () => rmSync(pod, { recursive: true }) }
+}
+
+/** A watchdog whose pets are counted: a FIFO. */
+function createWatchdog(directory: string) {
+  const device = join(directory, 'watchdog')
+  execFileSync('mkfifo', [device])
+  const reader = openSync(device, constants.O_RDONLY | constants.O_NONBLOCK)
+  endings.push(() => closeSync(reader))
+  writeFileSync(join(directory, 'timeout'), '10')
+  /** What was written since; '' for nothing. */
+  const written = (): string => {
+    const buffer = Buffer.alloc(100)
+    try {
+      return buffer.toString('latin1', 0, readSync(reader, buffer))
+    } catch {
+      return ''
+    }
+  }
+  return {
+    configuration: { kind: 'device', device, timeoutFile: join(directory, 'timeout'), inGuest: 'allow' },
+    written,
+    pets: () => written().length,
+  }
+}
+
+/** An agent whose guard has a watchdog; what the protocol decides is done, what the guard says is fed back. */
+function watchedNode(directory: string, made: Agent, nowMs = () => 100, elseSecuredUntilMs = () => Infinity) {
+  const { configuration, written, pets } = createWatchdog(directory)
+  const fed: Input[] = []
+  const give = (input: Input): void => {
+    for (const effect of made.give(input, nowMs())) if (effect.kind === 'contain') guard.contain(effect.level)
+  }
+  const guard = createGuard({
+    ...optionsOf(configurationOf(directory, configuration)),
+    elseSecuredUntilMs,
+    nowMs: () => performance.now(),
+    state: () => made.state,
+    feed: (input: Input) => {
+      fed.push(input)
+      give(input)
+    },
+  })
+  endings.push(() => guard.stop())
+  const isFed = (level: string, isVerified: boolean) => () => expect(fed).toContainEqual({ kind: 'contained', level, isVerified })
+  return { made, guard, give, fed, written, pets, isFed }
+}
+
+describe('a watchdog', () => {
+  const opened: Input = { kind: 'watchdog', timeoutMs: 10_000 }
+
+  test('of a node that boots is opened, stated and petted when its pause is verified, not only with its first permit', async () => {
+    const directory = createDirectory()
+    const made = agent('b1', { boot: 'boot2' })
+    const node = watchedNode(directory, made)
+    expect(made.state.process.containment.target).toBe('pause')
+    node.guard.review()
+    expect([node.guard.isArmed(), node.fed]).toEqual([false, []])
+    node.guard.contain('pause')
+    await vi.waitFor(node.isFed('pause', true), { timeout: 30_000 })
+    node.guard.review()
+    expect(node.guard.isArmed()).toBe(true)
+    expect(node.fed).toContainEqual(opened)
+    expect(statementOf(made.state, 100).watchdogMs).toBe(10_000)
+    expect(node.pets()).toBeGreaterThan(0)
+    await vi.waitFor(
+      () => {
+        node.guard.review()
+        expect(node.pets()).toBeGreaterThan(0)
+      },
+      { timeout: 30_000 },
+    )
+  })
+
+  test('is not petted for a pause alone, while the node does not secure its datastore', async () => {
+    let securedUntilMs = -Infinity
+    const made = agent('b1', { boot: 'boot2' })
+    const node = watchedNode(createDirectory(), made, undefined, () => securedUntilMs)
+    node.guard.contain('pause')
+    await vi.waitFor(node.isFed('pause', true), { timeout: 30_000 })
+    node.guard.review()
+    expect([node.guard.isArmed(), node.pets()]).toEqual([false, 0])
+    securedUntilMs = Infinity
+    node.guard.review()
+    expect([node.guard.isArmed(), node.pets() > 0]).toEqual([true, true])
+  })
+
+  test('resets this node for its test in maintenance, and nowhere else', async () => {
+    const directory = createDirectory()
+    const fenced = fencing(first, 'b1')
+    const running = watchedNode(createDirectory(), agent('b1'))
+    expect(running.guard.watchdog.test()).toContain('put it in maintenance first')
+    const maintained = { ...fenced, members: withMaintenance(fenced, [nodeId('b1')], true) }
+    const node = watchedNode(directory, agent('b1', { durable: { membership: maintained } }))
+    node.give({ kind: 'tick' })
+    expect(node.guard.watchdog.test()).toContain('not killed yet')
+    await vi.waitFor(node.isFed('kill', true), { timeout: 30_000 })
+    node.guard.review()
+    expect(node.guard.watchdog.tested()).toEqual({ node: 'b1', timeoutMs: 10_000, isRunning: false })
+    expect(node.guard.watchdog.test()).toBeUndefined()
+    node.pets()
+    await new Promise((resolve) => setTimeout(resolve, 700))
+    node.guard.review()
+    expect([node.guard.watchdog.tested().isRunning, node.pets()]).toEqual([true, 0])
+  })
+
+  test('that an earlier life has armed is petted on by an agent that restarts while nobody has a permit', async () => {
+    const directory = createDirectory()
+    let nowMs = 100
+    const node = watchedNode(directory, agent('b1'), () => nowMs)
+    node.give({ kind: 'tick' })
+    node.guard.review()
+    // What runs here is not known to be contained.
+    expect(node.guard.isArmed()).toBe(false)
+    nowMs = defaultTimings.restartGraceMs + 100
+    node.give({ kind: 'tick' })
+    await vi.waitFor(node.isFed('pause', true), { timeout: 30_000 })
+    node.guard.review()
+    expect([node.guard.isArmed(), node.pets() > 0]).toEqual([true, true])
+  })
+
+  test('is neither opened nor stated where the agent does not see the pods of its node, permit or not', async () => {
+    const directory = createDirectory()
+    rmSync(join(directory, 'kubelet', 'pods', OWN_POD_UID), { recursive: true })
+    const made = agent('b1')
+    const node = watchedNode(directory, made)
+    made.state.epoch.carriedUntilMs = Infinity
+    await vi.waitFor(() => expect(node.guard.blindness()).toMatch(/set containment\.kubeletDirectory/), { timeout: 30_000 })
+    node.guard.review()
+    expect([node.guard.isArmed(), node.fed]).toMatchObject([false, [{ kind: 'workloads', facts: { isBlind: true } }]])
+    createOwnPod(join(directory, 'kubelet'))
+    await vi.waitFor(() => expect(node.guard.blindness()).toBeUndefined(), { timeout: 30_000 })
+    node.guard.review()
+    expect(node.guard.isArmed()).toBe(true)
+  })
+
+  test('is neither opened nor stated while what is contained is not verified', async () => {
+    const directory = createDirectory()
+    createPod(directory, 'nobody knows')
+    const node = watchedNode(directory, agent('b1', { boot: 'boot2' }))
+    node.guard.contain('pause')
+    await vi.waitFor(node.isFed('pause', false), { timeout: 30_000 })
+    node.guard.review()
+    expect([node.guard.isArmed(), node.pets()]).toEqual([false, 0])
+    expect(node.fed).not.toContainEqual(opened)
+  })
+
+  test('stays armed when its agent leaves and no majority has acked that, although all is paused', async () => {
+    const directory = createDirectory()
+    const node = watchedNode(directory, agent('b1', { boot: 'boot2' }))
+    node.guard.contain('pause')
+    await vi.waitFor(node.isFed('pause', true), { timeout: 30_000 })
+    node.guard.review()
+    node.give({ kind: 'leaving', isHostStopping: false })
+    expect(await node.guard.leave(100)).toBe(false)
+    expect(node.written()).not.toContain('V')
+    expect(node.guard.isArmed()).toBe(true)
+  })
+})
+
+describe('a watchdog of a virtual machine', () => {
+  test.each([
+    { inGuest: 'refuse', isArmed: false },
+    { inGuest: 'allow', isArmed: true },
+  ])('is left alone unless it is allowed: $inGuest', ({ inGuest, isArmed }) => {
+    const directory = createDirectory()
+    const { state } = agent('b1')
+    state.epoch.carriedUntilMs = Infinity
+    const petting = createPetting({
+      ...optionsOf(configurationOf(directory, { ...createWatchdog(directory).configuration, inGuest })),
+      nowMs: () => performance.now(),
+      state: () => state,
+      feed: () => undefined,
+      isBlind: () => false,
+      isGuest: () => true,
+      verifiedAtMs: () => -Infinity,
+    })
+    endings.push(() => petting.stop())
+    petting.review()
+    expect(petting.isArmed()).toBe(isArmed)
+  })
+})
+
+describe('a release that came while the permit was away for a moment', () => {
+  test('is made up for, although the protocol saw no loss and asks for nothing more', async () => {
+    const directory = createDirectory()
+    const workload = spawn('sleep', ['60'], { detached: true, stdio: 'ignore' })
+    endings.push(() => void workload.kill('SIGKILL'))
+    createPod(directory, String(workload.pid))
+    const stateOf = (): string | undefined => /\) (\w) /.exec(readFileSync(`/proc/${workload.pid}/stat`, 'utf8'))?.[1]
+    const made = agent('b1')
+    const configuration = configurationOf(directory, { kind: 'none' })
+    const guard = createGuard({
+      ...optionsOf(configuration),
+      nowMs: () => performance.now(),
+      elseSecuredUntilMs: () => Infinity,
+      state: () => made.state,
+      feed: () => undefined,
+    })
+    endings.push(() => guard.stop())
+    guard.contain('pause')
+    await vi.waitFor(() => expect(stateOf()).toBe('T'), { timeout: 30_000 })
+    made.state.epoch.carriedUntilMs = -Infinity
+    guard.contain('none')
+    await new Promise((resolve) => setTimeout(resolve, 300))
+    guard.review()
+    expect(stateOf()).toBe('T')
+    made.state.epoch.carriedUntilMs = Infinity
+    await vi.waitFor(
+      () => {
+        guard.review()
+        expect(stateOf()).toBe('S')
+      },
+      { timeout: 30_000 },
+    )
+  })
+})
+
+describe('a pod on a network file system', () => {
+  test.each(['pause', 'kill'] as const)('keeps a %s unverified, and the protocol learns why', async (level) => {
+    const directory = createDirectory()
+    const { state } = agent('b1')
+    const fed: Input[] = []
+    const guard = createGuard({
+      ...optionsOf(configurationOf(directory, { kind: 'none' })),
+      kernelFiles: mountNfs(directory, join(directory, 'kubelet/pods/one')),
+      nowMs: () => performance.now(),
+      elseSecuredUntilMs: () => Infinity,
+      state: () => state,
+      feed: (input: Input) => void fed.push(input),
+    })
+    endings.push(() => guard.stop())
+    await vi.waitFor(() => expect(guard.openVolumes()).toEqual([{ name: 'data', podUid: 'one' }]), { timeout: 30_000 })
+    guard.review()
+    expect(fed).toMatchObject([{ kind: 'workloads', facts: { hasOpenVolumes: true } }])
+    guard.contain(level)
+    await vi.waitFor(() => expect(fed[1]).toEqual({ kind: 'contained', level, isVerified: false, isUnmounting: true }), { timeout: 30_000 })
+  })
+})
+
+test.each([
+  ['has had no permit in this boot', 'boot2', [], true],
+  ['is acked by a majority, as in quarantine', 'boot1', ['a1', 'a2', 'b2'], true],
+  ['is believed to reset itself', 'boot1', [], false],
+])('a volume that is mounted after the pause, on a node that %s', async (_, boot, voters, isVerified) => {
+  const directory = createDirectory()
+  const made = agent('b1', { boot })
+  ackedBy(made, voters, 0)
+  const kernelFiles = { mountinfo: join(directory, 'mountinfo'), sysfs: join(directory, 'sys') }
+  const kubelet = `90 1 8:1 / ${directory}/kubelet rw shared:1 - ext4 /dev/sda1 rw\n`
+  writeFileSync(kernelFiles.mountinfo, kubelet)
+  const fed: boolean[] = []
+  const startedMs = performance.now()
+  const guard = createGuard({
+    ...optionsOf(configurationOf(directory, { kind: 'none' })),
+    kernelFiles,
+    // The acks do not expire.
+    nowMs: () => Math.min(performance.now() - startedMs, isVerified ? 100 : Infinity),
+    elseSecuredUntilMs: () => Infinity,
+    state: () => made.state,
+    feed: (input: Input) => void (input.kind === 'contained' && fed.push(input.isVerified)),
+  })
+  endings.push(() => guard.stop())
+  guard.contain('pause')
+  await vi.waitFor(() => expect(fed).toEqual([true]), { timeout: 30_000 })
+  writeFileSync(kernelFiles.mountinfo, `${kubelet}91 90 8:16 / ${directory}/kubelet/plugins/kubernetes.io/fc/lun rw - ext4 /dev/sdb rw\n`)
+  await vi.waitFor(() => expect(guard.openVolumes()).toHaveLength(1), { timeout: 30_000 })
+  fed.length = 0
+  guard.contain('kill')
+  await vi.waitFor(() => expect(fed[0]).toBe(isVerified), { timeout: 10_000 })
+})
+
+describe('a kill that could not be verified in time', () => {
+  test('is reported as soon as a later look has verified it, and counts as the proof of the fence', async () => {
+    const distrusted: string[] = []
+    const { made, guard, fed, removePod } = fencedNode(() => Promise.resolve(void distrusted.push('yes')))
+    expect(made.state.process.containment.target).toBe('kill')
+    guard.contain('kill')
+    await vi.waitFor(() => expect(fed).toContain(false), { timeout: 30_000 })
+    expect(made.state.durable.killedEpoch).toBe(-1)
+    removePod()
+    await vi.waitFor(() => expect(fed).toContain(true), { timeout: 30_000 })
+    expect(made.state.durable.killedEpoch).toBe(made.state.durable.membership?.epoch)
+    expect(distrusted.length).toBeGreaterThan(0)
+  })
+
+  test('is not reported while the distrust of its replicas cannot be written', async () => {
+    let isDiskFull = true
+    const tried: string[] = []
+    const { guard, fed, removePod } = fencedNode(() => {
+      tried.push('write')
+      return isDiskFull ? Promise.reject(new Error('ENOSPC')) : Promise.resolve()
+    })
+    guard.contain('kill')
+    removePod()
+    await vi.waitFor(() => expect(tried.length).toBeGreaterThan(2), { timeout: 30_000 })
+    expect(fed).not.toContain(true)
+    isDiskFull = false
+    await vi.waitFor(() => expect(fed).toContain(true), { timeout: 30_000 })
+  })
+})

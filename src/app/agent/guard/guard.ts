@@ -1,0 +1,169 @@
+/** Combines containment, the watchdog and the self-reset. Adapter shell. */
+import type { ContainmentLevel } from '../../../consensus/protocol/process.ts'
+import { isGuest, watchSleep } from '../../../domain/containment/host.ts'
+import type { KubeClient } from '../../../lib/kubernetes/client.ts'
+import { paths, podView, type Toleration } from '../../../lib/kubernetes/resources.ts'
+import { type Containing, type ContainingOptions, createContaining } from './containing.ts'
+import { clearShutdownMarker, isHostStopping, untilVolumesReleased, watchStoppedGuests } from './host-shutdown.ts'
+import { type LongGraceOptions, watchLongGrace } from './long-grace.ts'
+import { createResetting, type Resetting } from './reset.ts'
+import { watchServingPods } from './serving-pods.ts'
+import { createPetting, type Petting } from './watchdog.ts'
+import { type Sight, watchSight, watchWorkloads } from './workload-facts.ts'
+
+export interface Guard extends Pick<Sight, 'blindness'>, Pick<Resetting, 'reboot' | 'lastReset'> {
+  readonly watchdog: Petting['testing']
+  readonly contain: (level: ContainmentLevel) => void
+  /** Call before sending anything that may shorten this node's permit. */
+  readonly limitPets: () => void
+  /** Call at every tick. */
+  readonly review: () => void
+  readonly isArmed: Petting['isArmed']
+  readonly watchdogFacts: Petting['facts']
+  /** The uids of the workloads that have processes. */
+  readonly alive: () => Promise<readonly string[]>
+  readonly openVolumes: Containing['openVolumes']
+  readonly pauseVolumeUsers: Containing['pauseVolumeUsers']
+  /** Pauses regardless of the protocol's target. */
+  readonly pauseAll: Containing['pauseAll']
+  /** Withdraws the watchdog, which needs a majority. Returns true if none is left armed. */
+  readonly leave: (withinMs: number) => Promise<boolean>
+  readonly isHostStopping: () => Promise<boolean>
+  /** Returns false if the kubelet has not reported that in time. */
+  readonly untilVolumesReleased: () => Promise<boolean>
+  /** Starts the VMs again that the host's shutdown has ended. */
+  readonly restartGuests: () => Promise<void>
+  readonly stop: () => void
+}
+
+export interface GuardOptions extends ContainingOptions {
+  /** Until when the datastore instance is known to be secured; Infinity if there is none. */
+  readonly elseSecuredUntilMs: () => number
+  /** Undefined if no API server is used. */
+  readonly client: KubeClient | undefined
+  /** Absent: the agents lack that right. */
+  readonly mayReleaseVolumes?: LongGraceOptions['mayReleaseVolumes']
+}
+
+function watchFacts(options: GuardOptions, { openVolumes, isEmpty, areVmsOnDrbd }: Containing, { isBlind }: Sight): () => void {
+  const { client, configuration } = options
+  const longGraceMs = watchLongGrace({
+    mayReleaseVolumes: async () => false,
+    ...options,
+    areVmsOnDrbd,
+    openPods: () => openVolumes().flatMap(({ podUid }) => podUid ?? []),
+    firstEvictionMs: async (podUids) => client && firstEvictionMs(client, configuration.node, podUids),
+  })
+  return watchWorkloads({ ...options, openVolumes, isEmpty, isBlind, longGraceMs })
+}
+
+export function createGuard(options: GuardOptions): Guard {
+  const serving = watchServingPods(options)
+  const containing = createContaining({ ...options, isServing: serving.isServing })
+  const resetting = createResetting(options)
+  const sight = watchSight(options.configuration, options.log, options.metrics)
+  const petting = createPetting({
+    ...options,
+    verifiedAtMs: () => Math.min(containing.verifiedAtMs(), options.elseSecuredUntilMs()),
+    isBlind: () => sight.blindness() !== undefined,
+    isGuest,
+  })
+  const reviewWorkloads = watchFacts(options, containing, sight)
+  const timeSlept = watchSleep(options.nowMs)
+  const {
+    client,
+    configuration: { stateDirectory },
+  } = options
+  clearShutdownMarker(stateDirectory)
+  const host = client && { ...options.state().self, client, stateDirectory }
+  const guests = host && watchStoppedGuests(host, options.log)
+  return {
+    contain: (level) => {
+      petting.limit()
+      containing.contain(level)
+    },
+    limitPets: petting.limit,
+    reboot: resetting.reboot,
+    lastReset: resetting.lastReset,
+    review: () => {
+      const sleptMs = Math.round(timeSlept())
+      if (sleptMs > 0) {
+        options.feed({ kind: 'woke' })
+        options.log.error({ sleptMs }, 'this host was suspended, so its permit is void; prevent that with: systemctl mask sleep.target')
+      }
+      reviewWorkloads()
+      guests?.review()
+      petting.review()
+      containing.review()
+    },
+    isArmed: petting.isArmed,
+    watchdogFacts: petting.facts,
+    watchdog: petting.testing,
+    blindness: sight.blindness,
+    alive: containing.alive,
+    openVolumes: containing.openVolumes,
+    pauseAll: containing.pauseAll,
+    pauseVolumeUsers: containing.pauseVolumeUsers,
+    leave: async (withinMs) => petting.leave(withinMs, containing.pauseAll),
+    isHostStopping: async () => host !== undefined && isHostStopping(host),
+    untilVolumesReleased: async () => host === undefined || untilVolumesReleased(host),
+    restartGuests: async () => guests?.restart(),
+    stop: () => {
+      resetting.stop()
+      serving.stop()
+      sight.stop()
+      petting.stop()
+      containing.stop()
+    },
+  }
+}
+
+// How soon Kubernetes itself replaces the pods of a node that it cannot reach.
+
+const UNREACHABLE = 'node.kubernetes.io/unreachable'
+
+/** Counted from the taint. A pod without a matching toleration is evicted at once. Pure. */
+export function evictedAfterMs(tolerations: readonly Toleration[]): number {
+  const matching = tolerations.filter(({ key, effect }) => (!key || key === UNREACHABLE) && (!effect || effect === 'NoExecute'))
+  return matching.length === 0 ? 0 : Math.min(...matching.map(({ tolerationSeconds = Infinity }) => tolerationSeconds * 1_000))
+}
+
+/** @returns undefined if no API server answers */
+export async function firstEvictionMs(client: KubeClient, node: string, podUids: readonly string[]): Promise<number | undefined> {
+  const listed = await client.list(paths.pods, { project: podView, fieldSelector: `spec.nodeName=${node}` }).catch(() => undefined)
+  return (
+    listed && Math.min(...listed.items.filter(({ uid }) => podUids.includes(uid)).map(({ tolerations }) => evictedAfterMs(tolerations)))
+  )
+}
+
+// The guard of the host agent, which cannot see pods. It resumes nothing, verifies nothing and states no watchdog. The boot guard holds the
+// pods until the pod's agent takes over.
+
+const WHY = 'this is the host agent, which sees no pods: the boot guard holds them until the agent of the node’s pod takes over'
+
+const nothing = (): void => undefined
+
+export const guardOnHost = (node: string, { state, feed }: Pick<GuardOptions, 'state' | 'feed'>): Guard => ({
+  contain: nothing,
+  pauseVolumeUsers: nothing,
+  limitPets: nothing,
+  review: () => {
+    const { workloads } = state().process
+    if (!workloads.areHeld) feed({ kind: 'workloads', facts: { ...workloads, areHeld: true } })
+  },
+  reboot: nothing,
+  stop: nothing,
+  lastReset: undefined,
+  blindness: () => WHY,
+  isArmed: () => false,
+  watchdogFacts: () => ({ problem: WHY, tooShort: undefined, mayDisarm: true }),
+  watchdog: { isRunning: () => false, tested: () => ({ node, refusal: WHY, isRunning: false }), test: () => WHY },
+  alive: () => Promise.reject(new Error(WHY)),
+  openVolumes: () => [],
+  pauseAll: async () => ({ isVerified: false, unverified: [{ podUid: 'node', reason: WHY }], atMs: 0, isSuperseded: false }),
+  // It cannot consent, because it cannot verify a kill.
+  isHostStopping: async () => false,
+  untilVolumesReleased: async () => true,
+  restartGuests: async () => undefined,
+  leave: async () => true,
+})

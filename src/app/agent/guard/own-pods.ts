@@ -1,0 +1,109 @@
+/** What the guard asks of the API server about this node's own pods. Adapter shell. */
+import { randomUUID } from 'node:crypto'
+import { hasConsented, wantsFence } from '../../../consensus/protocol/consent.ts'
+import type { NodeId } from '../../../consensus/protocol/ids.ts'
+import type { State } from '../../../consensus/protocol/state.ts'
+import type { OpenVolume } from '../../../domain/containment/open-volumes.ts'
+import { taintNode } from '../../../domain/failover/executor/execute-step.ts'
+import { FENCED_TAINT_KEY, OPT_OUT_ANNOTATION } from '../../../domain/failover/fence/names.ts'
+import { fencedTaint } from '../../../domain/failover/fence/taints.ts'
+import { skipReason } from '../../../domain/failover/plan/classify.ts'
+import { GRACEFUL_SECONDS } from '../../../domain/failover/plan/held-mounts.ts'
+import type { KubeClient } from '../../../lib/kubernetes/client.ts'
+import { mayServeStorage, nodeView, paths, type PodView, podView } from '../../../lib/kubernetes/resources.ts'
+import type { Log } from '../../../lib/observe/log.ts'
+
+const isOptedOut = ({ annotations }: PodView): boolean => (annotations[OPT_OUT_ANNOTATION] ?? 'false') !== 'false'
+
+/** Undefined until the node has the fenced taint: before that, the scheduler may add pods at any time. */
+async function podsOfTainted(client: KubeClient, node: string, signal: AbortSignal): Promise<readonly PodView[] | undefined> {
+  const { taints } = nodeView(await client.get(paths.node(node), { signal }))
+  if (!taints.some(({ key }) => key === FENCED_TAINT_KEY)) return undefined
+  return (await client.list(paths.pods, { project: podView, fieldSelector: `spec.nodeName=${node}`, signal })).items
+}
+
+/**
+ * Deletes the pods that keep volumes open on a node that leaves by its own will, so that the kubelet unmounts them. A launcher stays: it is
+ * never restarted, so its volumes are unmounted anyway, and the fence needs it to see that the VM was running.
+ */
+export async function deleteHolders(client: KubeClient, node: string, open: readonly OpenVolume[], signal: AbortSignal): Promise<void> {
+  const holders = ((await podsOfTainted(client, node, signal)) ?? []).filter(
+    (pod) =>
+      open.some(({ podUid }) => podUid === pod.uid) &&
+      !pod.isTerminating &&
+      pod.owner?.kind !== 'VirtualMachineInstance' &&
+      !isOptedOut(pod),
+  )
+  await Promise.all(
+    holders.map(({ namespace, name, uid }) =>
+      client.delete(paths.pod(namespace, name), { uid, gracePeriodSeconds: GRACEFUL_SECONDS, signal }),
+    ),
+  )
+}
+
+/** Whether the node is tainted and has no workload left that a failover would start elsewhere. */
+export async function isEmptied(client: KubeClient, node: string, signal: AbortSignal): Promise<boolean> {
+  const isWorkload = (pod: PodView): boolean =>
+    pod.volumes.some(({ isReadOnly }) => !isReadOnly) ||
+    mayServeStorage(pod) ||
+    ['VirtualMachineInstance', 'StatefulSet'].includes(pod.owner?.kind ?? '')
+  const mayMove = (pod: PodView): boolean => !['Succeeded', 'Failed'].includes(pod.phase) && skipReason(pod, isOptedOut(pod)) === undefined
+  return (await podsOfTainted(client, node, signal))?.filter(mayMove).some(isWorkload) === false
+}
+
+// Checks after an un-fence that every live pod is still bound to this node.
+
+const BARRIER_ANNOTATION = 'roomfence.io/read-barrier'
+
+/** The node knows a static pod by this hash. Its mirror pod has a different uid. */
+const STATIC_POD_ANNOTATION = 'kubernetes.io/config.mirror'
+
+/**
+ * Returns the uids in `alive` that are no longer bound here. Such a pod may have a replacement elsewhere. @throws KubeError if the API
+ * server does not answer.
+ */
+export async function podsNotBound(
+  client: KubeClient,
+  node: NodeId,
+  alive: readonly string[],
+  signal: AbortSignal,
+): Promise<readonly string[]> {
+  // With kine on PostgreSQL, an abandoned delete may wait for the standby for minutes, unseen by reads. A later write commits after it.
+  for (const value of [randomUUID(), null])
+    await client.patchMerge(paths.node(node), { metadata: { annotations: { [BARRIER_ANNOTATION]: value } } }, { signal })
+  if (alive.length === 0) return []
+  const { items } = await client.list(paths.pods, {
+    project: (object) => {
+      const { uid, annotations } = podView(object)
+      return [uid, annotations[STATIC_POD_ANNOTATION] ?? uid]
+    },
+    fieldSelector: `spec.nodeName=${node}`,
+    signal,
+  })
+  const bound = new Set(items.flat())
+  return alive.filter((uid) => !bound.has(uid))
+}
+
+// Taints a node that leaves voluntarily as soon as it kills. Otherwise Kubernetes would restart the workloads there, and each failure would
+// add to KubeVirt's back-off.
+
+/** Uses the taint of the coming fence. The coordinator removes it if the node stays. */
+export async function keepPodsAway(
+  state: State,
+  {
+    client,
+    log,
+    signal,
+    timeoutMs,
+  }: { readonly client: KubeClient; readonly log: Log; readonly signal: AbortSignal; readonly timeoutMs: number },
+): Promise<void> {
+  const { membership } = state.durable
+  if (membership === undefined || !wantsFence(state) || hasConsented(state)) return
+  const { clusterId, epoch } = membership
+  await taintNode(
+    client,
+    { node: state.self.node, taint: fencedTaint(epoch + 1) },
+    { epoch: epoch + 1, clusterId },
+    { signal, timeoutMs },
+  ).catch((error: unknown) => log.info({ error }, 'this node is not tainted yet: pods may be started here until it is fenced'))
+}

@@ -1,0 +1,81 @@
+import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { afterEach, beforeEach, expect, test, vi } from 'vitest'
+import { createFailoverBed, type FailoverBed } from '../../../../test/support/failover-bed.ts'
+import { parseConfiguration } from '../../../domain/config/load.ts'
+import { readServing } from '../../../domain/containment/workloads.ts'
+import { createLog } from '../../../lib/observe/log.ts'
+import { type ServingPods, watchServingPods } from './serving-pods.ts'
+
+const log = createLog('fatal', 'b1')
+let folder = ''
+let bed: FailoverBed | undefined
+const watching: ServingPods[] = []
+beforeEach(() => {
+  folder = mkdtempSync(join(tmpdir(), 'roomfence-serving-'))
+})
+afterEach(async () => {
+  for (const one of watching) one.stop()
+  await bed?.close()
+  bed = undefined
+  rmSync(folder, { recursive: true })
+})
+
+const configurationOfB1 = () =>
+  parseConfiguration(`
+node: b1
+paths: [{ name: node, listenHost: 127.0.0.1, listenPort: 1 }]
+keys: { file: /nonexistent }
+stateDirectory: ${folder}
+containment: { kubeletDirectory: ${folder}/kubelet }
+`)
+
+test('a pod that serves storage is known to its node by the API server, and is still known when that is away', async () => {
+  bed = await createFailoverBed()
+  const { store } = bed
+  const pod = (name: string, hostPath: string): string => {
+    const containers = [{ name, image: name, securityContext: { privileged: true } }]
+    const volumes = [{ name: 'host', hostPath: { path: hostPath } }]
+    const { uid } = store.create('pods', {
+      metadata: { name, namespace: 'storage' },
+      spec: { nodeName: 'b1', containers, volumes },
+    }).metadata
+    mkdirSync(join(folder, 'kubelet/pods', uid), { recursive: true })
+    return uid
+  }
+  const [serving, other] = [pod('share-manager', '/dev'), pod('logs', '/var/log')]
+  const configuration = configurationOfB1()
+  const first = watchServingPods({ configuration, client: bed.client, log })
+  watching.push(first)
+  await vi.waitFor(() => expect(first.isServing(serving)).toBe(true), { timeout: 30_000 })
+  expect(first.isServing(other)).toBe(false)
+
+  await vi.waitFor(
+    async () => {
+      const next = watchServingPods({ configuration, client: undefined, log })
+      watching.push(next)
+      await vi.waitFor(() => expect(next.isServing(serving)).toBe(true), { timeout: 1_000 })
+    },
+    { timeout: 30_000 },
+  )
+})
+
+test('new launchers cause no list, and a new pod beside them does', async () => {
+  const list = vi.fn(async () => ({ items: [['other', true]] }))
+  const start = (): ServingPods => {
+    const started = watchServingPods({ configuration: configurationOfB1(), client: { list } as never, log })
+    watching.push(started)
+    return started
+  }
+  mkdirSync(join(folder, 'kubelet/pods/launcher/volumes/kubernetes.io~empty-dir/libvirt-runtime'), { recursive: true })
+  start()
+  await sleep(300)
+  expect(list).not.toHaveBeenCalled()
+
+  mkdirSync(join(folder, 'kubelet/pods/other'))
+  const next = start()
+  await vi.waitFor(async () => expect(await readServing(folder)).toEqual(['other']), { timeout: 30_000 })
+  expect([next.isServing('other'), next.isServing('launcher')]).toEqual([true, false])
+})

@@ -1,0 +1,150 @@
+/** Describes one fence from its object and this agent's log. */
+import type { Epoch, NodeId } from '../../../consensus/protocol/ids.ts'
+import { type Membership, newlyFenced } from '../../../consensus/protocol/membership.ts'
+import type { Message } from '../../../consensus/protocol/messages.ts'
+import type { NoteCode, State } from '../../../consensus/protocol/state.ts'
+import { readFence } from '../../../domain/failover/fence/fence-object.ts'
+import type { Fence, FenceEvidence } from '../../../domain/failover/fence/fence.ts'
+import { fenceId } from '../../../domain/failover/fence/names.ts'
+import { fenceSummary, type FenceSummary } from '../../../domain/failover/outcome/losses.ts'
+import { byAttention, type VmOutcome } from '../../../domain/failover/outcome/vm-outcome.ts'
+import type { KubeClient } from '../../../lib/kubernetes/client.ts'
+import { paths } from '../../../lib/kubernetes/resources.ts'
+import type { Log } from '../../../lib/observe/log.ts'
+import type { KeptLog, LogLine } from './log-file.ts'
+
+export interface Explained {
+  readonly fence: Fence | null
+  /** Why the Fence could not be read, or empty. */
+  readonly problem: string
+  readonly events: readonly LogLine[]
+  /** Both are absent without the Fence. */
+  readonly summary?: FenceSummary
+  readonly vms?: readonly VmOutcome[]
+}
+
+interface ExplainOptions {
+  readonly client: KubeClient
+  readonly keptLog: KeptLog
+  readonly report: { readonly refresh: () => Promise<void>; readonly outcomesOf: (fence: Fence) => readonly VmOutcome[] }
+  readonly signal: AbortSignal
+}
+
+const BEFORE_MS = 60_000
+const AFTER_MS = 10_000
+
+/** Includes the lines that led to the fence: silences, attempts and vetoes. */
+export function linesAbout(name: string, lines: readonly LogLine[]): readonly LogLine[] {
+  const learned = lines.find(({ epoch, cause }) => cause !== undefined && fenceId(Number(epoch)) === name)
+  const learnedAtMs = Date.parse(learned?.time ?? '')
+  const isNear = ({ time }: LogLine): boolean => {
+    const sinceMs = Date.parse(time) - learnedAtMs
+    return sinceMs >= -BEFORE_MS && sinceMs <= AFTER_MS
+  }
+  return lines.filter((line) => line['fence'] === name || (line['fence'] === undefined && isNear(line)))
+}
+
+export async function explain(name: string, { client, keptLog, report, signal }: ExplainOptions): Promise<Explained> {
+  const found = readFence(client, name, { signal }).then(
+    (fence) => ({ fence: fence ?? null, problem: fence ? '' : `there is no Fence ${name}: kubectl get fences` }),
+    (error: unknown) => ({
+      fence: null,
+      problem: `no API server gives it: ${error instanceof Error ? error.message : String(error)}`,
+    }),
+  )
+  const events = linesAbout(name, await keptLog.read())
+  const [{ fence, problem }] = await Promise.all([found, report.refresh()])
+  if (fence === null) return { fence, problem, events }
+  const outcomes = report.outcomesOf(fence)
+  return { fence, problem, events, summary: fenceSummary({ fence, outcomes }), vms: outcomes.toSorted(byAttention) }
+}
+
+// Logs the evidence for and against a fence, for `roomfence explain`.
+
+export interface Veto {
+  readonly at: string
+  /** Includes the epoch, if known. */
+  readonly text: string
+}
+
+export interface Verdicts {
+  readonly onMessage: (from: NodeId, message: Message) => void
+  readonly onNote: (code: NoteCode, text: string) => void
+  /** The evidence for an epoch's log entry and Fence. Undefined if it fences no node. */
+  readonly about: (membership: Membership, before: Membership | undefined) => FenceEvidence | undefined
+  readonly lastVeto: () => Veto | undefined
+}
+
+export interface VerdictsOptions {
+  readonly state: () => State
+  /** When each peer was last heard on each path: `peer path`. */
+  readonly heardOnMs: ReadonlyMap<string, number>
+  readonly paths: readonly string[]
+  readonly nowMs: () => number
+  readonly isoTime: () => string
+  readonly log: Pick<Log, 'info'>
+}
+
+export function createVerdicts({ state, heardOnMs, paths, nowMs, isoTime, log }: VerdictsOptions): Verdicts {
+  let lastVeto: Veto | undefined
+  let votes: { readonly epoch: Epoch | undefined; readonly from: Set<string> } = { epoch: undefined, from: new Set() }
+  const ago = (atMs = -Infinity): string => (atMs === -Infinity ? 'never' : `${((nowMs() - atMs) / 1000).toFixed(1)} s ago`)
+  /** When it was last heard, path by path: `node 5.1 s ago, DRBD never`. */
+  const evidence = (node: NodeId): string =>
+    [
+      ...paths.map((path) => `${path} ${ago(heardOnMs.get(`${node} ${path}`))}`),
+      `DRBD ${ago(state().process.contacts.get(node)?.storageAtMs)}`,
+    ].join(', ')
+  const lastSeenAt = (node: NodeId): readonly (readonly [string, string])[] => {
+    const atMs = Math.max(...paths.map((path) => heardOnMs.get(`${node} ${path}`) ?? -Infinity))
+    const time = new Date(Date.parse(isoTime()) - (nowMs() - atMs))
+    return Number.isNaN(time.getTime()) ? [] : [[node, time.toISOString()]]
+  }
+  return {
+    onMessage: (from, message) => {
+      if (message.kind === 'accepted') {
+        if (votes.epoch !== message.epoch) votes = { epoch: message.epoch, from: new Set() }
+        votes.from.add(from)
+      }
+      if (message.kind !== 'refusal' || message.reason.code !== 'veto') return
+      const text = `${from} vetoes epoch ${message.epoch}: ${message.reason.text}`
+      lastVeto = { at: isoTime(), text }
+      log.info({ note: 'vetoed', peer: from }, text)
+    },
+    onNote: (code, text) => {
+      if (code === 'veto') lastVeto = { at: isoTime(), text }
+    },
+    about: (membership, before) => {
+      // A new epoch makes earlier vetoes irrelevant.
+      lastVeto = undefined
+      const fenced = before ? newlyFenced(before, membership) : []
+      if (fenced.length === 0) return undefined
+      const own = state()
+      const others = votes.epoch === membership.epoch ? [...votes.from] : []
+      // Only the proposer knows the votes.
+      const counted = others.length === 0 ? {} : { votes: [own.self.node, ...others, ...(own.epoch.hasWitnessVote ? ['the witness'] : [])] }
+      const lastHeard = Object.fromEntries(fenced.map((node) => [node, evidence(node)]))
+      const seen = fenced.flatMap(lastSeenAt)
+      return { seenBy: own.self.node, ...counted, lastHeard, ...(seen.length > 0 && { lastSeenAt: Object.fromEntries(seen) }) }
+    },
+    lastVeto: () => lastVeto,
+  }
+}
+
+// Collects everything that this agent reports, for remote support. None of it contains keys or tokens.
+
+export interface SupportReportOptions {
+  readonly client: KubeClient
+  readonly keptLog: KeptLog
+  readonly signal: AbortSignal
+  readonly status: () => unknown
+  readonly check: () => Promise<unknown>
+}
+
+export async function supportReport({ client, keptLog, signal, status, check }: SupportReportOptions) {
+  const fences = client.list(paths.fences, { project: (object) => object, signal }).then(
+    ({ items }) => items,
+    (error: unknown) => `no API server gives them: ${error instanceof Error ? error.message : String(error)}`,
+  )
+  return { status: status(), check: await check(), fences: await fences, events: await keptLog.read() }
+}

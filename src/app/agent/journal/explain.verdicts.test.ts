@@ -1,0 +1,42 @@
+import { expect, test } from 'vitest'
+import { agent, ballot, fencing, first } from '../../../../test/support/protocol-states.ts'
+import { nodeId } from '../../../consensus/protocol/ids.ts'
+import { createVerdicts } from './explain.ts'
+
+const AT_MS = 20_000
+
+function verdicts() {
+  const made = agent('a1', { durable: { membership: first } })
+  const logged: string[] = []
+  const one = createVerdicts({
+    state: () => made.state,
+    heardOnMs: new Map([['b1 node', AT_MS - 5_100]]),
+    paths: ['node', 'storage'],
+    nowMs: () => AT_MS,
+    isoTime: () => 'noon',
+    log: { info: (_: object, text: string) => void logged.push(text) } as never,
+  })
+  return { one, logged }
+}
+
+test('says of a fence who voted for it and when each path was last heard, and of another epoch nothing', () => {
+  const { one } = verdicts()
+  const fence = fencing(first, 'b1')
+  one.onMessage(nodeId('a2'), { kind: 'accepted', ballot: ballot(1), epoch: fence.epoch })
+  expect(one.about(fence, first)).toEqual({
+    seenBy: 'a1',
+    votes: ['a1', 'a2'],
+    lastHeard: { b1: 'node 5.1 s ago, storage never, DRBD never' },
+  })
+  expect(one.about(first, first)).toBeUndefined()
+})
+
+test('keeps who vetoed what and when', () => {
+  const { one, logged } = verdicts()
+  const { epoch } = fencing(first, 'b1')
+  one.onMessage(nodeId('b2'), { kind: 'refusal', ballot: ballot(1), epoch, reason: { code: 'veto', text: 'b1 was heard' } })
+  expect(one.lastVeto()).toEqual({ at: 'noon', text: `b2 vetoes epoch ${epoch}: b1 was heard` })
+  expect(logged).toEqual([one.lastVeto()?.text])
+  one.about(fencing(first, 'b1'), first)
+  expect(one.lastVeto()).toBeUndefined()
+})

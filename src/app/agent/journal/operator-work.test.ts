@@ -1,0 +1,34 @@
+import { expect, test } from 'vitest'
+import { first } from '../../../../test/support/protocol-states.ts'
+import { nodeId } from '../../../consensus/protocol/ids.ts'
+import { createOperatorWork } from './operator-work.ts'
+
+const [a2, b1, b2] = ['a2', 'b1', 'b2'].map(nodeId) as [ReturnType<typeof nodeId>, ReturnType<typeof nodeId>, ReturnType<typeof nodeId>]
+const maintenance = (isOn: boolean, ...nodes: readonly (typeof a2)[]) => ({ kind: 'maintenance', nodes, isOn, by: 'ada' }) as const
+const maintaining = (...nodes: readonly string[]) => ({
+  ...first,
+  members: first.members.map((member) => (nodes.includes(member.node) ? { ...member, isInMaintenance: true as const } : member)),
+})
+
+test('says who works on which nodes since when, also from before the agent began', () => {
+  const work = createOperatorWork([
+    { time: 'monday', msg: 'epoch 3: maintenance', epoch: 3, cause: maintenance(true, b1, b2) },
+    { time: 'tuesday', msg: 'epoch 4: maintenance', epoch: 4, cause: maintenance(false, b2) },
+    { time: 'tuesday', msg: 'another line', cause: 'ETIMEDOUT' },
+  ])
+  work.onLearned(maintenance(true, a2), 'friday')
+  expect(work.inForce(maintaining('a2', 'b1', 'b2'))).toEqual([
+    { what: 'a2 in maintenance', by: 'ada', since: 'friday' },
+    { what: 'b1 in maintenance', by: 'ada', since: 'monday' },
+    // It missed who, and when.
+    { what: 'b2 in maintenance' },
+  ])
+  expect(work.inForce(first)).toEqual([])
+})
+
+test('says who suspended fencing, and when, if it knows', () => {
+  const work = createOperatorWork([])
+  work.onLearned({ kind: 'pause-fencing', by: 'ada' }, 'friday')
+  expect(work.inForce({ ...first, fencingPausedBy: 'ada' })).toEqual([{ what: 'fencing is suspended', by: 'ada', since: 'friday' }])
+  expect(work.inForce({ ...first, fencingPausedBy: 'bob' })).toEqual([{ what: 'fencing is suspended', by: 'bob' }])
+})

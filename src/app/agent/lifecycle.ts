@@ -1,0 +1,123 @@
+/** The order in which an agent opens its watchdog, closes it, and exits. */
+import { hasConsented } from '../../consensus/protocol/consent.ts'
+import type { NodeId } from '../../consensus/protocol/ids.ts'
+import type { Message } from '../../consensus/protocol/messages.ts'
+import { isReliable, mayCloseWatchdog, mayPetUntilMs } from '../../consensus/protocol/running.ts'
+import { awaitedReturns, isFenceExpected, RETURN_TIMEOUT_MS, SHUTDOWN_TIMEOUT_MS } from '../../consensus/protocol/shutdown.ts'
+import { type Input, isOut, type State } from '../../consensus/protocol/state.ts'
+import { statementOf } from '../../consensus/protocol/step.ts'
+import type { Datastore } from '../../domain/datastore/runtime/datastore.ts'
+import type { Storage } from '../../domain/drbd/runtime/storage.ts'
+import type { Log } from '../../lib/observe/log.ts'
+
+// The order of an agent's exit, up to its last statement.
+
+export interface ExitContext {
+  readonly state: () => State
+  readonly feed: (input: Input) => void
+  readonly send: (to: NodeId, message: Message) => void
+  readonly nowMs: () => number
+  readonly sleep: (ms: number) => Promise<void>
+  /** See `Guard`. */
+  readonly guard: {
+    readonly openVolumes: () => readonly unknown[]
+    readonly restartGuests: () => Promise<void>
+    readonly leave: (withinMs: number) => Promise<boolean>
+    readonly untilVolumesReleased: () => Promise<boolean>
+  }
+  readonly storage: Pick<Storage, 'leave'>
+  readonly datastore: Pick<Datastore, 'isHandedOver'> | undefined
+  /** Leaves the keys for the next agent. */
+  readonly handOverKeys: () => void
+  /** How long a host's shutdown waits in total, for returning nodes, and for this node's fence. */
+  readonly shutdownTimeouts?: typeof SHUTDOWN_TIMEOUTS
+  readonly log: Log
+}
+
+const POLL_MS = 100
+const LEAVE_TIMEOUT_MS = 10_000
+const SAVE_TIMEOUT_MS = 5_000
+export const SHUTDOWN_TIMEOUTS = { totalMs: SHUTDOWN_TIMEOUT_MS, returnMs: RETURN_TIMEOUT_MS, fenceMs: 10_000 }
+
+/** @returns whether no watchdog is left armed. */
+export async function exitInOrder(context: ExitContext, isWithHost: boolean): Promise<boolean> {
+  const { state, feed, nowMs, sleep, guard, log } = context
+  log.info(isWithHost ? 'stopping with the host: the workloads are killed, and the others fence this node' : 'stopping: the node runs on')
+  const wasHoldingVolumes = guard.openVolumes().length > 0
+  if (isWithHost) await leaveWithHost(context)
+  else feed({ kind: 'leaving', isHostStopping: false })
+  const isLeft = await guard.leave(LEAVE_TIMEOUT_MS)
+  // Only with a closed watchdog, because nothing pets it any more.
+  if (isWithHost && isLeft && wasHoldingVolumes && isOut(state()) && !(await guard.untilVolumesReleased()))
+    log.warn('the kubelet still reports volumes in use, so the failover may wait until this Node is NotReady')
+  // The announcement of the exit waits for the disk like any message. Without it, the peers would take this node for dead.
+  const savedByMs = nowMs() + (isLeft ? SAVE_TIMEOUT_MS : 0)
+  while (state().disk.unsent.length > 0 && nowMs() < savedByMs) await sleep(POLL_MS)
+  if (!isWithHost) context.handOverKeys()
+  const statement = statementOf(state(), nowMs())
+  if (isReliable(state()))
+    for (const { node } of state().durable.membership?.members ?? [])
+      if (node !== state().self.node) context.send(node, { kind: 'consent', statement })
+  return isLeft
+}
+
+/** The fence may need this node's own vote, so the agent stays until it is chosen. */
+async function leaveWithHost({ state, feed, nowMs, sleep, storage, datastore, guard, log, shutdownTimeouts }: ExitContext): Promise<void> {
+  const { totalMs, returnMs, fenceMs } = shutdownTimeouts ?? SHUTDOWN_TIMEOUTS
+  const waitUntil = async (isDone: () => boolean, untilMs: number): Promise<void> => {
+    while (!isDone() && nowMs() < untilMs) await sleep(POLL_MS)
+  }
+  const startedAtMs = nowMs()
+  const lastMs = startedAtMs + totalMs
+  const awaited = awaitedReturns(state(), nowMs())
+  if (awaited.length > 0) log.info(`the shutdown waits up to ${returnMs / 1000} s for the vote of ${awaited.join(', ')}`)
+  await waitUntil(() => awaitedReturns(state(), nowMs()).length === 0, startedAtMs + returnMs)
+  feed({ kind: 'leaving', isHostStopping: true })
+  // The kubelet needs time to unmount.
+  const untilMs = Math.min(lastMs, nowMs() + fenceMs * (guard.openVolumes().length > 0 ? 2 : 1))
+  const hasKilled = (): boolean => isOut(state()) || hasConsented(state())
+  await waitUntil(hasKilled, untilMs)
+  const restarted = hasKilled() ? guard.restartGuests() : undefined
+  // No further epoch can be chosen until a majority of the previous votes has announced this one, and that may need this node.
+  const hasAnnouncedFence = (): boolean => isOut(state()) && state().process.heartbeatAtMs > -Infinity
+  const isOver = (): boolean => hasAnnouncedFence() || (nowMs() >= untilMs && !isFenceExpected(state(), nowMs()))
+  // Leave the volumes even if no fence can be chosen, so that no peer freezes.
+  const [left] = await Promise.all([storage.leave(Math.max(0, untilMs - nowMs())), waitUntil(isOver, lastMs), restarted])
+  if (isOut(state())) await waitUntil(() => datastore?.isHandedOver() !== false, untilMs)
+  for (const reason of left) log.warn(`a volume is not left in order: ${reason}`)
+  if (isOut(state())) log.info('fenced, with nothing left that runs: the host may go')
+  else log.warn(`not fenced within ${Math.round(nowMs() - startedAtMs)} ms: the others do it later, by what this node has said`)
+}
+
+// When the watchdog is opened, stated and closed.
+
+export interface WatchdogContext {
+  readonly state: () => State
+  readonly nowMs: () => number
+  /** When containment and the datastore were last verified. */
+  readonly verifiedAtMs: () => number
+}
+
+const CLOSE_POLL_MS = 50
+
+export const mayPetNow = ({ state, nowMs, verifiedAtMs }: WatchdogContext): boolean =>
+  mayPetUntilMs(state(), nowMs(), verifiedAtMs()) > nowMs()
+
+/** A verified containment is enough to open the watchdog. So a node in quarantine has stated one, and a paused node survives an agent restart. */
+export const mayOpenWatchdog = (context: WatchdogContext): boolean => !context.state().process.isLeaving && mayPetNow(context)
+
+/**
+ * Asked after the open. The agent may have stalled just before it, for longer than its right to pet. Peers would then count this watchdog
+ * from an ack that it never covered, so it is stated only when the node may pet again.
+ */
+export const mayStateWatchdog = (context: WatchdogContext): boolean => mayPetNow(context)
+
+/** Waits until a majority has acked the withdrawal of the watchdog. @returns whether it may be closed. */
+export async function awaitWithdrawal(
+  { state, nowMs, sleep }: Pick<WatchdogContext, 'state' | 'nowMs'> & { readonly sleep: (ms: number) => Promise<void> },
+  withinMs: number,
+): Promise<boolean> {
+  const untilMs = nowMs() + withinMs
+  while (nowMs() < untilMs && !mayCloseWatchdog(state())) await sleep(CLOSE_POLL_MS)
+  return mayCloseWatchdog(state())
+}

@@ -1,0 +1,272 @@
+/**
+ * Follows the VMs of each fence until they run or are switched off, also after the un-fence. The coordinator does this all the time, and
+ * other agents only while an operator asks them. Adapter shell.
+ */
+import type { Membership } from '../../../consensus/protocol/membership.ts'
+import { readFence, readFences, writeFenceStatus } from '../../../domain/failover/fence/fence-object.ts'
+import type { Fence } from '../../../domain/failover/fence/fence.ts'
+import { fenceId, fullName } from '../../../domain/failover/fence/names.ts'
+import { type LiveInstance, liveInstance, type LiveVm, liveVm } from '../../../domain/failover/outcome/live-vms.ts'
+import {
+  type FenceOutcomes,
+  fenceSummary,
+  type FenceSummary,
+  isMissing,
+  type Losses,
+  lossesOf,
+  MAX_FENCES,
+  noLosses,
+} from '../../../domain/failover/outcome/losses.ts'
+import { followSurvivors } from '../../../domain/failover/outcome/survivors.ts'
+import { recordedOutcome, vmOutcomes } from '../../../domain/failover/outcome/vm-outcome.ts'
+import type { KubeClient } from '../../../lib/kubernetes/client.ts'
+import { paths } from '../../../lib/kubernetes/resources.ts'
+import { type Collection, sleepUnless, startCollection } from '../../../lib/kubernetes/watch.ts'
+import type { Log } from '../../../lib/observe/log.ts'
+import { createPoll } from '../../../lib/time/poll.ts'
+
+export interface FollowOptions {
+  readonly client: KubeClient
+  readonly nowMs: () => number
+  readonly wallMs: () => number
+  readonly membership: () => Pick<Membership, 'epoch' | 'members'> | undefined
+  readonly isCoordinator: () => boolean
+  /** Whether this agent executes a failover, whose writes to the Fence must not be disturbed. */
+  readonly isExecuting: () => boolean
+  readonly proofWithinMs: () => number
+  readonly signal: AbortSignal
+  readonly log: Pick<Log, 'debug'>
+}
+
+export interface FollowedLosses {
+  /** Called several times a second. */
+  readonly review: () => void
+  readonly losses: () => Losses
+  /** Why the losses may be outdated, or undefined. */
+  readonly problem: () => string | undefined
+  /** Starts following on an agent that does not coordinate, and waits briefly for the first result. */
+  readonly refresh: () => Promise<void>
+  readonly outcomesOf: (fence: Fence) => FenceOutcomes['outcomes']
+}
+
+const BUSY_EVERY_MS = 1_000
+/** Each read of a Fence with 5,000 VMs takes a megabyte, so large ones are read less often. */
+const EXTRA_MS_PER_WORKLOAD = 2
+const CALM_EVERY_MS = 30_000
+const JUDGE_EVERY_MS = 250
+const IDLE_JUDGE_EVERY_MS = 3_000
+const ASKED_FOR_MS = 60_000
+const FIRST_RESULT_TIMEOUT_MS = 1_500
+const READ_TIMEOUT_MS = 10_000
+const NOT_READ = 'the VMs have not been read yet'
+
+export const createFollowedLosses = (options: FollowOptions): FollowedLosses => new Follower(options)
+
+class Follower implements FollowedLosses {
+  readonly #options: FollowOptions
+  readonly #poll
+  /** By epoch. */
+  #followed = new Map<number, FenceOutcomes>()
+  #older: readonly FenceSummary[] = []
+  #losses = noLosses
+  #watches: { readonly vms: Collection<LiveVm>; readonly instances: Collection<LiveInstance> } | undefined
+  /** The outcomes last written, by epoch. A released CRD drops them, so the stored Fence cannot tell. */
+  readonly #written = new Map<number, string>()
+  #listedInEpoch: number | undefined
+  #readAtMs = -Infinity
+  #judgedAtMs = -Infinity
+  #askedAtMs = -Infinity
+  #isChanged = false
+  /** Stays set until a read after the failover, which may begin and end between two reads. */
+  #hasExecuted = false
+  #failure: string | undefined
+
+  constructor(options: FollowOptions) {
+    this.#options = options
+    const onError = (error: unknown): void => {
+      this.#failure = `the Fences cannot be read: ${error instanceof Error ? error.message : String(error)}`
+    }
+    this.#poll = createPoll(async (epoch: number) => this.#read(epoch), { nowMs: options.nowMs, everyMs: BUSY_EVERY_MS, onError })
+    options.signal.addEventListener('abort', () => this.#watch(false))
+  }
+
+  readonly losses = (): Losses => this.#losses
+
+  readonly problem = (): string | undefined =>
+    this.#failure ?? (this.#isActive() && (this.#listedInEpoch === undefined || (this.#watches && !this.#live())) ? NOT_READ : undefined)
+
+  readonly outcomesOf = (fence: Fence): FenceOutcomes['outcomes'] => this.#judged(fence).outcomes
+
+  readonly refresh = async (): Promise<void> => {
+    const { nowMs, signal } = this.#options
+    const wasActive = this.#isActive()
+    this.#askedAtMs = nowMs()
+    const untilMs = nowMs() + (wasActive ? 0 : FIRST_RESULT_TIMEOUT_MS)
+    for (this.review(); this.problem() === NOT_READ && nowMs() < untilMs && !signal.aborted; this.review()) await sleepUnless(20, signal)
+    if (this.#isActive()) this.#judge()
+  }
+
+  readonly review = (): void => {
+    const { nowMs, membership } = this.#options
+    const epoch = membership()?.epoch
+    if (epoch === undefined || !this.#isActive()) return this.#forget()
+    this.#hasExecuted ||= this.#options.isExecuting()
+    if (epoch !== this.#listedInEpoch || nowMs() - this.#readAtMs >= this.#readEveryMs()) this.#poll.runIfDue(epoch)
+    const everyMs = this.#isChanged ? JUDGE_EVERY_MS + this.#workloads() / 10 : IDLE_JUDGE_EVERY_MS
+    if (nowMs() - this.#judgedAtMs >= everyMs) this.#judge()
+  }
+
+  #isActive(): boolean {
+    const { nowMs, membership, isCoordinator, signal } = this.#options
+    const wasEverFenced = membership()?.members.some(({ lastFence }) => lastFence > 0) === true
+    return wasEverFenced && !signal.aborted && (isCoordinator() || nowMs() - this.#askedAtMs < ASKED_FOR_MS)
+  }
+
+  #forget(): void {
+    this.#watch(false)
+    this.#followed.clear()
+    this.#losses = noLosses
+    this.#listedInEpoch = undefined
+    this.#failure = undefined
+  }
+
+  #workloads(): number {
+    return [...this.#followed.values()].reduce((sum, { fence }) => sum + fence.status.workloads.length, 0)
+  }
+
+  #standingEpochs(): ReadonlySet<number> {
+    const members = this.#options.membership()?.members ?? []
+    return new Set(members.flatMap(({ standing, lastFence }) => (standing === 'fenced' ? [lastFence] : [])))
+  }
+
+  #readEveryMs(): number {
+    const standing = this.#standingEpochs()
+    const isChanging = ({ fence: { spec, status } }: FenceOutcomes): boolean =>
+      !spec.dryRun && status.phase !== (standing.has(spec.epoch) ? 'Finished' : 'Unfenced')
+    const isAwaited = (this.#hasExecuted || !this.#options.isCoordinator()) && [...standing].some((epoch) => !this.#followed.has(epoch))
+    const isBusy = isAwaited || this.#unwritten().length > 0 || [...this.#followed.values()].some(isChanging)
+    return isBusy ? this.#workloads() * EXTRA_MS_PER_WORKLOAD : CALM_EVERY_MS
+  }
+
+  /** Lists all Fences once in each epoch. Otherwise it reads only those that can still change. */
+  async #read(epoch: number): Promise<void> {
+    const { client, signal, nowMs } = this.#options
+    const call = { signal, timeoutMs: READ_TIMEOUT_MS }
+    const wasExecuting = this.#options.isExecuting()
+    if (epoch === this.#listedInEpoch) {
+      const open = [...this.#followed].flatMap(([one, { fence }]) => (fence.status.phase === 'Unfenced' ? [] : [one]))
+      for (const one of new Set([...this.#standingEpochs(), ...open])) {
+        const fence = await readFence(client, fenceId(one), call)
+        if (fence) this.#followed.set(one, this.#judged(fence))
+        else this.#followed.delete(one)
+      }
+    } else this.#keep(await readFences(client, call))
+    this.#listedInEpoch = epoch
+    this.#hasExecuted = wasExecuting || this.#options.isExecuting()
+    this.#readAtMs = nowMs()
+    this.#failure = undefined
+    this.#judge()
+    for (const outcomes of this.#unwritten()) await this.#write(outcomes)
+  }
+
+  #keep(fences: readonly Fence[]): void {
+    const all = fences.toSorted((a, b) => b.spec.epoch - a.spec.epoch).map((fence) => this.#judged(fence))
+    const isKept = (one: FenceOutcomes, index: number): boolean =>
+      index === 0 || isOpen(one) || (this.#followed.has(one.fence.spec.epoch) && this.#isUnwritten(one))
+    const older = all.filter((one, index) => !isKept(one, index) && !one.fence.spec.dryRun)
+    this.#followed = new Map(all.filter(isKept).map((one) => [one.fence.spec.epoch, one]))
+    this.#older = older.slice(0, MAX_FENCES).map(fenceSummary)
+  }
+
+  #live() {
+    const { vms, instances } = this.#watches ?? {}
+    return vms?.isFresh() === true && instances?.isFresh() === true ? { vms: vms.items(), instances: instances.items() } : undefined
+  }
+
+  #judged(fence: Fence): FenceOutcomes {
+    const { wallMs, proofWithinMs } = this.#options
+    const known = this.#followed.get(fence.spec.epoch)
+    const live = this.#live()
+    // A judgement of the Fence alone is no observation, so it must not time a VM's return.
+    const before = known && this.#observed.has(known) ? new Map(known.outcomes.map((one) => [fullName(one), one])) : undefined
+    const nowMs = wallMs()
+    const survivors = live ? followSurvivors(known?.survivors, fence, live, nowMs) : known?.survivors
+    const result = { fence, survivors, outcomes: vmOutcomes({ fence, live, before, survivors, nowMs, proofWithinMs: proofWithinMs() }) }
+    if (live || before) this.#observed.add(result)
+    return result
+  }
+
+  readonly #observed = new WeakSet<FenceOutcomes>()
+
+  #judge(): void {
+    for (const [epoch, { fence }] of this.#followed) this.#followed.set(epoch, this.#judged(fence))
+    const followed = [...this.#followed.values()]
+    this.#watch(followed.some(isOpen))
+    // Until KubeVirt's objects are read, an old Fence may name VMs as failed that have long been repaired.
+    if (this.#watches === undefined || this.#live()) this.#losses = lossesOf(followed, this.#older)
+    this.#judgedAtMs = this.#options.nowMs()
+    this.#isChanged = false
+  }
+
+  #watch(isNeeded: boolean): void {
+    if (isNeeded === (this.#watches !== undefined)) return
+    this.#watches?.vms.stop()
+    this.#watches?.instances.stop()
+    const onChange = (): void => {
+      this.#isChanged = true
+    }
+    const common = { client: this.#options.client, keyOf: fullName, onChange }
+    this.#watches = isNeeded
+      ? {
+          vms: startCollection<LiveVm>({ ...common, path: paths.virtualMachines, project: liveVm }),
+          instances: startCollection<LiveInstance>({ ...common, path: paths.virtualMachineInstances, project: liveInstance }),
+        }
+      : undefined
+  }
+
+  #isUnwritten(one: FenceOutcomes): boolean {
+    if (!this.#observed.has(one)) return false
+    const text = outcomesText(withOutcomes(one))
+    return text !== outcomesText(one.fence.status.workloads) && text !== this.#written.get(one.fence.spec.epoch)
+  }
+
+  #unwritten(): readonly FenceOutcomes[] {
+    const { isCoordinator, isExecuting } = this.#options
+    if (!isCoordinator() || isExecuting()) return []
+    // The comparison is costly for a large fence, and its result changes only with a new judgement.
+    if (this.#compared.atMs !== this.#judgedAtMs)
+      this.#compared = { atMs: this.#judgedAtMs, unwritten: [...this.#followed.values()].filter((one) => this.#isUnwritten(one)) }
+    return this.#compared.unwritten
+  }
+
+  #compared: { readonly atMs: number; readonly unwritten: readonly FenceOutcomes[] } = { atMs: Number.NaN, unwritten: [] }
+
+  async #write(one: FenceOutcomes): Promise<void> {
+    const { client, signal, log } = this.#options
+    const { epoch } = one.fence.spec
+    try {
+      const fence = await readFence(client, fenceId(epoch), { signal })
+      const workloads = withOutcomes({ ...one, fence: fence ?? one.fence })
+      if (fence) await writeFenceStatus(client, fence, { ...fence.status, workloads }, { signal })
+      this.#written.set(epoch, outcomesText(workloads))
+      this.#compared = { atMs: Number.NaN, unwritten: [] }
+    } catch (error) {
+      log.debug({ error, epoch }, 'could not record the outcomes of the VMs; trying again')
+    }
+  }
+}
+
+/** Whether KubeVirt's objects can still change the outcomes. */
+const isOpen = ({ fence: { spec, status }, outcomes }: FenceOutcomes): boolean =>
+  !spec.dryRun && (status.phase !== 'Unfenced' || outcomes.some(isMissing))
+
+function withOutcomes({ fence, outcomes }: FenceOutcomes): Fence['status']['workloads'] {
+  const byName = new Map(outcomes.map((one) => [fullName(one), recordedOutcome(one)]))
+  return fence.status.workloads.map((workload) => {
+    const outcome = workload.kind === 'Pod' ? undefined : byName.get(fullName(workload))
+    return outcome ? { ...workload, outcome } : workload
+  })
+}
+
+const outcomesText = (workloads: Fence['status']['workloads']): string =>
+  workloads.flatMap(({ outcome }) => (outcome ? [`${outcome.state} ${outcome.runningAt ?? ''} ${outcome.readyAt ?? ''}`] : [])).join()

@@ -1,0 +1,44 @@
+/** The gauges of fences and their VMs. They hold timestamps and totals, so no value depends on the scrape interval. */
+import type { Membership } from '../../../consensus/protocol/membership.ts'
+import { fullName } from '../../../domain/failover/fence/names.ts'
+import { isMissing, type Losses } from '../../../domain/failover/outcome/losses.ts'
+import type { Protection } from '../../../domain/failover/outcome/protection.ts'
+import type { Metrics } from '../../../lib/observe/metrics.ts'
+
+/** Bounds the series that name a VM. The totals count all of them. */
+const MAX_VM_SERIES = 50
+
+const secondsOf = (time: string): number => Date.parse(time) / 1_000
+
+/** @param losses undefined on an agent that does not coordinate */
+export function showLosses(metrics: Metrics, losses: Losses | undefined): void {
+  const { vmDownSince, vmsDown, fenceStart, fenceEnd, fenceVms, fenceDowntime } = metrics
+  for (const gauge of [vmDownSince, fenceStart, fenceEnd, fenceVms, fenceDowntime]) gauge.reset()
+  vmsDown.set(losses?.counts.down ?? 0)
+  for (const vm of losses?.vms.filter(isMissing).slice(0, MAX_VM_SERIES) ?? []) {
+    const labels = { vm: fullName(vm), state: vm.state, reason: vm.reason?.code ?? '', fence: vm.fence }
+    vmDownSince.set(labels, secondsOf(vm.stoppedAgainAt ?? vm.lastSeenAt))
+  }
+  for (const { fence, subject, cause, startedAt, counts, longestDownSeconds, unfenced } of losses?.fences ?? []) {
+    fenceStart.set({ fence, subject, cause }, secondsOf(startedAt))
+    fenceDowntime.set({ fence }, longestDownSeconds)
+    for (const [state, count] of Object.entries(counts)) fenceVms.set({ fence, state }, count)
+    if (unfenced) fenceEnd.set({ fence, operator: unfenced.by }, secondsOf(unfenced.at))
+  }
+}
+
+/** @param membership undefined on an agent that does not coordinate */
+export function showMembers({ memberState }: Metrics, membership: Pick<Membership, 'members'> | undefined): void {
+  memberState.reset()
+  for (const { node, room, standing, isInMaintenance } of membership?.members ?? [])
+    memberState.set({ member: node, room }, isInMaintenance ? 2 : standing === 'fenced' ? 3 : standing === 'voting' ? 0 : 1)
+}
+
+export function showProtection({ vmProtection, vmUnprotected }: Metrics, protection: Protection | undefined): void {
+  vmProtection.reset()
+  vmUnprotected.reset()
+  for (const { room, counts } of protection?.rooms ?? [])
+    for (const [state, count] of Object.entries(counts)) vmProtection.set({ room, state }, count)
+  for (const vm of protection?.vms.filter(({ state }) => state === 'unprotected').slice(0, MAX_VM_SERIES) ?? [])
+    vmUnprotected.set({ vm: fullName(vm), room: vm.room, reason: vm.reason?.code ?? '' }, 1)
+}

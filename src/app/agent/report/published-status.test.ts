@@ -1,0 +1,53 @@
+import { setImmediate } from 'node:timers/promises'
+import { expect, test } from 'vitest'
+import { at, lostFence } from '../../../../test/support/lost-vms.ts'
+import { lossesOf } from '../../../domain/failover/outcome/losses.ts'
+import { protectionOf } from '../../../domain/failover/outcome/protection.ts'
+import { vmOutcomes } from '../../../domain/failover/outcome/vm-outcome.ts'
+import { createPublisher, type PublishedStatus, readPublishedProtection } from './published-status.ts'
+
+const names = Array.from({ length: 5_000 }, (_, index) => `${'long-name-'.repeat(5)}${index}`)
+const message = 'a long reason '.repeat(100)
+const fence = lostFence(names.map((name) => ({ name, state: 'failed', reason: message })))
+const forecasts = names.map(
+  (name) => ({ namespace: 'shop', name, node: 'a1', state: 'unprotected', reason: { code: 'NoPlace', message } }) as const,
+)
+const status: PublishedStatus = {
+  node: 'a1',
+  rooms: [],
+  conditions: [],
+  losses: lossesOf([{ fence, outcomes: vmOutcomes({ fence, nowMs: Date.parse(at(700)) }) }]),
+  protection: protectionOf(new Map([['a', forecasts]]), at(0)),
+}
+
+async function publishFor(seconds: number, statusAt: (nowMs: number) => PublishedStatus) {
+  let nowMs = 0
+  const writes: { readonly data: Readonly<Record<string, string>> }[] = []
+  const client = { get: async () => writes.at(-1), patchMerge: async (_path: string, body: never) => writes.push(body) } as never
+  const options = {
+    client,
+    namespace: 'roomfence',
+    nowMs: () => nowMs,
+    wallMs: () => nowMs,
+    signal: new AbortController().signal,
+    log: { debug: () => {} },
+  }
+  const publish = createPublisher(options)
+  for (; nowMs < seconds * 1_000; nowMs += 1_000) {
+    publish(() => statusAt(nowMs))
+    await setImmediate()
+  }
+  return { writes, options }
+}
+
+test('5,000 VMs in each list are published in less than half of the size limit, with their totals', async () => {
+  const { writes, options } = await publishFor(1, () => status)
+  expect(JSON.stringify(writes).length).toBeLessThan(512 * 1_024)
+  expect(writes[0]?.data['status.txt']).toMatch(/5000 DOWN[^]*And 4800 more[^]*5000 NOT protected/)
+  expect((await readPublishedProtection(options))?.rooms).toEqual(status.protection?.rooms)
+})
+
+test('a changing status is written every ten seconds, and an unchanged one every minute', async () => {
+  expect((await publishFor(120, (nowMs) => ({ ...status, node: `a${nowMs}` }))).writes).toHaveLength(12)
+  expect((await publishFor(120, () => status)).writes.map(({ data }) => data['publishedAt'])).toEqual(['0', '60'])
+})

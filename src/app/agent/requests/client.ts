@@ -1,0 +1,123 @@
+/** The client of the control socket. It reads from the local agent, and follows a request until it takes effect. */
+import { request as startRequest } from 'node:http'
+import * as z from 'zod/mini'
+import { agentDirectory } from '../../../domain/config/last-valid.ts'
+import { controlSocket, pathOf } from './control.ts'
+import { requestTypeOf } from './list.ts'
+import type { OperatorRequest } from './request.ts'
+
+const POLL_INTERVAL_MS = 2_000
+const replySchema = z.discriminatedUnion('isAccepted', [
+  z.object({ isAccepted: z.literal(true), text: z.string(), nodes: z.array(z.string()), outcome: z.optional(z.string()) }),
+  z.object({ isAccepted: z.literal(false), reason: z.string() }),
+])
+const statusSchema = z.object({
+  epoch: z.nullable(z.number()),
+  lastVeto: z.nullable(z.object({ at: z.string(), text: z.string() })),
+})
+
+export interface RequestOptions {
+  readonly config: string
+  readonly request: OperatorRequest
+  readonly waitMs: number
+  readonly print: (line: string) => void
+}
+
+const MAX_CALL_MS = 10_000
+
+/** Reads a path from the agent with this state directory. Rejects if it does not answer. */
+export const readAgent = async (stateDirectory: string, path: string, limitMs = MAX_CALL_MS): Promise<unknown> =>
+  call(controlSocket(stateDirectory), { method: 'GET', path, limitMs })
+
+export const readStatus = async (stateDirectory: string, limitMs?: number): Promise<unknown> =>
+  readAgent(stateDirectory, '/status', limitMs)
+
+/** The request is still pending (docs/operations.md, "Exit codes"). */
+const STILL_OPEN = 3
+
+/** @returns the exit code: 0 if done, 1 if rejected, 3 if still pending. */
+export async function requestAndWait({ config, request, waitMs, print }: RequestOptions): Promise<number> {
+  const socket = controlSocket(agentDirectory(config, process.env))
+  const { kind, ...body } = request
+  const type = requestTypeOf(request)
+  const untilMs = performance.now() + waitMs
+  let shown = ''
+  for (;;) {
+    const reply = replySchema.parse(await call(socket, { method: 'POST', path: pathOf(kind), body: JSON.stringify(body) }))
+    if (!reply.isAccepted) {
+      print(`rejected: ${reply.reason}`)
+      return 1
+    }
+    if ('run' in type) {
+      print(reply.text)
+      return 0
+    }
+    const status = statusSchema.parse(await call(socket, { method: 'GET', path: '/status' }))
+    if (reply.outcome !== undefined) {
+      const [result, ...remarks] = reply.outcome.split('\n')
+      // Scripts read the last line.
+      for (const line of [...remarks, `epoch ${status.epoch}: ${result}`]) print(line)
+      return 0
+    }
+    const line = `${reply.text}${status.lastVeto === null ? '' : ` (last veto, ${status.lastVeto.at}: ${status.lastVeto.text})`}`
+    if (line !== shown) print(line)
+    shown = line
+    if (performance.now() > untilMs) {
+      const withdrawal = type.withdrawal?.(reply.nodes)
+      print(`not chosen within ${waitMs / 1000} s: roomfence status shows what it waits for`)
+      print(
+        withdrawal === undefined
+          ? 'the request lapses by itself within a minute: run the command again to keep waiting'
+          : `the request stays on its nodes, and takes effect as soon as they are healthy. To withdraw it: ${withdrawal}`,
+      )
+      return STILL_OPEN
+    }
+    await new Promise((resolve) => setTimeout(resolve, POLL_INTERVAL_MS))
+  }
+}
+
+interface Call {
+  readonly method: 'GET' | 'POST'
+  readonly path: string
+  readonly body?: string
+  readonly limitMs?: number
+}
+
+function call(socketPath: string, { method, path, body = '', limitMs = MAX_CALL_MS }: Call): Promise<unknown> {
+  return new Promise((resolve, reject) => {
+    const sent = startRequest(
+      { socketPath, method, path, headers: { 'content-type': 'application/json' }, timeout: limitMs },
+      (response) => {
+        let text = ''
+        response.setEncoding('utf8')
+        response.on('data', (chunk: string) => {
+          text += chunk
+        })
+        response.on('end', () => {
+          try {
+            const answer: unknown = JSON.parse(text)
+            if (method === 'GET' && response.statusCode !== 200)
+              reject(new Error(reasonIn(answer) ?? `the agent of this node returned an error: ${text.trim()}`))
+            else resolve(answer)
+          } catch (cause) {
+            reject(new Error(`${socketPath} answered something else than JSON`, { cause }))
+          }
+        })
+      },
+    )
+    sent.on('timeout', () => sent.destroy(new Error(`no answer within ${limitMs} ms`)))
+    sent.on('error', (cause) => {
+      reject(
+        new Error(
+          `the agent of this node does not answer on ${socketPath}: ${cause.message}. Is it running, and are you root on its node?`,
+          {
+            cause,
+          },
+        ),
+      )
+    })
+    sent.end(body)
+  })
+}
+
+const reasonIn = (answer: unknown): string | undefined => z.object({ reason: z.string() }).safeParse(answer).data?.reason

@@ -1,0 +1,25 @@
+import { expect, it } from 'vitest'
+import { fencing, first } from '../../../../test/support/protocol-states.ts'
+import { storageEntry } from '../../../../test/support/storage-entry.ts'
+import { nodeId } from '../../../consensus/protocol/ids.ts'
+import { lastReplicas, type ReplicaReport } from './last-replicas.ts'
+
+const lastOn = (nodes: readonly string[], reports: Readonly<Record<string, readonly ReplicaReport[]>>, now = first): readonly string[] =>
+  lastReplicas(now, nodes.map(nodeId), (node) => reports[node])
+
+it('is a volume that nobody who stays has in sync', () => {
+  const [good, behind] = [storageEntry('b1'), storageEntry('b1', { isPeerUpToDate: false })]
+  expect(lastOn(['a1'], { a1: [good] })).toEqual([])
+  expect(lastOn(['a1'], { a1: [behind] })).toEqual(['pvc-1'])
+  expect(lastOn(['a1'], { a1: [storageEntry('b1', { isConnected: false })] })).toEqual(['pvc-1'])
+  expect(lastOn(['a1', 'b1'], { a1: [good] })).toEqual(['pvc-1'])
+  expect(lastOn(['a2'], { a1: [behind] })).toEqual([])
+})
+
+it('is reported by the other end where the node that goes reports nothing', () => {
+  expect(lastOn(['b1'], { a1: [storageEntry('b1', { isOwnUpToDate: false })] })).toEqual(['pvc-1'])
+})
+
+it('does not count on a node that is fenced', () => {
+  expect(lastOn(['a1'], { a1: [storageEntry('b1')] }, fencing(first, 'b1'))).toEqual(['pvc-1'])
+})

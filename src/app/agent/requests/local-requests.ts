@@ -1,0 +1,66 @@
+/** The operator requests that one node executes at once. */
+import * as z from 'zod/mini'
+import { accept, authorField, defineRequest, objectName, reject, replyText } from './request.ts'
+
+// Lets workloads start from this node's replicas, although those may lack writes (docs/protocol/freeze-mode.md).
+
+export const useReplicaRequest = defineRequest({
+  kind: 'use-replica',
+  schema: z.strictObject({ resource: z.optional(objectName), isAll: z.optional(z.boolean()), ...authorField }),
+  commands: [
+    {
+      name: 'use-replica',
+      description: "use a replica on this node as it is, although it may lack the lost room's last writes",
+      options: {
+        resource: ['--resource <name>', "the volume's name in DRBD, as roomfence status shows it"],
+        isAll: ['--all', 'every replica on this node that waits for this decision'],
+      },
+    },
+  ],
+  run({ resource, isAll = false, by }, { useReplica, doubtedReplicas }) {
+    if (isAll === (resource !== undefined)) return reject('give either --resource NAME or --all')
+    const replies = (resource === undefined ? doubtedReplicas() : [resource]).map((name) => useReplica(name, by))
+    const text = replies.map(replyText).join('\n') || 'no replica on this node waits for a decision'
+    return replies.every(({ isAccepted }) => isAccepted) ? accept(text) : reject(text)
+  },
+})
+
+// Requests to this node's instance of the API server's datastore (docs/protocol/datastore.md).
+
+const NO_INSTANCE = reject('this node has no instance of the datastore (datastore in the configuration)')
+
+export const useDatastoreRequest = defineRequest({
+  kind: 'use-datastore',
+  schema: z.strictObject(authorField),
+  commands: [{ name: 'use-datastore', description: "continue with this node's copy of the datastore, although it may lack writes" }],
+  run: ({ by }, { datastore }) => datastore?.useDatastore(by) ?? NO_INSTANCE,
+})
+
+export const releaseDatastoreRequest = defineRequest({
+  kind: 'release-datastore',
+  schema: z.strictObject({ isOn: z.boolean(), ...authorField }),
+  commands: [
+    {
+      name: 'release-datastore',
+      description:
+        "let the datastore's primary on this node take writes without the other instance, so that you can change or stop that one",
+      fixed: { isOn: true },
+    },
+    { name: 'end-release-datastore', description: "let writes wait for the datastore's other instance again", fixed: { isOn: false } },
+  ],
+  run: ({ isOn, by }, { datastore }) => datastore?.releaseDatastore(isOn, by) ?? NO_INSTANCE,
+})
+
+// Has this node reset by its watchdog. The command has a dialogue of its own, in src/app/cli/watchdog-test.ts.
+
+export const watchdogTestRequest = defineRequest({
+  kind: 'watchdog-test',
+  schema: z.strictObject(authorField),
+  commands: [],
+  run(_, { state, testWatchdog }) {
+    const reason = testWatchdog()
+    return reason === undefined
+      ? accept('the watchdog is not petted any more: it resets this node now', [state().self.node])
+      : reject(reason)
+  },
+})

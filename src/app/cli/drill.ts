@@ -1,0 +1,55 @@
+/** The text output of `roomfence drill`. Pure. */
+import { firstNames } from '../../consensus/protocol/reasons.ts'
+import { fullName } from '../../domain/failover/fence/names.ts'
+import { fitText } from '../../domain/scheduling/capacity.ts'
+import type { Drill } from '../agent/queries/drill.ts'
+
+const MAX_NAMES = 20
+
+const named = (names: readonly string[], isWide: boolean): string => firstNames(names, isWide ? Infinity : MAX_NAMES)
+
+const section = (title: string, lines: readonly string[]): readonly string[] => (lines.length === 0 ? [] : ['', title, ...lines])
+const adviceLines = (advice: Drill['obstacles']): readonly string[] =>
+  advice.flatMap(({ reason, next }) => [`  - ${reason}`, `    next: ${next}`])
+
+export function drillPlanText(drill: Drill, isWide: boolean): string {
+  const { room, nodes, obstacles, fenceSeconds, startSeconds, vms, moves, blocked, doubtful, preempted, warnings } = drill
+  const start = startSeconds === null ? 'after an operator has confirmed that its nodes are off' : `about ${startSeconds} s after the loss`
+  const limited = (lines: readonly string[]): readonly string[] =>
+    isWide || lines.length <= MAX_NAMES ? lines : [...lines.slice(0, MAX_NAMES), `  and ${lines.length - MAX_NAMES} more; see -o wide`]
+  const vmsIn = (...states: readonly string[]): readonly string[] =>
+    vms.filter(({ state }) => states.includes(state)).map((vm) => `  - ${fullName(vm)}: ${vm.reason?.message ?? ''}`)
+  const podsWith = (answer: string): readonly string[] =>
+    doubtful.filter(({ fit }) => fit.answer === answer).map(({ pod, fit }) => `  - ${pod}: ${fitText(fit)}`)
+  const vmNames = new Set(vms.map(fullName))
+  const blockedPods = blocked.filter(({ workload }) => !vmNames.has(workload)).map(({ workload, reason }) => `  - ${workload}: ${reason}`)
+  const restarts = Map.groupBy(
+    vms.filter(({ state }) => state === 'protected'),
+    ({ proof, seconds }) => `after about ${seconds} s, with the ${proof} proof`,
+  )
+  return [
+    `If room ${room} were lost now (${nodes.join(', ')}): fenced after about ${fenceSeconds} s, first start ${start}.`,
+    ...section('That needs an operator, because:', adviceLines(obstacles)),
+    ...section('What stays down:', limited([...vmsIn('unprotected'), ...blockedPods, ...podsWith('does-not-fit')])),
+    ...section('What stays off by policy:', limited(vmsIn('off'))),
+    ...section('What cannot be predicted:', limited([...vmsIn('unknown'), ...podsWith('unknown')])),
+    ...section(
+      'Protected VMs:',
+      [...restarts].map(([when, ones]) => `  ${when}: ${named(ones.map(fullName), isWide)}`),
+    ),
+    ...section(
+      'Workloads start elsewhere in this order:',
+      moves.length === 0 ? ['  nothing'] : moves.map(({ stage, workloads }) => `  ${stage}: ${named(workloads, isWide)}`),
+    ),
+    ...(preempted.length === 0 ? [] : ['', `To make space, the scheduler preempts: ${named(preempted, isWide)}`]),
+    ...section('What adds to the downtime:', adviceLines(drill.delays)),
+    ...section('Warnings:', adviceLines(warnings)),
+    '',
+  ].join('\n')
+}
+
+export const drillText = (drill: Drill, isWide: boolean): string => `${drillPlanText(drill, isWide)}\nNothing was changed.\n`
+
+/** 1 if a workload would not recover without an operator. A VM that stays off by its own policy does not count. */
+export const drillExitCode = ({ obstacles, vms, blocked, unplaced }: Drill): number =>
+  obstacles.length + blocked.length + unplaced.length > 0 || vms.some(({ state }) => state === 'unprotected') ? 1 : 0

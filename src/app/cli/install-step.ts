@@ -1,0 +1,51 @@
+/** The step of docs/install.md that comes next, for the last lines of `roomfence check`. Pure. */
+import type { Cluster } from '../../report/preflight/preflight-lines.ts'
+import type { AgentStatus } from '../agent/queries/status.ts'
+
+export interface InstallStep {
+  /** Its heading on the page. */
+  readonly heading: string
+  readonly action: string
+}
+
+export const stepText = ({ heading, action }: InstallStep): string => `Next step: ${action}\nSee "${heading}" in docs/install.md.\n`
+
+/** A site may keep single volumes in one room on purpose, so one volume with a replica in each room is enough. */
+function isPiraeusPrepared({ linstor, rooms }: Pick<Cluster, 'linstor' | 'rooms'>): boolean {
+  if (linstor === undefined) return true
+  const roomCounts = linstor.resources.map(
+    ({ replicas }) => new Set(replicas.filter(({ hasData }) => hasData).map(({ node }) => rooms.get(node))).size,
+  )
+  return linstor.podNetwork.length === 0 && (roomCounts.length === 0 || roomCounts.some((count) => count > 1))
+}
+
+/** For `check --pre`. It cannot see whether the agents are armed, so it leaves the later steps to them. */
+export function stepBeforeAgents(cluster: Pick<Cluster, 'linstor' | 'rooms' | 'pods'>): InstallStep {
+  if (!isPiraeusPrepared(cluster))
+    return { heading: '3. Prepare Piraeus', action: "give DRBD the hosts' network, and each volume a replica in both rooms." }
+  return cluster.pods?.some(({ isAgent }) => isAgent) === true
+    ? { heading: '4. Install in dry run', action: 'roomfence is installed, so ask an agent: kubectl roomfence check' }
+    : { heading: '4. Install in dry run', action: 'install the chart with config.isDryRun=true.' }
+}
+
+/** Undefined when the installation is complete, and during a fence, when an operator has other things to do. */
+export function stepWithAgents({ node, room, isDryRun, members, witness, storage }: AgentStatus): InstallStep | undefined {
+  if (members.some(({ standing, isInMaintenance }) => standing === 'fenced' && !isInMaintenance)) return undefined
+  // An agent learns of the witness only from the command that also arms it.
+  if (witness.seat === null)
+    return {
+      heading: '5. Set up the witness',
+      action: `set up a witness, and then ${isDryRun ? 'arm roomfence with its address' : 'add its address'} in witness.url.`,
+    }
+  if (isDryRun) return { heading: '6. Arm', action: 'upgrade the Helm release with config.isDryRun=false.' }
+  if (storage.volumes.some(({ hasFreezeMode }) => !hasFreezeMode))
+    return { heading: '7. Turn on freeze mode', action: 'add the properties of freeze mode to your LinstorCluster.' }
+  // A real drill leaves the same trace as any other fence of a whole room.
+  const rooms = [...Map.groupBy(members, (member) => member.room)]
+  const other = rooms.find(([name]) => name !== room)?.[0]
+  if (other === undefined || rooms.some(([, nodes]) => nodes.every(({ lastFence }) => lastFence > 0))) return undefined
+  return {
+    heading: '8. Drill',
+    action: `rehearse the loss of a room: ROOMFENCE_NODE=${node} kubectl roomfence drill ${other}, and then with --for-real.`,
+  }
+}

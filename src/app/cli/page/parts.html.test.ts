@@ -1,0 +1,10 @@
+import { expect, test } from 'vitest'
+import { html } from './parts.ts'
+
+test('what the cluster names stays text, and what was made here stays HTML', () => {
+  const name = `<img src=x onerror="alert('1')">&`
+  expect(html`<p title="${name}">${name}</p>`.text).toBe(
+    `<p title="&lt;img src=x onerror=&quot;alert(&#39;1&#39;)&quot;&gt;&amp;">&lt;img src=x onerror=&quot;alert(&#39;1&#39;)&quot;&gt;&amp;</p>`,
+  )
+  expect(html`<ul>${[1, 2].map((one) => html`<li>${one}</li>`)}</ul>`.text).toBe('<ul><li>1</li><li>2</li></ul>')
+})

@@ -1,0 +1,40 @@
+/** `roomfence check --pre`, from a workstation. */
+import { linstorAt } from '../../domain/storage/linstor.ts'
+import { readSmallFile } from '../../lib/disk/files.ts'
+import { createKubeClient } from '../../lib/kubernetes/client.ts'
+import { kubeconfigCredentials } from '../../lib/kubernetes/credentials.ts'
+import { isKubeError } from '../../lib/kubernetes/errors.ts'
+import type { CheckResult } from '../../report/conditions/report.ts'
+import type { Cluster } from '../../report/preflight/preflight-lines.ts'
+import { judgeCluster, readForPreflight } from '../../report/preflight/preflight.ts'
+import { defaultKubeconfig } from './options.ts'
+
+export interface PreflightArguments {
+  readonly kubeconfig?: string
+  readonly context?: string
+  readonly roomLabel: string
+  readonly linstor?: string
+  readonly linstorSecret?: string
+}
+
+export async function runPreflight({
+  kubeconfig = defaultKubeconfig(),
+  context,
+  roomLabel,
+  linstor: url,
+  linstorSecret: file,
+}: PreflightArguments): Promise<{ readonly results: readonly CheckResult[]; readonly cluster: Cluster }> {
+  const linstor =
+    url === undefined ? undefined : linstorAt({ url, secret: file === undefined ? undefined : readSmallFile(file).toString() })
+  const client = createKubeClient({ credentials: kubeconfigCredentials(kubeconfig, context) })
+  try {
+    const cluster = await readForPreflight(client, roomLabel, true, linstor?.ask)
+    return { results: judgeCluster(cluster), cluster }
+  } catch (cause) {
+    if (!isKubeError(cause)) throw cause
+    throw new Error(`${cause.message}. Check that kubectl can list Nodes and pods with the same kubeconfig and context.`, { cause })
+  } finally {
+    client.close()
+    linstor?.close()
+  }
+}

@@ -1,0 +1,69 @@
+/** Adds a command for each operator request in src/app/agent/requests/list.ts. */
+import { createInterface } from 'node:readline'
+import { type Command, Option } from 'commander'
+import { requestTypes } from '../agent/requests/list.ts'
+import type { OperatorRequest, RequestCommand } from '../agent/requests/request.ts'
+import { aNumber, configOption, names } from './options.ts'
+
+interface Given {
+  readonly config: string
+  readonly by: string
+  /** Seconds. */
+  readonly wait: number
+  readonly yes?: true
+  readonly [option: string]: unknown
+}
+
+type Send = (call: { readonly config: string; readonly request: OperatorRequest; readonly waitMs: number }) => Promise<void>
+
+export async function askAll(questions: readonly string[]): Promise<boolean> {
+  const reader = createInterface({ input: process.stdin })
+  const lines = reader[Symbol.asyncIterator]()
+  try {
+    for (const [index, question] of questions.entries()) {
+      process.stdout.write(`${index + 1}. ${question} [yes/no] `)
+      if (
+        String((await lines.next()).value)
+          .trim()
+          .toLowerCase() !== 'yes'
+      )
+        return false
+    }
+    return true
+  } finally {
+    reader.close()
+  }
+}
+
+function addCommand(
+  program: Command,
+  kind: string,
+  { name, alias, description, fixed, options = {}, confirm }: RequestCommand,
+  send: Send,
+): Command {
+  const command = program
+    .command(name)
+    .description(description)
+    .addOption(configOption())
+    .requiredOption('--by <name>', 'your name, for the record')
+    .option('--wait <seconds>', 'how long to wait for the result', aNumber(0.1, 86_400), 60)
+  if (alias !== undefined) command.alias(alias)
+  const attributes = Object.entries(options).map(([field, definition]) => {
+    const [flags, help, fallback] = definition ?? ['', '']
+    const option = new Option(flags, help).default(fallback)
+    command.addOption(Array.isArray(fallback) ? option.argParser(names) : option)
+    return [field, option.attributeName()] as const
+  })
+  if (confirm) command.option('-y, --yes', 'ask no questions on a terminal')
+  return command.action(async (given: Given) => {
+    const fields = Object.fromEntries(attributes.map(([field, attribute]) => [field, given[attribute]]))
+    if (confirm && fields[confirm.field] !== true && given.yes !== true && process.stdin.isTTY && process.stdout.isTTY) {
+      if (!(await askAll(confirm.questions))) throw new Error('nothing was done: every answer must be "yes"')
+      fields[confirm.field] = true
+    }
+    await send({ config: given.config, request: { ...fields, ...fixed, kind, by: given.by }, waitMs: given.wait * 1_000 })
+  })
+}
+
+export const addRequestCommands = (program: Command, send: Send): readonly Command[] =>
+  requestTypes.flatMap(({ kind, commands }) => commands.map((command) => addCommand(program, kind, command, send)))

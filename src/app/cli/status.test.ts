@@ -1,0 +1,103 @@
+import { expect, test } from 'vitest'
+import { statusIn } from '../../../test/support/known.ts'
+import { agent, fencing, first, heartbeat } from '../../../test/support/protocol-states.ts'
+import { statusText } from './status.ts'
+
+const AT_MS = 20_000
+const shell = {
+  paths: ['node'],
+  heardOnMs: new Map([['a2 node', AT_MS - 500]]),
+  agents: [{ node: 'a2', version: '0.1.0' }],
+  underWay: ['fence-1'],
+  returns: ['b1', 'b2'].map((node) => ({
+    node,
+    waitingFor: 'an operator, as its whole room was lost',
+    since: '',
+    command: `roomfence unfence --node ${node} --by NAME`,
+  })),
+}
+
+function linesOf(membership: typeof first, isWide = false, more: object = {}): readonly string[] {
+  const made = agent('a1', { durable: { membership } })
+  made.hear('a2', heartbeat(membership), AT_MS - 500)
+  made.state.epoch.carriedUntilMs = AT_MS + 3_000
+  return statusText(statusIn(made.state, AT_MS, { ...shell, ...more }), isWide).split('\n')
+}
+
+test('begins with the answer that matters, then has a line for each node, and what waits with what ends it', () => {
+  const lines = linesOf(fencing(first, 'b1', 'b2'))
+  expect(lines[0]).toBe('May room a be lost now? NO:')
+  expect(lines).toContain('NODE  ROOM  STATE             HEARD        DRBD CONNECTED  VERSION')
+  expect(lines).toContain('a1    a     votes             answers you                  1.2.3+0123abcd')
+  expect(lines).toContain('a2    a     votes             0.5 s ago    -               0.1.0')
+  expect(lines).toContain('b2    b     fenced (fence-1)  no           -               unknown')
+  expect(lines).toContain('  - b1, b2 fenced, waiting for an operator, as its whole room was lost')
+  expect(lines).toContain('    next: roomfence unfence --node b1,b2 --by NAME')
+  expect(lines).not.toContain('roomsWithoutVote: []')
+})
+
+test('says plainly that the witness was never heard', () => {
+  expect(linesOf(first).join('\n')).toContain('; witness heard: no;')
+})
+
+test('begins with what needs an operator, and says that once', () => {
+  const next = 'go and look; if they are off: roomfence confirm-dead --room b --by NAME'
+  const lines = linesOf(first, false, { conditions: [{ id: 'NoPermit', isUrgent: true, reason: 'room b is gone', next }] })
+  expect(lines.slice(0, 4)).toEqual([
+    'AN OPERATOR IS NEEDED: this does not resolve by itself.',
+    '  - room b is gone',
+    `    next: ${next}`,
+    '',
+  ])
+  expect(lines.filter((line) => line.includes(next))).toHaveLength(1)
+})
+
+test('has every field where that is asked for', () => {
+  expect(linesOf(first, true)).toContain('node: a1')
+})
+
+test('has what the alerts send one here for', () => {
+  const volume = { hasFreezeMode: false, reasons: ['fencing is dont-care'], warnings: [], unconfirmedBy: [], waitsFor: null }
+  const volumes = ['pvc-1', 'pvc-2'].map((resource) => ({ ...volume, resource }))
+  const lines = linesOf(first, false, {
+    blindness: 'no pods',
+    lastVeto: { at: 'noon', text: 'b2 vetoes epoch 7: b1 was heard' },
+    storage: { problem: 'no answer', volumes, alarms: [] },
+  })
+  expect(lines).toEqual(
+    expect.arrayContaining([
+      'Last veto here, noon: b2 vetoes epoch 7: b1 was heard',
+      '  - this agent cannot verify a pause or a kill: no pods',
+      '  - cannot read the state of DRBD: no answer',
+      '  - volume pvc-1, pvc-2: no freeze mode: fencing is dont-care',
+    ]),
+  )
+})
+
+test('says what operators began, by whom and since when', () => {
+  const operatorWork = [{ what: 'a2 in maintenance', by: 'ada', since: '2026-12-22T07:10:00.123Z' }, { what: 'b1 in maintenance' }]
+  const lines = linesOf(first, false, { operatorWork })
+  expect(lines).toContain('In force: a2 in maintenance, by ada, since 2026-12-22T07:10:00Z.')
+  expect(lines).toContain('In force: b1 in maintenance.')
+})
+
+test('names the last fence when it is over, and not before', () => {
+  const fenced = fencing(first, 'b1')
+  const over = { ...fenced, members: fenced.members.map((member) => ({ ...member, standing: 'voting' as const })) }
+  const ofFence = (membership: typeof first) => linesOf(membership).filter((line) => line.startsWith('Last fence'))
+  expect(ofFence(over)).toEqual(['Last fence: fence-1, of b1. It is over: roomfence explain fence-1'])
+  expect([...ofFence(fenced), ...ofFence(first)]).toEqual([])
+})
+
+test('gives the time that is left for a rollback, which the agent that has run longest ends', () => {
+  const made = agent('a1', { durable: { membership: first } })
+  const { state } = made
+  made.hear('a2', heartbeat(first), AT_MS)
+  Object.assign(state, { formats: { least: 1, most: 99 }, timings: { ...state.timings, formatRaiseMs: 86_400_000 } })
+  const textWith = (...agents: readonly object[]): string => statusText(statusIn(state, AT_MS, { agents }), false)
+  expect(textWith()).toMatch(/A rollback is possible\. Its time limit begins after the upgrade of a2, b1, b2/)
+  state.process.newerFormatSinceMs = AT_MS
+  expect(textWith()).toContain('A rollback to the previous version is possible for 24 h more')
+  const silent = { node: 'b1', raisesFormatAtMs: AT_MS }
+  expect(textWith({ node: 'a2', raisesFormatAtMs: AT_MS + 7_200_000 }, silent)).toContain('possible for 2 h more')
+})

@@ -1,0 +1,104 @@
+/** The text of `roomfence status`: what happened to the VMs, what needs an operator, whether a room may be lost, the nodes, and all other conditions. Pure. */
+import { stringify } from 'yaml'
+import { firstNames } from '../../consensus/protocol/reasons.ts'
+import { inColumns } from '../../report/conditions/columns.ts'
+import type { Condition } from '../../report/conditions/condition.ts'
+import { lossLines } from '../../report/conditions/room-loss.ts'
+import { durationText, lossesLines, protectionLines } from '../../report/conditions/vm-lines.ts'
+import type { AgentStatus } from '../agent/queries/status.ts'
+
+/** An agent caps durations at one hour. */
+const NEVER_SECONDS = 3600
+const MAX_VM_ROWS = 20
+
+const ago = (seconds = NEVER_SECONDS): string => (seconds >= NEVER_SECONDS ? 'no' : `${Math.max(0, seconds).toFixed(1)} s ago`)
+
+export function statusText(status: AgentStatus, isWide: boolean): string {
+  const { roomLosses, conditions, losses, lossesProblem, protection, ...rest } = status
+  const { lastVeto } = status
+  const urgent = conditions.filter(({ isUrgent }) => isUrgent)
+  const others = conditions.filter(({ id, isUrgent }) => !isUrgent && id !== 'RoomNotSurvivable' && id !== 'DecideBeforeArming')
+  return [
+    ...(lossesProblem === null ? [] : [`The state of the VMs may be outdated: ${lossesProblem}.`]),
+    ...lossesLines(losses, isWide ? Infinity : MAX_VM_ROWS, isWide),
+    ...(urgent.length === 0 ? [] : ['AN OPERATOR IS NEEDED: this does not resolve by itself.', ...conditionLines(urgent), '']),
+    ...lossLines(roomLosses),
+    ...protectionLines(protection ?? undefined, isWide ? Infinity : MAX_VM_ROWS, isWide),
+    '',
+    ...nodeLines(status),
+    '',
+    ownLine(status),
+    ...workLines(status),
+    ...rollbackLines(status),
+    ...(losses.fences.length === 0 ? lastFenceLines(status) : []),
+    ...(lastVeto === null ? [] : [`Last veto here, ${lastVeto.at}: ${lastVeto.text}`]),
+    ...(others.length === 0 ? ['Nothing else to report.'] : ['Conditions:', ...conditionLines(others)]),
+    ...armingLines(status),
+    isWide ? `\n${stringify(rest, { lineWidth: 0 }).trimEnd()}` : 'All fields: roomfence status -o wide',
+    '',
+  ].join('\n')
+}
+
+function armingLines({ isDryRun, epoch, conditions }: AgentStatus): readonly string[] {
+  if (!isDryRun || epoch === null) return []
+  const decisions = conditions.filter(({ id }) => id === 'DecideBeforeArming')
+  return [
+    '',
+    `DRY RUN: nothing is fenced yet. ${decisions.length === 0 ? 'Nothing is left to decide.' : 'Decide before arming:'}`,
+    ...decisions.flatMap(({ reason, next }, index) => [`  ${index + 1}. ${reason}`, `     recommended: ${next}`]),
+    'To arm: helm upgrade roomfence CHART -n roomfence --reuse-values --set config.isDryRun=false',
+    '',
+  ]
+}
+
+/** Conditions with the same next step are printed together. */
+const conditionLines = (conditions: readonly Condition[]): readonly string[] =>
+  [...Map.groupBy(conditions, ({ next }) => next)].flatMap(([next, group]) => [
+    ...new Set(group.map(({ reason }) => `  - ${reason}`)),
+    `    next: ${next}`,
+  ])
+
+function nodeLines({ node: self, members, peers }: AgentStatus): readonly string[] {
+  const rows = members.map(({ node, room, standing, version, lastFence, isInMaintenance }) => {
+    const peer = peers.find((one) => one.node === node)
+    const state = standing === 'fenced' ? `fenced (fence-${lastFence})` : standing === 'voting' ? 'votes' : 'no vote yet'
+    // Nodes that share no volume never have a DRBD connection, which is no fault.
+    const drbd = ago(peer?.storageSecondsAgo).replace(/^no$/, '-')
+    const evidence = node === self ? ['answers you', ''] : [ago(peer?.heardSecondsAgo), drbd]
+    return [node, room, isInMaintenance ? 'in maintenance' : state, ...evidence, version ?? 'unknown']
+  })
+  return rows.length === 0 ? [] : inColumns([['NODE', 'ROOM', 'STATE', 'HEARD', 'DRBD CONNECTED', 'VERSION'], ...rows])
+}
+
+function ownLine({ node, epoch, clusterId, isDryRun, permitRemainingSeconds, witness, api }: AgentStatus): string {
+  const permit = permitRemainingSeconds > 0 ? `a permit for ${permitRemainingSeconds.toFixed(1)} s more` : 'NO permit'
+  const third = witness.seat === null ? 'no witness' : `witness heard: ${ago(witness.ackedSecondsAgo)}`
+  const server = api.isReachable === true ? 'the API server answers' : 'NO API server answers'
+  return `As ${node} sees it${isDryRun ? ', in dry run' : ''}: ${epoch === null ? 'no epoch yet' : `epoch ${epoch} of cluster ${clusterId ?? ''}`}; ${permit}; ${third}; ${server}.`
+}
+
+/** For a fence that is over and whose object cannot be read. The table shows current ones. */
+function lastFenceLines({ members }: AgentStatus): readonly string[] {
+  const last = Math.max(0, ...members.map(({ lastFence }) => lastFence))
+  const nodes = members.filter(({ lastFence }) => lastFence === last)
+  const isOver = last > 0 && nodes.every(({ standing }) => standing !== 'fenced')
+  return isOver
+    ? [`Last fence: fence-${last}, of ${nodes.map(({ node }) => node).join(', ')}. It is over: roomfence explain fence-${last}`]
+    : []
+}
+
+/** Maintenance and suspensions that are still active. */
+const workLines = ({ operatorWork }: AgentStatus): readonly string[] =>
+  operatorWork.map(({ what, by, since }) => {
+    const details = [...(by === undefined ? [] : [`by ${by}`]), ...(since === undefined ? [] : [`since ${since.replace(/\.\d+Z$/, 'Z')}`])]
+    return `In force: ${[what, ...details].join(', ')}.`
+  })
+
+/** After an upgrade, the previous version can return until the cluster raises its format. */
+function rollbackLines({ formats }: AgentStatus): readonly string[] {
+  if (formats === null || formats.inUse >= formats.newest) return []
+  const { raisedInSeconds, waitsFor } = formats
+  if (raisedInSeconds !== null)
+    return [`A rollback to the previous version is possible for ${durationText(Math.max(0, raisedInSeconds))} more: docs/upgrade.md`]
+  return waitsFor.length === 0 ? [] : [`A rollback is possible. Its time limit begins after the upgrade of ${firstNames(waitsFor)}.`]
+}

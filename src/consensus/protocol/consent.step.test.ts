@@ -1,0 +1,141 @@
+import { describe, expect, it } from 'vitest'
+import { ackedBy, agent, type Agent, ballot, first, heartbeat, sent } from '../../../test/support/protocol-states.ts'
+import { nodeId } from './ids.ts'
+import { consentedNodes, memberOf, type Membership, nextEpoch, withStanding } from './membership.ts'
+import { nodeProof } from './proof.ts'
+import { hasPermit, mayCloseWatchdog, mayPet, mayPetUntilMs, mayRunUntilMs } from './running.ts'
+import { isOut } from './state.ts'
+import { statementOf } from './step.ts'
+import { vetoOf } from './veto.ts'
+
+const b1 = nodeId('b1')
+
+const fenceOfB1 = (consented: readonly string[], now: Membership = first): Membership =>
+  nextEpoch(now, {
+    members: withStanding(now, [b1], 'fenced'),
+    consented: consented.map(nodeId),
+    cause: { kind: 'fence', nodes: [b1], by: nodeId('a1'), reason: 'b1 stopped in order' },
+  })
+
+/** b1 with a permit, when its host begins to stop. */
+function stopping(): Agent {
+  const made = agent('b1')
+  ackedBy(made, ['a1', 'a2', 'b2'], 500)
+  made.give({ kind: 'watchdog', timeoutMs: 5_000 }, 550)
+  made.give({ kind: 'leaving', isHostStopping: true }, 600)
+  return made
+}
+
+const killed = { kind: 'contained', level: 'kill', isVerified: true } as const
+
+describe('a node whose host stops', () => {
+  it('kills while it still has its permit, and consents when that is verified', () => {
+    const made = stopping()
+    expect(made.state.process.containment.target).toBe('kill')
+    expect([hasPermit(made.state, 3_000), mayPet(made.state, 3_000)]).toEqual([true, true])
+    // The thread that pets must not starve the watchdog while a slow kill is under way.
+    expect(mayPetUntilMs(made.state, 3_000, -Infinity)).toBe(mayRunUntilMs(made.state))
+    made.give({ kind: 'tick' }, 3_000)
+    expect(made.effects.filter(({ kind }) => kind === 'reboot')).toEqual([])
+    expect(statementOf(made.state, 3_100)).toMatchObject({ killedEpoch: -1, isRestarting: false, watchdogMs: 5_000 })
+    made.give(killed, 3_100)
+    expect(statementOf(made.state, 3_100)).toMatchObject({ killedEpoch: 1, isLeaving: true, watchdogMs: 5_000 })
+    expect([hasPermit(made.state, 3_100), mayPet(made.state, 3_100)]).toEqual([false, true])
+    expect(mayPetUntilMs(made.state, 3_100, 3_050)).toBe(3_050 + made.state.timings.killMs)
+  })
+
+  it('has no permit in that epoch any more, whoever acks it, also after a restart', () => {
+    const made = agent('b1', { durable: { killedEpoch: 1 } })
+    ackedBy(made, ['a1', 'a2', 'b2'], 500)
+    expect([hasPermit(made.state, 500), made.state.process.containment.target]).toEqual([false, 'kill'])
+    expect(made.effects).toContainEqual(
+      expect.objectContaining({ code: 'own-fence', text: expect.stringContaining('waits to hear of it') }),
+    )
+    made.give(
+      {
+        kind: 'message',
+        from: nodeId('a1'),
+        incarnation: made.state.self.incarnation,
+        message: { kind: 'learn', membership: nextEpoch(first, { cause: { kind: 'no-op' } }) },
+      },
+      600,
+    )
+    ackedBy(made, ['a1', 'a2', 'b2'], 1_200)
+    expect([hasPermit(made.state, 1_200), made.state.process.containment.target]).toEqual([true, 'none'])
+  })
+
+  it('accepts its own fence, only as the epoch that it killed for and only if that names its consent', () => {
+    const made = stopping()
+    const accepts = (membership: Membership): boolean =>
+      sent(made.hear('a1', { kind: 'accept', ballot: ballot(5), membership }, 3_200), 'accepted').length > 0
+    expect(accepts(fenceOfB1(['b1']))).toBe(false)
+    made.give(killed, 3_100)
+    expect(accepts(fenceOfB1([]))).toBe(false)
+    expect(accepts(fenceOfB1(['b1']))).toBe(true)
+  })
+
+  it('closes its watchdog after its consent if all other voters leave too', () => {
+    const made = stopping()
+    for (const node of ['a1', 'a2', 'b2']) made.hear(node, heartbeat(first, 1, { isLeaving: true }), 1_100)
+    ackedBy(made, ['a1', 'a2', 'b2'], 1_200)
+    expect(mayCloseWatchdog(made.state)).toBe(false)
+    made.give(killed, 1_300)
+    expect(mayCloseWatchdog(made.state)).toBe(false)
+    ackedBy(made, ['a1', 'a2', 'b2'], 1_900)
+    expect([mayCloseWatchdog(made.state), isOut(made.state)]).toEqual([true, false])
+    made.hear('a1', { kind: 'learn', membership: fenceOfB1(['b1']) }, 2_000)
+    expect(isOut(made.state)).toBe(true)
+  })
+})
+
+describe('a node that has consented beside a voter that stays', () => {
+  it('keeps its watchdog until it knows its fence', () => {
+    const made = stopping()
+    made.hear('a1', heartbeat(first), 1_200)
+    made.give(killed, 1_300)
+    ackedBy(made, ['a1', 'a2', 'b2'], 1_900)
+    expect([statementOf(made.state, 1_900).watchdogMs, mayCloseWatchdog(made.state)]).toEqual([5_000, false])
+    made.hear('a1', { kind: 'learn', membership: fenceOfB1(['b1']) }, 2_000)
+    made.give({ kind: 'tick' }, 2_100)
+    expect(mayCloseWatchdog(made.state)).toBe(true)
+  })
+})
+
+describe('those who hear that a node consents', () => {
+  const listening = (): Agent => {
+    const made = agent('a1', { durable: { installedEpoch: 0 }, nowMs: 9_000 })
+    ackedBy(made, ['a2', 'b1', 'b2'], 9_600)
+    made.give({ kind: 'storage', connected: [b1], isInSync: true }, 10_000)
+    return made
+  }
+
+  it('propose its fence at once, though they hear it and DRBD is connected; suspended fencing and brakes do not count', () => {
+    const made = listening()
+    made.hear('b1', heartbeat(first, 1, { killedEpoch: 1, isLeaving: true }), 10_050)
+    made.give({ kind: 'tick' }, 10_100)
+    const [prepare] = sent(made.effects, 'prepare')
+    expect(prepare).toMatchObject({ proposal: { epoch: 1, cause: { kind: 'fence', nodes: ['b1'], reason: 'b1 stopped in order' } } })
+    const suspended = nextEpoch(first, { fencingPausedBy: 'ada', cause: { kind: 'pause-fencing', by: 'ada' } })
+    expect(vetoOf(made.state, suspended, fenceOfB1(['b1'], suspended), 10_100)).toBeUndefined()
+    expect(vetoOf(made.state, suspended, fenceOfB1([], suspended), 10_100)).toMatch(/suspended by ada/)
+  })
+
+  it('have its proof in the epoch, also when they never heard it', () => {
+    const fence = fenceOfB1(['b1'])
+    const made = agent('a1', { durable: { membership: fence } })
+    expect([...consentedNodes(fence)]).toEqual(['b1'])
+    expect(nodeProof(made.state, b1, 10)).toMatchObject({ isProved: true, kind: 'killed' })
+    // Fenced anew, it is another fence.
+    const back = nextEpoch(fence, { members: withStanding(fence, [b1], 'observing'), cause: { kind: 'unfence', nodes: [b1], by: 'ada' } })
+    expect(nodeProof(agent('a1', { durable: { membership: fenceOfB1([], back) } }).state, b1, 10).isProved).toBe(false)
+  })
+
+  it('choose an epoch that changes nothing for one that stays after all', () => {
+    const made = listening()
+    made.hear('b1', heartbeat(first, 1, { killedEpoch: 1 }), 10_050)
+    made.give({ kind: 'tick' }, 10_100)
+    const [prepare] = sent(made.effects, 'prepare')
+    expect(prepare).toMatchObject({ proposal: { epoch: 1, cause: { kind: 'no-op' } } })
+    expect(prepare?.kind === 'prepare' && memberOf(prepare.proposal, b1)?.standing).toBe('voting')
+  })
+})

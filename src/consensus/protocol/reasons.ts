@@ -1,0 +1,21 @@
+/** Results with a reason, and the parts of a message to an operator. */
+
+// A positive result with its data, or a negative one with a reason. `Is` names the flag, as in `YesOrNo<'isProved'>`. If a positive result
+// has no data, return the reason as `string | undefined` instead.
+
+export type YesOrNo<Is extends string, Yes = unknown, No = unknown> =
+  | (Readonly<Record<Is, true>> & Yes)
+  | (Readonly<Record<Is, false>> & { readonly reason: string } & No)
+
+// A problem as an operator reads it.
+
+export interface Advice {
+  readonly reason: string
+  /** What to do, with the command if there is one. */
+  readonly next: string
+}
+
+// Shortens a list of names for a message: the first few, and the number of the rest.
+
+export const firstNames = (names: readonly string[], most = 5): string =>
+  `${names.slice(0, most).join(', ')}${names.length > most ? ` and ${names.length - most} more` : ''}`

@@ -1,0 +1,165 @@
+/**
+ * The heartbeat keys. Their files are read again when they change. A changed Secret reaches the nodes up to 75 s apart, so packets to a peer are signed with
+ * the new key only once that peer has used it, and the old key is retired only when all unfenced members have.
+ */
+import { rmSync, statSync, writeFileSync } from 'node:fs'
+import { readSmallFile, TooLargeError } from '../../lib/disk/files.ts'
+import { type Key, keyOf } from './packet.ts'
+
+const LEAST_BYTES = 32
+const MAX_BYTES = 4096
+const LEAST_DIFFERENT_BYTES = 8
+const POLL_MS = 5000
+
+export class KeyError extends Error {
+  override readonly name = 'KeyError'
+  readonly code: 'unreadable' | 'too-open' | 'too-short' | 'too-long' | 'too-plain'
+
+  constructor(code: KeyError['code'], file: string, seen: string, allowed: string, cause?: unknown) {
+    super(`${file}: saw ${seen}; allowed: ${allowed}`, { cause })
+    this.code = code
+  }
+}
+
+/**
+ * The key in `file`; a line end after it is no part of it, so that editors and `echo` do no harm.
+ *
+ * @throws KeyError; its text never holds the key.
+ */
+export function readKey(file: string): Key {
+  let bytes: Buffer
+  let mode: number
+  try {
+    mode = statSync(file).mode
+    bytes = readSmallFile(file)
+  } catch (cause) {
+    if (cause instanceof TooLargeError) throw new KeyError('too-long', file, 'over 1 MiB', `at most ${MAX_BYTES} bytes`)
+    throw new KeyError('unreadable', file, (cause as NodeJS.ErrnoException).code ?? 'an error', 'a key file that this user may read', cause)
+  }
+  if ((mode & 0o007) !== 0)
+    throw new KeyError(
+      'too-open',
+      file,
+      `mode ${(mode & 0o777).toString(8)}`,
+      'no rights for others: chmod o= (in a Secret volume: defaultMode: 0400)',
+    )
+  while (bytes.length > 0 && (bytes.at(-1) === 0x0a || bytes.at(-1) === 0x0d)) bytes = bytes.subarray(0, -1)
+  if (bytes.length < LEAST_BYTES)
+    throw new KeyError('too-short', file, `${bytes.length} bytes`, `at least ${LEAST_BYTES} random bytes: openssl rand -base64 48`)
+  if (bytes.length > MAX_BYTES) throw new KeyError('too-long', file, `${bytes.length} bytes`, `at most ${MAX_BYTES}`)
+  const different = new Set(bytes).size
+  if (different < LEAST_DIFFERENT_BYTES)
+    throw new KeyError('too-plain', file, `only ${different} different bytes`, 'random bytes: openssl rand -base64 48')
+  return keyOf(bytes)
+}
+
+export interface KeyRing {
+  /** The key that signs packets to `peer`. Without a peer, the newest key. */
+  current(peer?: string): Key
+  /** All keys that verify a packet, the newest first. */
+  accepted(): readonly Key[]
+  /** Records that an authentic packet of `peer` was signed with this key. */
+  onUsed(peer: string, keyId: number): void
+  /** Retires the old keys if all these members have used the newest one. Returns those that have not. */
+  settle(members: readonly string[]): readonly string[]
+  /** Leaves the key that all members know to the next agent, which may start with a Secret that they do not have yet. */
+  handOver(): void
+  /** Reads the files again. A file that cannot be read is reported, and changes nothing. */
+  reload(): void
+  stop(): void
+}
+
+export interface KeyFiles {
+  readonly file: string
+  readonly previousFile?: string
+  /** Exists only during a rotation, and between an agent's exit and its successor's start. */
+  readonly handOverFile?: string
+}
+
+type OnProblem = (problem: string) => void
+
+/** A retired key is still accepted for this long, until every peer has noticed that this node uses the new one. */
+const GRACE_MS = 30_000
+
+function attempt<Result>(action: () => Result, fallback: Result, onProblem: OnProblem): Result {
+  try {
+    return action()
+  } catch (error) {
+    onProblem(error instanceof Error ? error.message : String(error))
+    return fallback
+  }
+}
+
+/** A file that is missing or empty holds no key. */
+const optionalKey = (file: string | undefined): readonly Key[] =>
+  file === undefined || (statSync(file, { throwIfNoEntry: false })?.size ?? 0) === 0 ? [] : [readKey(file)]
+
+/** Without a key, it removes the file. */
+function saveForSuccessor({ handOverFile }: KeyFiles, key: Key | undefined): void {
+  if (handOverFile === undefined) return
+  if (key) writeFileSync(handOverFile, key.secret.export(), { mode: 0o600 })
+  else rmSync(handOverFile, { force: true })
+}
+
+/**
+ * @param onProblem is told why a key file cannot be used; the text never contains a key.
+ * @throws KeyError if the current key cannot be read at start.
+ */
+export function openKeyRing(files: KeyFiles, onProblem: OnProblem, clock: () => number = () => performance.now()): KeyRing {
+  let newest = readKey(files.file)
+  let previous = attempt(() => optionalKey(files.previousFile), [], onProblem)
+  /** Keys that some member may still need, the oldest first. */
+  let old = attempt(() => optionalKey(files.handOverFile), [], onProblem).filter(({ id }) => id !== newest.id)
+  let retired: readonly { readonly key: Key; readonly untilMs: number }[] = []
+  let stamp = stampOf(files)
+  const usedBy = new Map<string, number>()
+  const retire = (keys: readonly Key[]): void => {
+    retired = [...retired.filter(({ untilMs }) => untilMs > clock()), ...keys.map((key) => ({ key, untilMs: clock() + GRACE_MS }))]
+  }
+  const save = (key = old[0]): void => attempt(() => saveForSuccessor(files, key), undefined, onProblem)
+  save()
+  const reload = (): void => {
+    const before = { newest, previous }
+    stamp = stampOf(files)
+    newest = attempt(() => readKey(files.file), newest, onProblem)
+    previous = attempt(() => optionalKey(files.previousFile), previous, onProblem)
+    old = [...old, before.newest].filter(({ id }) => id !== newest.id)
+    retire(before.previous.filter(({ id }) => id !== previous[0]?.id))
+    save()
+  }
+  const timer = setInterval(() => {
+    if (stampOf(files) !== stamp) reload()
+  }, POLL_MS)
+  timer.unref()
+  return {
+    current(peer) {
+      const used = peer === undefined ? newest.id : usedBy.get(peer)
+      return used === newest.id ? newest : (old.find(({ id }) => id === used) ?? old[0] ?? newest)
+    },
+    accepted: () => [newest, ...previous, ...old, ...retired.flatMap(({ key, untilMs }) => (untilMs > clock() ? [key] : []))],
+    onUsed(peer, keyId) {
+      if (usedBy.get(peer) !== newest.id) usedBy.set(peer, keyId)
+    },
+    settle(members) {
+      if (old.length === 0) return []
+      const behind = members.filter((member) => usedBy.get(member) !== newest.id)
+      if (behind.length > 0) return behind
+      retire(old.splice(0))
+      save()
+      return []
+    },
+    handOver: () => save(old[0] ?? newest),
+    reload,
+    stop: () => clearInterval(timer),
+  }
+}
+
+/** Changes when a file is written, replaced, made or removed. */
+function stampOf({ file, previousFile }: KeyFiles): string {
+  return [file, previousFile]
+    .map((name) => {
+      const stat = name === undefined ? undefined : statSync(name, { throwIfNoEntry: false })
+      return stat ? `${stat.ino} ${stat.mtimeMs} ${stat.size}` : '-'
+    })
+    .join(' ')
+}

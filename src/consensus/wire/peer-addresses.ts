@@ -1,0 +1,128 @@
+/** The peers' configured addresses, and the IP addresses that they resolve to. */
+import { lookup } from 'node:dns/promises'
+import { readFileSync } from 'node:fs'
+import { isIP } from 'node:net'
+import { replaceContent } from '../../lib/disk/files.ts'
+import type { NodeId } from '../protocol/ids.ts'
+import type { Address } from '../protocol/membership.ts'
+
+export interface Peer {
+  readonly node: NodeId
+  readonly addresses: readonly Address[]
+}
+
+export interface PeerAddresses {
+  /** Replaces all peers. */
+  readonly set: (peers: readonly Peer[]) => void
+  readonly of: (node: NodeId) => readonly Address[] | undefined
+  /** Undefined for a name that is not resolved yet. */
+  readonly numberOf: (host: string) => string | undefined
+  /** The node's current IP addresses, without ports. */
+  readonly numbersOf: (node: NodeId) => readonly string[]
+  readonly isOfPeer: (address: string) => boolean
+  readonly stop: () => void
+}
+
+const KNOWN_FOR_MS = 1_000
+const NONE_KNOWN: { readonly atMs: number; readonly numbers: ReadonlySet<string> } = { atMs: -Infinity, numbers: new Set() }
+
+export function createPeerAddresses(own: NodeId, clock: () => number, namesFile?: string): PeerAddresses {
+  const names = createHostNames({ file: namesFile })
+  let peers: ReadonlyMap<NodeId, readonly Address[]> = new Map()
+  let known = NONE_KNOWN
+  const numbersOf = (node: NodeId): readonly string[] => (peers.get(node) ?? []).flatMap(({ host }) => names.addressOf(host) ?? [])
+  return {
+    set: (next) => {
+      peers = new Map(next.filter(({ node }) => node !== own).map(({ node, addresses }) => [node, addresses]))
+      known = NONE_KNOWN
+      names.follow([...peers.values()].flatMap((addresses) => addresses.map(({ host }) => host)))
+    },
+    of: (node) => peers.get(node),
+    numberOf: names.addressOf,
+    numbersOf,
+    isOfPeer: (address) => {
+      const nowMs = clock()
+      // Rebuilt periodically, because a name's address can change.
+      if (nowMs - known.atMs > KNOWN_FOR_MS) known = { atMs: nowMs, numbers: new Set([...peers.keys()].flatMap((node) => numbersOf(node))) }
+      return known.numbers.has(address)
+    },
+    stop: names.stop,
+  }
+}
+
+// Resolves heartbeat host names in the background. Lookups run one at a time, because they share threads with disk I/O. The last answers
+// are kept in a file, because a cluster's DNS starts after its agents.
+
+export interface HostNames {
+  /** The address of a host; undefined: not known yet. Never waits. */
+  readonly addressOf: (host: string) => string | undefined
+  /** Sets the names to resolve periodically. */
+  readonly follow: (hosts: readonly string[]) => void
+  readonly stop: () => void
+}
+
+const LOOK_UP_EVERY_MS = 30_000
+const LOOKUP_INTERVAL_MS = 2_000
+
+export interface HostNamesOptions {
+  /** Where the last answers are kept. */
+  readonly file?: string | undefined
+  readonly find?: (host: string) => Promise<string>
+}
+
+/** An unreadable file counts as empty. */
+function readAnswers(file: string): ReadonlyMap<string, string> {
+  try {
+    const kept: unknown = JSON.parse(readFileSync(file, 'utf8'))
+    const answers = typeof kept === 'object' && kept !== null ? Object.entries(kept) : []
+    return new Map(answers.filter(([, address]) => typeof address === 'string' && isIP(address) !== 0))
+  } catch {
+    return new Map()
+  }
+}
+
+/** Best effort. The file only matters after a start without DNS. */
+const writeAnswers = async (file: string, answers: ReadonlyMap<string, string>): Promise<void> =>
+  replaceContent(file, JSON.stringify(Object.fromEntries(answers)), 0o600)
+
+export function createHostNames({ file, find = async (host) => (await lookup(host)).address }: HostNamesOptions = {}): HostNames {
+  const found = new Map(file === undefined ? [] : readAnswers(file))
+  let followed: ReadonlySet<string> = new Set()
+  let timer: NodeJS.Timeout | undefined
+  let isLooking = false
+  let isStopped = false
+
+  const lookAtAll = async (): Promise<void> => {
+    clearTimeout(timer)
+    if (isLooking || isStopped || followed.size === 0) return
+    isLooking = true
+    let isNew = false
+    for (const host of followed) {
+      const address = await find(host).catch(() => undefined)
+      if (address === undefined || found.get(host) === address) continue
+      found.set(host, address)
+      isNew = true
+    }
+    if (isNew && file !== undefined)
+      await writeAnswers(file, new Map([...found].filter(([host]) => followed.has(host)))).catch(() => undefined)
+    isLooking = false
+    if (isStopped) return
+    const isComplete = [...followed].every((host) => found.has(host))
+    timer = setTimeout(() => void lookAtAll(), isComplete ? LOOK_UP_EVERY_MS : LOOKUP_INTERVAL_MS)
+    timer.unref()
+  }
+
+  return {
+    addressOf: (host) => (isIP(host) === 0 ? found.get(host) : host),
+    follow: (hosts) => {
+      const names = new Set(hosts.filter((host) => isIP(host) === 0))
+      const hasNew = [...names].some((host) => !followed.has(host))
+      followed = names
+      if (hasNew) void lookAtAll()
+    },
+    stop: () => {
+      isStopped = true
+      clearTimeout(timer)
+    },
+  }
+}

@@ -1,0 +1,327 @@
+/** The bundled witness, which serves the register over HTTPS and makes no decisions. The agents detect a restored register by its version. */
+import { createHash, timingSafeEqual, X509Certificate } from 'node:crypto'
+import { statSync } from 'node:fs'
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import { createServer, type Server } from 'node:https'
+import type { Socket } from 'node:net'
+import type { WitnessConfiguration } from '../../domain/config/witness-schema.ts'
+import { readSmallFile, TooLargeError } from '../../lib/disk/files.ts'
+import { listenOn } from '../../lib/http/listen.ts'
+import { SPOKEN } from '../protocol/formats.ts'
+import { epoch as epochOf, incarnation as incarnationOf, nodeId } from '../protocol/ids.ts'
+import { etagOf, FORMATS_HEADER, formatsText, LARGEST_BODY, parseProposed, REGISTER_PATH, versionOfEtag } from './http-wire.ts'
+import { type KeptRegister, openKeptRegister } from './register-store.ts'
+
+const SILENT: WitnessLog = { info: () => undefined, warn: () => undefined, error: () => undefined }
+
+export interface RunningWitness {
+  readonly port: number
+  /** Finishes the requests in progress, then closes. */
+  stop(): Promise<void>
+}
+
+const LEAST_TOKEN = 16
+const RELOAD_EVERY_MS = 10_000
+const STOP_MS = 3000
+/** Each agent uses two. */
+const MAX_CONNECTIONS = 2_000
+/** High enough for a room behind one address, and low enough that one source cannot lock out the others. */
+const MAX_PER_SOURCE = 500
+const HANDSHAKE_MS = 5_000
+
+class WitnessStartError extends Error {
+  override readonly name = 'WitnessStartError'
+}
+
+function readSecretFile(field: string, file: string): Buffer {
+  try {
+    return readSmallFile(file)
+  } catch (cause) {
+    if (cause instanceof TooLargeError) throw new WitnessStartError(`${field}: ${cause.message}`)
+    throw new WitnessStartError(
+      `${field}: saw ${(cause as NodeJS.ErrnoException).code ?? 'an error'} at ${file}; allowed: a file that this user may read`,
+      { cause },
+    )
+  }
+}
+
+const digest = (text: string): Buffer => createHash('sha256').update(text).digest()
+
+function readToken(file: string): Buffer {
+  const token = readSecretFile('tokenFile', file).toString('utf8').trim()
+  if (token.length < LEAST_TOKEN)
+    throw new WitnessStartError(
+      `tokenFile: saw ${token.length} characters in ${file}; allowed: at least ${LEAST_TOKEN}: openssl rand -hex 32`,
+    )
+  return digest(token)
+}
+
+const stampOf = (files: readonly string[]): string =>
+  files.map((file) => statSync(file, { throwIfNoEntry: false })?.mtimeMs ?? '-').join(' ')
+
+/**
+ * Starts the witness and serves until it is stopped.
+ *
+ * @throws WitnessStartError for files of the configuration, DurableError for the state, the system's error for the port.
+ */
+export async function runWitness(configuration: WitnessConfiguration, log: WitnessLog = SILENT): Promise<RunningWitness> {
+  const { listen, tlsCertFile, tlsKeyFile, tokenFile, stateDirectory } = configuration
+  const tls = () => ({
+    cert: readSecretFile('tlsCertFile', tlsCertFile),
+    key: readSecretFile('tlsKeyFile', tlsKeyFile),
+    minVersion: 'TLSv1.2' as const,
+  })
+  let token = readToken(tokenFile)
+  const firstTls = tls()
+  const register = await openKeptRegister(stateDirectory, () => performance.now())
+  let expiresAt = expiryOf(firstTls.cert)
+  const metrics = witnessMetrics(() => (expiresAt - Date.now()) / 1_000)
+  // Digests have one length, so the comparison's time shows nothing of the token.
+  const isToken = (shown: string): boolean => timingSafeEqual(digest(shown), token)
+  const serve = answersOf({ register, metrics, isToken, log })
+  const server = createServer({ ...firstTls, maxHeaderSize: 16_384, handshakeTimeout: HANDSHAKE_MS }, (request, response) => {
+    serve(request, response).catch((error: unknown) => {
+      log.error({ err: error }, 'a request failed')
+      if (!response.headersSent) refuse(response, 500, 'internal error: see the witness’s log')
+      else response.destroy()
+    })
+  })
+  server.maxConnections = MAX_CONNECTIONS
+  limitSources(server)
+  server.headersTimeout = 10_000
+  server.requestTimeout = 20_000
+  server.keepAliveTimeout = 60_000
+  server.on('tlsClientError', () => metrics.count('tls-failed'))
+  let port: number
+  try {
+    port = await listenOn(server, listen)
+  } catch (error) {
+    await register.close()
+    throw error
+  }
+  const stopReloading = whenChanged([tlsCertFile, tlsKeyFile, tokenFile], () => {
+    try {
+      token = readToken(tokenFile)
+      const next = tls()
+      server.setSecureContext(next)
+      expiresAt = expiryOf(next.cert)
+      log.info({}, 'certificate and token were read again')
+    } catch (error) {
+      log.warn({ err: error }, 'certificate or token changed and could not be read: the ones before stay in use')
+    }
+  })
+  log.info({ host: listen.host, port, version: register.current()?.version ?? 0 }, 'witness serves')
+  return {
+    port,
+    async stop() {
+      stopReloading()
+      await closed(server)
+      await register.close()
+    },
+  }
+}
+
+const expiryOf = (certificate: Buffer): number => Date.parse(new X509Certificate(certificate).validTo)
+
+function limitSources(server: Server): void {
+  const open = new Map<string, number>()
+  server.on('connection', (socket: Socket) => {
+    const source = socket.remoteAddress ?? ''
+    const count = (open.get(source) ?? 0) + 1
+    if (count > MAX_PER_SOURCE) {
+      socket.destroy()
+      return
+    }
+    open.set(source, count)
+    socket.once('close', () => {
+      const left = (open.get(source) ?? 1) - 1
+      if (left === 0) open.delete(source)
+      else open.set(source, left)
+    })
+  })
+}
+
+/** @returns a function that stops watching */
+function whenChanged(files: readonly string[], read: () => void): () => void {
+  let stamp = stampOf(files)
+  const timer = setInterval(() => {
+    const now = stampOf(files)
+    if (now === stamp) return
+    stamp = now
+    read()
+  }, RELOAD_EVERY_MS)
+  timer.unref()
+  return () => clearInterval(timer)
+}
+
+function closed(server: Server): Promise<void> {
+  return new Promise((resolve) => {
+    server.close(() => resolve())
+    // Repeated, because a keep-alive connection may become idle later and never close by itself.
+    const idle = setInterval(() => server.closeIdleConnections(), 50)
+    const rest = setTimeout(() => server.closeAllConnections(), STOP_MS)
+    server.once('close', () => {
+      clearInterval(idle)
+      clearTimeout(rest)
+    })
+  })
+}
+
+// The witness's HTTP routes. The register needs the token, while health and metrics are public.
+
+export interface WitnessLog {
+  info(fields: object, text: string): void
+  warn(fields: object, text: string): void
+  error(fields: object, text: string): void
+}
+
+interface Served {
+  readonly register: KeptRegister
+  readonly metrics: WitnessMetrics
+  /** Compares in constant time. */
+  readonly isToken: (shown: string) => boolean
+  readonly log: WitnessLog
+}
+
+class BodyTooLarge extends Error {}
+
+async function bodyOf(request: IncomingMessage): Promise<string> {
+  const chunks: Buffer[] = []
+  let size = 0
+  for await (const chunk of request as AsyncIterable<Buffer>) {
+    size += chunk.length
+    if (size > LARGEST_BODY) throw new BodyTooLarge()
+    chunks.push(chunk)
+  }
+  return Buffer.concat(chunks).toString('utf8')
+}
+
+function answer(response: ServerResponse, status: number, body: unknown, etag?: string): void {
+  const text = typeof body === 'string' ? body : JSON.stringify(body)
+  response.writeHead(status, {
+    'content-type': typeof body === 'string' ? 'text/plain; charset=utf-8' : 'application/json',
+    'content-length': Buffer.byteLength(text),
+    'cache-control': 'no-store',
+    [FORMATS_HEADER]: formatsText(SPOKEN),
+    ...(etag !== undefined && { etag }),
+  })
+  response.end(text)
+}
+
+/** `reason` tells the caller what to do. */
+export const refuse = (response: ServerResponse, status: number, reason: string): void => answer(response, status, { reason })
+
+export const answersOf = (served: Served) => (request: IncomingMessage, response: ServerResponse) => serve(served, request, response)
+
+async function serve(served: Served, request: IncomingMessage, response: ServerResponse): Promise<void> {
+  const { register, metrics, isToken } = served
+  const path = (request.url ?? '/').split('?', 1)[0]
+  const failure = register.failure()
+  if (path === '/healthz' && request.method === 'GET')
+    return failure ? answer(response, 503, `${failure.message}\n`) : answer(response, 200, 'ok\n')
+  if (path === '/metrics' && request.method === 'GET') return answer(response, 200, metrics.text(register))
+  if (!isAuthorized(request, isToken)) {
+    metrics.count('unauthorized')
+    response.setHeader('www-authenticate', 'Bearer')
+    return refuse(response, 401, 'send Authorization: Bearer TOKEN')
+  }
+  if (path !== REGISTER_PATH) return refuse(response, 404, `the register is at ${REGISTER_PATH}`)
+  if (failure) return refuse(response, 503, failure.message)
+  if (request.method === 'GET') return read(served, request, response)
+  if (request.method === 'PUT') return write(served, request, response)
+  response.setHeader('allow', 'GET, PUT')
+  return refuse(response, 405, 'GET or PUT')
+}
+
+function isAuthorized(request: IncomingMessage, isToken: Served['isToken']): boolean {
+  const shown = /^Bearer (.{1,4096})$/.exec(request.headers.authorization ?? '')?.[1]
+  return isToken(shown ?? '') && shown !== undefined
+}
+
+function read({ register, metrics }: Served, request: IncomingMessage, response: ServerResponse): void {
+  const current = register.current()
+  if (!current) return refuse(response, 404, 'there is no register yet')
+  const query = new URL(request.url ?? '/', 'https://witness').searchParams
+  const reader = { node: nodeId(query.get('node') ?? ''), incarnation: incarnationOf(query.get('incarnation') ?? '') }
+  const isCounted = register.countRead(current, reader, epochOf(Number(query.get('epoch') ?? NaN)), query.get('digest') ?? '')
+  metrics.count(isCounted ? 'counted' : 'uncounted')
+  answer(response, 200, { register: current, isCounted, memory: register.memory() }, etagOf(current.version))
+}
+
+async function write({ register, metrics, log }: Served, request: IncomingMessage, response: ServerResponse): Promise<void> {
+  const isCreation = request.headers['if-none-match'] === '*'
+  const version = versionOfEtag(request.headers['if-match'] ?? '')
+  if (isCreation === (version !== undefined)) return refuse(response, 428, 'send either If-Match: "VERSION" or If-None-Match: *')
+  let proposed: ReturnType<typeof parseProposed>
+  try {
+    proposed = parseProposed(JSON.parse(await bodyOf(request)))
+  } catch (error) {
+    if (error instanceof BodyTooLarge) return refuse(response, 413, `at most ${LARGEST_BODY} bytes`)
+    return refuse(response, 400, error instanceof Error ? error.message : 'no JSON')
+  }
+  const result = await register.write(isCreation ? 'none' : (version ?? -1), proposed)
+  metrics.count(result.kind)
+  switch (result.kind) {
+    case 'written':
+      log.info({ version: result.version, epoch: proposed.membership.epoch, isAccepted: proposed.accepted !== null }, 'register written')
+      // Agents of the first release require `memory` here.
+      answer(response, isCreation ? 201 : 200, { version: result.version, memory: register.memory() }, etagOf(result.version))
+      break
+    case 'conflict':
+      answer(response, 412, { register: result.register }, etagOf(result.register.version))
+      break
+    case 'none':
+      refuse(response, 404, 'there is no register yet')
+      break
+    case 'refused':
+      log.warn({ reason: result.reason }, 'a write was refused')
+      refuse(response, 409, result.reason)
+      break
+    case 'busy':
+      refuse(response, 503, 'too many writes are waiting: try again')
+      break
+    case 'failed':
+      log.error({ err: result.error }, 'the register could not be written')
+      refuse(response, result.error.code === 'no-space' ? 507 : 503, result.error.message)
+      break
+  }
+}
+
+// The witness's metrics, in Prometheus' text format.
+
+const OUTCOMES = ['counted', 'uncounted', 'written', 'conflict', 'none', 'refused', 'busy', 'failed', 'unauthorized', 'tls-failed'] as const
+type WitnessOutcome = (typeof OUTCOMES)[number]
+
+export interface WitnessMetrics {
+  count(outcome: WitnessOutcome): void
+  text(register: Pick<KeptRegister, 'current' | 'failure'>): string
+}
+
+/** @param certificateSecondsLeft negative if the certificate has expired */
+export function witnessMetrics(certificateSecondsLeft: () => number): WitnessMetrics {
+  const counts = new Map<WitnessOutcome, number>(OUTCOMES.map((outcome) => [outcome, 0]))
+  return {
+    count: (outcome) => void counts.set(outcome, (counts.get(outcome) ?? 0) + 1),
+    text(register) {
+      const current = register.current()
+      return [
+        '# HELP roomfence_witness_requests_total Requests by outcome: reads counted as an ack or not, writes, refusals.',
+        '# TYPE roomfence_witness_requests_total counter',
+        ...[...counts].map(([outcome, count]) => `roomfence_witness_requests_total{outcome="${outcome}"} ${count}`),
+        '# HELP roomfence_witness_register_version Version of the register; 0 before genesis.',
+        '# TYPE roomfence_witness_register_version gauge',
+        `roomfence_witness_register_version ${current?.version ?? 0}`,
+        '# HELP roomfence_witness_epoch Epoch of the membership in the register; -1 before genesis.',
+        '# TYPE roomfence_witness_epoch gauge',
+        `roomfence_witness_epoch ${current?.membership.epoch ?? -1}`,
+        '# HELP roomfence_witness_healthy 1 while the register can be served, 0 after its disk failed.',
+        '# TYPE roomfence_witness_healthy gauge',
+        `roomfence_witness_healthy ${register.failure() ? 0 : 1}`,
+        '# HELP roomfence_witness_certificate_remaining_seconds How long agents still believe the certificate of the witness.',
+        '# TYPE roomfence_witness_certificate_remaining_seconds gauge',
+        `roomfence_witness_certificate_remaining_seconds ${Math.round(certificateSecondsLeft())}`,
+        '',
+      ].join('\n')
+    },
+  }
+}

@@ -1,0 +1,68 @@
+/** Facts about this host that affect containment. Adapter. */
+import { existsSync, readFileSync } from 'node:fs'
+import { uptime } from 'node:os'
+import { join } from 'node:path'
+
+// Whether this node is a virtual machine, whose hypervisor can pause it with its watchdog.
+
+export interface MachineFiles {
+  readonly cpuinfo: string
+  /** Files that exist only in guests of Xen, ARM and POWER. */
+  readonly marks: readonly string[]
+}
+
+const machineFiles: MachineFiles = {
+  cpuinfo: '/proc/cpuinfo',
+  marks: ['/sys/hypervisor/type', '/proc/device-tree/hypervisor/compatible'],
+}
+
+/** @returns true where the processor or the firmware says so; a guest that hides it is not recognised. */
+export function isGuest({ cpuinfo, marks }: MachineFiles = machineFiles): boolean {
+  if (marks.some((mark) => existsSync(mark))) return true
+  try {
+    // A processor flag of x86 (CPUID leaf 1, ECX bit 31).
+    return /^flags\s*:.*\bhypervisor\b/m.test(readFileSync(cpuinfo, 'utf8'))
+  } catch {
+    return false
+  }
+}
+
+// Notices that the host was suspended: the boot time counts the sleep, and the monotonic clock does not.
+
+/** Well above the 10 ms resolution of /proc/uptime. */
+const TOLERANCE_MS = 250
+
+/** @returns a function that gives the time slept since its last call, or 0. Only growth counts: an earlier sleep leaves a gap for good. */
+export function watchSleep(nowMs: () => number, bootTimeMs: () => number = () => uptime() * 1000): () => number {
+  // The process may be preempted between two readings, so the gap is known only within bounds.
+  const readGap = () => {
+    const beforeMs = nowMs()
+    const bootMs = bootTimeMs()
+    return { leastMs: bootMs - nowMs(), mostMs: bootMs - beforeMs }
+  }
+  let gapMs = readGap().mostMs
+  return () => {
+    const { leastMs, mostMs } = readGap()
+    const sleptMs = leastMs - gapMs
+    gapMs = sleptMs > TOLERANCE_MS ? mostMs : Math.min(gapMs, mostMs)
+    return sleptMs > TOLERANCE_MS ? sleptMs : 0
+  }
+}
+
+// Reads how often this node's kubelet reports its status. It mounts a volume only after it has reported it.
+
+const DEFAULT_MS = 10_000
+const UNITS_MS: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000 }
+
+/** Undefined if the kubelet's configuration is not where kubeadm puts it. */
+export function kubeletStatusMs(kubeletDirectory: string): number | undefined {
+  try {
+    const text = readFileSync(join(kubeletDirectory, 'config.yaml'), 'utf8')
+    const [, duration = ''] = /^\s*"?nodeStatusUpdateFrequency"?:\s*(\S+)/m.exec(text) ?? []
+    const parts = [...duration.matchAll(/([\d.]+)(ms|s|m|h)/g)]
+    // kubeadm writes 0s for the default.
+    return parts.reduce((sum, [, count, unit = '']) => sum + Number(count) * (UNITS_MS[unit] ?? 0), 0) || DEFAULT_MS
+  } catch {
+    return undefined
+  }
+}

@@ -1,0 +1,196 @@
+/**
+ * Can this kernel still write to a volume that another node may take over? It can until the volume is unmounted and closed, whatever the
+ * processes do. DRBD is left out: its survivors refuse such writes (docs/protocol/containment.md, "Open volumes"). Adapter.
+ */
+import { readFileSync } from 'node:fs'
+import { lstat, readFile, readlink, realpath, stat } from 'node:fs/promises'
+import { basename, dirname, join, relative } from 'node:path'
+import * as z from 'zod/mini'
+import { replaceContent } from '../../lib/disk/files.ts'
+import { blockVolumeData, driverIn, namesIn, type NodePods, ifPresent, type Workload } from './workloads.ts'
+
+export interface OpenVolume {
+  /** The PersistentVolume, or the path of a staged volume. */
+  readonly name: string
+  /** Undefined: it is staged for the node, or its pod is gone. */
+  readonly podUid: string | undefined
+}
+
+export interface VolumeUse extends OpenVolume {
+  readonly path: string
+  /** `major:minor` of the block device; undefined where it is unknown or holds other data too. */
+  readonly device: string | undefined
+}
+
+export interface VolumeMemory {
+  readonly inherited: readonly VolumeUse[]
+  readonly save: (uses: readonly VolumeUse[]) => void
+}
+
+export interface KernelFiles {
+  readonly mountinfo: string
+  readonly sysfs: string
+}
+
+const kernelFiles: KernelFiles = { mountinfo: '/proc/self/mountinfo', sysfs: '/sys' }
+const DRBD_DEVICE = /^147:/
+const IN_MEMORY = new Set(['tmpfs', 'devtmpfs', 'ramfs'])
+
+/** The returned function remembers each volume until it is closed: a mount leaves the mount table before its cache is flushed. */
+export function openVolumeFinder(
+  pods: NodePods,
+  files: KernelFiles = kernelFiles,
+  memory?: VolumeMemory,
+): (workloads: readonly Workload[]) => Promise<readonly OpenVolume[]> {
+  const known = new Map(memory?.inherited.map((use) => [use.path, use]))
+  return async (workloads) => {
+    const current = await currentUses(pods, workloads, parseMounts(await readFile(files.mountinfo, 'utf8')))
+    for (const use of current) known.set(use.path, use)
+    const paths = new Set(current.map(({ path }) => path))
+    for (const use of [...known.values()].filter(({ path }) => !paths.has(path)))
+      if (await isClosed(use, current, files.sysfs)) known.delete(use.path)
+    memory?.save([...known.values()])
+    return [...known.values()].map(({ name, podUid }) => ({ name, podUid }))
+  }
+}
+
+async function currentUses(pods: NodePods, workloads: readonly Workload[], all: readonly Mount[]): Promise<readonly VolumeUse[]> {
+  const root = await realpath(pods.kubeletDirectory)
+  const isShown = showsMountsIn(root, all)
+  const mounts = all.filter(({ path }) => path.startsWith(`${root}/`))
+  const byPod = Map.groupBy(mounts, ({ path }) => path.slice(root.length).split('/')[2])
+  const ofPods = workloads.flatMap(({ podUid, volumePaths }) =>
+    volumePaths.map(async (volumePath): Promise<readonly VolumeUse[]> => {
+      const path = join(root, relative(pods.kubeletDirectory, volumePath))
+      const volume = { name: basename(path), podUid }
+      const isBlock = basename(dirname(dirname(path))) === 'volumeDevices'
+      // Without the mount table, whatever the kubelet has prepared counts as open.
+      if (!isShown && (!isBlock || (await ifPresent(lstat(path), undefined))?.isSymbolicLink() === true))
+        return [{ ...volume, path, device: undefined }]
+      if (isBlock) return deviceUse(volume, path)
+      return (byPod.get(podUid) ?? [])
+        .filter((mount) => `${mount.path}/`.startsWith(`${path}/`))
+        .flatMap((mount) => mountUse(volume, mount))
+    }),
+  )
+  const staged = mounts.map((mount) => stagedUse(pods, mount, mount.path.slice(root.length + 1)))
+  return (await Promise.all([...ofPods, ...staged])).flat()
+}
+
+/** The kubelet mounts or maps a volume once for the node, and undoes that only after the pod's own mount. */
+async function stagedUse({ kubeletDirectory, localDrivers }: NodePods, mount: Mount, name: string): Promise<readonly VolumeUse[]> {
+  if (!/^plugins\/kubernetes\.io\/(?!local-volume\/)/.test(name)) return []
+  const block = /\/volumeDevices\/(?:publish\/|staging\/)?([^/]+)/.exec(name)?.[1]
+  const volume = { name: block ?? name, podUid: undefined }
+  const uses = IN_MEMORY.has(mount.type) ? await deviceUse(volume, mount.path) : mountUse(volume, mount)
+  if (uses.length === 0) return []
+  const data =
+    block === undefined
+      ? join(dirname(mount.path.replace(/\/globalmount\/.*/, '/globalmount')), 'vol_data.json')
+      : blockVolumeData(kubeletDirectory, block)
+  return localDrivers.includes(await driverIn(data)) ? [] : uses
+}
+
+const mountUse = (volume: OpenVolume, { path, device, isWhole, type, isReadOnly }: Mount): readonly VolumeUse[] =>
+  isReadOnly || IN_MEMORY.has(type) || DRBD_DEVICE.test(device) ? [] : [{ ...volume, path, device: isWhole ? device : undefined }]
+
+async function deviceUse(volume: OpenVolume, path: string): Promise<readonly VolumeUse[]> {
+  const node = await ifPresent(stat(path, { bigint: true }), undefined)
+  if (node?.isBlockDevice() !== true) return []
+  const device = deviceNumber(node.rdev)
+  return DRBD_DEVICE.test(device) ? [] : [{ ...volume, path, device }]
+}
+
+/** `major:minor`, as glibc encodes them. */
+export const deviceNumber = (rdev: bigint): string =>
+  `${((rdev >> 8n) & 0xfffn) | ((rdev >> 32n) & ~0xfffn)}:${(rdev & 0xffn) | ((rdev >> 12n) & 0xffffff00n)}`
+
+/** Never touches the volume itself, which may hang. */
+async function isClosed({ path, device }: VolumeUse, current: readonly VolumeUse[], sysfs: string): Promise<boolean> {
+  // The kubelet removes the mount point when the unmount has returned.
+  if ((await namesIn(dirname(path))).includes(basename(path))) return false
+  if (device === undefined || current.some((use) => use.device === device)) return true
+  const link = join(sysfs, 'dev', 'block', device)
+  const name = basename(await ifPresent(readlink(link), ''))
+  // A file system outlives a lazy unmount, and may be mounted in another namespace.
+  for (const type of ['ext4', 'xfs']) if ((await namesIn(join(sysfs, 'fs', type))).includes(name)) return false
+  const [, writes = '0'] = (await ifPresent(readFile(join(link, 'inflight'), 'utf8'), '')).trim().split(/\s+/)
+  return writes === '0'
+}
+
+// The kernel's mount table, as /proc/self/mountinfo shows it. Pure.
+
+export interface Mount {
+  readonly path: string
+  /** `major:minor` of the file system. */
+  readonly device: string
+  /** False for a bind mount of a subdirectory or a file. */
+  readonly isWhole: boolean
+  readonly type: string
+  /** Of the file system, not of this mount: the agent sees the kubelet's directory read-only. */
+  readonly isReadOnly: boolean
+  /** Mounts that the host makes below it appear here. */
+  readonly isPropagated: boolean
+}
+
+export const parseMounts = (mountinfo: string): readonly Mount[] =>
+  mountinfo.split('\n').flatMap((line) => {
+    const [before = '', after = ''] = line.split(' - ')
+    const [, , device = '', root, mountPoint, , ...propagation] = before.split(' ')
+    const [type = '', , options = ''] = after.split(' ')
+    if (mountPoint === undefined) return []
+    return {
+      // The kernel escapes white space in octal.
+      path: mountPoint.replaceAll(/\\(\d{3})/g, (_, octal: string) => String.fromCodePoint(Number.parseInt(octal, 8))),
+      device,
+      isWhole: root === '/',
+      type,
+      isReadOnly: options.split(',')[0] === 'ro',
+      isPropagated: propagation.some((one) => /^(?:master|shared):/.test(one)),
+    }
+  })
+
+/** False in a container that mounts the directory without `mountPropagation: HostToContainer`. */
+export function showsMountsIn(directory: string, mounts: readonly Mount[]): boolean {
+  const nearest = mounts
+    .filter(({ path }) => `${directory}/`.startsWith(`${path}/`))
+    .toSorted((one, other) => one.path.length - other.path.length)
+    .at(-1)
+  return nearest === undefined || nearest.isPropagated || (nearest.isWhole && nearest.path !== directory)
+}
+
+// Hands the open volumes to the next agent of this boot: a hanging unmount is in no mount table.
+
+const schema = z.object({
+  bootId: z.string(),
+  uses: z.array(z.object({ name: z.string(), path: z.string(), podUid: z.optional(z.string()), device: z.optional(z.string()) })),
+})
+
+function readUses(file: string, bootId: string): readonly VolumeUse[] {
+  try {
+    const saved = schema.parse(JSON.parse(readFileSync(file, 'utf8')))
+    return saved.bootId === bootId ? saved.uses.map(({ name, podUid, path, device }) => ({ name, podUid, path, device })) : []
+  } catch {
+    return []
+  }
+}
+
+/** Saves in the background, because containment must not wait for a disk. The next call repeats a failed or skipped save. */
+export function createVolumeMemory(stateDirectory: string, bootId: string): VolumeMemory {
+  const file = join(stateDirectory, 'open-volumes.json')
+  const inherited = readUses(file, bootId)
+  let saved = JSON.stringify({ bootId, uses: inherited })
+  let isSaving = false
+  return {
+    inherited,
+    save: (uses) => {
+      const text = JSON.stringify({ bootId, uses })
+      if (isSaving || text === saved) return
+      isSaving = true
+      void replaceContent(file, text)
+        .then(() => (saved = text))
+        .catch(() => undefined)
+        .finally(() => (isSaving = false))
+    },
+  }
+}

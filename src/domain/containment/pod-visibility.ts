@@ -1,0 +1,88 @@
+/**
+ * Checks that the agent sees its node's pods. Finding none may mean a wrong directory, so the agent must find its own pod among both the
+ * kubelet's directories and its cgroups. Adapter.
+ */
+import { access } from 'node:fs/promises'
+import { join } from 'node:path'
+import { directoriesIn, isPopulated, podCgroups, populatedOutside, read, whyUnusable } from './cgroup.ts'
+import { leadsOwnGroup } from './process-group.ts'
+
+export interface ContainmentConfiguration {
+  readonly form: 'cgroup' | 'processGroup'
+  readonly kubeletDirectory: string
+  /** Where cgroup v2 is mounted. */
+  readonly cgroupRoot: string
+  /** The agent's own pod. Nothing is verified while it is empty. */
+  readonly podUid: string
+  /** CSI drivers whose volumes no other node can write. */
+  readonly localDrivers: readonly string[]
+}
+
+/** Returns why the agent cannot see all pods, and what to set. @throws the system's error if a file cannot be read. */
+export async function whyBlind(configuration: ContainmentConfiguration): Promise<string | undefined> {
+  const { form, kubeletDirectory, cgroupRoot, podUid } = configuration
+  // With process groups, the first release let the agent run outside any pod. The recorded groups then identify the directory.
+  if (podUid === '' && form === 'processGroup' && (await hasProcessGroups(join(kubeletDirectory, 'pods')))) return undefined
+  if (podUid === '')
+    return 'the agent does not know its own pod: set ROOMFENCE_CONTAINMENT_POD_UID from metadata.uid, as deploy/30-agent.yaml has it'
+  const directoryOf = (uid: string): string => join(kubeletDirectory, 'pods', uid)
+  const elsewhere = `set containment.kubeletDirectory (chart: host.kubeletDirectory) to the kubelet's --root-dir`
+  if (!(await isThere(directoryOf(podUid))))
+    return `${join(kubeletDirectory, 'pods')} does not show the agent's own pod ${podUid}, so it is not this kubelet's: ${elsewhere}`
+  if (form === 'processGroup')
+    return (await leadsOwnGroup(directoryOf(podUid)))
+      ? undefined
+      : `${directoryOf(podUid)}/pgid is not the agent's own process group: the program that starts the agent must write it`
+  const unusable = await whyUnusable(cgroupRoot)
+  if (unusable !== undefined) return unusable
+  const cgroups = await podCgroups(cgroupRoot)
+  if (!(await isPopulated(cgroups.get(podUid) ?? [])))
+    return `${cgroupRoot} does not show the agent's own pod ${podUid} running: set containment.cgroupRoot (chart: host.cgroupDirectory) to where the kubelet's cgroups are`
+  const outside = await populatedOutside(cgroupRoot)
+  if (outside !== undefined)
+    return `${outside} has processes of Kata's pods, outside of the kubelet's cgroups: set sandbox_cgroup_only = true in Kata's configuration.toml`
+  for (const [uid, folders] of cgroups) {
+    // Check the cgroup last, because the pod may have just ended.
+    if (!(await isThere(directoryOf(uid))) && (await isPopulated(folders)))
+      return `pod ${uid} runs, and ${join(kubeletDirectory, 'pods')} does not show it: is there another kubelet? Else ${elsewhere}`
+  }
+  return undefined
+}
+
+async function hasProcessGroups(pods: string): Promise<boolean> {
+  for (const uid of await directoriesIn(pods)) if (await isThere(join(pods, uid, 'pgid'))) return true
+  return false
+}
+
+const isThere = async (path: string): Promise<boolean> => {
+  try {
+    await access(path)
+    return true
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return false
+    throw error
+  }
+}
+
+// Finds the agent's own pod when the manifest does not pass its uid, as in the DaemonSet of the first release.
+
+/** The kernel lists process ids as the reader's PID namespace sees them, so the id of another container's process never matches. */
+async function containsThisProcess(cgroup: string): Promise<boolean> {
+  // A threaded cgroup has no readable process list.
+  const processes = await read(cgroup, 'cgroup.procs').catch(() => undefined)
+  if (processes?.split('\n').includes(String(process.pid)) === true) return true
+  for (const child of await directoriesIn(cgroup)) if (await containsThisProcess(join(cgroup, child))) return true
+  return false
+}
+
+/** @returns the uid, or an empty string if this process runs in no visible pod */
+export async function ownPodUid({ podUid, form, cgroupRoot, kubeletDirectory }: ContainmentConfiguration): Promise<string> {
+  if (podUid !== '') return podUid
+  if (form === 'processGroup') {
+    const pods = join(kubeletDirectory, 'pods')
+    for (const uid of await directoriesIn(pods)) if (await leadsOwnGroup(join(pods, uid))) return uid
+    return ''
+  }
+  for (const [uid, cgroups] of await podCgroups(cgroupRoot)) for (const cgroup of cgroups) if (await containsThisProcess(cgroup)) return uid
+  return ''
+}

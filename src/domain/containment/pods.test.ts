@@ -1,0 +1,72 @@
+/** What a pass over the pods reports besides its result. The pods here have directories, but no processes. */
+import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { createOwnPod, OWN_POD_UID } from '../../../test/support/own-pod.ts'
+import type { Drbd } from '../drbd/drbdsetup.ts'
+import { podsInGrip, type PodsOptions } from './pods.ts'
+import { processGroupGrip } from './process-group.ts'
+
+/** @param openIn the pod that has an open volume */
+function nodeWith(directories: readonly string[], openIn?: string, options: PodsOptions = {}, grip = processGroupGrip()) {
+  const kubeletDirectory = mkdtempSync(join(tmpdir(), 'roomfence-pods-'))
+  onTestFinished(() => rmSync(kubeletDirectory, { recursive: true }))
+  createOwnPod(kubeletDirectory)
+  const inherited = [openIn ?? []].flat().map((podUid) => ({
+    name: 'share',
+    podUid,
+    path: join(kubeletDirectory, 'pods', podUid, 'volumes/kubernetes.io~nfs/share'),
+    device: undefined,
+  }))
+  for (const path of [...directories.map((name) => join(kubeletDirectory, 'pods', name)), ...inherited.map((use) => use.path)])
+    mkdirSync(path, { recursive: true })
+  const configuration = { form: 'processGroup', kubeletDirectory, cgroupRoot: '/nowhere', podUid: OWN_POD_UID, localDrivers: [] } as const
+  return { ...podsInGrip(grip, configuration, { ...options, volumeMemory: { inherited, save: () => undefined } }), kubeletDirectory }
+}
+
+const LAUNCHER = 'vm/volumes/kubernetes.io~empty-dir/libvirt-runtime'
+const DISK = 'vm/volumeDevices/kubernetes.io~csi/pvc-1'
+
+test.each([
+  ['is reported while a slow kill goes on', undefined, 1],
+  ['is not reported while a volume is open', 'backup', 0],
+])('the pause %s', async (_, openIn, times) => {
+  const absent = { kind: 'absent' }
+  const drbd = { snapshot: () => absent, refresh: async () => sleep(300, absent) } as unknown as Drbd
+  const onPausedForKill = vi.fn<() => void>()
+  await nodeWith([LAUNCHER], openIn, { drbd, onPausedForKill }).contain('killed', () => true)
+  expect(onPausedForKill).toHaveBeenCalledTimes(times)
+})
+
+test.each([
+  [[], true],
+  [[LAUNCHER], false],
+])('after a kill, a node with the pods %j is empty: %s', async (directories, isEmpty) => {
+  const pods = nodeWith(directories)
+  await pods.contain('killed', () => true)
+  expect(pods.isEmpty()).toBe(isEmpty)
+})
+
+test('a node is no longer empty once a pod is found, even if the rest of that pass fails', async () => {
+  const grip = processGroupGrip()
+  const pods = nodeWith([], undefined, {}, grip)
+  await pods.contain('killed', () => true)
+  mkdirSync(join(pods.kubeletDirectory, 'pods', LAUNCHER), { recursive: true })
+  Object.assign(grip, { survey: async () => 'the cgroups cannot be read' })
+  await pods.contain('killed', () => true)
+  expect(pods.isEmpty()).toBe(false)
+})
+
+test.each([
+  ['a VM whose volume is not open', [LAUNCHER, DISK], 'backup', true],
+  ['a VM with an open volume', [LAUNCHER, DISK], 'vm', false],
+  ['a VM without a shared volume', [LAUNCHER], 'backup', false],
+  ['a VM with an open hot-plugged disk', [LAUNCHER, DISK, 'plug/volumes/kubernetes.io~empty-dir/hotplug-disks'], 'plug', false],
+  ['no VM', [], 'backup', false],
+])('whether the VMs are on DRBD, with %s', async (_, directories, openIn, isOnDrbd) => {
+  const pods = nodeWith(directories, openIn)
+  await pods.notice()
+  expect(pods.areVmsOnDrbd()).toBe(isOnDrbd)
+})

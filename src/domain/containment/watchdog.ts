@@ -1,0 +1,345 @@
+/** The watchdog device: a timer in the kernel or the board that resets this node when it is no longer petted. Adapter. */
+import { spawnSync } from 'node:child_process'
+import { closeSync, constants, openSync, readFileSync, statSync, write, writeSync } from 'node:fs'
+import { basename, dirname, join } from 'node:path'
+import { deviceNumber } from './open-volumes.ts'
+
+export type WatchdogConfiguration =
+  | { readonly kind: 'none' }
+  | {
+      readonly kind: 'device'
+      /** `/dev/watchdog0`. Opening it starts the timer. */
+      readonly device: string
+      /** Such as `/sys/class/watchdog/watchdog0/timeout`. The other attributes are read from the same directory. */
+      readonly timeoutFile: string
+      /** `1`: once opened, nothing but petting keeps the node up. Undefined reads as 0. */
+      readonly nowayoutFile?: string | undefined
+      /** Set before the device is opened. By default the driver's timeout stays. */
+      readonly timeoutSeconds?: number | undefined
+    }
+
+export type WatchdogErrorCode =
+  | 'missing'
+  | 'busy'
+  | 'forbidden'
+  | 'timeout-unknown'
+  | 'another'
+  | 'not-openable'
+  | 'timeout-refused'
+  | 'no-reset'
+
+class WatchdogError extends Error {
+  readonly code: WatchdogErrorCode
+
+  constructor(code: WatchdogErrorCode, message: string, cause?: unknown) {
+    super(message, { cause })
+    this.name = 'WatchdogError'
+    this.code = code
+  }
+}
+
+export interface Watchdog {
+  readonly timeoutMs: number
+  /** The driver's name for it, if the kernel shows one. */
+  readonly identity: string | undefined
+  /** The driver's `WDIOF_*` flags, in hexadecimal; undefined where the kernel does not show them. */
+  readonly options: string | undefined
+  /** Where the kernel shows the seconds left; not every driver has it. */
+  readonly timeLeftFile: string
+  /** The open device's file descriptor, for the petting thread. */
+  readonly descriptor: number
+  /** False with `nowayout`: then only a reboot ends it. */
+  readonly mayDisarm: boolean
+  /** Restarts the timer without blocking, or returns why that failed. Check the permit immediately before. */
+  readonly pet: () => string | undefined
+  /** Stops the timer by a magic close, or returns why it is still armed. Call it only after a majority has acked the withdrawal. */
+  readonly disarm: () => string | undefined
+  /** Closes without disarming: the node is reset after `timeoutMs`. */
+  readonly abandon: () => void
+}
+
+/**
+ * Arms the watchdog; undefined for `none`.
+ *
+ * @throws WatchdogError with what to do. The timeout is read first: a timer of unknown length is never started. It is read again when the timer runs, as
+ * drivers may change it then.
+ */
+export function openWatchdog(configuration: WatchdogConfiguration, setTimeoutOf: SetTimeoutOf = byWdctl): Watchdog | undefined {
+  if (configuration.kind === 'none') return undefined
+  const { timeoutFile, nowayoutFile, timeoutSeconds } = configuration
+  const device = numberedDevice(configuration)
+  const givenMs = readTimeoutMs(timeoutFile)
+  const mayDisarm = !isNowayout(nowayoutFile)
+  const folder = dirname(timeoutFile)
+  const identity = textOrNone(join(folder, 'identity'))
+  refuseAnother(device, folder, identity)
+  const options = textOrNone(join(folder, 'options'))
+  refuseUnreliable(device, folder, identity, options)
+  if (timeoutSeconds !== undefined && givenMs !== timeoutSeconds * 1000) setTimeoutOf(device, timeoutSeconds)
+  const descriptor = open(device)
+  const timeoutMs = timeoutOfOpened(descriptor, configuration, identity)
+  let isOpen = true
+  const write = (text: string): string | undefined => {
+    if (!isOpen) return `${device} is closed`
+    try {
+      writeSync(descriptor, text)
+      return undefined
+    } catch (error) {
+      // EAGAIN and EPIPE occur when a FIFO stands in for the device.
+      return `cannot write to ${device} (${(error as NodeJS.ErrnoException).code}): the node is reset in ${timeoutMs} ms`
+    }
+  }
+  const close = () => {
+    if (isOpen) closeSync(descriptor)
+    isOpen = false
+  }
+  return {
+    timeoutMs,
+    identity,
+    options,
+    timeLeftFile: join(folder, 'timeleft'),
+    descriptor,
+    mayDisarm,
+    pet: () => write('\0'),
+    disarm: () => {
+      if (!mayDisarm) return `${device} cannot be disarmed (nowayout): pet it until the node is shut down`
+      const failure = write('V')
+      if (failure === undefined) close()
+      return failure
+    },
+    abandon: close,
+  }
+}
+
+/** The first release shipped `/dev/watchdog`, which sysfs does not describe. Use the numbered device that the timeout belongs to. */
+function numberedDevice({ device, timeoutFile }: Device): string {
+  const name = basename(dirname(timeoutFile))
+  const numbered = join(dirname(device), name)
+  const isAlias = basename(device) === 'watchdog' && /^watchdog\d+$/.test(name)
+  return isAlias && statSync(numbered, { throwIfNoEntry: false })?.isDirectory() === false ? numbered : device
+}
+
+/** The timeout that the watchdog would have, without starting it. Undefined if there is no such device. */
+export function expectedTimeoutMs({ timeoutFile, timeoutSeconds }: Device): number | undefined {
+  const current = Number(textOrNone(timeoutFile))
+  return current > 0 ? (timeoutSeconds ?? current) * 1000 : undefined
+}
+
+function open(device: string): number {
+  try {
+    // O_NONBLOCK for a FIFO: without a reader it fails at once (ENXIO), and a full one never blocks the event loop.
+    return openSync(device, constants.O_WRONLY | constants.O_NONBLOCK)
+  } catch (cause) {
+    const code = (cause as NodeJS.ErrnoException).code ?? 'unknown'
+    const errorOf = (kind: WatchdogErrorCode, next: string) =>
+      new WatchdogError(kind, `cannot open watchdog ${device} (${code}): ${next}`, cause)
+    if (code === 'ENOENT' || code === 'ENXIO' || code === 'ENODEV') {
+      throw errorOf(
+        'missing',
+        'load its driver (softdog where there is no hardware), or set watchdog.kind to none and live without the timed proof',
+      )
+    }
+    if (code === 'EBUSY')
+      throw errorOf(
+        'busy',
+        'another program has it open, and only one can: systemd (RuntimeWatchdogSec), watchdogd, sbd, or SelfNodeRemediation of Medik8s, which takes another device by watchdogFilePath in its SelfNodeRemediationConfig',
+      )
+    if (code === 'EACCES' || code === 'EPERM') throw errorOf('forbidden', 'the agent must run as root with the device of the host')
+    throw errorOf('not-openable', 'see the kernel log')
+  }
+}
+
+/**
+ * The stated timeout must belong to this very device. A host may have several, and a legacy driver takes `/dev/watchdog` without appearing
+ * in sysfs.
+ */
+function refuseAnother(device: string, folder: string, identity: string | undefined): void {
+  const stat = statSync(device, { bigint: true, throwIfNoEntry: false })
+  if (!stat?.isCharacterDevice()) return
+  const seen = deviceNumber(stat.rdev)
+  const known = textOrNone(join(folder, 'dev'))
+  if (known === seen) return
+  throw new WatchdogError(
+    'another',
+    `${device} is device ${seen}, but ${folder} is of ${known ?? 'no device'} (${identity ?? 'no identity'}), so its timeout is unknown: ` +
+      `set watchdog.device to the host's /dev/${basename(folder)}. A driver without a folder there (ipmi_watchdog) cannot be used`,
+  )
+}
+
+const WDIOF_MAGICCLOSE = 0x100
+const WDIOF_ALARMONLY = 0x400
+
+function refuseUnreliable(device: string, folder: string, identity: string | undefined, options: string | undefined): void {
+  const refuse = (why: string): never => {
+    throw new WatchdogError(
+      'no-reset',
+      `${device} (${identity ?? 'no identity'}, options ${options ?? 'unknown'}) ${why}: choose another one from /sys/class/watchdog, or load softdog`,
+    )
+  }
+  // Older kernels do not show the options. Intel AMT's is the alarm-only device that is known to come first on a host.
+  if (identity === 'iamt_wdt' || (Number(options) & WDIOF_ALARMONLY) !== 0) refuse('only raises an alarm, and does not reset the node')
+  if (options !== undefined && (Number(options) & WDIOF_MAGICCLOSE) === 0 && textOrNone(join(folder, 'nowayout')) !== '1')
+    refuse('has no magic close, so it stops when the agent dies')
+}
+
+type SetTimeoutOf = (device: string, seconds: number) => void
+
+/** Setting a timeout needs an ioctl, which Node lacks. wdctl disarms the device when it is done. */
+const byWdctl: SetTimeoutOf = (device, seconds) => {
+  const { status, stderr, error } = spawnSync('wdctl', ['--settimeout', String(seconds), device], { encoding: 'utf8', timeout: 5_000 })
+  if (status !== 0)
+    throw new WatchdogError('timeout-refused', `${device} does not take a timeout of ${seconds} s: ${error?.message ?? stderr.trim()}`)
+}
+
+type Device = Extract<WatchdogConfiguration, { kind: 'device' }>
+
+function timeoutOfOpened(descriptor: number, { timeoutFile, timeoutSeconds }: Device, identity: string | undefined): number {
+  try {
+    const state = textOrNone(join(dirname(timeoutFile), 'state'))
+    if (state !== undefined && state !== 'active')
+      throw new WatchdogError('another', `watchdog ${identity ?? timeoutFile} is ${state} after it was opened: its timer does not run`)
+    const timeoutMs = readTimeoutMs(timeoutFile)
+    if (timeoutSeconds !== undefined && timeoutMs !== timeoutSeconds * 1000)
+      throw new WatchdogError(
+        'timeout-refused',
+        `watchdog.timeoutSeconds is ${timeoutSeconds}, and the watchdog has taken ${timeoutMs / 1000}: set that value, or another that it supports`,
+      )
+    return timeoutMs
+  } catch (error) {
+    writeSync(descriptor, 'V')
+    closeSync(descriptor)
+    throw error
+  }
+}
+
+function textOrNone(file: string): string | undefined {
+  try {
+    return readFileSync(file, 'utf8').trim()
+  } catch {
+    return undefined
+  }
+}
+
+function readTimeoutMs(file: string): number {
+  const text = readText(file)
+  if (!/^\d{1,5}$/.test(text) || Number(text) < 1) {
+    throw new WatchdogError('timeout-unknown', `${file} is "${text.slice(0, 40)}", but must be whole seconds from 1 to 99999`)
+  }
+  return Number(text) * 1000
+}
+
+function isNowayout(file: string | undefined): boolean {
+  if (file === undefined) return false
+  const text = readText(file)
+  if (text === '0' || text === '1') return text === '1'
+  throw new WatchdogError('timeout-unknown', `${file} is "${text.slice(0, 40)}", but must be 0 or 1`)
+}
+
+function readText(file: string): string {
+  try {
+    return readFileSync(file, 'utf8').trim()
+  } catch (cause) {
+    const code = (cause as NodeJS.ErrnoException).code ?? 'unknown'
+    throw new WatchdogError(
+      'timeout-unknown',
+      `cannot read ${file} (${code}): is the watchdog's driver loaded, and /sys the host's?`,
+      cause,
+    )
+  }
+}
+
+// Measures a real watchdog reset. The time since the last pet is saved every few milliseconds, and the next boot reads the last value.
+
+export interface MeasuredReset {
+  /** The driver's timeout. */
+  readonly timeoutMs: number
+  /** From the last pet to the last sign of this node. */
+  readonly afterMs: number
+  /** RFC 3339, by this node's clock. */
+  readonly at: string
+  /** The node outlived the test: no reset came. */
+  readonly isSurvived?: true
+}
+
+/** What `roomfence watchdog-test` shows before it asks for confirmation. */
+export interface WatchdogTested {
+  readonly node: string
+  /** Absent if no watchdog is open. */
+  readonly timeoutMs?: number
+  /** Why it cannot be tested now. */
+  readonly refusal?: string
+  readonly isRunning: boolean
+  /** The result of the last test. */
+  readonly measured?: MeasuredReset
+}
+
+export interface WatchdogTrial {
+  /** Nothing may be petted meanwhile. */
+  readonly isRunning: () => boolean
+  /** Call at the last pet. The test ends with the reset, or well after it was due. */
+  readonly begin: (timeoutMs: number) => void
+  /** The result of the last test. */
+  readonly measured: MeasuredReset | undefined
+}
+
+export interface WatchdogTrialOptions {
+  readonly file: string
+  readonly bootId: string
+  readonly nowMs: () => number
+  readonly isoTime: () => string
+  /** Called if no reset came. */
+  readonly onSurvived: (afterMs: number) => void
+}
+
+/** A fixed size lets one write replace the whole file. */
+const FILE_BYTES = 512
+const NOTE_EVERY_MS = 5
+const GIVEN_UP_AFTER_MS = 5_000
+
+export function createWatchdogTrial({ file, bootId, nowMs, isoTime, onSurvived }: WatchdogTrialOptions): WatchdogTrial {
+  let isRunning = false
+  return {
+    isRunning: () => isRunning,
+    measured: readMeasured(file, bootId),
+    begin: (timeoutMs) => {
+      if (isRunning) return
+      isRunning = true
+      const sinceMs = nowMs()
+      const at = isoTime()
+      const descriptor = openSync(file, constants.O_WRONLY | constants.O_CREAT | constants.O_DSYNC, 0o600)
+      const note = (): void => {
+        const afterMs = Math.round(nowMs() - sinceMs)
+        const isSurvived = afterMs > 2 * timeoutMs + GIVEN_UP_AFTER_MS
+        const text = Buffer.alloc(FILE_BYTES, ' ')
+        text.write(JSON.stringify({ timeoutMs, afterMs, at, bootId, ...(isSurvived && { isSurvived }) }))
+        write(descriptor, text, 0, FILE_BYTES, 0, () => {
+          if (!isSurvived) {
+            setTimeout(note, NOTE_EVERY_MS).unref()
+            return
+          }
+          closeSync(descriptor)
+          isRunning = false
+          onSurvived(afterMs)
+        })
+      }
+      note()
+    },
+  }
+}
+
+function readMeasured(file: string, bootId: string): MeasuredReset | undefined {
+  try {
+    const {
+      bootId: before,
+      timeoutMs,
+      afterMs,
+      at,
+      isSurvived,
+    } = JSON.parse(readFileSync(file, 'utf8')) as MeasuredReset & { readonly bootId: string }
+    if (isSurvived) return { timeoutMs, afterMs, at, isSurvived }
+    // In the same boot there has been no reset.
+    return before === bootId || ![timeoutMs, afterMs].every(Number.isSafeInteger) ? undefined : { timeoutMs, afterMs, at }
+  } catch {
+    return undefined
+  }
+}

@@ -1,0 +1,48 @@
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterEach, beforeEach, expect, test, vi } from 'vitest'
+import { createWatchdogTrial } from './watchdog.ts'
+
+let directory = ''
+beforeEach(() => {
+  directory = mkdtempSync(join(tmpdir(), 'roomfence-trial-'))
+})
+afterEach(() => {
+  rmSync(directory, { recursive: true })
+})
+
+const TIMEOUT_MS = 10_000
+
+function trialOf(boot: string) {
+  const clock = { nowMs: 0 }
+  const survived: number[] = []
+  const trial = createWatchdogTrial({
+    file: join(directory, 'watchdog-test.json'),
+    bootId: boot,
+    nowMs: () => clock.nowMs,
+    isoTime: () => '2026-01-01T00:00:00Z',
+    onSurvived: (afterMs) => survived.push(afterMs),
+  })
+  return { clock, survived, trial }
+}
+
+test('the next boot knows how long the reset took, and this one has none', async () => {
+  const { clock, trial } = trialOf('boot-1')
+  expect(trial.measured).toBeUndefined()
+  trial.begin(TIMEOUT_MS)
+  clock.nowMs = 10_020
+  await vi.waitFor(() => expect(trialOf('boot-2').trial.measured).toMatchObject({ timeoutMs: TIMEOUT_MS, afterMs: 10_020 }))
+  expect(trialOf('boot-1').trial.measured).toBeUndefined()
+  clock.nowMs = Infinity
+})
+
+test('a node that is still there says so, and is petted again', async () => {
+  const { clock, survived, trial } = trialOf('boot-1')
+  trial.begin(TIMEOUT_MS)
+  expect(trial.isRunning()).toBe(true)
+  clock.nowMs = 25_001
+  await vi.waitFor(() => expect(survived).toEqual([25_001]))
+  expect(trial.isRunning()).toBe(false)
+  for (const boot of ['boot-1', 'boot-2']) expect(trialOf(boot).trial.measured).toMatchObject({ isSurvived: true })
+})

@@ -1,0 +1,76 @@
+/** Connects the datastore's runtime to the configured instance, programs and state directory. Adapter shell. */
+import { join } from 'node:path'
+import { nodeId } from '../../../consensus/protocol/ids.ts'
+import { openDurableStore } from '../../../lib/disk/durable-store.ts'
+import { runProgram } from '../../../lib/exec.ts'
+import type { Log } from '../../../lib/observe/log.ts'
+import type { Configuration } from '../../config/schema.ts'
+import { createCommand } from '../command.ts'
+import type { Instance } from '../instance.ts'
+import { createPostgres } from '../postgres.ts'
+import { type Datastore, type DatastoreOptions, runDatastore } from './run-datastore.ts'
+import { parseKeptDatastore } from './store.ts'
+
+export type { Datastore, DatastoreOptions }
+
+interface ConfiguredOptions extends Pick<DatastoreOptions, 'nowMs' | 'state' | 'send' | 'log' | 'metrics' | 'firstSequence'> {
+  readonly configuration: Pick<Configuration, 'node' | 'datastore' | 'stateDirectory' | 'isDryRun'>
+  /** Replaces the configured instance. */
+  readonly instance?: Instance
+}
+
+const CALL_TIMEOUT_MS = 2_000
+
+/** @returns undefined if this node has no instance. */
+export function createDatastore({ configuration, instance, ...options }: ConfiguredOptions): Datastore | undefined {
+  const { node, datastore, stateDirectory, isDryRun } = configuration
+  if (datastore.kind === 'none' || !Object.hasOwn(datastore.instances, node)) return undefined
+  const [other = '', otherName = ''] = Object.entries(datastore.instances).find(([name]) => name !== node) ?? []
+  const hostReportFile = join(stateDirectory, 'datastore.host')
+  const configured =
+    datastore.kind === 'postgres'
+      ? createPostgres({ connectionFile: datastore.connectionFile, otherName, timeoutMs: CALL_TIMEOUT_MS, hostReportFile })
+      : createCommand({ program: datastore.program, timeoutMs: CALL_TIMEOUT_MS })
+  const directory = join(stateDirectory, 'datastore')
+  return runDatastore({
+    ...options,
+    instance: instance ?? configured,
+    other: nodeId(other),
+    lookEveryMs: datastore.lookEveryMs,
+    mayGiveUpMs: datastore.mayGiveUpMs,
+    isDryRun,
+    openStore: () => openDurableStore({ directory, name: 'datastore', parse: parseKeptDatastore, isReplaceable: true }),
+    onPromotion: () => runConfigured('onPromotion', datastore.onPromotion, CALL_TIMEOUT_MS, options.log),
+    makeAnew: createMakingAnew(datastore.onOld, options.nowMs, options.log),
+  })
+}
+
+// Runs `onPromotion` and `onOld`.
+
+const OUTPUT_LIMIT_BYTES = 64 * 1024
+const MAX_COPY_MS = 3_600_000
+const RETRY_AFTER_MS = 60_000
+
+/** Logs a failure, and never rejects. */
+export async function runConfigured(field: string, [program, ...args]: readonly string[], timeoutMs: number, log: Log): Promise<void> {
+  if (program === undefined) return
+  try {
+    const { exitCode, stderr } = await runProgram(program, args, { timeoutMs, outputLimitBytes: OUTPUT_LIMIT_BYTES })
+    if (exitCode !== 0) log.error(`datastore: ${field} exited with code ${exitCode}: ${stderr.trim().slice(0, 500)}`)
+  } catch (error) {
+    log.error({ error }, `datastore: ${field}: ${error instanceof Error ? error.message : String(error)}`)
+  }
+}
+
+/** Runs one rebuild at a time, with a pause between attempts. */
+export function createMakingAnew(onOld: readonly string[], nowMs: () => number, log: Log): () => void {
+  let notBeforeMs = -Infinity
+  return () => {
+    if (onOld.length === 0 || nowMs() < notBeforeMs) return
+    notBeforeMs = Infinity
+    log.warn('datastore: onOld rebuilds the local instance as a standby')
+    void runConfigured('onOld', onOld, MAX_COPY_MS, log).finally(() => {
+      notBeforeMs = nowMs() + RETRY_AFTER_MS
+    })
+  }
+}

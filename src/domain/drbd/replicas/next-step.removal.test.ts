@@ -1,0 +1,90 @@
+import { describe, expect, test } from 'vitest'
+import { keptAfter, planFactsOf, planned, snapshotOf } from '../../../../test/support/drbd-node.ts'
+import { fencing, first } from '../../../../test/support/protocol-states.ts'
+import { readingOf, recordedStatus } from '../../../../test/support/survivor-views.ts'
+import { isFree } from '../commands.ts'
+import { remember } from '../memory.ts'
+import type { Connection, Resource } from '../model.ts'
+import { nextStep } from './next-step.ts'
+import { NOTHING_STEADY, steadyAfter } from './steady-connections.ts'
+import { marksAfterRemoval, marksBefore } from './stored-changes.ts'
+
+/** a1 is Primary, b1 has the other replica, and b2 has no disk. */
+const secondary = recordedStatus('tie-breaker-1-healthy')
+const writer: Resource = {
+  ...secondary,
+  role: 'Primary',
+  connections: secondary.connections.map((one) => ({ ...one, peerRole: 'Secondary' })),
+}
+const withEnd = (peer: string, change: Partial<Connection>): Resource => ({
+  ...writer,
+  connections: writer.connections.map((one) => (one.peer === peer ? { ...one, ...change } : one)),
+})
+const kept = keptAfter(writer)
+const facts = planFactsOf(first, kept)
+const marked = { ...kept, ...marksBefore(kept, { kind: 'unlock', resource: 'vm-03', peer: 'b2', peerNodeId: 2 }) }
+const RELOCK = 'net-options vm-03 2 --fencing=resource-and-stonith'
+
+describe('a diskless Secondary of a volume without quorum', () => {
+  test('is unlocked by the Primary, so that LINSTOR can remove it', () => {
+    expect(planned(facts, writer)).toBe('net-options vm-03 2 --fencing=dont-care')
+    expect(isFree(nextStep(facts, snapshotOf(writer), writer))).toBe(true)
+    expect(planned(planFactsOf(first, marked), writer, 'b2')).toBe('done')
+  })
+
+  test('is locked again when it becomes Primary, or when this node becomes Secondary', () => {
+    expect(planned(planFactsOf(first, marked), withEnd('b2', { peerRole: 'Primary' }), 'b2')).toBe(RELOCK)
+    expect(planned(planFactsOf(first, marked), { ...writer, role: 'Secondary' }, 'b2')).toBe(RELOCK)
+  })
+
+  test('loses its marks then, also if LINSTOR has locked it first', () => {
+    expect(planned(planFactsOf(first, marked), withEnd('b2', { peerRole: 'Primary' }))).toBe(RELOCK)
+  })
+
+  test('stays steady while it is unlocked, so that its statement lasts as long as that of a replica', () => {
+    const steadyPeers = (unlocked: typeof marked.unlocked) => [
+      ...(steadyAfter(NOTHING_STEADY, snapshotOf(writer, 'b1', 'b2'), unlocked)
+        .sinceMs.get('vm-03')
+        ?.keys() ?? []),
+    ]
+    expect(steadyPeers(new Map([['vm-03', new Set(['b1', 'b2'])]]))).toEqual(['b2'])
+    expect(steadyPeers(new Map())).toEqual([])
+  })
+
+  test('does not count as a writer without freeze mode when it is lost with a replica', () => {
+    const alone = { ...writer, connections: writer.connections.map((one) => ({ ...one, connectionState: 'Connecting' as const })) }
+    const absentWith = (unlocked: ReadonlySet<string>) =>
+      remember(kept.memory.get('vm-03') ?? new Map(), readingOf(alone, 1_000, { shown: snapshotOf(alone, 'b2').shown[0], unlocked })).get(
+        'b1',
+      )?.absentClients
+    expect([absentWith(new Set(['b2'])), absentWith(new Set())]).toEqual([undefined, ['b2']])
+  })
+
+  test('does not delay the disconnect of a fenced peer', () => {
+    expect(planned(planFactsOf(fencing(first, 'b1'), kept), writer)).toBe('disconnect vm-03 1 --force')
+  })
+
+  test('stays locked while the Primary is frozen, or was only promoted for a leaving node', () => {
+    const frozen = { ...withEnd('b1', { connectionState: 'Connecting' }), suspended: { ...writer.suspended, fencing: true } }
+    expect(planned(facts, frozen)).toBe('done')
+    const help = planned(planFactsOf(first, { ...kept, taken: new Set(['vm-03']) }, 'b1'), writer)
+    expect(help).not.toContain('net-options')
+  })
+})
+
+test('a tie-breaker stays locked, also while the agent has turned quorum off', () => {
+  const snapshot = snapshotOf(writer)
+  const withQuorum = { ...snapshot, shown: snapshot.shown.map((one) => ({ ...one, quorum: 'majority' })) }
+  expect(nextStep(facts, withQuorum, writer).kind).toBe('done')
+  const away = withEnd('b1', { connectionState: 'StandAlone' })
+  expect(planned(planFactsOf(first, { ...kept, quorum: new Map([['vm-03', 'majority']]) }), away)).toBe('done')
+})
+
+test('the marks of a diskless peer end when the agent forgets it, and those of a replica do not', () => {
+  const without = (peer: string) => new Map([['vm-03', new Map([...(kept.memory.get('vm-03') ?? [])].filter(([one]) => one !== peer))]])
+  const none = new Map([['vm-03', new Set()]])
+  expect(marksAfterRemoval(marked, kept.memory)).toBeUndefined()
+  expect(marksAfterRemoval(marked, without('b2'))).toEqual({ touched: none, unlocked: none })
+  const replica = { ...kept, ...marksBefore(kept, { kind: 'unlock', resource: 'vm-03', peer: 'b1', peerNodeId: 1 }) }
+  expect(marksAfterRemoval(replica, without('b1'))).toBeUndefined()
+})

@@ -1,0 +1,137 @@
+/** Chooses the next step for one DRBD resource on this node. Pure. */
+import { fencedNodes, type Membership } from '../../../consensus/protocol/membership.ts'
+import { isReliable } from '../../../consensus/protocol/running.ts'
+import type { NextStep } from '../commands.ts'
+import { connectionsToBe } from '../connections.ts'
+import { doubtAboutData } from '../doubt.ts'
+import type { KnownDrbd } from '../drbdsetup.ts'
+import { planStayer } from '../leaving.ts'
+import { planLoser } from '../loser.ts'
+import { type Connection, isDiskless, type Resource } from '../model.ts'
+import { planRemoval } from '../removal.ts'
+import type { ShownResource } from '../show.ts'
+import { planRepair, skippedBy } from '../skipped.ts'
+import type { SurvivorView } from '../survivor-view.ts'
+import { planSurvivor } from '../survivor.ts'
+import { mayLoseMore, planThawWithoutTieBreaker, planTieBreakerLeaving, planUnlockWithoutTieBreaker } from '../tie-breaker.ts'
+import { leavingNodes } from './reports.ts'
+import { connectionView, isIdle, type PlanFacts, survivorView } from './views.ts'
+
+export function nextStep(facts: PlanFacts, snapshot: KnownDrbd, resource: Resource): NextStep {
+  const { state, kept, nowMs } = facts
+  const { membership } = state.durable
+  if (state.process.broken) return { kind: 'wait', reason: 'this agent has an internal error and must be restarted' }
+  if (!membership || !isReliable(state)) return { kind: 'wait', reason: 'the current membership is not saved yet' }
+  const step = fencedNodes(membership).includes(state.self.node)
+    ? planLoser(connectionView(facts, membership, resource))
+    : planUnfenced(facts, membership, resource, snapshot)
+  return step.kind === 'run' ? step : (planRepair(resource, kept.memory.get(resource.name), nowMs) ?? step)
+}
+
+/** The connections whose traffic is blocked, so that `drbdadm adjust` cannot bring them back. */
+export const blockedConnections = (facts: PlanFacts, membership: Membership, resource: Resource): readonly Connection[] =>
+  fencedNodes(membership).length === 0 ? [] : connectionsToBe('disconnected', connectionView(facts, membership, resource))
+
+interface Situation {
+  readonly facts: PlanFacts
+  readonly membership: Membership
+  readonly resource: Resource
+  readonly shown: ShownResource | undefined
+  readonly readAtMs: number
+  /** This agent promoted the device for a leaving node, and nothing uses it. */
+  readonly isTaken: boolean
+}
+
+interface Takeover extends Situation {
+  readonly view: SurvivorView
+  /** The step of `planSurvivor`. */
+  readonly step: NextStep
+}
+
+/** The planners after the loss of a peer. The first that has a step decides, and if none has, the survivor's plan is done. */
+const AFTER_A_LOSS: readonly ((takeover: Takeover) => NextStep | undefined)[] = [
+  // Commands come first, because a fenced peer must be disconnected before anything is thawed.
+  survivorCommand,
+  // A tie-breaker can be lost while the survivor's plan waits for other nodes, so its thaw precedes that wait.
+  thawWithoutTieBreaker,
+  // Nothing is unlocked while the takeover waits or is blocked.
+  ({ step }) => (step.kind === 'done' ? undefined : step),
+  // A fenced peer that has reconnected needs no takeover, but the volume stays locked while its writes may be missing.
+  ({ view }) => doubtWithoutLosers(view),
+  // This opens the volume to a new writer, so it needs all of the above to be settled.
+  ({ facts, membership, view }) => unlockWithoutTieBreaker(facts, membership, view),
+]
+
+function planUnfenced(facts: PlanFacts, membership: Membership, resource: Resource, snapshot: KnownDrbd): NextStep {
+  const shown = snapshot.shown.find(({ name }) => name === resource.name)
+  const isTaken = facts.kept.taken.has(resource.name) && !facts.isInUse(resource)
+  const situation = { facts, membership, resource, shown, readAtMs: snapshot.readAtMs, isTaken }
+  // A node that shuts down is still connected, so its volumes look healthy.
+  const help = helpLeavingPeer(situation)
+  if (help !== undefined) return help
+  const step: NextStep = isHealthy(facts, membership, resource) ? { kind: 'done', outcome: 'nothing is fenced' } : planAfterLoss(situation)
+  if (step.kind !== 'done' || isTaken) return step
+  return planRemoval({ resource, shown, formerQuorum: facts.kept.quorum.get(resource.name) }) ?? step
+}
+
+function planAfterLoss(situation: Situation): NextStep {
+  const { facts, membership, resource, shown, isTaken } = situation
+  // A device that was only promoted for a leaving node has not been written, so its role says nothing about its data.
+  const view = survivorView(facts, membership, isTaken ? { ...resource, role: 'Secondary' } : resource, shown)
+  const takeover = { ...situation, view, step: planSurvivor(view) }
+  return AFTER_A_LOSS.reduce<NextStep | undefined>((step, planner) => step ?? planner(takeover), undefined) ?? takeover.step
+}
+
+function helpLeavingPeer({ facts: { state, kept, nowMs }, resource, shown, isTaken }: Situation): NextStep | undefined {
+  const leaving = leavingNodes(state, nowMs)
+  const help = planTieBreakerLeaving(resource, shown, leaving) ?? planStayer({ resource, self: state.self.node, leaving, isTaken })
+  // A stale replica must not outdate the good one.
+  const isStale = help?.kind === 'run' && help.command.kind === 'take' && skippedBy(kept.memory.get(resource.name)).length > 0
+  return isStale ? undefined : help
+}
+
+function survivorCommand(takeover: Takeover): NextStep | undefined {
+  const { facts, resource, view, step } = takeover
+  if (step.kind !== 'run') return undefined
+  // A fence outlasts the cut that caused it, but a fenced peer that has reconnected may be lost in a new one.
+  const mayBeNewLoss = ({ peer }: Connection): boolean =>
+    !view.fenced.has(peer) || (view.rejoining.has(peer) && facts.ordered(resource.name).has(peer))
+  if (step.command.kind === 'resume-io') return whenSafe(takeover, step, resource.connections.filter(mayBeNewLoss))
+  return step.isFree === true && doubtWithoutLosers(view) !== undefined ? { ...step, isFree: false } : step
+}
+
+function thawWithoutTieBreaker(takeover: Takeover): NextStep | undefined {
+  const { resource, shown, view } = takeover
+  const thaw = planThawWithoutTieBreaker(view.resource, shown, view.memory)
+  return thaw !== undefined ? whenSafe(takeover, thaw, resource.connections) : undefined
+}
+
+/** One cut can take several connections, and DRBD notices each by its own timer. */
+const whenSafe = ({ facts, resource, shown, view, readAtMs }: Takeover, resume: NextStep, connections: readonly Connection[]): NextStep =>
+  mayLoseMore({ ...resource, connections }, shown, view.memory, { firstReadAtMs: facts.firstReadAtMs, readAtMs })
+    ? { kind: 'wait', reason: 'a peer is gone: waiting one ping timeout to see that the replicas still answer' }
+    : resume
+
+/** The usual case, which needs no view. */
+const isHealthy = ({ kept }: PlanFacts, membership: Membership, { name, connections }: Resource): boolean =>
+  fencedNodes(membership).length === 0 &&
+  (kept.unlocked.get(name)?.size ?? 0) === 0 &&
+  !kept.quorum.has(name) &&
+  connections.every(({ connectionState }) => connectionState === 'Connected')
+
+function unlockWithoutTieBreaker(
+  facts: PlanFacts,
+  membership: Membership,
+  { resource, shown, fenced, memory }: SurvivorView,
+): NextStep | undefined {
+  // A peer whose connection was deleted may have had a replica.
+  if (![...memory.keys()].every((peer) => fenced.has(peer) || resource.connections.some((one) => one.peer === peer))) return undefined
+  return planUnlockWithoutTieBreaker(resource, shown, (peer) => isIdle(facts, membership, resource.name, peer))
+}
+
+/** Fenced peers that have reconnected need no takeover, but their writes may still be missing here. */
+function doubtWithoutLosers(view: SurvivorView): NextStep | undefined {
+  const { resource, rejoining, memory } = view
+  const losers = [...rejoining].filter((peer) => memory.has(peer) || resource.connections.some((one) => one.peer === peer))
+  return isDiskless(resource) || losers.length === 0 ? undefined : doubtAboutData(view, losers)
+}

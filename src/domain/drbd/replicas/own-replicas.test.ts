@@ -1,0 +1,263 @@
+/** What a2 says of its replica of one volume, which was read from a kernel, and which step it takes; the peer is b1. */
+import { readFileSync } from 'node:fs'
+import { describe, expect, test } from 'vitest'
+import { agent, fencing, first, lifeOf, unfencing } from '../../../../test/support/protocol-states.ts'
+import { storageEntry } from '../../../../test/support/storage-entry.ts'
+import { remembered } from '../../../../test/support/survivor-views.ts'
+import { nodeId, room } from '../../../consensus/protocol/ids.ts'
+import type { Membership } from '../../../consensus/protocol/membership.ts'
+import type { State } from '../../../consensus/protocol/state.ts'
+import { NO_REPORTS } from '../../../consensus/wire/storage-report.ts'
+import type { KnownDrbd } from '../drbdsetup.ts'
+import type { Connection, PeerVolume, Resource } from '../model.ts'
+import type { ShownResource } from '../show.ts'
+import { parseStatus } from '../status.ts'
+import { nextStep } from './next-step.ts'
+import { awaitedResources, connectedNodes, freshSnapshot, ownEntries } from './own-replicas.ts'
+import { type KeptReplicas, NO_REPLICAS } from './stored-replicas.ts'
+import type { PlanFacts } from './views.ts'
+
+const recording = new URL('../fixtures/survivor-secondary.status-9.22.txt', import.meta.url)
+
+function replica(change: Partial<Connection> = {}): Resource {
+  const [resource] = parseStatus(readFileSync(recording, 'utf8'))
+  if (resource === undefined) throw new Error('no resource in the recording')
+  return { ...resource, connections: resource.connections.map((connection) => ({ ...connection, peer: 'b1', ...change })) }
+}
+const { name } = replica()
+const known = (resource: Resource, readAtMs = 0): KnownDrbd => ({
+  kind: 'known',
+  readAtMs,
+  resources: [resource],
+  shownAtMs: 0,
+  shown: [],
+  usermodeHelper: 'disabled',
+  problems: [],
+})
+const shownOf = ({ name: shown, connections }: Resource): ShownResource => ({
+  name: shown,
+  onSuspendedPrimaryOutdated: 'force-secondary',
+  quorum: 'off',
+  connections: connections.map(({ peer, peerNodeId }) => ({
+    peer,
+    peerNodeId,
+    fencing: 'resource-and-stonith',
+    protocol: 'C',
+    pingIntMs: 1000,
+    pingTimeoutMs: 500,
+    allowTwoPrimaries: false,
+    rrConflict: 'retry-connect',
+  })),
+})
+const fenced = fencing(first, 'b1', 'b2')
+/** b1 stated freeze mode before its fence, and was cut off. */
+const cut: KeptReplicas = {
+  ...NO_REPLICAS,
+  memory: new Map([[name, remembered(['b1'])]]),
+  touched: new Map([[name, new Set(['b1'])]]),
+  stated: new Map([[name, new Map([['b1', 0]])]]),
+}
+
+describe('what is reported of the own replica', () => {
+  const entriesOf = (resource: Resource, membership: Membership | undefined, kept = NO_REPLICAS, isDone = false) =>
+    ownEntries({ snapshot: known(resource), membership, ownRoom: room('a'), kept, awaited: [], isDone: () => isDone })
+
+  test('is nothing while nobody knows, and an empty report without DRBD', () => {
+    const asked = { membership: first, ownRoom: room('a'), kept: NO_REPLICAS, awaited: [], isDone: () => true }
+    expect(ownEntries({ ...asked, snapshot: { kind: 'unknown', reason: 'x' } })).toBeUndefined()
+    expect(entriesOf(replica(), undefined)).toBeUndefined()
+    expect(ownEntries({ ...asked, snapshot: { kind: 'absent', readAtMs: 0 } })).toEqual([])
+  })
+
+  test('is not empty while DRBD is not up yet: others would forget what they know of this node', () => {
+    const asked = { membership: first, ownRoom: room('a'), kept: cut, isDone: () => true }
+    const notUp = { resource: name, peer: 'b1', isOwnUpToDate: false, isConnected: false, isPeerUpToDate: false, isCutByForce: false }
+    expect(ownEntries({ ...asked, awaited: [name], snapshot: { kind: 'absent', readAtMs: 0 } })).toMatchObject([notUp])
+    const others = { ...known(replica()), resources: [] }
+    expect(ownEntries({ ...asked, awaited: [name], snapshot: others })).toMatchObject([notUp])
+  })
+
+  test('waits for a resource of before the boot until it was seen, and no longer than for a node that boots', () => {
+    const { state } = agent('a2')
+    const awaited = (seen: readonly string[], nowMs: number) =>
+      awaitedResources([name], new Set(seen), { ...state, process: { ...state.process, bootedAtMs: 1_000 } }, nowMs)
+    expect(awaited([], 2_000)).toEqual([name])
+    expect(awaited([name], 2_000)).toEqual([])
+    expect(awaited([], 1_000 + state.timings.bootGraceMs)).toEqual([])
+  })
+
+  test('freeze mode is not stated to a peer without which the writer here goes on', () => {
+    const options = { onSuspendedPrimaryOutdated: 'force-secondary', quorum: 'off' }
+    const toB1 = { peer: 'b1', fencing: 'resource-and-stonith', protocol: 'C', pingIntMs: 1_000, pingTimeoutMs: 500 }
+    const stated = (isFrozen: boolean) => {
+      const lost = replica({ connectionState: 'StandAlone' })
+      const writer = { ...lost, role: 'Primary' as const, suspended: { ...lost.suspended, fencing: isFrozen } }
+      const connections = writer.connections.map(({ peerNodeId }) => ({
+        ...toB1,
+        peerNodeId,
+        allowTwoPrimaries: false,
+        rrConflict: undefined,
+      }))
+      const snapshot = { ...known(writer), shown: [{ name, ...options, connections }] }
+      const asked = { membership: fenced, ownRoom: room('a'), kept: NO_REPLICAS, awaited: [], isDone: () => true }
+      return ownEntries({ ...asked, snapshot })?.map(({ hasFreezeMode }) => hasFreezeMode)
+    }
+    expect([stated(true), stated(false)]).toEqual([[true], [false]])
+  })
+
+  test('a cut counts where the peer is fenced, had stated freeze mode, and was cut off by this agent', () => {
+    const alone = replica({ connectionState: 'StandAlone' })
+    expect(entriesOf(alone, fenced, cut)).toMatchObject([{ resource: name, peer: 'b1', isOwnUpToDate: true, isCutByForce: true }])
+    for (const entries of [
+      entriesOf(replica(), fenced, cut),
+      entriesOf(alone, first, cut),
+      entriesOf(alone, fenced, { ...cut, touched: new Map() }),
+      entriesOf(alone, fenced, { ...cut, stated: new Map() }),
+    ])
+      expect(entries).toMatchObject([{ isCutByForce: false }])
+  })
+
+  test('it is free to be written once its plan is over, towards who is fenced', () => {
+    expect(entriesOf(replica(), fenced, cut, true)).toMatchObject([{ isUnlocked: true }])
+    expect(entriesOf(replica(), fenced, cut, false)).toMatchObject([{ isUnlocked: false }])
+    expect(entriesOf(replica(), first, cut, true)).toMatchObject([{ isUnlocked: false }])
+  })
+
+  test('one without a connection is reported all the same', () => {
+    expect(entriesOf({ ...replica(), connections: [] }, first)).toMatchObject([{ peer: '', isConnected: false }])
+  })
+})
+
+test('the evidence: to whom a connection is up', () => {
+  expect(connectedNodes({ kind: 'absent', readAtMs: 0 })).toEqual([])
+  expect(connectedNodes({ kind: 'unknown', reason: 'x' })).toEqual([])
+  expect(connectedNodes(known(replica({ connectionState: 'Connected' })))).toEqual(['b1'])
+  expect(connectedNodes(known(replica()))).toEqual([])
+})
+
+test('a fenced peer whose connection was taken away stands in the report as before: lost, and free only when the plan says so', () => {
+  const removed = { ...replica(), connections: [] }
+  const entriesOf = (isDone: boolean, membership = fenced) =>
+    ownEntries({ snapshot: known(removed), membership, ownRoom: room('a'), kept: cut, awaited: [], isDone: () => isDone })
+  expect(entriesOf(false)).toMatchObject([{ peer: 'b1', isConnected: false, isUnlocked: false, isCutByForce: true }])
+  expect(entriesOf(true)).toMatchObject([{ peer: 'b1', isUnlocked: true }])
+  expect(entriesOf(true, first)).toMatchObject([{ peer: '' }])
+})
+
+test('a reading of long ago is as good as none', () => {
+  const snapshot = known(replica(), 1_000)
+  expect(freshSnapshot(snapshot, 100, 2_299)).toBe(snapshot)
+  expect(freshSnapshot(snapshot, 100, 2_300)).toMatchObject({ kind: 'unknown' })
+})
+
+describe('the next step', () => {
+  const stepOf = (
+    membership: Membership,
+    kept: KeptReplicas,
+    change: Partial<State> = {},
+    { resource = replica(), reports = NO_REPORTS, ordered = new Set<string>() } = {},
+  ) => {
+    const state = Object.assign(agent('a2', { durable: { membership } }).state, change)
+    Object.assign(state.process, { startedAtMs: -60_000 })
+    const facts = {
+      state,
+      kept,
+      reports,
+      goodReplicas: () => new Set<string>(),
+      isProvedByStorage: () => false,
+      isInUse: () => false,
+      tried: () => new Set<string>(),
+      ordered: () => ordered,
+      learnedAtMs: 0,
+      firstReadAtMs: -60_000,
+      staleReads: 'allow',
+      nowMs: 0,
+    }
+    return nextStep(facts as PlanFacts, { ...known(resource), shown: [shownOf(resource)] }, resource)
+  }
+
+  // DRBD goes on giving up for a peer until it meets that one, and another replica may be the newest by then.
+  test('of a fenced node gives up what it wrote alone only where DRBD has met the survivor a moment ago', () => {
+    const lost = fencing(first, 'a2')
+    const b1 = nodeId('b1')
+    const entries = [storageEntry('a2', { resource: name, isUnlocked: true, isOwnUpToDate: true })]
+    const complete = new Map([[b1, { incarnation: lifeOf(b1), epoch: lost.epoch, entries, receivedAtMs: 0 }]])
+    const { process } = agent('a2', { durable: { membership: lost } }).state
+    process.containment = { ...process.containment, target: 'kill', level: 'kill', isVerified: true }
+    const whyOf = (ordered: ReadonlySet<string>): string => {
+      const resource = replica({ connectionState: 'StandAlone' })
+      const step = stepOf(lost, NO_REPLICAS, { process }, { resource, reports: { ...NO_REPORTS, complete }, ordered: new Set(ordered) })
+      return step.kind === 'run' ? step.why : step.kind
+    }
+    expect(whyOf(new Set(['b1']))).toContain('are discarded')
+    expect(whyOf(new Set())).toContain('may replicate again')
+  })
+
+  test('waits until the membership is on disk', () => {
+    expect(stepOf(fenced, cut, { disk: { version: 9, persistedVersion: 8, failure: undefined, unsent: [] } })).toMatchObject({
+      kind: 'wait',
+      reason: 'the current membership is not saved yet',
+    })
+  })
+
+  test('is done while nobody is fenced, and cuts the fenced peer off first', () => {
+    expect(stepOf(first, NO_REPLICAS)).toEqual({ kind: 'done', outcome: 'nothing is fenced' })
+    expect(stepOf(fenced, { ...cut, touched: new Map() })).toMatchObject({ kind: 'run', command: { kind: 'disconnect-force', peer: 'b1' } })
+  })
+
+  test('connects again what DRBD has closed between nodes of which one has come back, and nothing else', () => {
+    const closed = { resource: replica({ connectionState: 'StandAlone' }) }
+    const back = unfencing(fenced, 'b1')
+    expect(stepOf(back, NO_REPLICAS, {}, closed)).toMatchObject({ kind: 'run', command: { kind: 'connect', peer: 'b1' } })
+    expect(stepOf(unfencing(fencing(first, 'a2'), 'a2'), NO_REPLICAS, {}, closed)).toMatchObject({ command: { kind: 'connect' } })
+    expect(stepOf(first, NO_REPLICAS, {}, closed)).toEqual({ kind: 'done', outcome: 'nothing is fenced' })
+  })
+
+  test('thaws a writer that lost a tie-breaker alone, also beside the fence of others', () => {
+    const [end] = replica({ connectionState: 'Connected' }).connections
+    if (end === undefined) throw new Error('no connection in the recording')
+    const endTo = (peer: string, change: Partial<Connection>, ofVolume: Partial<PeerVolume>): Connection => ({
+      ...end,
+      peer,
+      ...change,
+      volumes: end.volumes.map((one) => ({ ...one, ...ofVolume })),
+    })
+    const good = { peerDiskState: 'UpToDate', replicationState: 'Established' } as const
+    const lost = endTo('a1', { connectionState: 'Connecting', peerNodeId: 7 }, { peerDiskState: 'DUnknown', isPeerClient: true })
+    const frozenBeside = (peer: Connection): Resource => ({
+      ...replica(),
+      role: 'Primary',
+      suspended: { user: false, noData: false, fencing: true, quorum: false },
+      connections: [peer, lost],
+    })
+    const thaw = { kind: 'run', command: { kind: 'resume-io' } }
+    const isolated = fencing(first, 'b2')
+    expect(stepOf(first, NO_REPLICAS, {}, { resource: frozenBeside(endTo('b1', {}, good)) })).toMatchObject(thaw)
+    expect(stepOf(isolated, NO_REPLICAS, {}, { resource: frozenBeside(endTo('b1', {}, good)) })).toMatchObject(thaw)
+    const away = frozenBeside(endTo('b1', { connectionState: 'Connecting' }, { peerDiskState: 'DUnknown' }))
+    expect(stepOf(isolated, NO_REPLICAS, {}, { resource: away })).not.toMatchObject(thaw)
+    // LINSTOR took a fenced replica away: whether that one has stopped is still asked.
+    const removed = { ...NO_REPLICAS, memory: new Map([[name, remembered(['b1', 'b2'])]]) }
+    expect(stepOf(isolated, removed, {}, { resource: frozenBeside(endTo('b1', {}, good)) })).toMatchObject({ kind: 'wait' })
+  })
+
+  test('lets a volume be opened although a tie-breaker is away, once that one says that it has not opened it', () => {
+    const [end] = replica().connections
+    if (end === undefined) throw new Error('no connection in the recording')
+    const client = { ...end, peer: 'a1', peerNodeId: 7, connectionState: 'Connecting' as const }
+    const tieBreaker = { ...client, volumes: client.volumes.map((one) => ({ ...one, isPeerClient: true })) }
+    const resource = { ...replica(), connections: [{ ...end, connectionState: 'Connected' as const }, tieBreaker] }
+    const statedBy = (isPrimary: boolean) => {
+      const { incarnation, node } = first.members[0] ?? {}
+      if (incarnation === undefined || node === undefined) throw new Error('no members')
+      const entry = storageEntry('a2', { resource: name, isPrimary })
+      return { ...NO_REPORTS, complete: new Map([[node, { incarnation, epoch: first.epoch, entries: [entry], receivedAtMs: 0 }]]) }
+    }
+    const unlock = { kind: 'run', command: { kind: 'unlock', peer: 'a1' } }
+    expect(stepOf(first, NO_REPLICAS, {}, { resource, reports: statedBy(false) })).toMatchObject(unlock)
+    expect(stepOf(first, NO_REPLICAS, {}, { resource, reports: statedBy(true) })).toMatchObject({ kind: 'done' })
+    expect(stepOf(first, NO_REPLICAS, {}, { resource })).toMatchObject({ kind: 'done' })
+    const withoutReplica = { ...resource, connections: [end, tieBreaker] }
+    expect(stepOf(first, NO_REPLICAS, {}, { resource: withoutReplica, reports: statedBy(false) })).toMatchObject({ kind: 'done' })
+  })
+})

@@ -1,0 +1,151 @@
+/** The `storage` proof and the data gate, on two rooms of two nodes of which room B is fenced in epoch 1. */
+import { describe, expect, test } from 'vitest'
+import { fencing, first, lifeOf } from '../../../../test/support/protocol-states.ts'
+import { storageEntry } from '../../../../test/support/storage-entry.ts'
+import { nodeId } from '../../../consensus/protocol/ids.ts'
+import { NO_REPORTS, pagesOf, type StorageEntry, type StorageReports, withPage } from '../../../consensus/wire/storage-report.ts'
+import { dataGate, frozenVolumes, goodReplicas, type StorageFacts, storageProof } from './storage-proof.ts'
+
+const membership = fencing(first, 'b1', 'b2')
+
+/** An end that was cut off by force and unlocked. */
+const end = (peer: string, change: Partial<StorageEntry> = {}): StorageEntry =>
+  storageEntry(peer, { isConnected: false, isPeerUpToDate: false, isUnlocked: true, isCutByForce: true, ...change })
+const tieBreaker = { isOwnUpToDate: false, isClient: true, isUnlocked: false }
+
+/** What a1 knows: its own ends, and what the others said (undefined: nothing in this epoch). */
+function facts(
+  own: readonly StorageEntry[] | undefined,
+  others: Readonly<Record<string, readonly StorageEntry[] | undefined>> = {},
+  notes: StorageFacts['notes'] = new Map(),
+): StorageFacts {
+  let reports: StorageReports = NO_REPORTS
+  for (const [name, entries] of Object.entries({ a2: [], ...others })) {
+    const node = nodeId(name)
+    for (const page of entries === undefined ? [] : pagesOf(membership.epoch, 1, entries))
+      reports = withPage(reports, { node, incarnation: lifeOf(node), life: 'x' }, page, 1_000)
+  }
+  return { membership, self: nodeId('a1'), own, reports, notes, isStopped: () => false, nowMs: 2_000, maxAgeMs: 10_000 }
+}
+const refusal = (answer: ReturnType<typeof dataGate>): string => (answer.isProved ? 'held' : answer.reason)
+
+describe('the data gate', () => {
+  const gate = (own: readonly StorageEntry[] | undefined, others?: Parameters<typeof facts>[1]) =>
+    refusal(dataGate(facts(own, others), ['pvc-1']))
+
+  test('is open where a survivor has the newest data, free to be written', () => {
+    expect(gate([end('b1')])).toBe('held')
+    expect(gate([], { a2: [end('b1')] })).toBe('held')
+  })
+
+  test('stays shut for a replica in doubt, whoever else of its own side it is connected to', () => {
+    const doubted = end('b1', { isUnlocked: false })
+    const reason = 'pvc-1 is not yet writable on a survivor'
+    expect(gate([doubted])).toBe(reason)
+    expect(gate([doubted, end('a2', { isConnected: true, isUnlocked: false })])).toBe(reason)
+    expect(
+      gate([end('a2', { isConnected: true, isUnlocked: false }), doubted], { a2: [end('a1', tieBreaker), end('b1', tieBreaker)] }),
+    ).toBe(reason)
+    expect(gate([end('b1'), end('b2', { isUnlocked: false })])).toBe(reason)
+  })
+
+  test('is opened by one good replica beside one in doubt', () => {
+    expect(gate([end('b1', { isUnlocked: false })], { a2: [end('a1'), end('b1')] })).toBe('held')
+  })
+
+  test('is not opened by a replica that was made since from one in doubt: it never met the lost peer', () => {
+    const doubted = [end('b1', { isUnlocked: false }), end('a2', { isConnected: true, isUnlocked: false })]
+    const young = [end('a1', { isConnected: true, isUnlocked: false })]
+    expect(gate(doubted, { a2: young })).toBe('pvc-1 is not yet writable on a survivor')
+    expect(gate([end('b1'), end('a2', { isConnected: true, isUnlocked: false })], { a2: young })).toBe('held')
+  })
+
+  test('stays shut for a lost peer that bears no node’s name, until its replica is free', () => {
+    expect(gate([end('b1.example.org', { isUnlocked: false })])).toBe('pvc-1 is not yet writable on a survivor')
+  })
+
+  test('is opened by the nodes that a diskless survivor may read and write through', () => {
+    const facing = facts([end('b1', { isUnlocked: false })], { a2: [end('b1')] })
+    expect([...goodReplicas(facing, 'pvc-1')]).toEqual(['a2'])
+    expect([...goodReplicas(facing, 'pvc-2')]).toEqual([])
+  })
+
+  test('is shut where nobody has a replica that is UpToDate, or any at all, or where a node does not know', () => {
+    expect(gate([end('b1', { isOwnUpToDate: false })], { a2: [end('a1', tieBreaker)] })).toBe(
+      'no survivor has an UpToDate replica of pvc-1',
+    )
+    expect(gate([])).toBe('no survivor reports a replica of pvc-1')
+    expect(gate(undefined)).toBe('no survivor reports a replica of pvc-1')
+    expect(gate([], { a2: undefined, b1: [end('a1')] })).toBe('no survivor reports a replica of pvc-1')
+  })
+})
+
+describe('the storage proof', () => {
+  const proof = (own: readonly StorageEntry[] | undefined, others?: Parameters<typeof facts>[1], resources = ['pvc-1']) =>
+    refusal(storageProof(facts(own, others), resources))
+
+  test('holds when every survivor has cut every fenced peer by force', () => {
+    expect(proof([end('b1'), end('b2')])).toBe('held')
+    expect(proof([end('b1')], { a2: [end('b1', tieBreaker)] })).toBe('held')
+  })
+
+  test('waits for the one connection that is not cut, a diskless one, too', () => {
+    expect(proof([end('b1'), end('b2', { isCutByForce: false })])).toMatch(/^a1 has not confirmed that pvc-1 is frozen on b2/)
+    expect(proof([end('b1')], { a2: [end('b1', { ...tieBreaker, isCutByForce: false })] })).toMatch(
+      /^a2 has not confirmed that pvc-1 is frozen on b1/,
+    )
+  })
+
+  test('gives the reason of the survivor that has not confirmed it', () => {
+    const notes = [{ resource: 'pvc-1', text: 'b1 was not known to be in freeze mode' }]
+    const a1 = nodeId('a1')
+    const known = facts(
+      [end('b1', { isCutByForce: false })],
+      {},
+      new Map([[a1, { incarnation: lifeOf(a1), epoch: membership.epoch, notes }]]),
+    )
+    expect(refusal(storageProof(known, ['pvc-1']))).toContain('(a1: b1 was not known to be in freeze mode)')
+  })
+
+  test('does not ask that a fenced node be cut off that is known to have stopped: it may follow again', () => {
+    const known = facts([end('b1'), end('b2', { isCutByForce: false, isConnected: true })])
+    expect(storageProof({ ...known, isStopped: (node) => node === 'b2' }, ['pvc-1']).isProved).toBe(true)
+    expect(storageProof({ ...known, isStopped: (node) => node === 'b1' }, ['pvc-1']).isProved).toBe(false)
+  })
+
+  test('waits for every survivor to know its own ends, this one among them', () => {
+    expect(proof([end('b1')], { a2: undefined })).toMatch(/^a2 has not yet reported its replicas/)
+    expect(proof(undefined, { a2: [end('b1', tieBreaker)] })).toMatch(/^a1 has not yet reported its replicas/)
+  })
+
+  test('holds for no volume, and for none that no survivor has', () => {
+    expect(proof([end('b1')], {}, [])).toBe('it has no DRBD volume')
+    expect(proof([end('a2')])).toMatch(/^no survivor has a replica of pvc-1/)
+  })
+})
+
+describe('a fence is not over', () => {
+  const lost = [nodeId('b1'), nodeId('b2')]
+  const frozen = end('b1', { isPrimary: true, isFrozen: true, isUnlocked: false })
+  const noted = (text: string): StorageFacts['notes'] =>
+    new Map([[nodeId('a2'), { incarnation: lifeOf(nodeId('a2')), epoch: membership.epoch, notes: [{ resource: 'pvc-1', text }] }]])
+
+  test('while a survivor’s writer stands still for the loss of its nodes, with the reason of that survivor', () => {
+    const text = 'drbdsetup resume-io failed (20): open(/var/lock/drbd-147-1001): Read-only file system'
+    expect(frozenVolumes(facts([], { a2: [frozen] }, noted(text)), lost)).toEqual([
+      `volume pvc-1 on a2: its writer has been frozen since b1 was lost (a2: ${text})`,
+    ])
+    expect(frozenVolumes(facts([frozen]), lost)).toHaveLength(1)
+  })
+
+  test('while a survivor does not report how its volumes are', () => {
+    expect(frozenVolumes(facts([], { a2: undefined }), lost)).toEqual(['a2 has not yet reported whether its volumes are frozen'])
+  })
+
+  test('for others than these', () => {
+    expect(frozenVolumes(facts([{ ...frozen, peer: 'a2' }]), lost)).toEqual([])
+    expect(frozenVolumes(facts([{ ...frozen, isFrozen: false }]), lost)).toEqual([])
+    expect(frozenVolumes(facts([{ ...frozen, isPrimary: false }]), lost)).toEqual([])
+    expect(frozenVolumes(facts([frozen], { a2: undefined }), [])).toEqual([])
+  })
+})

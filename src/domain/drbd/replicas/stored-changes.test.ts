@@ -1,0 +1,43 @@
+/** What a1 remembers of its replicas when LINSTOR takes one away, and when DRBD is not up yet. */
+import { expect, test } from 'vitest'
+import { remembered } from '../../../../test/support/survivor-views.ts'
+import { bootId } from '../../../consensus/protocol/ids.ts'
+import type { KnownDrbd } from '../drbdsetup.ts'
+import { afterReading, marksAfter, marksBefore, withoutLostDisks } from './stored-changes.ts'
+import { NO_REPLICAS, parseKeptReplicas, replicasAsJson } from './stored-replicas.ts'
+
+const memory = new Map([['pvc-1', remembered(['b1'])]])
+const nothing = { kind: 'known', readAtMs: 0, shown: [], resources: [] } as unknown as KnownDrbd
+const reading = () => ({ mayTrust: true, statementOf: () => undefined, hasGivenUp: () => false })
+
+test('what is known of a replica outlives that DRBD does not show it yet, and ends when it is taken away', () => {
+  expect(afterReading(memory, nothing, new Set(), reading)).toEqual({ memory, isWriteRequired: false })
+  expect(afterReading(memory, nothing, new Set(['pvc-1']), reading)).toEqual({ memory: new Map(), isWriteRequired: true })
+})
+
+test('whom this node left in order is known until it follows again, or boots', () => {
+  const peer = { resource: 'pvc-1', peer: 'b1', peerNodeId: 1 }
+  const kept = { ...NO_REPLICAS, ...marksBefore(NO_REPLICAS, { kind: 'disconnect', ...peer }) }
+  const boot = { id: bootId('boot-1'), zeroMs: 0 }
+  const restarted = parseKeptReplicas(replicasAsJson(kept, boot), boot)
+  expect(restarted.left).toEqual(new Map([['pvc-1', new Set(['b1'])]]))
+  expect(marksAfter(restarted, { kind: 'connect', ...peer })?.left?.get('pvc-1')).toEqual(new Set())
+  expect(parseKeptReplicas(replicasAsJson(kept, boot), { id: bootId('boot-2'), zeroMs: 0 }).left).toEqual(new Map())
+})
+
+test('a disk that fails takes with it all that was known of the replica', () => {
+  const kept = { ...NO_REPLICAS, memory, settled: new Map([['pvc-1', new Map([['b1', 1]])]]) }
+  const resourceWith = (diskState: string, connectionState: string, isClient = false) =>
+    [
+      { name: 'pvc-1', volumes: [{ diskState, isClient }], connections: [{ peer: 'b1', connectionState }] },
+    ] as unknown as KnownDrbd['resources']
+  const after = withoutLostDisks(kept, resourceWith('Diskless', 'Connecting'))
+  expect([after.memory.get('pvc-1')?.get('b1')?.wasUpToDate, after.settled.size]).toEqual([false, 0])
+  // A tie-breaker, a disk that is there, and one that DRBD has not attached yet.
+  for (const resources of [
+    resourceWith('Diskless', 'Connected', true),
+    resourceWith('UpToDate', 'Connected'),
+    resourceWith('Diskless', 'StandAlone'),
+  ])
+    expect(withoutLostDisks(kept, resources)).toBe(kept)
+})

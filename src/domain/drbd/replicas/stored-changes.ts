@@ -1,0 +1,148 @@
+/** How commands and readings change the persisted state of replicas. Pure. */
+import { isKilling } from '../../../consensus/protocol/running.ts'
+import type { State } from '../../../consensus/protocol/state.ts'
+import type { DrbdCommand } from '../commands.ts'
+import type { KnownDrbd } from '../drbdsetup.ts'
+import { type FrozenWriter, frozenWriter } from '../frozen-writers.ts'
+import { distrust, isSameMemory, type Reading, remember } from '../memory.ts'
+import { isDetached, type Resource } from '../model.ts'
+import { lacksWrites } from '../skipped.ts'
+import type { Approval, KeptReplicas } from './stored-replicas.ts'
+
+/** For a node that kills its workloads for a fence. Its completed takeovers stay valid: see `areOthersThere`. */
+export const distrustAll = (kept: KeptReplicas): KeptReplicas => ({
+  ...kept,
+  memory: new Map([...kept.memory].map(([name, peers]) => [name, distrust(peers)])),
+  approved: new Map(),
+})
+
+/** Whether a reading may restore that trust. A node that consents to its fence still votes, but its peers are about to continue without it. */
+export const mayTrustReplicas = (state: State): boolean => state.epoch.own?.standing === 'voting' && !isKilling(state)
+
+/** Excludes a resource that is just coming up, which briefly has neither disk nor connection. */
+const hasLostDisk = (resource: Resource): boolean =>
+  isDetached(resource) && resource.connections.some(({ connectionState }) => connectionState !== 'StandAlone')
+
+/** Forgets a replica whose disk failed, because its replacement may be synced from a stale peer. Returns `kept` itself if nothing changes. */
+export function withoutLostDisks(kept: KeptReplicas, resources: readonly Resource[]): KeptReplicas {
+  const isKnown = (name: string): boolean =>
+    kept.settled.has(name) || kept.approved.has(name) || [...(kept.memory.get(name)?.values() ?? [])].some(({ wasUpToDate }) => wasUpToDate)
+  const lost = new Set(resources.filter((resource) => hasLostDisk(resource) && isKnown(resource.name)).map(({ name }) => name))
+  if (lost.size === 0) return kept
+  const left = <T>(map: ReadonlyMap<string, T>): ReadonlyMap<string, T> => new Map([...map].filter(([name]) => !lost.has(name)))
+  const memory = new Map([...kept.memory].map(([name, peers]) => [name, lost.has(name) ? distrust(peers) : peers]))
+  return { ...kept, memory, settled: left(kept.settled), approved: left(kept.approved) }
+}
+
+/** What must be on disk before a command runs, so that the next agent can undo it. */
+export function marksBefore(
+  { touched, unlocked, quorum, taken, left }: KeptReplicas,
+  command: DrbdCommand,
+): Partial<KeptReplicas> | undefined {
+  const { resource } = command
+  if (command.kind === 'quorum-off') return { quorum: new Map(quorum).set(resource, command.former) }
+  if (command.kind === 'take') return { taken: new Set(taken).add(resource) }
+  if (command.kind === 'disconnect') return { left: withPeer(left, resource, command.peer) }
+  if (command.kind !== 'disconnect-force' && command.kind !== 'unlock') return undefined
+  const { peer } = command
+  const isKnown = touched.get(resource)?.has(peer) === true && (command.kind !== 'unlock' || unlocked.get(resource)?.has(peer) === true)
+  if (isKnown) return undefined
+  return {
+    touched: withPeer(touched, resource, peer),
+    ...(command.kind === 'unlock' ? { unlocked: withPeer(unlocked, resource, peer) } : {}),
+  }
+}
+
+export function marksAfter(
+  { memory, touched, unlocked, quorum, taken, left }: KeptReplicas,
+  command: DrbdCommand,
+): Partial<KeptReplicas> | undefined {
+  const { resource } = command
+  // DRBD itself now records that the replica is incomplete.
+  if (command.kind === 'invalidate') return { memory: withoutOwnGaps(memory, resource) }
+  if (command.kind === 'quorum-back') return { quorum: new Map([...quorum].filter(([name]) => name !== resource)) }
+  if (command.kind === 'release') return { taken: new Set([...taken].filter((name) => name !== resource)) }
+  if (command.kind === 'connect') return left.has(resource) ? { left: withoutPeer(left, resource, command.peer) } : undefined
+  if (command.kind !== 'relock') return undefined
+  return { touched: withoutPeer(touched, resource, command.peer), unlocked: withoutPeer(unlocked, resource, command.peer) }
+}
+
+/** Drops the marks of diskless peers that were removed deliberately, because they may be added again with a disk. @param memory after a reading */
+export function marksAfterRemoval(kept: KeptReplicas, memory: KeptReplicas['memory']): Partial<KeptReplicas> | undefined {
+  let { touched, unlocked } = kept
+  for (const [resource, peers] of kept.unlocked)
+    for (const peer of peers) {
+      if (kept.memory.get(resource)?.get(peer)?.isClient !== true || memory.get(resource)?.has(peer) !== false) continue
+      touched = withoutPeer(touched, resource, peer)
+      unlocked = withoutPeer(unlocked, resource, peer)
+    }
+  return unlocked === kept.unlocked ? undefined : { touched, unlocked }
+}
+
+function withoutOwnGaps(memory: KeptReplicas['memory'], resource: string): KeptReplicas['memory'] {
+  const peers = [...(memory.get(resource) ?? [])]
+  return new Map(memory).set(
+    resource,
+    new Map(peers.map(([peer, known]) => [peer, { ...known, gap: lacksWrites(known) ? undefined : known.gap, hasDiverged: undefined }])),
+  )
+}
+
+/** An operator accepts the replica as it is, including the writes that DRBD skipped. */
+export const marksOfApproval = ({ approved, memory }: KeptReplicas, resource: string, approval: Approval): Partial<KeptReplicas> => ({
+  // An approval ends with its fences, so one without any must not be stored.
+  approved: approval.fences.size === 0 ? approved : new Map(approved).set(resource, approval),
+  memory: withoutOwnGaps(memory, resource),
+})
+
+type Peers = ReadonlyMap<string, ReadonlySet<string>>
+
+const withPeer = (peers: Peers, resource: string, peer: string): Peers =>
+  new Map(peers).set(resource, new Set([...(peers.get(resource) ?? []), peer]))
+
+const withoutPeer = (peers: Peers, resource: string, peer: string): Peers =>
+  new Map(peers).set(resource, new Set([...(peers.get(resource) ?? [])].filter((one) => one !== peer)))
+
+/** The frozen writers after one more reading. Returns `kept.frozen` itself if nothing changes. */
+export function frozenAfterReading(
+  { frozen, memory }: KeptReplicas,
+  { resources, shown, usermodeHelper }: KnownDrbd,
+  mayContinueWithout: (resource: string, peer: string) => boolean,
+): KeptReplicas['frozen'] {
+  const next = new Map<string, FrozenWriter>()
+  for (const resource of resources) {
+    const { name, role, connections } = resource
+    if (role !== 'Primary' || (!frozen.has(name) && connections.every(({ connectionState }) => connectionState === 'Connected'))) continue
+    const writer = frozenWriter(frozen.get(name), {
+      resource,
+      shown: shown.find((one) => one.name === name),
+      usermodeHelper,
+      memory: memory.get(name),
+      mayContinueWithout: (peer) => mayContinueWithout(name, peer),
+    })
+    if (writer) next.set(name, writer)
+  }
+  return JSON.stringify([...next]) === JSON.stringify([...frozen]) ? frozen : next
+}
+
+export type ReadingOf = (resource: Resource) => Omit<Reading, 'resource' | 'readAtMs'>
+
+/** The memory after one more reading. @param seen resources that this process has read before. If one is gone, it was deleted deliberately. */
+export function afterReading(
+  memory: KeptReplicas['memory'],
+  snapshot: KnownDrbd,
+  seen: ReadonlySet<string>,
+  readingOf: ReadingOf,
+): { readonly memory: KeptReplicas['memory']; readonly isWriteRequired: boolean } {
+  const isGone = (name: string): boolean => seen.has(name) && !snapshot.resources.some((resource) => resource.name === name)
+  const next = new Map([...memory].filter(([name]) => !isGone(name)))
+  const shownByName = new Map(snapshot.shown.map((one) => [one.name, one]))
+  let isWriteRequired = next.size !== memory.size
+  for (const resource of snapshot.resources) {
+    const before = memory.get(resource.name) ?? new Map()
+    const shown = shownByName.get(resource.name)
+    const after = remember(before, { resource, shown, readAtMs: snapshot.readAtMs, ...readingOf(resource) })
+    next.set(resource.name, after)
+    isWriteRequired ||= !isSameMemory(before, after)
+  }
+  return { memory: next, isWriteRequired }
+}

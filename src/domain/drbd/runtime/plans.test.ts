@@ -1,0 +1,124 @@
+/** What becomes of a command that fails: it is logged, counted, noted for the Fence object, and tried again. */
+import { expect, test, vi } from 'vitest'
+import type { Log } from '../../../lib/observe/log.ts'
+import type { NextStep } from '../commands.ts'
+import type { Executed, KnownDrbd } from '../drbdsetup.ts'
+import type { Resource } from '../model.ts'
+import { createPlans } from './plans.ts'
+
+const thaw: NextStep = { kind: 'run', command: { kind: 'resume-io', resource: 'pvc-1', minor: 1001 }, why: 'frozen for the loss of b1' }
+const resource = { name: 'pvc-1', volumes: [], connections: [] } as unknown as Resource
+const known = { kind: 'known', resources: [resource], shown: [] } as unknown as KnownDrbd
+const LOCK_MESSAGE = 'open(/var/lock/drbd-147-1001): Read-only file system'
+
+function plansWith(answers: readonly number[], isDryRun = false, epoch = () => 0) {
+  const errors: string[] = []
+  const failed: string[] = []
+  const executed: string[] = []
+  let isThawed = false
+  const execute = async ({ kind }: { readonly kind: string }): Promise<Executed> => {
+    const exitCode = answers[executed.length] ?? 0
+    executed.push(kind)
+    isThawed = exitCode === 0
+    return { exitCode, message: exitCode === 0 ? '' : LOCK_MESSAGE, snapshot: known }
+  }
+  const plans = createPlans({
+    drbd: { execute },
+    known: () => known,
+    nextStep: () => (isThawed ? { kind: 'done', outcome: 'writing' } : thaw),
+    memory: { beforeCommand: async () => true, afterCommand: async () => undefined },
+    onChange: () => undefined,
+    onFailure: (command) => failed.push(command),
+    isDryRun,
+    epoch,
+    nowMs: () => 0,
+    log: { info: () => undefined, warn: () => undefined, error: (_: unknown, text: string) => errors.push(text) } as unknown as Log,
+  })
+  return { plans, errors, failed, executed }
+}
+
+test('a command that fails is an error once, counted each time, and noted until it works', async () => {
+  const { plans, errors, failed, executed } = plansWith([20, 20, 0])
+  for (const tries of [1, 2]) {
+    plans.runPlan()
+    await vi.waitFor(() => expect(failed).toHaveLength(tries))
+    await new Promise(setImmediate)
+  }
+  expect(errors).toEqual([`pvc-1: drbdsetup resume-io failed (20): ${LOCK_MESSAGE}; the reason for the command: frozen for the loss of b1`])
+  expect(plans.notes()).toEqual([{ resource: 'pvc-1', text: `drbdsetup resume-io failed (20): ${LOCK_MESSAGE}` }])
+  expect(plans.isDone('pvc-1')).toBe(false)
+  plans.runPlan()
+  await vi.waitFor(() => expect(plans.isDone('pvc-1')).toBe(true))
+  expect(executed).toHaveLength(3)
+  expect(failed).toEqual(['resume-io', 'resume-io'])
+  expect(plans.notes()).toEqual([])
+})
+
+test('a plan that was done is not done in the next epoch, even before that epoch is saved', async () => {
+  let epoch = 0
+  const { plans } = plansWith([], false, () => epoch)
+  plans.runPlan()
+  await vi.waitFor(() => expect(plans.isDone('pvc-1')).toBe(true))
+  epoch = 1
+  expect(plans.isDone('pvc-1')).toBe(false)
+})
+
+test('a dry run names the command that is due, and leaves it out', async () => {
+  const { plans, executed } = plansWith([], true)
+  plans.runPlan()
+  await vi.waitFor(() =>
+    expect(plans.notes()).toEqual([{ resource: 'pvc-1', text: 'dry run: resume-io is due, and skipped: frozen for the loss of b1' }]),
+  )
+  expect(executed).toEqual([])
+})
+
+function connecting(exitCode: number) {
+  let nowMs = 0
+  let connects = 0
+  const command = { kind: 'connect', resource: 'pvc-1', peer: 'b1', peerNodeId: 1 } as const
+  const plans = createPlans({
+    drbd: {
+      execute: async () => {
+        connects += 1
+        return { exitCode, message: exitCode === 0 ? '' : LOCK_MESSAGE, snapshot: known }
+      },
+    },
+    known: () => known,
+    nextStep: () =>
+      plans.tried('pvc-1').has('b1') ? { kind: 'wait', reason: 'kept apart' } : { kind: 'run', command, why: 'b1 may follow' },
+    memory: { beforeCommand: async () => true, afterCommand: async () => undefined },
+    onChange: () => undefined,
+    onFailure: () => undefined,
+    isDryRun: false,
+    epoch: () => 0,
+    nowMs: () => nowMs,
+    log: { info: () => undefined, error: () => undefined } as unknown as Log,
+  })
+  const reviewAt = async (atMs: number): Promise<void> => {
+    nowMs = atMs
+    plans.runPlan()
+    for (let turns = 0; turns < 20; turns++) await new Promise(setImmediate)
+  }
+  return { plans, reviewAt, connects: () => connects }
+}
+
+test('a connection that DRBD closes again at once is asked for every five seconds', async () => {
+  const { plans, reviewAt, connects } = connecting(0)
+  for (const [atMs, expected] of [
+    [0, 1],
+    [4_999, 1],
+    [5_000, 2],
+  ] as const) {
+    await reviewAt(atMs)
+    expect(connects()).toBe(expected)
+    expect(plans.notes()).toEqual([{ resource: 'pvc-1', text: 'kept apart' }])
+  }
+})
+
+test('a connect that failed is no split brain, for which somebody would give up data', async () => {
+  const { plans, reviewAt } = connecting(20)
+  for (const atMs of [0, 1_000]) {
+    await reviewAt(atMs)
+    expect(plans.notes()).toEqual([{ resource: 'pvc-1', text: `drbdsetup connect failed (20): ${LOCK_MESSAGE}` }])
+  }
+})

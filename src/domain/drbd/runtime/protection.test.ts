@@ -1,0 +1,24 @@
+import { expect, test } from 'vitest'
+import type { Log } from '../../../lib/observe/log.ts'
+import type { FreezeJudgement } from '../freeze-mode.ts'
+import { createProtectionLog } from './protection.ts'
+
+const judged = (resource: string, ...reasons: readonly string[]): FreezeJudgement => ({
+  resource,
+  isOn: reasons.length === 0,
+  isConfigured: reasons.length === 0,
+  reasons,
+  warnings: [],
+})
+
+test('why volumes have no freeze mode is logged when it has lasted, once for all that share the reason', () => {
+  const lines: string[] = []
+  const write = (_: unknown, text: string) => lines.push(text)
+  const log = createProtectionLog({ info: write, warn: write } as unknown as Log)
+  const helper = 'usermode_helper is /sbin/drbdadm'
+  log([judged('pvc-1', 'it has no volume here')], 0)
+  for (const nowMs of [9_000, 19_000, 20_000]) log([judged('pvc-1', helper), judged('pvc-2', helper)], nowMs)
+  expect(lines).toEqual([`freeze mode is off for 2 volumes: ${helper}`])
+  log([judged('pvc-1'), judged('pvc-2')], 21_000)
+  expect(lines).toEqual([`freeze mode is off for 2 volumes: ${helper}`, 'freeze mode is on for 2 volumes'])
+})

@@ -1,0 +1,29 @@
+/** Logs which volumes of this node have no freeze mode, and why. */
+import type { Log } from '../../../lib/observe/log.ts'
+import type { FreezeJudgement } from '../freeze-mode.ts'
+
+/** LINSTOR brings a volume up in several steps, and the agent restores freeze mode a moment after an un-fence. */
+const SETTLE_MS = 10_000
+
+/** Returns a function that logs changed reasons once they have settled, grouped by the resources that share them. */
+export function createProtectionLog(log: Log): (judgements: readonly FreezeJudgement[], nowMs: number) => void {
+  let logged = ''
+  let seen = { text: '', sinceMs: 0 }
+  return (judgements, nowMs) => {
+    // A volume that is unlocked for a fenced peer has no reason, and is not worth a line.
+    const byReasons = Map.groupBy(
+      judgements.filter(({ isOn, reasons }) => isOn || reasons.length > 0),
+      ({ reasons }) => reasons.join('; '),
+    )
+    const text = [...byReasons].map(([reasons, ones]) => `${reasons}: ${ones.map(({ resource }) => resource).join(' ')}`).join('\n')
+    if (text !== seen.text) seen = { text, sinceMs: nowMs }
+    const hasWarning = [...byReasons.keys()].some((reasons) => reasons !== '')
+    if (text === logged || (hasWarning && nowMs - seen.sinceMs < SETTLE_MS)) return
+    logged = text
+    for (const [reasons, ones] of byReasons) {
+      const resources = ones.map(({ resource }) => resource)
+      if (reasons === '') log.info({ resources }, `freeze mode is on for ${resources.length} volumes`)
+      else log.warn({ resources }, `freeze mode is off for ${resources.length} volumes: ${reasons}`)
+    }
+  }
+}

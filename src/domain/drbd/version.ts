@@ -1,0 +1,13 @@
+/** Which versions of the DRBD module roomfence supports (docs/reference/support-matrix.md). Pure. */
+
+const sortable = (version: string): string => version.replace(/\d+/g, (digits) => digits.padStart(4, '0'))
+const isBefore = (version: string, other: string): boolean => sortable(version) < sortable(other)
+
+/**
+ * - `unsupported`: it lacks `secondary --force` and `on-suspended-primary-outdated`.
+ * - `faulty`: a diskless Primary can leave a peer behind without marking it as outdated.
+ */
+export function judgeVersion(version: string): 'unsupported' | 'faulty' | 'good' {
+  if (isBefore(version, '9.1.7')) return 'unsupported'
+  return isBefore(version, version.startsWith('9.3.') ? '9.3.3' : '9.2.19') ? 'faulty' : 'good'
+}

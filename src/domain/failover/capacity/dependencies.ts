@@ -1,0 +1,77 @@
+/** Finds what a failover may need and one room could take with it, by its properties instead of its name. */
+import { type Advice, firstNames } from '../../../consensus/protocol/reasons.ts'
+import type { CallOptions, KubeClient } from '../../../lib/kubernetes/client.ts'
+import { isKubeError } from '../../../lib/kubernetes/errors.ts'
+import { readWebhooks, type Webhook } from '../../../lib/kubernetes/webhooks.ts'
+import type { Capacity } from '../../scheduling/capacity.ts'
+import { fullName } from '../fence/names.ts'
+import type { SeenPod } from './read-cluster.ts'
+
+export interface Dependency extends Advice {
+  readonly code: 'Webhook' | 'TolerantController' | 'WebhooksNotRead'
+  readonly name: string
+}
+
+/** Undefined without the right to read them, as with the RBAC rules of earlier releases. */
+export async function readWebhooksIfAllowed(client: KubeClient, call: CallOptions = {}): Promise<readonly Webhook[] | undefined> {
+  try {
+    return await readWebhooks(client, call)
+  } catch (error) {
+    if (isKubeError(error, 'not-found')) return []
+    if (isKubeError(error, 'forbidden')) return undefined
+    throw error
+  }
+}
+
+const SPREAD = 'run a replica in each room, with topologySpreadConstraints on the room label'
+
+const notRead: Dependency = {
+  code: 'WebhooksNotRead',
+  name: '',
+  reason: 'webhooks were not checked',
+  next: 'grant the right to list webhook configurations and EndpointSlices, as deploy/10-rbac.yaml does',
+}
+
+const lostWith = (lost: ReadonlySet<string>, webhooks: readonly Webhook[] = []): readonly Webhook[] =>
+  webhooks.filter((hook) => hook.pods.length > 0 && hook.pods.every(({ node }) => lost.has(node)))
+
+/** The webhooks that would not return, because none of their pods would move or find a node. */
+export function lastingWebhooks(
+  lost: ReadonlySet<string>,
+  webhooks: readonly Webhook[] | undefined,
+  { fits }: Pick<Capacity, 'fits'>,
+): readonly Advice[] {
+  const mayReturn = (pod: Webhook['pods'][number]): boolean => (fits.get(fullName(pod))?.answer ?? 'does-not-fit') !== 'does-not-fit'
+  const names = lostWith(lost, webhooks).flatMap(({ name, pods }) => (pods.some(mayReturn) ? [] : [name]))
+  const reason = `webhook ${firstNames(names)} would block the failover, and none of its pods would start in another room`
+  return names.length === 0 ? [] : [{ reason, next: SPREAD }]
+}
+
+export function dependenciesOn(
+  lost: ReadonlySet<string>,
+  pods: readonly SeenPod[],
+  webhooks: readonly Webhook[] | undefined,
+): readonly Dependency[] {
+  const dead = lostWith(lost, webhooks)
+  const controllers = Map.groupBy(
+    pods.filter(({ ownerKind }) => ownerKind === 'ReplicaSet' || ownerKind === 'StatefulSet'),
+    ({ namespace, ownerName }) => `${namespace}/${ownerName}`,
+  )
+  return [
+    ...(webhooks === undefined ? [notRead] : []),
+    ...[...Map.groupBy(dead, ({ configuration }) => configuration)].map(([name, hooks]): Dependency => {
+      const resources = [...new Set(hooks.flatMap((hook) => hook.resources))].join(', ')
+      const names = firstNames(
+        hooks.map((hook) => hook.name),
+        2,
+      )
+      const reason = `webhook ${names} fails closed on ${resources}, and all its pods are in this room, so the failover waits for it`
+      return { code: 'Webhook', name, reason, next: `${SPREAD}; or set failurePolicy: Ignore in ${name}` }
+    }),
+    ...[...controllers].flatMap(([name, replicas]): readonly Dependency[] => {
+      if (!replicas.every(({ nodeName, isToleratingFence }) => isToleratingFence && lost.has(nodeName))) return []
+      const reason = `${name} tolerates the taints of a fence, and all its pods are in this room, so the failover does not move it`
+      return [{ code: 'TolerantController', name, reason, next: `if VMs need it to start: ${SPREAD}` }]
+    }),
+  ]
+}

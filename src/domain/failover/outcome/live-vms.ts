@@ -1,0 +1,85 @@
+/** What KubeVirt reports about a VM now, reduced to the fields that say whether it runs. Pure. */
+import { at, listAt, textAt } from '../../../lib/kubernetes/reading.ts'
+
+export interface LiveVm {
+  readonly namespace: string
+  readonly name: string
+  readonly runStrategy: string
+  readonly isTerminating: boolean
+  /** KubeVirt has queued a start, or waits in a back-off before the next one. */
+  readonly isStartPending: boolean
+  /** KubeVirt's reason, if it reports an error that does not end by itself. */
+  readonly error: string | undefined
+}
+
+export interface LiveInstance {
+  readonly namespace: string
+  readonly name: string
+  readonly uid: string
+  readonly phase: string
+  readonly node: string
+  /** When it entered the phase Running, and when it became ready. Empty if it has not, or if KubeVirt does not report the time. */
+  readonly runningAt: string
+  readonly readyAt: string
+  readonly isReady: boolean
+  /** The next three fields are KubeVirt's or the scheduler's own messages. */
+  readonly ioError: string | undefined
+  readonly unschedulable: string | undefined
+  readonly error: string | undefined
+  readonly notReadyReason: string
+}
+
+/** By `namespace/name`. */
+export interface LiveVms {
+  readonly vms: ReadonlyMap<string, LiveVm>
+  readonly instances: ReadonlyMap<string, LiveInstance>
+}
+
+const MAX_MESSAGE_LENGTH = 300
+const ERROR_STATUSES = new Set(['CrashLoopBackOff', 'ErrImagePull', 'ImagePullBackOff', 'ErrorPvcNotFound', 'DataVolumeError'])
+
+const conditionOf = (object: unknown, type: string, status: string): unknown =>
+  listAt(object, 'status', 'conditions').find((one) => textAt(one, 'type') === type && textAt(one, 'status') === status)
+
+const messageOf = (condition: unknown): string | undefined =>
+  condition === undefined
+    ? undefined
+    : ([textAt(condition, 'reason'), textAt(condition, 'message')].filter((part) => part !== '').join(': ') || textAt(condition, 'type'))
+        .replaceAll(/\p{Cc}/gu, ' ')
+        .slice(0, MAX_MESSAGE_LENGTH)
+
+const nameOf = (object: unknown) => ({ namespace: textAt(object, 'metadata', 'namespace'), name: textAt(object, 'metadata', 'name') })
+
+export function liveVm(object: unknown): LiveVm {
+  const status = textAt(object, 'status', 'printableStatus')
+  const failure = conditionOf(object, 'ManualRecoveryRequired', 'True') ?? conditionOf(object, 'Failure', 'True')
+  return {
+    ...nameOf(object),
+    runStrategy: textAt(object, 'spec', 'runStrategy') || (at(object, 'spec', 'running') === true ? 'Always' : 'Halted'),
+    isTerminating: textAt(object, 'metadata', 'deletionTimestamp') !== '',
+    isStartPending:
+      listAt(object, 'status', 'stateChangeRequests').some((request) => textAt(request, 'action') === 'Start') ||
+      textAt(object, 'status', 'startFailure', 'retryAfterTimestamp') !== '',
+    error: messageOf(failure) ?? (ERROR_STATUSES.has(status) ? status : undefined),
+  }
+}
+
+export function liveInstance(object: unknown): LiveInstance {
+  const ready = conditionOf(object, 'Ready', 'True')
+  const paused = conditionOf(object, 'Paused', 'True')
+  const unscheduled = conditionOf(object, 'PodScheduled', 'False')
+  const running = listAt(object, 'status', 'phaseTransitionTimestamps').find((one) => textAt(one, 'phase') === 'Running')
+  return {
+    ...nameOf(object),
+    uid: textAt(object, 'metadata', 'uid'),
+    phase: textAt(object, 'status', 'phase'),
+    node: textAt(object, 'status', 'nodeName'),
+    runningAt: textAt(running, 'phaseTransitionTimestamp'),
+    readyAt: textAt(ready, 'lastTransitionTime'),
+    isReady: ready !== undefined,
+    ioError: textAt(paused, 'reason') === 'PausedIOError' ? messageOf(paused) : undefined,
+    unschedulable: textAt(unscheduled, 'reason') === 'Unschedulable' ? messageOf(unscheduled) : undefined,
+    error: messageOf(conditionOf(object, 'Synchronized', 'False')),
+    notReadyReason: messageOf(conditionOf(object, 'Ready', 'False')) ?? '',
+  }
+}

@@ -1,0 +1,297 @@
+/** Classifies the pods of fenced nodes, which decides their order and the proof that they need (docs/protocol/execution.md). Pure. */
+import {
+  mayServeStorage,
+  type PersistentVolumeView,
+  type PodView,
+  type VirtualMachineInstanceView,
+  type VirtualMachineView,
+} from '../../../lib/kubernetes/resources.ts'
+import { volumeFormOf } from '../../../lib/kubernetes/volumes.ts'
+import { fullName, OPT_OUT_ANNOTATION, PRIORITY_ANNOTATION } from '../fence/names.ts'
+import type { VolumeName } from '../fence/proofs.ts'
+import { toleratesEverything, toleratesFence } from '../fence/taints.ts'
+import type { FailoverConfig, PodSelector } from './config.ts'
+import { type Snapshot, volumesByClaim } from './snapshot.ts'
+
+/** Pods are deleted in this order. `hotplug` pods come last, because garbage collection usually removes them. */
+export type PodClass = 'control' | 'launcher' | 'migration-target' | 'stateful' | 'job' | 'other' | 'hotplug'
+
+/** The least that must be proved before the pod may be cleared. */
+export type ProofNeeded =
+  /** A second copy does no harm. */
+  | { readonly kind: 'none' }
+  /** At most one may run, or it can write storage that DRBD does not freeze. */
+  | { readonly kind: 'node'; readonly why: string; readonly scope?: 'kernel' }
+  /** All of its shared storage can block the node, which is proof enough. */
+  | { readonly kind: 'storage'; readonly resources: readonly string[]; readonly drivers: readonly string[] }
+
+export interface ClassifiedPod {
+  readonly pod: PodView
+  readonly podClass: PodClass
+  /** Why it is left alone, if it is. */
+  readonly skipped: string | undefined
+  /** It is opted out, or is skipped for its tolerations and must not run twice. It is also protected from eviction. */
+  readonly isToStay: boolean
+  readonly proofNeeded: ProofNeeded
+  /** See finished.ts. */
+  readonly isFinished: boolean
+  /** The shared volumes that it can write. */
+  readonly volumes: readonly SharedPath[]
+  /** Writable claims without a known volume, whose data cannot be checked. */
+  readonly unknownClaims: readonly string[]
+  /** The instance it belongs to, for launchers, targets and hot-plug pods. */
+  readonly vmi: VirtualMachineInstanceView | undefined
+  readonly vm: VirtualMachineView | undefined
+  readonly priority: number
+  /** Place among the control pods; 0 for all others. */
+  readonly controlRank: number
+}
+
+/** A large room has thousands of pods without volumes. Their class depends only on the pod and the configuration, so it is cached. */
+const plain = new WeakMap<PodView, { readonly config: FailoverConfig; readonly classified: ClassifiedPod }>()
+const mayBePlain = ({ volumes, owner }: PodView): boolean =>
+  volumes.length === 0 && owner?.kind !== 'VirtualMachineInstance' && owner?.kind !== 'Pod'
+
+export function classifyPods(
+  snapshot: Pick<Snapshot, 'pods' | 'vms' | 'vmis' | 'volumes'>,
+  config: FailoverConfig,
+): readonly ClassifiedPod[] {
+  const vmiByUid = new Map([...snapshot.vmis.values()].map((vmi) => [vmi.uid, vmi]))
+  const byClaim = volumesByClaim(snapshot)
+  const podByUid = new Map(snapshot.pods.map((pod) => [pod.uid, pod]))
+  const finished = finishedPods(snapshot.pods, vmiByUid)
+  // Deleting a launcher also deletes its hot-plug pods, including those of volumes that were just unplugged.
+  const attached = Map.groupBy(
+    snapshot.pods.filter((pod) => pod.owner?.kind === 'Pod' && !finished.has(pod)),
+    (pod) => pod.owner?.uid ?? '',
+  )
+  const classify = (pod: PodView): ClassifiedPod => {
+    const owningPod = pod.owner?.kind === 'Pod' ? podByUid.get(pod.owner.uid) : pod
+    const vmi = owningPod?.owner?.kind === 'VirtualMachineInstance' ? vmiByUid.get(owningPod.owner.uid) : undefined
+    const vm = vmi === undefined ? undefined : snapshot.vms.get(fullName(vmi))
+    const optedOut = [pod, vmi, vm].some((object) => isTrue(object?.annotations[OPT_OUT_ANNOTATION]))
+    const isFinished = finished.has(pod)
+    const ownClass = classOf(pod, vmi, config)
+    // A finished launcher is left over from a migration, and does not stand for its VM.
+    const podClass = isFinished && ownClass === 'launcher' ? 'migration-target' : ownClass
+    const volumes = [pod, ...(attached.get(pod.uid) ?? [])].flatMap((one) => one.volumes)
+    // Hot-plugged disks are claims of the instance, not of its launcher.
+    const claims = podClass === 'hotplug' ? [] : (vmi?.claims ?? [])
+    const storage = isFinished ? NO_STORAGE : sharedStorage({ namespace: pod.namespace, volumes, claims, byClaim }, config)
+    const needed: ProofNeeded = isFinished ? { kind: 'none' } : proofNeeded(pod, podClass, storage)
+    const skipped = skipReason(pod, optedOut)
+    return {
+      pod,
+      podClass,
+      skipped,
+      isToStay: optedOut || isOfLonghorn(pod) || (needed.kind !== 'none' && skipped !== undefined && staysByTolerations(pod) === skipped),
+      proofNeeded: needed,
+      isFinished,
+      volumes: storage.volumes,
+      unknownClaims: storage.unknown,
+      vmi,
+      vm,
+      priority: priorityOf(pod, vmi, vm),
+      controlRank: Math.max(
+        0,
+        config.controlPods.findIndex((selector) => matches(pod, selector)),
+      ),
+    }
+  }
+  return snapshot.pods.map((pod) => {
+    if (!mayBePlain(pod) || attached.has(pod.uid)) return classify(pod)
+    const known = plain.get(pod)
+    if (known?.config === config) return known.classified
+    const classified = classify(pod)
+    plain.set(pod, { config, classified })
+    return classified
+  })
+}
+
+const isTrue = (value: string | undefined): boolean => value !== undefined && value !== 'false'
+
+/** Longhorn treats the deletion of these pods as the loss of the data that they serve. */
+const LONGHORN_MANAGERS: ReadonlySet<string> = new Set(['instance-manager', 'backing-image-manager'])
+
+const isOfLonghorn = ({ labels }: PodView): boolean => LONGHORN_MANAGERS.has(labels['longhorn.io/component'] ?? '')
+
+/** Why a pod is never deleted. */
+export function skipReason(pod: PodView, isOptedOut: boolean): string | undefined {
+  if (pod.annotations['kubernetes.io/config.mirror'] !== undefined)
+    return 'a static pod: deleting its mirror pod has no effect, because the kubelet recreates it'
+  if (pod.owner?.kind === 'DaemonSet') return 'a DaemonSet pod: it belongs to its node'
+  if (pod.isNodeJob) return 'a Job that is pinned to its node: it cannot run elsewhere'
+  if (isOfLonghorn(pod)) return 'a pod of Longhorn that belongs to its node'
+  return staysByTolerations(pod) ?? (isOptedOut ? `opted out (${OPT_OUT_ANNOTATION})` : undefined)
+}
+
+function staysByTolerations({ owner, tolerations }: PodView): string | undefined {
+  // Launchers are never skipped, because nothing else restarts their VM. Their dependent pods go with them.
+  if (owner?.kind === 'VirtualMachineInstance' || owner?.kind === 'Pod') return undefined
+  if (toleratesEverything(tolerations)) return 'it tolerates every taint: it is meant to stay on its node'
+  // Its replacement could land on a dead node repeatedly. Pods that may run twice are left to Kubernetes' eviction.
+  if (toleratesFence(tolerations)) return 'it tolerates the taints of a fenced node: its replacement could be placed there again'
+  return undefined
+}
+
+function classOf(pod: PodView, vmi: VirtualMachineInstanceView | undefined, config: FailoverConfig): PodClass {
+  // KubeVirt copies the template's labels to the launcher, so labels must not change its class.
+  if (pod.owner?.kind === 'VirtualMachineInstance')
+    // The label of a migration stays on the pod after its end, so the instance's node decides.
+    return vmi !== undefined && vmi.nodeName !== '' && vmi.nodeName !== pod.nodeName ? 'migration-target' : 'launcher'
+  if (pod.owner?.kind === 'Pod') return 'hotplug'
+  if (config.controlPods.some((selector) => matches(pod, selector))) return 'control'
+  switch (pod.owner?.kind) {
+    case 'StatefulSet':
+      return 'stateful'
+    case 'Job':
+      return 'job'
+    case undefined:
+    default:
+      if (pod.labels['kubevirt.io'] === 'hotplug-disk') return 'hotplug'
+      return pod.volumes.some((volume) => !volume.isReadOnly && !(volume.kind === 'inline' && config.localDrivers.includes(volume.driver)))
+        ? 'stateful'
+        : 'other'
+  }
+}
+
+function matches(pod: PodView, selector: PodSelector): boolean {
+  if (selector.namespace !== undefined && selector.namespace !== pod.namespace) return false
+  return Object.entries(selector.labels).every(([label, value]) =>
+    value === '' ? pod.labels[label] !== undefined : pod.labels[label] === value,
+  )
+}
+
+interface SharedStorage {
+  readonly volumes: readonly SharedPath[]
+  /** A claim whose volume could not be found: it might be anything. */
+  readonly unknown: readonly string[]
+}
+
+const NO_STORAGE: SharedStorage = { volumes: [], unknown: [] }
+
+interface StorageOfPod {
+  readonly namespace: string
+  readonly volumes: PodView['volumes']
+  /** Further claims that it can write. */
+  readonly claims: readonly string[]
+  readonly byClaim: ReadonlyMap<string, readonly PersistentVolumeView[]>
+}
+
+/** Containment counts the same volumes as shared, by the kubelet's files (src/domain/containment/workloads.ts). */
+function sharedStorage({ namespace, volumes, claims, byClaim }: StorageOfPod, drivers: Drivers): SharedStorage {
+  const paths = new Map<string, SharedPath>()
+  const unknown = new Set<string>()
+  const add = (path: WritePath): void => {
+    if (isShared(path)) paths.set(`${path.kind} ${path.name.driver} ${path.name.handle}`, path)
+  }
+  const addClaim = (claim: string): void => {
+    const found = byClaim.get(`${namespace}/${claim}`)
+    if (found === undefined) unknown.add(claim)
+    for (const volume of found ?? []) add(writePathOf(volume, drivers))
+  }
+  for (const volume of volumes) {
+    if (volume.isReadOnly) continue
+    if (volume.kind === 'claim') addClaim(volume.claim)
+    else add(writePathOf({ driver: volume.driver }, drivers))
+  }
+  for (const claim of claims) addClaim(claim)
+  return { volumes: [...paths.values()], unknown: [...unknown] }
+}
+
+/** A pod without shared storage needs no proof, unless it is a VM or a StatefulSet pod. Unknown storage needs the strongest proof. */
+function proofNeeded(pod: PodView, podClass: PodClass, { volumes, unknown }: SharedStorage): ProofNeeded {
+  if (unknown.length > 0) return { kind: 'node', scope: 'kernel', why: `no volume is known for claim ${unknown.join(', ')}` }
+  const other = volumes.find((path) => path.kind === 'kernel')
+  if (other !== undefined) return { kind: 'node', scope: 'kernel', why: other.why }
+  if (mayServeStorage(pod))
+    return { kind: 'node', scope: 'kernel', why: 'it is privileged and has the devices of its node: it may serve storage to others' }
+  if (volumes.length > 0) {
+    const resources = volumes.flatMap(({ kind, name }) => (kind === 'drbd' ? [name.handle] : []))
+    const drivers = new Set(volumes.flatMap(({ kind, name }) => (kind === 'closable' ? [name.driver] : [])))
+    return { kind: 'storage', resources: resources.sort(), drivers: [...drivers].sort() }
+  }
+  if (podClass === 'launcher' || podClass === 'migration-target')
+    return { kind: 'node', why: 'a VM runs at most once, and this one has no storage that could be frozen' }
+  if (pod.owner?.kind === 'StatefulSet') return { kind: 'node', why: 'a StatefulSet allows at most one pod with each name' }
+  return { kind: 'none' }
+}
+
+/** Higher is earlier: the annotation on VM, instance or pod, else the pod's PriorityClass value. */
+function priorityOf(pod: PodView, vmi: VirtualMachineInstanceView | undefined, vm: VirtualMachineView | undefined): number {
+  for (const object of [vm, vmi, pod]) {
+    const text = object?.annotations[PRIORITY_ANNOTATION]
+    const value = text === undefined || text.trim() === '' ? Number.NaN : Number(text)
+    if (Number.isFinite(value)) return value
+  }
+  return pod.priority
+}
+
+// Finds the pods that have ended for good. They write nothing, and nothing starts when they are deleted, so they need neither a proof nor
+// the data gate. A volume that they left attached still needs its own proof (out-of-service.ts). Pure.
+
+/** During a graceful delete, the kubelet reports the final phase before it has unmounted the pod's volumes. */
+const hasEnded = ({ phase, deletionGracePeriodSeconds = 0 }: PodView): boolean =>
+  (phase === 'Succeeded' || phase === 'Failed') && deletionGracePeriodSeconds === 0
+
+/** The source of a migration ends as Succeeded, and a launcher that the fence has killed ends as Failed. */
+const isNewerLauncher = (other: PodView, pod: PodView): boolean =>
+  other.nodeName === pod.nodeName && (!hasEnded(other) || (other.phase === 'Failed' && pod.phase === 'Succeeded'))
+
+/** @param instances by uid */
+export function finishedPods(pods: readonly PodView[], instances: ReadonlyMap<string, VirtualMachineInstanceView>): ReadonlySet<PodView> {
+  const launchers = Map.groupBy(
+    pods.filter(({ owner }) => owner?.kind === 'VirtualMachineInstance'),
+    ({ owner }) => owner?.uid,
+  )
+  const isFinished = (pod: PodView): boolean => {
+    // Deleting an ended pod of a StatefulSet, or the current launcher of a VM, starts its replacement.
+    if (pod.owner?.kind !== 'VirtualMachineInstance') return pod.owner?.kind !== 'StatefulSet'
+    const instance = instances.get(pod.owner.uid)
+    if (instance === undefined) return false
+    const hasMoved = instance.nodeName !== '' && instance.nodeName !== pod.nodeName
+    return hasMoved || (launchers.get(instance.uid) ?? []).some((other) => isNewerLauncher(other, pod))
+  }
+  return new Set(pods.filter((pod) => hasEnded(pod) && isFinished(pod)))
+}
+
+// Classifies a volume by the path that its writes take. Every decision about a volume's proof starts here, because the name of a driver
+// is not enough: LINSTOR's driver serves both DRBD devices and NFS exports. Pure.
+
+/** `name` is what the data gate is asked about. For a DRBD driver, its handle is the DRBD resource. */
+export type SharedPath = { readonly name: VolumeName } & (
+  | { readonly kind: 'drbd' }
+  /** The storage can block a fenced node. */
+  | { readonly kind: 'closable' }
+  /** Only the end of the node's kernel stops its writes. */
+  | { readonly kind: 'kernel'; readonly why: string }
+)
+
+/** No other node can write a `local` volume, and no node can write a `read-only` one. */
+export type WritePath = SharedPath | { readonly kind: 'local' | 'read-only' }
+
+export type Drivers = Pick<FailoverConfig, 'drbdDrivers' | 'closedDrivers' | 'localDrivers'>
+
+/** A volume that is defined inside a pod has only a driver. */
+type Volume = Pick<PersistentVolumeView, 'driver'> & Partial<PersistentVolumeView>
+
+export const isShared = (path: WritePath): path is SharedPath => 'name' in path
+
+export function writePathOf(volume: Volume, { drbdDrivers, closedDrivers = [], localDrivers }: Drivers): WritePath {
+  const { driver, handle = '', accessModes = [], attributes = [] } = volume
+  if (accessModes.length > 0 && accessModes.every((mode) => mode === 'ReadOnlyMany')) return { kind: 'read-only' }
+  if (volume.isNodeLocal || localDrivers.includes(driver)) return { kind: 'local' }
+  if (handle === '' || !drbdDrivers.includes(driver)) {
+    const name = { driver, handle }
+    if (handle !== '' && closedDrivers.includes(driver)) return { kind: 'closable', name }
+    return { kind: 'kernel', name, why: `its storage (${driver}) is not DRBD` }
+  }
+  const form = volumeFormOf(handle, attributes)
+  const name = { driver, handle: form.resource }
+  if (form.kind === 'device') return { kind: 'drbd', name }
+  const why =
+    form.kind === 'nfs-export'
+      ? `it writes to ${form.resource} through NFS`
+      : `its volume ${form.resource} has ${form.unknown}, which this version of roomfence does not know`
+  return { kind: 'kernel', name, why }
+}

@@ -1,0 +1,31 @@
+/** Somebody deleted a Node whose proof was awaited: Kubernetes removed the pod, and KubeVirt started the machine elsewhere. */
+import { expect, test } from 'vitest'
+import { exampleInput, exampleRecord, exampleVmi } from '../../../../test/support/failover-examples.ts'
+import type { ProofAnswer } from '../fence/proofs.ts'
+import { planFailover } from './plan.ts'
+
+const never: ProofAnswer = { isProved: false, reason: 'no watchdog' }
+
+function statusAfter(node: ProofAnswer, workload: ProofAnswer = never) {
+  const input = exampleInput({ vms: ['one'], proofs: { node: () => node, workload: () => workload } })
+  const elsewhere = exampleVmi('one', { uid: 'another', nodeName: 'a1' })
+  const recorded = { ...input.snapshot.recorded, workloads: [exampleRecord('one', { state: 'waiting', proof: '' })] }
+  return planFailover({ ...input, snapshot: { ...input.snapshot, pods: [], vmis: new Map([['apps/one', elsewhere]]), recorded } }).status
+}
+
+test('a machine that others started without a proof is said to run twice, and an operator is called at once', () => {
+  const status = statusAfter(never)
+  expect(status.workloads).toMatchObject([{ state: 'moved', newNode: 'a1', reason: expect.stringContaining('may run twice') }])
+  expect(status).toMatchObject({
+    phase: 'NeedsOperator',
+    counts: { running: 1 },
+    operator: { next: 'check immediately whether b1 is off; then: roomfence confirm-dead --node b1 --by NAME' },
+  })
+})
+
+test('nobody is called where its storage is frozen, its node has stopped, or a proof comes by itself', () => {
+  const cut: ProofAnswer = { isProved: true, proof: { kind: 'storage' } }
+  for (const status of [statusAfter(never, cut), statusAfter({ isProved: true, proof: { kind: 'killed' } })])
+    expect(status).toMatchObject({ operator: { next: '' }, workloads: [{ state: 'running', newNode: 'a1' }] })
+  expect(statusAfter({ ...never, readyInMs: 9_000 })).toMatchObject({ operator: { next: '' }, workloads: [{ state: 'moved' }] })
+})

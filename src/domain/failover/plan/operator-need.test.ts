@@ -1,0 +1,61 @@
+import { expect, test } from 'vitest'
+import { exampleInput, examplePod, exampleRecord, exampleVmi } from '../../../../test/support/failover-examples.ts'
+import { emptyFenceStatus } from '../fence/fence.ts'
+import type { ProofAnswer } from '../fence/proofs.ts'
+import type { PlanInput } from './plan-input.ts'
+import { planFailover } from './plan.ts'
+
+const never: ProofAnswer = { isProved: false, reason: 'no watchdog' }
+const LATER_MS = 10_000
+
+/** The status of the plan that is made ten seconds after this one, from what this one recorded. */
+function afterTenSeconds(input: PlanInput): ReturnType<typeof planFailover>['status'] {
+  const first = planFailover(input)
+  const sinceMs = new Map([...first.subjects].map((subject) => [subject, input.nowMs]))
+  return planFailover({ ...input, nowMs: input.nowMs + LATER_MS, sinceMs, snapshot: { ...input.snapshot, recorded: first.status } }).status
+}
+
+test('a fence whose proof does not come by itself says so, with the command', () => {
+  const input = exampleInput({ vms: ['one'], proofs: { node: () => never, workload: () => never } })
+  expect(planFailover(input).status).toMatchObject({ phase: 'Acting', operator: { next: '' } })
+  const later = afterTenSeconds(input)
+  expect(later).toMatchObject({
+    phase: 'NeedsOperator',
+    operator: { next: 'check that they are off; then: roomfence confirm-dead --node b1 --by NAME' },
+  })
+  // The next executor begins to wait anew, and knows what was asked for.
+  expect(planFailover({ ...input, snapshot: { ...input.snapshot, recorded: later } }).status.operator).toEqual(later.operator)
+})
+
+test('nobody is called for a proof that comes by itself, nor where nothing waits for it', () => {
+  const soon = { ...never, readyInMs: 60_000 }
+  expect(afterTenSeconds(exampleInput({ vms: ['one'], proofs: { node: () => soon, workload: () => soon } })).operator.next).toBe('')
+  const cut: ProofAnswer = { isProved: true, proof: { kind: 'storage' } }
+  expect(afterTenSeconds(exampleInput({ vms: ['one'], proofs: { node: () => never, workload: () => cut } })).operator.next).toBe('')
+})
+
+test('a blocked workload needs an operator, and so does what others hold up', () => {
+  const dataGate: PlanInput['dataGate'] = () => ({ isOpen: false, reason: 'no survivor has an UpToDate replica of drbd-one' })
+  expect(afterTenSeconds(exampleInput({ vms: ['one'], dataGate }))).toMatchObject({
+    phase: 'NeedsOperator',
+    operator: { waitingFor: expect.stringContaining('UpToDate replica of drbd-one'), next: expect.stringContaining('bring b1 back') },
+  })
+  const kept = examplePod('kept', { isTerminating: true, deletionGracePeriodSeconds: 0, finalizers: ['example.org/keep'] })
+  expect(afterTenSeconds(exampleInput({ snapshot: { pods: [kept] } })).operator.waitingFor).toContain('example.org/keep')
+})
+
+test('a new instance that KubeVirt cannot start needs an operator', () => {
+  const vmis = new Map([['apps/one', exampleVmi('one', { uid: 'new', phase: 'Pending', nodeName: '', syncFailure: 'quota exceeded' })]])
+  const snapshot = { pods: [], vmis, recorded: { ...emptyFenceStatus, workloads: [exampleRecord('one')] } }
+  expect(afterTenSeconds(exampleInput({ vms: ['one'], snapshot })).operator.next).toContain('describe vmi one')
+})
+
+test('a control pod that tolerates the fence is named as the cause of a stall', () => {
+  const controller = examplePod('linstor-csi-controller-x', {
+    labels: { 'app.kubernetes.io/component': 'linstor-csi-controller' },
+    owner: { kind: 'ReplicaSet', name: 'linstor-csi-controller', uid: 'set' },
+    tolerations: [{ operator: 'Exists' }],
+  })
+  const { operator } = afterTenSeconds(exampleInput({ snapshot: { pods: [controller] }, frozenVolumes: () => ['something is stuck'] }))
+  expect(operator.waitingFor).toContain('apps/linstor-csi-controller-x was not moved: it tolerates every taint')
+})

@@ -1,0 +1,146 @@
+/** What a failover needs from an operator (docs/failover.md, "The phases of a Fence"). Pure. */
+import type { OperatorNeed, RecordedWorkload } from '../fence/fence.ts'
+import { compareText, fullName } from '../fence/names.ts'
+import { writePathOf } from './classify.ts'
+import type { AgeMs, PlanInput } from './plan-input.ts'
+import type { PodVerdict } from './pod-verdict.ts'
+import { volumesByClaim } from './snapshot.ts'
+
+/** Agents, replicas and controllers normally respond within this time. A longer wait without a known end needs an operator. */
+const OPERATOR_AFTER_MS = 10_000
+
+export interface Standstill {
+  readonly workloads: readonly RecordedWorkload[]
+  readonly verdicts: readonly PodVerdict[]
+  /** Nodes that say that they were un-fenced after this fence. */
+  readonly overtaken: ReadonlyMap<string, string>
+  /** Nodes whose kubelet still has a volume to release. */
+  readonly unreleased: readonly string[]
+  readonly stuck: readonly string[]
+}
+
+const NO_NEED: OperatorNeed = { waitingFor: '', next: '' }
+
+/** Returns only the most urgent need. */
+export function operatorNeed(input: PlanInput, standstill: Standstill, ageMs: AgeMs): OperatorNeed {
+  const need = firstNeed(input, standstill, (subject, afterMs = OPERATOR_AFTER_MS) => ageMs(`operator ${subject}`) >= afterMs)
+  const { operator: recorded } = input.snapshot.recorded
+  if (need || recorded.next === '') return need ?? NO_NEED
+  // An agent that takes the fence over has not observed the earlier wait.
+  const known = firstNeed(input, standstill, () => true)
+  return known?.next === recorded.next ? known : NO_NEED
+}
+
+const nodesOf = (verdicts: readonly PodVerdict[]): readonly string[] =>
+  [...new Set(verdicts.map(({ pod }) => pod.nodeName))].sort(compareText)
+
+/** After a network proof nothing is detached, so a single-node volume cannot start elsewhere. */
+const keepingVolumes = ({ snapshot, config }: PlanInput): readonly string[] =>
+  snapshot.volumeAttachments.flatMap(({ persistentVolume, nodeName }) => {
+    const volume = snapshot.volumes.get(persistentVolume)
+    return volume && writePathOf(volume, config).kind === 'closable' && !volume.accessModes.includes('ReadWriteMany') ? [nodeName] : []
+  })
+
+function isRefusedByKubeVirt(workload: RecordedWorkload, { snapshot }: PlanInput): boolean {
+  const vmi = snapshot.vmis.get(fullName(workload))
+  return workload.state === 'ordered' && vmi?.syncFailure !== undefined && vmi.uid !== workload.uid && vmi.unschedulable === undefined
+}
+
+function firstNeed(
+  input: PlanInput,
+  { workloads, verdicts, overtaken, unreleased, stuck }: Standstill,
+  isOld: (subject: string, afterMs?: number) => boolean,
+): OperatorNeed | undefined {
+  const { committed, proofs } = input
+  const needsKernelProof = (name: string): boolean =>
+    keepingVolumes(input).includes(name) ||
+    verdicts.some(
+      ({ pod, classified: { proofNeeded: needed } }) =>
+        pod.nodeName === name &&
+        (needed.kind === 'node' ? needed.scope === 'kernel' : needed.kind === 'storage' && needed.drivers.length > 0),
+    )
+  const hasDate = (name: string): boolean => {
+    const node = committed.nodes.find((one) => one === name)
+    const answer = node && proofs.node(node, needsKernelProof(name) ? 'kernel' : 'workloads')
+    return !answer || answer.isProved || answer.readyInMs !== undefined
+  }
+  const twice = workloads.find((one) => one.state === 'moved' && one.newNode !== '' && !hasDate(one.node) && mayRunTwice(input, one))
+  if (twice)
+    return {
+      waitingFor: `${fullName(twice)}: ${twice.reason}`,
+      next: `check immediately whether ${twice.node} is off; then: roomfence confirm-dead --node ${twice.node} --by NAME`,
+    }
+  const waiting = verdicts.filter(({ kind }) => kind === 'waiting')
+  const unproved = [...new Set([...nodesOf(waiting), ...keepingVolumes(input)])]
+    .sort(compareText)
+    .filter((name) => !overtaken.has(name) && !hasDate(name) && isOld(name))
+  if (unproved.length > 0)
+    return {
+      waitingFor: `nothing proves that ${unproved.join(', ')} stopped, and no proof will arrive automatically`,
+      next: `check that they are off; then: roomfence confirm-dead --node ${unproved.join(',')} --by NAME`,
+    }
+  const blocked = verdicts.filter(({ kind, pod }) => kind === 'blocked' && isOld(pod.uid))
+  const [first] = blocked
+  if (first)
+    return {
+      waitingFor: `${blocked.length} pods are blocked; ${fullName(first.pod)}: ${first.reason}`,
+      next: `bring ${nodesOf(blocked).join(', ')} back; if that is not possible, see docs/runbook.md, "A workload is blocked"`,
+    }
+  const mounting = unreleased.filter((name) => isOld(`unmount ${name}`, input.config.volumeAttachmentDeadlineMs)).sort(compareText)
+  if (mounting.length > 0)
+    return {
+      waitingFor: `shared volumes may be mounted on ${mounting.join(', ')}, and the kubelet has not released them`,
+      next: `repair the kubelet; if you cannot, switch the node off and then run: roomfence confirm-dead --node ${mounting.join(',')} --by NAME`,
+    }
+  const left = nodesOf(waiting).filter((name) => overtaken.has(name))
+  if (left.length > 0 && isOld('overtaken'))
+    return {
+      waitingFor: `${left.join(', ')}: ${overtaken.get(left[0] ?? '') ?? ''}`,
+      next: `if they were not un-fenced: kubectl annotate node ${left.join(' ')} roomfence.io/unfenced-epoch-`,
+    }
+  const refused = workloads.find((workload) => isRefusedByKubeVirt(workload, input))
+  if (refused && isOld('start'))
+    return {
+      waitingFor: `${fullName(refused)}: ${refused.reason}`,
+      next: `remove the cause; see kubectl -n ${refused.namespace} describe vmi ${refused.name}`,
+    }
+  const [reason] = stuck
+  return reason !== undefined && isOld('stuck') ? needOfStuck(reason, committed.id, verdicts) : undefined
+}
+
+/** A controller that stays in the lost room is the likely cause of whatever is stuck. */
+function needOfStuck(reason: string, fence: string, verdicts: readonly PodVerdict[]): OperatorNeed {
+  const controller = verdicts.find(
+    ({ kind, pod, classified }) => kind === 'skipped' && classified.podClass === 'control' && pod.owner?.kind === 'ReplicaSet',
+  )
+  if (!controller) return { waitingFor: reason, next: `see status.stuck: kubectl get fence ${fence} -o yaml` }
+  const { pod } = controller
+  return {
+    waitingFor: `${reason}; the control pod ${fullName(pod)} was not moved: ${controller.reason}`,
+    next: `remove that toleration or opt-out from its Deployment, and then: kubectl -n ${pod.namespace} delete pod ${pod.name} --force`,
+  }
+}
+
+// Virtual machines that others started elsewhere before anything proved that their node has stopped: they may run twice. Pure.
+
+type RunTwiceInput = Pick<PlanInput, 'committed' | 'snapshot' | 'proofs' | 'config'>
+
+/** Someone force-deleted its pod or Node. The danger ends when a proof holds. */
+export function mayRunTwice({ committed, snapshot, proofs, config }: RunTwiceInput, workload: RecordedWorkload): boolean {
+  const node = committed.nodes.find((one) => one === workload.node)
+  if (node === undefined || workload.proof !== '' || proofs.node(node).isProved) return false
+  const claims = snapshot.vmis.get(fullName(workload))?.claims ?? []
+  const byClaim = volumesByClaim(snapshot)
+  const ofClaims = claims.map((claim) => byClaim.get(`${workload.namespace}/${claim}`) ?? [])
+  const paths = ofClaims.flat().map((volume) => writePathOf(volume, config))
+  const handles = paths.flatMap((path) => (path.kind === 'drbd' ? [path.name.handle] : []))
+  const isDrbd = ofClaims.every(({ length }) => length > 0) && handles.length === paths.length
+  return !isDrbd || handles.length === 0 || !proofs.workload(node, handles).isProved
+}
+
+export const runsTwice = (workload: RecordedWorkload, newNode: string): RecordedWorkload => ({
+  ...workload,
+  state: 'moved',
+  newNode,
+  reason: `another controller started it on ${newNode} before there was a proof that ${workload.node} has stopped: it may run twice`,
+})

@@ -1,0 +1,26 @@
+/** The input of a plan. */
+import type { CommittedFence } from '../fence/fence.ts'
+import type { DataGate, FrozenVolumes, Proofs } from '../fence/proofs.ts'
+import type { FailoverConfig } from './config.ts'
+import type { Snapshot } from './snapshot.ts'
+
+export interface PlanInput {
+  readonly committed: CommittedFence
+  readonly snapshot: Snapshot
+  readonly proofs: Proofs
+  readonly dataGate: DataGate
+  readonly frozenVolumes: FrozenVolumes
+  readonly config: FailoverConfig
+  readonly nowMs: number
+  /** Since when this agent has seen each subject wait (`Plan.subjects` of the plans before). */
+  readonly sinceMs: ReadonlyMap<string, number>
+  /** Wall-clock time, for the record only. */
+  readonly isoTime: string
+  /** Steps that the API server refused when they were last tried, by key, and why. */
+  readonly refused?: ReadonlyMap<string, string>
+  /** The Leases and volumes that this agent has released, by key. */
+  readonly released?: ReadonlySet<string>
+}
+
+/** How long this agent has seen a subject wait. The first call starts the count. */
+export type AgeMs = (subject: string) => number

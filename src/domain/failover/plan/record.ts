@@ -1,0 +1,193 @@
+/** Records each workload before its pod is deleted, because the cluster then forgets that it ran. Pure. */
+import type { PodView, VirtualMachineInstanceView } from '../../../lib/kubernetes/resources.ts'
+import { type CommittedFence, isSettled, type RecordedWorkload, type WorkloadState } from '../fence/fence.ts'
+import { fullName, remediationTaints } from '../fence/names.ts'
+import { evictingTaints, taintText } from '../fence/taints.ts'
+import type { ClassifiedPod } from './classify.ts'
+import type { PodVerdict } from './pod-verdict.ts'
+import type { Snapshot } from './snapshot.ts'
+import { isFinal, NODE_SHUTDOWN_PHASE, STOPPING_PHASE } from './vm.ts'
+
+interface RecordInput {
+  readonly snapshot: Snapshot
+  readonly committed: CommittedFence
+  readonly isoTime: string
+}
+
+/**
+ * Updates the recorded workloads and adds new ones. Facts from before the fence (uid, runStrategy, phase, node) are never overwritten.
+ * `clearedNow` has the uids of the VM pods that this plan deletes.
+ */
+export function recordWorkloads(
+  { snapshot, committed, isoTime }: RecordInput,
+  pods: readonly ClassifiedPod[],
+  verdicts: readonly PodVerdict[],
+  clearedNow: ReadonlySet<string>,
+): readonly RecordedWorkload[] {
+  const known = new Map(snapshot.recorded.workloads.map((workload) => [workload.uid, workload]))
+  const firstSeen = [
+    ...pods.filter(isWorthRecording).map((pod) => firstRecord(pod, isoTime)),
+    ...podlessVmis(snapshot, committed, pods, isoTime),
+  ]
+  for (const workload of firstSeen) if (!known.has(workload.uid)) known.set(workload.uid, workload)
+  const ofKnown = verdicts.filter(({ classified }) => known.has(workloadUid(classified)))
+  const verdictsByUid = Map.groupBy(ofKnown, ({ classified }) => workloadUid(classified))
+  const waitOf = waitsInSets(verdicts)
+  return [...known.values()].map((workload) => {
+    const ofIt = verdictsByUid.get(workload.uid) ?? []
+    const found = ofIt.length === 0 ? withoutPods(workload, snapshot) : bringUpToDate(workload, ofIt, clearedNow)
+    const reason = found.kind === 'Pod' && found.state === 'cleared' ? (waitOf(found) ?? '') : found.reason
+    const next = reason === found.reason ? found : { ...found, reason }
+    return next.state === workload.state && next.proof === workload.proof ? next : { ...next, at: isoTime }
+  })
+}
+
+const workloadUid = ({ vmi, pod, podClass }: ClassifiedPod): string => (vmi !== undefined && podClass === 'launcher' ? vmi.uid : pod.uid)
+
+const isWorthRecording = ({ podClass, proofNeeded, isToStay, skipped, vmi }: ClassifiedPod): boolean =>
+  (podClass === 'launcher' && vmi !== undefined) ||
+  isToStay ||
+  (skipped === undefined && proofNeeded.kind !== 'none' && podClass !== 'hotplug')
+
+function firstRecord({ pod, vmi, vm, priority, podClass }: ClassifiedPod, isoTime: string): RecordedWorkload {
+  const isVm = vmi !== undefined && podClass === 'launcher'
+  const object = isVm ? vmi : pod
+  return {
+    kind: isVm ? (vmi.owner?.kind === 'VirtualMachine' ? 'VirtualMachine' : 'VirtualMachineInstance') : 'Pod',
+    namespace: object.namespace,
+    name: object.name,
+    uid: object.uid,
+    node: pod.nodeName,
+    priority,
+    runStrategy: vm?.runStrategy ?? '',
+    phaseBefore: isVm ? phaseBeforeFence(vmi, pod) : pod.phase,
+    state: 'waiting',
+    proof: '',
+    reason: '',
+    newNode: '',
+    startAsked: false,
+    ...(isVm ? setOf(vmi) : {}),
+    at: isoTime,
+  }
+}
+
+/**
+ * A fenced node that reaches the API server may kill a VM before it is recorded, so its instance is already Failed. A guest that stopped by
+ * itself has another exit code, and one that was being stopped is terminating.
+ */
+const isKilledByFence = (vmi: VirtualMachineInstanceView, pod: PodView): boolean =>
+  vmi.phase === 'Failed' && pod.wasKilled === true && !vmi.isTerminating && !pod.isTerminating
+
+function phaseBeforeFence(vmi: VirtualMachineInstanceView, pod: PodView): string {
+  if (pod.wasShutDown && phaseOf(vmi) !== STOPPING_PHASE) return NODE_SHUTDOWN_PHASE
+  return isKilledByFence(vmi, pod) ? 'Running' : phaseOf(vmi)
+}
+
+const phaseOf = (vmi: VirtualMachineInstanceView): string => (vmi.isTerminating && !isFinal(vmi.phase) ? STOPPING_PHASE : vmi.phase)
+
+const setOf = ({ owner }: VirtualMachineInstanceView): { readonly set?: string } =>
+  owner === undefined || owner.kind === 'VirtualMachine' ? {} : { set: owner.uid }
+
+/** Instances that still count as running on a fenced node though their pod is gone: someone force-deleted it, or the API server was set back in time. */
+function podlessVmis(
+  snapshot: Snapshot,
+  committed: CommittedFence,
+  pods: readonly ClassifiedPod[],
+  isoTime: string,
+): readonly RecordedWorkload[] {
+  const withPod = new Set(pods.map((pod) => pod.vmi?.uid))
+  return [...snapshot.vmis.values()].flatMap((vmi): readonly RecordedWorkload[] => {
+    if (
+      withPod.has(vmi.uid) ||
+      vmi.phase === 'Failed' ||
+      vmi.phase === 'Succeeded' ||
+      !committed.nodes.some((node) => node === vmi.nodeName)
+    )
+      return []
+    const vm = snapshot.vms.get(fullName(vmi))
+    return [
+      {
+        kind: vmi.owner?.kind === 'VirtualMachine' ? 'VirtualMachine' : 'VirtualMachineInstance',
+        namespace: vmi.namespace,
+        name: vmi.name,
+        uid: vmi.uid,
+        node: vmi.nodeName,
+        priority: 0,
+        runStrategy: vm?.runStrategy ?? '',
+        phaseBefore: phaseOf(vmi),
+        state: 'ordered',
+        proof: '',
+        reason: 'its pod was already gone',
+        newNode: '',
+        startAsked: false,
+        ...setOf(vmi),
+        at: isoTime,
+      },
+    ]
+  })
+}
+
+const withoutStandIn = ({ replacedBy: _replacedBy, ...workload }: RecordedWorkload): RecordedWorkload => workload
+
+/** Its pods are gone. If it had to stay and another controller is acting on its node, it counts as moved. */
+function withoutPods(workload: RecordedWorkload, { nodes }: Snapshot): RecordedWorkload {
+  if (isSettled(workload.state)) return workload
+  const node = nodes.get(workload.node)
+  const taints = node?.taints ?? []
+  // Medik8s may delete pods without a NoExecute taint. On a node that is back, the power loss or our own kill ended them.
+  const [by] = [...evictingTaints(taints), ...(node?.isReady ? [] : remediationTaints(taints))]
+  if (by && (workload.state === 'held' || workload.state === 'skipped'))
+    return { ...workload, state: 'moved', reason: `another controller moved it, by the taint ${taintText(by)} on ${workload.node}` }
+  return workload.kind === 'Pod' ? { ...workload, state: 'cleared', reason: '' } : { ...workload, state: 'ordered' }
+}
+
+function bringUpToDate(recorded: RecordedWorkload, verdicts: readonly PodVerdict[], clearedNow: ReadonlySet<string>): RecordedWorkload {
+  const isBack = verdicts.some(({ kind }) => kind !== 'stuck' && kind !== 'skipped')
+  if (isSettled(recorded.state) && !isBack) return recorded
+  // Pods of a settled workload reappear after an API server rollback, and its failover starts again.
+  const workload: RecordedWorkload = isSettled(recorded.state)
+    ? { ...withoutStandIn(recorded), state: 'waiting', newNode: '', startAsked: false }
+    : recorded
+  const [first] = verdicts
+  if (first === undefined) return workload
+  const open = verdicts.find((verdict) => verdict.kind !== 'ready' && verdict.kind !== 'stuck')
+  if (open === undefined) {
+    const proof = first.proof === 'none' ? workload.proof : first.proof
+    // With the readiness gate a VM may be ready and yet wait for its wave.
+    const isOrdered =
+      workload.state === 'ordered' ||
+      workload.kind === 'Pod' ||
+      verdicts.some((verdict) => clearedNow.has(verdict.pod.uid) || verdict.kind === 'stuck')
+    return isOrdered
+      ? { ...workload, state: 'ordered', proof, reason: first.reason }
+      : { ...workload, state: 'waiting', proof, reason: 'waits for the previous wave' }
+  }
+  const state: WorkloadState = open.kind === 'blocked' ? 'held' : open.kind === 'skipped' ? 'skipped' : 'waiting'
+  return { ...workload, state, reason: open.reason, ...(open.isLeftToKubelet && open.proof !== 'none' && { proof: open.proof }) }
+}
+
+// A StatefulSet creates its pods in order by default, so a pod that must stay also holds back those with higher ordinals. Pure.
+
+type Named = { readonly namespace: string; readonly name: string }
+
+function placeOf({ namespace, name }: Named): { readonly set: string; readonly ordinal: number } {
+  const dash = name.lastIndexOf('-')
+  return { set: `${namespace}/${name.slice(0, dash)}`, ordinal: Number(name.slice(dash + 1)) }
+}
+
+/** @returns why a deleted pod may not be replaced yet, or undefined. Agents have no right to read the policy of its set. */
+export function waitsInSets(verdicts: readonly PodVerdict[]): (pod: Named) => string | undefined {
+  const staying = verdicts.flatMap(({ kind, pod }) =>
+    kind !== 'ready' && pod.owner?.kind === 'StatefulSet' ? [{ pod, ...placeOf(pod) }] : [],
+  )
+  const bySet = Map.groupBy(
+    staying.toSorted((a, b) => a.ordinal - b.ordinal),
+    ({ set }) => set,
+  )
+  return (pod) => {
+    const { set, ordinal } = placeOf(pod)
+    const [first] = bySet.get(set) ?? []
+    if (!first || !(first.ordinal < ordinal)) return undefined
+    return `its StatefulSet replaces ${fullName(first.pod)} first, unless its podManagementPolicy is Parallel`
+  }
+}

@@ -1,0 +1,124 @@
+/** Each VM's home room, and whether it can migrate there now (docs/operations.md, "Home rooms"). Pure. */
+import { listAt, numberAt, textAt, texts } from '../../lib/kubernetes/reading.ts'
+import type { Fence } from '../failover/fence/fence.ts'
+import { fullName } from '../failover/fence/names.ts'
+import type { Guest, Host, Site } from './cluster.ts'
+import { obstaclesOf } from './obstacles.ts'
+
+/** A member of the cluster, as an agent's status shows it. */
+export interface MemberStatus {
+  readonly node: string
+  readonly room: string
+  readonly standing: string
+  readonly isInMaintenance: boolean
+  readonly mayBeInQuarantine?: boolean
+}
+
+export interface AwayVm {
+  readonly namespace: string
+  readonly name: string
+  readonly runsOn: string
+  /** A room. */
+  readonly home: string
+  /** Empty if it can migrate now. */
+  readonly waitsFor: string
+}
+
+export interface Homecoming {
+  readonly roomLabel: string
+  readonly vms: readonly AwayVm[]
+}
+
+export interface HomeInput {
+  readonly site: Site
+  readonly fences: readonly Pick<Fence, 'spec' | 'status'>[]
+  readonly members: readonly MemberStatus[]
+}
+
+const roomOf = ({ hosts }: Site, node: string): string => hosts.find(({ name }) => name === node)?.room ?? ''
+
+/** The one room that the VM's preferred node affinity weighs highest, if there is one. */
+export function preferredRoom({ preferences }: Guest, { hosts, roomLabel }: Site): string | undefined {
+  const weightOf = (room: string, term: unknown): number => {
+    const rules = listAt(term, 'preference', 'matchExpressions').filter((rule) => textAt(rule, 'key') === roomLabel)
+    const admits = (rule: unknown): boolean => textAt(rule, 'operator') === (texts(listAt(rule, 'values')).includes(room) ? 'In' : 'NotIn')
+    return rules.length > 0 && rules.every(admits) ? (numberAt(term, 'weight') ?? 0) : 0
+  }
+  const [first, second] = [...new Set(hosts.map(({ room }) => room))]
+    .filter((room) => room !== '')
+    .map((room) => ({ room, weight: preferences.reduce<number>((sum, term) => sum + weightOf(room, term), 0) }))
+    .toSorted((a, b) => b.weight - a.weight)
+  return first && first.weight > (second?.weight ?? 0) ? first.room : undefined
+}
+
+/** The room from which the newest fence moved each VM. */
+function fencedFrom({ site, fences }: HomeInput): ReadonlyMap<string, string> {
+  const moved = fences
+    .toSorted((a, b) => a.spec.epoch - b.spec.epoch)
+    .flatMap(({ status }) => status.workloads)
+    .filter(({ kind, state }) => kind !== 'Pod' && state === 'running')
+  return new Map(moved.map((workload) => [fullName(workload), roomOf(site, workload.node)]))
+}
+
+/** A node votes only when its replicas are in sync. During its quarantine, a VM that migrated there would be paused. */
+export function whyNotBack({ node, standing, isInMaintenance, mayBeInQuarantine }: MemberStatus): string | undefined {
+  if (isInMaintenance) return `${node} is in maintenance`
+  if (standing === 'fenced') return `${node} is fenced`
+  if (standing !== 'voting') return `${node} does not vote yet, so its replicas may not be in sync`
+  return mayBeInQuarantine === true ? `${node} may still be in quarantine` : undefined
+}
+
+/** The scheduler may choose any node of the room that is not tainted, so all of those must be back. */
+function whyClosed(room: string, members: readonly MemberStatus[]): string | undefined {
+  const inRoom = members.filter((member) => member.room === room)
+  const untainted = inRoom.filter(({ standing }) => standing !== 'fenced')
+  if (inRoom.length === 0) return `there is no room ${room}`
+  return (untainted.length === 0 ? inRoom : untainted).map(whyNotBack).find((why) => why !== undefined)
+}
+
+const isBack = (host: Host, members: readonly MemberStatus[]): boolean =>
+  members.every((member) => member.node !== host.name || whyNotBack(member) === undefined)
+
+export interface ReturnPlan extends Homecoming {
+  /** Nodes that `evacuate` cordoned, and that are in service again. */
+  readonly uncordon: readonly Host[]
+  /** Members that this plan needs, and that are on their way back. */
+  readonly awaited: readonly MemberStatus[]
+  /** VMs that are at home and no longer need their annotation. */
+  readonly settled: readonly Guest[]
+}
+
+export function planHomecoming(input: HomeInput): ReturnPlan {
+  const { site, members } = input
+  const fenced = fencedFrom(input)
+  const homeOf = (guest: Guest): string => preferredRoom(guest, site) ?? (guest.notedHome || (fenced.get(fullName(guest)) ?? ''))
+  const running = site.guests.filter(({ isRunning }) => isRunning)
+  const away = Map.groupBy(
+    running.filter((guest) => !['', roomOf(site, guest.node)].includes(homeOf(guest))),
+    homeOf,
+  )
+  const vms = [...away].flatMap(([home, guests]) => {
+    const targets = site.hosts.filter((host) => host.room === home && host.cordon !== 'other' && isBack(host, members))
+    const [closed, obstacles] = [whyClosed(home, members), obstaclesOf(site, guests, targets)]
+    return guests.map(({ namespace, name, node, uid }) => ({
+      namespace,
+      name,
+      runsOn: node,
+      home,
+      waitsFor: closed ?? obstacles.get(uid) ?? '',
+    }))
+  })
+  const cordoned = site.hosts.filter(({ cordon }) => cordon === 'evacuate')
+  const isNeeded = ({ node, room }: MemberStatus): boolean => away.has(room) || cordoned.some(({ name }) => name === node)
+  // Without its annotation, an old fence could name another home.
+  const isSettled = (guest: Guest): boolean =>
+    guest.notedHome !== '' &&
+    [roomOf(site, guest.node), fenced.get(fullName(guest)) ?? guest.notedHome].every((room) => room === guest.notedHome)
+  return {
+    roomLabel: site.roomLabel,
+    vms,
+    uncordon: cordoned.filter((host) => isBack(host, members)),
+    awaited: members.filter((member) => !member.isInMaintenance && whyNotBack(member) !== undefined && isNeeded(member)),
+    settled: running.filter(isSettled),
+  }
+}

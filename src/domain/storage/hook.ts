@@ -1,0 +1,182 @@
+/** Asks the site's own hook whether the data of a volume is current (docs/integrations/storage-hooks.md). Adapter shell. */
+import * as z from 'zod/mini'
+import { readSmallFile } from '../../lib/disk/files.ts'
+import { runProgram } from '../../lib/exec.ts'
+import { createConnections } from '../../lib/http/connections.ts'
+import { request } from '../../lib/http/request.ts'
+import type { KubeClient } from '../../lib/kubernetes/client.ts'
+import { mapAt, textAt } from '../../lib/kubernetes/reading.ts'
+import { paths } from '../../lib/kubernetes/resources.ts'
+import { cachedFor } from '../../lib/time/poll.ts'
+import type { VolumeName } from '../failover/fence/proofs.ts'
+import type { DataAnswer, Plugin } from '../plugin.ts'
+
+// What a storage hook is asked about a volume, and what it may answer (docs/integrations/storage-hooks.md). Pure.
+
+export const EXCHANGE = 'roomfence.io/storage-hook/v1'
+
+export const questionSchema = z.strictObject({
+  version: z.literal(EXCHANGE),
+  driver: z.string(),
+  handle: z.string(),
+  /** `spec.csi.volumeAttributes` of its PersistentVolume. */
+  attributes: z.record(z.string(), z.string()),
+  /** Nodes that were lost, and their rooms. */
+  fenced: z.array(z.string()),
+  rooms: z.array(z.string()),
+})
+export type StorageQuestion = z.output<typeof questionSchema>
+
+export const answerSchema = z.looseObject({
+  /** Whether the survivors have the latest writes. */
+  data: z.enum(['usable', 'stale', 'unknown']),
+  reason: z.string().check(z.maxLength(500)),
+})
+
+export const unknownData = (reason: string): DataAnswer => ({ data: 'unknown', reason })
+
+/** An incomplete or invalid answer gives `unknown`. */
+export function parseAnswer(text: string): DataAnswer {
+  let value: unknown
+  try {
+    value = JSON.parse(text)
+  } catch {
+    return unknownData('its answer is not valid JSON')
+  }
+  const parsed = answerSchema.safeParse(value, { error: ({ input }) => (input === undefined ? 'missing' : undefined) })
+  if (parsed.success) return { data: parsed.data.data, reason: parsed.data.reason }
+  const [issue] = parsed.error.issues
+  return unknownData(
+    `its answer does not match docs/integrations/storage-hooks.md: ${issue?.path.join('.') ?? ''}: ${issue?.message ?? ''}`,
+  )
+}
+
+export const hookPlugin: Plugin = {
+  storage: ({ configuration, client, clock }) => {
+    const { byDriver, ...limits } = configuration.storageHooks
+    const drivers = Object.keys(byDriver)
+    const ask = askHookWithin(limits)
+    return {
+      drivers,
+      forFence: ({ nodes, rooms }) => {
+        const attributesOf = createVolumeAttributes(client, drivers, () => clock.nowMs())
+        return {
+          isDataCurrent: async (handle, driver) => {
+            const attributes = await attributesOf({ driver, handle })
+            return ask(byDriver[driver] ?? '', { version: EXCHANGE, driver, handle, attributes, fenced: [...nodes], rooms: [...rooms] })
+          },
+        }
+      },
+    }
+  },
+}
+
+// Calls a storage hook: a program with the question as its argument, or a URL by POST.
+
+export interface HookLimits {
+  readonly timeoutMs: number
+  /** By default, the system's authorities are used. */
+  readonly caFile?: string | undefined
+}
+
+export type AskHook = (hook: string, question: StorageQuestion) => Promise<DataAnswer>
+
+const MAX_ANSWER_LENGTH = 64_000
+
+async function post(url: string, body: string, { timeoutMs, caFile }: HookLimits): Promise<string> {
+  const connections = createConnections({
+    server: new URL(url).origin,
+    tls: () => (caFile === undefined ? {} : { ca: readSmallFile(caFile) }),
+    isKept: false,
+  })
+  const signal = AbortSignal.timeout(timeoutMs)
+  try {
+    const headers = { 'content-type': 'application/json', accept: 'application/json' }
+    const answer = await request(connections, { url, method: 'POST', headers, body }, signal)
+    const text = await answer.text(MAX_ANSWER_LENGTH)
+    if (answer.status !== 200) throw new Error(`it answers ${answer.status}`)
+    return text
+  } finally {
+    connections.close()
+  }
+}
+
+async function run(program: string, question: string, { timeoutMs }: HookLimits): Promise<string> {
+  const { exitCode, stdout, stderr } = await runProgram(program, [question], { timeoutMs, outputLimitBytes: MAX_ANSWER_LENGTH })
+  if (exitCode !== 0) throw new Error(`it exited with code ${exitCode}: ${stderr.trim().slice(0, 200)}`)
+  return stdout
+}
+
+/** Never rejects: a failure gives `unknown`. */
+export const askHookWithin =
+  (limits: HookLimits): AskHook =>
+  async (hook, question) => {
+    const body = JSON.stringify(question)
+    try {
+      return parseAnswer(await (hook.startsWith('/') ? run(hook, body, limits) : post(hook, body, limits)))
+    } catch (error) {
+      const isLate = error instanceof Error && error.name === 'AbortError'
+      if (isLate) return unknownData(`no answer within ${limits.timeoutMs} ms`)
+      // The error contains the arguments. Remove the long question.
+      return unknownData((error instanceof Error ? error.message : String(error)).replace(` ${body}`, ''))
+    }
+  }
+
+// Reads the volume attributes for storage hooks. Concurrent questions share one list.
+
+type Attributes = Readonly<Record<string, string>>
+
+const keyOf = ({ driver, handle }: VolumeName): string => `${driver} ${handle}`
+const FRESH_MS = 5_000
+
+export function createVolumeAttributes(
+  client: KubeClient,
+  drivers: readonly string[],
+  nowMs: () => number,
+): (volume: VolumeName) => Promise<Attributes> {
+  const list = async (): Promise<ReadonlyMap<string, Attributes>> => {
+    const { items } = await client.list(paths.persistentVolumes, {
+      project: (object): readonly [string, Attributes] | undefined => {
+        const driver = textAt(object, 'spec', 'csi', 'driver')
+        if (!drivers.includes(driver)) return undefined
+        return [keyOf({ driver, handle: textAt(object, 'spec', 'csi', 'volumeHandle') }), mapAt(object, 'spec', 'csi', 'volumeAttributes')]
+      },
+    })
+    return new Map(items)
+  }
+  const listed = cachedFor(FRESH_MS, nowMs, list)
+  return async (volume) => (await listed()).get(keyOf(volume)) ?? {}
+}
+
+// The conformance test for storage hooks.
+
+export interface HookTrial {
+  readonly claim: string
+  readonly isRight: boolean
+  readonly seen: string
+}
+
+const shown = ({ data, reason }: DataAnswer): string => `${data}: ${reason}`
+
+/** Needs a volume that exists and has been used. */
+export async function tryHook(
+  hook: string,
+  volume: Pick<StorageQuestion, 'driver' | 'handle'>,
+  ask: AskHook,
+): Promise<readonly HookTrial[]> {
+  const question: StorageQuestion = { version: EXCHANGE, ...volume, attributes: {}, fenced: ['lost-1', 'lost-2'], rooms: ['lost'] }
+  const first = await ask(hook, question)
+  const again = await Promise.all([ask(hook, question), ask(hook, question)])
+  const strange = await ask(hook, { ...question, handle: 'roomfence-no-such-volume' })
+  const other = await ask(hook, { ...question, driver: 'no.such.driver' })
+  return [
+    { claim: 'it answers in time, as the schema says, and knows the volume', isRight: first.data !== 'unknown', seen: shown(first) },
+    {
+      claim: 'asked twice at once, it answers the same',
+      isRight: again.every(({ data }) => data === first.data),
+      seen: again.map(shown).join(' | '),
+    },
+    { claim: 'a volume that does not exist is not usable', isRight: strange.data !== 'usable', seen: shown(strange) },
+    { claim: "another driver's volume is not usable", isRight: other.data !== 'usable', seen: shown(other) },
+  ]
+}

@@ -1,0 +1,285 @@
+/** Un-fences nodes: reads the facts, checks them, gets the epoch chosen, and removes our own marks (docs/protocol/operator.md). */
+import { type ClusterId, type Epoch, nodeId, type NodeId } from '../../consensus/protocol/ids.ts'
+import type { YesOrNo } from '../../consensus/protocol/reasons.ts'
+import type { KubeClient } from '../../lib/kubernetes/client.ts'
+import { isKubeError, isTransient, KubeError } from '../../lib/kubernetes/errors.ts'
+import {
+  paths,
+  type VirtualMachineInstanceView,
+  virtualMachineInstanceView,
+  type VirtualMachineView,
+  virtualMachineView,
+} from '../../lib/kubernetes/resources.ts'
+import type { FailoverClock } from '../../lib/time/clock.ts'
+import { startEventWriter } from '../failover/executor/events.ts'
+import { isStartUnderWay } from '../failover/executor/execute-step.ts'
+import { refusalReason } from '../failover/executor/rbac.ts'
+import { readFence, writeFenceStatus } from '../failover/fence/fence-object.ts'
+import type { FenceStatus, RecordedUnfence, RecordedWorkload } from '../failover/fence/fence.ts'
+import { fenceId } from '../failover/fence/names.ts'
+import { isFinal, STOPPING_PHASE } from '../failover/plan/vm.ts'
+import { releaseNode, writeReply } from './annotations.ts'
+import { checkUnfence, type FailedCheck } from './checks.ts'
+import { type FactsInput, readFacts } from './facts.ts'
+import { openStorage, type StillClosed, unlessGone } from './open-storage.ts'
+
+/** A driver takes a second or so. */
+const STORAGE_RETRY_MS = 1_000
+/** A longer wait is reported. Without a running driver controller, CSI-Addons writes no status. */
+const SLOW_STORAGE_MS = 10_000
+/** The kubelet of a node that came back reports its dead pods with its first status; this is for a slow one. */
+const KILL_REPORT_TIMEOUT_MS = 30_000
+
+export interface UnfenceInput extends FactsInput {
+  /** Who requested it. */
+  readonly by: string
+  readonly isForced: boolean
+  /** An operator asked, so a rejection is written on the Node. */
+  readonly isRequested?: boolean
+  /** Gets the un-fence epoch chosen and learned. It is called after the checks and before any change to the cluster. */
+  readonly chooseEpoch: (nodes: readonly NodeId[]) => Promise<ChosenEpoch>
+  /** Whether storages are closed to fenced nodes, and so have to be opened again. */
+  readonly isClosingStorage?: boolean
+  /** Whether Kubernetes Events are written. */
+  readonly hasEvents?: boolean
+  readonly onProgress?: (event: UnfenceEvent) => void
+}
+
+export type ChosenEpoch = YesOrNo<'isChosen', { readonly epoch: Epoch; readonly clusterId: ClusterId }>
+
+export type UnfenceEvent =
+  | { readonly kind: 'rejected'; readonly checks: readonly FailedCheck[]; readonly atMs: number }
+  | { readonly kind: 'epoch-chosen'; readonly epoch: Epoch; readonly atMs: number }
+  | { readonly kind: 'node-unfenced'; readonly node: NodeId; readonly atMs: number }
+  /** Until then nothing may be scheduled there. */
+  | { readonly kind: 'storage-closed'; readonly node: string; readonly reason: string; readonly atMs: number }
+  /** A Manual VM that the fence had killed and nothing else brings back. */
+  | { readonly kind: 'vm-started'; readonly vm: string; readonly atMs: number }
+  | { readonly kind: 'api-unavailable'; readonly reason: string; readonly atMs: number }
+
+export type UnfenceResult =
+  | { readonly outcome: 'unfenced'; readonly epoch: Epoch; readonly overridden: readonly FailedCheck[] }
+  | { readonly outcome: 'rejected'; readonly checks: readonly FailedCheck[] }
+  | { readonly outcome: 'not-chosen'; readonly reason: string }
+  | { readonly outcome: 'stopped' }
+
+export function startUnfence(input: UnfenceInput): { readonly done: Promise<UnfenceResult>; stop(): void } {
+  const stopping = new AbortController()
+  return {
+    done: unfence(input, stopping.signal),
+    stop: () => {
+      stopping.abort()
+    },
+  }
+}
+
+async function unfence(input: UnfenceInput, signal: AbortSignal): Promise<UnfenceResult> {
+  const { clock, onProgress } = input
+  const facts = await readFacts(input, signal)
+  const verdict = checkUnfence(facts, input.isForced)
+  if (!verdict.isAllowed) {
+    onProgress?.({ kind: 'rejected', checks: verdict.rejectedBy, atMs: clock.nowMs() })
+    if (input.isRequested !== false) await writeRejection(input, verdict.rejectedBy, signal)
+    return { outcome: 'rejected', checks: verdict.rejectedBy }
+  }
+  if (signal.aborted) return { outcome: 'stopped' }
+  const choice = await input.chooseEpoch(input.nodes)
+  if (!choice.isChosen) return { outcome: 'not-chosen', reason: choice.reason }
+  onProgress?.({ kind: 'epoch-chosen', epoch: choice.epoch, atMs: clock.nowMs() })
+  const overridden = verdict.overridden.map((check) => ({ node: check.node, text: `${check.check}: ${check.reason}` }))
+  const isDone = await finishUnfence({ ...input, epoch: choice.epoch, clusterId: choice.clusterId, overridden, signal })
+  return isDone ? { outcome: 'unfenced', epoch: choice.epoch, overridden: verdict.overridden } : { outcome: 'stopped' }
+}
+
+/** The cleanup after the epoch is chosen, also used for leftover taints. It retries until done, and returns false if stopped. */
+export async function finishUnfence(
+  input: Pick<UnfenceInput, 'lastFence' | 'nodes' | 'by' | 'client' | 'clock' | 'onProgress' | 'isClosingStorage'> & {
+    readonly epoch: Epoch
+    readonly clusterId: ClusterId
+    readonly overridden: readonly { readonly node: NodeId; readonly text: string }[]
+    readonly signal: AbortSignal
+  },
+): Promise<boolean> {
+  const { client, clock, signal, onProgress } = input
+  let backoffMs = 250
+  const at = clock.isoTime()
+  const entries = input.nodes.map(
+    (node): RecordedUnfence => ({
+      node,
+      by: input.by,
+      at,
+      epoch: input.epoch,
+      overridden: input.overridden.filter((check) => check.node === node).map((check) => check.text),
+    }),
+  )
+  const left = new Set(input.nodes)
+  const openAll = createOpening(input, left)
+  while (!signal.aborted) {
+    try {
+      // Written first: an agent that still executes the fence then leaves these nodes alone.
+      await recordUnfence(client, fenceId(input.lastFence), entries)
+      const closed = await openAll()
+      const refused: unknown[] = []
+      for (const node of left) {
+        if (closed.has(node)) continue
+        try {
+          await releaseNode(client, node, input, `by ${input.by} at ${at}, epoch ${input.epoch}`)
+          left.delete(node)
+          onProgress?.({ kind: 'node-unfenced', node, atMs: clock.nowMs() })
+        } catch (error) {
+          // A refusal must not delay the other nodes.
+          refused.push(error)
+        }
+      }
+      if (refused.length > 0) throw refused[0]
+      if (left.size > 0) {
+        await clock.sleep(STORAGE_RETRY_MS, signal)
+        continue
+      }
+      const fence = await readFence(client, fenceId(input.lastFence))
+      const manual = unstartedManual(fence?.status.workloads ?? [], new Set<string>(input.nodes))
+      for (const vm of await startUnstartedManual(client, manual, { clock, signal, withinMs: KILL_REPORT_TIMEOUT_MS }))
+        onProgress?.({ kind: 'vm-started', vm, atMs: clock.nowMs() })
+      return true
+    } catch (error) {
+      if (!(error instanceof KubeError) || !(isTransient(error) || error.code === 'conflict' || error.code === 'forbidden')) throw error
+      onProgress?.({ kind: 'api-unavailable', reason: refusalReason(error), atMs: clock.nowMs() })
+      await clock.sleep(Math.max(error.retryAfterMs ?? 0, backoffMs), signal)
+      backoffMs = Math.min(10_000, backoffMs * 2)
+    }
+  }
+  return false
+}
+
+/** @returns a function that unblocks the remaining nodes, and reports each obstacle once. */
+function createOpening(
+  { client, clock, onProgress, lastFence, clusterId, isClosingStorage, signal }: Parameters<typeof finishUnfence>[0],
+  left: ReadonlySet<NodeId>,
+): () => Promise<ReadonlyMap<string, StillClosed>> {
+  const lastReasons = new Map<string, string>()
+  const replies = new Map<string, string>()
+  const beganAtMs = clock.nowMs()
+  return async () => {
+    if (isClosingStorage !== true) return new Map()
+    const closed = await openStorage(client, left, { epoch: lastFence, clusterId }, { signal })
+    const isSlow = clock.nowMs() - beganAtMs >= SLOW_STORAGE_MS
+    for (const [node, { reason, isStuck }] of closed) {
+      if (lastReasons.get(node) !== reason) onProgress?.({ kind: 'storage-closed', node, reason, atMs: clock.nowMs() })
+      lastReasons.set(node, reason)
+      if (!(isStuck || isSlow) || replies.get(node) === reason) continue
+      await writeReply(client, nodeId(node), `waits: ${reason}`, () => {}).catch(unlessGone)
+      replies.set(node, reason)
+    }
+    return closed
+  }
+}
+
+async function recordUnfence(client: KubeClient, name: string, entries: readonly RecordedUnfence[]): Promise<void> {
+  const fence = await readFence(client, name)
+  if (fence === undefined) return
+  const known = new Set(fence.status.unfenced.map((entry) => entry.node))
+  const unfenced = [...fence.status.unfenced, ...entries.filter((entry) => !known.has(entry.node))]
+  const gone = new Set(unfenced.map((entry) => entry.node))
+  const status: FenceStatus = {
+    ...fence.status,
+    unfenced,
+    phase: fence.spec.nodes.every((node) => gone.has(node)) ? 'Unfenced' : fence.status.phase,
+  }
+  if (unfenced.length > fence.status.unfenced.length || status.phase !== fence.status.phase) await writeFenceStatus(client, fence, status)
+}
+
+/** Writes the rejection on the Node, and an Event if it changed. */
+async function writeRejection(input: UnfenceInput, checks: readonly FailedCheck[], signal: AbortSignal): Promise<void> {
+  const { client, clock } = input
+  const events = startEventWriter({
+    client,
+    reporter: input.by,
+    isoTime: () => clock.isoTime(),
+    signal,
+    isEnabled: input.hasEvents ?? true,
+  })
+  for (const [node, failed] of Map.groupBy(checks, (check) => check.node)) {
+    const reply = failed.map(({ check, reason, nextStep }) => `rejected (${check}): ${reason}; ${nextStep}`).join(' | ')
+    try {
+      await writeReply(client, node, reply, ({ uid }) => {
+        const subject = { apiVersion: 'v1', kind: 'Node', name: node, uid }
+        events.write({ subject, type: 'Warning', reason: 'UnfenceRejected', action: 'Unfence', note: reply })
+      })
+    } catch (error) {
+      // The rejection holds even if it cannot be written.
+      if (!(error instanceof KubeError)) throw error
+    }
+  }
+  await events.settled()
+}
+
+// After an un-fence, starts Manual VMs that the fence killed and did not restart. KubeVirt restarts all other kinds (docs/protocol/operator.md).
+
+/** Skipped and settled workloads are excluded. */
+export const unstartedManual = (workloads: readonly RecordedWorkload[], nodes: ReadonlySet<string>): readonly RecordedWorkload[] =>
+  workloads.filter(
+    ({ kind, runStrategy, state, phaseBefore, startAsked, node }) =>
+      kind === 'VirtualMachine' &&
+      runStrategy === 'Manual' &&
+      nodes.has(node) &&
+      (state === 'held' || state === 'waiting' || state === 'ordered') &&
+      phaseBefore !== '' &&
+      // Exclude VMs that an operator was stopping.
+      phaseBefore !== STOPPING_PHASE &&
+      !isFinal(phaseBefore) &&
+      !startAsked,
+  )
+
+/** `later`: the kubelet has not reported yet that the instance was killed. */
+export function judgeUnstarted(
+  { uid }: RecordedWorkload,
+  vm: VirtualMachineView | undefined,
+  vmi: VirtualMachineInstanceView | undefined,
+): 'start' | 'later' | 'leave' {
+  if (vm === undefined || vm.isTerminating || vm.runStrategy !== 'Manual' || vm.stateChanges.length > 0) return 'leave'
+  if (vmi === undefined) return 'start'
+  if (vmi.uid !== uid || vmi.isTerminating || vmi.phase === 'Succeeded') return 'leave'
+  return vmi.phase === 'Failed' ? 'start' : 'later'
+}
+
+const LOOK_EVERY_MS = 1_000
+
+/** @returns the names of those that were started. Gives up after `withinMs`: what has not failed by then was never killed. */
+export async function startUnstartedManual(
+  client: KubeClient,
+  left: readonly RecordedWorkload[],
+  options: { readonly clock: FailoverClock; readonly signal: AbortSignal; readonly withinMs: number },
+): Promise<readonly string[]> {
+  const { clock, signal, withinMs } = options
+  const started: string[] = []
+  let open = left
+  for (const untilMs = clock.nowMs() + withinMs; open.length > 0 && !signal.aborted && clock.nowMs() < untilMs; ) {
+    const later: RecordedWorkload[] = []
+    for (const workload of open) {
+      const verdict = await judgeNow(client, workload, signal)
+      if (verdict === 'later') later.push(workload)
+      if (verdict !== 'start') continue
+      try {
+        await client.putSubresource(paths.startVirtualMachine(workload.namespace, workload.name), {}, { signal })
+        started.push(`${workload.namespace}/${workload.name}`)
+      } catch (error) {
+        // Started meanwhile by somebody else, or gone.
+        if (!isStartUnderWay(error) && !isKubeError(error, 'conflict', 'not-found')) throw error
+      }
+    }
+    open = later
+    if (open.length > 0) await clock.sleep(LOOK_EVERY_MS, signal)
+  }
+  return started
+}
+
+async function judgeNow(client: KubeClient, workload: RecordedWorkload, signal: AbortSignal): Promise<ReturnType<typeof judgeUnstarted>> {
+  const { namespace, name } = workload
+  const absent = (error: unknown): undefined => {
+    if (isKubeError(error, 'not-found')) return undefined
+    throw error
+  }
+  const vm = await client.get(paths.virtualMachine(namespace, name), { signal }).then(virtualMachineView, absent)
+  const vmi = await client.get(paths.virtualMachineInstance(namespace, name), { signal }).then(virtualMachineInstanceView, absent)
+  return judgeUnstarted(workload, vm, vmi)
+}

@@ -1,0 +1,197 @@
+/**
+ * State that must survive a crash, as one value in one file: written aside, fsynced, renamed, directory fsynced, and only then announced.
+ * What is found damaged or missing is an error, never an empty state: a voter that forgot its promises must not vote (docs/protocol/membership.md).
+ *
+ * In the directory: `NAME.state` (the value), `NAME.previous` (the one before, for operators: it is never loaded, as it lacks promises),
+ * `NAME.exists` (proof that there was a value), `NAME.new` (being written) and `lock`.
+ */
+import { constants } from 'node:fs'
+import { access, link, mkdir, readFile, rm } from 'node:fs/promises'
+import { join } from 'node:path'
+import { type DirectoryLock, lockDirectory } from './directory-lock.ts'
+import { type Disk, realDisk, syncPath } from './files.ts'
+import { decodeStateFile, DurableError, type DurableErrorCode, encodeStateFile, errnoOf, refusedBySystem } from './state-file.ts'
+
+/** `empty`: no value was ever saved. `damaged`: the value is unreadable, and `isReplaceable` allows overwriting it. */
+export type Loaded<T> =
+  | { readonly kind: 'empty' }
+  | { readonly kind: 'damaged'; readonly error: DurableError }
+  | { readonly kind: 'value'; readonly value: T; readonly generation: number }
+
+export interface DurableStore<T> {
+  /** What was on disk when the store was opened. */
+  readonly loaded: Loaded<T>
+  /**
+   * Resolves when this value or a later one is durable. During a write only the newest value waits, so a slow disk builds no backlog. After
+   * a DurableError, a complete value is still on disk and a retry is safe.
+   */
+  save(value: T): Promise<void>
+  /** Waits for pending saves and releases the lock. */
+  close(): Promise<void>
+}
+
+async function exists(file: string): Promise<boolean> {
+  try {
+    await access(file, constants.F_OK)
+    return true
+  } catch (cause) {
+    if (errnoOf(cause) === 'ENOENT') return false
+    throw refusedBySystem(file, 'looking for the file', cause)
+  }
+}
+
+async function writeSynced(file: string, bytes: Buffer, disk: Disk): Promise<void> {
+  const handle = await disk.open(file, 'w', 0o600)
+  try {
+    await handle.writeFile(bytes)
+    await handle.sync()
+  } finally {
+    await handle.close()
+  }
+}
+
+const BACKUP_IS_NO_WAY =
+  'do not restore a backup or NAME.previous: it lacks promises that were made since. Move the directory away and start again; this node then comes back as a new incarnation'
+
+async function loadFrom<T>(files: Files, parse: (value: unknown) => T): Promise<Loaded<T>> {
+  let bytes: Buffer
+  try {
+    bytes = await readFile(files.state)
+  } catch (cause) {
+    if (errnoOf(cause) !== 'ENOENT') throw refusedBySystem(files.state, 'reading the state', cause)
+    for (const trace of [files.exists, files.previous])
+      if (await exists(trace))
+        throw new DurableError('lost', files.state, `it is gone, but ${trace} shows that it was there`, BACKUP_IS_NO_WAY)
+    return { kind: 'empty' }
+  }
+  const record = decodeStateFile(bytes)
+  if (!record.isSound) throw new DurableError('corrupt', files.state, record.reason, BACKUP_IS_NO_WAY)
+  try {
+    return { kind: 'value', value: parse(record.value), generation: record.generation }
+  } catch (cause) {
+    const reason = cause instanceof Error ? cause.message : String(cause)
+    throw new DurableError(
+      'invalid',
+      files.state,
+      `its content is not allowed: ${reason}`,
+      'run the version of roomfence that wrote it',
+      cause,
+    )
+  }
+}
+
+interface Files {
+  readonly state: string
+  readonly previous: string
+  readonly exists: string
+  readonly aside: string
+}
+
+export interface DurableOptions<T> {
+  /** Created with owner-only access if it is missing. */
+  readonly directory: string
+  readonly name: string
+  /** Throws if the JSON is invalid. */
+  readonly parse: (value: unknown) => T
+  /** Needed for values that are not plain JSON. */
+  readonly asJson?: (value: T) => unknown
+  /** The value contains no promise, so an unreadable file is reported as `damaged` instead of an error. */
+  readonly isReplaceable?: boolean
+  /** Called when another process tries to open the store. */
+  readonly onWanted?: () => void
+  readonly disk?: Disk
+}
+
+const UNREADABLE: ReadonlySet<DurableErrorCode> = new Set(['lost', 'corrupt', 'invalid'])
+
+/** @throws DurableError */
+export async function openDurableStore<T>(options: DurableOptions<T>): Promise<DurableStore<T>> {
+  const { directory, name, parse, asJson = (value) => value, disk = realDisk } = options
+  const at = (ending: string) => join(directory, `${name}.${ending}`)
+  const files: Files = { state: at('state'), previous: at('previous'), exists: at('exists'), aside: at('new') }
+  try {
+    await mkdir(directory, { recursive: true, mode: 0o700 })
+  } catch (cause) {
+    throw refusedBySystem(directory, 'making the directory', cause)
+  }
+  const lock = await lockDirectory(directory, options.onWanted)
+  try {
+    const loaded = await loadFrom(files, parse).catch((error: unknown): Loaded<T> => {
+      if (options.isReplaceable === true && error instanceof DurableError && UNREADABLE.has(error.code)) return { kind: 'damaged', error }
+      throw error
+    })
+    return openedStore({ directory, files, loaded, lock, asJson, disk })
+  } catch (cause) {
+    await lock.release()
+    throw cause
+  }
+}
+
+interface Opened<T> {
+  readonly directory: string
+  readonly files: Files
+  readonly loaded: Loaded<T>
+  readonly lock: DirectoryLock
+  readonly asJson: (value: T) => unknown
+  readonly disk: Disk
+}
+
+function openedStore<T>({ directory, files, loaded, lock, asJson, disk }: Opened<T>): DurableStore<T> {
+  let generation = loaded.kind === 'value' ? loaded.generation : 0
+  let isMarked = false
+  let isClosed = false
+  let last: Promise<void> = Promise.resolve()
+  let waiting: { value: T; readonly saved: Promise<void> } | undefined
+
+  async function keepPrevious(): Promise<void> {
+    await rm(files.previous, { force: true })
+    try {
+      await link(files.state, files.previous)
+    } catch (cause) {
+      if (errnoOf(cause) !== 'ENOENT') throw cause
+    }
+  }
+
+  async function write(value: T): Promise<void> {
+    const bytes = encodeStateFile(generation + 1, asJson(value))
+    try {
+      await writeSynced(files.aside, bytes, disk)
+      await keepPrevious()
+      await disk.rename(files.aside, files.state)
+      generation += 1
+      if (!isMarked) {
+        // Written after the first value, so that a crash in between does not look like lost state.
+        await writeSynced(files.exists, Buffer.from('There was a state in this directory: where it is missing, it was lost.\n'), disk)
+      }
+      await syncPath(directory, disk)
+      isMarked = true
+    } catch (cause) {
+      throw refusedBySystem(files.state, 'saving the state', cause)
+    }
+  }
+
+  return {
+    loaded,
+    save(value) {
+      if (isClosed) return Promise.reject(new DurableError('io', files.state, 'the store is closed', 'save before closing it'))
+      if (waiting !== undefined) {
+        waiting.value = value
+        return waiting.saved
+      }
+      const saved = last.then(() => {
+        const newest = waiting?.value ?? value
+        waiting = undefined
+        return write(newest)
+      })
+      waiting = { value, saved }
+      last = saved.catch(() => undefined)
+      return saved
+    },
+    async close() {
+      if (isClosed) return
+      isClosed = true
+      await last
+      await lock.release()
+    },
+  }
+}

@@ -1,0 +1,289 @@
+/**
+ * The API server's address and credentials, from a kubeconfig or the service account. Loading all of `@kubernetes/client-node` costs about
+ * 90 MB, so only its parsers are used, and its `KubeConfig` only for credential plugins.
+ */
+import { existsSync, statSync } from 'node:fs'
+import { delimiter, dirname, resolve } from 'node:path'
+import { type Cluster, newClusters, newContexts, newUsers, type User } from '@kubernetes/client-node/dist/config_types.js'
+import { parse } from 'yaml'
+import { MIB, readLimited } from '../disk/files.ts'
+import type { Tls } from '../http/connections.ts'
+
+export class CredentialsError extends Error {
+  readonly code: 'unreadable' | 'invalid' | 'missing'
+  constructor(code: CredentialsError['code'], message: string, cause?: unknown) {
+    super(message, cause === undefined ? undefined : { cause })
+    this.name = 'CredentialsError'
+    this.code = code
+  }
+}
+
+export interface Credentials {
+  /** For example `https://10.0.0.1:6443`, without a slash at the end. */
+  readonly server: string
+  /** Follows the files, because authorities and certificates are rotated at run time. */
+  tls(): Tls
+  /** The value of the Authorization header now; `isRefused` after a 401, because a projected token is replaced while we run. */
+  authorization(isRefused: boolean): Promise<string | undefined>
+}
+
+const SERVICE_ACCOUNT_FOLDER = '/var/run/secrets/kubernetes.io/serviceaccount'
+
+/** The pod's own service account, as the kubelet mounts it. `folder` and `environment` can be replaced for tests. */
+export function serviceAccountCredentials(
+  folder: string = SERVICE_ACCOUNT_FOLDER,
+  environment: { readonly [name: string]: string | undefined } = process.env,
+): Credentials {
+  const host = environment['KUBERNETES_SERVICE_HOST']
+  const port = environment['KUBERNETES_SERVICE_PORT']
+  if (host === undefined || host === '' || port === undefined || port === '') {
+    throw new CredentialsError(
+      'missing',
+      'not in a pod: KUBERNETES_SERVICE_HOST and KUBERNETES_SERVICE_PORT are not set. Set cluster.kubeconfig to a kubeconfig file.',
+    )
+  }
+  return {
+    server: `https://${host.includes(':') ? `[${host}]` : host}:${port}`,
+    tls: keptUpToDate(() => ({ value: { ca: readBytes(`${folder}/ca.crt`, 'the service account') }, files: [`${folder}/ca.crt`] })),
+    authorization: tokenFile(`${folder}/token`),
+  }
+}
+
+/** Every call with these credentials fails before it is sent. */
+export const noCredentials = (why: string): Credentials => ({
+  server: 'https://localhost',
+  tls: () => ({}),
+  authorization: () => Promise.reject(new CredentialsError('missing', why)),
+})
+
+interface FromFiles<T> {
+  readonly value: T
+  readonly files: readonly string[]
+}
+
+/** Calls `read` again when its files change. If that fails, the last value is kept. */
+function keptUpToDate<T>(read: () => FromFiles<T>): () => T {
+  let kept = read()
+  let stamp = stampOf(kept.files)
+  return () => {
+    const now = stampOf(kept.files)
+    if (now === stamp) return kept.value
+    try {
+      kept = read()
+      stamp = now
+    } catch {
+      // The next connection tries again.
+    }
+    return kept.value
+  }
+}
+
+const stampOf = (files: readonly string[]): string =>
+  files
+    .map((file) => {
+      const stat = statSync(file, { throwIfNoEntry: false })
+      return stat ? `${stat.ino} ${stat.mtimeMs} ${stat.size}` : '-'
+    })
+    .join()
+
+/** The current context of a kubeconfig file or of a list as in `KUBECONFIG`, unless `context` names another. */
+export function kubeconfigCredentials(file: string, context?: string): Credentials {
+  const current = keptUpToDate(() => readKubeconfig(file, context))
+  return {
+    server: current().server,
+    tls: () => current().tls,
+    authorization: async (isRefused) => current().authorization(isRefused),
+  }
+}
+
+interface Kubeconfig extends Omit<Credentials, 'tls'> {
+  readonly tls: Tls
+}
+
+/** In a list, kubectl skips files that are missing or empty. */
+function filesIn(list: string): readonly string[] {
+  if (existsSync(list)) return [list]
+  const files = list.split(delimiter).filter((file) => existsSync(file) && statSync(file).size > 0)
+  return files.length > 0 ? files : [list]
+}
+
+function readDocument(file: string): KubeconfigDocument {
+  const text = readBytes(file, 'kubeconfig').toString('utf8')
+  try {
+    const parsed: unknown = parse(text)
+    if (typeof parsed !== 'object' || parsed === null) throw new Error('it is empty')
+    return parsed
+  } catch (error) {
+    throw new CredentialsError('invalid', `kubeconfig ${file}: not YAML: ${error instanceof Error ? error.message : String(error)}`, error)
+  }
+}
+
+function readKubeconfig(file: string, context: string | undefined): FromFiles<Kubeconfig> {
+  const files = [...filesIn(file)]
+  const document = mergeKubeconfigs(files, readDocument)
+  const wanted = context ?? document['current-context']
+  if (typeof wanted !== 'string' || wanted === '') throw new CredentialsError('invalid', `kubeconfig ${file}: current-context is not set`)
+  const named = <T>(kind: string, read: () => readonly T[], name: string, nameOf: (item: T) => string): T => {
+    let items: readonly T[]
+    try {
+      items = read()
+    } catch (error) {
+      throw new CredentialsError(
+        'invalid',
+        `kubeconfig ${file}: ${kind}s: ${error instanceof Error ? error.message : String(error)}`,
+        error,
+      )
+    }
+    const found = items.find((item) => nameOf(item) === name)
+    if (found === undefined) {
+      const known = items.map(nameOf).join(', ') || 'none'
+      throw new CredentialsError('invalid', `kubeconfig ${file}: there is no ${kind} named "${name}"; there are: ${known}`)
+    }
+    return found
+  }
+  const inUse = named(
+    'context',
+    () => newContexts(document.contexts),
+    wanted,
+    (item) => item.name,
+  )
+  const cluster = named<Cluster>(
+    'cluster',
+    () => newClusters(document.clusters),
+    inUse.cluster,
+    (item) => item.name,
+  )
+  const user = named<User>(
+    'user',
+    () => newUsers(document.users),
+    inUse.user,
+    (item) => item.name,
+  )
+  const userTokenFile = tokenFileOfUser(document.users, user.name)
+  const bytes = (base64: string | undefined, path: string | undefined, what: string): Buffer | undefined => {
+    if (base64 !== undefined && base64 !== '') return Buffer.from(base64, 'base64')
+    if (path === undefined || path === '') return undefined
+    files.push(path)
+    return readBytes(path, what)
+  }
+  const ca = bytes(cluster.caData, cluster.caFile, `cluster ${cluster.name} of kubeconfig ${file}`)
+  const cert = bytes(user.certData, user.certFile, `user ${user.name} of kubeconfig ${file}`)
+  const key = bytes(user.keyData, user.keyFile, `user ${user.name} of kubeconfig ${file}`)
+  const value = {
+    server: cluster.server.replace(/\/+$/, ''),
+    tls: {
+      isUnverified: cluster.skipTLSVerify,
+      ...(cluster.tlsServerName === undefined ? {} : { serverName: cluster.tlsServerName }),
+      ...(ca === undefined ? {} : { ca }),
+      ...(cert === undefined ? {} : { cert }),
+      ...(key === undefined ? {} : { key }),
+    },
+    authorization: userTokenFile === undefined ? authorizationOf(user, cluster) : tokenFile(userTokenFile),
+  }
+  return { value, files }
+}
+
+function authorizationOf(user: User, cluster: Cluster): Credentials['authorization'] {
+  const provider: unknown = user.authProvider
+  const providerFile = tokenFileOf(provider)
+  if (providerFile !== undefined) return tokenFile(providerFile)
+  if (user.exec !== undefined && user.exec !== null) return pluginAuthorization(user, cluster)
+  if (user.token !== undefined && user.token !== '') return async () => `Bearer ${user.token ?? ''}`
+  if (user.username !== undefined && user.username !== '') {
+    const basic = Buffer.from(`${user.username}:${user.password ?? ''}`).toString('base64')
+    return async () => `Basic ${basic}`
+  }
+  return provider === undefined || provider === null ? async () => undefined : pluginAuthorization(user, cluster)
+}
+
+/** `users[].user.tokenFile`, as kubectl knows it: client-node does not, and a token in a file is replaced while we run. */
+function tokenFileOfUser(users: unknown, name: string): string | undefined {
+  const entries = Array.isArray(users)
+    ? (users as readonly { readonly name?: unknown; readonly user?: { readonly tokenFile?: unknown } }[])
+    : []
+  const file = entries.find((entry) => entry.name === name)?.user?.tokenFile
+  return typeof file === 'string' && file !== '' ? file : undefined
+}
+
+function tokenFileOf(provider: unknown): string | undefined {
+  const config = (provider as { config?: { tokenFile?: unknown } } | undefined)?.config
+  return typeof config?.tokenFile === 'string' ? config.tokenFile : undefined
+}
+
+/** Credential plugins (exec, oidc, clouds): the only case that is worth the whole of client-node's KubeConfig. */
+function pluginAuthorization(user: User, cluster: Cluster): Credentials['authorization'] {
+  const load = async () => {
+    const { KubeConfig } = await import('@kubernetes/client-node/dist/config.js')
+    const kubeconfig = new KubeConfig()
+    kubeconfig.loadFromClusterAndUser(cluster, user)
+    return kubeconfig
+  }
+  // It caches the token, so that a login plugin does not run for every call.
+  let loaded: ReturnType<typeof load> | undefined
+  return async (isRefused) => {
+    if (isRefused || !loaded) loaded = load()
+    const kubeconfig = await loaded
+    const options: { headers?: { [name: string]: unknown } } = {}
+    await kubeconfig.applyToHTTPSOptions(options as Parameters<typeof kubeconfig.applyToHTTPSOptions>[0])
+    const header = options.headers?.['Authorization']
+    return typeof header === 'string' ? header : undefined
+  }
+}
+
+/** Reads the token again when asked to; the file's owner (kubelet) replaces it well before it ends. */
+function tokenFile(path: string): Credentials['authorization'] {
+  let token: string | undefined
+  let usesLeft = 0
+  return async (isRefused) => {
+    // Rereading every 100 uses is cheap, and finds a new token long before the old one expires.
+    if (token === undefined || isRefused || usesLeft-- <= 0) {
+      token = readBytes(path, 'the service account token').toString('utf8').trim()
+      usesLeft = 100
+    }
+    return `Bearer ${token}`
+  }
+}
+
+/** A kubeconfig with a thousand clusters and their certificates is smaller. */
+const MAX_FILE_BYTES = 16 * MIB
+
+function readBytes(path: string, what: string): Buffer {
+  try {
+    return readLimited(path, MAX_FILE_BYTES)
+  } catch (error) {
+    throw new CredentialsError(
+      'unreadable',
+      `cannot read ${path} (${what}): ${error instanceof Error ? error.message : String(error)}`,
+      error,
+    )
+  }
+}
+
+// Merges the files of `KUBECONFIG` as kubectl does: the first entry of a name wins, and a relative path starts at the file that contains it. Pure.
+
+export interface KubeconfigDocument {
+  readonly clusters?: unknown
+  readonly users?: unknown
+  readonly contexts?: unknown
+  readonly 'current-context'?: unknown
+}
+
+const PATH_FIELDS: ReadonlySet<string> = new Set(['certificate-authority', 'client-certificate', 'client-key', 'tokenFile', 'token-file'])
+
+/** A command without a slash is looked up in PATH. */
+const withAbsolutePaths = (document: KubeconfigDocument, file: string): KubeconfigDocument =>
+  JSON.parse(JSON.stringify(document), (key, value: unknown) =>
+    typeof value === 'string' && value !== '' && (PATH_FIELDS.has(key) || (key === 'command' && value.includes('/')))
+      ? resolve(dirname(file), value)
+      : value,
+  ) as KubeconfigDocument
+
+export function mergeKubeconfigs(files: readonly string[], read: (file: string) => KubeconfigDocument): KubeconfigDocument {
+  const documents = files.map((file) => withAbsolutePaths(read(file), file))
+  return {
+    clusters: documents.flatMap(({ clusters }) => clusters ?? []),
+    users: documents.flatMap(({ users }) => users ?? []),
+    contexts: documents.flatMap(({ contexts }) => contexts ?? []),
+    'current-context': documents.map((document) => document['current-context']).find(Boolean),
+  }
+}

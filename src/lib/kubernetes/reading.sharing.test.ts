@@ -1,0 +1,23 @@
+import { expect, test } from 'vitest'
+import { createSharing } from './reading.ts'
+import { podView } from './resources.ts'
+
+/** As the API server sends it: nothing of one pod is part of another. */
+const pod = (name: string, labels: object): unknown =>
+  JSON.parse(
+    JSON.stringify({
+      metadata: { name, labels, ownerReferences: [{ kind: 'ReplicaSet', name: 'web', uid: 'u', controller: true }] },
+      spec: { nodeName: 'b1', tolerations: [{ key: 'node.kubernetes.io/not-ready', operator: 'Exists' }] },
+    }),
+  )
+
+test('what pods have in common is kept once, and what they have not stays apart', () => {
+  const share = createSharing()
+  const web = { app: 'web' }
+  const [one, other, database] = [pod('web-1', web), pod('web-2', web), pod('db-1', { app: 'db' })].map((object) => podView(object, share))
+  for (const part of ['labels', 'owner', 'tolerations', 'volumes'] as const) expect(one?.[part]).toBe(other?.[part])
+  expect(database?.tolerations).toBe(one?.tolerations)
+  expect([one?.name, other?.name, database?.name]).toEqual(['web-1', 'web-2', 'db-1'])
+  expect([one?.labels, database?.labels]).toEqual([web, { app: 'db' }])
+  expect(podView(pod('web-1', web))).toEqual(one)
+})

@@ -1,0 +1,47 @@
+/** Reads API objects leniently: a missing field gives an empty string or list. Pure. */
+
+/** Loose view of JSON: every step may be missing. */
+interface Loose {
+  readonly [key: string]: Loose | undefined
+}
+
+export const at = (object: unknown, ...path: readonly string[]): unknown => {
+  let here: unknown = object
+  for (const key of path) {
+    if (typeof here !== 'object' || here === null) return undefined
+    here = (here as Loose)[key]
+  }
+  return here
+}
+export const textAt = (object: unknown, ...path: readonly string[]): string => {
+  const value = at(object, ...path)
+  return typeof value === 'string' ? value : ''
+}
+export const listAt = (object: unknown, ...path: readonly string[]): readonly unknown[] => {
+  const value = at(object, ...path)
+  return Array.isArray(value) ? value : []
+}
+export const mapAt = (object: unknown, ...path: readonly string[]): { readonly [key: string]: string } => {
+  const value = at(object, ...path)
+  return typeof value === 'object' && value !== null ? (value as { readonly [key: string]: string }) : {}
+}
+export const numberAt = (object: unknown, ...path: readonly string[]): number | undefined => {
+  const value = at(object, ...path)
+  return typeof value === 'number' ? value : undefined
+}
+export const texts = (values: readonly unknown[]): readonly string[] => values.filter((value) => typeof value === 'string')
+
+// Deduplicates equal parts of many objects. Pure.
+
+/** Returns an equal earlier part, or the part itself. */
+export type Share = <T>(part: T) => T
+
+/** Thousands of pods share the labels and tolerations of a few owners. The cache never evicts, so discard it with the objects. */
+export function createSharing(): Share {
+  const known = new Map<string, unknown>()
+  return <T>(part: T): T => {
+    const text = JSON.stringify(part) ?? ''
+    if (!known.has(text)) known.set(text, part)
+    return known.get(text) as T
+  }
+}

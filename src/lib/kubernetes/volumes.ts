@@ -1,0 +1,49 @@
+/** What PersistentVolumes and Nodes report about volumes. Pure. */
+import { listAt, texts } from './reading.ts'
+import { type NodeView, nodeView, type PersistentVolumeView } from './resources.ts'
+
+// What a PersistentVolume of linstor-csi says about its DRBD resource, and about the way its pods write to it. Pure.
+
+export type VolumeForm =
+  /** Pods write to a DRBD device on their own node. */
+  | { readonly kind: 'device'; readonly resource: string }
+  /** Pods write through NFS to a server that may run on any node. Only the server uses DRBD. */
+  | { readonly kind: 'nfs-export'; readonly resource: string }
+  /** `unknown` is the handle or attribute that this version does not know. */
+  | { readonly kind: 'unknown'; readonly resource: string; readonly unknown: string }
+
+const PREFIX = 'linstor.csi.linbit.com/'
+const NFS_EXPORT = `${PREFIX}nfs-export`
+
+/** The attributes that linstor-csi writes, up to version 1.12, for a volume that is mounted from its device. */
+const DEVICE_ATTRIBUTES: ReadonlySet<string> = new Set(
+  ['uses-volume-context', 'mount-options', 'mkfs-options', 'post-mount-xfs-opts', 'remote-access-policy'].map((name) => PREFIX + name),
+)
+
+/** The volumes of a consistency group share one resource. All but the first have the handle `RESOURCE/NUMBER`. */
+const HANDLE = /^[\w.-]+(?:\/\d+)?$/
+
+/** The name of the PersistentVolume says nothing about the resource. */
+export const resourceOfHandle = (handle: string): string => handle.replace(/\/.*/s, '')
+
+/** @param attributes the keys of `spec.csi.volumeAttributes` */
+export function volumeFormOf(handle: string, attributes: readonly string[]): VolumeForm {
+  const resource = resourceOfHandle(handle)
+  if (!HANDLE.test(handle)) return { kind: 'unknown', resource, unknown: `the handle "${handle}"` }
+  if (attributes.includes(NFS_EXPORT)) return { kind: 'nfs-export', resource }
+  // Without this marker, the driver ignores the other attributes. Its first versions copied them from the StorageClass.
+  const used = attributes.includes(`${PREFIX}uses-volume-context`) ? attributes : []
+  const other = used.find((name) => name.startsWith(PREFIX) && !DEVICE_ATTRIBUTES.has(name))
+  return other === undefined ? { kind: 'device', resource } : { kind: 'unknown', resource, unknown: `the attribute ${other}` }
+}
+
+// A Node's `status.volumesInUse`. Kubernetes does not detach a listed volume unless the node is out of service. Pure.
+
+export const nodeWithVolumes = (object: unknown): NodeView => ({
+  ...nodeView(object),
+  volumesInUse: texts(listAt(object, 'status', 'volumesInUse')),
+})
+
+/** How the list names a CSI volume. */
+export const inUseName = ({ driver, handle }: Pick<PersistentVolumeView, 'driver' | 'handle'>): string =>
+  `kubernetes.io/csi/${driver}^${handle}`

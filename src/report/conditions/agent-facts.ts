@@ -1,0 +1,110 @@
+/** Everything that conditions are evaluated against. Pure. */
+import type { Member } from '../../consensus/protocol/membership.ts'
+import type { State } from '../../consensus/protocol/state.ts'
+import type { ApiReachability } from '../../consensus/wire/api-probe.ts'
+import type { ClockRate } from '../../consensus/wire/probe.ts'
+import type { StorageStatus } from '../../domain/drbd/runtime/storage-status.ts'
+import type { OperatorNeed, RecordedReturn } from '../../domain/failover/fence/fence.ts'
+import type { Losses } from '../../domain/failover/outcome/losses.ts'
+import type { Protection } from '../../domain/failover/outcome/protection.ts'
+import type { CheckFinding } from './check-line.ts'
+import type { LossFacts } from './room-loss.ts'
+
+export interface AgentFacts extends LossFacts {
+  readonly state: State
+  readonly nowMs: number
+  readonly configured: {
+    /** Why the configuration file was rejected, if the agent runs on its last valid one. */
+    readonly error: string | undefined
+    readonly warnings: readonly string[]
+    readonly apiServerRooms: readonly string[]
+    readonly hasWitness: boolean
+    /** The timeout that the watchdog would have if it were opened now. */
+    readonly watchdogMs: () => number | undefined
+    readonly kubeletStatusMs?: () => number | undefined
+  }
+  /** Whether the host runs this agent, outside a pod. */
+  readonly isOnHost: boolean
+  /** The fences that this agent is executing, and what they need from an operator. */
+  readonly underWay: readonly string[]
+  readonly blockedFailovers: readonly OperatorNeed[]
+  readonly returns: readonly RecordedReturn[]
+  /** What happened to the VMs of the recent fences, and why that may be outdated. */
+  readonly losses?: Losses
+  readonly lossesProblem?: string | undefined
+  /** The coordinator's last forecast for each VM. */
+  readonly protection?: Protection | undefined
+  /** This agent's version, and what the others publish. They are read only when an operator asks. */
+  readonly version?: string
+  readonly agents?: readonly OtherAgent[]
+  /** Why the agent cannot see the pods of its node, if it cannot. */
+  readonly blindness: string | undefined
+  /** Volumes that a pause of this node does not stop. */
+  readonly openVolumes: readonly string[]
+  readonly isArmed: boolean
+  /** Undefined where it was not measured: in dry run, or without cgroups. */
+  readonly host?:
+    | { readonly maySleep: boolean; readonly bootGuard: 'absent' | 'installed' | 'ran'; readonly hasLockupPanic: boolean | undefined }
+    | undefined
+  readonly watchdog: WatchdogFacts
+  /** The last step of the wall clock since the agent started. */
+  readonly clockStep: ClockStep | undefined
+  readonly api: Pick<ApiReachability, 'isReachable' | 'failure'>
+  /** Undefined until the policies have been read. */
+  readonly missingPolicies: readonly string[] | undefined
+  /** Only `roomfence check` reads this. */
+  readonly lackingRights?: readonly string[] | undefined
+  /** Whether the host can run the agent without a pod. Only `roomfence check` reads this. */
+  readonly hasHostAgent?: boolean
+  /** A room that fell silent together with the witness, and when. */
+  readonly witnessLostWith: { readonly room: string; readonly atMs: number } | undefined
+  /** Non-members that run VMs or StatefulSet pods. Only the coordinator knows them. */
+  readonly unguarded: readonly string[]
+  readonly storage: StorageStatus
+  /** The power switches of the other nodes. */
+  readonly bmcs: readonly { readonly node: string; readonly problem: string | undefined }[]
+  /** Why a network fence would fail. Undefined if this agent does not read the addresses. */
+  readonly unnamedClients: readonly string[] | undefined
+  /** The preferred room of each array: a room, `none`, or undefined if it is not configured. */
+  readonly arrays: readonly { readonly driver: string; readonly prefers: string | undefined }[]
+  /** Heartbeat paths of this node, and when each peer was last heard on each: `peer path`. */
+  readonly paths: readonly string[]
+  readonly heardOnMs: ReadonlyMap<string, number>
+  /** Since when full-size probes have gone unanswered, keyed by `peer path`. */
+  readonly unansweredSinceMs: ReadonlyMap<string, number>
+  readonly clockRates: ReadonlyMap<string, ClockRate>
+  /** When a packet with an unknown key last arrived, or -Infinity. */
+  readonly otherKeyAtMs: number
+  /** The members that a key rotation waits for. */
+  readonly withoutNewKey?: readonly string[]
+  readonly lastSave?: { readonly tookMs: number; readonly failure: string | undefined }
+  /** Only `roomfence check` reads the stored state. */
+  readonly storedMismatches?: readonly CheckFinding[]
+}
+
+export interface OtherAgent {
+  readonly node: string
+  readonly version: string
+  /** When this agent will propose the newer format, which ends the time for a rollback. */
+  readonly raisesFormatAtMs: number | undefined
+}
+
+interface WatchdogFacts {
+  /** Why none is open. */
+  readonly problem: string | undefined
+  /** Why the open one is too fast for this agent. */
+  readonly tooShort: string | undefined
+  /** False with `nowayout`. */
+  readonly mayDisarm: boolean
+  readonly identity?: string | undefined
+  readonly options?: string | undefined
+}
+
+interface ClockStep {
+  readonly atMs: number
+  readonly byMs: number
+}
+
+/** The other unfenced members. */
+export const peersOf = ({ state }: AgentFacts): readonly Member[] =>
+  (state.durable.membership?.members ?? []).filter(({ node, standing }) => node !== state.self.node && standing !== 'fenced')

@@ -1,0 +1,15 @@
+import { expect, test } from 'vitest'
+import { healthy } from '../../../test/support/known.ts'
+import { checkAll, checkText } from './report.ts'
+
+function textWith(watchdogMs: number, kubeletStatusMs: number): string {
+  const { made, known } = healthy()
+  made.state.process.watchdogMs = watchdogMs
+  return checkText(checkAll({ ...known, configured: { ...known.configured, kubeletStatusMs: () => kubeletStatusMs } }))
+}
+
+test('check says what a long watchdog and the status period of the kubelet cost', () => {
+  expect(textWith(5_000, 2_000)).not.toContain('could be faster')
+  expect(textWith(60_000, 2_000)).toMatch(/could be faster: with a watchdog timeout of 60 s, .* after \d+ s instead of \d+ s; set /)
+  expect(textWith(5_000, 10_000)).toMatch(/could be faster: the kubelet of a1 reports its status every 10 s.*nodeStatusUpdateFrequency/)
+})

@@ -1,0 +1,72 @@
+import { expect, test } from 'vitest'
+import { ackedBy, agent, fencing, first, heartbeat, unfencing } from '../../../test/support/protocol-states.ts'
+import { storageEntry } from '../../../test/support/storage-entry.ts'
+import { nodeId } from '../../consensus/protocol/ids.ts'
+import { type Membership, withMaintenance, withStanding } from '../../consensus/protocol/membership.ts'
+import type { StorageEntry } from '../../consensus/wire/storage-report.ts'
+import { type RebootFacts, rebootAnswer } from './reboot.ts'
+
+interface Situation {
+  readonly membership?: Membership
+  readonly heard?: readonly string[]
+  readonly reports?: Readonly<Record<string, readonly StorageEntry[] | undefined>>
+  readonly facts?: Partial<RebootFacts>
+}
+
+const NOW_MS = 1_000
+const withoutWitness: Membership = { ...first, witness: null }
+
+/** Asks the agent of a1 about b1. */
+function obstacles({ membership = withoutWitness, heard = ['a2', 'b1', 'b2'], reports = {}, facts }: Situation, node = 'b1') {
+  const a1 = agent('a1', { durable: { membership } })
+  for (const peer of heard) a1.hear(peer, heartbeat(membership), NOW_MS)
+  ackedBy(a1, heard, NOW_MS)
+  const reported = (name: string) => (name in reports ? reports[name] : [])
+  return rebootAnswer(
+    a1.state,
+    { reported: (name) => (name === 'a1' ? undefined : reported(name)), own: reported('a1'), ...facts },
+    node,
+    NOW_MS,
+  ).obstacles.map(({ code, reason }) => `${code}: ${reason}`)
+}
+
+test('a node of a healthy cluster may go, and a wrong name may not', () => {
+  expect(obstacles({ reports: { a1: [storageEntry('b1')] } })).toEqual([])
+  expect(obstacles({}, 'b7')).toEqual(['not-a-member: b7 is not a member'])
+  expect(obstacles({ heard: [] })).toEqual(['unknown: a1 has no permit, so it cannot tell'])
+})
+
+test('every other node must vote, unless it is in maintenance', () => {
+  const fenced = fencing(withoutWitness, 'b2')
+  expect(obstacles({ heard: ['a2', 'b1'] })).toEqual(['node-away: b2 does not answer'])
+  for (const membership of [fenced, unfencing(fenced, 'b2')]) expect(obstacles({ membership })).toEqual(['node-away: b2 does not vote yet'])
+  expect(obstacles({ membership: { ...fenced, members: withMaintenance(fenced, [nodeId('b2')], true) } })).toEqual([])
+})
+
+test('a node that has just regained its vote may still be in quarantine', () => {
+  const returned = unfencing(fencing(withoutWitness, 'b2'), 'b2')
+  const membership = { ...returned, members: withStanding(returned, [nodeId('b2')], 'voting') }
+  expect(obstacles({ membership })).toEqual([expect.stringMatching(/^quarantine: b2 /)])
+})
+
+test('a reboot waits for a silent witness if the others have no majority without it', () => {
+  expect(obstacles({ membership: first })).toEqual([expect.stringMatching(/^witness: /)])
+})
+
+test.each<[string, readonly StorageEntry[] | undefined, RegExp]>([
+  ['resynchronises from it', [storageEntry('b1', { isOwnUpToDate: false })], /^replicas: .* pvc-1 /],
+  ['has lost its third replica', [storageEntry('b1'), storageEntry('a2', { isConnected: false })], /^replicas: /],
+  ['has no disk of its own', [storageEntry('b1', { isClient: true, isOwnUpToDate: false })], /^last-replica: .* pvc-1$/],
+  ['has not reported', undefined, /^unknown: .* from a1$/],
+])('a node stays while a peer %s', (_, a1, obstacle) => {
+  expect(obstacles({ reports: { a1 } })).toEqual([expect.stringMatching(obstacle)])
+})
+
+test('a resync of a volume that the node has no part in does not hold it', () => {
+  expect(obstacles({ reports: { a1: [storageEntry('b2', { isOwnUpToDate: false })] } })).toEqual([])
+})
+
+test('a node of the datastore stays while the standby may lack writes', () => {
+  const facts = { datastore: { isInSync: false } as NonNullable<RebootFacts['datastore']>, instanceNodes: ['a1', 'b1'] }
+  expect([obstacles({ facts }), obstacles({ facts }, 'b2')]).toEqual([[expect.stringMatching(/^datastore: /)], []])
+})

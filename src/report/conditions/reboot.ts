@@ -1,0 +1,135 @@
+/** Whether a node may be rebooted now (docs/operations.md, "Reboot tools"). Pure. */
+import { contactOf, isHeard } from '../../consensus/protocol/contact.ts'
+import type { NodeId } from '../../consensus/protocol/ids.ts'
+import { isMajority, type Member, type Membership, nodeVoter, votesOf } from '../../consensus/protocol/membership.ts'
+import { type Advice, firstNames } from '../../consensus/protocol/reasons.ts'
+import { hasPermit } from '../../consensus/protocol/running.ts'
+import type { State } from '../../consensus/protocol/state.ts'
+import { isWitnessInReach } from '../../consensus/protocol/witness-view.ts'
+import type { StorageEntry } from '../../consensus/wire/storage-report.ts'
+import { mayBeInQuarantine } from './quarantine.ts'
+import type { LossFacts } from './room-loss.ts'
+
+export interface RebootObstacle extends Advice {
+  readonly code: 'not-a-member' | 'unknown' | 'node-away' | 'quarantine' | 'witness' | 'replicas' | 'last-replica' | 'datastore'
+}
+
+export interface RebootAnswer {
+  readonly node: string
+  readonly isAllowed: boolean
+  readonly obstacles: readonly RebootObstacle[]
+}
+
+export interface RebootFacts extends Pick<LossFacts, 'datastore' | 'instanceNodes'> {
+  /** This node's own storage report. Undefined while its DRBD state is unknown. */
+  readonly own: readonly StorageEntry[] | undefined
+  /** Another node's recent storage report in the present epoch, if any. */
+  readonly reported: (node: NodeId) => readonly StorageEntry[] | undefined
+}
+
+export function rebootAnswer(state: State, facts: RebootFacts, node: string, nowMs: number): RebootAnswer {
+  const obstacles = obstaclesOf(state, facts, node, nowMs)
+  return { node, isAllowed: obstacles.length === 0, obstacles }
+}
+
+/**
+ * Nodes go one at a time: all others must vote, unless they are in maintenance. Kubernetes calls a rebooted node Ready long before that.
+ * Until it votes, its peers do not rely on its replicas, so the next reboot could freeze a VM on a third node.
+ */
+function obstaclesOf(state: State, facts: RebootFacts, node: string, nowMs: number): readonly RebootObstacle[] {
+  const { self, durable, epoch } = state
+  const { membership } = durable
+  if (!membership) return [{ code: 'unknown', reason: `${self.node} knows no membership yet`, next: 'roomfence init' }]
+  const going = membership.members.find((member) => member.node === node)
+  if (!going) {
+    const members = firstNames(membership.members.map((member) => member.node))
+    return [{ code: 'not-a-member', reason: `${node} is not a member`, next: `name one of ${members}` }]
+  }
+  // A node in maintenance never has a permit, but it still hears the others.
+  if (!hasPermit(state, nowMs) && epoch.own?.isInMaintenance !== true)
+    return [{ code: 'unknown', reason: `${self.node} has no permit, so it cannot tell`, next: 'wait, or ask the agent of another node' }]
+  const staying = membership.members.filter((member) => member !== going && !member.isInMaintenance)
+  const away = staying.flatMap((member) => absenceOf(state, member, nowMs) ?? [])
+  if (away.length > 0) return away
+  const paused = going.standing === 'fenced' ? [] : staying.filter((member) => mayBeInQuarantine(state, member, nowMs))
+  if (paused.length > 0) {
+    const reason = `${firstNames(paused.map((member) => member.node))} may still be in quarantine, and would pause the VMs of ${node}`
+    return [{ code: 'quarantine', reason, next: 'wait: that ends by itself within a minute' }]
+  }
+  const reported: RebootFacts['reported'] = (other) => (other === self.node ? facts.own : facts.reported(other))
+  return [
+    ...voteObstacles(state, membership, going, nowMs),
+    ...storageObstacles(going, staying, reported),
+    ...datastoreObstacles(going, facts),
+  ]
+}
+
+function absenceOf(state: State, { node, standing }: Member, nowMs: number): RebootObstacle | undefined {
+  const away = (what: string, next: string): RebootObstacle => ({ code: 'node-away', reason: `${node} ${what}`, next })
+  const isSelf = node === state.self.node
+  if (!isSelf && !isHeard(state, node, nowMs))
+    return away('does not answer', `wait for it to boot. If it stays off: roomfence maintenance --node ${node} --by NAME`)
+  if (standing !== 'voting') return away('does not vote yet', 'wait; roomfence status shows what it needs')
+  const isLeaving = isSelf ? state.process.isLeaving : contactOf(state, node).statement?.isLeaving === true
+  return isLeaving ? away('is stopping its agent or shutting down', 'wait until it is back') : undefined
+}
+
+/**
+ * A node that shuts down votes for its own fence, so a cluster without a witness can reboot any node. That vote is lost if the shutdown
+ * is abrupt. If a witness could replace it, the reboot therefore waits for the witness.
+ */
+function voteObstacles(state: State, membership: Membership, going: Member, nowMs: number): readonly RebootObstacle[] {
+  if (going.standing !== 'voting') return []
+  if (!membership.members.some((member) => member !== going && member.standing === 'voting'))
+    return [{ code: 'node-away', reason: `no node but ${going.node} votes`, next: 'end the maintenance of the others first' }]
+  const { witness } = membership
+  if (!witness || (witness.isVoting && isWitnessInReach(state, nowMs) && !state.process.witness.isStale)) return []
+  const voters = new Set(
+    membership.members.filter((member) => member !== going).map(({ node, incarnation }) => nodeVoter(node, incarnation)),
+  )
+  if (isMajority(votesOf(membership), (voter) => voters.has(voter))) return []
+  const reason = `without ${going.node}, the majority needs the witness, which does not vote now`
+  return [{ code: 'witness', reason, next: 'start the witness, or repair the route to it' }]
+}
+
+/** Only volumes that the node shares with others count, whether it has a replica of them or is their tie-breaker. */
+function storageObstacles(going: Member, staying: readonly Member[], reported: RebootFacts['reported']): readonly RebootObstacle[] {
+  const silent = staying.filter(({ node }) => reported(node) === undefined).map(({ node }) => node)
+  if (silent.length > 0)
+    return [{ code: 'unknown', reason: `there is no recent storage report from ${firstNames(silent)}`, next: 'wait a few seconds' }]
+  const stays = new Set<string>(staying.map(({ node }) => node))
+  const ends = staying.flatMap(({ node }) => reported(node) ?? [])
+  const shared = new Set(ends.filter(({ peer }) => peer === going.node).map(({ resource }) => resource))
+  const isSettled = (end: StorageEntry): boolean =>
+    (end.isOwnUpToDate || end.isClient) &&
+    (!stays.has(end.peer) || (end.isConnected && !end.isUnlocked && !end.isFrozen && end.isPeerSkipped !== true))
+  const unsettled = new Set(ends.filter((end) => shared.has(end.resource) && !isSettled(end)).map(({ resource }) => resource))
+  const kept = new Set(ends.filter(({ isClient }) => !isClient).map(({ resource }) => resource))
+  const onlyHere = [...shared].filter((resource) => !kept.has(resource))
+  const obstacles: RebootObstacle[] = []
+  if (unsettled.size > 0)
+    obstacles.push({
+      code: 'replicas',
+      reason: `the other replicas of ${firstNames([...unsettled].toSorted())} are not connected and in sync`,
+      next: 'wait for the resync; drbdsetup status shows its progress',
+    })
+  if (onlyHere.length > 0)
+    obstacles.push({
+      code: 'last-replica',
+      reason: `no other node in service has a replica of ${firstNames(onlyHere.toSorted())}`,
+      next: 'add a replica, or end the maintenance of a node that has one',
+    })
+  return obstacles
+}
+
+/** Only the two nodes that run the datastore know its state. */
+function datastoreObstacles({ node, standing }: Member, { datastore, instanceNodes = [] }: RebootFacts): readonly RebootObstacle[] {
+  if (!datastore || datastore.isInSync || standing !== 'voting' || !instanceNodes.includes(node)) return []
+  return [
+    {
+      code: 'datastore',
+      reason: "the datastore's standby may lack writes",
+      next: 'wait, or repair its replication: docs/integrations/datastore.md',
+    },
+  ]
+}

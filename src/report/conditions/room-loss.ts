@@ -1,0 +1,283 @@
+/** Evaluates what would happen if each room were lost now (docs/verify.md, "May a room be lost now?"). Pure. */
+import { contactOf, isHeard } from '../../consensus/protocol/contact.ts'
+import type { NodeId, Room } from '../../consensus/protocol/ids.ts'
+import {
+  isMajority,
+  type Member,
+  type Membership,
+  nodeVoter,
+  roomsWithoutVote,
+  votesOf,
+  witnessVoter,
+} from '../../consensus/protocol/membership.ts'
+import { type Advice, firstNames } from '../../consensus/protocol/reasons.ts'
+import { hasPermit } from '../../consensus/protocol/running.ts'
+import type { State } from '../../consensus/protocol/state.ts'
+import { isWitnessInReach } from '../../consensus/protocol/witness-view.ts'
+import type { DatastoreStatus } from '../../domain/datastore/runtime/datastore-status.ts'
+import type { StorageStatus } from '../../domain/drbd/runtime/storage-status.ts'
+
+export interface RoomLoss {
+  readonly room: Room
+  /** Its loss would need no operator. */
+  readonly isSurvivable: boolean
+  /** Nothing runs there: it is lost already, or out of service. */
+  readonly isFenced: boolean
+  readonly obstacles: readonly Advice[]
+}
+
+/** What the agent's other parts know. */
+export interface LossFacts {
+  readonly storage: Pick<StorageStatus, 'volumes'>
+  /** Undefined where this node has no instance of it. */
+  readonly datastore?: DatastoreStatus | undefined
+  /** The nodes that run a datastore instance. */
+  readonly instanceNodes?: readonly string[]
+  /** Pods that would find no node, by the room that is lost. Only the agent that counts them knows it. */
+  readonly unplacedPods: ReadonlyMap<string, number>
+}
+
+interface Loss {
+  readonly state: State
+  readonly now: Membership
+  readonly nowMs: number
+  readonly room: Room
+  readonly lost: readonly Member[]
+  /** The unfenced members of other rooms. */
+  readonly remaining: readonly Member[]
+}
+
+export function roomLosses(state: State, facts: LossFacts, nowMs: number): readonly RoomLoss[] {
+  const now = state.durable.membership
+  if (!now) return []
+  const running = now.members.filter(({ standing }) => standing !== 'fenced')
+  return [...new Set(now.members.map(({ room }) => room))].sort().map((room) => {
+    const lost = running.filter((member) => member.room === room)
+    const loss = { state, now, nowMs, room, lost, remaining: running.filter((member) => member.room !== room) }
+    const obstacles = lost.length === 0 ? [] : obstaclesOf(loss, facts)
+    return { room, isSurvivable: obstacles.length === 0, isFenced: lost.length === 0, obstacles }
+  })
+}
+
+function obstaclesOf(loss: Loss, facts: LossFacts): readonly Advice[] {
+  const { state, nowMs, remaining } = loss
+  const { node } = state.self
+  if (!hasPermit(state, nowMs))
+    return [
+      {
+        reason: `${node} has no permit, so it cannot tell`,
+        next: 'run roomfence status on a node that has a permit. If none has one, follow the step for the missing permit',
+      },
+    ]
+  if (remaining.length === 0) return [nobodyRemaining(loss)]
+  const found = [
+    suspension(loss.now),
+    ...votesMissing(loss, facts),
+    apiOutOfReach(loss),
+    unproved(loss, facts),
+    unconfirmed(loss, facts),
+    onlyHere(loss, facts),
+    unplaced(loss, facts),
+    datastoreLost(loss, facts),
+    takeoverBlocked(loss, facts),
+  ]
+  return found.filter((one) => one !== undefined)
+}
+
+/** Formatted for `--node`. */
+export const namesOf = (members: readonly Member[]): string => members.map(({ node }) => node).join(',')
+
+function nobodyRemaining({ now, room }: Loss): Advice {
+  const others = now.members.filter((member) => member.room !== room)
+  const inMaintenance = others.filter(({ isInMaintenance }) => isInMaintenance)
+  const reason = `nothing runs in another room than ${room}`
+  if (others.length === 0) return { reason: `${reason}: there is none`, next: 'give the nodes of the other room their room label' }
+  return inMaintenance.length > 0
+    ? {
+        reason: `${reason}: in maintenance are ${namesOf(inMaintenance)}`,
+        next: `roomfence end-maintenance --node ${namesOf(inMaintenance)} --by NAME`,
+      }
+    : {
+        reason: `${reason}: fenced are ${namesOf(others)}`,
+        next: `when they are repaired: roomfence unfence --node ${namesOf(others)} --by NAME`,
+      }
+}
+
+/** Only a standby can lack something. */
+function datastoreLost({ state, lost }: Loss, { datastore }: LossFacts): Advice | undefined {
+  if (!datastore || datastore.isInSync || datastore.role === 'unknown') return undefined
+  const { other, role, weakness } = datastore
+  const primary = role === 'primary' ? state.self.node : other
+  return lost.some(({ node }) => node === primary)
+    ? {
+        reason: `the datastore's standby may lack writes${weakness === null ? '' : `: ${weakness}`}`,
+        next: 'repair its replication: docs/integrations/datastore.md',
+      }
+    : undefined
+}
+
+function takeoverBlocked({ lost }: Loss, { datastore }: LossFacts): Advice | undefined {
+  const problem = datastore?.unmet?.find(({ node, effect }) => effect !== 'risks' && !lost.some((member) => member.node === node))
+  return problem && { reason: `the datastore on ${problem.node} could not take over: ${problem.reason}`, next: problem.next }
+}
+
+export const suspension = (now: Membership): Advice | undefined =>
+  now.fencingPausedBy === null
+    ? undefined
+    : { reason: `fencing is suspended by ${now.fencingPausedBy}`, next: 'roomfence resume --by NAME' }
+
+/** The survivors must form a majority. */
+function votesMissing(loss: Loss, { instanceNodes }: LossFacts): readonly Advice[] {
+  const { state, now, nowMs, room, remaining } = loss
+  const voters = remaining.filter(({ standing }) => standing === 'voting')
+  const absent = voters.map((member) => ({ member, why: whyAbsent(state, member.node, nowMs) })).filter(({ why }) => why !== undefined)
+  const present = new Set(
+    voters.filter((member) => !absent.some((one) => one.member === member)).map(({ node, incarnation }) => nodeVoter(node, incarnation)),
+  )
+  if (now.witness?.isVoting === true && isWitnessInReach(state, nowMs) && !state.process.witness.isStale)
+    present.add(witnessVoter(now.witness.incarnation))
+  if (isMajority(votesOf(now), (voter) => present.has(voter))) return []
+  const byReason = Map.groupBy(absent, ({ why }) => why ?? '')
+  const found: readonly Advice[] = [
+    ...[...byReason].map(([why, ones]) => ({
+      reason: `${namesOf(ones.map(({ member }) => member))} would not vote: ${why}`,
+      next: NEXT[why] ?? '',
+    })),
+    ...roomsWithoutVote(now)
+      .filter((other) => other !== room)
+      .map((other) => ({ reason: `room ${other} has no vote`, next: waitForVote(now, other, instanceNodes) })),
+    ...witnessMissing(loss),
+  ]
+  return found.length > 0 ? found : [{ reason: 'too few votes would be left', next: confirmLater(room) }]
+}
+
+const SILENT = 'not heard'
+const DRY_RUN = 'dry run'
+const LEAVING = 'its agent stops'
+const NEXT: Readonly<Record<string, string>> = {
+  [SILENT]: 'look at their agents and links: kubectl -n roomfence get pods -o wide',
+  [DRY_RUN]: 'set isDryRun: false in the configuration, and restart the agents',
+  [LEAVING]: 'wait until it runs again',
+}
+
+function whyAbsent(state: State, node: NodeId, nowMs: number): string | undefined {
+  if (node === state.self.node) return state.brakes.isDryRun ? DRY_RUN : state.process.isLeaving ? LEAVING : undefined
+  if (!isHeard(state, node, nowMs)) return SILENT
+  const { statement } = contactOf(state, node)
+  if (statement?.isDryRun === true) return DRY_RUN
+  return statement?.isLeaving === true ? LEAVING : undefined
+}
+
+function witnessMissing({ state, now, nowMs, room }: Loss): readonly Advice[] {
+  const { failure: why, isStale } = state.process.witness
+  const because = why === undefined ? '' : ` (${why})`
+  if (!now.witness)
+    return [
+      { reason: 'there is no witness, and the others have too few votes without one', next: `set up a witness, or ${confirmLater(room)}` },
+    ]
+  if (!isWitnessInReach(state, nowMs))
+    return [
+      {
+        reason: `the witness does not answer ${state.self.node}${because}`,
+        next: `start the witness or repair the route to it; otherwise, ${confirmLater(room)}`,
+      },
+    ]
+  return now.witness.isVoting && !isStale
+    ? []
+    : [{ reason: 'the witness answers, and has no vote yet', next: 'wait: it gets its vote back by itself' }]
+}
+
+const confirmLater = (room: Room): string => `once ${room} is lost and off: roomfence confirm-dead --room ${room} --by NAME`
+
+/** A survivor must reach an API server, or nothing restarts. */
+function apiOutOfReach({ state, remaining, nowMs }: Loss): Advice | undefined {
+  const heard = remaining.filter(({ node }) => node === state.self.node || isHeard(state, node, nowMs))
+  const isReaching = ({ node }: Member): boolean =>
+    node === state.self.node ? state.process.isApiReachable : contactOf(state, node).statement?.isApiReachable === true
+  return heard.length === 0 || heard.some(isReaching)
+    ? undefined
+    : {
+        reason: `none of ${namesOf(heard)} reaches an API server, so nothing would start there`,
+        next: 'bring the API server back: kubectl get --raw /readyz',
+      }
+}
+
+/** Without a watchdog that others know of, and without freeze mode, nothing proves that a lost node has stopped. */
+function unproved({ state, lost }: Loss, { storage: { volumes } }: LossFacts): Advice | undefined {
+  if (volumes.length > 0 && volumes.every(({ hasFreezeMode }) => hasFreezeMode)) return undefined
+  const watchdogOf = (node: NodeId): number | undefined =>
+    node === state.self.node ? state.process.watchdogMs : contactOf(state, node).statement?.watchdogMs
+  const without = lost.filter(({ node }) => watchdogOf(node) === undefined)
+  return without.length === 0
+    ? undefined
+    : {
+        reason: `${namesOf(without)}: no working watchdog and no freeze mode, so its VMs would wait for an operator`,
+        next: 'on each of them: roomfence status -o wide, fields watchdog and storage.volumes',
+      }
+}
+
+/** A replica can take over only after the writer has confirmed that it is complete. */
+function unconfirmed({ state, room, lost }: Loss, { storage: { volumes } }: LossFacts): Advice | undefined {
+  if (state.self.room === room) return undefined
+  const names = new Set<string>(lost.map(({ node }) => node))
+  const unsure = volumes.filter(({ unconfirmedBy }) => unconfirmedBy.some((peer) => names.has(peer))).map(({ resource }) => resource)
+  return unsure.length === 0
+    ? undefined
+    : {
+        reason: `${unsure.join(', ')}: it is not certain that the replica on ${state.self.node} has all writes`,
+        next: 'wait some seconds after a connect, and for a resync: drbdsetup status',
+      }
+}
+
+/** Volumes that this node writes and that have no current replica on these members. */
+function withoutReplicaOn(members: readonly Member[], volumes: LossFacts['storage']['volumes']): readonly string[] {
+  const nodes = new Set<string>(members.map(({ node }) => node))
+  return volumes
+    .filter(
+      ({ role, hasSkippedPeer = false, currentPeers }) =>
+        (role === 'Primary' || hasSkippedPeer) && currentPeers?.every((peer) => !nodes.has(peer)) === true,
+    )
+    .map(({ resource }) => resource)
+}
+
+/** Counts per room. Fenced rooms are left out. */
+export function volumesWithoutReplica({ self, durable }: State, volumes: LossFacts['storage']['volumes']): ReadonlyMap<Room, number> {
+  const running = (durable.membership?.members ?? []).filter(({ standing, room }) => standing !== 'fenced' && room !== self.room)
+  return new Map([...Map.groupBy(running, ({ room }) => room)].map(([room, members]) => [room, withoutReplicaOn(members, volumes).length]))
+}
+
+/** Only the writer's room can notice that a volume has no replica elsewhere. */
+function onlyHere({ state, room, remaining }: Loss, { storage: { volumes } }: LossFacts): Advice | undefined {
+  if (state.self.room !== room) return undefined
+  const names = withoutReplicaOn(remaining, volumes)
+  return names.length === 0
+    ? undefined
+    : {
+        reason: `${firstNames(names)}: no other room has a replica that is UpToDate`,
+        next: 'drbdsetup status: connect the replica there, or wait for its resync; else make one there',
+      }
+}
+
+function unplaced({ room }: Loss, { unplacedPods }: LossFacts): Advice | undefined {
+  const pods = unplacedPods.get(room) ?? 0
+  return pods === 0 ? undefined : { reason: `${pods} pods would find no node`, next: `roomfence drill ${room} names them and the reasons` }
+}
+
+/** What a room needs to regain its votes. */
+export function waitForVote({ members }: Membership, room: Room, instanceNodes: readonly string[] = []): string {
+  const counted = members.filter((member) => member.room === room && !member.isInMaintenance)
+  const fenced = counted.filter(({ standing }) => standing === 'fenced').map(({ node }) => node)
+  const away = fenced.length > 0 ? `; fenced are ${fenced.join(', ')}: put a node that will not return into maintenance` : ''
+  const [holder] = counted.filter(({ node }) => instanceNodes.includes(node))
+  const among = holder ? `, ${holder.node} with the datastore among them` : ''
+  return `room ${room} votes again when ${Math.floor(counted.length / 2) + 1} of its ${counted.length} nodes are back and in sync${among}${away}`
+}
+
+/** One line per room, followed by the reasons for a "no". */
+export function lossLines(losses: readonly RoomLoss[]): readonly string[] {
+  if (losses.length === 0) return ['No room may be lost yet: roomfence has not begun. Next: roomfence init']
+  return losses.flatMap(({ room, isFenced, isSurvivable, obstacles }) => [
+    `May room ${room} be lost now? ${isFenced ? 'It is fenced already: nothing runs there.' : isSurvivable ? 'Yes.' : 'NO:'}`,
+    ...obstacles.flatMap(({ reason, next }) => [`  - ${reason}`, `    next: ${next}`]),
+  ])
+}

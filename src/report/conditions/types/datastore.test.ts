@@ -1,0 +1,17 @@
+import { expect, test } from 'vitest'
+import type { AgentFacts } from '../agent-facts.ts'
+import { datastoreConditions } from './datastore.ts'
+
+test('each unmet precondition is a finding about its node, and raises an alert', () => {
+  const unmet = [
+    { node: 'b1', id: 'limits', effect: 'forbids', reason: 'a limit is too low', next: 'raise it' },
+    { node: 'a1', id: 'login', effect: 'risks', reason: 'a login fails', next: 'correct it' },
+  ]
+  const known = { datastore: { problem: null, waits: null, isInSync: true, unmet } } as unknown as AgentFacts
+  const condition = datastoreConditions.find(({ id }) => id === 'DatastoreNotReady')
+  expect(condition?.alert).toBeDefined()
+  expect(condition?.findings(known)).toEqual([
+    { level: 'fail', subject: ['b1'], reason: 'on b1, a limit is too low', next: 'raise it' },
+    { level: 'warn', subject: ['a1'], reason: 'on a1, a login fails', next: 'correct it' },
+  ])
+})

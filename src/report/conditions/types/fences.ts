@@ -1,0 +1,86 @@
+/** Conditions of a fence, from the first silence to the un-fence. Pure. */
+import { isCopied, isHeard } from '../../../consensus/protocol/contact.ts'
+import { waitingFences } from '../../../consensus/protocol/fence-proposal.ts'
+import { fencedNodes } from '../../../consensus/protocol/membership.ts'
+import { nodeProof } from '../../../consensus/protocol/proof.ts'
+import { hasMajority, hasPermit } from '../../../consensus/protocol/running.ts'
+import { returnCommand } from '../../../domain/failover/fence/names.ts'
+import type { AgentFacts } from '../agent-facts.ts'
+import { fail, warn } from '../check-line.ts'
+import { type ConditionFinding, type ConditionType, info } from '../condition.ts'
+
+export const fenceConditions: readonly ConditionType[] = [
+  {
+    id: 'FailoverBlocked',
+    summary: 'runs a failover that needs an operator',
+    alert: 'RoomfenceOperatorNeeded',
+    findings: ({ blockedFailovers }) => blockedFailovers.map(({ waitingFor, next }) => ({ ...fail(waitingFor, next), wait: 'fence' })),
+  },
+  { id: 'SilentNotFenced', summary: 'is silent and cannot be fenced', alert: 'RoomfenceOperatorNeeded', findings: silenceFindings },
+  { id: 'DuplicateAgent', summary: 'has two agents with the same state', alert: 'RoomfenceOperatorNeeded', findings: duplicateFindings },
+  { id: 'ProofPending', summary: 'is fenced, but not yet proved to have stopped', findings: proofFindings },
+  {
+    id: 'FailoverRunning',
+    summary: 'runs a failover',
+    findings: ({ underWay }) => underWay.map((fence) => info(`${fence} is in progress`, `kubectl get fence ${fence} -o yaml`)),
+  },
+  { id: 'AwaitingUnfence', summary: 'is fenced and waits to return', alert: 'RoomfenceNodesFenced', findings: returnFindings },
+]
+
+/** A node without a permit cannot tell what the others are waiting for, so it calls no operator for them. */
+const ofOthers = ({ state, nowMs }: AgentFacts, subject: readonly string[], reason: string, next: string): ConditionFinding => ({
+  ...fail(reason, next),
+  subject,
+  ...(hasPermit(state, nowMs) && { wait: 'silence' }),
+})
+
+function silenceFindings(known: AgentFacts): readonly ConditionFinding[] {
+  const { membership } = known.state.durable
+  // Without a majority, `NoPermit` has the only advice that works here.
+  return (membership && hasMajority(known.state, known.nowMs) ? waitingFences(known.state, membership, known.nowMs) : []).map(
+    ({ nodes, reason, next }) => ofOthers(known, nodes, `${nodes.join(', ')} silent and not fenced: ${reason}`, next),
+  )
+}
+
+function duplicateFindings(known: AgentFacts): readonly ConditionFinding[] {
+  return (known.state.durable.membership?.members ?? [])
+    .filter(({ node, incarnation }) => isCopied(known.state, node, incarnation))
+    .map(({ node }) =>
+      ofOthers(
+        known,
+        [node],
+        `two agents run as ${node}, on its state directory and on a copy of it, so both are ignored`,
+        `switch the copy off; then on ${node}: rm -r /var/lib/roomfence/protocol, and delete the pod of its agent`,
+      ),
+    )
+}
+
+function proofFindings({ state, nowMs }: AgentFacts): readonly ConditionFinding[] {
+  const fenced = state.durable.membership ? fencedNodes(state.durable.membership) : []
+  // Only the survivors collect proofs.
+  if (fenced.includes(state.self.node)) return []
+  return fenced.flatMap((node) => {
+    const proof = nodeProof(state, node, nowMs)
+    if (proof.isProved) return []
+    const reason = `${node} is fenced, and nothing proves yet that it has stopped: ${proof.reason}`
+    if (proof.readyAtMs !== undefined) return [{ ...info(reason, 'wait for the timed proof'), subject: [node] }]
+    const next = isHeard(state, node, nowMs)
+      ? `it still answers: run roomfence status on ${node} to see why it has not stopped its workloads`
+      : `check that it is powered off; then roomfence confirm-dead --node ${node} --by NAME`
+    return [{ ...warn(reason, next), subject: [node] }]
+  })
+}
+
+/** Nodes that wait for the same thing share one finding and one command. */
+function returnFindings({ state, returns }: AgentFacts): readonly ConditionFinding[] {
+  // On a fenced node these commands may be rejected. `NotInService` has its next step.
+  if (state.epoch.own?.standing === 'fenced') return []
+  const alike = Map.groupBy(returns, ({ waitingFor, step }) => `${waitingFor}\n${step}`)
+  return [...alike.values()].flatMap((group) => {
+    const subject = group.map(({ node }) => node)
+    return group.slice(0, 1).map(({ waitingFor, step }) => ({
+      ...warn(`${subject.join(', ')} fenced, waiting for ${waitingFor}`, returnCommand(step, subject)),
+      subject,
+    }))
+  })
+}

@@ -1,0 +1,155 @@
+/** Conditions of this node's DRBD volumes, and of other storage. Pure. */
+import { firstNames } from '../../../consensus/protocol/reasons.ts'
+import { judgeVersion } from '../../../domain/drbd/version.ts'
+import type { AgentFacts } from '../agent-facts.ts'
+import { fail, warn, when } from '../check-line.ts'
+import { type ConditionFinding, type ConditionType, info } from '../condition.ts'
+
+type ArraySite = AgentFacts['arrays'][number]
+type Volume = AgentFacts['storage']['volumes'][number]
+
+const ARRAY_PAGE = 'docs/integrations/storage-hooks.md, "Arrays with Metro volumes"'
+
+export const storageConditions: readonly ConditionType[] = [
+  {
+    id: 'NetworkFenceUnusable',
+    summary: 'cannot block some nodes at their storage',
+    check: { group: 'storage', claim: 'each storage with a network fence reports the address of every node' },
+    isInUse: ({ unnamedClients }) => unnamedClients !== undefined,
+    findings: ({ unnamedClients = [] }) =>
+      when(unnamedClients.length > 0, () =>
+        warn(
+          `${unnamedClients.length} storage clients cannot be blocked and need another proof; ${unnamedClients[0] ?? ''}`,
+          'docs/integrations/network-fence.md, "When no address is named"',
+        ),
+      ),
+  },
+  {
+    id: 'ArrayPrefersOtherRoom',
+    summary: 'uses an array that may choose the other room after a link cut',
+    check: { group: 'storage', claim: 'each array with Metro volumes prefers the same room as roomfence' },
+    isInUse: ({ arrays }) => arrays.length > 0,
+    findings: ({ arrays, state }) => {
+      const { membership } = state.durable
+      return membership ? arrays.flatMap((array) => siteFindings(array, membership.preferredRoom)) : []
+    },
+  },
+  {
+    id: 'DrbdUnreadable',
+    summary: 'cannot read the state of DRBD',
+    check: { group: 'storage', claim: 'DRBD answers' },
+    findings: ({ storage: { problem } }) =>
+      when(typeof problem === 'string', () => fail(`cannot read the state of DRBD: ${problem ?? ''}`, 'drbdsetup status, on this node')),
+  },
+  {
+    id: 'DrbdTooOld',
+    summary: 'runs a DRBD version with known faults',
+    check: { group: 'storage', claim: 'DRBD is at least 9.2.19 or 9.3.3' },
+    findings: ({ storage: { version } }) => {
+      const verdict = version === undefined ? 'good' : judgeVersion(version)
+      const next = 'upgrade the module to 9.2.19, 9.3.3 or later'
+      if (verdict === 'unsupported') return [fail(`DRBD ${version} lacks commands that a failover needs`, next)]
+      return when(verdict === 'faulty', () =>
+        warn(`in DRBD ${version}, a VM on a node without a replica can leave a replica behind unnoticed`, next),
+      )
+    },
+  },
+  {
+    id: 'DrbdInPodNetwork',
+    summary: 'runs DRBD in a pod network that does not suit its configuration',
+    check: { group: 'storage', claim: "the agent can manage DRBD's connections, and no pod restart freezes them" },
+    alert: { severity: 'warning', afterMs: 600_000 },
+    findings: ({ storage: { network, volumes } }) => {
+      const next = 'set hostNetwork: true for the satellites: docs/install.md, "3. Prepare Piraeus"'
+      if (network === 'unreachable')
+        return [
+          fail(
+            "the agent cannot find DRBD's network namespace, so volumes would not fail over",
+            `mount the host's /proc at drbd.hostProc, or ${next}`,
+          ),
+        ]
+      return when(network === 'pod' && volumes.some(({ hasFreezeMode }) => hasFreezeMode), () =>
+        fail('DRBD uses the pod network in freeze mode, so every satellite restart freezes the writers', next),
+      )
+    },
+  },
+  {
+    id: 'DrbdFirewallUnusable',
+    summary: 'cannot block the DRBD traffic of fenced peers',
+    check: { group: 'storage', claim: 'LINSTOR cannot reconnect a fenced peer' },
+    alert: { severity: 'warning', afterMs: 600_000 },
+    findings: ({ storage: { firewallProblem, volumes }, isArmed }) =>
+      when(firewallProblem !== undefined && volumes.length > 0, () =>
+        (isArmed ? warn : fail)(
+          `${firewallProblem}: drbdadm adjust could reconnect a hung fenced node ${isArmed ? 'before its watchdog resets it' : 'that no watchdog resets'}`,
+          "use DRBD over TCP, load the nf_tables module, and set drbd.nft to an nft program that is at least as new as the host's",
+        ),
+      ),
+  },
+  {
+    id: 'StorageAlarm',
+    summary: 'has a volume that needs an operator',
+    check: { group: 'storage', claim: 'no DRBD volume needs an operator' },
+    alert: 'RoomfenceStoragePathCut',
+    isUrgent: true,
+    findings: ({ storage: { alarms } }) =>
+      [...Map.groupBy(alarms, ({ kind, peer }) => `${kind} ${peer}`).values()].map(([first, ...others]) => {
+        const more = others.length === 0 ? '' : ` (also ${firstNames(others.map(({ resource }) => resource))})`
+        return fail(`${first?.text ?? ''}${more}`, 'docs/runbook.md, "Storage"')
+      }),
+  },
+  {
+    id: 'FreezeModeMissing',
+    summary: 'has volumes without freeze mode',
+    check: { group: 'storage', claim: 'every volume here has freeze mode', detail: (known) => costOfWatchdog(known) },
+    alert: 'RoomfenceFreezeModeMissing',
+    findings: ({ storage: { volumes } }) =>
+      byText(volumes, ({ reasons }) => (reasons.length === 0 ? [] : [`no freeze mode: ${reasons.join('; ')}`])).map((text) =>
+        warn(text, 'enable it: docs/install.md, "7. Turn on freeze mode"'),
+      ),
+  },
+  {
+    id: 'VolumeNotice',
+    summary: 'has volumes that are waiting or have unusual settings',
+    findings: ({ storage: { volumes } }) =>
+      byText(volumes, ({ warnings, waitsFor }) => (waitsFor === null ? warnings : [...warnings, `waits: ${waitsFor}`])).map((text) =>
+        info(text, 'for details: drbdsetup status, on this node'),
+      ),
+  },
+]
+
+/** Names volumes with the same text together. */
+function byText(volumes: readonly Volume[], textsOf: (volume: Volume) => readonly string[]): readonly string[] {
+  const entries = volumes.flatMap((volume) => textsOf(volume).map((text) => ({ name: volume.resource, text })))
+  return [...Map.groupBy(entries, ({ text }) => text)].map(([text, group]) => `volume ${group.map(({ name }) => name).join(', ')}: ${text}`)
+}
+
+/** A peer's statement of freeze mode counts for a minute, and DRBD needs up to 15 s to notice the reset. */
+const MAX_WATCHDOG_FOR_FREEZE_PROOF_MS = 45_000
+
+/** A node whose agent has hung writes on until its reset. Its DRBD options may change meanwhile, and no agent would report that. */
+const costOfWatchdog = ({ storage: { volumes }, state: { process } }: AgentFacts): string =>
+  volumes.length > 0 && (process.watchdogMs ?? 0) > MAX_WATCHDOG_FOR_FREEZE_PROOF_MS
+    ? `if only this agent fails, its VMs still wait for the timed proof, because the watchdog takes more than ${MAX_WATCHDOG_FOR_FREEZE_PROOF_MS / 1_000} s`
+    : ''
+
+/** The preferred room of each driver that the configuration names. */
+export const arraySites = (byDriver: Readonly<Record<string, string>>, preferred: Readonly<Record<string, string>>): readonly ArraySite[] =>
+  [...new Set([...Object.keys(byDriver), ...Object.keys(preferred)])].map((driver) => ({ driver, prefers: preferred[driver] }))
+
+function siteFindings({ driver, prefers }: ArraySite, ours: string): readonly ConditionFinding[] {
+  if (prefers === ours || prefers === 'none') return []
+  if (prefers === undefined)
+    return [
+      warn(
+        `the configuration does not say which room the storage of ${driver} prefers after a link cut; roomfence prefers ${ours}`,
+        `set storageHooks.preferredRooms to the room, or to none; ${ARRAY_PAGE}`,
+      ),
+    ]
+  return [
+    fail(
+      `the array of ${driver} prefers ${prefers}, and roomfence ${ours}: after a cut VMs may start where their disks refuse writes`,
+      `make ${ours} the preferred site in the array; ${ARRAY_PAGE}`,
+    ),
+  ]
+}

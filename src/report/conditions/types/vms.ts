@@ -1,0 +1,57 @@
+/** Conditions of single VMs. Pure. */
+import { firstNames } from '../../../consensus/protocol/reasons.ts'
+import type { VmReason } from '../../../domain/failover/fence/fence.ts'
+import { fullName } from '../../../domain/failover/fence/names.ts'
+import type { Losses } from '../../../domain/failover/outcome/losses.ts'
+import type { VmOutcome } from '../../../domain/failover/outcome/vm-outcome.ts'
+import { fail, warn } from '../check-line.ts'
+import type { ConditionFinding, ConditionType } from '../condition.ts'
+
+const DESCRIBE = 'kubectl describe vm,vmi NAME'
+const NEXT_STEPS: Partial<Record<VmReason['code'], string>> = {
+  AwaitingProof: 'roomfence status names the proof that is missing',
+  Blocked: 'docs/runbook.md, "A workload is blocked"',
+  Unschedulable: 'add a node that suits it, or stop less important workloads',
+  IOError: 'repair its storage; then virtctl unpause vm NAME',
+}
+
+function nextStep({ namespace, name, reason }: VmOutcome): string {
+  const step =
+    (reason && NEXT_STEPS[reason.code]) ?? `remove the cause that ${DESCRIBE} shows; or stop or delete the VM if it is not needed`
+  return step.replace('NAME', `-n ${namespace} ${name}`)
+}
+
+/** One finding for each kind of cause, so that their number stays small. */
+export function downFindings({ vms, counts }: Losses): readonly ConditionFinding[] {
+  const down = vms.filter(({ state }) => state === 'down')
+  const groups = [...Map.groupBy(down, ({ reason }) => reason?.code).values()]
+  return groups.flatMap((group, index) => {
+    const [first] = group
+    if (!first) return []
+    const unlisted = index === groups.length - 1 && counts.down > down.length ? `; ${counts.down} VMs are down in all` : ''
+    const names = `${firstNames(group.map(fullName))} ${group.length === 1 ? 'is' : 'are'} down since ${first.fence}`
+    return [{ ...fail(`${names}: ${first.reason?.message ?? ''}${unlisted}`, nextStep(first)), subject: [fullName(first)] }]
+  })
+}
+
+export const vmConditions: readonly ConditionType[] = [
+  {
+    id: 'VmDown',
+    summary: 'ran before a fence and does not run now',
+    check: { group: 'rooms', claim: 'every VM that a fence stopped runs again, or is off on purpose' },
+    isInUse: ({ losses }) => losses !== undefined && losses.fences.length > 0,
+    alert: 'RoomfenceVmDown',
+    isUrgent: true,
+    findings: ({ losses }) => (losses ? downFindings(losses) : []),
+  },
+  {
+    id: 'VmUnprotected',
+    summary: 'has VMs that would stay down if it were lost',
+    alert: 'RoomfenceVmUnprotected',
+    findings: ({ protection }) =>
+      (protection?.rooms ?? []).flatMap(({ room, counts: { unprotected } }) => {
+        const reason = `${unprotected} VMs would stay down if ${room} were lost`
+        return unprotected === 0 ? [] : [{ ...warn(reason, `roomfence drill ${room} names them and the reasons`), subject: [room] }]
+      }),
+  },
+]

@@ -1,0 +1,124 @@
+/** Reads LINSTOR's configuration from its REST API, directly or through the API server. Adapter shell. */
+import type { AskLinstor } from '../../domain/storage/linstor.ts'
+import type { KubeClient } from '../../lib/kubernetes/client.ts'
+import { at, listAt, mapAt, textAt, texts } from '../../lib/kubernetes/reading.ts'
+import type { DrbdResource, Linstor, Replica } from './linstor-lines.ts'
+import type { NeighbourPod } from './neighbour-lines.ts'
+
+const SERVICE = 'linstor-controller'
+const PORT = 3370
+const PREFIX = 'DrbdOptions/'
+/** Such a resource holds no data, or not for long. */
+const WITHOUT_DATA = /^(?:DISKLESS|DRBD_DISKLESS|TIE_BREAKER|INACTIVE.*|EVICTED|DELETE|DRBD_DELETE|DISK_(?:ADD|REMOV).*)$/
+
+type Options = { readonly [name: string]: string }
+
+const optionsIn = (object: unknown): Options =>
+  Object.fromEntries(Object.entries(mapAt(object, 'props')).filter(([, value]) => typeof value === 'string'))
+const pairKey = (nodes: readonly string[]): string => nodes.toSorted().join(' ')
+
+const worstOf = (disks: readonly (string | undefined)[]): string | undefined =>
+  disks.length === 0 ? undefined : (disks.find((disk) => disk !== 'UpToDate') ?? (disks.includes(undefined) ? undefined : 'UpToDate'))
+
+const replicaOf = (resource: unknown): Replica => {
+  const flags = texts(listAt(resource, 'flags'))
+  return {
+    node: textAt(resource, 'node_name'),
+    hasData: !flags.some((flag) => WITHOUT_DATA.test(flag)),
+    isTieBreaker: flags.includes('TIE_BREAKER'),
+    // The worst state among its volumes. Absent while the satellite is offline.
+    disk: worstOf(listAt(resource, 'volumes').map((volume) => textAt(volume, 'state', 'disk_state') || undefined)),
+  }
+}
+
+const nodeOf = (node: unknown): Linstor['nodes'][number] => ({
+  name: textAt(node, 'name'),
+  isGivenUp: texts(listAt(node, 'flags')).some((flag) => flag === 'EVICTED' || flag === 'EVACUATE'),
+  options: Object.fromEntries(Object.entries(optionsIn(node)).map(([name, value]) => [name.replace(PREFIX, ''), value])),
+})
+
+const isSatellite = ({ name, images }: NeighbourPod): boolean =>
+  /linstor-satellite/.test(name) || images.some((image) => image.includes('piraeus-server') && !name.includes('controller'))
+
+/** Returns undefined if the cluster has no LINSTOR. `direct` bypasses the API server's proxy. */
+export async function readLinstor(client: KubeClient, pods: readonly NeighbourPod[], direct?: AskLinstor): Promise<Linstor | undefined> {
+  const ask = direct ?? (await throughApiServer(client))
+  if (!ask) return undefined
+  const podNetwork = pods.filter((pod) => isSatellite(pod) && !pod.isInHostNetwork).map(({ name }) => name)
+  try {
+    const [view, definitions, groups, cluster, connections, nodes] = await Promise.all(
+      ['view/resources', 'resource-definitions', 'resource-groups', 'controller/properties', 'node-connections', 'nodes'].map(ask),
+    )
+    const answers = { view, definitions, groups, cluster, connections, nodes }
+    requireLists(answers)
+    const isFreezing = textAt(cluster, `${PREFIX}Net/fencing`) === 'resource-and-stonith'
+    return { problem: undefined, podNetwork, isFreezing, resources: resourcesOf(answers), nodes: listAt(answers, 'nodes').map(nodeOf) }
+  } catch (error) {
+    const reason = error instanceof Error ? error.message : String(error)
+    return { problem: `LINSTOR does not answer${direct ? '' : ' through the API server'}: ${reason}`, podNetwork, resources: [], nodes: [] }
+  }
+}
+
+async function throughApiServer(client: KubeClient): Promise<AskLinstor | undefined> {
+  const fieldSelector = `metadata.name=${SERVICE}`
+  const { items } = await client.list('/api/v1/services', { fieldSelector, project: (service) => textAt(service, 'metadata', 'namespace') })
+  const [namespace] = items
+  if (namespace === undefined) return undefined
+  return async (path) => client.get(`/api/v1/namespaces/${namespace}/services/${SERVICE}:${PORT}/proxy/v1/${path}`)
+}
+
+/** Any other answer would read as a LINSTOR without volumes, and pass every check. */
+function requireLists({ cluster, ...lists }: Answers): void {
+  const wrong = Object.entries(lists).find(([, answer]) => !Array.isArray(answer))?.[0]
+  if (wrong !== undefined || typeof cluster !== 'object' || cluster === null)
+    throw new Error(`what it says of its ${wrong ?? 'cluster'} is not what its API describes`)
+}
+
+interface Answers {
+  readonly view: unknown
+  readonly definitions: unknown
+  readonly groups: unknown
+  readonly cluster: unknown
+  readonly connections: unknown
+  readonly nodes: unknown
+}
+
+const placeCountOf = (group: unknown): number => Number(at(group, 'select_filter', 'place_count') ?? 2)
+
+/** Labels such as `Aux/topology/topology.kubernetes.io/zone`. The map limits the replicas for each value, and that may allow all of them. */
+const spreadOf = (group: unknown): readonly string[] => [
+  ...texts(listAt(group, 'select_filter', 'replicas_on_different')),
+  ...Object.entries(mapAt(group, 'select_filter', 'x_replicas_on_different_map')).flatMap(([label, most]) =>
+    Number(most) < placeCountOf(group) ? [label] : [],
+  ),
+]
+
+/** LINSTOR takes a connection's option from the resource definition, the node connection, the group or the controller, in this order. */
+function resourcesOf({ view, definitions, groups, cluster, connections }: Answers): readonly DrbdResource[] {
+  const replicas = Map.groupBy(listAt({ view }, 'view'), (resource) => textAt(resource, 'name'))
+  const groupOf = new Map(listAt({ groups }, 'groups').map((group) => [textAt(group, 'name'), group]))
+  const between = new Map(
+    listAt({ connections }, 'connections').map((one) => [pairKey([textAt(one, 'node_a'), textAt(one, 'node_b')]), optionsIn(one)]),
+  )
+  return listAt({ definitions }, 'definitions').map((definition) => {
+    const [name, group] = [textAt(definition, 'name'), textAt(definition, 'resource_group_name')]
+    const layers = listAt(definition, 'layer_data').map((layer) => textAt(layer, 'type').toUpperCase())
+    const levels: readonly Options[] = [optionsIn(definition), optionsIn(groupOf.get(group)), optionsIn({ props: cluster })]
+    const propertyOf = (key: string): string | undefined => levels.map((level) => level[key]).find((value) => value !== undefined)
+    const optionOf = (option: string): string | undefined => propertyOf(`${PREFIX}${option}`)
+    return {
+      name,
+      group,
+      spreadBy: spreadOf(groupOf.get(group)),
+      placeCount: placeCountOf(groupOf.get(group)),
+      isWithoutDrbd: layers.length > 0 && !layers.includes('DRBD'),
+      isBalanced: propertyOf('BalanceResourcesEnabled')?.toLowerCase() !== 'false',
+      // The second is how LINSTOR said it up to 1.30.
+      isQuorumFixed: propertyOf('Internal/Drbd/QuorumSetBy') === 'user' || optionOf('auto-quorum') === 'disabled',
+      replicas: (replicas.get(name) ?? []).map(replicaOf),
+      optionOf,
+      connectionOptionOf: (option, nodes) =>
+        levels[0]?.[`${PREFIX}${option}`] ?? between.get(pairKey(nodes))?.[`${PREFIX}${option}`] ?? optionOf(option),
+    }
+  })
+}

@@ -1,0 +1,210 @@
+/**
+ * One example of all that agents say, agree on and store, with each field that there is: a field that is new does not compile here before it is entered.
+ * What is encoded of it by the shipped code is compared with what each format had (fields.test.ts).
+ */
+import { keptStateAsJson } from '../../../src/app/agent/state/store.ts'
+import { type KeptReplicas, replicasAsJson } from '../../../src/domain/drbd/replicas/stored-replicas.ts'
+import type { WireKind, WireMessage } from '../../../src/consensus/wire/message-codec.ts'
+import { bootId, clusterId, epoch, incarnation, nodeId, room } from '../../../src/consensus/protocol/ids.ts'
+import type { Cause, Membership, VoterKey } from '../../../src/consensus/protocol/membership.ts'
+import type { Accepted, Ballot, RefusalReason, Register, Statement } from '../../../src/consensus/protocol/messages.ts'
+import type { Durable } from '../../../src/consensus/protocol/state.ts'
+import { agreedOf, defaultTimings } from '../../../src/consensus/protocol/timings.ts'
+
+/** No field may be left out, however deep. */
+type Full<T> = T extends string | number | boolean | null | undefined | Uint8Array | ReadonlyMap<unknown, unknown> | ReadonlySet<unknown>
+  ? T
+  : T extends readonly unknown[]
+    ? { readonly [K in keyof T]: Full<T[K]> }
+    : { readonly [K in keyof T]-?: Full<Exclude<T[K], undefined>> }
+
+const a1 = nodeId('a1')
+const life = incarnation('a1-1')
+const times = agreedOf(defaultTimings)
+const votes = [['a1/a1-1' as VoterKey, 6000]] as const
+
+export const causes: Readonly<Record<Cause['kind'], Full<Cause>>> = {
+  genesis: { kind: 'genesis' },
+  fence: { kind: 'fence', nodes: [a1], by: a1, reason: 'silent' },
+  unfence: { kind: 'unfence', nodes: [a1], by: 'ada' },
+  'votes-back': { kind: 'votes-back', nodes: [a1] },
+  'vote-shift': { kind: 'vote-shift', witness: 'out' },
+  join: { kind: 'join', nodes: [a1] },
+  'no-op': { kind: 'no-op' },
+  'pause-fencing': { kind: 'pause-fencing', by: 'ada' },
+  'resume-fencing': { kind: 'resume-fencing', by: 'ada' },
+  maintenance: { kind: 'maintenance', nodes: [a1], isOn: true, by: 'ada' },
+  forced: { kind: 'forced', nodes: [a1], by: 'ada', overrules: epoch(1_048_576) },
+  format: { kind: 'format', by: 'ada' },
+  times: { kind: 'times', by: 'a1' },
+}
+
+export const membership: Full<Membership> = {
+  clusterId: clusterId('cluster'),
+  epoch: epoch(7),
+  members: [
+    {
+      node: a1,
+      room: room('a'),
+      incarnation: life,
+      addresses: [{ path: 'node', host: '10.0.0.1', port: 9812 }],
+      standing: 'fenced',
+      lastFence: epoch(7),
+      isInMaintenance: false,
+    },
+  ],
+  witness: { incarnation: 'w0', isVoting: true },
+  preferredRoom: room('a'),
+  fencingPausedBy: 'ada',
+  votesBefore: votes,
+  fenceVotes: [{ epoch: epoch(7), votes, consented: [a1], confirmed: { by: 'ada', nodes: [a1], hasMajority: true }, times, format: 3 }],
+  cause: causes.fence,
+  format: 2,
+  times,
+  proofTimes: times,
+}
+
+const ballot: Full<Ballot> = { round: 3, node: a1, incarnation: life }
+const accepted: Full<Accepted> = { ballot, membership }
+const statement: Full<Statement> = {
+  bootId: bootId('boot-1'),
+  watchdogMs: 5_000,
+  killedEpoch: 6,
+  isInSync: true,
+  witnessVersion: 4,
+  isLeaving: false,
+  isRestarting: false,
+  isAcked: true,
+  isApiReachable: true,
+  isDryRun: false,
+  isInformed: true,
+  graceMs: 20_000,
+}
+
+export const refusals: { readonly [Code in RefusalReason['code']]: Full<Extract<RefusalReason, { readonly code: Code }>> } = {
+  ballot: { code: 'ballot', promised: ballot },
+  veto: { code: 'veto', text: 'a1 is alive' },
+  epoch: { code: 'epoch', epoch: epoch(7) },
+}
+
+export const messages: { readonly [Kind in WireKind]: Full<Extract<WireMessage, { readonly kind: Kind }>> } = {
+  heartbeat: { kind: 'heartbeat', sequence: 9, epoch: epoch(7), digest: '00ff', statement },
+  ack: { kind: 'ack', sequence: 9, epoch: epoch(7), digest: '00ff' },
+  want: { kind: 'want', epoch: epoch(7) },
+  consent: { kind: 'consent', statement },
+  'ask-doors': { kind: 'ask-doors', epoch: epoch(7) },
+  doors: {
+    kind: 'doors',
+    epoch: epoch(7),
+    doors: [{ node: a1, ackedAgoMs: 1_000, installedAgoMs: 2_000, watchdogMs: 5_000, isOfFormerVotes: true, graceMs: 20_000 }],
+  },
+  learn: { kind: 'learn', membership },
+  prepare: { kind: 'prepare', ballot, proposal: membership, isFinishing: false },
+  promise: { kind: 'promise', ballot, epoch: epoch(8), accepted },
+  accept: { kind: 'accept', ballot, membership },
+  accepted: { kind: 'accepted', ballot, epoch: epoch(8) },
+  refusal: { kind: 'refusal', ballot, epoch: epoch(8), reason: refusals.veto },
+  join: { kind: 'join', room: 'a', addresses: [{ path: 'node', host: '10.0.0.1', port: 9812 }] },
+  hello: { kind: 'hello' },
+  probe: { kind: 'probe', isEcho: true, atMs: 2_000, askedAtMs: 1_000, padding: 4 },
+  'storage-report': {
+    kind: 'storage-report',
+    epoch: epoch(7),
+    sequence: 2,
+    page: 0,
+    pages: 1,
+    entries: [
+      {
+        resource: 'pvc-1',
+        peer: 'b1',
+        isOwnUpToDate: true,
+        isPrimary: false,
+        isFrozen: true,
+        isConnected: false,
+        isPeerUpToDate: true,
+        hasFreezeMode: false,
+        isUnlocked: true,
+        isCutByForce: false,
+        isClient: true,
+        isPeerSkipped: false,
+        isDetached: false,
+        losses: 3,
+      },
+    ],
+  },
+  'storage-notes': { kind: 'storage-notes', epoch: epoch(7), notes: [{ resource: 'pvc-1', text: 'waits' }] },
+  confirmations: { kind: 'confirmations', deaths: [{ node: a1, epoch: epoch(7), by: 'ada' }] },
+  power: { kind: 'power', orders: [{ node: a1, fence: epoch(7), by: a1, number: 1, isOver: false }], off: [{ node: a1, fence: epoch(7) }] },
+  datastore: {
+    kind: 'datastore',
+    sequence: 2,
+    epoch: epoch(7),
+    role: 'primary',
+    vouchesFor: 'b1',
+    position: 900,
+    confirmed: 800,
+    wentOnFor: 6,
+    isLast: true,
+    isOpen: true,
+    isSecured: true,
+    answers: 3,
+    limits: [200, 8, 10, 0, 64],
+    oldestPosition: 16_777_216,
+    unmet: ['wal-kept'],
+  },
+  piece: { kind: 'piece', type: 7, id: 5, index: 1, count: 3, bytes: Buffer.from('abc') },
+  setup: { kind: 'setup', formats: { least: 1, most: 2 }, times },
+}
+
+const durable: Full<Durable> = {
+  membership,
+  promised: ballot,
+  accepted,
+  round: 3,
+  installedEpoch: 6,
+  killedEpoch: 6,
+  freedEpoch: 5,
+  witnessSeen: { incarnation: 'w0', version: 4 },
+  watchdogs: [{ node: a1, fence: epoch(7), watchdogMs: 5_000, isOfFormerVotes: true, graceMs: 20_000 }],
+  bootId: bootId('boot-1'),
+  confirmedDeaths: [{ node: a1, epoch: epoch(7), by: 'ada' }],
+  powerOrders: [{ node: a1, fence: epoch(7), by: a1, number: 1, isOver: true }],
+  distrustedBmcs: [a1],
+  isWatchdogWithdrawn: true,
+}
+
+const ofPeer = <T>(value: T): ReadonlyMap<string, ReadonlyMap<string, T>> => new Map([['pvc-1', new Map([['b1', value]])]])
+const peers = new Map([['pvc-1', new Set(['b1'])]])
+
+const replicas: Full<KeptReplicas> = {
+  memory: ofPeer({
+    wasUpToDate: true,
+    isVouched: true,
+    hasPeerFreezeMode: true,
+    hasFollowed: true,
+    lostAtMs: 5,
+    connectedAtMs: undefined,
+    hasPeerNoticed: false,
+    isClient: true,
+    gap: 'hidden',
+  }),
+  touched: peers,
+  unlocked: peers,
+  stated: ofPeer(6),
+  settled: ofPeer(6),
+  approved: new Map([['pvc-1', { by: 'ada', fences: new Map([['b1', 6]]) }]]),
+  acked: new Map([['b1', { fence: 6, atMs: 5 }]]),
+  quorum: new Map([['pvc-1', 'majority']]),
+  taken: new Set(['pvc-1']),
+  left: new Map([['pvc-1', new Set(['b1'])]]),
+  frozen: new Map([['pvc-1', { peers: ['b1'], isPaused: true }]]),
+}
+
+const register: Full<Register> = { incarnation: 'w0', version: 4, membership, accepted }
+
+/** What lies on disks, as JSON. */
+export const files: Readonly<Record<string, unknown>> = {
+  'protocol.state': keptStateAsJson({ incarnation: life, durable }),
+  'replicas.state': replicasAsJson(replicas, { id: bootId('boot-1'), zeroMs: 0 }),
+  'register.state': register,
+}

@@ -1,0 +1,91 @@
+/** Sets up LINSTOR as the Piraeus operator would, and lets it create a DRBD volume for each VM. */
+import { cpSync } from 'node:fs'
+import { join } from 'node:path'
+import { run } from '../../pod/image/run.ts'
+import type { Machine } from '../lab/machines.ts'
+import type { Lab } from '../lab/real-nodes.ts'
+import { type SharedDisk, VMS } from '../vm/disks.ts'
+import { LINSTOR_URL } from './controllers.ts'
+import { CSI_PROGRAMS } from './piraeus-folder.ts'
+
+const ZONE = 'Aux/topology/topology.kubernetes.io/zone'
+const VOLUME_KIB = 64 * 1024
+
+const PIRAEUS_DEFAULTS = {
+  'DrbdOptions/Net/rr-conflict': 'retry-connect',
+  'DrbdOptions/Resource/on-suspended-primary-outdated': 'force-secondary',
+  'DrbdOptions/Resource/on-no-data-accessible': 'suspend-io',
+  'DrbdOptions/Resource/on-no-quorum': 'suspend-io',
+  'DrbdOptions/AutoEvictAllowEviction': 'false',
+}
+/** A busy connection keeps its former interval, so this is set before the volumes connect. */
+export const FAST_PING = { 'DrbdOptions/Net/ping-int': '1' }
+/** As in docs/integrations/linstor.md. */
+export const FREEZE_MODE = {
+  'DrbdOptions/Net/fencing': 'resource-and-stonith',
+  'DrbdOptions/Resource/quorum': 'off',
+}
+
+/** Reads the path, or posts the body to it. */
+async function linstor<T = unknown>(path: string, body?: unknown, method = 'POST'): Promise<T> {
+  const post = body === undefined ? {} : { method, body: JSON.stringify(body), headers: { 'content-type': 'application/json' } }
+  const answer = await fetch(`${LINSTOR_URL}/v1/${path}`, { ...post, signal: AbortSignal.timeout(180_000) })
+  if (!answer.ok) throw new Error(`LINSTOR answers ${answer.status} to ${path}: ${await answer.text()}`)
+  return (await answer.json()) as T
+}
+
+export const setProperties = (properties: Readonly<Record<string, string>>): Promise<unknown> =>
+  linstor('controller/properties', { override_props: properties })
+
+/** The remedy of docs/integrations/linstor.md for a replica that DRBD refuses after a cut during a live migration. */
+export async function whileTwoPrimariesAllowed(resource: string, work: () => Promise<unknown>): Promise<void> {
+  const option = 'DrbdOptions/Net/allow-two-primaries'
+  await linstor(`resource-definitions/${resource}`, { override_props: { [option]: 'yes' } }, 'PUT')
+  await work()
+  await linstor(`resource-definitions/${resource}`, { delete_props: [option] }, 'PUT')
+}
+
+/** Runs a command in the satellite's container, which has drbd-utils. */
+export const inSatellite = ({ shell }: Machine, command: string): Promise<string> =>
+  shell(`nsenter --mount --target "$(pgrep --exact java)" ${command}`)
+
+export async function areOnline(): Promise<boolean> {
+  const nodes = await linstor<{ connection_status: string }[]>('nodes')
+  return nodes.length > 0 && nodes.every((node) => node.connection_status === 'ONLINE')
+}
+
+/** linstor-csi allows a second Primary only if LINSTOR has already heard of the first. */
+export async function isKnownInUse(resource: string): Promise<boolean> {
+  const replicas = await linstor<{ state?: Record<string, unknown> }[]>(`resource-definitions/${resource}/resources`)
+  return replicas.some(({ state }) => state?.['in_use'] === true)
+}
+
+export async function isInSync(machine: Machine): Promise<boolean> {
+  const status = await inSatellite(machine, 'drbdsetup status')
+  return VMS.every((vm) => status.includes(`pvc-${vm}`)) && !/connection:|replication:|disk:(?!UpToDate|Diskless)/.test(status)
+}
+
+/** @param isZoned whether the group has `replicasOnDifferent`. Without it, LINSTOR adds a tie-breaker if there is a third node. */
+export async function createVolumes(lab: Lab, images: readonly SharedDisk[], isZoned: boolean): Promise<void> {
+  await lab.until('LINSTOR answers', async () => Array.isArray(await linstor('nodes')))
+  await setProperties({ ...PIRAEUS_DEFAULTS, ...(isZoned && FAST_PING) })
+  for (const { name, room, address } of lab.machines) {
+    cpSync(CSI_PROGRAMS, join(lab.cluster.keeper.directory, name, 'shared/csi'), { recursive: true, dereference: true })
+    const net = { name: 'default', address, satellite_port: 3366, satellite_encryption_type: 'PLAIN' }
+    await linstor('nodes', { name, type: 'SATELLITE', net_interfaces: [net], props: { [ZONE]: room } })
+  }
+  await lab.cluster.kubectl('apply', '--filename', join(import.meta.dirname, 'node-pods.yaml'))
+  await lab.until('all satellites are online', areOnline)
+  for (const { vm } of images) {
+    const pool = { storage_pool_name: `pool-${vm}`, provider_kind: 'LVM', props: { 'StorDriver/StorPoolName': `pool-${vm}` } }
+    for (const name of ['a1', 'b1']) await linstor(`nodes/${name}/storage-pools`, pool)
+    const filter = { place_count: 2, storage_pool_list: [pool.storage_pool_name], ...(isZoned && { replicas_on_different: [ZONE] }) }
+    await linstor('resource-groups', { name: `group-${vm}`, select_filter: filter })
+    await linstor(`resource-groups/group-${vm}/spawn`, { resource_definition_name: `pvc-${vm}`, volume_sizes: [VOLUME_KIB] })
+  }
+  await lab.until('the replicas are in sync', () => isInSync(lab.machine('a1')))
+  // Through DRBD this takes minutes, so both replicas get the same content from outside.
+  for (const { vm, file } of images)
+    for (const name of ['a1', 'b1'])
+      await run('dd', [`if=${file}`, `of=${join(lab.cluster.keeper.directory, name, `pool-${vm}`)}`, 'bs=1M', 'seek=1', 'conv=notrunc'])
+}

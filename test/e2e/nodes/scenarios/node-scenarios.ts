@@ -1,0 +1,48 @@
+/** The scenarios of docs/develop/real-nodes.md. */
+import { LAUNCHER_ROOT } from '../build/images.ts'
+import { PREVIOUS_CHECKOUT } from '../build/previous-release.ts'
+import { HAS_FREEZE_MODE, HAS_TIE_BREAKER, PIRAEUS } from '../piraeus/piraeus-folder.ts'
+import { DISKLESS_SCENARIOS } from './diskless.ts'
+import { DRBD_SCENARIOS } from './drbd.ts'
+import { agentRestart, kubeletStop, noMajority, otherKubeletRoot } from './harmless.ts'
+import { kubeVirtPowerLoss } from './kubevirt-vm.ts'
+import { manyVolumes } from './many-volumes.ts'
+import { MIGRATIONS } from './two-primaries.ts'
+import { agentHung, agentKilled, hostShutdown, machinePaused, outOfMemory } from './node-faults.ts'
+import { agentStall, restartInMaintenance, switchRestart, switchRestartWithOtherVolume } from './everyday-faults.ts'
+import { powerLoss, taintBaseline } from './power-loss.ts'
+import { privileges } from './privileges.ts'
+import { bootWithoutApi, confirmDeadOnHost, earlyReturn, linkCut } from './room-faults.ts'
+import { upgrade } from './upgrade.ts'
+
+/** These run before the installation. */
+export const BASELINES = [taintBaseline(false), taintBaseline(true)]
+
+/** Each leaves the VMs where the next one needs them. */
+export const MAIN_SCENARIOS = PIRAEUS
+  ? [...DRBD_SCENARIOS, ...(HAS_TIE_BREAKER ? DISKLESS_SCENARIOS : [])]
+  : [powerLoss(false), linkCut, agentKilled]
+
+export const ALL_SCENARIOS = [
+  ...BASELINES,
+  ...(PREVIOUS_CHECKOUT ? [upgrade] : []),
+  ...(HAS_FREEZE_MODE ? [agentStall, switchRestartWithOtherVolume, ...MIGRATIONS, manyVolumes(2), manyVolumes(50)] : []),
+  agentRestart,
+  kubeletStop,
+  otherKubeletRoot,
+  noMajority,
+  switchRestart,
+  restartInMaintenance,
+  ...MAIN_SCENARIOS,
+  powerLoss(true),
+  earlyReturn,
+  agentHung,
+  confirmDeadOnHost,
+  machinePaused,
+  outOfMemory,
+  hostShutdown(false),
+  hostShutdown(true),
+  privileges,
+  bootWithoutApi,
+  ...(LAUNCHER_ROOT ? [kubeVirtPowerLoss] : []),
+]

@@ -1,0 +1,58 @@
+/** Each VM is a StatefulSet with a Fibre Channel volume, so the real attach/detach controller and the kubelet handle its disk. */
+import type { ApiClient } from '../../../support/api-client.ts'
+import { VM_IMAGE } from '../build/images.ts'
+import { DRIVER, PIRAEUS } from '../piraeus/piraeus-folder.ts'
+import type { VmName } from './disks.ts'
+
+/** An agent recognizes a VM's pod by this volume of KubeVirt. */
+const RUNTIME = { name: 'libvirt-runtime', mountPath: '/run/libvirt' }
+const DISK_ACCESS = {
+  block: { command: ['/run-vm', '/dev/vm'], volumeMounts: [RUNTIME], volumeDevices: [{ name: 'disk', devicePath: '/dev/vm' }] },
+  file: { command: ['/run-vm', '/disk/disk.img'], volumeMounts: [RUNTIME, { name: 'disk', mountPath: '/disk' }] },
+}
+
+export async function createVmWorkload(client: ApiClient, name: VmName): Promise<void> {
+  const metadata = { name }
+  const labels = { vm: name }
+  const size = { storage: '32Mi' }
+  // KubeVirt needs ReadWriteMany for a live migration, and Piraeus offers that for block volumes.
+  const accessModes = [PIRAEUS && name === 'block' ? 'ReadWriteMany' : 'ReadWriteOnce']
+  const volume = { accessModes, storageClassName: '', volumeMode: name === 'block' ? 'Block' : 'Filesystem' }
+  const volumeName = PIRAEUS ? `pvc-${name}` : name
+  const volumeAttributes = { [`${DRIVER}/uses-volume-context`]: 'true', [`${DRIVER}/remote-access-policy`]: 'true' }
+  const source = PIRAEUS ? { csi: { driver: DRIVER, volumeHandle: volumeName, volumeAttributes } } : { fc: { wwids: [name] } }
+  await client.create('/api/v1/persistentvolumes', { metadata: { name: volumeName }, spec: { ...volume, capacity: size, ...source } })
+  await client.create('/api/v1/namespaces/default/persistentvolumeclaims', {
+    metadata,
+    spec: { ...volume, volumeName, resources: { requests: size } },
+  })
+  const env = [{ name: 'NODE_NAME', valueFrom: { fieldRef: { fieldPath: 'spec.nodeName' } } }]
+  const spec = {
+    terminationGracePeriodSeconds: 5,
+    dnsPolicy: 'Default',
+    automountServiceAccountToken: false,
+    containers: [{ name: 'compute', image: VM_IMAGE, env, ...DISK_ACCESS[name] }],
+    volumes: [
+      { name: 'disk', persistentVolumeClaim: { claimName: name } },
+      { name: RUNTIME.name, emptyDir: {} },
+    ],
+  }
+  await client.create('/apis/apps/v1/namespaces/default/statefulsets', {
+    metadata,
+    spec: { serviceName: name, selector: { matchLabels: labels }, template: { metadata: { labels }, spec } },
+  })
+}
+
+/** A pod that only keeps a block volume open for writing. */
+export async function createHolder(client: ApiClient, name: string, claimName: string, node: string): Promise<void> {
+  const command = ['/bin/sh', '-c', 'exec sleep infinity 3<>/dev/vm']
+  const spec = {
+    nodeName: node,
+    terminationGracePeriodSeconds: 1,
+    dnsPolicy: 'Default',
+    automountServiceAccountToken: false,
+    containers: [{ name: 'holder', image: VM_IMAGE, command, volumeDevices: [{ name: 'disk', devicePath: '/dev/vm' }] }],
+    volumes: [{ name: 'disk', persistentVolumeClaim: { claimName } }],
+  }
+  await client.create('/api/v1/namespaces/default/pods', { metadata: { name, labels: { holder: 'true' } }, spec })
+}

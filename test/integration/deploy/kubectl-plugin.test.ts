@@ -1,0 +1,92 @@
+/** `kubectl roomfence` with a kubectl that says what it is asked to run. */
+import { spawnSync } from 'node:child_process'
+import { chmodSync, copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { afterEach, beforeEach, expect, test } from 'vitest'
+
+const plugin = fileURLToPath(new URL('../../../deploy/kubectl-roomfence', import.meta.url))
+let folder = ''
+beforeEach(() => {
+  folder = mkdtempSync(join(tmpdir(), 'roomfence-plugin-'))
+  const kubectl = join(folder, 'kubectl')
+  writeFileSync(
+    kubectl,
+    `#!/bin/sh
+echo "$*" >> ${folder}/calls
+case $* in
+  *whoami*) echo ada@example.com ;;
+  *' get '*) printf 'b1 False agent-1\\na1 True agent-2\\n' ;;
+  *port-forward*) echo "$*" > ${folder}/forwarded; exec sleep 60 ;;
+  *) [ "$8" != ui ] || until [ -s ${folder}/forwarded ]; do sleep 0.05; done; printf '%s\\n' "$*" ;;
+esac
+`,
+  )
+  chmodSync(kubectl, 0o755)
+})
+afterEach(() => rmSync(folder, { recursive: true }))
+
+const run = (words: readonly string[], more: NodeJS.ProcessEnv = {}, file = plugin) =>
+  spawnSync(file, words, { encoding: 'utf8', env: { ...process.env, ...more, PATH: `${folder}:${process.env['PATH']}` } })
+
+test('asks an agent that is ready, or the one that is named', () => {
+  expect(run(['drill', 'room b']).stdout).toBe('-n roomfence exec agent-2 -- roomfence drill room b\n')
+  expect(run(['status'], { ROOMFENCE_NODE: 'b1', ROOMFENCE_NAMESPACE: 'other' }).stdout).toBe('-n other exec agent-1 -- roomfence status\n')
+  const none = run(['status'], { ROOMFENCE_NODE: 'c1' })
+  expect([none.status, none.stdout]).toEqual([2, ''])
+  expect(none.stderr).toContain('no agent on c1')
+})
+
+test('opens the page of an agent through a forwarded port, which ends with it', () => {
+  const { status, stdout } = run(['ui'], { ROOMFENCE_UI_PORT: '9000' })
+  expect([status, stdout]).toEqual([0, '-n roomfence exec -i agent-2 -- roomfence ui --port 9000\n'])
+  expect(readFileSync(join(folder, 'forwarded'), 'utf8')).toBe('-n roomfence port-forward agent-2 9000:9000\n')
+})
+
+test('completes for kubectl under the name that kubectl looks for', () => {
+  const file = join(folder, 'kubectl_complete-roomfence')
+  copyFileSync(plugin, file)
+  expect(run(['st'], {}, file).stdout).toBe('-n roomfence exec agent-2 -- roomfence complete -- st\n')
+})
+
+test('passes the connection flags to every call of kubectl, and not to the agent', () => {
+  const { stdout } = run(['--context', 'west', 'status', '--kubeconfig=/my config', '-n', 'fencing', '-o', 'json'])
+  const flags = '-n fencing --context=west --kubeconfig=/my config'
+  expect(stdout).toBe(`${flags} exec agent-2 -- roomfence status -o json\n`)
+  expect(readFileSync(join(folder, 'calls'), 'utf8')).toContain(`${flags} get pods`)
+})
+
+test('records the Kubernetes user for a request, unless --by is given', () => {
+  expect(run(['unfence', '--room', 'b']).stdout).toContain('roomfence unfence --room b --by ada@example.com\n')
+  expect(run(['suspend', '--by', 'bob']).stdout).toContain('roomfence suspend --by bob\n')
+})
+
+test('without an API server, help and local checks work, and other commands point to the nodes', () => {
+  writeFileSync(join(folder, 'kubectl'), '#!/bin/sh\nexit 1\n')
+  writeFileSync(join(folder, 'roomfence'), '#!/bin/sh\necho "$*"\n', { mode: 0o755 })
+  expect(run(['--help'])).toMatchObject({ status: 0, stdout: expect.stringContaining('Usage:') as string })
+  expect(run(['--context', 'west', 'check', '--pre']).stdout).toBe('check --pre --context=west\n')
+  expect(run(['evacuate', '--room', 'b']).stdout).toBe('evacuate --room b\n')
+  expect(run(['--context', 'west', 'rebalance', '--apply']).stdout).toBe('rebalance --apply --context=west\n')
+  expect(run(['--as', 'bob', 'evacuate', '--room', 'b'])).toMatchObject({ status: 2, stdout: '' })
+  expect(run(['status'])).toMatchObject({ status: 2, stderr: expect.stringContaining('/var/lib/roomfence/roomfence') as string })
+})
+
+test.each([
+  ['a1=NoSchedule b1= ', 'agent-2'],
+  ['a1=NoSchedule b1=NoSchedule ', 'agent-2'],
+  ['a1= b1=NoSchedule ', 'agent-1'],
+])('prefers an agent whose node is not fenced (%s)', (taints, agent) => {
+  const answers = `*'get nodes'*) printf '${taints}' ;; *'get pods'*) printf 'a1 True agent-1\\nb1 True agent-2\\n' ;; *) echo "$*" ;;`
+  writeFileSync(join(folder, 'kubectl'), `#!/bin/sh\ncase $* in ${answers} esac\n`)
+  expect(run(['status']).stdout).toContain(`exec ${agent} `)
+})
+
+test('a viewer gets the published status with its age, and enters no pod', () => {
+  const answers = `*can-i*) echo no; exit 1 ;; *publishedAt*) echo $(($(date +%s) - 300)) ;; *txt*) echo 'all is well' ;; *) exit 1 ;;`
+  writeFileSync(join(folder, 'kubectl'), `#!/bin/sh\ncase $* in ${answers} esac\n`)
+  const { status, stdout, stderr } = run(['status'])
+  expect([status, stdout]).toEqual([0, 'all is well\n'])
+  expect(stderr).toMatch(/^Published 3\d\d s ago\.\nThis is OUTDATED/)
+})

@@ -1,0 +1,225 @@
+/** Rules that the simulator's mutations do not cover, each with the unit test that must fail without it. */
+import { edit } from '../../support/mutation.ts'
+
+const caughtBy = (test: string, file: string, changes: Readonly<Record<string, string>>) =>
+  Object.entries(changes).map(([find, replace]) => ({ test, edit: edit(file, find, replace) }))
+
+const REAL = 'test/integration/kernel/real-volumes'
+const DATASTORE = 'src/domain/datastore/takeover'
+const HELD = 'src/domain/failover/plan/held-mounts'
+const NEXT_STEP = 'src/domain/drbd/replicas/next-step'
+const SELF_RESET = 'src/consensus/protocol/self-reset'
+
+export const ruleMutations = [
+  ...caughtBy(DATASTORE, 'domain/datastore/takeover.ts', {
+    'OLDEST_STATEMENT_MS = 10_000': 'OLDEST_STATEMENT_MS = Infinity',
+    'lastFence === 0 || epoch > lastFence': 'lastFence === 0 || epoch !== lastFence',
+    'latest < 0 || !isSinceFence(own, latest)': 'false',
+    'if (mayOpen) return': 'if (mayServe) return',
+    'isAgreed && facts.isWithdrawn': 'isAgreed',
+    'heard.statement.wentOnFor <= latest': 'true',
+  }),
+  ...caughtBy(DATASTORE, 'domain/datastore/statements.ts', {
+    ' && followedTo >= since': '',
+    '(isHandingOver(pair) && isShut(reading, pair.lastAction))': 'isHandingOver(pair)',
+  }),
+  ...caughtBy(REAL, 'domain/containment/pods.ts', { ', ...writes.pending(open).map(stillOpen)': '' }),
+  ...caughtBy(REAL, 'domain/containment/open-volumes.ts', {
+    '...ofPods, ...staged': '...ofPods',
+    "['ext4', 'xfs']": '[]',
+    'node?.isBlockDevice() !== true': 'true',
+  }),
+  ...caughtBy('src/domain/containment/open-volumes', 'domain/containment/open-volumes.ts', {
+    "writes === '0'": 'true',
+    'memory?.save([...known.values()])': '',
+    '.includes(basename(path))': '.includes("")',
+  }),
+  ...caughtBy('src/domain/containment/pods.kernel-writes', 'domain/containment/pods.ts', {
+    'isClean = isHeldSinceBoot': 'isClean = true',
+    'unstarted.has(podUid)': 'true',
+    "hasRun === false ? 'frozen' : 'no-cgroup'": "'frozen'",
+  }),
+  ...caughtBy('src/domain/containment/containment', 'domain/containment/pods.ts', {
+    "({ role }: Resource) => role !== 'Secondary'": "(one: Resource) => one.role !== 'Secondary' || one.forceIoFailures",
+  }),
+  ...caughtBy(SELF_RESET, 'consensus/protocol/consent.ts', { 'isClaimed && !isTrue': 'false' }),
+  ...caughtBy(SELF_RESET, 'consensus/protocol/step.ts', { 'ack.sequence >= state.process.terms.fromSequence': 'true' }),
+  ...caughtBy(SELF_RESET, 'consensus/protocol/wake.ts', { 'process.sentAtMs.clear()': '', 'process.permitSeenAtMs = -Infinity': '' }),
+  ...caughtBy(SELF_RESET, 'consensus/protocol/self-reset.ts', {
+    'terms.isAcked || isNewcomer(state)': 'true',
+    'own.incarnation === self.incarnation': 'true',
+    'durable.isWatchdogWithdrawn || process.workloads.areHeld': 'false',
+    'process.watchdogMs === undefined && ': '',
+    'containment.targetSinceMs + watchdogMs': '-Infinity',
+    ' && withdrawal === undefined': '',
+    'format >= LONG_GRACE_FORMAT && ': '',
+    '0 : terms.graceMs': '0 : 0',
+    'Math.min(graceMs, grantedGraceMs(state))': 'graceMs',
+    'Math.min(graceMs, timings.unmountGraceMs)': 'graceMs',
+    'containment.pausedAtMs + 2 * timings.killMs': 'Infinity',
+  }),
+  ...caughtBy(SELF_RESET, 'consensus/protocol/running.ts#isCleared', { ' && workloads.isEmpty === true': '' }),
+  ...caughtBy('src/consensus/protocol/acceptor', 'consensus/protocol/acceptor.ts#onPrepare', { ' && canFinish': '' }),
+  ...caughtBy('src/consensus/protocol/consent.step', 'consensus/protocol/running.ts#reviewShutdown', {
+    ' && !isFenceExpected(state, nowMs)': '',
+  }),
+  ...caughtBy(SELF_RESET, 'consensus/protocol/step.ts#onDoors', { ' && watchdogMs === undefined': '' }),
+  ...caughtBy('src/consensus/protocol/power', 'consensus/protocol/power.ts', {
+    '!isOff || isBmcDistrusted(state, node)': '!isOff',
+    ' && !isBmcDistrusted(state, node)': '',
+  }),
+  ...caughtBy('src/domain/containment/watchdog.test', 'domain/containment/watchdog.ts', {
+    'refuseUnreliable(device, folder, identity, options)': '',
+  }),
+  ...caughtBy('src/app/agent/guard/watchdog', 'app/agent/guard/watchdog.ts', { '!isStuck && ': '', ' && !measured?.isSurvived': '' }),
+  ...caughtBy('src/app/agent/guard/guard.host', 'app/agent/guard/guard.ts', {
+    'clearShutdownMarker(stateDirectory)': '',
+    "options.feed({ kind: 'woke' })": '',
+  }),
+  ...caughtBy('src/app/agent/guard/host-shutdown', 'app/agent/guard/host-shutdown.ts', { '(isAnnounced && ': '(' }),
+  ...caughtBy('test/integration/agent/reinstallation', 'app/agent/lifecycle.ts', { 'isLeft ? SAVE_TIMEOUT_MS : 0': '0' }),
+  ...caughtBy('src/app/agent/guard/own-pods.bound-pods', 'app/agent/guard/own-pods.ts', { '[randomUUID(), null]': '[]' }),
+  ...caughtBy('src/app/boot-guard/boot-guard', 'app/boot-guard/boot-guard.ts', { "=== 'ECONNREFUSED'": "!== ''" }),
+  ...caughtBy('src/domain/failover/plan/plan.array', 'domain/failover/plan/out-of-service.ts', {
+    "handle]) : proofs.node(node, 'kernel')": 'handle]) : proofs.node(node)',
+    'withVolumes.push(node)': ';',
+    'snapshot.nodes.get(node)?.hasInTreeVolumes': 'false',
+    'hasRebooted(node, input) || ': '',
+  }),
+  ...caughtBy('src/domain/failover/plan/plan.array', 'domain/failover/plan/attachments.ts', {
+    'node === name': 'false',
+    'hasInTreeVolumes === true': 'uid === ""',
+    "kind === 'ready' || kind === 'stuck')": 'true)',
+  }),
+  ...caughtBy(HELD, 'domain/failover/plan/held-mounts.ts', {
+    ' || node?.isUnready === true': '',
+    'isReporting(node) || ': '',
+    ' || !isOff(proofs.node(name as NodeId))': '',
+    "phase === 'Pending'": 'false',
+    ' && isReporting(evidence.snapshot.nodes.get(verdict.pod.nodeName))': '',
+    "verdict.proof === 'network' || ": '',
+    "kind !== 'drbd'": 'true',
+  }),
+  ...caughtBy(HELD, 'domain/failover/plan/out-of-service.ts', {
+    ', ...holding.map(({ pod }) => pod.nodeName)': '',
+    ' && !attachment.isTerminating': '',
+  }),
+  ...caughtBy(HELD, 'domain/failover/plan/stages.ts', {
+    'isGraceful: true': '',
+    'sameBootSteps(input, findings)': '[]',
+    'backInServiceSteps(input, findings)': '[]',
+  }),
+  ...caughtBy(HELD, 'domain/failover/plan/plan.ts', { 'ending.has(uid) || ': '' }),
+  ...caughtBy(HELD, 'domain/failover/plan/record.ts', { 'open.isLeftToKubelet': 'false' }),
+  ...caughtBy('src/app/agent/guard/guard.test', 'consensus/protocol/running.ts#mayKeepHeldMounts', {
+    'state.durable.bootId !== state.self.bootId': 'false',
+    'isAcked(state, nowMs)': 'false',
+  }),
+  ...caughtBy('src/app/agent/guard/guard.test', 'domain/containment/pods.ts', { ' && mayKeepHeldMounts()': '' }),
+  ...caughtBy('src/app/agent/genesis/introduce', 'app/agent/genesis/introduce.ts', {
+    ' || published.permittedIn !== identity.permittedIn': '',
+    'savedBoot !== bootId': 'true',
+  }),
+  ...caughtBy('src/domain/failover/executor/execute-step.taint-node', 'domain/failover/executor/execute-step.ts', {
+    'bootId !== node.bootId': 'false',
+  }),
+  ...caughtBy('src/domain/failover/plan/plan.shutdown', 'domain/failover/plan/vm.ts', {
+    ' && record.phaseBefore !== NODE_SHUTDOWN_PHASE': '',
+  }),
+  ...caughtBy('src/app/agent/guard/watchdog', 'app/agent/guard/watchdog.ts#createPetting', {
+    '!watchdog || !mayStateWatchdog(options)': '!watchdog',
+  }),
+  ...caughtBy('src/domain/drbd/runtime/host', 'domain/drbd/execute.ts#runLine', { '!isWrongNamespace(refused)': 'true' }),
+  ...caughtBy('src/domain/drbd/runtime/storage-status', 'domain/drbd/runtime/storage-status.ts#storageStatus', {
+    "'Primary' || isDiskless(resource)": "'Primary'",
+  }),
+  ...caughtBy('src/domain/drbd/runtime/plans', 'domain/drbd/runtime/plans.ts#stepsOfEpoch', { 'plannedIn !== epoch()': 'false' }),
+  ...caughtBy(NEXT_STEP, 'domain/drbd/replicas/views.ts#isInGrace', { 'nowMs - learnedAtMs < GRACE_MS': 'false' }),
+  ...caughtBy(NEXT_STEP, 'domain/drbd/tie-breaker.ts#planTieBreakerLeaving', { 'leaving.has(one.peer)': 'false' }),
+  ...caughtBy(NEXT_STEP, 'domain/drbd/removal.ts#mayBeRemoved', {
+    'isDisklessPeer(connection) &&': '',
+    "connection.peerRole === 'Secondary'": 'true',
+  }),
+  ...caughtBy(NEXT_STEP, 'domain/drbd/replicas/releases.ts#createReleases', { 'suspended.fencing ||': '', 'hasPod ||': '' }),
+  ...caughtBy('src/domain/drbd/memory.test', 'domain/drbd/memory.ts#whileAway', {
+    'before.isVouched ||': '',
+    '|| before.hasFollowed === true': '',
+    'before.losses ?? 0': 'before.losses ?? Infinity',
+  }),
+  ...caughtBy('src/domain/drbd/memory.test', 'domain/drbd/memory.ts#whileConnected', {
+    'known.losses ?? -1': 'known.losses ?? Infinity',
+    '|| known.isInherited === true': '',
+  }),
+  ...caughtBy('src/domain/drbd/runtime/host.test', 'domain/drbd/firewall.ts#createFirewall', { 'restored.length > 0': 'false' }),
+  ...caughtBy('src/domain/drbd/runtime/host.test', 'domain/drbd/runtime/host.ts#createHost', { ', ...notUp': '' }),
+  ...caughtBy('src/domain/drbd/memory.test', 'domain/drbd/memory.ts#noticedByPeer', { 'hasMissedOne || ': '' }),
+  ...caughtBy('src/domain/drbd/doubt.test', 'domain/drbd/doubt.ts#behindUntilMs', {
+    '+ MAX_SHUTDOWN_MS': '+ Infinity',
+    'absent.every(isKnownBehind)': 'absent.some(isKnownBehind)',
+  }),
+  ...caughtBy('src/domain/drbd/replicas/freeze-statements', 'domain/drbd/replicas/freeze-statements.ts#isOfLastConnection', {
+    'isIdentified || ': '',
+    ' && losses === memory.peerLosses': '',
+  }),
+  ...caughtBy('src/consensus/protocol/cut-off', 'consensus/protocol/cut-off.ts', {
+    'isOwnRoomSplit && ': '',
+    'lead < 0': 'true',
+    'Math.max(heardAtMs, aliveAtMs)': 'heardAtMs',
+    'Math.min(agoMs, memory.startedAgoMs)': 'agoMs',
+    'nowMs - seenAtMs < timings.detectNodeMs': 'false',
+  }),
+  ...caughtBy('src/consensus/protocol/contact', 'consensus/protocol/contact.ts#coordinator', { '!isUnacked': 'true' }),
+  ...caughtBy('src/consensus/protocol/shutdown', 'consensus/protocol/shutdown.ts#awaitedReturns', {
+    'isLastVoter || ': '',
+    ' || statement?.isLeaving !== false': '',
+  }),
+  ...caughtBy('src/domain/containment/cgroup.test', 'domain/containment/cgroup.ts#cgroupGrip', { "freeze.trim() === '1'": 'false' }),
+  ...caughtBy('src/app/agent/guard/long-grace', 'app/agent/guard/long-grace.ts#watchLongGrace', {
+    'mayRelease && evictionMs': 'evictionMs',
+    'evictionMs >= LONG_GRACE_MS': 'true',
+    'isFreezeMode && isAllowed': 'isAllowed',
+    'configuration.containment.unmountGraceMs !== undefined': 'false',
+    '!options.areVmsOnDrbd()': 'false',
+  }),
+  ...caughtBy('src/app/agent/guard/long-grace', 'app/agent/guard/long-grace.ts', { 'isFenced(connection.peer)': 'false' }),
+  ...caughtBy('src/domain/containment/pods.test', 'domain/containment/pods.ts', {
+    '(await judge(paused)).length === 0': 'true',
+    'isEmpty = found.length === 0': 'isEmpty ||= found.length === 0',
+  }),
+  ...caughtBy(SELF_RESET, 'consensus/protocol/running.ts#isCleared', {
+    '!workloads.hasOpenVolumes': 'true',
+    'containment.isVerified': 'true',
+    'workloads.isEmpty === true': 'true',
+  }),
+  ...caughtBy(SELF_RESET, 'consensus/protocol/self-reset.ts#patienceUntilMs', {
+    'hasKilled && workloads.isEmpty === true': 'false',
+    'workloads.isEmpty === true': 'true',
+    '!workloads.hasOpenVolumes': 'true',
+    'process.isFreshBoot || hasKilled': 'process.isFreshBoot',
+    'isOut(state)': "state.epoch.own?.standing === 'fenced'",
+  }),
+  ...caughtBy(SELF_RESET, 'consensus/protocol/self-reset.ts#SLOW_KILL_MS', { '30_000': '0' }),
+  ...caughtBy('src/consensus/protocol/rejoin', 'consensus/protocol/rejoin.ts#returnPolicy', { 'rejoinAfterMs === undefined': 'true' }),
+  ...caughtBy('src/domain/drbd/doubt', 'domain/drbd/doubt.ts#behindUntilMs', {
+    'areAllKnown &&': '',
+    'absent.every(isKnownBehind)': 'true',
+  }),
+  ...caughtBy('test/integration/contract/witness-dns', 'consensus/witness/http-client.ts#createLastAddress', {
+    'readAddress(file, host)': 'undefined',
+  }),
+  ...caughtBy('src/domain/drbd/version', 'domain/drbd/version.ts#judgeVersion', { "isBefore(version, '9.1.7')": 'false' }),
+  ...caughtBy('src/domain/storage/longhorn/judge', 'domain/storage/longhorn/judge.ts#noteModes', { 'dataIds.get(name) ??': '' }),
+  ...caughtBy(
+    'src/domain/storage/network-fence/closed-storage.proof',
+    'domain/storage/network-fence/volumes-elsewhere.ts#cephNamespaceProblem',
+    {
+      'items.length > 0': 'false',
+    },
+  ),
+  ...caughtBy('src/report/preflight/linstor-lines', 'report/preflight/linstor-lines.ts', {
+    'placeCount < 2 ||': '',
+    'resource.isBalanced &&': 'false &&',
+    "FREEZING, protocol: 'C'": 'FREEZING',
+  }),
+  ...caughtBy('src/domain/unfence/agent-report', 'domain/unfence/agent-report.ts#agentReport', { '&& isDetached !== true': '' }),
+]

@@ -1,0 +1,128 @@
+/** Mutations of what is done by the verdict, not of how it is reached: kills, proofs, replicas, and fences that are not forgotten. */
+import { edit } from '../support/mutation.ts'
+import type { Mutation } from './mutant.ts'
+
+/** What a replica lacks may be noticed by its time alone. */
+const nobodyAsksForTheTime = edit('domain/drbd/doubt.ts#MAX_LOST_MS', 'MAX_LOST_MS = 10_000', 'MAX_LOST_MS = Infinity')
+
+export const mutationsOfDeeds: readonly Mutation[] = [
+  {
+    name: 'a pause that is verified is followed by a kill',
+    edits: [
+      edit(
+        'consensus/protocol/running.ts#reviewContainment',
+        "if (level === 'kill' && isVerified) noteKilled(state, out)",
+        "if (level === 'kill' && isVerified) noteKilled(state, out)\n  if (level === 'pause' && isVerified) contain(out, 'kill')",
+      ),
+    ],
+    caughtBy: 'killed unfenced',
+    firstSeed: 2,
+  },
+  {
+    name: 'freeze mode is thawed before the commit',
+    edits: [
+      edit(
+        'domain/drbd/replicas/next-step.ts#nextStep',
+        '{ membership } = state.durable',
+        'membership = state.epoch.attempt?.value ?? state.durable.membership',
+      ),
+      edit('domain/drbd/survivor.ts#planTakeover', 'unproved !== undefined', 'view.nowMs < 0'),
+    ],
+    caughtBy: 'P1 single writer',
+    firstSeed: undefined,
+  },
+  {
+    name: 'a node is declared out of service before the proof',
+    edits: [
+      edit(
+        'domain/failover/plan/out-of-service.ts#outOfServiceNodes',
+        'classified.skipped === undefined && !verdict.isProved',
+        'classified.skipped !== undefined && !verdict.isProved',
+      ),
+    ],
+    caughtBy: 'P1 single writer',
+    firstSeed: 30,
+  },
+  {
+    name: 'a pod is cleared before the proof of its node or storage',
+    edits: [
+      edit(
+        'domain/failover/plan/pod-verdict.ts#decideAnew',
+        "answer !== 'none-needed' && !answer.isProved",
+        "answer === 'none-needed' && pod.isTerminating",
+      ),
+      // A replica is free to be written only when the proof is there, too.
+      edit('domain/drbd/survivor.ts#planTakeover', 'unproved !== undefined', 'view.nowMs < 0'),
+    ],
+    caughtBy: 'P1 single writer',
+    firstSeed: 7,
+  },
+  {
+    name: 'a pod is cleared although no survivor has its data',
+    edits: [
+      edit(
+        'domain/failover/plan/pod-verdict.ts#judgeData',
+        'gate.isOpen ? { note: gate.note } : { reason: gate.reason, isPending: gate.isPending }',
+        'gate.isOpen ? {} : {}',
+      ),
+    ],
+    caughtBy: 'P4 no stale start',
+    firstSeed: 203,
+  },
+  {
+    name: 'what a fenced node remembers of its replicas is not distrusted',
+    edits: [
+      edit('domain/drbd/memory.ts#distrust', '{ ...known, wasUpToDate: false, isVouched: false, hasFollowed: false }', 'known'),
+      nobodyAsksForTheTime,
+    ],
+    caughtBy: 'P4 no stale start',
+    firstSeed: undefined,
+  },
+  {
+    // The planner in freeze mode, the data gate of a delete, and the storage proof.
+    name: 'nobody asks what is remembered of a replica from before the cut',
+    edits: [
+      edit('domain/drbd/doubt.ts#reasonAgainst', '!known.wasUpToDate', 'view.nowMs < 0'),
+      nobodyAsksForTheTime,
+      edit('domain/drbd/doubt.ts#reasonAgainst', '!known.isVouched', 'view.nowMs < 0'),
+    ],
+    caughtBy: 'P4 no stale start',
+    firstSeed: undefined,
+  },
+  {
+    name: 'a single node is never suspected',
+    edits: [edit('consensus/protocol/contact.ts#suspects', 'silentForMs(state, node, nowMs) >= detectNodeMs', 'detectNodeMs < 0')],
+    caughtBy: 'P7 no stall',
+    firstSeed: 193,
+  },
+  {
+    name: 'a fenced node that comes back on an empty disk is let in',
+    edits: [edit('consensus/protocol/proposal.ts#joinProposal', "before?.standing === 'fenced' ? 'fenced' : 'observing'", "'observing'")],
+    caughtBy: 'P5 nothing forgotten',
+    firstSeed: 41,
+  },
+  {
+    name: 'a fence that the API server forgot with a rollback is not written again',
+    edits: [
+      edit(
+        'testbed/sim/node/failover.ts#executeNext',
+        'isExecuted(world, committed)',
+        "world.counts.has('api rollbacks') || isExecuted(world, committed)",
+      ),
+    ],
+    caughtBy: 'P5 nothing forgotten',
+    firstSeed: 64,
+  },
+  {
+    name: 'the watchdog is petted only on a permit that outlasts it',
+    edits: [
+      edit(
+        'consensus/protocol/running.ts#isPettedByPermit',
+        'hasPermit(state, nowMs)',
+        'hasPermit(state, nowMs + (state.process.watchdogMs ?? 0))',
+      ),
+    ],
+    caughtBy: 'reboot with permit',
+    firstSeed: 2,
+  },
+]

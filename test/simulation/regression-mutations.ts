@@ -1,0 +1,125 @@
+/** Mutations that a schedule misses which once failed and was kept (remembered.jsonl). */
+import type { Schedule } from '../../src/testbed/sim/schedule/schedule.ts'
+import { edit } from '../support/mutation.ts'
+import { type DirectedMutation, reordered } from './mutant.ts'
+import { rememberedAs } from './remembered.ts'
+import { disklessBetweenReplicas, oldPrimaryOfLastRoom } from './storage-schedules.ts'
+
+/** A kept schedule with another order of simultaneous events. */
+function anewAs(name: string, seed: number): Schedule {
+  const { options, ...rest } = rememberedAs(name)
+  return { ...rest, options: { ...options, seed } }
+}
+
+/** As it was remembered, and then in other orders. */
+const replayed = (name: string): Pick<DirectedMutation, 'schedule' | 'seeds'> => ({
+  schedule: (seed) => reordered(rememberedAs(name), seed),
+})
+
+export const keptMutations: readonly DirectedMutation[] = [
+  {
+    name: 'an API server reads what a datastore knew before the fence of its node',
+    edits: [
+      edit(
+        'domain/datastore/takeover.ts#isLeftBehind',
+        "reading.role === 'primary' && reading.followedTo === undefined",
+        'reading.position < 0',
+      ),
+    ],
+    caughtBy: 'P4 no stale start',
+    schedule: oldPrimaryOfLastRoom,
+  },
+  {
+    name: 'a proof that was acted upon is asked for again when the agent restarts',
+    edits: [edit('domain/drbd/survivor.ts#planTakeover', 'provedStopped.has(peer) || view.settled.has(peer)', 'provedStopped.has(peer)')],
+    caughtBy: 'P7 no stall',
+    ...replayed('hostile 852021723'),
+  },
+  {
+    name: 'what was known of a replica outlives its disk',
+    edits: [edit('domain/drbd/replicas/stored-changes.ts#withoutLostDisks', 'lost.size === 0', 'lost.size >= 0')],
+    caughtBy: 'P4 no stale start',
+    schedule: (seed) => anewAs('hostile 805006968 in freeze mode', seed),
+  },
+  {
+    name: 'a node without a disk lets a returning replica in before the newest one has met it',
+    edits: [edit('domain/drbd/replicas/views.ts#mayBeRead', '!isDiskless(resource) &&', '')],
+    caughtBy: 'P4 no stale start',
+    schedule: disklessBetweenReplicas,
+  },
+  {
+    name: 'who was kept from acks by a value that a forced epoch has ended is fenced at once',
+    // This schedule needs the early fence that the wait after an outage prevents.
+    edits: [
+      edit('consensus/protocol/learning.ts#beginInProcess', "membership.cause.kind === 'forced'", 'nowMs < 0'),
+      edit('consensus/protocol/contact.ts#mayStillReturn', 'contact.returnWithinMs > 0', 'false'),
+    ],
+    caughtBy: 'P3 no self-made outage',
+    ...replayed('hostile 849437726'),
+  },
+  {
+    name: 'who had no disk is believed to have left a volume only once it votes',
+    edits: [edit('domain/drbd/replicas/reports.ts#peerStatements', 'standing !== undefined', 'standing === undefined')],
+    caughtBy: 'P7 no stall',
+    schedule: (seed) => anewAs('hostile storage 807404923', seed),
+    seeds: 40,
+  },
+  {
+    name: 'a node without a disk reads from a replica that lacks writes, as long as it has a good one, too',
+    edits: [
+      edit(
+        'domain/drbd/doubt.ts#doubtOfDiskless',
+        'doubtful === undefined) return undefined',
+        'read.some(({ peer }) => goodReplicas.has(peer))) return undefined',
+      ),
+    ],
+    caughtBy: 'P4 no stale start',
+    // From format 3 on, the agent resyncs the skipped replica first. In format 2 it is never repaired.
+    schedule: (seed) => {
+      const schedule = reordered(rememberedAs('hostile 850407167'), seed)
+      return { ...schedule, isLeftUnrepaired: true, options: { ...schedule.options, newestFormat: 2 } }
+    },
+  },
+  {
+    name: 'who is fenced and had no disk is never believed to have left a volume',
+    edits: [edit('domain/drbd/replicas/reports.ts#peerStatements', '|| epoch === membership.epoch))', '))')],
+    caughtBy: 'P7 no stall',
+    ...replayed('hostile 850600360'),
+  },
+  {
+    name: 'a node that has consented to its fence trusts its replicas again',
+    edits: [edit('domain/drbd/replicas/stored-changes.ts#mayTrustReplicas', '&& !isKilling(state)', '')],
+    caughtBy: 'P4 no stale start',
+    ...replayed('array 916021653'),
+  },
+  {
+    name: 'a node without a watchdog is believed to have stopped writing when its permit ended',
+    edits: [edit('consensus/protocol/last-acked.ts#agentlessUntilMs', 'stopsAtMs(state, node, -Infinity) === Infinity', 'false')],
+    caughtBy: 'P4 no stale start',
+    ...replayed('array 916022040'),
+  },
+  {
+    name: 'the witness decides a fence although a room mate has just fallen silent',
+    edits: [edit('consensus/protocol/proposer.ts#advancePrepare', 'mayBeOutnumbered(state, now, attempt, nowMs)', 'false')],
+    caughtBy: 'P3 no self-made outage',
+    ...replayed('hostile 201063'),
+  },
+  {
+    name: 'a restarted agent relies on the confirmation of a connection that it has not watched',
+    edits: [edit('domain/drbd/memory.ts#whileAway', '|| before.isInherited', '')],
+    caughtBy: 'P4 no stale start',
+    ...replayed('hostile 208982'),
+  },
+  {
+    name: 'a node that shuts down exits before it has announced the epoch of its fence',
+    edits: [edit('app/agent/lifecycle.ts#leaveWithHost', '&& state().process.heartbeatAtMs > -Infinity', '')],
+    caughtBy: 'P7 no stall',
+    ...replayed('array 201998'),
+  },
+  {
+    name: 'freeze mode is turned off although the record of that could not be saved',
+    edits: [edit('domain/drbd/runtime/memory.ts#createMemory', 'return !lacksRecord(saved, command)', 'return true')],
+    caughtBy: 'P4 no stale start',
+    ...replayed('hostile 219947'),
+  },
+]
