@@ -18,11 +18,10 @@ const filesOf = (...names: readonly (keyof typeof suites)[]): string[] =>
 
 /** These start agents or other programs, or wait for real timeouts. `npm run test:integration` runs them. */
 const slowFiles = [
-  'test/{agent,alerts,bench,contract,deploy,failover,kernel,kubernetes,lines}/**/*.test.ts',
-  'test/conventions/lint.test.ts',
+  'test/{integration,bench}/**/*.test.ts',
   'test/compatibility/released/released-agent.test.ts',
-  'src/{boot-guard,cli/planned,power}/**/*.test.ts',
-  'src/app/agent/{fences/fences*,guard/guard,requests/written}.test.ts',
+  'src/{app/boot-guard,app/cli/planned,domain/power}/**/*.test.ts',
+  'src/app/agent/{fences/fences*,guard/guard,requests/cluster-requests}.test.ts',
   'src/app/cli/{check-file,watchdog-test}.test.ts',
   'src/domain/containment/containment.test.ts',
   'src/consensus/wire/transport.life-watch.test.ts',
@@ -31,14 +30,14 @@ const slowFiles = [
   'src/testbed/stand-ins/{cluster/node-lifecycle,nodes/*,storage/kernel*}.test.ts',
 ]
 const quickSimulations = ['test/simulation/{scenarios,remembered}.test.ts']
-const otherSuites = ['test/{cluster,demo,docs,power,seen,simulation,takeover}/**', 'test/e2e/pod/*.test.ts']
+const otherSuites = ['test/simulation/**', 'test/e2e/{cluster,demo,docs,power,takeover,ui}/**', 'test/e2e/pod/*.test.ts']
 
 /** These start first, in this order, so that no long file is left to run alone at the end. */
 const longFiles = Object.entries({
   simulation: ['directed', 'scenario-mutations', 'scenarios', 'remembered', 'simulation'],
-  agent: ['alert-commands', 'reinstallation', 'two-versions', 'on-host', 'copied-state'],
-  cluster: ['failover', 'admission', 'control-plane', 'planned-work', 'lines'],
-  takeover: ['rooms-lost', 'bad-days'],
+  'integration/agent': ['alert-commands', 'reinstallation', 'two-versions', 'on-host', 'copied-state'],
+  'e2e/cluster': ['failover', 'admission', 'control-plane', 'planned-work', 'lines'],
+  'e2e/takeover': ['rooms-lost', 'bad-days'],
 }).flatMap(([folder, names]) => names.map((name) => `test/${folder}/${name}.test.ts`))
 
 /** Its cluster runs a hundred times as fast as a real one, so it must not share the cores with starting agents. */

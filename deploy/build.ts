@@ -23,7 +23,7 @@ function builtinModule(path: string): string {
 const leftOut: Plugin = {
   name: 'left-out',
   setup(builder) {
-    builder.onResolve({ filter: /^\.\.\/testbed\// }, ({ path }) => ({ path, namespace: 'left-out' }))
+    builder.onResolve({ filter: /^\.\.\/\.\.\/testbed\// }, ({ path }) => ({ path, namespace: 'left-out' }))
     // Credential plugins: a pod has its service account, and they would be more than half of the bundle.
     builder.onResolve({ filter: /^@kubernetes\/client-node\/dist\/config\.js$/ }, ({ path }) => ({ path, namespace: 'no-plugins' }))
     builder.onLoad({ filter: /.*/, namespace: 'no-plugins' }, () => ({

@@ -51,11 +51,13 @@ describe('pages', () => {
     expect(pages.filter((page) => !/^# .+\n\n\*\*Guarantees\*\*: /.test(textOf(page)))).toEqual([])
   })
 
-  test('every page that a committed file names is there', () => {
+  test('every page that a committed file names exists, or the index says where it went', () => {
+    const hasMoved = (page: string): boolean => textOf('docs/README.md').includes(`\`${posix.relative('docs', page)}\``)
     const files = committedFiles().filter((file) => /\.(?:ts|md|yaml|json)$|Dockerfile$/.test(file) && file !== 'package-lock.json')
     const missing = files.flatMap((file) =>
       [...new Set(textOf(file).match(/\bdocs\/[\w/-]+\.md\b/g))]
         .filter((page) => !existsSync(`${root}${page}`) && !file.startsWith('test/conventions/'))
+        .filter((page) => !(file.startsWith('test/compatibility/released/') && hasMoved(page)))
         .map((page) => `${file}: ${page}`),
     )
     expect(missing).toEqual([])

@@ -3,7 +3,9 @@ import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { parseAllDocuments } from 'yaml'
 
-const page = ['install', 'linstor'].map((name) => readFileSync(new URL(`../../docs/${name}.md`, import.meta.url), 'utf8')).join('\n')
+const page = ['install', 'integrations/linstor']
+  .map((name) => readFileSync(new URL(`../../docs/${name}.md`, import.meta.url), 'utf8'))
+  .join('\n')
 const documents = [...page.matchAll(/^```yaml\n(.*?)^```/gms)]
   .flatMap(([, text = '']) => parseAllDocuments(text))
   .map((document) => document.toJS() as { readonly kind?: string; readonly spec?: object })

@@ -199,7 +199,7 @@ const schema = z.object({ durable: z.nullish(z.object({ membership: z.nullish(z.
 export type KnownMembership = 'none' | 'known' | 'damaged'
 
 /** A damaged state also holds the pods, as the inert agent will. */
-export function membershipOf(stateDirectory: string): KnownMembership {
+function membershipOf(stateDirectory: string): KnownMembership {
   const at = (ending: string): string => join(stateDirectory, 'protocol', `protocol.${ending}`)
   let bytes: Buffer
   try {
@@ -265,5 +265,5 @@ async function isPortClosed({ host, port }: PeerAddress): Promise<boolean> {
   }
 }
 
-export const isNoAgentRunning = async (addresses: readonly PeerAddress[]): Promise<boolean> =>
+const isNoAgentRunning = async (addresses: readonly PeerAddress[]): Promise<boolean> =>
   addresses.length > 0 && (await Promise.all(addresses.map(isPortClosed))).every(Boolean)

@@ -10,7 +10,7 @@ import { type BootGuardSettings, isProgramOnHost, programVersion, SAFE_EXIT_FLAG
 // Notifies the agent of a shutdown while the kubelet, the runtime and the network still work. It is a shell script, so it does not depend
 // on the installed program. Pure.
 
-export const HOST_STOP_UNIT = 'roomfence-host-stop.service'
+const HOST_STOP_UNIT = 'roomfence-host-stop.service'
 
 /** The time that the agent gets to kill, consent and exit. */
 const WAIT_SECONDS = 30
@@ -21,7 +21,7 @@ const quoted = (text: string): string => `'${text.replaceAll("'", `'\\''`)}'`
  * With `watch`, it runs from the boot on and keeps the marker equal to logind's announcement, which precedes the kubelet's graceful shutdown.
  * Without an argument, it writes the marker and ends the agent that uses this state directory.
  */
-export const hostStopScript = (stateDirectory: string): string => `#!/bin/sh
+const hostStopScript = (stateDirectory: string): string => `#!/bin/sh
 # Written by roomfence. Run by ${HOST_STOP_UNIT} when this host shuts down.
 state=${quoted(stateDirectory)}
 mark() {
@@ -71,7 +71,7 @@ exit 0
 `
 
 /** The unit starts after the kubelet and the runtime, so systemd stops it before them. */
-export const hostStopUnit = (stateDirectory: string, kubelets: readonly string[]): string => `# Written by roomfence. Taken away with it.
+const hostStopUnit = (stateDirectory: string, kubelets: readonly string[]): string => `# Written by roomfence. Taken away with it.
 [Unit]
 Description=roomfence: notify the agent of a host shutdown
 ConditionPathExists=${join(stateDirectory, 'boot-guard', 'host-stop')}

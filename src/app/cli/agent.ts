@@ -37,7 +37,7 @@ export async function startAgent(file: string, isOnHost: boolean): ReturnType<ty
 const KEEP_EVERY_MS = 60_000
 
 /** Exits successfully if the agent's pod is already running. */
-export async function runHostAgent(configuration: Configuration): ReturnType<typeof runAgent> {
+async function runHostAgent(configuration: Configuration): ReturnType<typeof runAgent> {
   let hasGivenWay = false
   const giveWay = (): void => {
     // The pod's agent keeps retrying, and a second signal would skip the orderly stop.
@@ -56,7 +56,7 @@ export async function runHostAgent(configuration: Configuration): ReturnType<typ
 }
 
 /** For as long as this agent runs. A failure, such as a full disk, must not stop the agent. */
-export async function keepHostAgentReady(configuration: Configuration): Promise<void> {
+async function keepHostAgentReady(configuration: Configuration): Promise<void> {
   await keepHostAgent(configuration, process.argv[1] ?? '').catch((error: unknown) => {
     process.stderr.write(`roomfence: no host agent after the next boot: ${error instanceof Error ? error.message : String(error)}\n`)
   })
@@ -110,7 +110,7 @@ export async function writeHostCommand(command: HostCommand): Promise<string> {
 }
 
 /** Where the agent is a pod. A failure, such as a full disk, must not stop the agent. */
-export async function keepHostCommand({ stateDirectory, containment }: Configuration, configFile: string): Promise<void> {
+async function keepHostCommand({ stateDirectory, containment }: Configuration, configFile: string): Promise<void> {
   const { form, podUid } = containment
   if (form !== 'cgroup' || podUid === '') return
   try {

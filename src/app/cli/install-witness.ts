@@ -39,7 +39,7 @@ export interface WitnessInstance {
 
 /** With its prefix, a name must fit the 31 characters that systemd allows for a user. */
 const NAME = /^[a-z0-9](?:[a-z0-9-]{0,11}[a-z0-9])?$/
-export const UNNAMED_PORT = 9811
+const UNNAMED_PORT = 9811
 /** Above the ports of the agent and its status page. */
 const FIRST_NAMED_PORT = 9821
 

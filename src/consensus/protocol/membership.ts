@@ -258,7 +258,7 @@ export function digestOf(membership: Membership): string {
  * The membership with its fields in a fixed order, for hashing, storing and sending. Newer fields follow older ones and unknown fields keep
  * their place, so all versions compute the same digest.
  */
-export function canonical(membership: Membership): Membership {
+function canonical(membership: Membership): Membership {
   const {
     clusterId,
     epoch,

@@ -25,7 +25,7 @@ const format = z.int().check(z.minimum(1), z.maximum(9_999))
 /** A WAL position never resets, so it can exceed the range of a counter. */
 const logPosition = z.number().check(z.nonnegative())
 
-export const jsonSchemas = {
+const jsonSchemas = {
   learn: z.looseObject({ kind: z.literal('learn'), membership: membershipSchema }),
   prepare: z.looseObject({ kind: z.literal('prepare'), ballot: ballotSchema, proposal: membershipSchema, isFinishing: z.boolean() }),
   promise: z.looseObject({ kind: z.literal('promise'), ballot: ballotSchema, epoch: count, accepted: z.nullable(acceptedSchema) }),

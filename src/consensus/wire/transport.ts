@@ -346,7 +346,7 @@ export interface Budget {
 }
 
 /** A token bucket that holds one second's worth of packets. */
-export function createBudget(aSecond: number): Budget {
+function createBudget(aSecond: number): Budget {
   let left = aSecond
   let atMs = -Infinity
   return {

@@ -171,7 +171,7 @@ function readAddress(file: string, host: string): string | undefined {
 }
 
 /** @param file keeps the address across a restart */
-export function createLastAddress(host: string, file?: string): LastAddress {
+function createLastAddress(host: string, file?: string): LastAddress {
   let last = file === undefined ? undefined : readAddress(file, host)
   let resolved: readonly string[] = []
   let pending: Promise<void> | undefined

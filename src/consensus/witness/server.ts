@@ -4,7 +4,6 @@ import { statSync } from 'node:fs'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { createServer, type Server } from 'node:https'
 import type { Socket } from 'node:net'
-import type { WitnessConfiguration } from '../../domain/config/witness-schema.ts'
 import { readSmallFile, TooLargeError } from '../../lib/disk/files.ts'
 import { listenOn } from '../../lib/http/listen.ts'
 import { SPOKEN } from '../protocol/formats.ts'
@@ -13,6 +12,14 @@ import { etagOf, FORMATS_HEADER, formatsText, LARGEST_BODY, parseProposed, REGIS
 import { type KeptRegister, openKeptRegister } from './register-store.ts'
 
 const SILENT: WitnessLog = { info: () => undefined, warn: () => undefined, error: () => undefined }
+
+export interface WitnessOptions {
+  readonly listen: { readonly host: string; readonly port: number }
+  readonly tlsCertFile: string
+  readonly tlsKeyFile: string
+  readonly tokenFile: string
+  readonly stateDirectory: string
+}
 
 export interface RunningWitness {
   readonly port: number
@@ -64,7 +71,7 @@ const stampOf = (files: readonly string[]): string =>
  *
  * @throws WitnessStartError for files of the configuration, DurableError for the state, the system's error for the port.
  */
-export async function runWitness(configuration: WitnessConfiguration, log: WitnessLog = SILENT): Promise<RunningWitness> {
+export async function runWitness(configuration: WitnessOptions, log: WitnessLog = SILENT): Promise<RunningWitness> {
   const { listen, tlsCertFile, tlsKeyFile, tokenFile, stateDirectory } = configuration
   const tls = () => ({
     cert: readSecretFile('tlsCertFile', tlsCertFile),
@@ -78,9 +85,9 @@ export async function runWitness(configuration: WitnessConfiguration, log: Witne
   const metrics = witnessMetrics(() => (expiresAt - Date.now()) / 1_000)
   // Digests have one length, so the comparison's time shows nothing of the token.
   const isToken = (shown: string): boolean => timingSafeEqual(digest(shown), token)
-  const serve = answersOf({ register, metrics, isToken, log })
+  const served = { register, metrics, isToken, log }
   const server = createServer({ ...firstTls, maxHeaderSize: 16_384, handshakeTimeout: HANDSHAKE_MS }, (request, response) => {
-    serve(request, response).catch((error: unknown) => {
+    serve(served, request, response).catch((error: unknown) => {
       log.error({ err: error }, 'a request failed')
       if (!response.headersSent) refuse(response, 500, 'internal error: see the witness’s log')
       else response.destroy()
@@ -142,13 +149,13 @@ function limitSources(server: Server): void {
 }
 
 /** @returns a function that stops watching */
-function whenChanged(files: readonly string[], read: () => void): () => void {
+function whenChanged(files: readonly string[], reload: () => void): () => void {
   let stamp = stampOf(files)
   const timer = setInterval(() => {
     const now = stampOf(files)
     if (now === stamp) return
     stamp = now
-    read()
+    reload()
   }, RELOAD_EVERY_MS)
   timer.unref()
   return () => clearInterval(timer)
@@ -209,9 +216,7 @@ function answer(response: ServerResponse, status: number, body: unknown, etag?: 
 }
 
 /** `reason` tells the caller what to do. */
-export const refuse = (response: ServerResponse, status: number, reason: string): void => answer(response, status, { reason })
-
-export const answersOf = (served: Served) => (request: IncomingMessage, response: ServerResponse) => serve(served, request, response)
+const refuse = (response: ServerResponse, status: number, reason: string): void => answer(response, status, { reason })
 
 async function serve(served: Served, request: IncomingMessage, response: ServerResponse): Promise<void> {
   const { register, metrics, isToken } = served

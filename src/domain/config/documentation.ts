@@ -68,7 +68,7 @@ file.
 - \`\${NAME}\` inside a text is replaced by that variable of the environment. If it is not set, that is an error.
   Kubernetes' form \`$(NAME)\` works too.
 - Unknown fields are errors. \`roomfence check --file FILE\` reports all errors before a rollout.
-- An agent with an invalid file runs on its [last valid configuration](upgrade.md#an-invalid-configuration).
+- An agent with an invalid file runs on its [last valid configuration](../upgrade.md#an-invalid-configuration).
 - No secret is in this file: a field names the file that has it.
 
 ## Agent

@@ -207,7 +207,7 @@ function adviceFor(host: string): string | undefined {
  * Released versions accepted any text here. A node that peers can still reach, on another path or through `peerAddresses`, must keep running after an
  * upgrade, so it only gets a warning.
  */
-export function addressProblems({ paths, peerAddresses }: Pick<ConfigurationFile, 'paths' | 'peerAddresses'>) {
+function addressProblems({ paths, peerAddresses }: Pick<ConfigurationFile, 'paths' | 'peerAddresses'>) {
   const problems = paths.flatMap(({ advertiseHost }, index): readonly Problem[] => {
     const allowed = advertiseHost === undefined ? undefined : adviceFor(advertiseHost)
     return allowed === undefined ? [] : [{ path: `paths[${index}].advertiseHost`, seen: JSON.stringify(advertiseHost), allowed }]

@@ -23,6 +23,6 @@ export function commit(checkout: string | URL = new URL('../../..', import.meta.
 /** A semantic version with the commit as build metadata, for example `0.2.0+c864772f`. */
 export const fullVersion = (): string => `${version()}+${commit()}`
 
-// Locates a file of the npm package. Both this module and the package's bundle (dist/package) are two folders below its root.
-
-export const packageFile = (path: string): URL => new URL(`../../../${path}`, import.meta.url)
+/** Locates a file of the npm package, from this module or from the package's bundle in dist/package. */
+export const packageFile = (path: string): URL =>
+  new URL(`${import.meta.url.endsWith('.ts') ? '../../..' : '../..'}/${path}`, import.meta.url)

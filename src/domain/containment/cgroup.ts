@@ -81,7 +81,7 @@ export const directoriesIn = async (path: string): Promise<readonly string[]> =>
 export const read = (directory: string, file: string): Promise<string | undefined> =>
   readFile(join(directory, file), 'utf8').catch(whenGone<string | undefined>(undefined))
 
-export const write = (directory: string, file: string, text: string): Promise<void> =>
+const write = (directory: string, file: string, text: string): Promise<void> =>
   // Without O_CREAT, so that a wrong path creates no file.
   writeFile(join(directory, file), text, { flag: 'r+' }).catch(whenGone<void>(undefined))
 

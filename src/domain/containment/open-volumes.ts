@@ -151,7 +151,7 @@ export const parseMounts = (mountinfo: string): readonly Mount[] =>
   })
 
 /** False in a container that mounts the directory without `mountPropagation: HostToContainer`. */
-export function showsMountsIn(directory: string, mounts: readonly Mount[]): boolean {
+function showsMountsIn(directory: string, mounts: readonly Mount[]): boolean {
   const nearest = mounts
     .filter(({ path }) => `${directory}/`.startsWith(`${path}/`))
     .toSorted((one, other) => one.path.length - other.path.length)

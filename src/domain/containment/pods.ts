@@ -167,11 +167,11 @@ const stillOpen = ({ name, podUid = 'node' }: OpenVolume): Unverified => ({
 // Pauses and resumes workloads (docs/protocol/containment.md).
 
 /** Pauses each pod, and returns those that have not stopped. One pod's failure never keeps the others running. */
-export const pauseAll = (grip: Grip, workloads: readonly Workload[]): Promise<readonly Unverified[]> =>
+const pauseAll = (grip: Grip, workloads: readonly Workload[]): Promise<readonly Unverified[]> =>
   inTwoSteps(workloads, grip.pause, grip.whyNotPaused)
 
 /** Resumes the pods one by one, and checks the permit before each and after the last. If `isResumed` is false, the caller must pause them again. */
-export async function resumeAll(
+async function resumeAll(
   grip: Grip,
   workloads: readonly Workload[],
   mayResume: () => boolean,
@@ -189,7 +189,7 @@ export async function resumeAll(
 }
 
 /** Acts on all pods before it checks any, so that one reading of the host serves them all. */
-export async function inTwoSteps(
+async function inTwoSteps(
   workloads: readonly Workload[],
   act: (workload: Workload) => Promise<void>,
   why: (workload: Workload) => Promise<string | undefined>,
@@ -216,7 +216,7 @@ const reasonOf = (error: unknown): string => (error instanceof Error ? error.mes
 // Killing: the pods that can write shared storage are gone, and DRBD is Secondary (docs/protocol/containment.md, docs/protocol/freeze-mode.md, "On a loser").
 
 /** Kills each pod, and returns those that still have processes. */
-export const killAll = (grip: Grip, workloads: readonly Workload[]): Promise<readonly Unverified[]> =>
+const killAll = (grip: Grip, workloads: readonly Workload[]): Promise<readonly Unverified[]> =>
   inTwoSteps(workloads, grip.kill, grip.whyNotGone)
 
 /**

@@ -79,7 +79,7 @@ export function openWatchdog(configuration: WatchdogConfiguration, setTimeoutOf:
   const descriptor = open(device)
   const timeoutMs = timeoutOfOpened(descriptor, configuration, identity)
   let isOpen = true
-  const write = (text: string): string | undefined => {
+  const send = (text: string): string | undefined => {
     if (!isOpen) return `${device} is closed`
     try {
       writeSync(descriptor, text)
@@ -100,10 +100,10 @@ export function openWatchdog(configuration: WatchdogConfiguration, setTimeoutOf:
     timeLeftFile: join(folder, 'timeleft'),
     descriptor,
     mayDisarm,
-    pet: () => write('\0'),
+    pet: () => send('\0'),
     disarm: () => {
       if (!mayDisarm) return `${device} cannot be disarmed (nowayout): pet it until the node is shut down`
-      const failure = write('V')
+      const failure = send('V')
       if (failure === undefined) close()
       return failure
     },

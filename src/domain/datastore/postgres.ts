@@ -14,7 +14,7 @@ const OLDEST_REPORT_MS = 180_000
 const setting = (name: string): string => `(select setting::int from pg_settings where name = '${name}')`
 const hex = (from: number): string => `('x' || lpad(substr(name, ${from}, 8), 16, '0'))::bit(64)::bigint::float8`
 
-export const INSPECTION_QUERY = `
+const INSPECTION_QUERY = `
   with clients as (select * from pg_stat_activity where backend_type = 'client backend' and application_name <> 'roomfence'),
     usable as (select ${setting('max_connections')} - ${setting('superuser_reserved_connections')}
       - coalesce(${setting('reserved_connections')}, 0) as connections)
@@ -41,7 +41,7 @@ export const INSPECTION_QUERY = `
     (select min(${hex(9)} * 2 ^ 32 + ${hex(17)} * ${setting('wal_segment_size')}) from pg_ls_waldir()
       where name ~ '^[0-9A-F]{24}$') as "oldestPosition"`
 
-export async function readHostReport(file: string): Promise<Inspection['hostReport']> {
+async function readHostReport(file: string): Promise<Inspection['hostReport']> {
   try {
     // The script and the agent share the host's clock.
     if (Date.now() - (await stat(file)).mtimeMs > OLDEST_REPORT_MS) return undefined

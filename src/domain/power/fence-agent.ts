@@ -6,7 +6,7 @@ import { nodeId } from '../../consensus/protocol/ids.ts'
 import { memberOf } from '../../consensus/protocol/membership.ts'
 import { readSmallFile } from '../../lib/disk/files.ts'
 import { type ProgramResult, runProgram } from '../../lib/exec.ts'
-import { nowMs } from '../../lib/time/clock.ts'
+import { realClock } from '../../lib/time/clock.ts'
 import { createTurns } from '../../lib/time/concurrency.ts'
 import { type FeedConfiguration, feedText, isCredential, NO_POWER, whyRefused } from '../config/power-schema.ts'
 import type { Plugin, PowerContext, PowerState, PowerSwitch, SwitchOutcome } from '../plugin.ts'
@@ -106,7 +106,7 @@ function inputOf(options: Options): string {
 async function run(agent: string, options: Options, untilMs: number): Promise<ProgramResult> {
   const inTurn = options['action'] === 'off' || options['action'] === 'on' ? switchInTurn : readInTurn
   return inTurn(async () => {
-    const timeoutMs = Math.floor(untilMs - nowMs())
+    const timeoutMs = Math.floor(untilMs - realClock.nowMs())
     if (timeoutMs <= 0) throw new Error(`${agent} could not start in time`)
     const whenMissing = 'install fence-agents in the image, as docs/integrations/power.md describes'
     return runProgram(agent, [], { timeoutMs, outputLimitBytes: OUTPUT_LIMIT_BYTES, input: inputOf(options), isGroup: true, whenMissing })
@@ -116,7 +116,7 @@ async function run(agent: string, options: Options, untilMs: number): Promise<Pr
 export function createFeed({ agent, options, secret }: FeedConfiguration, secretDirectory: string): Feed {
   let metadata: string | undefined
   const call = async (action: 'status' | 'on' | 'off', withinMs: number): Promise<ProgramResult & { readonly failure: string }> => {
-    const untilMs = nowMs() + withinMs
+    const untilMs = realClock.nowMs() + withinMs
     const credentials = readSecret(secretDirectory, secret)
     // The recorded test covers only the configuration, so the Secret must not select a device or an outlet.
     const stray = Object.keys(credentials).find((name) => !isCredential(name) && name !== 'username' && name !== 'login')
@@ -145,12 +145,12 @@ export function createFeed({ agent, options, secret }: FeedConfiguration, secret
 }
 
 /** Tries every feed, and waits for all of them even if one fails. @returns the errors. */
-export async function switchAll(feeds: readonly Feed[], power: 'on' | 'off', withinMs: number): Promise<readonly string[]> {
+async function switchAll(feeds: readonly Feed[], power: 'on' | 'off', withinMs: number): Promise<readonly string[]> {
   const results = await Promise.allSettled(feeds.map(async (feed) => feed.switchTo(power, withinMs)))
   return results.flatMap((result) => (result.status === 'rejected' ? [String(result.reason)] : []))
 }
 
-export async function statusOfAll(feeds: readonly Feed[]): Promise<readonly ('on' | 'off')[]> {
+async function statusOfAll(feeds: readonly Feed[]): Promise<readonly ('on' | 'off')[]> {
   const calls = feeds.map(async (feed) => feed.status())
   // An early rejection would let the next poll start beside calls that still hang.
   await Promise.allSettled(calls)

@@ -145,7 +145,7 @@ const readWithRetry = async ({ read }: PowerSwitch): Promise<PowerReading | unde
     .catch(() => undefined)
 
 /** @returns true if the order is finished or was never sent, and false if it may still take effect. */
-export async function orderOff(one: WatchedSwitch, context: OrderContext): Promise<boolean> {
+async function orderOff(one: WatchedSwitch, context: OrderContext): Promise<boolean> {
   const { log, nowMs, sleep } = context
   const { node, name } = one
   const reading = await readWithRetry(one)
@@ -169,7 +169,7 @@ export async function orderOff(one: WatchedSwitch, context: OrderContext): Promi
   return one.offAskedAtMs >= acceptedAtMs
 }
 
-export async function powerOn(one: PowerSwitch, { log, state }: OrderContext): Promise<void> {
+async function powerOn(one: PowerSwitch, { log, state }: OrderContext): Promise<void> {
   if (state().brakes.isDryRun) return
   const reading = await readWithRetry(one)
   const isToBeSwitchedOff = state().durable.powerOrders.some(({ node, isOver }) => node === one.node && !isOver)

@@ -292,7 +292,7 @@ function provedAt(level: number, cluster: Cluster) {
   return { certain, contestFrom }
 }
 
-export function certainToFit(cluster: Cluster, level = -Infinity): ReadonlySet<CountedPod> {
+function certainToFit(cluster: Cluster, level = -Infinity): ReadonlySet<CountedPod> {
   const { movers, survivors, placed } = cluster
   const { certain, contestFrom } = provedAt(level, cluster)
   const pods = [...placed.keys(), ...movers.map(({ pod }) => pod)]

@@ -210,8 +210,8 @@ export interface Margin {
 }
 
 /** Beyond these, the search gives up, so that the agent is never stalled. */
-export const MAX_RIVALS = 40
-export const MAX_NODES = 8
+const MAX_RIVALS = 40
+const MAX_NODES = 8
 const MAX_STEPS_FOR_ONE = 3_000
 const MAX_STEPS = 30_000
 
@@ -230,7 +230,7 @@ function movesOf(margins: readonly Margin[], rivals: Rivals): readonly (readonly
 }
 
 /** @returns whether some node keeps all its margins, wherever the rivals land. All calls share one budget. */
-export function createSearch(): (margins: readonly Margin[], rivals: Rivals) => boolean {
+function createSearch(): (margins: readonly Margin[], rivals: Rivals) => boolean {
   let steps = 0
   return (all, rivals) => {
     if (steps >= MAX_STEPS) return false

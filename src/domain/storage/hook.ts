@@ -36,7 +36,7 @@ export const answerSchema = z.looseObject({
 export const unknownData = (reason: string): DataAnswer => ({ data: 'unknown', reason })
 
 /** An incomplete or invalid answer gives `unknown`. */
-export function parseAnswer(text: string): DataAnswer {
+function parseAnswer(text: string): DataAnswer {
   let value: unknown
   try {
     value = JSON.parse(text)
@@ -129,7 +129,7 @@ type Attributes = Readonly<Record<string, string>>
 const keyOf = ({ driver, handle }: VolumeName): string => `${driver} ${handle}`
 const FRESH_MS = 5_000
 
-export function createVolumeAttributes(
+function createVolumeAttributes(
   client: KubeClient,
   drivers: readonly string[],
   nowMs: () => number,

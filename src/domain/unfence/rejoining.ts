@@ -218,7 +218,7 @@ export interface NotingOptions {
 }
 
 /** Rejects with `KubeError`; the events are best effort. */
-export async function noteReturns(
+async function noteReturns(
   lastFence: number,
   returns: readonly RecordedReturn[],
   changed: ReadonlySet<string>,

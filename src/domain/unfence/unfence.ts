@@ -245,7 +245,7 @@ export function judgeUnstarted(
 const LOOK_EVERY_MS = 1_000
 
 /** @returns the names of those that were started. Gives up after `withinMs`: what has not failed by then was never killed. */
-export async function startUnstartedManual(
+async function startUnstartedManual(
   client: KubeClient,
   left: readonly RecordedWorkload[],
   options: { readonly clock: FailoverClock; readonly signal: AbortSignal; readonly withinMs: number },

@@ -278,7 +278,7 @@ const withAbsolutePaths = (document: KubeconfigDocument, file: string): Kubeconf
       : value,
   ) as KubeconfigDocument
 
-export function mergeKubeconfigs(files: readonly string[], read: (file: string) => KubeconfigDocument): KubeconfigDocument {
+function mergeKubeconfigs(files: readonly string[], read: (file: string) => KubeconfigDocument): KubeconfigDocument {
   const documents = files.map((file) => withAbsolutePaths(read(file), file))
   return {
     clusters: documents.flatMap(({ clusters }) => clusters ?? []),

@@ -396,7 +396,7 @@ export function leaseView(object: unknown): LeaseView {
 
 const HOSTNAME = 'kubernetes.io/hostname'
 
-export function hasDevices(object: unknown): boolean {
+function hasDevices(object: unknown): boolean {
   const isOfDevices = (path: string): boolean => path === '/' || /^\/dev(?:\/|$)/.test(path)
   const containers = [...listAt(object, 'spec', 'containers'), ...listAt(object, 'spec', 'initContainers')]
   return (
@@ -416,9 +416,9 @@ function nodeNamedBy(term: unknown): unknown {
 }
 
 /** Whether a pod's selector or affinity admits only one node, by name. `spec.nodeName` shows nothing, because the scheduler sets it too. */
-export function isPinnedByName(pod: unknown): boolean {
+function isPinnedByName(pod: unknown): boolean {
   if (textAt(pod, 'spec', 'nodeSelector', HOSTNAME) !== '') return true
   const required = at(pod, 'spec', 'affinity', 'nodeAffinity', 'requiredDuringSchedulingIgnoredDuringExecution')
-  const named = new Set(listAt(required, 'nodeSelectorTerms').map(nodeNamedBy))
-  return named.size === 1 && !named.has(undefined)
+  const nodes = new Set(listAt(required, 'nodeSelectorTerms').map(nodeNamedBy))
+  return nodes.size === 1 && !nodes.has(undefined)
 }

@@ -23,3 +23,5 @@ export interface FailoverClock {
   /** Resolves early when the signal aborts. */
   sleep(ms: number, signal: AbortSignal): Promise<void>
 }
+
+export const realClock: FailoverClock = { nowMs, isoTime, sleep }

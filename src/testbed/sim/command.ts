@@ -28,22 +28,7 @@ export interface SimulateCommand {
 
 const CHUNK = 50
 /** The code under simulation. A sweep can resume across commits that leave it unchanged. */
-const simulated = [
-  'src/consensus/protocol',
-  'src/testbed/sim',
-  'src/domain/drbd',
-  'src/domain/datastore',
-  'src/domain/failover/fence',
-  'src/domain/failover/plan',
-  'src/testbed/scenario',
-  'src/lib/disk',
-  'src/consensus/wire',
-  'src/lib/observe',
-  'src/domain/proofs',
-  'src/app/agent/lifecycle',
-  'src/domain/unfence',
-  'src/domain/unfence',
-]
+const simulated = ['src/lib', 'src/consensus', 'src/domain', 'src/app/agent', 'src/testbed/sim', 'src/testbed/scenario']
 
 /**
  * @returns the process's exit code: 0 all properties hold, 1 one failed.

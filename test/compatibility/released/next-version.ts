@@ -2,7 +2,7 @@
 import { globSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 
-const NAMING_THE_VERSION = ['Dockerfile', 'README.md', 'docs/*.md', 'deploy/**/*.yaml']
+const NAMING_THE_VERSION = ['Dockerfile', 'README.md', 'docs/**/*.md', 'deploy/**/*.yaml']
 
 function edit(file: string, change: (text: string) => string): void {
   writeFileSync(file, change(readFileSync(file, 'utf8')))

@@ -21,7 +21,9 @@ export const releasedManifests = (release: string): readonly Manifest[] =>
   )
 
 export function shippedConfiguration(release: string): string {
-  const data = releasedManifests(release).find(({ kind }) => kind === 'ConfigMap')?.['data'] as Record<string, string>
+  const data = releasedManifests(release).find(({ kind, metadata }) => kind === 'ConfigMap' && metadata.name === 'roomfence')?.[
+    'data'
+  ] as Record<string, string>
   return data['roomfence.yaml'] ?? ''
 }
 

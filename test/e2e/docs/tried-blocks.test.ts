@@ -1,7 +1,7 @@
 /** Every block of kubectl and roomfence in the pages, typed as it stands there, against the embedded two-room cluster with the real agents. */
 import { spawn, spawnSync } from 'node:child_process'
-import { copyFileSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { copyFileSync, existsSync, globSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { basename, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, describe, expect, inject, test } from 'vitest'
 import { type Controls, createControls, expectedVms } from '../../../src/testbed/demo/run/controls.ts'
@@ -14,7 +14,9 @@ import { controlPlanePrograms } from '../cluster/build/programs.ts'
 import { type Block, commandBlocks, type Scene, SCENES } from '../../support/page-blocks.ts'
 
 const root = fileURLToPath(new URL('../../../', import.meta.url))
-const inDocs = readdirSync(join(root, 'docs')).filter((file) => file.endsWith('.md'))
+const inDocs = globSync(['*.md', '{integrations,reference,develop}/*.md'], { cwd: join(root, 'docs') }).toSorted((a, b) =>
+  basename(a).localeCompare(basename(b)),
+)
 const pages = ['README.md', ...inDocs.map((file) => `docs/${file}`)]
 const blocks = pages.flatMap((page) => commandBlocks(page, readFileSync(join(root, page), 'utf8')))
 

@@ -98,7 +98,7 @@ test('a witness that is configured later gets a vote without a command', async (
   const tokenFile = put('token', 'only-for-this-test-0123456789abcdef')
   const stateDirectory = join(a1.directory, 'witness')
   const tls = { tlsCertFile: put('certificate', certificatePem), tlsKeyFile: put('tls-key', keyPem) }
-  const running = await runWitness({ listen: { host: '127.0.0.1', port: 0 }, ...tls, tokenFile, stateDirectory, log: { level: 'fatal' } })
+  const running = await runWitness({ listen: { host: '127.0.0.1', port: 0 }, ...tls, tokenFile, stateDirectory })
   onTestFinished(async () => running.stop())
   const witness = { kind: 'http', url: `https://127.0.0.1:${running.port}`, caFile: put('ca', authority.certificatePem), tokenFile }
   for (const node of [a1, b1]) {

@@ -36,7 +36,6 @@ async function witnessNamed(certifiedName: string) {
     tokenFile: files.tokenFile,
     stateDirectory: join(folder, 'state'),
     listen: { host: '127.0.0.1', port: 0 },
-    log: { level: 'info' },
   })
   onTestFinished(async () => {
     await witness.stop()

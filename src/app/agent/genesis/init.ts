@@ -279,19 +279,19 @@ export interface RunningCluster {
 }
 
 /** @returns the cluster that most agents belong to; undefined if no running agent has a membership. */
-export async function findRunningCluster(client: KubeClient, genesis: Membership | undefined): Promise<RunningCluster | undefined> {
+async function findRunningCluster(client: KubeClient, first: Membership | undefined): Promise<RunningCluster | undefined> {
   const { items } = await client.list(paths.nodes, { project: nodeView })
   const agents = agentsOn(items).filter(({ exitedIn = '' }) => exitedIn === '')
   // Earlier versions report neither field, and adopt any genesis.
   const clusterOf = ({ node, incarnation, cluster, exitedIn }: NodeAgent): string | undefined =>
-    cluster?.id ?? (genesis && (exitedIn === undefined || isMember(genesis, node, incarnation)) ? genesis.clusterId : undefined)
+    cluster?.id ?? (first && (exitedIn === undefined || isMember(first, node, incarnation)) ? first.clusterId : undefined)
   const groups = Map.groupBy(agents, clusterOf)
   const waiting = groups.get(undefined)?.map(({ node }) => node) ?? []
   groups.delete(undefined)
-  const [clusterId, members = []] = [...groups].toSorted(([, one], [, other]) => other.length - one.length)[0] ?? []
-  if (clusterId === undefined) return undefined
+  const [id, members = []] = [...groups].toSorted(([, one], [, other]) => other.length - one.length)[0] ?? []
+  if (id === undefined) return undefined
   return {
-    clusterId,
+    clusterId: id,
     epoch: Math.max(...members.map(({ cluster }) => cluster?.epoch ?? 0)),
     members: members.map(({ node }) => node),
     waiting,

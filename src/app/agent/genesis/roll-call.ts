@@ -6,7 +6,7 @@ import type { Self, State } from '../../../consensus/protocol/state.ts'
 import type { KubeClient } from '../../../lib/kubernetes/client.ts'
 import { isKubeError } from '../../../lib/kubernetes/errors.ts'
 import { AGENT_ANNOTATION, nodeView, paths } from '../../../lib/kubernetes/resources.ts'
-import { nowMs, sleep } from '../../../lib/time/clock.ts'
+import { realClock, sleep } from '../../../lib/time/clock.ts'
 import {
   type CalledAgent,
   doAllHear,
@@ -32,10 +32,10 @@ export async function callRoll(
   const call: RollCall = { id: randomUUID(), agents: agents.map(({ node, addresses }) => ({ node, addresses })) }
   const uid = await writeCall(client, namespace, call)
   try {
-    const untilMs = nowMs() + withinMs
+    const untilMs = realClock.nowMs() + withinMs
     for (;;) {
       const hearings = await readHearings(client, call)
-      if (doAllHear(hearings) || nowMs() > untilMs) return hearings
+      if (doAllHear(hearings) || realClock.nowMs() > untilMs) return hearings
       await sleep(LOOK_EVERY_MS)
     }
   } finally {

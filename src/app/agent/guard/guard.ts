@@ -129,7 +129,7 @@ export function evictedAfterMs(tolerations: readonly Toleration[]): number {
 }
 
 /** @returns undefined if no API server answers */
-export async function firstEvictionMs(client: KubeClient, node: string, podUids: readonly string[]): Promise<number | undefined> {
+async function firstEvictionMs(client: KubeClient, node: string, podUids: readonly string[]): Promise<number | undefined> {
   const listed = await client.list(paths.pods, { project: podView, fieldSelector: `spec.nodeName=${node}` }).catch(() => undefined)
   return (
     listed && Math.min(...listed.items.filter(({ uid }) => podUids.includes(uid)).map(({ tolerations }) => evictedAfterMs(tolerations)))

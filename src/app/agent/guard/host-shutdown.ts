@@ -24,7 +24,7 @@ export const hostStoppingFile = (stateDirectory: string): string => `${stateDire
 /** A soft reboot keeps the boot id, so an agent must not believe a marker that is older than itself. */
 export const clearShutdownMarker = (stateDirectory: string): void => rmSync(hostStoppingFile(stateDirectory), { force: true })
 
-export function hasShutdownMarker({ stateDirectory, bootId }: ShutdownSigns): boolean {
+function hasShutdownMarker({ stateDirectory, bootId }: ShutdownSigns): boolean {
   try {
     const file = hostStoppingFile(stateDirectory)
     return existsSync(file) && readFileSync(file, 'utf8').trim() === bootId

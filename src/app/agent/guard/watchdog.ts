@@ -213,7 +213,7 @@ export interface TestingOptions {
   readonly onBegin: () => void
 }
 
-export function createTesting({ configuration, nowMs, state, feed, log, watchdog, onBegin }: TestingOptions): Testing {
+function createTesting({ configuration, nowMs, state, feed, log, watchdog, onBegin }: TestingOptions): Testing {
   const trial = createWatchdogTrial({
     file: join(configuration.stateDirectory, 'watchdog-test.json'),
     bootId: state().self.bootId,

@@ -85,18 +85,18 @@ export interface VerdictsOptions {
   readonly log: Pick<Log, 'info'>
 }
 
-export function createVerdicts({ state, heardOnMs, paths, nowMs, isoTime, log }: VerdictsOptions): Verdicts {
+export function createVerdicts({ state, heardOnMs, paths: heartbeatPaths, nowMs, isoTime, log }: VerdictsOptions): Verdicts {
   let lastVeto: Veto | undefined
   let votes: { readonly epoch: Epoch | undefined; readonly from: Set<string> } = { epoch: undefined, from: new Set() }
   const ago = (atMs = -Infinity): string => (atMs === -Infinity ? 'never' : `${((nowMs() - atMs) / 1000).toFixed(1)} s ago`)
   /** When it was last heard, path by path: `node 5.1 s ago, DRBD never`. */
   const evidence = (node: NodeId): string =>
     [
-      ...paths.map((path) => `${path} ${ago(heardOnMs.get(`${node} ${path}`))}`),
+      ...heartbeatPaths.map((path) => `${path} ${ago(heardOnMs.get(`${node} ${path}`))}`),
       `DRBD ${ago(state().process.contacts.get(node)?.storageAtMs)}`,
     ].join(', ')
   const lastSeenAt = (node: NodeId): readonly (readonly [string, string])[] => {
-    const atMs = Math.max(...paths.map((path) => heardOnMs.get(`${node} ${path}`) ?? -Infinity))
+    const atMs = Math.max(...heartbeatPaths.map((path) => heardOnMs.get(`${node} ${path}`) ?? -Infinity))
     const time = new Date(Date.parse(isoTime()) - (nowMs() - atMs))
     return Number.isNaN(time.getTime()) ? [] : [[node, time.toISOString()]]
   }

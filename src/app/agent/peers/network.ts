@@ -9,7 +9,7 @@ import { createTransport, type Peer, type Transport } from '../../../consensus/w
 import type { Configuration } from '../../../domain/config/schema.ts'
 import type { Log } from '../../../lib/observe/log.ts'
 import type { Metrics } from '../../../lib/observe/metrics.ts'
-import { nowMs } from '../../../lib/time/clock.ts'
+import { realClock } from '../../../lib/time/clock.ts'
 
 export interface NetworkOptions {
   readonly configuration: Configuration
@@ -50,7 +50,7 @@ export async function createNetwork({ configuration, node, incarnation, keys, me
   const strangers = new Map<NodeId, readonly Address[]>()
   const arrivals = new Map<NodeId, number>()
   const heardOnMs = new Map<string, number>()
-  const probes = createPeerProbes({ nowMs, heardOnMs })
+  const probes = createPeerProbes({ nowMs: realClock.nowMs, heardOnMs })
   let otherKeyAtMs = -Infinity
   let members: Membership['members'] = []
   let peers: readonly Peer[] = []
@@ -64,12 +64,12 @@ export async function createNetwork({ configuration, node, incarnation, keys, me
     incarnation,
     paths: configuration.paths.map(({ name, listenHost, listenPort }) => ({ name, listenHost, listenPort })),
     keys,
-    clock: nowMs,
+    clock: realClock.nowMs,
     namesFile: `${configuration.stateDirectory}/host-names.json`,
     onRefused: (reason, from) => {
       metrics.packetsRefused.inc({ reason })
-      if (reason === 'key') otherKeyAtMs = nowMs()
-      if (from !== undefined && (reason === 'unverified' || reason === 'stranger')) arrivals.set(from, nowMs())
+      if (reason === 'key') otherKeyAtMs = realClock.nowMs()
+      if (from !== undefined && (reason === 'unverified' || reason === 'stranger')) arrivals.set(from, realClock.nowMs())
     },
     onMoved: movedReporter(metrics, log),
     onEcho: probes.onEcho,

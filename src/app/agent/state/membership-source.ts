@@ -227,10 +227,10 @@ export function createFollowLabel(
   { state, feed, nowMs }: { readonly state: () => State; readonly feed: (input: Input) => void; readonly nowMs: () => number },
 ): () => void {
   const look = async (): Promise<void> => {
-    const room = await readRoom(client, node, roomLabel)
-    if (room === state().self.room) return
-    log.warn({ room }, `this node is in maintenance, and its room label has changed: it is in ${room} now`)
-    feed({ kind: 'room', room })
+    const labelled = await readRoom(client, node, roomLabel)
+    if (labelled === state().self.room) return
+    log.warn({ room: labelled }, `this node is in maintenance, and its room label has changed: it is in ${labelled} now`)
+    feed({ kind: 'room', room: labelled })
   }
   const poll = createPoll(look, { nowMs, everyMs: LOOK_EVERY_MS, onError: (error) => log.debug({ error }, 'cannot read the room label') })
   return () => {

@@ -115,7 +115,7 @@ export interface Named {
 }
 
 /** As they are typed, for the next command. */
-export const flagsOf = (named: Named): string =>
+const flagsOf = (named: Named): string =>
   (['room', 'node'] as const).flatMap((flag) => (named[flag].length > 0 ? [`--${flag} ${named[flag].join(',')}`] : [])).join(' ')
 
 /** Undefined if no VM runs on the nodes. */

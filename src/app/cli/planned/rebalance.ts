@@ -61,7 +61,7 @@ export async function rebalance(run: MigrationRun, readMembers: ReadMembers): Pr
 
 // The output of `roomfence rebalance --plan`: a table, or migrations for `kubectl create`. Pure.
 
-export const canGo = ({ waitsFor }: AwayVm): boolean => waitsFor === ''
+const canGo = ({ waitsFor }: AwayVm): boolean => waitsFor === ''
 
 export function rebalanceText({ vms }: Homecoming): string {
   if (vms.length === 0) return 'Every VM runs in its home room.\n'

@@ -52,7 +52,7 @@ const MAX_COPY_MS = 3_600_000
 const RETRY_AFTER_MS = 60_000
 
 /** Logs a failure, and never rejects. */
-export async function runConfigured(field: string, [program, ...args]: readonly string[], timeoutMs: number, log: Log): Promise<void> {
+async function runConfigured(field: string, [program, ...args]: readonly string[], timeoutMs: number, log: Log): Promise<void> {
   if (program === undefined) return
   try {
     const { exitCode, stderr } = await runProgram(program, args, { timeoutMs, outputLimitBytes: OUTPUT_LIMIT_BYTES })
@@ -63,7 +63,7 @@ export async function runConfigured(field: string, [program, ...args]: readonly 
 }
 
 /** Runs one rebuild at a time, with a pause between attempts. */
-export function createMakingAnew(onOld: readonly string[], nowMs: () => number, log: Log): () => void {
+function createMakingAnew(onOld: readonly string[], nowMs: () => number, log: Log): () => void {
   let notBeforeMs = -Infinity
   return () => {
     if (onOld.length === 0 || nowMs() < notBeforeMs) return

@@ -108,7 +108,7 @@ async function releaseLease(
 /** virt-api's answer if a start was already requested. */
 export const isStartUnderWay = (error: unknown): boolean => isKubeError(error, 'server-error') && error.message.includes('already underway')
 
-export async function executeVmStep(
+async function executeVmStep(
   client: KubeClient,
   step: Step & { readonly kind: 'vm' },
   isoTime: string,
@@ -206,7 +206,7 @@ export async function putBackInService(client: KubeClient, name: string, call: C
 }
 
 /** `replaced` means that the node no longer belongs to this fence, or that it kept changing. */
-export async function releaseVolumes(
+async function releaseVolumes(
   client: KubeClient,
   { node: name, volumes }: Pick<Extract<Step, { kind: 'release-volumes' }>, 'node' | 'volumes'>,
   fence: FencedIn,
@@ -224,7 +224,7 @@ export async function releaseVolumes(
 }
 
 /** Sets Medik8s' exclude label. `replaced` means that a remediation has begun, or that the label exists. */
-export async function excludeNode(client: KubeClient, name: string, fence: FencedIn, call: CallLimits): Promise<StepOutcome> {
+async function excludeNode(client: KubeClient, name: string, fence: FencedIn, call: CallLimits): Promise<StepOutcome> {
   const node = nodeView(await client.get(paths.node(name), call))
   if (isUnfencedSince(node.annotations, fence) || !mayExclude(node)) return 'replaced'
   // The resource version prevents stopping a remediation that starts concurrently.
@@ -241,7 +241,7 @@ export type StepOutcome = 'done' | 'gone' | 'replaced' | 'dry-run'
 export type CallLimits = { readonly signal: AbortSignal; readonly timeoutMs: number }
 
 /** A 404 is success. A 409 on a uid precondition means that the name belongs to a new object, which must be left alone. */
-export async function unlessReplaced(call: Promise<unknown>): Promise<StepOutcome> {
+async function unlessReplaced(call: Promise<unknown>): Promise<StepOutcome> {
   try {
     await call
     return 'done'

@@ -380,10 +380,10 @@ export interface DoneSteps {
 
 // Recovers from API errors, by waiting or by reading the Fence again.
 
-export const FIRST_BACKOFF_MS = 250
+const FIRST_BACKOFF_MS = 250
 const MAX_BACKOFF_MS = 10_000
 
-export async function backOff(on: Execution, reason: string, askedMs: number | undefined): Promise<void> {
+async function backOff(on: Execution, reason: string, askedMs: number | undefined): Promise<void> {
   const { clock, onProgress } = on.input
   const retryInMs = Math.max(askedMs ?? 0, on.backoffMs)
   onProgress({ kind: 'api-unavailable', reason, retryInMs, atMs: clock.nowMs() })
@@ -392,7 +392,7 @@ export async function backOff(on: Execution, reason: string, askedMs: number | u
 }
 
 /** @returns the result when there is nothing left to execute */
-export async function recover(on: Execution, error: KubeError): Promise<FailoverResult | undefined> {
+async function recover(on: Execution, error: KubeError): Promise<FailoverResult | undefined> {
   const { fence } = on
   if (fence !== undefined && isKubeError(error, 'conflict', 'not-found') && error.path.startsWith('/apis/roomfence.io/'))
     return readAgain(on, fence)

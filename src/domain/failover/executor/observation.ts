@@ -201,7 +201,7 @@ export const deletingTemplate = (template: unknown): string | undefined =>
     : undefined
 
 /** Undefined: it is not installed. Rejects with `KubeError`. */
-export async function readMedik8s(client: KubeClient, call: CallOptions): Promise<Medik8s | undefined> {
+async function readMedik8s(client: KubeClient, call: CallOptions): Promise<Medik8s | undefined> {
   const groups = listAt(await client.get('/apis', call), 'groups').map((group) => textAt(group, 'name'))
   if (!groups.includes(REMEDIATION_GROUP)) return undefined
   if (!groups.includes(SELF_REMEDIATION_GROUP)) return { deletesPodsBy: undefined }

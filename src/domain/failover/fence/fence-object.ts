@@ -135,13 +135,13 @@ const slices = ({ workloads, unplaced, volumeAttachments, stuck }: Lists, from: 
 })
 
 /** If the status is too large, the rest of each long list moves into `overflow`, compressed. */
-export function packStatus(status: FenceStatus): StoredStatus {
+function packStatus(status: FenceStatus): StoredStatus {
   if (Buffer.byteLength(JSON.stringify(status)) <= MAX_PLAIN_BYTES) return status
   const overflow = gzipSync(JSON.stringify(slices(status, PLAIN_ITEMS)), { level: 1 }).toString('base64')
   return { ...status, ...slices(status, 0, PLAIN_ITEMS), overflow }
 }
 
-export function unpackStatus({ overflow, ...status }: StoredStatus): FenceStatus {
+function unpackStatus({ overflow, ...status }: StoredStatus): FenceStatus {
   if (overflow === undefined) return status
   const rest = JSON.parse(gunzipSync(Buffer.from(overflow, 'base64'), { maxOutputLength: MAX_UNPACKED_BYTES }).toString()) as Lists
   // An older agent may have rewritten the plain list without touching the overflow.
@@ -156,7 +156,7 @@ export function unpackStatus({ overflow, ...status }: StoredStatus): FenceStatus
 }
 
 /** The CRD of the first release rejects newer values. `kubectl set image` leaves that CRD in place. */
-export const forFirstCrd = (status: FenceStatus): FenceStatus => ({
+const forFirstCrd = (status: FenceStatus): FenceStatus => ({
   ...status,
   phase: status.phase === 'NeedsOperator' ? 'Waiting' : status.phase,
   workloads: status.workloads.map((workload) => (workload.state === 'moved' ? { ...workload, state: 'cleared' } : workload)),

@@ -255,7 +255,7 @@ export function areOverlapping(one: string, other: string): boolean {
   return a.bits === b.bits && a.value >> rest === b.value >> rest
 }
 
-export const haveCommon = (ones: readonly string[], others: readonly string[]): boolean =>
+const haveCommon = (ones: readonly string[], others: readonly string[]): boolean =>
   ones.some((one) => others.some((other) => areOverlapping(one, other)))
 
 /** Shared addresses are refused: blocking one would also block a survivor, and unblocking it would also unblock a fenced node. */

@@ -239,7 +239,7 @@ const isNewerLauncher = (other: PodView, pod: PodView): boolean =>
   other.nodeName === pod.nodeName && (!hasEnded(other) || (other.phase === 'Failed' && pod.phase === 'Succeeded'))
 
 /** @param instances by uid */
-export function finishedPods(pods: readonly PodView[], instances: ReadonlyMap<string, VirtualMachineInstanceView>): ReadonlySet<PodView> {
+function finishedPods(pods: readonly PodView[], instances: ReadonlyMap<string, VirtualMachineInstanceView>): ReadonlySet<PodView> {
   const launchers = Map.groupBy(
     pods.filter(({ owner }) => owner?.kind === 'VirtualMachineInstance'),
     ({ owner }) => owner?.uid,
@@ -275,7 +275,7 @@ export type Drivers = Pick<FailoverConfig, 'drbdDrivers' | 'closedDrivers' | 'lo
 /** A volume that is defined inside a pod has only a driver. */
 type Volume = Pick<PersistentVolumeView, 'driver'> & Partial<PersistentVolumeView>
 
-export const isShared = (path: WritePath): path is SharedPath => 'name' in path
+const isShared = (path: WritePath): path is SharedPath => 'name' in path
 
 export function writePathOf(volume: Volume, { drbdDrivers, closedDrivers = [], localDrivers }: Drivers): WritePath {
   const { driver, handle = '', accessModes = [], attributes = [] } = volume

@@ -134,7 +134,7 @@ function withoutUnfenced(input: PlanInput): PlanInput {
 // Decisions across pods: the pods of a VM are deleted together, and un-fenced nodes are left alone. Pure.
 
 /** Nodes with a later un-fence that this agent may not have learned yet. Their pods still count, because a VM waits for all of its pods. */
-export const overtakenNodes = ({ committed, snapshot }: PlanInput): ReadonlyMap<string, string> =>
+const overtakenNodes = ({ committed, snapshot }: PlanInput): ReadonlyMap<string, string> =>
   new Map(
     committed.nodes.flatMap((name) => {
       const annotations = snapshot.nodes.get(name)?.annotations ?? {}
@@ -152,7 +152,7 @@ const readyWithoutProof = ({ committed, snapshot, proofs }: PlanInput): Readonly
   )
 
 /** A VM waits for all of its pods on fenced nodes: its launcher is not cleared while its migration target, or a second launcher, is not proved. */
-export function judgePods(pods: readonly ClassifiedPod[], input: PlanInput, overtaken: ReadonlyMap<string, string>): readonly PodVerdict[] {
+function judgePods(pods: readonly ClassifiedPod[], input: PlanInput, overtaken: ReadonlyMap<string, string>): readonly PodVerdict[] {
   const alive = readyWithoutProof(input)
   const verdicts = pods.map((classified): PodVerdict => {
     const verdict = leftToKubelet(decidePod(classified, input), input)
@@ -190,7 +190,7 @@ const vmOf = ({ classified, pod }: PodVerdict): string => classified.vmi?.uid ??
  * Groups VMs by priority into waves of `waveSize`. With the readiness gate, a wave also ends where the priority changes, and it starts only
  * when the previous one is ready.
  */
-export function vmWaves(
+function vmWaves(
   verdicts: readonly PodVerdict[],
   { recorded: { workloads: recorded }, vmis }: Pick<Snapshot, 'recorded' | 'vmis'>,
   config: FailoverConfig,

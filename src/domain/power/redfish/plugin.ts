@@ -120,7 +120,7 @@ export interface BmcSecret {
   readonly tls: () => Tls
 }
 
-export function bmcSecret(directory: string, isUnverified: boolean): BmcSecret {
+function bmcSecret(directory: string, isUnverified: boolean): BmcSecret {
   const read = (name: string): string => readSmallFile(join(directory, name)).toString().trim()
   const own = (node: string, name: string): string =>
     existsSync(join(directory, `${node}.${name}`)) ? read(`${node}.${name}`) : read(name)

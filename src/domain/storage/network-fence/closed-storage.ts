@@ -271,7 +271,7 @@ const EVERY_MS = 5_000
 /** @returns a function that the coordinator calls several times a second. */
 export function createKeptClosed(options: KeptClosedOptions): (membership: Membership) => void {
   const { clock, log } = options
-  const poll = createPoll(keepClosed, {
+  const poll = createPoll(restoreBlocks, {
     nowMs: () => clock.nowMs(),
     everyMs: EVERY_MS,
     onError: (error) => log.debug({ error }, 'cannot check that the storage still blocks the fenced nodes'),
@@ -288,7 +288,7 @@ function isOfNow({ ofNode, wanted, isTerminating }: NetworkFence, membership: Me
   return isFenced && wanted === 'Fenced' && !isTerminating
 }
 
-async function keepClosed(membership: Membership, { client, log, signal }: KeptClosedOptions): Promise<void> {
+async function restoreBlocks(membership: Membership, { client, log, signal }: KeptClosedOptions): Promise<void> {
   const { items: all } = await client.list(NETWORK_FENCES, { project: networkFenceOf, signal })
   for (const fence of latestOfOurs(all).filter((one) => isOfNow(one, membership))) {
     const uids = newBeside(fence, all)

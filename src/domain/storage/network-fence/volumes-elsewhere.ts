@@ -39,13 +39,13 @@ export async function volumesElsewhere(client: KubeClient, classes: FenceClasses
 
 // ceph-csi with `netNamespaceFilePath` writes from another address than the one that it reports for fencing.
 
-export const isCephDriver = (driver: string): boolean => driver.endsWith('csi.ceph.com')
+const isCephDriver = (driver: string): boolean => driver.endsWith('csi.ceph.com')
 
 /** Rook writes the key with an empty value when it is unused. */
 const SETS_NAMESPACE = /"netNamespaceFilePath"\s*:\s*"[^"]/i
 
 /** @returns why a network fence proves nothing for ceph-csi, if that is so. Rejects with `KubeError`. */
-export async function cephNamespaceProblem(client: KubeClient): Promise<string | undefined> {
+async function cephNamespaceProblem(client: KubeClient): Promise<string | undefined> {
   try {
     for (const name of CEPH_CSI_CONFIGS) {
       const { items } = await client.list('/api/v1/configmaps', {

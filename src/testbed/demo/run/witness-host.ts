@@ -39,7 +39,7 @@ export async function createWitnessHost(
     caFile: write('ca.crt', authority.certificatePem),
     tokenFile,
     async start() {
-      running ??= await runWitness({ listen: address, ...files, stateDirectory: join(directory, 'witness'), log: { level: 'info' } })
+      running ??= await runWitness({ listen: address, ...files, stateDirectory: join(directory, 'witness') })
     },
     async stop() {
       await running?.stop()
