@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { cpus, tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { Argument, Option } from 'commander'
+import { Argument, InvalidArgumentError, Option } from 'commander'
 import { buildBundle } from '../../deploy/build.ts'
 import { aNumber, createProgram, wholeNumber } from '../../src/app/cli/options.ts'
 import { runDemo } from '../../src/testbed/demo/demo.ts'
@@ -17,7 +17,8 @@ import { benchFailover } from './failover/bench-failover.ts'
 import { type FailoverBenchOptions, withOptions } from './failover/options.ts'
 import { benchFalseFences, type FalseFencesOptions } from './false-fences/false-fences.ts'
 import { benchNode, type NodeBenchOptions } from './node/bench-node.ts'
-import { benchOrdinaryDays, type OrdinaryDaysOptions } from './ordinary-days/ordinary-days.ts'
+import { benchOrdinaryDays, type OrdinaryDaysOptions } from './site-life/ordinary-days.ts'
+import { benchSiteLife, type SiteLifeOptions } from './site-life/site-life.ts'
 import { imageFlags } from '../support/image-flags.ts'
 import { benchLostNode, benchRecovery, type RecoveryOptions } from './recovery/recovery.ts'
 import { benchShort } from './short/short.ts'
@@ -27,6 +28,11 @@ import { forgedPacket, soak, type SoakOptions } from './soak/soak.ts'
 import { benchStuckPods, type StuckPodsOptions } from './stuck-pods/bench-stuck-pods.ts'
 
 const counts = (text: string): readonly number[] => text.split(',').map((one) => wholeNumber(2, 1_000)(one))
+
+function roomSizes(text: string): readonly number[] {
+  if (!/^[2-5]\+[2-5]$/.test(text)) throw new InvalidArgumentError('Expected 2+2 to 5+5.')
+  return text.split('+').map(Number)
+}
 
 const someSeconds = (text: string): readonly number[] => text.split(',').map((one) => aNumber(0.1, 60)(one))
 
@@ -151,8 +157,22 @@ program
   .action((options: FalseFencesOptions) => benchFalseFences(options, print))
 
 program
+  .command('site-life')
+  .description('what ordinary events in a row do to sites with mostly diskless VMs, in the simulator')
+  .option('--lives <number>', 'by default 20, or one with --seed', wholeNumber(1, 100_000))
+  .option('--seed <number>', 'of the first life; a multiple of 10 has 5+5 nodes and 100 VMs', wholeNumber(0, 1e9))
+  .option('--size <nodes>', 'of the two rooms, as in 3+3; by default the seed chooses', roomSizes)
+  .option('--vms <number>', 'by default the seed chooses', wholeNumber(1, 200))
+  .option('--events <number>', 'of each life', wholeNumber(1, 1_000), 12)
+  .option('--only <text>', 'only events whose name contains this')
+  .option('--log', "print the simulator's log")
+  .action(async (options: SiteLifeOptions) => {
+    if (!(await benchSiteLife(options, print))) process.exitCode = 1
+  })
+
+program
   .command('ordinary-days')
-  .description('what switch restarts, bad network cards and patch days do to VMs, in the simulator')
+  .description('site-life with one event at a time, on small sites whose VMs run beside a replica')
   .option('--seeds <number>', 'runs of each event; they go through eight room sizes', wholeNumber(1, 100_000), 40)
   .option('--only <text>', 'only events whose name contains this')
   .action(async (options: OrdinaryDaysOptions) => {

@@ -6,6 +6,8 @@ import { SPOKEN } from '../../consensus/protocol/formats.ts'
 
 /** A room (`a`), a node (`a1`), `witness` or `api`. */
 const target = z.string().check(z.minLength(1))
+const nodeList = z.array(target).check(z.minLength(1))
+const vmNumber = z.int().check(z.minimum(0))
 const duration = z.number().check(z.positive())
 const moment = z.number().check(z.minimum(0))
 const share = z.number().check(z.minimum(0), z.maximum(1))
@@ -49,7 +51,7 @@ const fault = z.discriminatedUnion('kind', [
   z.strictObject({ kind: z.literal('stuck'), target, forMs: duration }),
   z.strictObject({ kind: z.literal('witness'), how: z.enum(['down', 'up', 'slow', 'quick', 'restore', 'empty']) }),
   z.strictObject({ kind: z.literal('api'), how: z.enum(['down', 'up', 'rollback']) }),
-  z.strictObject({ kind: z.literal('unfence'), target }),
+  z.strictObject({ kind: z.literal('unfence'), target, isChecked: z.optional(z.boolean()) }),
   z.strictObject({ kind: z.literal('confirm-dead'), target }),
   z.strictObject({ kind: z.literal('type-confirm-dead'), target, at: target }),
   z.strictObject({ kind: z.literal('slow-saves'), target, saveMs: duration }),
@@ -73,11 +75,13 @@ const fault = z.discriminatedUnion('kind', [
   z.strictObject({ kind: z.literal('raise-format') }),
   z.strictObject({ kind: z.literal('move'), target, room: target, backMs: duration }),
   z.strictObject({ kind: z.literal('renumber'), target, backMs: duration }),
-  z.strictObject({ kind: z.literal('migrate'), vm: z.int().check(z.minimum(0)) }),
+  z.strictObject({ kind: z.literal('migrate'), vm: vmNumber, to: z.optional(target) }),
+  z.strictObject({ kind: z.literal('rebuild'), target, isNodeLost: z.optional(z.boolean()) }),
   z.strictObject({
     kind: z.literal('storage'),
     target,
-    how: z.enum(['disk-fails', 'adjust', 'dont-care', 'evict', 'skip', 'hang', 'use', 'snapshot']),
+    how: z.enum(['disk-fails', 'disk-replaced', 'adjust', 'dont-care', 'evict', 'skip', 'hang', 'use', 'delete', 'snapshot']),
+    vm: z.optional(vmNumber),
     forMs: z.optional(duration),
   }),
 ])
@@ -131,12 +135,16 @@ const file = z
     layout: z._default(z.enum(['pairs', 'linstor']), 'pairs'),
     /** One per VM, in place of `layout`. */
     volumes: z.optional(
-      z.array(z.strictObject({ home: target, replicas: z.array(target).check(z.minLength(1)), tieBreaker: z.optional(target) })),
+      z.array(
+        z.strictObject({ home: target, replicas: nodeList, tieBreaker: z.optional(target), moreDisks: z.optional(z.array(nodeList)) }),
+      ),
     ),
     /** DRBD's own quorum, as LINSTOR sets it. */
     quorum: z._default(z.boolean(), false),
     /** Which connections have freeze mode, with `volumes`. Default: everywhere. */
     fencing: z.optional(z.enum(['everywhere', 'between-rooms'])),
+    /** With `volumes`: the scheduler ignores replicas, and picks the node with the fewest VMs. */
+    spread: z.optional(z.boolean()),
     /** After the boot of a node, with `volumes`. */
     drbdUpAfterMs: z._default(moment, 0),
     /** Nodes that DRBD knows by another name, with `volumes`. */
@@ -168,8 +176,9 @@ const file = z
       const check = (name: string, path: (string | number)[]): void => {
         if (!known.has(name)) context.addIssue({ code: 'custom', path, message: `saw ${name}; allowed: ${[...known].join(', ')}` })
       }
-      for (const [i, { home, replicas, tieBreaker }] of volumes.entries())
-        for (const name of [home, ...replicas, ...(tieBreaker === undefined ? [] : [tieBreaker])]) check(name, ['volumes', i])
+      for (const [i, { home, replicas, tieBreaker, moreDisks = [] }] of volumes.entries())
+        for (const name of [home, ...replicas, ...moreDisks.flat(), ...(tieBreaker === undefined ? [] : [tieBreaker])])
+          check(name, ['volumes', i])
       if (volumes.length > 0 && typeof inDemo !== 'string')
         context.addIssue({ code: 'custom', path: ['demo'], message: 'the demo has volumes of its own: say "no, because ..."' })
       for (const [i, step] of steps.entries())

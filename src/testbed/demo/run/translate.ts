@@ -177,6 +177,7 @@ function actsOf(file: ScenarioFile, fault: ScenarioFault, scale: number): readon
     case 'clock':
     case 'stuck':
     case 'migrate':
+    case 'rebuild':
     case 'move':
     case 'storage':
       break

@@ -10,7 +10,7 @@ import { changeNode, slowSaves } from './nodes.ts'
 import { actAsOperator } from './operators.ts'
 import { repair } from './repair.ts'
 import { apiFault, witnessFault } from './services.ts'
-import { changeStorage } from './storage.ts'
+import { changeStorage, rebuildReplicas } from './storage.ts'
 import { targetNodes } from './targets.ts'
 
 export function strikeAt(world: World, moment: Moment, nth: number, at: SimNode): void {
@@ -93,7 +93,10 @@ export function applyFault(world: World, fault: Fault, at: SimNode | undefined):
     case 'type-confirm-dead':
       return actAsOperator(world, fault, at)
     case 'migrate':
-      return migrate(world, fault.vm)
+      return migrate(world, fault.vm, fault.to === undefined ? undefined : targetNodes(world, fault.to, at)[0])
+    case 'rebuild':
+      for (const node of targetNodes(world, fault.target, at)) rebuildReplicas(world, node, fault)
+      return
     case 'repair':
       return repair(world)
   }

@@ -3,12 +3,15 @@ import { FORCED_STEP } from '../../../consensus/protocol/forced.ts'
 import { memberOf } from '../../../consensus/protocol/membership.ts'
 import { hasPermit } from '../../../consensus/protocol/running.ts'
 import { localMs } from '../node/process.ts'
+import { unfenceIfAllowed } from '../node/returning.ts'
 import { durableOf } from '../observer/lost.ts'
 import type { FaultOf } from '../schedule/schedule.ts'
 import { isLive } from '../world/copies.ts'
 import { isApiServing } from '../world/links.ts'
 import type { SimNode, World } from '../world/world.ts'
 import { targetNodes } from './targets.ts'
+
+const UNFENCE_RETRY_MS = 2_000
 
 /** @param at the node on which a strike was triggered */
 export function actAsOperator(
@@ -18,6 +21,7 @@ export function actAsOperator(
 ): void {
   switch (fault.kind) {
     case 'unfence':
+      if (fault.isChecked === true) return requestUnfence(world, targetNodes(world, fault.target, at))
       // The request is an annotation, so it needs the API server.
       if (world.datastore && !isApiServing(world) && world.timeline.nowMs <= world.schedule.untilMs) return
       for (const node of world.nodes)
@@ -50,6 +54,21 @@ export function actAsOperator(
     case 'type-confirm-dead':
       return typeConfirmation(world, targetNodes(world, fault.target, at), targetNodes(world, fault.at, at))
   }
+}
+
+/** The request stays until its nodes are back. It covers the nodes that are fenced now and not in maintenance. */
+function requestUnfence(world: World, nodes: readonly SimNode[]): void {
+  const fenceOf = ({ name }: SimNode): number | undefined => {
+    const member = memberOf(world.observer.latest ?? world.genesis, name)
+    return member?.standing === 'fenced' && !member.isInMaintenance ? member.lastFence : undefined
+  }
+  const check = (epoch: number): void => {
+    const fenced = nodes.filter((node) => fenceOf(node) === epoch)
+    if (fenced.length === 0) return
+    for (const node of world.nodes) unfenceIfAllowed(world, node, fenced, 'operator')
+    world.timeline.in(UNFENCE_RETRY_MS, () => check(epoch))
+  }
+  for (const epoch of new Set(nodes.flatMap((node) => fenceOf(node) ?? []))) check(epoch)
 }
 
 function typeConfirmation(world: World, named: readonly SimNode[], at: readonly SimNode[]): void {

@@ -2,18 +2,31 @@
 import { useReplicas } from '../node/replicas.ts'
 import { checkWriters, isFencedInTruth } from '../observer/writers.ts'
 import type { FaultOf } from '../schedule/schedule.ts'
-import { reachesApi } from '../world/links.ts'
-import { adjustMesh, copyAnew, evict, failDisk, loseNetwork, loseRace, runMeshCommand } from '../world/mesh-changes.ts'
+import { isAwake, reachesApi } from '../world/links.ts'
+import {
+  addReplica,
+  adjustMesh,
+  copyAnew,
+  deleteReplica,
+  evict,
+  failDisk,
+  loseNetwork,
+  loseRace,
+  removeSide,
+  runMeshCommand,
+} from '../world/mesh-changes.ts'
 import { linkedPeers, type Mesh, type MeshSide, meshSideOn } from '../world/mesh.ts'
-import { resourceName } from '../world/volumes.ts'
+import { disksOf, outOfStep, replicaNodesOf } from '../world/volumes.ts'
 import type { SimNode, World } from '../world/world.ts'
 import { contains } from '../world/writes.ts'
 
-export function changeStorage(world: World, node: SimNode, { how, forMs = 0 }: FaultOf<'storage'>): void {
+const FIRST_RESYNC_MS = 5_000
+
+export function changeStorage(world: World, node: SimNode, { how, vm, forMs = 0 }: FaultOf<'storage'>): void {
   const { index } = node
   if (how === 'hang') node.stuckReadsUntilMs = Math.max(node.stuckReadsUntilMs, world.timeline.nowMs + forMs)
   else if (how === 'use') useReplicas(world, node, 'operator')
-  else for (const mesh of world.volumes) changeMesh(world, mesh, index, how, forMs)
+  else for (const mesh of vm === undefined ? world.volumes : disksOf(world, vm)) changeMesh(world, mesh, index, how, forMs)
 }
 
 function changeMesh(world: World, mesh: Mesh, index: number, how: Exclude<FaultOf<'storage'>['how'], 'hang' | 'use'>, forMs: number): void {
@@ -26,6 +39,14 @@ function changeMesh(world: World, mesh: Mesh, index: number, how: Exclude<FaultO
       // Never destroy the only copy of some data.
       if (linkedPeers(mesh, side).some(({ disk, head }) => disk === 'UpToDate' && head === side.head)) failDisk(mesh, index)
       return
+    case 'disk-replaced':
+      if (side.disk === 'Diskless') copyAnew(mesh, index, world.timeline.nowMs + FIRST_RESYNC_MS)
+      return
+    case 'delete': {
+      const isSpare = (peer: MeshSide): boolean => world.nodes[peer.node]?.room === node.room && hasAllWrites(mesh, peer)
+      if (side.part === 'replica' && outOfStep(mesh) === undefined && linkedPeers(mesh, side).some(isSpare)) deleteReplica(mesh, side)
+      return
+    }
     case 'adjust':
       // With a duration it is a restart of the satellite.
       if (forMs > 0 && world.options.storage?.hasPodNetwork === true) return loseNetwork(mesh, side, world.timeline.nowMs + forMs)
@@ -53,9 +74,33 @@ function snapshot(world: World, mesh: Mesh, node: SimNode, forMs: number): void 
   side.isSuspended = true
   world.timeline.in(forMs, () => {
     if (node.boot !== boot) return
-    runMeshCommand(mesh, side, { kind: 'resume-io', resource: resourceName(mesh.vm), minor: 0 }, world.timeline.nowMs)
+    runMeshCommand(mesh, side, { kind: 'resume-io', resource: mesh.name, minor: mesh.minor }, world.timeline.nowMs)
     checkWriters(world, mesh.vm)
   })
+}
+
+const hasAllWrites = (mesh: Mesh, { disk, head }: MeshSide): boolean => disk === 'UpToDate' && contains(head, mesh.acknowledged)
+
+/** Does nothing unless the node is off and fenced, and each of its volumes has a current replica in service to copy from. */
+export function rebuildReplicas(world: World, dead: SimNode, { isNodeLost }: FaultOf<'rebuild'>): void {
+  const isInService = (index: number): boolean => isAwake(world, world.nodes[index]) && !isFencedInTruth(world, index)
+  const degraded = world.volumes.filter((mesh) => replicaNodesOf(mesh).includes(dead.index))
+  const hasSource = (mesh: Mesh): boolean => mesh.sides.some((side) => isInService(side.node) && hasAllWrites(mesh, side))
+  if (dead.isPowered || !isFencedInTruth(world, dead.index) || !degraded.every(hasSource)) return
+  if (isNodeLost === true) for (const mesh of world.volumes.filter((one) => meshSideOn(one, dead.index))) loseSide(mesh, dead.index)
+  const mates = world.nodes.filter(({ room, index }) => room === dead.room && isInService(index))
+  for (const mesh of degraded) {
+    const free = mates.filter(({ index }) => !replicaNodesOf(mesh).includes(index))
+    const target = free[mesh.vm % free.length]
+    if (!target) continue
+    addReplica(mesh, target.index, world.timeline.nowMs + FIRST_RESYNC_MS)
+    world.count('replicas rebuilt')
+  }
+}
+
+function loseSide(mesh: Mesh, index: number): void {
+  removeSide(mesh, index)
+  mesh.changes += 1
 }
 
 /** LINSTOR does not evict the last UpToDate replica. */

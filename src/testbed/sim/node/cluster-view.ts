@@ -6,7 +6,7 @@ import { fenceId, UNFENCED_EPOCH_ANNOTATION } from '../../../domain/failover/fen
 import { fencedTaint, outOfServiceTaint } from '../../../domain/failover/fence/taints.ts'
 import type { PlanInput } from '../../../domain/failover/plan/plan-input.ts'
 import type { Snapshot } from '../../../domain/failover/plan/snapshot.ts'
-import { resourceName as vmName } from '../world/volumes.ts'
+import { disksOf, resourceName as vmName } from '../world/volumes.ts'
 import type { SimNode, World } from '../world/world.ts'
 import { shippedFailover } from './failover-config.ts'
 
@@ -53,7 +53,7 @@ function podOf(world: World, vm: number, nodeName: string): Pod {
     deletionGracePeriodSeconds: undefined,
     tolerations: world.api.tolerations.get(uid) ?? evictedAfter5Min,
     priority: vm,
-    volumes: [{ kind: 'claim', claim: vmName(vm), isReadOnly: false }],
+    volumes: disksOf(world, vm).map(({ name }) => ({ kind: 'claim', claim: name, isReadOnly: false })),
     requests: { cpuMilli: 0, memoryBytes: 0 },
   }
 }
@@ -74,18 +74,18 @@ export function committedFenceOf({ members, clusterId }: Membership, epoch: numb
 }
 
 export function snapshotFor(world: World, { epoch, nodes }: PlanInput['committed']): Snapshot {
-  const { api, volumes } = world
+  const { api, vms, volumes } = world
   const ofFence = nodes.flatMap((name) => world.nodeByName.get(name) ?? [])
   return {
     nodes: new Map(ofFence.map((node) => [node.name, nodeView(world, node)])),
-    pods: volumes.flatMap(({ vm }) => {
+    pods: vms.flatMap(({ vm }) => {
       const node = world.nodes[api.placement[vm] ?? -1]
       return node && ofFence.includes(node) ? [podOf(world, vm, node.name)] : []
     }),
     unbound: [],
-    volumes: new Map(volumes.map(({ vm }) => [vmName(vm), volumeOf(vm)])),
-    vms: new Map(volumes.map(({ vm }) => [`${NAMESPACE}/${vmName(vm)}`, machineOf(vm)])),
-    vmis: new Map(volumes.map(({ vm }) => [`${NAMESPACE}/${vmName(vm)}`, instanceOf(world, vm)])),
+    volumes: new Map(volumes.map(({ name }) => [name, volumeOf(name)])),
+    vms: new Map(vms.map(({ vm }) => [`${NAMESPACE}/${vmName(vm)}`, machineOf(vm)])),
+    vmis: new Map(vms.map(({ vm }) => [`${NAMESPACE}/${vmName(vm)}`, instanceOf(world, vm)])),
     volumeAttachments: [],
     since: NO_TIME,
     leases: [],
@@ -107,12 +107,12 @@ function nodeView({ api }: World, { index, name, boot }: SimNode): ViewIn<'nodes
   }
 }
 
-const volumeOf = (vm: number): ViewIn<'volumes'> => ({
-  ...named(vmName(vm)),
-  claim: { namespace: NAMESPACE, name: vmName(vm) },
+const volumeOf = (name: string): ViewIn<'volumes'> => ({
+  ...named(name),
+  claim: { namespace: NAMESPACE, name },
   accessModes: ['ReadWriteMany'],
   driver: shippedFailover.drbdDrivers[0] ?? '',
-  handle: vmName(vm),
+  handle: name,
   isNodeLocal: false,
 })
 
@@ -138,7 +138,7 @@ function instanceOf(world: World, vm: number): ViewIn<'vmis'> {
     phase: node ? 'Running' : 'Scheduling',
     nodeName: node?.name ?? '',
     isTerminating: false,
-    claims: [vmName(vm)],
+    claims: disksOf(world, vm).map(({ name }) => name),
     unschedulable: undefined,
   }
 }

@@ -8,7 +8,7 @@ import { checkWriters } from '../observer/writers.ts'
 import { liveCopy } from '../world/copies.ts'
 import { runMeshCommand } from '../world/mesh-changes.ts'
 import { type Mesh, type MeshEnd, meshSideOn } from '../world/mesh.ts'
-import { vmOfResource } from '../world/volumes.ts'
+import { volumeNamed } from '../world/volumes.ts'
 import { type AgentProcess, ignore } from './adapters.ts'
 import { connectsSoFar, readDrbd } from './drbd-reading.ts'
 
@@ -62,8 +62,7 @@ export function simulatedDrbd(agent: AgentProcess): SimulatedDrbd {
 
 /** @returns whether it succeeded. */
 function runCommand({ world, node }: AgentProcess, command: DrbdCommand): boolean {
-  const vm = vmOfResource(command.resource)
-  const mesh = world.volumes[vm]
+  const mesh = volumeNamed(world, command.resource)
   const side = mesh && meshSideOn(mesh, node.index)
   if (!mesh || !side) return false
   if (!world.isRepaired && world.storageRandom.chance(world.options.commandFailureRate ?? 0)) {
@@ -72,9 +71,9 @@ function runCommand({ world, node }: AgentProcess, command: DrbdCommand): boolea
   }
   world.count(`drbd ${command.kind}`)
   // DRBD refuses to demote a device that is open.
-  const isOpen = command.kind === 'release' && liveCopy(world, vm, node.index) !== undefined
+  const isOpen = command.kind === 'release' && liveCopy(world, mesh.vm, node.index) !== undefined
   const isDone = !isOpen && runMeshCommand(mesh, side, command, world.timeline.nowMs)
-  checkWriters(world, vm)
+  checkWriters(world, mesh.vm)
   return isDone
 }
 
@@ -92,7 +91,7 @@ export function simulatedHost({ world, node }: AgentProcess): DrbdHost {
       if (!membership || !isReliable(facts.state) || world.options.brakes.isDryRun) return
       for (const resource of resources) {
         const blocked = blockedConnections(facts, membership, resource)
-        for (const end of endsOf(world.volumes[vmOfResource(resource.name)])) {
+        for (const end of endsOf(volumeNamed(world, resource.name))) {
           end.isBlocked = blocked.some(({ peerNodeId }) => peerNodeId === end.peer)
           if (node.disk.how !== 'full') end.isBlockSaved = end.isBlocked
         }

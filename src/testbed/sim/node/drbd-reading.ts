@@ -3,7 +3,6 @@ import type { KnownDrbd, DrbdSnapshot } from '../../../domain/drbd/drbdsetup.ts'
 import type { Connection, PeerVolume, Resource } from '../../../domain/drbd/model.ts'
 import type { ShownResource } from '../../../domain/drbd/show.ts'
 import { hasQuorum, linkedPeer, type Mesh, type MeshEnd, type MeshSide, meshSideOn } from '../world/mesh.ts'
-import { resourceName } from '../world/volumes.ts'
 import type { SimNode, World } from '../world/world.ts'
 
 /** Options are read less often than the status, so the two may disagree. */
@@ -57,12 +56,12 @@ function resourceOf(world: World, mesh: Mesh, side: MeshSide, earlier: ReadonlyM
   const diskState = side.isAsking && side.disk === 'UpToDate' ? 'Consistent' : side.disk
   const isQuorate = hasQuorum(mesh, side)
   return {
-    name: resourceName(mesh.vm),
+    name: mesh.name,
     role: side.isPrimary ? 'Primary' : 'Secondary',
     suspended: { user: side.isSuspended, noData: false, fencing: side.isFrozen, quorum: side.isPrimary && !isQuorate },
     forceIoFailures: false,
     resyncs: side.resyncs,
-    volumes: [{ volume: 0, minor: 1000 + mesh.vm, diskState, isClient, hasQuorum: isQuorate, upperPending: undefined }],
+    volumes: [{ volume: 0, minor: mesh.minor, diskState, isClient, hasQuorum: isQuorate, upperPending: undefined }],
     connections: side.ends.map((end) => connectionOf(world, mesh, side, end, earlier?.get(end))),
   }
 }
@@ -103,7 +102,7 @@ function replicationOf(side: MeshSide, peer: MeshSide | undefined): PeerVolume['
 }
 
 const shownOf = (world: World, mesh: Mesh, side: MeshSide): ShownResource => ({
-  name: resourceName(mesh.vm),
+  name: mesh.name,
   onSuspendedPrimaryOutdated: 'force-secondary',
   quorum: side.hasQuorumOption ? 'majority' : 'off',
   connections: side.ends.map(({ peer, isLocked }) => ({

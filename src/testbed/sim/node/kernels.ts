@@ -7,6 +7,7 @@ import { checkWriters, isFencedInTruth } from '../observer/writers.ts'
 import { liveCopy } from '../world/copies.ts'
 import { isAwake, storagePasses } from '../world/links.ts'
 import { writeToMesh, type Mesh } from '../world/mesh.ts'
+import { disksOf } from '../world/volumes.ts'
 import type { World } from '../world/world.ts'
 import { turnMeshes } from './linstor.ts'
 
@@ -23,7 +24,7 @@ export function startKernels(world: World): void {
     isAwake: (node: number) => isAwake(world, world.nodes[node]),
     lost: (volume: Mesh, side: { readonly node: number }) => {
       if (options.isFreezeMode)
-        violate(world, 'lost-write', `vm${volume.vm}: a write that was acknowledged is on ${world.nodes[side.node]?.name} no more`)
+        violate(world, 'lost-write', `${volume.name}: a write that was acknowledged is on ${world.nodes[side.node]?.name} no more`)
     },
     erased: (volume: Mesh, side: { readonly node: number }) => {
       const copy = liveCopy(world, volume.vm, side.node)
@@ -33,7 +34,7 @@ export function startKernels(world: World): void {
     },
     frozen: (volume: Mesh, side: { readonly node: number }) => {
       world.count('frozen primaries')
-      if (world.log) world.note(`vm${volume.vm} on ${world.nodes[side.node]?.name} is frozen by DRBD`)
+      if (world.log) world.note(`${volume.name} on ${world.nodes[side.node]?.name} is frozen by DRBD`)
     },
   }
   const wireOf = (node: number) => ({
@@ -46,10 +47,11 @@ export function startKernels(world: World): void {
     turnMeshes(world, events)
     for (const copy of world.copies) {
       if (copy.state !== 'running' || !isAwake(world, world.nodes[copy.node])) continue
-      const mesh = world.volumes[copy.vm]
-      if (mesh && writeToMesh(mesh, copy.node, wireOf(copy.node))) copy.wroteAtMs = timeline.nowMs
+      // A VM stalls as long as one of its disks does, but the others still take writes.
+      const acknowledged = disksOf(world, copy.vm).map((disk) => writeToMesh(disk, copy.node, wireOf(copy.node)))
+      if (!acknowledged.includes(false)) copy.wroteAtMs = timeline.nowMs
     }
-    if (options.isFreezeMode) for (const volume of world.volumes) checkWriters(world, volume.vm)
+    if (options.isFreezeMode) for (const { vm } of world.vms) checkWriters(world, vm)
     recordHistory(world)
     recordConfirmations(world)
     checkStalls(world)

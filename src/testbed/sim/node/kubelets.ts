@@ -4,16 +4,16 @@ import { bindPod } from '../world/api.ts'
 import { liveCopy, newCopy } from '../world/copies.ts'
 import { isApiServing, isAwake, placementSeenBy, reachesApi } from '../world/links.ts'
 import { attachUser, detachUser } from '../world/mesh-changes.ts'
-import { mayOpenMesh, openMesh, type Mesh } from '../world/mesh.ts'
-import { findPlace } from '../world/volumes.ts'
-import type { SimNode, World } from '../world/world.ts'
+import { mayOpenMesh, openMesh } from '../world/mesh.ts'
+import { findPlace, leastLoaded } from '../world/volumes.ts'
+import type { SimNode, SimVm, World } from '../world/world.ts'
 import { podUid } from './cluster-view.ts'
 import { kill } from './workloads.ts'
 
 const KUBELET_TURN_MS = 500
 
 export function startKubelets(world: World): void {
-  for (const volume of world.volumes) startCopy(world, volume, volume.home)
+  for (const machine of world.vms) startCopy(world, machine, machine.home)
   const turn = (): void => {
     schedulePods(world)
     evictPods(world)
@@ -28,16 +28,17 @@ export function startKubelets(world: World): void {
 const hasKubelet = (world: World, node: SimNode): boolean =>
   node.isPowered && node.hasBooted && !node.isShuttingDown && reachesApi(world, node)
 
-/** Kubernetes' own scheduler: a pending pod goes to a node that can open its volume and has no taint. */
+/** Kubernetes' own scheduler: a pending pod goes to a node that has no taint. */
 function schedulePods(world: World): void {
   if (!isApiServing(world)) return
-  for (const volume of world.volumes) {
-    if (world.api.placement[volume.vm] !== undefined) continue
-    const place = findPlace(volume, (index) => {
-      const node = world.nodes[index]
-      return node !== undefined && hasKubelet(world, node) && !world.api.taints.has(index)
-    })
-    if (place !== undefined) bindPod(world, volume.vm, place)
+  const isUsable = (index: number): boolean => {
+    const node = world.nodes[index]
+    return node !== undefined && hasKubelet(world, node) && !world.api.taints.has(index)
+  }
+  for (const { vm, disks } of world.vms) {
+    if (world.api.placement[vm] !== undefined) continue
+    const place = world.options.storage?.isSpread === true ? leastLoaded(world, isUsable) : disks[0] && findPlace(disks[0], isUsable)
+    if (place !== undefined) bindPod(world, vm, place)
   }
 }
 
@@ -52,7 +53,7 @@ function evictPods(world: World): void {
     else if (node.unreadySinceMs === Infinity) node.unreadySinceMs = timeline.nowMs
   }
   if (!isApiServing(world)) return
-  for (const { vm } of world.volumes) {
+  for (const { vm } of world.vms) {
     const index = api.placement[vm]
     const node = nodes[index ?? -1]
     if (index === undefined || !node) continue
@@ -78,34 +79,35 @@ function syncByOldApi(world: World, node: SimNode): void {
 }
 
 function syncKubelet(world: World, node: SimNode, placement: readonly (number | undefined)[]): void {
-  for (const volume of world.volumes) {
-    const { vm } = volume
+  for (const machine of world.vms) {
+    const { vm, disks } = machine
+    const isMigrating = disks.some((disk) => disk.isMigrating)
     const copy = liveCopy(world, vm, node.index)
     if (placement[vm] === node.index) {
-      if (copy && (copy.state !== 'incoming' || volume.isMigrating)) continue
+      if (copy && (copy.state !== 'incoming' || isMigrating)) continue
       if (copy) kill(world, copy, 'migration ended')
-      startCopy(world, volume, node.index)
-    } else if (!copy) detachUser(volume, node.index)
-    else if (!(copy.state === 'incoming' && volume.isMigrating)) kill(world, copy, 'its pod is gone')
+      startCopy(world, machine, node.index)
+    } else if (!copy) for (const disk of disks) detachUser(disk, node.index)
+    else if (!(copy.state === 'incoming' && isMigrating)) kill(world, copy, 'its pod is gone')
   }
 }
 
-/** Starts a pod if DRBD lets it open the volume. It is contained like the rest of its node. */
-function startCopy(world: World, volume: Mesh, index: number): void {
+/** Starts a pod if DRBD lets it open all its disks. It is contained like the rest of its node. */
+function startCopy(world: World, { vm, disks }: SimVm, index: number): void {
   const node = world.nodes[index]
   if (!node || node.guard === 'kill' || world.array?.sleepingBoot.get(index) === node.boot) return
-  attachUser(volume, index)
-  if (!mayOpenMesh(volume, index)) return
+  for (const disk of disks) attachUser(disk, index)
+  if (!disks.every((disk) => mayOpenMesh(disk, index))) return
   world.strike('starting', node)
   if (!node.isPowered || !node.hasBooted) return
-  openMesh(volume, index)
-  const copy = newCopy(volume.vm, index, node.guard === 'pause' ? 'paused' : 'running', world.timeline.nowMs)
+  for (const disk of disks) openMesh(disk, index)
+  const copy = newCopy(vm, index, node.guard === 'pause' ? 'paused' : 'running', world.timeline.nowMs)
   world.copies.push(copy)
   world.count('starts')
   if (world.log && world.timeline.nowMs > 0) world.note(`vm${copy.vm} starts on ${node.name}, ${copy.state}`)
   const isOrdered = world.ordered.delete(copy.vm)
   // On a contained node, the pod is frozen before it opens the volume.
-  if (copy.state === 'running') checkStart(world, volume, index, isOrdered)
+  if (copy.state === 'running') checkStart(world, copy, isOrdered)
   else copy.opensAs = isOrdered ? 'ordered' : 'other'
   checkWriters(world, copy.vm)
 }

@@ -5,10 +5,10 @@ import { allow } from '../observer/exceptions.ts'
 import { violate } from '../observer/violations.ts'
 import { isFencedInTruth } from '../observer/writers.ts'
 import { reachesApi } from '../world/links.ts'
-import { adjustMesh, copyAnew, replaceEvicted } from '../world/mesh-changes.ts'
+import { adjustMesh, copyAnew, isEvicted, replaceEvicted } from '../world/mesh-changes.ts'
 import { type MeshEvents, turnMesh } from '../world/mesh-kernel.ts'
 import { endTo, feedOf, linkedPeers, type Mesh, type MeshSide } from '../world/mesh.ts'
-import { outOfStep, resourceName } from '../world/volumes.ts'
+import { outOfStep } from '../world/volumes.ts'
 import type { World } from '../world/world.ts'
 import { contains } from '../world/writes.ts'
 
@@ -25,14 +25,14 @@ export function turnMeshes(world: World, known: Omit<MeshEvents, 'isRaceLost' | 
       world.count('split brains')
       if (!mesh.isFreezeMode) return
       if (mesh.hasWrittenAlone) allow(world, 'divergedReplicas')
-      else violate(world, 'lost-write', `vm${mesh.vm}: split brain in freeze mode`)
+      else violate(world, 'lost-write', `${mesh.name}: split brain in freeze mode`)
     },
     givenUp: (mesh, loser, kept) => {
       world.count('replicas that were given up')
       if (contains(kept.head, mesh.binding) || !contains(loser.head, mesh.binding)) return
       if (!mesh.isFreezeMode && mesh.hasWrittenAlone) return allow(world, 'divergedReplicas')
       const [at, by] = [loser, kept].map(({ node }) => world.nodes[node]?.name)
-      violate(world, 'P4 no stale start', `vm${mesh.vm}: ${at} gives up writes that are not on ${by}, and were acknowledged for long`)
+      violate(world, 'P4 no stale start', `${mesh.name}: ${at} gives up writes that are not on ${by}, and were acknowledged for long`)
     },
   }
   for (const mesh of world.volumes) {
@@ -44,7 +44,7 @@ export function turnMeshes(world: World, known: Omit<MeshEvents, 'isRaceLost' | 
     invalidateSkipped(mesh, events)
     if (world.isRepaired) invalidateUnreported(world, mesh, events)
     // An evicted node that has returned.
-    const given = mesh.sides.find((side) => isGivenUp(mesh, side))
+    const given = mesh.sides.find((side) => isEvicted(mesh, side))
     const node = given && world.nodes[given.node]
     if (given?.isUp && node && reachesApi(world, node)) replaceEvicted(mesh, given.node, events.nowMs + events.resyncMs())
   }
@@ -101,9 +101,6 @@ function decideSplits(world: World, mesh: Mesh, events: MeshEvents): void {
     }
 }
 
-const isGivenUp = ({ sides }: Mesh, { node }: MeshSide): boolean =>
-  sides.some((other) => other.node !== node && !other.ends.some(({ peer }) => peer === node))
-
 /** An operator does what the alarm says. */
 function invalidateSkipped(mesh: Mesh, { nowMs, resyncMs }: MeshEvents): void {
   for (const { ends } of mesh.sides)
@@ -117,7 +114,7 @@ function invalidateUnreported(world: World, mesh: Mesh, { nowMs, resyncMs }: Mes
   if (formatOf(world.observer.latest ?? world.genesis) >= FORMAT_WITH_DISK_FLAGS) return
   for (const source of mesh.sides) {
     const node = world.nodes[source.node]
-    const memory = node?.storage?.runtime.kept().memory.get(resourceName(mesh.vm))
+    const memory = node?.storage?.runtime.kept().memory.get(mesh.name)
     if (!node?.state || source.disk !== 'UpToDate' || !contains(source.head, mesh.acknowledged)) continue
     for (const target of linkedPeers(mesh, source)) {
       const { gap, gapChangedAtMs = -Infinity } = memory?.get(world.nodes[target.node]?.name ?? '') ?? {}

@@ -1,52 +1,62 @@
-/** Live migration of a virtual machine to the node of its other replica. */
+/** Live migration of a virtual machine. */
 import { bindPod } from '../world/api.ts'
-import { liveCopy, newCopy } from '../world/copies.ts'
+import { isWriting, liveCopy, newCopy } from '../world/copies.ts'
 import { reachesApi, storagePasses } from '../world/links.ts'
-import { closeMesh, openMesh } from '../world/mesh.ts'
-import { isReadyToMove, migrationTarget } from '../world/volumes.ts'
-import type { World } from '../world/world.ts'
+import { attachUser } from '../world/mesh-changes.ts'
+import { closeMesh, mayOpenMesh, openMesh } from '../world/mesh.ts'
+import { disksOf, isOpenOn, isReadyToMove, migrationTarget } from '../world/volumes.ts'
+import type { Copy, SimNode, World } from '../world/world.ts'
 import { forget, kill, setCopy } from './workloads.ts'
 
+/** How long the target's pod tries to open the disks. */
+const OPEN_TIMEOUT_MS = 30_000
+const OPEN_RETRY_MS = 500
+
 /** The migration is aborted if either node, the link or the API server fails. */
-export function migrate(world: World, vm: number): void {
-  const volume = world.volumes[vm]
-  const from = world.api.placement[vm]
-  const to = volume && from !== undefined ? migrationTarget(volume, from) : undefined
-  if (!volume || from === undefined || to === undefined || volume.isMigrating) return
-  const source = world.nodes[from]
-  const target = world.nodes[to]
-  const isPossible = (): boolean =>
-    source !== undefined &&
-    target !== undefined &&
-    reachesApi(world, source) &&
-    reachesApi(world, target) &&
-    isReadyToMove(volume, from) &&
-    storagePasses(world, from, to) &&
-    source.guard === 'none' &&
-    target.guard === 'none' &&
-    !world.api.taints.has(to) &&
-    world.api.placement[vm] === from &&
-    liveCopy(world, vm, from)?.state === 'running'
-  if (!isPossible() || !target || liveCopy(world, vm, to)) return
-  volume.isMigrating = true
-  openMesh(volume, to)
-  const incoming = newCopy(vm, to, 'incoming', world.timeline.nowMs)
+export function migrate(world: World, vm: number, to: SimNode | undefined): void {
+  const disks = disksOf(world, vm)
+  const source = world.nodes[world.api.placement[vm] ?? -1]
+  const target = to ?? (source && disks[0] && world.nodes[migrationTarget(disks[0], source.index) ?? -1])
+  if (!source || !target || disks.some(({ isMigrating }) => isMigrating) || liveCopy(world, vm, target.index)) return
+  const isPossible = (): boolean => {
+    const outgoing = liveCopy(world, vm, source.index)
+    if (outgoing?.state !== 'running' || world.api.placement[vm] !== source.index || world.api.taints.has(target.index)) return false
+    const isReady = to ? isWriting(outgoing, world.timeline.nowMs) : disks.every((disk) => isReadyToMove(disk, source.index))
+    const isUsable = (node: SimNode): boolean => reachesApi(world, node) && node.guard === 'none'
+    return isReady && isUsable(source) && isUsable(target) && storagePasses(world, source.index, target.index)
+  }
+  if (!isPossible()) return
+  for (const disk of disks) {
+    disk.isMigrating = true
+    attachUser(disk, target.index)
+  }
+  const incoming = newCopy(vm, target.index, 'incoming', world.timeline.nowMs)
   world.copies.push(incoming)
   world.count('migrations begun')
-  world.note(`vm${vm} begins to move from ${source?.name} to ${target.name}`)
-  world.timeline.in(world.random.between(800, 3_000), () => {
-    if (!volume.isMigrating) return
-    volume.isMigrating = false
-    const outgoing = liveCopy(world, vm, from)
-    if (incoming.state !== 'incoming' || !outgoing || !isPossible()) {
-      if (incoming.state === 'incoming') kill(world, incoming, 'migration dropped')
-      return
-    }
-    setCopy(world, outgoing, 'dead', 'moved')
-    forget(world, outgoing)
-    closeMesh(volume, from)
-    bindPod(world, vm, to)
-    world.count('migrations done')
-    setCopy(world, incoming, 'running', 'moved')
-  })
+  world.note(`vm${vm} begins to move from ${source.name} to ${target.name}`)
+  const openDisks = (): void => {
+    if (!disks.every(({ isMigrating }) => isMigrating)) return
+    if (incoming.state !== 'incoming' || world.timeline.nowMs - incoming.sinceMs > OPEN_TIMEOUT_MS)
+      return finish(world, source, incoming, false)
+    if (!disks.every((disk) => mayOpenMesh(disk, target.index))) return world.timeline.in(OPEN_RETRY_MS, openDisks)
+    for (const disk of disks) openMesh(disk, target.index)
+    world.timeline.in(world.random.between(800, 3_000), () => finish(world, source, incoming, isPossible()))
+  }
+  openDisks()
+}
+
+function finish(world: World, source: SimNode, incoming: Copy, isPossible: boolean): void {
+  const { vm, node } = incoming
+  const disks = disksOf(world, vm)
+  if (!disks.every(({ isMigrating }) => isMigrating)) return
+  for (const disk of disks) disk.isMigrating = false
+  const outgoing = liveCopy(world, vm, source.index)
+  if (incoming.state !== 'incoming') return
+  if (!outgoing || !isPossible || !disks.every((disk) => isOpenOn(disk, node))) return kill(world, incoming, 'migration dropped')
+  setCopy(world, outgoing, 'dead', 'moved')
+  forget(world, outgoing)
+  for (const disk of disks) closeMesh(disk, source.index)
+  bindPod(world, vm, node)
+  world.count('migrations done')
+  setCopy(world, incoming, 'running', 'moved')
 }

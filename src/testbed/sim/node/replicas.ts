@@ -12,7 +12,7 @@ import { knowsAddress } from '../world/addresses.ts'
 import type { AgentStorage } from '../world/agent-storage.ts'
 import { liveCopy } from '../world/copies.ts'
 import { meshSideOn } from '../world/mesh.ts'
-import { vmOfResource } from '../world/volumes.ts'
+import { vmOfResource, volumeNamed } from '../world/volumes.ts'
 import type { SimNode, World } from '../world/world.ts'
 import { type AgentProcess, ignore, processOf, simulatedLog, simulatedStore } from './adapters.ts'
 import { pauseVolumeUsers } from './containment.ts'
@@ -144,7 +144,7 @@ function resourcesOf({ runtime }: AgentStorage): KnownDrbd['resources'] {
 export function useReplicas(world: World, { state, storage, index }: SimNode, by: string): void {
   if (!state || !storage) return
   for (const { name } of resourcesOf(storage)) {
-    const mesh = world.volumes[vmOfResource(name)]
+    const mesh = volumeNamed(world, name)
     if (!mesh || isFree(storage.runtime.steps().get(name)) || !storage.runtime.useReplica(name, by).isAccepted) continue
     world.count('replicas that an operator has used')
     // The writes that it lacks are abandoned.

@@ -4,11 +4,9 @@ import { violate } from '../observer/violations.ts'
 import { checkStart, checkWriters } from '../observer/writers.ts'
 import { isLive } from '../world/copies.ts'
 import { rebootMesh } from '../world/mesh-changes.ts'
-import { closeMesh, type Mesh } from '../world/mesh.ts'
-import { hasFreezeModeOn } from '../world/volumes.ts'
+import { closeMesh } from '../world/mesh.ts'
+import { disksOf, hasFreezeModeOn } from '../world/volumes.ts'
 import type { Copy, SimNode, World } from '../world/world.ts'
-
-const volumeOf = (world: World, vm: number): Mesh | undefined => world.volumes[vm]
 
 export function setCopy(world: World, copy: Copy, state: Copy['state'], why: string): void {
   if (copy.state === state || copy.state === 'dead' || (copy.state === 'draining' && state !== 'dead')) return
@@ -18,10 +16,9 @@ export function setCopy(world: World, copy: Copy, state: Copy['state'], why: str
   if (copy.hasErased && world.options.isFreezeMode)
     violate(world, 'lost-write', `vm${copy.vm} goes on without a write that was acknowledged on ${world.nodes[copy.node]?.name}`)
   checkWriters(world, copy.vm)
-  const volume = volumeOf(world, copy.vm)
   const { opensAs } = copy
   copy.opensAs = undefined
-  if (volume && opensAs) checkStart(world, volume, copy.node, opensAs === 'ordered')
+  if (opensAs) checkStart(world, copy, opensAs === 'ordered')
 }
 
 export function forget(world: World, copy: Copy): void {
@@ -32,9 +29,8 @@ export function forget(world: World, copy: Copy): void {
 export function kill(world: World, copy: Copy, why: string): void {
   const isEnded = copy.state === 'running' || copy.state === 'paused'
   setCopy(world, copy, 'dead', why)
-  const volume = volumeOf(world, copy.vm)
-  if (volume && !world.copies.some((other) => other !== copy && other.vm === copy.vm && other.node === copy.node && isLive(other)))
-    closeMesh(volume, copy.node)
+  if (!world.copies.some((other) => other !== copy && other.vm === copy.vm && other.node === copy.node && isLive(other)))
+    for (const disk of disksOf(world, copy.vm)) closeMesh(disk, copy.node)
   forget(world, copy)
   if (isEnded) checkKilled(world, copy, why)
 }
@@ -43,9 +39,8 @@ export function kill(world: World, copy: Copy, why: string): void {
 export function killCopiesAtReset(world: World, node: SimNode): void {
   for (const copy of world.copies.slice()) {
     if (copy.node !== node.index || copy.state === 'draining') continue
-    const volume = world.volumes[copy.vm]
     // In freeze mode, writes in flight reach only the local disk, unacknowledged.
-    const isFreezing = volume !== undefined && hasFreezeModeOn(volume, node.index)
+    const isFreezing = disksOf(world, copy.vm).every((disk) => hasFreezeModeOn(disk, node.index))
     if (copy.state === 'running' && !isFreezing) {
       setCopy(world, copy, 'draining', 'reset')
       world.timeline.in(world.options.timings.ioResidueMs * Math.min(1, 1.6 * world.random.next()), () => {
@@ -57,7 +52,6 @@ export function killCopiesAtReset(world: World, node: SimNode): void {
       forget(world, copy)
     }
   }
-  for (const volume of world.volumes) {
-    if (rebootMesh(volume, node.index)) volume.isMigrating = false
-  }
+  for (const volume of world.volumes)
+    if (rebootMesh(volume, node.index)) for (const disk of disksOf(world, volume.vm)) disk.isMigrating = false
 }

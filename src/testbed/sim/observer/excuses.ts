@@ -182,7 +182,7 @@ export function lacksConfirmation(world: World, volume: Mesh, index: number): bo
   return volume.sides.some(
     (side) =>
       (side === own || isRead(side.node)) &&
-      waitsForOperator(world.nodes[side.node]?.storage, volume.vm) !== undefined &&
+      waitsForOperator(world.nodes[side.node]?.storage, volume) !== undefined &&
       !isConfirmed(world, volume, side),
   )
 }

@@ -44,8 +44,7 @@ type Verdict = { readonly why: string; readonly extraMs?: number } | Exception |
 /** Called at each turn. */
 export function checkStalls(world: World): void {
   const { nowMs } = world.timeline
-  for (const volume of world.volumes) {
-    const { vm } = volume
+  for (const { vm, disks } of world.vms) {
     const copies = world.copies.filter((copy) => copy.vm === vm)
     if (copies.some((copy) => isWriting(copy, nowMs))) {
       world.observer.stalls.delete(vm)
@@ -53,12 +52,20 @@ export function checkStalls(world: World): void {
     }
     const host = world.nodes[world.api.placement[vm] ?? -1]
     const copy = host && liveCopy(world, vm, host.index)
-    const inPlace = host && copy && (mustWrite(world, volume, copy, host) ?? mustMove(world, copy, host))
+    const inPlace = host && copy && (ofAllDisks(disks, (disk) => mustWrite(world, disk, copy, host)) ?? mustMove(world, copy, host))
     const isFenced = host !== undefined && isFencedInTruth(world, host.index)
-    const startsMs = world.volumes.length * START_MS
+    const startsMs = world.vms.length * START_MS
+    const restart = (): Verdict => ofAllDisks(disks, (disk) => mustRestart(world, disk, host))
     if (inPlace) judge(world, vm, inPlace, longestStallMs(world))
-    else judge(world, vm, mustRestart(world, volume, host), (isFenced ? proofMs(world) + STORAGE_MS : longestStallMs(world)) + startsMs)
+    else judge(world, vm, restart(), (isFenced ? proofMs(world) + STORAGE_MS : longestStallMs(world)) + startsMs)
   }
+}
+
+/** A VM must run only if each of its disks lets it. */
+function ofAllDisks(disks: readonly Mesh[], verdictOf: (disk: Mesh) => Verdict): Verdict {
+  const verdicts = disks.map(verdictOf)
+  if (verdicts.includes(undefined)) return undefined
+  return verdicts.find((one) => typeof one === 'string' || one?.extraMs !== undefined) ?? verdicts[0]
 }
 
 /**

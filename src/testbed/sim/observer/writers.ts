@@ -6,7 +6,7 @@ import { knowsOfGap } from '../world/agent-storage.ts'
 import { readClock } from '../world/clock.ts'
 import { canWrite } from '../world/copies.ts'
 import type { Mesh } from '../world/mesh.ts'
-import { readOn } from '../world/volumes.ts'
+import { disksOf, readOn } from '../world/volumes.ts'
 import type { Copy, SimNode, World } from '../world/world.ts'
 import { contains } from '../world/writes.ts'
 import { allow, type Exception } from './exceptions.ts'
@@ -45,7 +45,11 @@ function forgottenExit({ nodes }: World, volume: Mesh, index: number): Exception
 }
 
 /** @param isOrdered by a failover, and not by Kubernetes itself. */
-export function checkStart(world: World, volume: Mesh, index: number, isOrdered: boolean): void {
+export function checkStart(world: World, { vm, node }: Copy, isOrdered: boolean): void {
+  for (const disk of disksOf(world, vm)) checkContent(world, disk, node, isOrdered)
+}
+
+function checkContent(world: World, volume: Mesh, index: number, isOrdered: boolean): void {
   const name = world.nodes[index]?.name
   // A start from an outdated API server has no excuse either.
   const isOurs = isOrdered || world.api.placement[volume.vm] !== index
@@ -61,7 +65,7 @@ export function checkStart(world: World, volume: Mesh, index: number, isOrdered:
   // Without a disk it has read nothing yet.
   if (state === 'none' || contains(head, missed)) return
   // A failover must not use a replica whose agent has recorded the gap.
-  const isKnown = fault === 'hiddenGap' && isOrdered && knowsOfGap(world.nodes[from ?? -1]?.storage, volume.vm)
+  const isKnown = fault === 'hiddenGap' && isOrdered && knowsOfGap(world.nodes[from ?? -1]?.storage, volume)
   if (fault !== undefined && !isKnown) {
     allow(world, fault)
     volume.hasWrittenAlone = true
@@ -69,7 +73,7 @@ export function checkStart(world: World, volume: Mesh, index: number, isOrdered:
     violate(
       world,
       'P4 no stale start',
-      `vm${volume.vm} starts on ${name} from a replica without a write that was acknowledged (${state}, write ${head?.depth ?? 0} of ${missed?.depth})`,
+      `${volume.name} starts on ${name} from a replica without a write that was acknowledged (${state}, write ${head?.depth ?? 0} of ${missed?.depth})`,
     )
 }
 

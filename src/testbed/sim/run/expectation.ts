@@ -27,9 +27,8 @@ function unmet(
     wrong.push(`fenced: ${list(mustBeFenced)} expected, ${list(isFenced)} seen`)
   const allowed = nodesOf(file, run)
   const downNodes = nodesOf(file, down)
-  for (const volume of world.volumes) {
-    const { vm } = volume
-    const home = world.nodes[volume.home]?.name
+  for (const { vm, home: index } of world.vms) {
+    const home = world.nodes[index]?.name
     const isDown = run.length === 0 || (home !== undefined && downNodes.includes(home))
     const running = world.copies
       .filter((copy) => copy.vm === vm && isWriting(copy, world.timeline.nowMs))
@@ -38,7 +37,7 @@ function unmet(
     if (!isDown && (running.length !== 1 || !running.every((node) => allowed.includes(node))))
       wrong.push(`vm${vm} writes on ${list(running)}, but must write on one of ${list(allowed)}`)
   }
-  if (sameCopies && !(world.copies.length === world.volumes.length && world.copies.every(isLive)))
+  if (sameCopies && !(world.copies.length === world.vms.length && world.copies.every(isLive)))
     wrong.push('a VM was ended, moved or started again')
   if (witnessVotes !== undefined && latest.witness?.isVoting !== witnessVotes)
     wrong.push(`the witness ${witnessVotes ? 'has no vote' : 'has its vote still'}`)

@@ -16,12 +16,15 @@ import { pairsOn } from '../schedule/storage-worlds.ts'
 import { createArray } from '../world/array.ts'
 import { createDatastore, type SimDatastore } from '../world/datastore.ts'
 import { createDisk } from '../world/disk.ts'
-import { createMesh, type Mesh } from '../world/mesh.ts'
+import { createMesh } from '../world/mesh.ts'
 import { createNetwork } from '../world/network.ts'
 import { createObservations } from '../world/observations.ts'
 import { createTimeline } from '../world/timeline.ts'
+import { resourceName } from '../world/volumes.ts'
 import { createWitness } from '../world/witness.ts'
-import type { SimApi, SimNode, World } from '../world/world.ts'
+import type { SimApi, SimNode, SimVm, World } from '../world/world.ts'
+
+const FIRST_MINOR = 1_000
 
 export function createWorld(schedule: Schedule, isTracing: boolean): World {
   const { options } = schedule
@@ -38,6 +41,7 @@ export function createWorld(schedule: Schedule, isTracing: boolean): World {
     options.hasWitness ? 'w0' : undefined,
     options.newestFormat === 1 ? undefined : { format: options.newestFormat ?? SPOKEN.most, times: options.timings },
   )
+  const vms = createVms(options, nodes)
   const planned = new Map<Moment, number>()
   for (const { moment } of schedule.strikes) planned.set(moment, 0)
   const world: World = {
@@ -54,7 +58,8 @@ export function createWorld(schedule: Schedule, isTracing: boolean): World {
     apiSite: nodes.length + 1,
     api: createApi(),
     datastore: datastoreOf(options, nodes),
-    volumes: createMeshes(options, nodes),
+    vms,
+    volumes: vms.flatMap(({ disks }) => disks).toSorted((a, b) => a.minor - b.minor),
     copies: [],
     array: createArray(options, sites),
     ordered: new Set(),
@@ -82,7 +87,7 @@ export function createWorld(schedule: Schedule, isTracing: boolean): World {
     reset: (node, cause) => resetNode(world, node, cause),
   }
   if (!options.hasWitness) world.witness.isUp = false
-  for (const volume of world.volumes) world.api.placement[volume.vm] = volume.home
+  for (const { vm, home } of vms) world.api.placement[vm] = home
   for (const node of nodes) startAgent(world, node)
   startKernels(world)
   startKubelets(world)
@@ -108,6 +113,7 @@ const createApi = (): SimApi => ({
   tolerations: new Map(),
   terminating: new Set(),
   unfenced: new Map(),
+  unfenceRefusals: new Map(),
   backup: undefined,
 })
 
@@ -186,23 +192,20 @@ function datastoreOf({ datastore }: WorldOptions, nodes: readonly SimNode[]): Si
   return datastore && createDatastore([primary, standby], datastore)
 }
 
-function createMeshes({ storage, isFreezeMode, vms }: WorldOptions, nodes: readonly SimNode[]): Mesh[] {
-  const indexOf = (name: string): number => nodes.findIndex((node) => node.name === name)
+function createVms({ storage, isFreezeMode, vms }: WorldOptions, nodes: readonly SimNode[]): readonly SimVm[] {
+  const names = nodes.map(({ name }): string => name)
+  const indexOf = (name: string): number => names.indexOf(name)
   const rooms = nodes.map((node) => node.room)
   const hasFencing = (a: number, b: number): boolean => isFreezeMode && (storage?.fencing !== 'between-rooms' || rooms[a] !== rooms[b])
-  const all = nodes.map(({ index }) => index)
-  return (
-    storage?.volumes ??
-    pairsOn(
-      nodes.map(({ name }) => name),
-      vms,
-    )
-  ).map(({ home, replicas, tieBreaker }, vm) => {
-    const layout = {
-      home: indexOf(home),
-      replicas: replicas.map(indexOf),
-      tieBreaker: tieBreaker === undefined ? undefined : indexOf(tieBreaker),
-    }
-    return createMesh(vm, layout, all, { isFreezeMode, hasFencing, hasQuorum: storage?.hasQuorum === true })
+  const settings = { isFreezeMode, hasFencing, hasQuorum: storage?.hasQuorum === true }
+  const plans = storage?.volumes ?? pairsOn(names, vms)
+  return plans.map((plan, vm) => {
+    const home = indexOf(plan.home)
+    const disks = [plan.replicas, ...(plan.moreDisks ?? [])].map((replicas, disk) => {
+      const tieBreaker = disk > 0 || plan.tieBreaker === undefined ? undefined : indexOf(plan.tieBreaker)
+      const identity = { vm, name: resourceName(vm, disk), minor: FIRST_MINOR + disk * plans.length + vm }
+      return createMesh(identity, { home, replicas: replicas.map(indexOf), tieBreaker }, [...names.keys()], settings)
+    })
+    return { vm, home, disks }
   })
 }

@@ -210,9 +210,9 @@ function unexecuted(world: World): string | undefined {
     const index = world.nodeByName.get(node)?.index ?? -1
     if (!world.api.taints.has(index)) return `${node} has no taint`
     if (world.array?.volumes.some((volume) => volume.node === index)) return `a pod on the array is still bound to ${node}`
-    for (const volume of world.volumes) {
-      if (world.api.placement[volume.vm] !== index) continue
-      if (isFreeElsewhere(world, volume, index)) return `vm${volume.vm} is still ordered to run on ${node}`
+    for (const { vm, disks } of world.vms) {
+      if (world.api.placement[vm] !== index) continue
+      if (disks.every((disk) => isFreeElsewhere(world, disk, index))) return `vm${vm} is still ordered to run on ${node}`
     }
   }
   return undefined
@@ -223,7 +223,7 @@ function isFreeElsewhere(world: World, volume: Mesh, index: number): boolean {
   const free = volume.sides.filter(
     ({ node, part }) => node !== index && part === 'replica' && mayOpenMesh(volume, node) && !world.api.taints.has(node),
   )
-  if (free.some((side) => waitsForOperator(world.nodes[side.node]?.storage, volume.vm) === undefined || isConfirmed(world, volume, side)))
+  if (free.some((side) => waitsForOperator(world.nodes[side.node]?.storage, volume) === undefined || isConfirmed(world, volume, side)))
     return true
   if (free.length > 0) allow(world, 'blockedVm')
   return false
@@ -250,13 +250,13 @@ function notBack(world: World): string | undefined {
     register.incarnation === latest.witness?.incarnation && register.membership.epoch === latest.epoch && isRegisterRemembered(world)
   if (world.options.hasWitness && !isRegisterCurrent) return 'the register is an old one'
   if (world.api.taints.size > 0) return 'a taint is left'
-  for (const { vm } of world.volumes) {
+  for (const { vm } of world.vms) {
     const writing = world.copies.filter((copy) => copy.vm === vm && isWriting(copy, world.timeline.nowMs))
     if (writing.length !== 1) return `vm${vm} writes ${writing.length} times`
   }
   for (const volume of world.volumes) {
     const reason = outOfStep(volume)
-    if (reason !== undefined) return `vm${volume.vm} is not in sync: ${reason}`
+    if (reason !== undefined) return `${volume.name} is not in sync: ${reason}`
   }
   for (const node of world.nodes) if (!areConfirmed(node)) return `a replica on ${node.name} is not confirmed by its peers`
   return idleOnArray(world) ?? datastoreUnrest(world) ?? unrest(world)
@@ -292,9 +292,10 @@ async function loseRoom(world: World, room: string, hasWitness: boolean): Promis
   const fenced = await until(world, fenceMs, `room ${room} is lost`, isFenced, needsOperator ? confirm : undefined)
   if (fenced === undefined || watchdogMs === undefined) return 0
   const orderMs = provedAfterMs(world, watchdogMs) * r + 6_000 + wavesMs(world.options)
+  const survives = (disk: Mesh): boolean => replicaNodesOf(disk).some((node) => world.nodes[node]?.room !== room)
   const moved = await until(world, orderMs, `room ${room} is fenced`, () => {
     if (isExcused()) return undefined
-    for (const { vm } of world.volumes.filter((volume) => replicaNodesOf(volume).some((node) => world.nodes[node]?.room !== room)))
+    for (const { vm } of world.vms.filter(({ disks }) => disks.every(survives)))
       if (!world.copies.some((copy) => copy.vm === vm && isWriting(copy, world.timeline.nowMs) && world.nodes[copy.node]?.room !== room))
         return `vm${vm} does not write outside of room ${room}`
     return idleOnArray(world, room)

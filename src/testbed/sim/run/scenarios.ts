@@ -34,6 +34,7 @@ function scheduleOf(
     volumes,
     quorum,
     fencing,
+    spread,
     drbdUpAfterMs,
     peerNames,
     watchdogMs,
@@ -59,7 +60,9 @@ function scheduleOf(
       brakes: shippedBrakes,
       rejoin: shippedRejoin,
       ...(layout === 'linstor' && { storage: linstorDefault(nodesOf({ rooms }, ['a', 'b', 'c']), vms) }),
-      ...(volumes && { storage: { volumes, hasQuorum: quorum, fencing, upMs: [drbdUpAfterMs, drbdUpAfterMs], peerNames } }),
+      ...(volumes && {
+        storage: { volumes, hasQuorum: quorum, fencing, isSpread: spread, upMs: [drbdUpAfterMs, drbdUpAfterMs], peerNames },
+      }),
       ...(newestFormat !== undefined && { newestFormat }),
     },
     planned: steps.map((step) => ({ atMs: step.atMs, fault: step.fault satisfies Fault })),

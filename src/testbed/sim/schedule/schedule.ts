@@ -86,6 +86,8 @@ export interface VolumePlan {
   readonly home: string
   readonly replicas: readonly string[]
   readonly tieBreaker?: string | undefined
+  /** The replicas of each further disk of the same VM. */
+  readonly moreDisks?: readonly (readonly string[])[] | undefined
 }
 
 export interface StorageWorld {
@@ -95,6 +97,8 @@ export interface StorageWorld {
   readonly hasQuorum: boolean
   /** Which connections have freeze mode, if it is on. Default: everywhere. */
   readonly fencing?: 'everywhere' | 'between-rooms' | undefined
+  /** The scheduler ignores replicas and picks the node with the fewest VMs, so most VMs restart diskless. Default: beside a replica. */
+  readonly isSpread?: boolean | undefined
   /** DRBD runs in the network namespace of the satellite's pod. */
   readonly hasPodNetwork?: boolean
   /** How long after the agent's start DRBD is up on a node that has booted. */
@@ -146,7 +150,8 @@ export type Fault =
   | { readonly kind: 'stuck'; readonly target: string; readonly forMs: number }
   | { readonly kind: 'witness'; readonly how: 'down' | 'up' | 'slow' | 'quick' | 'restore' | 'restore-earlier' | 'empty' }
   | { readonly kind: 'api'; readonly how: 'down' | 'up' | 'slow' | 'quick' | 'rollback' }
-  | { readonly kind: 'unfence'; readonly target: string }
+  /** With `isChecked`, the request waits until the shipped checks allow it. Otherwise it is forced. */
+  | { readonly kind: 'unfence'; readonly target: string; readonly isChecked?: boolean | undefined }
   | { readonly kind: 'confirm-dead'; readonly target: string }
   /** An operator types `confirm-dead` on the node `at` and answers yes to all questions, whether that is true or not. */
   | { readonly kind: 'type-confirm-dead'; readonly target: string; readonly at: string }
@@ -179,16 +184,28 @@ export type Fault =
   | { readonly kind: 'shutdown'; readonly target: string; readonly backMs: number; readonly isGraceful?: boolean }
   /** In worlds with an `array`. */
   | { readonly kind: 'host'; readonly target: string; readonly how: 'lose-array' | 'suspend' | 'soft-reboot'; readonly forMs: number }
-  | { readonly kind: 'migrate'; readonly vm: number }
+  /** By default to the node of another replica, and only if all are in sync. */
+  | { readonly kind: 'migrate'; readonly vm: number; readonly to?: string | undefined }
+  /** An operator creates a new replica in the same room for each one of a fenced node. `isNodeLost`: after `linstor node lost`. */
+  | { readonly kind: 'rebuild'; readonly target: string; readonly isNodeLost?: boolean | undefined }
   /**
-   * Of all volumes of a node: its disk fails; LINSTOR adjusts connections and options to what is configured; somebody takes freeze
-   * mode off; LINSTOR gives the node up; its writers take it for Outdated though it is connected; drbdsetup hangs `forMs`; an operator has its replicas used;
-   * LINSTOR suspends them `forMs` for a snapshot.
+   * Applies to all volumes of a node, or to those of `vm`.
+   *
+   * - `disk-fails`: the replica has no disk, also after a reboot, until `disk-replaced`.
+   * - `adjust`: LINSTOR restores the configured connections and options.
+   * - `dont-care`: somebody turns freeze mode off.
+   * - `evict`: LINSTOR evicts the node.
+   * - `skip`: writers consider the replica Outdated although it is connected.
+   * - `hang`: drbdsetup hangs for `forMs`.
+   * - `use`: an operator runs `use-replica`.
+   * - `delete`: an operator deletes the replica if its room has another current one.
+   * - `snapshot`: LINSTOR suspends the volume for `forMs`.
    */
   | {
       readonly kind: 'storage'
       readonly target: string
-      readonly how: 'disk-fails' | 'adjust' | 'dont-care' | 'evict' | 'skip' | 'hang' | 'use' | 'snapshot'
+      readonly how: 'disk-fails' | 'disk-replaced' | 'adjust' | 'dont-care' | 'evict' | 'skip' | 'hang' | 'use' | 'delete' | 'snapshot'
+      readonly vm?: number | undefined
       readonly forMs?: number | undefined
     }
   /** Stops the node's datastore instance for `forMs`. */

@@ -3,7 +3,7 @@ import type { NodeId } from '../../../consensus/protocol/ids.ts'
 import type { Boot, KeptReplicas } from '../../../domain/drbd/replicas/stored-replicas.ts'
 import type { Storage } from '../../../domain/drbd/runtime/storage.ts'
 import { skippedBy } from '../../../domain/drbd/skipped.ts'
-import { resourceName } from './volumes.ts'
+import type { Mesh } from './mesh.ts'
 
 export interface AgentStorage {
   readonly runtime: Storage
@@ -18,12 +18,12 @@ export interface AgentStorage {
 }
 
 /** Whether the agent has saved that DRBD skipped its replica. */
-export const knowsOfGap = (storage: AgentStorage | undefined, vm: number): boolean =>
-  skippedBy(storage?.file.saved.memory.get(resourceName(vm))).length > 0
+export const knowsOfGap = (storage: AgentStorage | undefined, { name }: Mesh): boolean =>
+  skippedBy(storage?.file.saved.memory.get(name)).length > 0
 
 /** Why a volume waits for an operator, as the agent of the node says it. */
-export function waitsForOperator(storage: AgentStorage | undefined, vm: number): string | undefined {
-  const step = storage?.runtime.steps().get(resourceName(vm))
+export function waitsForOperator(storage: AgentStorage | undefined, { name }: Mesh): string | undefined {
+  const step = storage?.runtime.steps().get(name)
   if (step?.kind === 'blocked') return step.reason
   return step?.kind === 'wait' && step.mayNeedApproval === true ? step.reason : undefined
 }

@@ -1,5 +1,6 @@
 /** What the copies of a virtual machine are, and what each may write. */
 import { isMeshWritable } from './mesh.ts'
+import { disksOf } from './volumes.ts'
 import type { Copy, SimNode, World } from './world.ts'
 
 export const isLive = (copy: Copy): boolean => copy.state === 'running' || copy.state === 'paused' || copy.state === 'incoming'
@@ -31,6 +32,5 @@ export const isAllBound = (world: World, node: SimNode, placement: readonly (num
 export function canWrite(world: World, copy: Copy): boolean {
   if (copy.state === 'draining') return true
   if (copy.state !== 'running') return false
-  const volume = world.volumes[copy.vm]
-  return volume !== undefined && isMeshWritable(volume, copy.node)
+  return disksOf(world, copy.vm).some((disk) => isMeshWritable(disk, copy.node))
 }

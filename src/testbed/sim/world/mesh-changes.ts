@@ -2,6 +2,7 @@
 import type { DrbdCommand } from '../../../domain/drbd/commands.ts'
 import { loseEnd } from './mesh-kernel.ts'
 import {
+  arePeers,
   closeMesh,
   endTo,
   isReadByWriter,
@@ -75,7 +76,7 @@ function leaveMesh(mesh: Mesh, side: MeshSide, peer: number): boolean {
   const back = other && endTo(other, side.node)
   if (!own || !back || side.isPrimary) return false
   const isOutdated = side.disk === 'Outdated' || linkedPeers(mesh, side).some(({ isPrimary }) => isPrimary)
-  if (isOutdated && side.part === 'replica') side.disk = 'Outdated'
+  if (isOutdated && (side.disk === 'UpToDate' || side.disk === 'Consistent')) side.disk = 'Outdated'
   own.connection = 'StandAlone'
   back.connection = 'Connecting'
   back.isPeerOutdated = isOutdated
@@ -158,19 +159,40 @@ export function copyAnew(mesh: Mesh, node: number, untilMs: number): void {
   }
 }
 
+/** Adds the side, or the connections that it lacks. */
 function addSide(mesh: Mesh, side: MeshSide): void {
-  for (const other of mesh.sides) {
+  for (const other of mesh.sides.filter((one) => arePeers(one, side) && !endTo(side, one.node))) {
     other.ends = [...other.ends, newEnd(mesh, other.node, side.node, 'Connecting')]
     side.ends.push(newEnd(mesh, side.node, other.node, 'Connecting'))
   }
-  mesh.sides = [...mesh.sides, side]
+  mesh.sides = [...mesh.sides.filter((one) => one !== side), side]
 }
 
 export function attachUser(mesh: Mesh, node: number): void {
   if (meshSideOn(mesh, node) === undefined) addSide(mesh, newMeshSide(node, 'user', 'Diskless', mesh.hasQuorum))
 }
 
-const removeSide = (mesh: Mesh, node: number): void => {
+/** `linstor resource create`, or `toggle-disk` where the node is diskless. The first resync ends at `untilMs`. */
+export function addReplica(mesh: Mesh, node: number, untilMs: number): void {
+  const side = meshSideOn(mesh, node) ?? newMeshSide(node, 'replica', 'Inconsistent', mesh.hasQuorum)
+  side.part = 'replica'
+  addSide(mesh, side)
+  copyAnew(mesh, node, untilMs)
+}
+
+/** `linstor resource delete`. A node that uses the volume stays attached without a disk. */
+export function deleteReplica(mesh: Mesh, side: MeshSide): void {
+  if (!side.isPrimary) return removeSide(mesh, side.node)
+  failDisk(mesh, side.node)
+  side.part = 'user'
+  mesh.sides = [...mesh.sides]
+  for (const other of mesh.sides.filter(({ part }) => part !== 'replica')) {
+    other.ends = other.ends.filter(({ peer }) => peer !== side.node)
+    side.ends = side.ends.filter(({ peer }) => peer !== other.node)
+  }
+}
+
+export function removeSide(mesh: Mesh, node: number): void {
   mesh.sides = mesh.sides.filter((side) => side.node !== node)
   for (const other of mesh.sides) other.ends = other.ends.filter(({ peer }) => peer !== node)
 }
@@ -185,10 +207,13 @@ export function evict(mesh: Mesh, node: number): void {
   for (const other of mesh.sides) if (other.node !== node) other.ends = other.ends.filter(({ peer }) => peer !== node)
 }
 
+export const isEvicted = ({ sides }: Mesh, side: MeshSide): boolean =>
+  sides.some((other) => arePeers(other, side) && !endTo(other, side.node))
+
 /** A node that was given up is back: LINSTOR makes a new replica there, or an administrator restores the one that has the newest data. */
 export function replaceEvicted(mesh: Mesh, node: number, untilMs: number): void {
   const side = meshSideOn(mesh, node)
-  if (!side || mesh.sides.every((other) => other === side || endTo(other, node))) return
+  if (!side || !isEvicted(mesh, side)) return
   const { part } = side
   const others = mesh.sides.filter((other) => other !== side && other.part === 'replica')
   const isNewest =

@@ -37,7 +37,7 @@ export interface MeshEnd {
 /** What one node has of the volume. */
 export interface MeshSide {
   readonly node: number
-  readonly part: 'replica' | 'tie-breaker' | 'user'
+  part: 'replica' | 'tie-breaker' | 'user'
   disk: MeshDisk
   head: Write | undefined
   /** The write up to which DRBD takes this side for complete. It is `head`, unless DRBD is wrong. */
@@ -70,6 +70,9 @@ export interface MeshSide {
 
 export interface Mesh extends WriteHistory {
   readonly vm: number
+  /** Its DRBD resource. */
+  readonly name: string
+  readonly minor: number
   /** Where its VM is started first. */
   readonly home: number
   /** All nodes of the cluster: each may use the volume. */
@@ -144,8 +147,11 @@ export const newMeshSide = (node: number, part: MeshSide['part'], disk: MeshDisk
   ends: [],
 })
 
+/** LINSTOR configures no connection between two diskless nodes. */
+export const arePeers = (a: MeshSide, b: MeshSide): boolean => a !== b && (a.part === 'replica' || b.part === 'replica')
+
 export function createMesh(
-  vm: number,
+  identity: Pick<Mesh, 'vm' | 'name' | 'minor'>,
   { home, replicas, tieBreaker }: MeshLayout,
   nodes: readonly number[],
   options: Pick<Mesh, 'isFreezeMode' | 'hasFencing' | 'hasQuorum'>,
@@ -156,10 +162,11 @@ export function createMesh(
     ...(tieBreaker === undefined ? [] : [newMeshSide(tieBreaker, 'tie-breaker', 'Diskless', options.hasQuorum)]),
     ...users.map((node) => newMeshSide(node, 'user', 'Diskless', options.hasQuorum)),
   ]
-  for (const side of sides) side.ends = sides.filter((one) => one !== side).map(({ node }) => newEnd(options, side.node, node, 'Connected'))
+  for (const side of sides)
+    side.ends = sides.filter((one) => arePeers(one, side)).map(({ node }) => newEnd(options, side.node, node, 'Connected'))
   const history = { acknowledged: undefined, binding: undefined, shared: undefined, aloneWrites: [] }
   return {
-    vm,
+    ...identity,
     home,
     nodes,
     ...options,
@@ -300,6 +307,10 @@ export function writeToMesh(mesh: Mesh, node: number, { passes, isLostFor, nowMs
   // Skipped replicas adopt the new generation without its data.
   for (const target of skipped) target.claim = claim
   side.claim = claim
+  // The diskless target of a migration learns the generation from its replicas.
+  if (mesh.isMigrating)
+    for (const other of mesh.sides)
+      if (other.isPrimary && other.disk === 'Diskless' && feedOf(mesh, other)?.claim === claim) other.claim = claim
   side.isHanging = false
   acknowledge(mesh, side, written, isLostFor, nowMs)
   return true

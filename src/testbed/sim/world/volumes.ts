@@ -1,10 +1,16 @@
 /** Questions that VMs, the scheduler and the observer ask about a replicated volume (docs/develop/simulation.md). */
-import { endTo, feedOf, linkedPeer, linkedPeers, type Mesh, mayOpenMesh, meshSideOn } from './mesh.ts'
+import { arePeers, endTo, feedOf, linkedPeer, linkedPeers, type Mesh, type MeshSide, mayOpenMesh, meshSideOn } from './mesh.ts'
+import type { World } from './world.ts'
 import { contains, type Write } from './writes.ts'
 
-/** The name of its DRBD resource. */
-export const resourceName = (vm: number): string => `vm${vm}`
-export const vmOfResource = (name: string): number => Number(name.slice(resourceName(0).length - 1))
+/** The DRBD resource of a VM's disk. The first one has the name of the VM. */
+export const resourceName = (vm: number, disk = 0): string => (disk === 0 ? `vm${vm}` : `vm${vm}-${disk}`)
+export const vmOfResource = (name: string): number => Number.parseInt(name.slice('vm'.length), 10)
+
+export const disksOf = ({ vms }: World, vm: number): readonly Mesh[] => vms[vm]?.disks ?? []
+
+export const volumeNamed = (world: World, name: string): Mesh | undefined =>
+  disksOf(world, vmOfResource(name)).find((disk) => disk.name === name)
 
 export const replicaNodesOf = (volume: Mesh): readonly number[] =>
   volume.sides.flatMap(({ node, part }) => (part === 'replica' ? [node] : []))
@@ -22,6 +28,12 @@ export function findPlace(volume: Mesh, isUsable: (node: number) => boolean): nu
   // A VM that started diskless prefers diskless nodes.
   const isReplicaAtHome = meshSideOn(volume, volume.home)?.part === 'replica'
   return isReplicaAtHome ? (near.find(isUsable) ?? far()) : (far() ?? near.find(isUsable))
+}
+
+/** The usable node with the fewest pods. */
+export function leastLoaded({ nodes, api }: World, isUsable: (node: number) => boolean): number | undefined {
+  const podsOn = (node: number): number => api.placement.filter((index) => index === node).length
+  return [...nodes.keys()].filter(isUsable).toSorted((a, b) => podsOn(a) - podsOn(b))[0]
 }
 
 interface Content {
@@ -113,5 +125,6 @@ export function hasNewestOn(mesh: Mesh, nodes: ReadonlySet<number>): boolean {
 /** The peers whose absence may stall a writer on this node. */
 export function missedOn(volume: Mesh, node: number): readonly number[] {
   const side = meshSideOn(volume, node)
-  return volume.sides.flatMap((one) => (one === side || (side && endTo(side, one.node)?.connection === 'Connected') ? [] : [one.node]))
+  const isMissed = (one: MeshSide): boolean => (side ? arePeers(side, one) && endTo(side, one.node)?.connection !== 'Connected' : true)
+  return volume.sides.filter(isMissed).map((one) => one.node)
 }

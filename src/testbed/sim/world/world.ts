@@ -136,6 +136,13 @@ export interface Believed {
   readonly replaced: Map<string, number>
 }
 
+export interface SimVm {
+  readonly vm: number
+  /** The node on which it starts first. */
+  readonly home: number
+  readonly disks: readonly Mesh[]
+}
+
 export interface Copy {
   readonly vm: number
   readonly node: number
@@ -173,6 +180,8 @@ export interface SimApi {
   readonly terminating: Set<string>
   /** The epoch that un-fenced a node last, on its Node object. */
   readonly unfenced: Map<number, number>
+  /** Why the last check of a node's un-fence failed, by name. */
+  readonly unfenceRefusals: Map<string, string | undefined>
   backup:
     | {
         readonly placement: (number | undefined)[]
@@ -201,7 +210,8 @@ export interface World {
   readonly api: SimApi
   /** If undefined, the API server never loses its datastore. */
   readonly datastore: SimDatastore | undefined
-  /** By VM. */
+  readonly vms: readonly SimVm[]
+  /** The first disk of each VM, by VM, followed by the other disks. */
   readonly volumes: readonly Mesh[]
   readonly copies: Copy[]
   readonly array: SimArray | undefined

@@ -13,14 +13,14 @@ export interface Day {
 }
 
 /** Undefined if the event does not apply to these nodes. */
-export type Event = (random: Random, nodes: readonly string[]) => Day | undefined
+type Event = (random: Random, nodes: readonly string[]) => Day | undefined
 
 const START_MS = 10_000
 const at = (atMs: number, fault: Fault): Planned => ({ atMs: Math.round(atMs), fault })
 const cut = (atMs: number, from: string, to: string, isOneWay = false): Planned => at(atMs, { kind: 'cut', from, to, isOneWay })
-const inRoom = (room: string, nodes: readonly string[]): readonly string[] => nodes.filter((node) => node.startsWith(room))
+export const inRoom = (room: string, nodes: readonly string[]): readonly string[] => nodes.filter((node) => node.startsWith(room))
 const withMates = (nodes: readonly string[]): readonly string[] => nodes.filter((node) => inRoom(node.slice(0, 1), nodes).length > 1)
-const shuffled = (random: Random, nodes: readonly string[]): readonly string[] =>
+export const shuffled = (random: Random, nodes: readonly string[]): readonly string[] =>
   nodes
     .map((node) => ({ node, rank: random.next() }))
     .toSorted((one, other) => one.rank - other.rank)
@@ -67,7 +67,7 @@ const rollingReboot: Event = (random, nodes) => {
   return { planned, untilMs: atMs + 90_000, struck, options: { rebootMs: [20_000, 20_000] } }
 }
 
-export const events: Readonly<Record<string, Event>> = {
+export const days: Readonly<Record<string, Event>> = {
   'switch restart': (random, nodes) => switchRestart(random, nodes),
   // A single node in the preferred room would be a majority by itself.
   'switch restart, no witness': (random, nodes) =>
