@@ -21,8 +21,13 @@ export const harmMutations: readonly ScenarioMutation[] = [
   },
   {
     name: 'silence counts while the agent is outnumbered',
-    edits: [edit('consensus/protocol/cut-off.ts#reviewOutage', '!isOutnumbered(state, membership, nowMs)', 'true')],
+    edits: [edit('consensus/protocol/cut-off.ts#reviewOutage', '!isSmallerSide', 'true')],
     scenario: 'switch-restarts-beside-the-witness',
+  },
+  {
+    name: 'a node counts as stranded while the agent is outnumbered',
+    edits: [edit('consensus/protocol/cut-off.ts#reviewOutage', 'process.outnumberedAtMs = nowMs', 'process.outnumberedAtMs = 0')],
+    scenario: 'last-switch-port-returns-with-drbd-first',
   },
   {
     name: 'an outnumbered node does not state that it is stranded',

@@ -66,14 +66,14 @@ function unheardSinceMs(state: State, node: NodeId, nowMs: number): number {
 }
 
 /**
- * For `strandedMs` the node has had no majority, while this node has had one. It either states that itself, or is unheard. It runs nothing, and would stay so for
- * ever, so its signs of life do not protect it.
+ * For `strandedMs` the node has had no majority, while this node has had one and was not outnumbered. It either states that itself, or is
+ * unheard. It runs nothing, and would stay so for ever, so its signs of life do not protect it.
  */
 function isStranded(state: State, node: NodeId, nowMs: number): boolean {
   const { durable, process, timings } = state
   const sinceMs = Math.min(contactOf(state, node).unackedSinceMs, unheardSinceMs(state, node, nowMs))
-  if (nowMs - sinceMs < timings.strandedMs || nowMs - Math.max(process.majoritySinceMs, process.awakeSinceMs) < timings.strandedMs)
-    return false
+  if (nowMs - sinceMs < timings.strandedMs) return false
+  if (nowMs - Math.max(process.majoritySinceMs, process.awakeSinceMs, process.outnumberedAtMs) < timings.strandedMs) return false
   const member = durable.membership && memberOf(durable.membership, node)
   return member !== undefined && member.standing !== 'fenced'
 }

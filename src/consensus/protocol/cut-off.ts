@@ -19,7 +19,9 @@ export function reviewOutage(state: State, elapsedMs: number, nowMs: number): vo
   if (!membership) return
   // Every agent starts without a majority, and may hear the witness before its peers.
   const isStarting = nowMs - process.startedAtMs <= timings.permitMs
-  const hasMajority = process.majoritySinceMs !== Infinity && (isStarting || !isOutnumbered(state, membership, nowMs))
+  const isSmallerSide = !isStarting && isOutnumbered(state, membership, nowMs)
+  if (isSmallerSide) process.outnumberedAtMs = nowMs
+  const hasMajority = process.majoritySinceMs !== Infinity && !isSmallerSide
   if (!hasMajority && !process.hasHadPermit && isStarting) return
   for (const { node } of membership.members) {
     const contact = contactOf(state, node)

@@ -180,6 +180,8 @@ export interface ProcessState {
   isHostStopping: boolean
   /** Since when a majority acks this node without a gap; Infinity: it does not. */
   majoritySinceMs: number
+  /** When this node was last outnumbered (cut-off.ts). */
+  outnumberedAtMs: number
 
   // Proposals.
   nextAttemptAtMs: number
@@ -278,6 +280,7 @@ export function newProcess({ hasWitness, nowMs, bootedAtMs, isFreshBoot, isDiskE
     isLeaving: false,
     isHostStopping: false,
     majoritySinceMs: Infinity,
+    outnumberedAtMs: -Infinity,
     nextAttemptAtMs: nowMs,
     proposalKey: '',
     proposalSinceMs: nowMs,

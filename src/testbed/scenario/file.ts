@@ -40,7 +40,7 @@ const fault = z.discriminatedUnion('kind', [
     duplicate: z._default(share, 0),
   }),
   z.strictObject({ kind: z.literal('flap'), from: target, to: target, everyMs: duration, times: z.int().check(z.positive()) }),
-  z.strictObject({ kind: z.literal('heal') }),
+  z.strictObject({ kind: z.literal('heal'), between: z.optional(z.tuple([target, target])) }),
   z.strictObject({ kind: z.literal('power-off'), target }),
   z.strictObject({ kind: z.literal('power-on'), target }),
   z.strictObject({ kind: z.literal('crash'), target, backMs: duration }),
@@ -185,6 +185,7 @@ const file = z
         for (const [field, value] of Object.entries(step.fault))
           if (field === 'target' || field === 'from' || field === 'to' || field === 'room')
             check(String(value), ['steps', i, 'fault', field])
+          else if (field === 'between') for (const name of value as string[]) check(name, ['steps', i, 'fault', field])
       for (const [i, one] of expect.entries()) {
         for (const field of ['fenced', 'run', 'down'] as const) for (const name of one[field]) check(name, ['expect', i, field])
         const beforeMs = expect[i - 1]?.atMs ?? -1

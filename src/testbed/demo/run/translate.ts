@@ -139,7 +139,7 @@ function actsOf(file: ScenarioFile, fault: ScenarioFault, scale: number): readon
       }))
     }
     case 'heal':
-      return now({ kind: 'heal-all' })
+      return now(fault.between ? { kind: 'heal', from: siteOf(fault.between[0]), to: siteOf(fault.between[1]) } : { kind: 'heal-all' })
     case 'power-off':
     case 'power-on':
     case 'unfence':

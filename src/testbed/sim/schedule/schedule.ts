@@ -132,7 +132,7 @@ export type Fault =
   | { readonly kind: 'filter'; readonly from: string; readonly to: string; readonly message: Traffic; readonly lateMs: number | 'lost' }
   | { readonly kind: 'flap'; readonly from: string; readonly to: string; readonly everyMs: number; readonly times: number }
   /** Heals all links, or those between two targets. */
-  | { readonly kind: 'heal'; readonly between?: readonly [string, string] }
+  | { readonly kind: 'heal'; readonly between?: readonly [string, string] | undefined }
   | { readonly kind: 'power-off'; readonly target: string }
   /** `isOverruled` also switches on nodes that were declared dead. */
   | { readonly kind: 'power-on'; readonly target: string; readonly isOverruled?: boolean }
