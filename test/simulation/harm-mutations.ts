@@ -30,6 +30,11 @@ export const harmMutations: readonly ScenarioMutation[] = [
     scenario: 'last-switch-port-returns-with-drbd-first',
   },
   {
+    name: 'a node in quarantine does not state that, and stays the coordinator',
+    edits: [edit('consensus/protocol/step.ts#statementOf', 'isInQuarantine(state)', 'false')],
+    scenario: 'room-lost-beside-a-node-in-quarantine',
+  },
+  {
     name: 'an outnumbered node does not state that it is stranded',
     edits: [edit('consensus/protocol/step.ts#statementOf', 'isOutnumbered(state, membership, nowMs)', 'false')],
     scenario: 'deaf-node-reaches-the-witness',

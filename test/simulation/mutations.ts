@@ -9,7 +9,7 @@ import { mutationsOfDeeds } from './execution-mutations.ts'
 /** A node that was un-fenced runs with its first acks. */
 export const noWaitAfterUnfence: readonly Edit[] = [
   edit(
-    'consensus/protocol/running.ts#isInQuarantine',
+    'consensus/protocol/state.ts#isInQuarantine',
     'member.lastFence > 0 && member.lastFence > state.durable.freedEpoch',
     'member.lastFence < 0',
   ),

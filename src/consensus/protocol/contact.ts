@@ -4,7 +4,7 @@ import { isLeaving } from './consent.ts'
 import type { NodeId, Room } from './ids.ts'
 import { isMajority, type Member, memberOf, type Membership, nodeVoter, votesOf } from './membership.ts'
 import type { Contact } from './process.ts'
-import type { State } from './state.ts'
+import { isInQuarantine, type State } from './state.ts'
 
 export function contactOf(state: State, node: NodeId): Contact {
   const known = state.process.contacts.get(node)
@@ -221,12 +221,13 @@ export function coordinator(state: State, nowMs: number, besides?: NodeId): Node
     const statement = isSelf ? undefined : contactOf(state, node).statement
     const isActing = !(isSelf ? state.brakes.isDryRun : statement?.isDryRun === true)
     const isReaching = isSelf ? state.process.isApiReachable : statement?.isApiReachable === true
-    // Executing needs a permit. A node that was just un-fenced may still lack one, and the brake may keep a stranded node from being fenced.
+    // Executing needs a permit. A node in quarantine has none, and the brake may keep a stranded node from being fenced.
     const isUnacked = state.process.majoritySinceMs !== Infinity && nowMs - contactOf(state, node).unackedSinceMs > state.timings.detectMs
-    const isReady = isReaching && standing === 'voting' && (isSelf || !isUnacked)
+    const isFree = !(isSelf ? isInQuarantine(state) : statement?.isInQuarantine === true)
+    const isReady = isReaching && isFree && standing === 'voting' && (isSelf || !isUnacked)
     // This runs several times a second, and the first member is almost always the answer.
     if (isActing && isReady) return node
-    const rank = (isActing ? 4 : 0) + (isReaching ? 2 : 0) + (isReady ? 1 : 0)
+    const rank = (isActing ? 8 : 0) + (isReaching ? 4 : 0) + (isFree ? 2 : 0) + (isReady ? 1 : 0)
     if (best === undefined || rank > best.rank) best = { node, rank }
   }
   return best?.node

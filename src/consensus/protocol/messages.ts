@@ -39,6 +39,8 @@ export interface Statement {
   readonly isDryRun: boolean
   /** This node would notice a room that continues alone: it has heard every room since its boot, or booted long ago. */
   readonly isInformed: boolean
+  /** It has no permit yet after its un-fence, so it cannot execute a fence. Agents before format 5 do not state this. */
+  readonly isInQuarantine?: boolean
   /**
    * How long this node may pet its watchdog without a permit while volumes are open; the timed proof adds it. Absent: an agent before format 3,
    * whose kill and watchdog stop only processes and DRBD.

@@ -6,8 +6,8 @@ import { whyNotUnderstood } from './formats.ts'
 import type { Room } from './ids.ts'
 import { type Member, type Membership, nodeVoter, witnessVoter } from './membership.ts'
 import { type Advice, firstNames } from './reasons.ts'
-import { hasPermit, isAcked, isInQuarantine, mustKill } from './running.ts'
-import type { State } from './state.ts'
+import { hasPermit, isAcked, mustKill } from './running.ts'
+import { isInQuarantine, type State } from './state.ts'
 import { isWitnessInReach, isWitnessUntaught, seenByWitness } from './witness-view.ts'
 
 export interface PermitWait extends Advice {

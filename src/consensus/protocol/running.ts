@@ -11,7 +11,7 @@ import { addGrant, permitUntilMs } from './permit.ts'
 import { type BrokenInvariant, type ContainmentLevel, newContainment } from './process.ts'
 import { graceUntilMs, resetDeferredUntilMs, slowKillUntilMs } from './self-reset.ts'
 import { isFenceExpected } from './shutdown.ts'
-import { type Input, isOut, proofTimesOf, type State } from './state.ts'
+import { type Input, isInQuarantine, isOut, proofTimesOf, type State } from './state.ts'
 import { quarantineMs } from './timings.ts'
 
 /** Until when this node may run, monotonic ms; `-Infinity`: it may not. */
@@ -60,15 +60,6 @@ export function mustKill(state: State): boolean {
   const member = state.epoch.own
   if (!member) return false
   return member.standing === 'fenced' || (member.lastFence > 0 && member.lastFence > state.durable.killedEpoch)
-}
-
-/**
- * After an un-fence, an agent that has not learned of it may still execute the fence. The quarantine lasts until such an agent has lost its
- * permit and its last calls have ended.
- */
-export function isInQuarantine(state: State): boolean {
-  const member = state.epoch.own
-  return !!member && member.standing !== 'fenced' && member.lastFence > 0 && member.lastFence > state.durable.freedEpoch
 }
 
 /**

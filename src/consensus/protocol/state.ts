@@ -327,3 +327,12 @@ function epochOnDisk(self: Self, durable: Durable | undefined, formats: FormatRa
 
 /** Fenced, and nothing runs here any more: this node may be switched off. */
 export const isOut = ({ epoch: { own }, durable }: State): boolean => own?.standing === 'fenced' && durable.killedEpoch >= own.lastFence
+
+/**
+ * After an un-fence, an agent that has not learned of it may still execute the fence. The quarantine lasts until such an agent has lost its
+ * permit and its last calls have ended.
+ */
+export function isInQuarantine(state: State): boolean {
+  const member = state.epoch.own
+  return !!member && member.standing !== 'fenced' && member.lastFence > 0 && member.lastFence > state.durable.freedEpoch
+}

@@ -34,7 +34,7 @@ import {
 } from './running.ts'
 import { reviewTerms } from './self-reset.ts'
 import { isBareSign, onBareSign, signalSlowSave } from './slow-saves.ts'
-import type { Input, State, StepResult } from './state.ts'
+import { type Input, isInQuarantine, type State, type StepResult } from './state.ts'
 import { dropGrants } from './wake.ts'
 import { hearWitnessVersion, onWitness, pollWitness, teachWitness } from './witness-view.ts'
 
@@ -211,6 +211,7 @@ export function statementOf(state: State, nowMs: number): Statement {
     isApiReachable: state.process.isApiReachable,
     isDryRun: state.brakes.isDryRun,
     isInformed: isInformed(state, state.process.lastTickMs),
+    ...(isInQuarantine(state) && { isInQuarantine: true }),
     graceMs: state.process.terms.graceMs,
   }
 }

@@ -151,9 +151,9 @@ function writeStatement(out: ByteWriter, statement: Statement, isFirstRelease: b
   out.count(statement.watchdogMs ?? NO_WATCHDOG)
   out.count(statement.killedEpoch)
   out.count(statement.witnessVersion)
-  const { isInSync, isLeaving, isApiReachable, isDryRun, isInformed, isAcked, isRestarting } = statement
+  const { isInSync, isLeaving, isApiReachable, isDryRun, isInformed, isAcked, isRestarting, isInQuarantine = false } = statement
   if (isFirstRelease) return out.byte(flagsOf(isInSync, isLeaving, isApiReachable, isDryRun))
-  out.byte(flagsOf(isInSync, isLeaving, isApiReachable, isDryRun, isInformed, isAcked, isRestarting))
+  out.byte(flagsOf(isInSync, isLeaving, isApiReachable, isDryRun, isInformed, isAcked, isRestarting, isInQuarantine))
   out.count(statement.graceMs ?? NO_GRACE)
 }
 
@@ -181,6 +181,7 @@ function readStatement(from: ByteReader): Statement {
     isInformed: flag(4),
     isAcked: flag(5),
     isRestarting: flag(6),
+    ...(flag(7) && { isInQuarantine: true }),
     ...readGrace(from),
   }
 }

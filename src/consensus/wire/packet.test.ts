@@ -18,19 +18,21 @@ const oldKey = keyOf(Buffer.from('fedcba9876543210fedcba9876543210'))
 const b1 = nodeId('b1')
 
 const anyEpoch = fc.integer({ min: -1, max: 2 ** 40 }).map(epoch)
-const statement: fc.Arbitrary<Statement> = fc.record({
-  bootId: text(64).map(bootId),
-  watchdogMs: fc.option(count, { nil: undefined }),
-  killedEpoch: fc.integer({ min: -1, max: 2 ** 40 }),
-  isInSync: fc.boolean(),
-  witnessVersion: fc.integer({ min: -1, max: 2 ** 40 }),
-  isLeaving: fc.boolean(),
-  isAcked: fc.boolean(),
-  isApiReachable: fc.boolean(),
-  isDryRun: fc.boolean(),
-  isInformed: fc.boolean(),
-  isRestarting: fc.boolean(),
-})
+const statement: fc.Arbitrary<Statement> = fc
+  .record({
+    bootId: text(64).map(bootId),
+    watchdogMs: fc.option(count, { nil: undefined }),
+    killedEpoch: fc.integer({ min: -1, max: 2 ** 40 }),
+    isInSync: fc.boolean(),
+    witnessVersion: fc.integer({ min: -1, max: 2 ** 40 }),
+    isLeaving: fc.boolean(),
+    isAcked: fc.boolean(),
+    isApiReachable: fc.boolean(),
+    isDryRun: fc.boolean(),
+    isInformed: fc.boolean(),
+    isRestarting: fc.boolean(),
+  })
+  .chain((one) => fc.constantFrom<Statement>(one, { ...one, isInQuarantine: true }))
 const aBallot = { round: 1, node: b1, incarnation: incarnation('x') }
 const ballot: fc.Arbitrary<Ballot> = fc.record({ round: count, node: text(200).map(nodeId), incarnation: text(200).map(incarnation) })
 const door: fc.Arbitrary<DoorStatement> = fc.record({

@@ -16,8 +16,8 @@ import {
   weightsOf,
 } from '../../../consensus/protocol/membership.ts'
 import { nodeProof } from '../../../consensus/protocol/proof.ts'
-import { hasMajority, hasPermit, isInQuarantine } from '../../../consensus/protocol/running.ts'
-import type { State } from '../../../consensus/protocol/state.ts'
+import { hasMajority, hasPermit } from '../../../consensus/protocol/running.ts'
+import { isInQuarantine, type State } from '../../../consensus/protocol/state.ts'
 import { isWitnessUntaught } from '../../../consensus/protocol/witness-view.ts'
 import { waitsForOperator } from '../world/agent-storage.ts'
 import { readClock } from '../world/clock.ts'
