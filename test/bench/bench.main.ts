@@ -165,6 +165,7 @@ program
   .option('--vms <number>', 'by default the seed chooses', wholeNumber(1, 200))
   .option('--events <number>', 'of each life', wholeNumber(1, 1_000), 12)
   .option('--only <text>', 'only events whose name contains this')
+  .option('--detect-host-ms <number>', 'timings.detectHostMs; by default off', wholeNumber(5_000, 20_000))
   .option('--log', "print the simulator's log")
   .action(async (options: SiteLifeOptions) => {
     if (!(await benchSiteLife(options, print))) process.exitCode = 1

@@ -35,6 +35,11 @@ export const harmMutations: readonly ScenarioMutation[] = [
     scenario: 'room-lost-beside-a-node-in-quarantine',
   },
   {
+    name: 'detectHostMs has no effect',
+    edits: [edit('consensus/protocol/contact.ts#suspects', 'isHostSilent(state, node, nowMs)', 'false')],
+    scenario: 'dead-host-fenced-quickly',
+  },
+  {
     name: 'an outnumbered node does not state that it is stranded',
     edits: [edit('consensus/protocol/step.ts#statementOf', 'isOutnumbered(state, membership, nowMs)', 'false')],
     scenario: 'deaf-node-reaches-the-witness',

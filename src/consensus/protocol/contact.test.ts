@@ -3,7 +3,7 @@ import { ackedBy, agent, type Agent, fencing, first, heartbeat, unfencing } from
 import { contactOf, coordinator, rankOf, suspects } from './contact.ts'
 import { nodeId } from './ids.ts'
 import type { Statement } from './messages.ts'
-import { defaultTimings } from './timings.ts'
+import { defaultTimings, type Timings } from './timings.ts'
 
 /** A node that has listened until then, and heard `speaking` every half second up to `lastMs`. */
 function listening(node: string, untilMs: number, speaking: Readonly<Record<string, number>> = {}): Agent {
@@ -193,5 +193,34 @@ describe('a node that is heard, and states that no majority acks it', () => {
 
   it('is not, as long as who hears it was not acked either', () => {
     expect(stranded(strandedMs + 20_000, 25_000)).toEqual([])
+  })
+})
+
+describe('a single node, with detectHostMs', () => {
+  interface Silence {
+    /** When its DRBD connection was last up. Its last heartbeat came at 5 s. */
+    readonly storageAtMs?: number
+    readonly timings?: Partial<Timings>
+    readonly process?: { readonly awakeSinceMs?: number; readonly droppedAtMs?: number }
+  }
+
+  it.each<[string, Silence, number]>([
+    ['its DRBD connection ended with its heartbeats', { storageAtMs: 6_500 }, 11_000],
+    ['DRBD took 3 s to notice', { storageAtMs: 8_000, timings: { detectHostMs: 5_000 } }, 11_000],
+    ['its DRBD connection outlived its agent', { storageAtMs: 9_000 }, 29_000],
+    ['its DRBD connection had ended earlier', { storageAtMs: 1_000 }, 25_000],
+    ['it had no DRBD connection to this node', {}, 25_000],
+    ['the agreed permit is longer', { storageAtMs: 6_500, timings: { permitMs: 10_000 } }, 15_000],
+    ['this agent was late', { storageAtMs: 6_500, process: { awakeSinceMs: 7_000 } }, 13_000],
+    ['this node dropped packets', { storageAtMs: 6_500, process: { droppedAtMs: 6_400 } }, 12_400],
+  ])('is suspected on time if %s', (_, { storageAtMs = -Infinity, timings, process }, atMs) => {
+    const isSuspectedAt = (nowMs: number): boolean => {
+      const made = listening('a1', nowMs, { a2: nowMs, b1: 5_000, b2: nowMs })
+      made.state.timings = { ...defaultTimings, detectHostMs: 6_000, ...timings }
+      Object.assign(made.state.process, process)
+      contactOf(made.state, nodeId('b1')).storageAtMs = storageAtMs
+      return suspected(made, nowMs).includes(nodeId('b1'))
+    }
+    expect([isSuspectedAt(atMs - 100), isSuspectedAt(atMs)]).toEqual([false, true])
   })
 })

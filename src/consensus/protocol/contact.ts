@@ -5,6 +5,7 @@ import type { NodeId, Room } from './ids.ts'
 import { isMajority, type Member, memberOf, type Membership, nodeVoter, votesOf } from './membership.ts'
 import type { Contact } from './process.ts'
 import { isInQuarantine, type State } from './state.ts'
+import { hostSilenceMs } from './timings.ts'
 
 export function contactOf(state: State, node: NodeId): Contact {
   const known = state.process.contacts.get(node)
@@ -144,6 +145,20 @@ function isRoomSilent(state: State, members: readonly Member[], nowMs: number): 
   return known.length > 0 && known.every(({ node }) => silentForMs(state, node, nowMs) >= forMs)
 }
 
+/**
+ * Its DRBD connections ended together with its heartbeats, so this is not a restart of the agent. The time counts from the last
+ * heartbeat, because DRBD needs a moment to notice the loss.
+ */
+function isHostSilent(state: State, node: NodeId, nowMs: number): boolean {
+  const { timings, process } = state
+  const { heardAtMs, aliveAtMs, storageAtMs } = contactOf(state, node)
+  const lastHeardMs = Math.max(heardAtMs, aliveAtMs)
+  const isTogether = Math.abs(storageAtMs - lastHeardMs) <= timings.detectMs
+  if (timings.detectHostMs === undefined || !isTogether || silentForMs(state, node, nowMs) < timings.detectMs) return false
+  // Heartbeats that this node has dropped or slept through prove nothing.
+  return nowMs - Math.max(lastHeardMs, process.awakeSinceMs, process.droppedAtMs) >= hostSilenceMs(timings)
+}
+
 export interface Suspects {
   readonly nodes: readonly NodeId[]
   /** Rooms in which every node is silent. */
@@ -152,7 +167,7 @@ export interface Suspects {
 
 const nobody: Suspects = { nodes: [], rooms: [] }
 
-/** The nodes to fence: all silent rooms, or else the single nodes that were silent for `detectNodeMs`. */
+/** The nodes to fence: all silent rooms, or else the single nodes that were silent for `detectNodeMs` or `detectHostMs`. */
 export function suspects(state: State, membership: Membership, nowMs: number): Suspects {
   const { detectMs, detectNodeMs } = state.timings
   const shortestMs = Math.min(detectMs, detectNodeMs)
@@ -183,7 +198,7 @@ export function suspects(state: State, membership: Membership, nowMs: number): S
         !isSparedByLease(state, node, nowMs) &&
         !isAwaited(state, node, nowMs) &&
         !mayStillReturn(state, node) &&
-        silentForMs(state, node, nowMs) >= detectNodeMs
+        (silentForMs(state, node, nowMs) >= detectNodeMs || isHostSilent(state, node, nowMs))
       )
         nodes.push(node)
   return { nodes, rooms }

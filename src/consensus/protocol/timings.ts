@@ -9,6 +9,8 @@ export interface Timings {
   readonly detectMs: number
   /** Silence of a single node, whose agent may just be restarting. */
   readonly detectNodeMs: number
+  /** The same for a node whose DRBD connections ended together with its heartbeats. If absent, `detectNodeMs` applies. */
+  readonly detectHostMs?: number
   /** After this node boots, peers that it has not heard yet are not suspected for this long. They may be booting too. */
   readonly bootGraceMs: number
   /** How long the room that is not preferred waits before it asks the witness. */
@@ -104,6 +106,10 @@ export const timesInForce = (configured: Timings, membership: { readonly times?:
   ...configured,
   ...membership?.times,
 })
+
+/** How long a dead host is silent before it is suspected. A host that is only cut off has paused its VMs by then. */
+export const hostSilenceMs = ({ detectHostMs = Infinity, detectNodeMs, permitMs }: Timings): number =>
+  Math.min(detectNodeMs, Math.max(detectHostMs, permitMs))
 
 /** The time from a room's first silence to its fence, if nothing interferes. */
 export const fenceWithinMs = ({ detectMs, arbitrationDelayMs, attemptMs }: Timings): number => detectMs + arbitrationDelayMs + attemptMs

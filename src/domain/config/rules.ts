@@ -35,6 +35,13 @@ const TIMING_RULES: readonly TimingRule[] = [
     allowed: (t) => `at least timings.detectMs = ${t.detectMs}: a single node is suspected later than a room`,
   },
   {
+    field: 'detectHostMs',
+    isKept: ({ detectHostMs, permitMs, detectNodeMs }) =>
+      detectHostMs === undefined || (detectHostMs >= permitMs && detectHostMs <= detectNodeMs),
+    allowed: (t) =>
+      `from timings.permitMs = ${t.permitMs} to timings.detectNodeMs = ${t.detectNodeMs}: a node that is cut off runs its VMs until its permit ends`,
+  },
+  {
     field: 'arbitrationDelayMs',
     isKept: (t) => t.arbitrationDelayMs < t.permitMs,
     allowed: (t) => `less than timings.permitMs = ${t.permitMs}: a room that waits longer loses its permit before it asks the witness`,

@@ -1,7 +1,7 @@
-/** The eight timings that operators set. The others are derived (derived-timings.ts), and their keys are deprecated. Pure. */
+/** The timings that operators set. The others are derived (derived-timings.ts), and their keys are deprecated. Pure. */
 import * as z from 'zod/mini'
 import { defaultTimings as defaults } from '../../consensus/protocol/timings.ts'
-import { deprecated, field, group, milliseconds, share } from './fields.ts'
+import { deprecated, field, group, milliseconds, optionalMilliseconds, share } from './fields.ts'
 
 const derived = (minimumMs: number, maximumMs = 3_600_000, advice = 'It still takes effect. Remove it to use the derived value.') =>
   deprecated(
@@ -29,6 +29,10 @@ export const timings = group(
       defaults.detectNodeMs,
       'How long a single node must be silent before it is suspected. It must cover a restart of the agent.',
       60,
+    ),
+    detectHostMs: optionalMilliseconds(
+      'Replaces `detectNodeMs` for a node whose heartbeats and DRBD connections stop together. With 6000, a dead node stalls other VMs for 8 s instead of 22 s, but a node that is cut off for over 6 s has its VMs restarted. Default: off.',
+      100,
     ),
     bootGraceMs: milliseconds(
       defaults.bootGraceMs,

@@ -1,11 +1,13 @@
 /** What a site's settings add to the downtime of its VMs. `check` and `drill` both print it. Pure. */
 import type { Advice } from '../../consensus/protocol/reasons.ts'
 import { proofTimesOf } from '../../consensus/protocol/state.ts'
-import { silentAfterMs } from '../../consensus/protocol/timings.ts'
+import { hostSilenceMs, silentAfterMs } from '../../consensus/protocol/timings.ts'
 import type { AgentFacts } from './agent-facts.ts'
 
 const BEST_WATCHDOG_MS = 5_000
 const BEST_STATUS_MS = 2_000
+
+const HOST_MARGIN_MS = 1_000
 
 const seconds = (ms: number): string => `${Math.ceil(ms / 1_000)} s`
 
@@ -16,6 +18,16 @@ export function watchdogDelay({ state }: AgentFacts, timeoutMs: number): Advice 
     reason: `with a watchdog timeout of ${seconds(timeoutMs)}, VMs without freeze mode restart after ${now} instead of ${best}`,
     next: `set config.watchdog.timeoutSeconds=${BEST_WATCHDOG_MS / 1_000}`,
   }
+}
+
+/** Both costs of `detectHostMs`, whether it is set or not. */
+export function deadNodeDelay({ state: { timings } }: AgentFacts): Advice {
+  const costsAt = (silenceMs: number): string =>
+    `a dead node stalls the VMs that use its replicas for ${seconds(silenceMs + timings.attemptMs)}, and a node that is cut off for over ${seconds(silenceMs)} has its VMs restarted`
+  const reason = costsAt(hostSilenceMs(timings))
+  if (timings.detectHostMs !== undefined) return { reason, next: `without config.timings.detectHostMs, ${costsAt(timings.detectNodeMs)}` }
+  const detectHostMs = Math.min(timings.detectNodeMs, timings.permitMs + HOST_MARGIN_MS)
+  return { reason, next: `with config.timings.detectHostMs=${detectHostMs}, ${costsAt(detectHostMs)}` }
 }
 
 export function kubeletDelay({ configured, state }: AgentFacts): Advice | undefined {

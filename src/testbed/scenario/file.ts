@@ -161,6 +161,8 @@ const file = z
     ),
     /** The newest format of all agents at the start. The default is this program's. */
     newestFormat: z.optional(format),
+    /** As `timings.detectHostMs`. */
+    detectHostMs: z.optional(duration),
     /** null: no node has a watchdog. */
     watchdogMs: z.optional(z.nullable(duration)),
     steps: z.array(z.strictObject({ atMs: moment, fault })),

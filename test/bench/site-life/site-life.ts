@@ -1,4 +1,5 @@
 /** `npm run bench -- site-life`: sites with mostly diskless VMs live through ordinary events, one after another. */
+import { defaultTimings } from '../../../src/consensus/protocol/timings.ts'
 import { type Random, randomFrom } from '../../../src/testbed/sim/schedule/random.ts'
 import type { VolumePlan } from '../../../src/testbed/sim/schedule/schedule.ts'
 import { inRoom } from './days.ts'
@@ -12,6 +13,8 @@ export interface LifeOptions {
   readonly size?: readonly number[]
   readonly vms?: number
   readonly events: number
+  /** Sets `timings.detectHostMs`. */
+  readonly detectHostMs?: number
   /** Only events whose name contains this. */
   readonly only?: string
 }
@@ -58,7 +61,9 @@ export async function runLife(seed: number, options: LifeOptions, onLog?: (line:
   // Every third site also has pods on NFS.
   const array = seed % 3 === 0 && { array: { homes: nodes.filter(() => random.chance(0.5)) } }
   const storage = { volumes, hasQuorum: false, upMs: [0, 5_000], isSpread: true } as const
-  const site = new Site({ seed, nodesOfRooms: size, volumes, storage, isFailoverQuick: true, ...array }, onLog)
+  const { detectHostMs } = options
+  const timings = { ...defaultTimings, ...(detectHostMs !== undefined && { detectHostMs }) }
+  const site = new Site({ seed, nodesOfRooms: size, volumes, storage, timings, isFailoverQuick: true, ...array }, onLog)
   const life = new Life(site, random)
   const title = `seed ${seed} (${size.join('+')} nodes, ${vms} VMs)`
   for (const { name, home, sides } of site.world.volumes)

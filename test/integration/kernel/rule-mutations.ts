@@ -169,6 +169,13 @@ export const ruleMutations = [
     'nowMs - seenAtMs < timings.detectNodeMs': 'false',
   }),
   ...caughtBy('src/consensus/protocol/contact', 'consensus/protocol/contact.ts#coordinator', { '!isUnacked': 'true' }),
+  ...caughtBy('src/consensus/protocol/contact', 'consensus/protocol/contact.ts#isHostSilent', {
+    '!isTogether': 'false',
+    'silentForMs(state, node, nowMs) < timings.detectMs': 'false',
+    'process.awakeSinceMs, ': '',
+    ', process.droppedAtMs': '',
+  }),
+  ...caughtBy('src/consensus/protocol/contact', 'consensus/protocol/timings.ts', { 'Math.max(detectHostMs, permitMs)': 'detectHostMs' }),
   ...caughtBy('src/consensus/protocol/shutdown', 'consensus/protocol/shutdown.ts#awaitedReturns', {
     'isLastVoter || ': '',
     ' || statement?.isLeaving !== false': '',

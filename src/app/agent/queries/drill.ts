@@ -20,7 +20,7 @@ import { waitsInSets } from '../../../domain/failover/plan/record.ts'
 import type { Fit } from '../../../domain/scheduling/capacity.ts'
 import type { KubeClient } from '../../../lib/kubernetes/client.ts'
 import type { AgentFacts } from '../../../report/conditions/agent-facts.ts'
-import { kubeletDelay, watchdogDelay } from '../../../report/conditions/delays.ts'
+import { deadNodeDelay, kubeletDelay, watchdogDelay } from '../../../report/conditions/delays.ts'
 import { roomLosses } from '../../../report/conditions/room-loss.ts'
 import { mayReleaseVolumes } from './own-rights.ts'
 
@@ -126,7 +126,8 @@ function delaysOf(known: AgentFacts, room: string, { pods }: SeenCluster, vms: r
   const waitedFor = new Set(vms.flatMap(({ node, proof }) => (proof === 'timed' ? [nodeId(node)] : [])))
   const watchdogMs = Math.max(0, ...[...waitedFor].map((node) => statementOf(known, node)?.watchdogMs ?? 0))
   const controllers = controllersInOneRoom(pods.map(({ name, nodeName }) => ({ name, room: lost.has(nodeName) ? room : undefined })))
-  return [...controllers, watchdogDelay(known, watchdogMs), kubeletDelay(known)].filter((one) => one !== undefined)
+  const deadNode = vms.some(({ proof }) => proof === 'storage') ? deadNodeDelay(known) : undefined
+  return [...controllers, watchdogDelay(known, watchdogMs), kubeletDelay(known), deadNode].filter((one) => one !== undefined)
 }
 
 function roomIn({ state }: AgentFacts, name: string): { readonly membership: Membership; readonly nodes: readonly NodeId[] } {
