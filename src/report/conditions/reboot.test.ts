@@ -62,6 +62,35 @@ test.each<[string, readonly StorageEntry[] | undefined, RegExp]>([
   expect(obstacles({ reports: { a1 } })).toEqual([expect.stringMatching(obstacle)])
 })
 
+const alone = { isConnected: false, isPeerUpToDate: false }
+const diskless = { isClient: true, isOwnUpToDate: false }
+const failed = { isOwnUpToDate: false, isDetached: true }
+const lastReplica = ['last-replica: no other node in service has a current replica of pvc-1']
+
+test.each<[string, NonNullable<Situation['reports']>, readonly string[]]>([
+  ['its VM runs beside the last current replica', { b1: [storageEntry('a2', { ...alone, isPrimary: true })] }, lastReplica],
+  ['its VM runs beside the only replica', { b1: [storageEntry('', { ...alone, isPrimary: true })] }, lastReplica],
+  ['it has an unused volume with one replica', { b1: [storageEntry('', { ...alone, isPrimary: false })] }, []],
+  [
+    'the other replica has lost its disk',
+    { a1: [storageEntry('b1', failed)], b1: [storageEntry('a1', { isPeerUpToDate: false })] },
+    lastReplica,
+  ],
+  ['one of two other replicas has lost its disk', { a1: [storageEntry('b1', failed)], b2: [storageEntry('b1')] }, []],
+  [
+    'its diskless VM uses a volume that is resyncing',
+    {
+      a1: [storageEntry('b1', { isOwnUpToDate: false, isPeerUpToDate: false })],
+      b1: [storageEntry('b2', { ...diskless, isPrimary: true })],
+    },
+    [],
+  ],
+  ['it has not reported its volumes', { b1: undefined }, ['unknown: there is no recent storage report from b1']],
+])('the answer for a node is the one after its drain, if %s', (_, reports, expected) => {
+  const membership = { ...withoutWitness, members: withMaintenance(withoutWitness, [nodeId('a2')], true) }
+  expect(obstacles({ membership, reports })).toEqual(expected)
+})
+
 test('a resync of a volume that the node has no part in does not hold it', () => {
   expect(obstacles({ reports: { a1: [storageEntry('b2', { isOwnUpToDate: false })] } })).toEqual([])
 })

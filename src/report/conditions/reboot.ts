@@ -7,6 +7,7 @@ import { hasPermit } from '../../consensus/protocol/running.ts'
 import type { State } from '../../consensus/protocol/state.ts'
 import { isWitnessInReach } from '../../consensus/protocol/witness-view.ts'
 import type { StorageEntry } from '../../consensus/wire/storage-report.ts'
+import { lastReplicas } from '../../domain/drbd/replicas/last-replicas.ts'
 import { mayBeInQuarantine } from './quarantine.ts'
 import type { LossFacts } from './room-loss.ts'
 
@@ -57,9 +58,17 @@ function obstaclesOf(state: State, facts: RebootFacts, node: string, nowMs: numb
     return [{ code: 'quarantine', reason, next: 'wait: that ends by itself within a minute' }]
   }
   const reported: RebootFacts['reported'] = (other) => (other === self.node ? facts.own : facts.reported(other))
+  // A reboot may be the remedy for a node whose agent does not answer.
+  const reporting = going.standing !== 'fenced' && isHeard(state, going.node, nowMs) ? [...staying, going] : staying
+  const silent = reporting.filter((member) => reported(member.node) === undefined).map((member) => member.node)
+  const unknown = {
+    code: 'unknown',
+    reason: `there is no recent storage report from ${firstNames(silent)}`,
+    next: 'wait a few seconds',
+  } as const
   return [
     ...voteObstacles(state, membership, going, nowMs),
-    ...storageObstacles(going, staying, reported),
+    ...(silent.length > 0 ? [unknown] : storageObstacles(membership, going, staying, reported)),
     ...datastoreObstacles(going, facts),
   ]
 }
@@ -92,20 +101,30 @@ function voteObstacles(state: State, membership: Membership, going: Member, nowM
   return [{ code: 'witness', reason, next: 'start the witness, or repair the route to it' }]
 }
 
-/** Only volumes that the node shares with others count, whether it has a replica of them or is their tie-breaker. */
-function storageObstacles(going: Member, staying: readonly Member[], reported: RebootFacts['reported']): readonly RebootObstacle[] {
-  const silent = staying.filter(({ node }) => reported(node) === undefined).map(({ node }) => node)
-  if (silent.length > 0)
-    return [{ code: 'unknown', reason: `there is no recent storage report from ${firstNames(silent)}`, next: 'wait a few seconds' }]
+/**
+ * Reboot tools ask before they drain, so this is the answer that would hold after the drain: the node keeps its replicas and
+ * tie-breakers, and its VMs use their volumes from elsewhere.
+ */
+function storageObstacles(
+  membership: Membership,
+  going: Member,
+  staying: readonly Member[],
+  reported: RebootFacts['reported'],
+): readonly RebootObstacle[] {
   const stays = new Set<string>(staying.map(({ node }) => node))
   const ends = staying.flatMap(({ node }) => reported(node) ?? [])
-  const shared = new Set(ends.filter(({ peer }) => peer === going.node).map(({ resource }) => resource))
+  const own = reported(going.node) ?? []
+  const resourcesOf = (entries: readonly StorageEntry[]): ReadonlySet<string> => new Set(entries.map(({ resource }) => resource))
+  const detaching = resourcesOf(own.filter(({ isClient, isPrimary }) => isClient && isPrimary))
+  const shared = resourcesOf(ends.filter(({ peer, resource }) => peer === going.node && !detaching.has(resource)))
+  // A replica without a disk cannot catch up, so it is not waited for.
   const isSettled = (end: StorageEntry): boolean =>
-    (end.isOwnUpToDate || end.isClient) &&
+    (end.isOwnUpToDate || end.isClient || end.isDetached === true) &&
     (!stays.has(end.peer) || (end.isConnected && !end.isUnlocked && !end.isFrozen && end.isPeerSkipped !== true))
-  const unsettled = new Set(ends.filter((end) => shared.has(end.resource) && !isSettled(end)).map(({ resource }) => resource))
-  const kept = new Set(ends.filter(({ isClient }) => !isClient).map(({ resource }) => resource))
-  const onlyHere = [...shared].filter((resource) => !kept.has(resource))
+  const unsettled = resourcesOf(ends.filter((end) => shared.has(end.resource) && !isSettled(end)))
+  // No VM waits for an unused volume that has only one replica by design.
+  const unused = resourcesOf(own.filter(({ peer, isPrimary }) => peer === '' && !isPrimary))
+  const last = lastReplicas(membership, [going.node], reported).filter((resource) => !unsettled.has(resource) && !unused.has(resource))
   const obstacles: RebootObstacle[] = []
   if (unsettled.size > 0)
     obstacles.push({
@@ -113,11 +132,11 @@ function storageObstacles(going: Member, staying: readonly Member[], reported: R
       reason: `the other replicas of ${firstNames([...unsettled].toSorted())} are not connected and in sync`,
       next: 'wait for the resync; drbdsetup status shows its progress',
     })
-  if (onlyHere.length > 0)
+  if (last.length > 0)
     obstacles.push({
       code: 'last-replica',
-      reason: `no other node in service has a replica of ${firstNames(onlyHere.toSorted())}`,
-      next: 'add a replica, or end the maintenance of a node that has one',
+      reason: `no other node in service has a current replica of ${firstNames(last)}`,
+      next: 'add a replica, replace a failed disk, or end the maintenance of a node that has a replica',
     })
   return obstacles
 }

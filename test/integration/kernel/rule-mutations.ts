@@ -176,6 +176,12 @@ export const ruleMutations = [
     ', process.droppedAtMs': '',
   }),
   ...caughtBy('src/consensus/protocol/contact', 'consensus/protocol/timings.ts', { 'Math.max(detectHostMs, permitMs)': 'detectHostMs' }),
+  ...caughtBy('src/report/conditions/reboot', 'report/conditions/reboot.ts#storageObstacles', {
+    'last.length > 0': 'false',
+    ' && !detaching.has(resource)': '',
+    ' || end.isDetached === true': '',
+    ' && !unused.has(resource)': '',
+  }),
   ...caughtBy('src/consensus/protocol/shutdown', 'consensus/protocol/shutdown.ts#awaitedReturns', {
     'isLastVoter || ': '',
     ' || statement?.isLeaving !== false': '',

@@ -9,11 +9,11 @@ import type { NodeId } from '../../../consensus/protocol/ids.ts'
 import { lastSeenMs } from '../../../consensus/protocol/last-acked.ts'
 import { fencedNodes, memberOf } from '../../../consensus/protocol/membership.ts'
 import { seenByWitness } from '../../../consensus/protocol/witness-view.ts'
+import { lastReplicas } from '../../../domain/drbd/replicas/last-replicas.ts'
 import { UNFENCE_ANNOTATION } from '../../../domain/failover/fence/names.ts'
 import { writeUnfenceRequest } from '../../../domain/unfence/annotations.ts'
 import { unfenceValue } from './annotations.ts'
 import { evidenceOfLife, membersNamed, namedNodes, withoutMajority } from './checks.ts'
-import { lastReplicas } from './last-replicas.ts'
 import { accept, authorField, defineRequest, nodeFields, nodeOptions, reject, type RequestFacts } from './request.ts'
 
 // An operator confirms that nodes are off (docs/protocol/operator.md, "Confirm dead").

@@ -4,9 +4,9 @@ import type { NodeId } from '../../../consensus/protocol/ids.ts'
 import type { Membership } from '../../../consensus/protocol/membership.ts'
 import type { YesOrNo } from '../../../consensus/protocol/reasons.ts'
 import type { Input, State } from '../../../consensus/protocol/state.ts'
+import type { ReplicaReport } from '../../../domain/drbd/replicas/last-replicas.ts'
 import type { KubeClient } from '../../../lib/kubernetes/client.ts'
 import type { Log } from '../../../lib/observe/log.ts'
-import type { ReplicaReport } from './last-replicas.ts'
 
 export interface OperatorRequest {
   readonly kind: string
