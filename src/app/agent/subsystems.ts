@@ -38,7 +38,7 @@ export interface Subsystems {
 function guardOf(
   { configuration, client, isOnHost, stopping, log, metrics }: AgentContext,
   { state, feed }: Loop,
-  storage: Pick<GuardOptions, 'drbd' | 'distrustReplicas' | 'pausedVolumes' | 'elseSecuredUntilMs'>,
+  storage: Pick<GuardOptions, 'drbd' | 'reports' | 'distrustReplicas' | 'pausedVolumes' | 'elseSecuredUntilMs'>,
 ): Guard {
   if (isOnHost) return guardOnHost(configuration.node, { state, feed })
   const mayRelease = async () => mayReleaseVolumes(client, stopping.signal)
@@ -85,7 +85,7 @@ export function createSubsystems(context: AgentContext): Subsystems {
   })
   const { distrustReplicas, pausedVolumes, drbd } = storage
   const elseSecuredUntilMs = (): number => datastore?.securedUntilMs() ?? Infinity
-  const guard: Guard = guardOf(context, loop, { drbd, distrustReplicas, pausedVolumes, elseSecuredUntilMs })
+  const guard: Guard = guardOf(context, loop, { drbd, reports: () => storage.facts()?.reports, distrustReplicas, pausedVolumes, elseSecuredUntilMs })
   const fences = createFences({
     configuration,
     client,

@@ -118,7 +118,7 @@ export interface WorkloadFacts {
   readonly areHeld: boolean
   /** The kubelet's directory holds no workload, so the kubelet can restart none. Absent: unknown. */
   readonly isEmpty?: boolean
-  /** A longer grace period that this node wants, because it has VMs and none of them needs the timed proof. */
+  /** A longer grace period that this node wants, because no VM needs its timed proof. */
   readonly longGraceMs?: number | undefined
 }
 

@@ -130,7 +130,7 @@ const containment = group(
       'a uid, or empty',
     ),
     unmountGraceMs: optionalMilliseconds(
-      'A node without a permit resets itself after this time if a shared volume other than DRBD is still open. Its timed proof takes that much longer. Default: 20000, or 240000 on a node whose VMs are all on DRBD in freeze mode.',
+      'A node without a permit resets itself after this time if a shared volume other than DRBD is still open. Its timed proof takes that much longer. Default: 20000, or 240000 if all VMs are on DRBD in freeze mode.',
       5000,
     ),
     localDrivers: field(

@@ -64,7 +64,7 @@ test.each([
   ['a VM with an open volume', [LAUNCHER, DISK], 'vm', false],
   ['a VM without a shared volume', [LAUNCHER], 'backup', false],
   ['a VM with an open hot-plugged disk', [LAUNCHER, DISK, 'plug/volumes/kubernetes.io~empty-dir/hotplug-disks'], 'plug', false],
-  ['no VM', [], 'backup', false],
+  ['no VM', [], 'backup', true],
 ])('whether the VMs are on DRBD, with %s', async (_, directories, openIn, isOnDrbd) => {
   const pods = nodeWith(directories, openIn)
   await pods.notice()

@@ -43,7 +43,7 @@ export interface Pods {
   readonly openVolumes: () => readonly OpenVolume[]
   /** Whether the last pause or kill found no workload in the kubelet's directory. */
   readonly isEmpty: () => boolean
-  /** Whether the node had open volumes and VMs when it last ran freely, each with a shared volume and none with an open one. So they write only to DRBD. */
+  /** Whether the node had open volumes when it last ran freely, and none of its VMs needs the timed proof: each has a shared volume, and none an open one. */
   readonly areVmsOnDrbd: () => boolean
   /** Rejects if the agent is blind. */
   readonly alive: () => Promise<readonly string[]>
@@ -55,7 +55,7 @@ async function hasOnlyDrbdVms(found: readonly Workload[], open: readonly OpenVol
   const areLaunchers = await Promise.all(found.map(({ directory }) => isLauncher(directory)))
   for (const { podUid, directory } of found) if (open.some((one) => one.podUid === podUid) && (await isHotplugPod(directory))) return false
   const vms = found.filter((_, index) => areLaunchers[index])
-  return vms.length > 0 && vms.every(({ podUid, volumePaths }) => volumePaths.length > 0 && !open.some((one) => one.podUid === podUid))
+  return vms.every(({ podUid, volumePaths }) => volumePaths.length > 0 && !open.some((one) => one.podUid === podUid))
 }
 
 /** A pod that serves storage mounts it in its own namespace, which ends with its last process. */

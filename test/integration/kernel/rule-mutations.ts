@@ -194,7 +194,12 @@ export const ruleMutations = [
     'configuration.containment.unmountGraceMs !== undefined': 'false',
     '!options.areVmsOnDrbd()': 'false',
   }),
-  ...caughtBy('src/app/agent/guard/long-grace', 'app/agent/guard/long-grace.ts', { 'isFenced(connection.peer)': 'false' }),
+  ...caughtBy('src/app/agent/guard/long-grace', 'domain/drbd/replicas/site-mode.ts#isSiteInFreezeMode', {
+    'isFenced(connection.peer)': 'false',
+    'entries.length === 0 ? undefined': 'entries.length === 0 ? true',
+    'entries.some(({ hasFreezeMode }) => hasFreezeMode)': 'true',
+    "snapshot.usermodeHelper?.trim() === 'disabled'": 'true',
+  }),
   ...caughtBy('src/domain/containment/pods.test', 'domain/containment/pods.ts', {
     '(await judge(paused)).length === 0': 'true',
     'isEmpty = found.length === 0': 'isEmpty ||= found.length === 0',

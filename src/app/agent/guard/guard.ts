@@ -41,6 +41,7 @@ export interface GuardOptions extends ContainingOptions {
   readonly elseSecuredUntilMs: () => number
   /** Undefined if no API server is used. */
   readonly client: KubeClient | undefined
+  readonly reports?: LongGraceOptions['reports']
   /** Absent: the agents lack that right. */
   readonly mayReleaseVolumes?: LongGraceOptions['mayReleaseVolumes']
 }
@@ -49,6 +50,7 @@ function watchFacts(options: GuardOptions, { openVolumes, isEmpty, areVmsOnDrbd 
   const { client, configuration } = options
   const longGraceMs = watchLongGrace({
     mayReleaseVolumes: async () => false,
+    reports: () => undefined,
     ...options,
     areVmsOnDrbd,
     openPods: () => openVolumes().flatMap(({ podUid }) => podUid ?? []),

@@ -1,33 +1,39 @@
 import { readFileSync } from 'node:fs'
 import { setImmediate } from 'node:timers/promises'
 import { expect, test } from 'vitest'
-import { agent } from '../../../../test/support/protocol-states.ts'
-import type { KnownDrbd } from '../../../domain/drbd/drbdsetup.ts'
+import { agent, fencing, first, lifeOf } from '../../../../test/support/protocol-states.ts'
+import { storageEntry } from '../../../../test/support/storage-entry.ts'
+import { nodeId } from '../../../consensus/protocol/ids.ts'
+import { NO_REPORTS, pagesOf, type StorageReports, withPage } from '../../../consensus/wire/storage-report.ts'
+import type { DrbdSnapshot, KnownDrbd } from '../../../domain/drbd/drbdsetup.ts'
 import type { ShownResource } from '../../../domain/drbd/show.ts'
 import { parseStatus } from '../../../domain/drbd/status.ts'
-import { doWritersFreeze, type LongGraceOptions, watchLongGrace } from './long-grace.ts'
+import { type LongGraceOptions, watchLongGrace } from './long-grace.ts'
 
-const resources = parseStatus(
-  readFileSync(new URL('../../../domain/drbd/fixtures/frozen-primary.status-9.22.txt', import.meta.url), 'utf8'),
-)
+const recorded = parseStatus(readFileSync(new URL('../../../domain/drbd/fixtures/frozen-primary.status-9.22.txt', import.meta.url), 'utf8'))
+const resources = recorded.map((one) => ({ ...one, connections: one.connections.map((connection) => ({ ...connection, peer: 'b1' })) }))
 
-function drbdWith(fencing: string, usermodeHelper = 'disabled'): KnownDrbd {
+function drbdWith(option: string, usermodeHelper = 'disabled'): KnownDrbd {
   const shown = resources.map(({ name, connections }) => ({
     name,
-    connections: connections.map(({ peer, peerNodeId }) => ({ peer, peerNodeId, fencing, protocol: 'C' })),
+    connections: connections.map(({ peer, peerNodeId }) => ({ peer, peerNodeId, fencing: option, protocol: 'C' })),
   })) as unknown as readonly ShownResource[]
   return { kind: 'known', readAtMs: 0, shownAtMs: 0, resources, shown, usermodeHelper, problems: [] }
 }
 
-test.each([
-  ['in freeze mode, although its connections are down', drbdWith('resource-and-stonith'), false, true],
-  ['without freeze mode', drbdWith('dont-care'), false, false],
-  ['without freeze mode towards fenced peers only', drbdWith('dont-care'), true, true],
-  ['with a usermode helper', drbdWith('resource-and-stonith', '/sbin/drbdadm'), false, false],
-  ['that writes no volume', { ...drbdWith('resource-and-stonith'), resources: [] }, false, false],
-])('the writers of a node %s', (_, drbd, isFenced, doFreeze) => {
-  expect(doWritersFreeze(drbd, () => isFenced)).toBe(doFreeze)
-})
+const noVolumes = { snapshot: (): DrbdSnapshot => ({ kind: 'absent', readAtMs: 0 }) }
+
+function reportsWith(hasFreezeMode: boolean): () => StorageReports {
+  const sender = { node: nodeId('b1'), incarnation: lifeOf(nodeId('b1')), life: '1' }
+  const pages = pagesOf(first.epoch, 1, [storageEntry('a2', { hasFreezeMode })])
+  return () => pages.reduce((reports, page) => withPage(reports, sender, page, 0), NO_REPORTS)
+}
+
+function onlyReplicas(drbd: KnownDrbd): LongGraceOptions['drbd'] {
+  return { snapshot: () => ({ ...drbd, resources: resources.map((resource) => ({ ...resource, role: 'Secondary' })) }) }
+}
+
+const allPeersFenced = () => agent('a1', { durable: { membership: fencing(first, 'b1', 'b2') } }).state
 
 test.each<readonly [string, Partial<LongGraceOptions>, number | undefined]>([
   ['by default', {}, 240_000],
@@ -36,11 +42,19 @@ test.each<readonly [string, Partial<LongGraceOptions>, number | undefined]>([
   ['with a pod that Kubernetes evicts sooner', { firstEvictionMs: async () => 60_000 }, undefined],
   ['with a VM on other storage', { areVmsOnDrbd: () => false }, undefined],
   ['without freeze mode', { drbd: { snapshot: () => drbdWith('dont-care') } }, undefined],
+  ['without freeze mode towards fenced peers only', { drbd: { snapshot: () => drbdWith('dont-care') }, state: allPeersFenced }, 240_000],
+  ['with a usermode helper', { drbd: { snapshot: () => drbdWith('resource-and-stonith', '/sbin/drbdadm') } }, undefined],
+  ['on a node that only has replicas', { drbd: onlyReplicas(drbdWith('resource-and-stonith')) }, 240_000],
+  ['on a node that only has replicas without freeze mode', { drbd: onlyReplicas(drbdWith('dont-care')) }, undefined],
+  ['on a node without volumes, if the others are in freeze mode', { drbd: noVolumes, reports: reportsWith(true) }, 240_000],
+  ['on a node without volumes, if the others are not', { drbd: noVolumes, reports: reportsWith(false) }, undefined],
+  ['at a site without DRBD', { drbd: noVolumes }, undefined],
 ])('the long grace period %s', async (_, change, graceMs) => {
   const { state } = agent('a1')
   const review = watchLongGrace({
     configuration: { containment: {} },
     drbd: { snapshot: () => drbdWith('resource-and-stonith') },
+    reports: () => NO_REPORTS,
     state: () => state,
     nowMs: () => 0,
     areVmsOnDrbd: () => true,

@@ -2,30 +2,16 @@
 import type { NodeId } from '../../../consensus/protocol/ids.ts'
 import { LONG_GRACE_MS } from '../../../consensus/protocol/self-reset.ts'
 import type { State } from '../../../consensus/protocol/state.ts'
+import type { StorageReports } from '../../../consensus/wire/storage-report.ts'
 import type { Configuration } from '../../../domain/config/schema.ts'
-import type { Drbd, KnownDrbd } from '../../../domain/drbd/drbdsetup.ts'
-import { isFreezing } from '../../../domain/drbd/freeze-mode.ts'
-import { isDisklessPeer } from '../../../domain/drbd/model.ts'
-
-/**
- * Whether each volume that is written here freezes when it loses a replica. That depends only on settings, so an outage does not change it.
- * Fenced peers are left out, because the agent has lifted the freeze towards them.
- */
-export function doWritersFreeze({ resources, shown, usermodeHelper }: KnownDrbd, isFenced: (peer: string) => boolean): boolean {
-  const written = resources.filter(({ role }) => role === 'Primary')
-  return (
-    usermodeHelper?.trim() === 'disabled' &&
-    written.length > 0 &&
-    written.every(({ name, connections }) => {
-      const options = shown.find((one) => one.name === name)
-      return connections.every((connection) => isFenced(connection.peer) || isDisklessPeer(connection) || isFreezing(options, connection))
-    })
-  )
-}
+import type { Drbd } from '../../../domain/drbd/drbdsetup.ts'
+import { isSiteInFreezeMode } from '../../../domain/drbd/replicas/site-mode.ts'
 
 export interface LongGraceOptions {
   readonly configuration: { readonly containment: Pick<Configuration['containment'], 'unmountGraceMs'> }
   readonly drbd: Pick<Drbd, 'snapshot'>
+  /** The other nodes' storage reports. */
+  readonly reports: () => StorageReports | undefined
   readonly state: () => State
   readonly nowMs: () => number
   readonly areVmsOnDrbd: () => boolean
@@ -43,7 +29,7 @@ const ASK_RETRY_MS = 10_000
 
 /** @returns the function to call at every tick, which gives the longer period if the node wants one. */
 export function watchLongGrace(options: LongGraceOptions): () => number | undefined {
-  const { configuration, drbd, state, nowMs } = options
+  const { configuration, drbd, reports, state, nowMs } = options
   let [judgeAtMs, askAtMs] = [-Infinity, -Infinity]
   let isFreezeMode = false
   /** The pods for which the API server last allowed the long period. */
@@ -61,11 +47,10 @@ export function watchLongGrace(options: LongGraceOptions): () => number | undefi
     if (configuration.containment.unmountGraceMs !== undefined || !options.areVmsOnDrbd()) return undefined
     const podUids = options.openPods()
     if (nowMs() >= askAtMs || (askAtMs !== Infinity && podUids.join() !== askedFor)) void ask(podUids)
-    const snapshot = nowMs() >= judgeAtMs ? drbd.snapshot() : undefined
-    // A failed reading changes nothing, because it may be the first sign of the outage.
-    if (snapshot && snapshot.kind !== 'unknown') {
+    if (nowMs() >= judgeAtMs) {
       judgeAtMs = nowMs() + JUDGE_EVERY_MS
-      isFreezeMode = snapshot.kind === 'known' && doWritersFreeze(snapshot, (peer) => state().epoch.fences.has(peer as NodeId))
+      // A failed reading changes nothing, because it may be the first sign of the outage.
+      isFreezeMode = isSiteInFreezeMode(drbd.snapshot(), reports, (peer) => state().epoch.fences.has(peer as NodeId)) ?? isFreezeMode
     }
     const isAllowed = allowedFor !== undefined && podUids.every((uid) => allowedFor?.includes(uid))
     return isFreezeMode && isAllowed ? LONG_GRACE_MS : undefined

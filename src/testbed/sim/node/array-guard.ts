@@ -1,10 +1,11 @@
 /** What an agent's guard reports in a world with an array, and what a released agent neither sends nor reads. */
+import type { NodeId } from '../../../consensus/protocol/ids.ts'
 import type { Message } from '../../../consensus/protocol/messages.ts'
 import { resetsAfterMs } from '../../../consensus/protocol/self-reset.ts'
 import type { Input } from '../../../consensus/protocol/state.ts'
+import { isSiteInFreezeMode } from '../../../domain/drbd/replicas/site-mode.ts'
 import { runsRelease } from '../observer/array.ts'
 import { dirtyMountsOn, type SimArray, longGraceOf } from '../world/array.ts'
-import { isLive } from '../world/copies.ts'
 import type { SimNode, World } from '../world/world.ts'
 
 export function inVersionOf(node: SimNode, message: Message): Message {
@@ -42,8 +43,10 @@ export function lookAtVolumes(world: World, array: SimArray, node: SimNode): voi
   if (containment.target !== 'none' && hasWrites(array, node)) array.containedAtMs[node.index] = nowMs
   if (runsRelease(node) || node.stoppedUntilMs > nowMs || node.backlog.length > 0) return
   const hasOpenVolumes = array.mounts.some((mount) => mount.node === node.index)
-  const hasVms = world.copies.some((copy) => copy.node === node.index && isLive(copy))
-  const longGraceMs = hasVms ? longGraceOf(world.options) : undefined
+  const { state, storage } = node
+  const isFenced = (peer: string): boolean => state.epoch.fences.has(peer as NodeId)
+  const isFreezeMode = storage && isSiteInFreezeMode(storage.runtime.drbd.snapshot(), () => storage.runtime.facts()?.reports, isFenced)
+  const longGraceMs = isFreezeMode === undefined ? workloads.longGraceMs : isFreezeMode ? longGraceOf(world.options) : undefined
   if (hasOpenVolumes !== workloads.hasOpenVolumes || longGraceMs !== workloads.longGraceMs)
     world.feed(node, { kind: 'workloads', facts: { ...workloads, hasOpenVolumes, longGraceMs } })
   if (containment.isUnmounting && !hasWrites(array, node))

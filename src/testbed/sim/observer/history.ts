@@ -4,7 +4,6 @@ import { isMajority, memberOf, nodeVoter, votesOf } from '../../../consensus/pro
 import { hasPermit } from '../../../consensus/protocol/running.ts'
 import { longGraceOf } from '../world/array.ts'
 import { readClock } from '../world/clock.ts'
-import { isLive } from '../world/copies.ts'
 import { isAwake } from '../world/links.ts'
 import type { NodeHistory } from '../world/observations.ts'
 import type { SimNode, World } from '../world/world.ts'
@@ -85,9 +84,8 @@ function recordGrace(world: World, node: SimNode, history: NodeHistory): void {
     return
   }
   const format = formatOf(membership)
-  const hasVms = world.copies.some((copy) => copy.node === node.index && isLive(copy))
   const hasMounts = world.array?.mounts.some((mount) => mount.node === node.index) === true
-  const longMs = hasVms && format >= 4 ? longGraceOf(world.options) : undefined
+  const longMs = format >= 4 ? longGraceOf(world.options) : undefined
   const wantedMs = hasMounts && format >= 3 ? (longMs ?? node.timings.unmountGraceMs) : 0
   const voters = node.wellSinceMs <= nowMs ? groupAround(world, node, membership, (sinceMs) => sinceMs <= nowMs)?.voters : undefined
   const isAcked = isMajority(votesOf(membership), (voter) => !voter.startsWith('witness/') && voters?.has(voter) === true)

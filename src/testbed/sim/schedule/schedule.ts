@@ -44,7 +44,7 @@ export interface WorldOptions {
   /** Volumes on a storage array, by the node on which each pod starts. A `late` watchdog takes twice its driver's timeout, and a `dead` one never fires. */
   readonly array?: {
     readonly homes: readonly string[]
-    /** Replaces the long grace period of nodes with VMs. */
+    /** Replaces the long grace period. */
     readonly longGraceMs?: number
     readonly watchdogs?: Readonly<Record<string, 'late' | 'dead'>>
   }

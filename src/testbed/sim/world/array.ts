@@ -79,6 +79,6 @@ export const dirtyMountsOn = (
   { index, boot }: { readonly index: number; readonly boot: number },
 ): readonly ArrayMount[] => array?.mounts.filter((mount) => mount.node === index && mount.boot === boot && mount.writer > 0) ?? []
 
-/** The grace period of a node with VMs. As in the agent, only the default grows in freeze mode. */
+/** The grace period of the site. As in the agent, only the default grows in freeze mode. */
 export const longGraceOf = ({ array, isFreezeMode, timings }: WorldOptions): number | undefined =>
   array?.longGraceMs ?? (isFreezeMode && timings.unmountGraceMs === defaultTimings.unmountGraceMs ? LONG_GRACE_MS : undefined)
