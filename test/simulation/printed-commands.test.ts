@@ -15,6 +15,7 @@ import { createWorld } from '../../src/testbed/sim/run/make-world.ts'
 import { findScenario } from '../../src/testbed/sim/run/scenarios.ts'
 import type { Fault, WorldOptions } from '../../src/testbed/sim/schedule/schedule.ts'
 import type { World } from '../../src/testbed/sim/world/world.ts'
+import { Site } from '../bench/site-life/site.ts'
 import { healthy } from '../support/known.ts'
 
 const off = (target: string): Fault => ({ kind: 'power-off', target })
@@ -37,12 +38,13 @@ async function worldAfter(stages: readonly (readonly Fault[])[], options: Partia
 function agentOn(world: World, name: string) {
   const node = world.nodeByName.get(name) ?? expect.fail(`no node ${name}`)
   const state = node.state ?? expect.fail(`${name} has no agent`)
-  return { state: () => state, nowMs: () => localMs(world, node), feed: (input: Input) => world.feed(node, input) }
+  const { runtime } = node.storage ?? expect.fail(`${name} has no storage runtime`)
+  return { state: () => state, nowMs: () => localMs(world, node), feed: (input: Input) => world.feed(node, input), runtime }
 }
 
 function printed(world: World, name: string, id?: string): string {
-  const { state, nowMs } = agentOn(world, name)
-  const known = { ...healthy().known, state: state(), nowMs: nowMs() }
+  const { state, nowMs, runtime } = agentOn(world, name)
+  const known = { ...healthy().known, state: state(), nowMs: nowMs(), storage: { ...healthy().known.storage, cut: runtime.status().cut } }
   return conditionTypes
     .filter((type) => id === undefined || type.id === id)
     .flatMap(({ findings }) => findings(known))
@@ -52,7 +54,8 @@ function printed(world: World, name: string, id?: string): string {
 
 /** @returns the outcome, or the last reply if there is none */
 async function typeOn(world: World, name: string, line: string): Promise<string> {
-  const parts = { ...agentOn(world, name), reported: () => undefined, log: createLog('fatal', name) }
+  const agent = agentOn(world, name)
+  const parts = { ...agent, reported: agent.runtime.reported, log: createLog('fatal', name) }
   const options = { ...parts, open: createOpenRequests(parts as never) }
   let answer = ''
   const program = new Command().exitOverride()
@@ -95,6 +98,38 @@ it.each<[string, string, string, Fault[][], Partial<WorldOptions>?]>([
   expect(answer.endsWith('--recover') ? await typeOn(world, where, `${line} --recover`) : answer).toMatch(/^done/)
   await world.timeline.runUntil(world.timeline.nowMs + 50_000)
   expect([printed(world, name, id), world.observer.violations]).toEqual(['', []])
+})
+
+it.each([
+  ['between the rooms', '--room b', [['a', 'b']]],
+  [
+    'at one node',
+    '--node b1',
+    [
+      ['b1', 'a'],
+      ['b1', 'b'],
+    ],
+  ],
+] as const)('when the storage network fails %s, maintenance %s gets every VM running', async (_, options, pairs) => {
+  const volumes = [
+    { home: 'a1', replicas: ['a1', 'b1'] },
+    { home: 'a2', replicas: ['a1', 'b1'], moreDisks: [['a2', 'b2']] },
+    { home: 'b1', replicas: ['a2', 'b2'] },
+    { home: 'b2', replicas: ['a2', 'b1'] },
+  ]
+  const site = new Site({ nodesOfRooms: [2, 2], volumes, paths: 2, isSpread: true })
+  const { world } = site
+  await site.wait(15_000)
+  for (const [from, to] of pairs) site.apply({ kind: 'cut', from, to, isOneWay: false, path: 1 })
+  // Longer than a statement of freeze mode counts.
+  await site.wait(120_000)
+  expect(site.harm([]).down).toBe(volumes.length)
+  const lines = world.nodes.map(({ name }) => COMMAND.exec(printed(world, name, 'StorageNetworkCut'))?.[2])
+  expect(new Set(lines)).toEqual(new Set([`maintenance ${options} --by NAME`]))
+  expect(await typeOn(world, 'a1', lines[0] ?? '')).toMatch(/^done/)
+  await site.wait(30_000)
+  expect(site.harm([])).toMatchObject({ down: 0, violations: [] })
+  expect(printed(world, 'a1', 'StorageNetworkCut')).toBe('')
 })
 
 it('an isolated room is advised to inspect the other one first, and to keep it off after a confirmation', async () => {

@@ -180,8 +180,8 @@ const storageMetrics = ({ gauge, counter }: Maker) => ({
   storageFrozen: gauge('storage_resources_frozen', 'DRBD resources that are Primary on this node and whose I/O is frozen.'),
   storagePathCut: gauge(
     'storage_path_cut_resources',
-    'DRBD resources that are frozen on this node because the storage path to a live peer is cut.',
-    ['peer'],
+    'DRBD resources that are frozen on this node because the storage path to a live peer is cut. `maintenance` has the options of the command that ends that.',
+    ['peer', 'maintenance'],
   ),
   replicasSkipped: gauge(
     'storage_replicas_skipped',

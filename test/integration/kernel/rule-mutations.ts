@@ -182,6 +182,13 @@ export const ruleMutations = [
     ' || end.isDetached === true': '',
     ' && !unused.has(resource)': '',
   }),
+  ...caughtBy('src/domain/drbd/replicas/storage-cut', 'domain/drbd/replicas/storage-cut.ts#storageCut', {
+    '!working.has(pairOf(end))': '!end.isConnected',
+    ' || lastReplicas(membership, nodes, reported).length > 0': '',
+    'isReachable, restarts': 'restarts',
+    'restarts, room': 'room',
+    ', room === membership.preferredRoom': '',
+  }),
   ...caughtBy('src/consensus/protocol/shutdown', 'consensus/protocol/shutdown.ts#awaitedReturns', {
     'isLastVoter || ': '',
     ' || statement?.isLeaving !== false': '',

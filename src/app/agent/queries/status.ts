@@ -246,15 +246,13 @@ export function showRoomLosses(metrics: Metrics, state: State, facts: LossFacts,
   for (const { room, isSurvivable } of roomLosses(state, facts, nowMs)) metrics.roomSurvivable.set({ room }, isSurvivable ? 1 : 0)
 }
 
-function showStorage(metrics: Metrics, { volumes, alarms }: StorageStatus): void {
+function showStorage(metrics: Metrics, { volumes, alarms, cut }: StorageStatus): void {
   metrics.storageResources.set(volumes.length)
   metrics.storageUnprotected.set(volumes.filter(({ reasons }) => reasons.length > 0).length)
   metrics.storageFrozen.set(volumes.filter(({ role, isFrozen }) => role === 'Primary' && isFrozen).length)
-  for (const [kind, gauge] of [
-    ['path-cut', metrics.storagePathCut],
-    ['replica-skipped', metrics.replicasSkipped],
-  ] as const) {
-    gauge.reset()
-    for (const alarm of alarms) if (alarm.kind === kind) gauge.inc({ peer: alarm.peer })
-  }
+  metrics.storagePathCut.reset()
+  metrics.replicasSkipped.reset()
+  for (const { kind, peer } of alarms)
+    if (kind === 'path-cut') metrics.storagePathCut.inc({ peer, maintenance: cut?.maintenance ?? '' })
+    else if (kind === 'replica-skipped') metrics.replicasSkipped.inc({ peer })
 }

@@ -5,6 +5,7 @@ import type { DrbdSnapshot } from '../drbdsetup.ts'
 import type { FreezeJudgement } from '../freeze-mode.ts'
 import { isConfirmedBy, type ReplicaMemory } from '../memory.ts'
 import { isConnectedUpToDate, isDiskless, isDisklessPeer, type Resource } from '../model.ts'
+import type { StorageCut } from '../replicas/storage-cut.ts'
 import type { KeptReplicas } from '../replicas/stored-replicas.ts'
 import { lacksWrites } from '../skipped.ts'
 import type { DrbdHostFacts } from './host.ts'
@@ -33,6 +34,8 @@ export interface StorageStatus extends DrbdHostFacts {
   readonly volumes: readonly VolumeStatus[]
   /** What needs an operator now. */
   readonly alarms: readonly Alarm[]
+  /** Set while a cut of the storage network freezes writers anywhere in the cluster. */
+  readonly cut?: StorageCut | undefined
 }
 
 const DRY_RUN_WARNING = 'dry run: roomfence will not thaw it, so it stays frozen for as long as a peer is lost'

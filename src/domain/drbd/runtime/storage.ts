@@ -14,6 +14,7 @@ import { isInSync } from '../replicas/in-sync.ts'
 import { nextStep } from '../replicas/next-step.ts'
 import { connectedNodes, ownEntries } from '../replicas/own-replicas.ts'
 import { leavingNodes, livingNodes, REPORT_AGE_MS } from '../replicas/reports.ts'
+import { cutOf } from '../replicas/storage-cut.ts'
 import { goodReplicas, type StorageFacts, storageProof } from '../replicas/storage-proof.ts'
 import { frozenAfterReading } from '../replicas/stored-changes.ts'
 import type { PlanFacts } from '../replicas/views.ts'
@@ -208,6 +209,7 @@ export function createStorage(options: StorageOptions): Storage {
     awaitingApproval: () => [...plans.steps()].flatMap(([resource, step]) => (awaitsApproval(step) ? [resource] : [])),
     status: () => ({
       ...host.facts(),
+      cut: cutOf(facts()),
       ...storageStatus(drbd.snapshot(), knowledge.judgements(), plans.notes(), alarms.raised(), memory.current(), options.isDryRun),
     }),
     leave: async (withinMs) => {

@@ -99,6 +99,21 @@ export const storageConditions: readonly ConditionType[] = [
       }),
   },
   {
+    id: 'StorageNetworkCut',
+    summary: 'sees writers that are frozen by a cut of the storage network',
+    alert: 'RoomfenceStoragePathCut',
+    isUrgent: true,
+    findings: ({ storage: { cut } }) => {
+      if (!cut) return []
+      const reason = `the writers of ${firstNames(cut.frozen)} are frozen: DRBD is cut between nodes that still send heartbeats`
+      const otherwise =
+        cut.maintenance === undefined
+          ? 'No maintenance of one node or room would let all VMs run'
+          : `If that takes too long, restart the VMs of one side on the other: roomfence maintenance ${cut.maintenance} --by NAME`
+      return [fail(reason, `repair the storage network. ${otherwise}`)]
+    },
+  },
+  {
     id: 'FreezeModeMissing',
     summary: 'has volumes without freeze mode',
     check: { group: 'storage', claim: 'every volume here has freeze mode', detail: (known) => costOfWatchdog(known) },
