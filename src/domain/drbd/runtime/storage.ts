@@ -59,7 +59,7 @@ export interface Storage {
   /** Volumes whose pods must be paused. See frozen-writers.ts. */
   readonly pausedVolumes: () => readonly { readonly resource: string; readonly minors: readonly number[] }[]
   readonly facts: () => StorageFacts | undefined
-  /** See `reportedBy`. */
+  /** This node's own report, or see `reportedBy`. */
   readonly reported: (node: NodeId) => readonly StorageEntry[] | undefined
   readonly status: () => StorageStatus
   /** See `Takeovers`. */
@@ -204,7 +204,7 @@ export function createStorage(options: StorageOptions): Storage {
     distrustReplicas: memory.distrustAll,
     pausedVolumes,
     facts,
-    reported: knowledge.reported,
+    reported: (node) => (node === self ? own() : knowledge.reported(node)),
     useReplica: takeovers.useReplica,
     awaitingApproval: () => [...plans.steps()].flatMap(([resource, step]) => (awaitsApproval(step) ? [resource] : [])),
     status: () => ({
