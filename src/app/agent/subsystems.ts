@@ -85,7 +85,13 @@ export function createSubsystems(context: AgentContext): Subsystems {
   })
   const { distrustReplicas, pausedVolumes, drbd } = storage
   const elseSecuredUntilMs = (): number => datastore?.securedUntilMs() ?? Infinity
-  const guard: Guard = guardOf(context, loop, { drbd, reports: () => storage.facts()?.reports, distrustReplicas, pausedVolumes, elseSecuredUntilMs })
+  const guard: Guard = guardOf(context, loop, {
+    drbd,
+    reports: () => storage.facts()?.reports,
+    distrustReplicas,
+    pausedVolumes,
+    elseSecuredUntilMs,
+  })
   const fences = createFences({
     configuration,
     client,

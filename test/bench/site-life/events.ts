@@ -133,6 +133,12 @@ export const events: Readonly<Record<string, LifeEvent>> = {
     await life.migrate(() => (life.random.chance(0.5) ? life.random.pick(life.nodes) : undefined))
     return { struck: [] }
   },
+  'the volumes of a VM get a snapshot': async ({ site, random, nodes }) => {
+    const { vm } = random.pick(site.world.vms)
+    for (const target of nodes) site.apply({ kind: 'storage', target, how: 'snapshot', vm, forMs: 2_000 })
+    await site.wait(3_000)
+    return { struck: [], faultMs: 2_000 }
+  },
   'the agents are upgraded': async ({ site, random, nodes }) => {
     for (const target of shuffled(random, nodes)) {
       site.apply({ kind: 'install', target, backMs: 1_000 })

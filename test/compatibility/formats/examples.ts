@@ -78,6 +78,7 @@ const statement: Full<Statement> = {
   isApiReachable: true,
   isDryRun: false,
   isInformed: true,
+  isInQuarantine: false,
   graceMs: 20_000,
 }
 

@@ -4,7 +4,7 @@ import { hasPermit } from '../../../consensus/protocol/running.ts'
 import { noteKillDone } from '../observer/kills.ts'
 import { isLive } from '../world/copies.ts'
 import { closeMesh } from '../world/mesh.ts'
-import { isOpenOn, resourceName } from '../world/volumes.ts'
+import { isOpenOn, vmOfResource } from '../world/volumes.ts'
 import type { Copy, SimNode, World } from '../world/world.ts'
 import { localMs, whenAwake } from './process.ts'
 import { kill, setCopy } from './workloads.ts'
@@ -64,7 +64,7 @@ export function containNode(world: World, node: SimNode, level: ContainmentLevel
 }
 
 const hasPausedVolume = ({ storage }: SimNode, { vm }: Copy): boolean =>
-  storage?.runtime.pausedVolumes().some(({ resource }) => resource === resourceName(vm)) === true
+  storage?.runtime.pausedVolumes().some(({ resource }) => vmOfResource(resource) === vm) === true
 
 /** Pauses the copies whose volume another program thaws. The next release resumes them once that is over. */
 export function pauseVolumeUsers(world: World, node: SimNode): void {
