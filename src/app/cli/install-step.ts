@@ -1,4 +1,6 @@
 /** The step of docs/install.md that comes next, for the last lines of `roomfence check`. Pure. */
+import { areSatellitesPrepared } from '../../piraeus/plan.ts'
+import { classesSpanningRooms } from '../../piraeus/storage-class.ts'
 import type { Cluster } from '../../report/preflight/preflight-lines.ts'
 import type { AgentStatus } from '../agent/queries/status.ts'
 
@@ -10,19 +12,25 @@ export interface InstallStep {
 
 export const stepText = ({ heading, action }: InstallStep): string => `Next step: ${action}\nSee "${heading}" in docs/install.md.\n`
 
-/** A site may keep single volumes in one room on purpose, so one volume with a replica in each room is enough. */
-function isPiraeusPrepared({ linstor, rooms }: Pick<Cluster, 'linstor' | 'rooms'>): boolean {
-  if (linstor === undefined) return true
+type Storage = Pick<Cluster, 'linstor' | 'piraeus' | 'rooms' | 'roomLabel'>
+
+/** What remains of step 3. A site may keep single volumes in one room on purpose, so one volume with a replica in each room is enough. */
+function storageAction({ linstor, piraeus, rooms, roomLabel }: Storage): string | undefined {
+  if (typeof piraeus === 'object' && !(areSatellitesPrepared(piraeus) && classesSpanningRooms(piraeus, roomLabel).length > 0))
+    return 'run roomfence piraeus, and apply the change that it prints.'
+  if (linstor === undefined) return undefined
+  if (linstor.problem !== undefined && typeof piraeus !== 'object') return 'check again with --linstor, because LINSTOR could not be read.'
   const roomCounts = linstor.resources.map(
     ({ replicas }) => new Set(replicas.filter(({ hasData }) => hasData).map(({ node }) => rooms.get(node))).size,
   )
-  return linstor.podNetwork.length === 0 && (roomCounts.length === 0 || roomCounts.some((count) => count > 1))
+  const isPrepared = linstor.podNetwork.length === 0 && (roomCounts.length === 0 || roomCounts.some((count) => count > 1))
+  return isPrepared ? undefined : "give DRBD the hosts' network, and each volume a replica in both rooms."
 }
 
 /** For `check --pre`. It cannot see whether the agents are armed, so it leaves the later steps to them. */
-export function stepBeforeAgents(cluster: Pick<Cluster, 'linstor' | 'rooms' | 'pods'>): InstallStep {
-  if (!isPiraeusPrepared(cluster))
-    return { heading: '3. Prepare Piraeus', action: "give DRBD the hosts' network, and each volume a replica in both rooms." }
+export function stepBeforeAgents(cluster: Storage & Pick<Cluster, 'pods'>): InstallStep {
+  const action = storageAction(cluster)
+  if (action !== undefined) return { heading: '3. Prepare Piraeus', action }
   return cluster.pods?.some(({ isAgent }) => isAgent) === true
     ? { heading: '4. Install in dry run', action: 'roomfence is installed, so ask an agent: kubectl roomfence check' }
     : { heading: '4. Install in dry run', action: 'install the chart with config.isDryRun=true.' }
@@ -39,7 +47,7 @@ export function stepWithAgents({ node, room, isDryRun, members, witness, storage
     }
   if (isDryRun) return { heading: '6. Arm', action: 'upgrade the Helm release with config.isDryRun=false.' }
   if (storage.volumes.some(({ hasFreezeMode }) => !hasFreezeMode))
-    return { heading: '7. Turn on freeze mode', action: 'add the properties of freeze mode to your LinstorCluster.' }
+    return { heading: '7. Turn on freeze mode', action: 'run roomfence piraeus, and apply the change that it prints.' }
   // A real drill leaves the same trace as any other fence of a whole room.
   const rooms = [...Map.groupBy(members, (member) => member.room)]
   const other = rooms.find(([name]) => name !== room)?.[0]

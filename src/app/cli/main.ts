@@ -6,6 +6,7 @@ import type { InstallOptions } from './boot-guard.ts'
 import type { CheckOptions } from './check.ts'
 import { configOption, createProgram, outputOption, wholeNumber } from './options.ts'
 import type { PageOptions } from './page/serve.ts'
+import { addPiraeus } from './piraeus-command.ts'
 import { addPlannedWork } from './planned/commands.ts'
 import { printable, printLine } from './printable.ts'
 import type { AnswerOptions } from './read-agent.ts'
@@ -231,6 +232,7 @@ const requestCommands = addRequestCommands(program, async (call) => {
 })
 for (const command of requestCommands) command.addHelpText('after', EXIT_CODES)
 addPlannedWork(program, (error) => fail(error, NOT_ASKED))
+addPiraeus(program, (error) => fail(error, NOT_ASKED))
 
 program
   .command('watchdog-test')

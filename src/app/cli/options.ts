@@ -41,3 +41,18 @@ export const defaultKubeconfig = (): string => process.env['KUBECONFIG'] || join
 /** The default is the path in the agent's pod. */
 export const configOption = (): Option =>
   new Option('--config <file>', 'the configuration file of the local agent').default('/etc/roomfence/config/roomfence.yaml')
+
+export const PLUGIN = 'kubectl-roomfence'
+
+export interface ClusterOptions {
+  readonly kubeconfig?: string
+  readonly context?: string
+  readonly roomLabel: string
+}
+
+/** For a command that talks to the API server with the operator's own credentials. */
+export const withClusterOptions = (command: Command): Command =>
+  command
+    .option('--kubeconfig <file>', 'your kubeconfig (default: $KUBECONFIG, or ~/.kube/config)')
+    .option('--context <name>', 'the kubeconfig context to use')
+    .option('--room-label <label>', 'the label of Nodes that names their room', 'topology.kubernetes.io/zone')

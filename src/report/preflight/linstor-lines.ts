@@ -1,6 +1,7 @@
 /** The DRBD checks of `roomfence check --pre`, based on LINSTOR's configuration. Pure. */
 import { firstNames } from '../../consensus/protocol/reasons.ts'
 import { type CheckFinding, type CheckLine, fail, warn, when } from '../conditions/check-line.ts'
+import { RUN_PIRAEUS } from './piraeus-lines.ts'
 
 export interface Replica {
   readonly node: string
@@ -24,6 +25,8 @@ export interface DrbdResource {
   readonly isBalanced: boolean
   /** Otherwise LINSTOR turns quorum on as soon as a third node attaches. */
   readonly isQuorumFixed: boolean
+  /** Set on the resource itself, as linstor-csi does for a live migration. */
+  readonly allowsTwoPrimaries?: boolean
   readonly replicas: readonly Replica[]
   /** The effective option, from the resource, its group or the cluster. */
   readonly optionOf: (name: string) => string | undefined
@@ -58,6 +61,8 @@ export type OddVolume = { readonly volume: string } & (
 
 export interface Stored {
   readonly oddVolumes?: readonly OddVolume[]
+  /** The resources that are attached to several nodes, as in a live migration. Absent if attachments could not be read. */
+  readonly attachedTwice?: ReadonlySet<string>
   readonly roomLabel: string
   /** The room of each node. */
   readonly rooms: ReadonlyMap<string, string>
@@ -83,16 +88,34 @@ const together = (problems: readonly Problem[]): readonly CheckFinding[] =>
 
 type Judge = (resource: DrbdResource, rooms: Stored['rooms'], roomLabel: string) => readonly CheckFinding[]
 
-const line = (claim: string, judge: Judge): CheckLine<Stored> => ({
+/** A check that needs LINSTOR's answers. Without them it warns, because nothing is known. */
+const linstorLine = (claim: string, findings: (linstor: Linstor, stored: Stored) => readonly CheckFinding[]): CheckLine<Stored> => ({
   group: 'storage',
   claim,
-  findings: ({ linstor, rooms, roomLabel }) =>
-    together(
-      (linstor?.resources ?? []).flatMap((resource) =>
-        judge(resource, rooms, roomLabel).map((finding) => ({ resource: resource.name, finding })),
-      ),
-    ),
+  findings: (stored) => {
+    if (stored.linstor === undefined) return []
+    return stored.linstor.problem === undefined ? findings(stored.linstor, stored) : [warn('not checked', 'add --linstor URL')]
+  },
 })
+
+/** A check of each resource. */
+const line = (claim: string, judge: Judge): CheckLine<Stored> =>
+  linstorLine(claim, ({ resources }, { rooms, roomLabel }) =>
+    together(resources.flatMap((resource) => judge(resource, rooms, roomLabel).map((finding) => ({ resource: resource.name, finding })))),
+  )
+
+/** linstor-csi takes a fast failover for a live migration, and then leaves the option on. */
+function twoPrimaries({ resources }: Linstor, { attachedTwice }: Stored): readonly CheckFinding[] {
+  const names = resources.filter(({ name, allowsTwoPrimaries }) => allowsTwoPrimaries && !attachedTwice?.has(name)).map(({ name }) => name)
+  const unset = 'linstor resource-definition drbd-options --unset-allow-two-primaries'
+  const command = names.length === 1 ? `${unset} ${names.join()}` : `for volume in ${names.join(' ')}; do ${unset} $volume; done`
+  return when(names.length > 0, () =>
+    warn(
+      `${firstNames(names, MAX_LISTED)}: allow-two-primaries is on, so DRBD would not refuse a second writer`,
+      attachedTwice === undefined ? `unless a live migration is under way: ${command}` : command,
+    ),
+  )
+}
 
 const nodeFindings = ({ name, isGivenUp, options }: LinstorNode): readonly CheckFinding[] => [
   ...when(isGivenUp, () =>
@@ -163,7 +186,14 @@ export const linstorLines: readonly CheckLine<Stored>[] = [
     group: 'storage',
     claim: 'LINSTOR says how its volumes are configured',
     findings: ({ linstor, oddVolumes = [] }) => [
-      ...(linstor?.problem === undefined ? [] : [warn(linstor.problem, 'roomfence status reports each volume, once agents run')]),
+      ...(linstor?.problem === undefined
+        ? []
+        : [
+            warn(
+              linstor.problem,
+              'give its address with --linstor, as apiTLS and an external controller need: docs/integrations/linstor.md, "Check"',
+            ),
+          ]),
       ...together(oddVolumes.map((odd) => ({ resource: odd.volume, finding: oddFinding(odd) }))),
     ],
   },
@@ -182,25 +212,20 @@ export const linstorLines: readonly CheckLine<Stored>[] = [
       ),
     )
   }),
-  {
-    group: 'storage',
-    claim: 'new volumes get a replica in each room',
-    findings: ({ linstor, roomLabel }) => {
-      // A label that no node has does not constrain placement.
-      const isSpreading = (label: string): boolean =>
-        label.endsWith(roomLabel) && linstor?.nodes.some(({ options }) => options[label] !== undefined) === true
-      const careless = (linstor?.resources ?? []).filter(({ spreadBy, placeCount }) => placeCount < 2 || !spreadBy.some(isSpreading))
-      const groups = [...new Set(careless.map(({ group }) => group))]
-      return careless
-        .slice(0, 1)
-        .map((first) =>
-          warn(
-            `${firstNames(groups, MAX_LISTED)}: this resource group may put all replicas of a new volume into one room`,
-            `replace its StorageClass by one with placementCount: "2" and replicasOnDifferent: ${roomLabel}; then ${spreadCommand(first, roomLabel)}`,
-          ),
-        )
-    },
-  },
+  linstorLine('new volumes get a replica in each room', ({ nodes, resources }, { roomLabel }) => {
+    // A label that no node has does not constrain placement.
+    const isSpreading = (label: string): boolean => label.endsWith(roomLabel) && nodes.some(({ options }) => options[label] !== undefined)
+    const careless = resources.filter(({ spreadBy, placeCount }) => placeCount < 2 || !spreadBy.some(isSpreading))
+    const groups = [...new Set(careless.map(({ group }) => group))]
+    return careless
+      .slice(0, 1)
+      .map((first) =>
+        warn(
+          `${firstNames(groups, MAX_LISTED)}: this resource group may put all replicas of a new volume into one room`,
+          `replace its StorageClass by one with placementCount: "2" and replicasOnDifferent: ${roomLabel}; then ${spreadCommand(first, roomLabel)}`,
+        ),
+      )
+  }),
   line('every replica is UpToDate', ({ replicas }) =>
     replicas
       .filter(({ hasData, disk }) => hasData && disk !== 'UpToDate')
@@ -228,11 +253,8 @@ export const linstorLines: readonly CheckLine<Stored>[] = [
       warn('it makes new replicas on survivors while a room is lost (auto-diskful)', 'unset DrbdOptions/auto-diskful where it is set'),
     ),
   ]),
-  {
-    group: 'storage',
-    claim: 'LINSTOR has evicted no node, and cannot evict one',
-    findings: ({ linstor }) => (linstor?.nodes ?? []).flatMap(nodeFindings),
-  },
+  linstorLine('LINSTOR has evicted no node, and cannot evict one', ({ nodes }) => nodes.flatMap(nodeFindings)),
+  linstorLine('no volume allows two Primaries outside a live migration', twoPrimaries),
   line('every volume has freeze mode between the rooms', (resource, rooms) =>
     wrongOptions(resource, pairsOf(resource, rooms, true), { fencing: FREEZING, protocol: 'C' }, 'must be'),
   ),
@@ -269,7 +291,7 @@ export const linstorLines: readonly CheckLine<Stored>[] = [
     findings: ({ linstor, rooms }) => {
       if (linstor === undefined || linstor.podNetwork.length === 0) return []
       const reason = `${firstNames(linstor.podNetwork, MAX_LISTED)} uses the pod network`
-      const next = 'set spec.podTemplate.spec.hostNetwork: true in a LinstorSatelliteConfiguration: docs/install.md'
+      const next = `give the satellites hostNetwork: true; ${RUN_PIRAEUS}`
       return linstor.isFreezing === true || linstor.resources.some((resource) => usesFreezeMode(resource, rooms))
         ? [fail(`${reason} in freeze mode: every satellite restart freezes the writers`, next)]
         : [warn(`${reason}: replication stops at every satellite restart`, next)]

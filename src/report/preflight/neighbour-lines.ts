@@ -91,7 +91,7 @@ function actors(known: Neighbours): readonly CheckFinding[] {
     ...when(runs(known, PIRAEUS), () =>
       warn(
         "Piraeus' HA controller runs: it deletes pods where DRBD has lost its quorum, without roomfence's proofs",
-        'LinstorCluster: spec.highAvailabilityController.enabled: false',
+        'keep it until the agents are armed. roomfence piraeus then prints its removal together with freeze mode',
       ),
     ),
     ...when(runs(known, PODMON), () =>

@@ -1,7 +1,9 @@
 /** The placement checks of `roomfence check --pre`, for the pods that a failover or a returning node depends on. Pure. */
 import { CONTROLLERS, controllersInOneRoom } from '../../domain/failover/capacity/controllers.ts'
+import { FENCED_TAINT_KEY, OUT_OF_SERVICE_TAINT_KEY } from '../../domain/failover/fence/names.ts'
 import { type CheckFinding, type CheckLine, fail, warn, when } from '../conditions/check-line.ts'
 import type { NeighbourPod } from './neighbour-lines.ts'
+import { RUN_PIRAEUS } from './piraeus-lines.ts'
 
 export interface Placement {
   /** The room of each node. */
@@ -38,7 +40,7 @@ function tolerantControllers({ pods = [], rooms }: Placement): readonly CheckFin
   return when(staying.length > 0, () =>
     fail(
       `${staying.map(({ name }) => name).join(', ')}: tolerates the taint of a fenced node, so it would stay in a lost room and no VM would start`,
-      'remove { operator: Exists } from spec.tolerations of the LinstorCluster; only satellites and csiNode need it: docs/install.md',
+      'remove { operator: Exists } from spec.tolerations of the LinstorCluster, and then run roomfence piraeus',
     ),
   )
 }
@@ -49,7 +51,7 @@ function intolerant({ pods = [] }: Placement): readonly CheckFinding[] {
   return when(programs.length > 0, () =>
     warn(
       `${programs.join(', ')}: a fenced node gets no replacement for this pod, and cannot return without it`,
-      'add tolerations: [{ operator: Exists }] to the pod templates of these DaemonSets, and not to a whole LinstorCluster: docs/install.md',
+      `let these DaemonSets tolerate ${FENCED_TAINT_KEY} and ${OUT_OF_SERVICE_TAINT_KEY}. For Piraeus, ${RUN_PIRAEUS}`,
     ),
   )
 }

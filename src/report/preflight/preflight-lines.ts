@@ -6,6 +6,7 @@ import { linstorLines, type Stored } from './linstor-lines.ts'
 import { longhornLines } from './longhorn-lines.ts'
 import { medik8sLines } from './medik8s-lines.ts'
 import { neighbourLines, type Neighbours } from './neighbour-lines.ts'
+import { piraeusLines, type WithPiraeus } from './piraeus-lines.ts'
 import { type Placement, placementLines } from './placement-lines.ts'
 
 export interface ClusterNode extends NodeView {
@@ -16,7 +17,7 @@ export interface ClusterNode extends NodeView {
   readonly hasMachine?: boolean
 }
 
-export interface Cluster extends Neighbours, Stored, Placement {
+export interface Cluster extends Neighbours, Stored, Placement, WithPiraeus {
   readonly roomLabel: string
   readonly nodes: readonly ClusterNode[]
   readonly pods: Neighbours['pods']
@@ -75,7 +76,7 @@ export const preflightLines: readonly CheckLine<Cluster>[] = [
   },
   {
     group: 'rooms',
-    claim: 'no webhook or controller that a failover may need runs in one room only',
+    claim: 'no webhook, and no controller that tolerates a fence, runs in one room only',
     findings: ({ dependencies = [] }) => dependencies.map(({ room, reason, next }) => warn(`${room}: ${reason}`, next)),
   },
   {
@@ -87,15 +88,17 @@ export const preflightLines: readonly CheckLine<Cluster>[] = [
   ...placementLines,
   ...medik8sLines,
   ...longhornLines,
+  ...piraeusLines,
   ...linstorLines,
 ]
 
 /** Omits the checks of products that the cluster does not have. */
 export function linesFor(cluster: Cluster): readonly CheckLine<Cluster>[] {
-  const { medik8s, longhorn, linstor } = cluster
+  const { medik8s, longhorn, piraeus, linstor } = cluster
   const unused = new Set<CheckLine<Cluster>>([
     ...(medik8s ? [] : medik8sLines),
     ...(longhorn ? [] : longhornLines),
+    ...(piraeus ? [] : piraeusLines),
     ...(linstor ? [] : linstorLines),
   ])
   return preflightLines.filter((line) => !unused.has(line) || line.findings(cluster).length > 0)

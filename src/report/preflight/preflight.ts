@@ -6,6 +6,7 @@ import type { AskLinstor } from '../../domain/storage/linstor.ts'
 import type { KubeClient } from '../../lib/kubernetes/client.ts'
 import { mapAt, textAt } from '../../lib/kubernetes/reading.ts'
 import { nodeView, paths } from '../../lib/kubernetes/resources.ts'
+import { readPiraeus } from '../../piraeus/read.ts'
 import { type CheckResult, judged } from '../conditions/report.ts'
 import { type Cluster, type ClusterNode, linesFor, roomsOf } from './preflight-lines.ts'
 import { readLinstor } from './read-linstor.ts'
@@ -33,14 +34,21 @@ export async function readForPreflight(client: KubeClient, roomLabel: string, is
   const rooms = new Map(nodes.flatMap(({ name, labels: { [roomLabel]: room = '' } }) => (room === '' ? [] : [[name, room] as const])))
   const cluster = { roomLabel, nodes, rooms }
   if (!isCounting) return { ...cluster, ...unasked }
-  const [losses, neighbours] = await Promise.all([roomLosses(client, cluster), readNeighbours(client, roomLabel)])
-  return { ...cluster, ...neighbours, ...losses, linstor: await readLinstor(client, neighbours.pods ?? [], linstor) }
+  const [losses, neighbours, piraeus] = await Promise.all([
+    roomLosses(client, cluster),
+    readNeighbours(client, roomLabel),
+    readPiraeus(client).catch(whyUnread),
+  ])
+  const declared = typeof piraeus === 'object' ? piraeus.cluster : undefined
+  return { ...cluster, ...neighbours, ...losses, piraeus, linstor: await readLinstor(client, neighbours.pods ?? [], linstor, declared) }
 }
 
 export const judgeCluster = (cluster: Cluster): readonly CheckResult[] => judged(linesFor(cluster), cluster)
 
 export const preflight = async (...how: Parameters<typeof readForPreflight>): Promise<readonly CheckResult[]> =>
   judgeCluster(await readForPreflight(...how))
+
+const whyUnread = (error: unknown): string => (error instanceof Error ? error.message : String(error))
 
 const unasked = {
   unplaced: undefined,

@@ -2,6 +2,8 @@
 import type { AskLinstor } from '../../domain/storage/linstor.ts'
 import type { KubeClient } from '../../lib/kubernetes/client.ts'
 import { at, listAt, mapAt, textAt, texts } from '../../lib/kubernetes/reading.ts'
+import { freezesWriters } from '../../piraeus/freeze-mode.ts'
+import type { ApiObject } from '../../piraeus/objects.ts'
 import type { DrbdResource, Linstor, Replica } from './linstor-lines.ts'
 import type { NeighbourPod } from './neighbour-lines.ts'
 
@@ -40,11 +42,29 @@ const nodeOf = (node: unknown): Linstor['nodes'][number] => ({
 const isSatellite = ({ name, images }: NeighbourPod): boolean =>
   /linstor-satellite/.test(name) || images.some((image) => image.includes('piraeus-server') && !name.includes('controller'))
 
-/** Returns undefined if the cluster has no LINSTOR. `direct` bypasses the API server's proxy. */
-export async function readLinstor(client: KubeClient, pods: readonly NeighbourPod[], direct?: AskLinstor): Promise<Linstor | undefined> {
+/**
+ * Returns undefined if the cluster has no LINSTOR.
+ *
+ * @param direct bypasses the API server's proxy
+ * @param declared the LinstorCluster, which tells whether freeze mode is on if LINSTOR cannot be read
+ */
+export async function readLinstor(
+  client: KubeClient,
+  pods: readonly NeighbourPod[],
+  direct?: AskLinstor,
+  declared?: ApiObject,
+): Promise<Linstor | undefined> {
   const ask = direct ?? (await throughApiServer(client))
-  if (!ask) return undefined
+  if (!ask && !declared) return undefined
   const podNetwork = pods.filter((pod) => isSatellite(pod) && !pod.isInHostNetwork).map(({ name }) => name)
+  const unread = (problem: string): Linstor => ({
+    problem,
+    podNetwork,
+    ...(declared && { isFreezing: freezesWriters(declared) }),
+    resources: [],
+    nodes: [],
+  })
+  if (!ask) return unread(`LINSTOR has no Service ${SERVICE} in this cluster`)
   try {
     const [view, definitions, groups, cluster, connections, nodes] = await Promise.all(
       ['view/resources', 'resource-definitions', 'resource-groups', 'controller/properties', 'node-connections', 'nodes'].map(ask),
@@ -55,7 +75,7 @@ export async function readLinstor(client: KubeClient, pods: readonly NeighbourPo
     return { problem: undefined, podNetwork, isFreezing, resources: resourcesOf(answers), nodes: listAt(answers, 'nodes').map(nodeOf) }
   } catch (error) {
     const reason = error instanceof Error ? error.message : String(error)
-    return { problem: `LINSTOR does not answer${direct ? '' : ' through the API server'}: ${reason}`, podNetwork, resources: [], nodes: [] }
+    return unread(`LINSTOR does not answer${direct ? '' : ' through the API server'}: ${reason}`)
   }
 }
 
@@ -115,6 +135,7 @@ function resourcesOf({ view, definitions, groups, cluster, connections }: Answer
       isBalanced: propertyOf('BalanceResourcesEnabled')?.toLowerCase() !== 'false',
       // The second is how LINSTOR said it up to 1.30.
       isQuorumFixed: propertyOf('Internal/Drbd/QuorumSetBy') === 'user' || optionOf('auto-quorum') === 'disabled',
+      allowsTwoPrimaries: levels[0]?.[`${PREFIX}Net/allow-two-primaries`] === 'yes',
       replicas: (replicas.get(name) ?? []).map(replicaOf),
       optionOf,
       connectionOptionOf: (option, nodes) =>

@@ -5,7 +5,7 @@ import type { KubeClient } from '../../lib/kubernetes/client.ts'
 import { isKubeError } from '../../lib/kubernetes/errors.ts'
 import { at, listAt, mapAt, numberAt, textAt, texts } from '../../lib/kubernetes/reading.ts'
 import { paths, persistentVolumeView, type Toleration, volumeAttachmentView } from '../../lib/kubernetes/resources.ts'
-import { inUseName, nodeWithVolumes, volumeFormOf } from '../../lib/kubernetes/volumes.ts'
+import { inUseName, nodeWithVolumes, resourceOfHandle, volumeFormOf } from '../../lib/kubernetes/volumes.ts'
 import type { OddVolume, Stored } from './linstor-lines.ts'
 import type { LonghornSettings } from './longhorn-lines.ts'
 import type { HealthCheck, Medik8sSettings } from './medik8s-lines.ts'
@@ -154,7 +154,7 @@ async function readRook(client: KubeClient, apiGroups: readonly string[], pods: 
   return mapAt(settings, 'data')['ROOK_WATCH_FOR_NODE_FAILURE']?.toLowerCase() === 'false' ? undefined : operator
 }
 
-export async function readNeighbours(client: KubeClient, roomLabel: string): Promise<Neighbours & Pick<Stored, 'oddVolumes'>> {
+export async function readNeighbours(client: KubeClient, roomLabel: string): Promise<Neighbours & VolumeFacts> {
   const apiGroups = listAt(await client.get('/apis'), 'groups').map((group) => textAt(group, 'name'))
   const settingOf = async (group: string, read: () => Promise<string>): Promise<string | undefined> => {
     if (!apiGroups.includes(group)) return undefined
@@ -177,19 +177,21 @@ export async function readNeighbours(client: KubeClient, roomLabel: string): Pro
   ])
   const longhornDeletes = longhorn && (longhorn.settings['node-down-pod-deletion-policy'] ?? 'do-nothing')
   const rook = await readRook(client, apiGroups, pods.items)
-  return { medik8s, pods: pods.items, longhorn, longhornDeletes, harvesterResets, rook, oddVolumes: await readOddVolumes(client) }
+  return { medik8s, pods: pods.items, longhorn, longhornDeletes, harvesterResets, rook, ...(await readVolumes(client)) }
 }
 
 // Reads the PersistentVolumes of LINSTOR, and what the kubelets report of them.
 
 const DRIVER = 'linstor.csi.linbit.com'
 
+export type VolumeFacts = Pick<Stored, 'oddVolumes' | 'attachedTwice'>
+
 /** Empty without the permission to list them. */
-export async function readOddVolumes(client: KubeClient): Promise<readonly OddVolume[]> {
+export async function readVolumes(client: KubeClient): Promise<VolumeFacts> {
   try {
     const { items } = await client.list(paths.persistentVolumes, { project: persistentVolumeView })
     const volumes = items.filter(({ driver }) => driver === DRIVER)
-    if (volumes.length === 0) return []
+    if (volumes.length === 0) return { attachedTwice: new Set() }
     const nodes = await client.list(paths.nodes, { project: nodeWithVolumes })
     const attachments = await client.list(paths.volumeAttachments, { project: volumeAttachmentView })
     const attached = new Set(attachments.items.map(({ nodeName, persistentVolume }) => `${nodeName} ${persistentVolume}`))
@@ -204,9 +206,11 @@ export async function readOddVolumes(client: KubeClient): Promise<readonly OddVo
         .filter((volume) => !attached.has(`${node} ${volume}`))
         .map((volume): OddVolume => ({ kind: 'stale-in-kubelet', volume, node })),
     )
-    return [...unknown, ...stale]
+    const attachedNodes = Map.groupBy(attachments.items, ({ persistentVolume }) => persistentVolume)
+    const migrating = volumes.filter(({ name }) => (attachedNodes.get(name)?.length ?? 0) > 1).map(({ handle }) => resourceOfHandle(handle))
+    return { oddVolumes: [...unknown, ...stale], attachedTwice: new Set(migrating) }
   } catch (error) {
-    if (isKubeError(error, 'forbidden')) return []
+    if (isKubeError(error, 'forbidden')) return {}
     throw error
   }
 }

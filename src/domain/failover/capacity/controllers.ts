@@ -16,7 +16,7 @@ const LOSSES: Readonly<Record<string, Advice>> = {
   },
   'linstor-csi-controller': {
     reason: 'if that room is lost, VMs wait at least 15 s for its Lease',
-    next: 'set csiController.replicas: 2 in the LinstorCluster, with one in each room: docs/integrations/linstor.md, "Speed"',
+    next: 'run one in each room: roomfence piraeus prints the change',
   },
 }
 

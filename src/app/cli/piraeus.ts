@@ -1,0 +1,132 @@
+/** `roomfence piraeus`: prints the configuration that Piraeus needs now. It only reads. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { firstNames } from '../../consensus/protocol/reasons.ts'
+import type { KubeClient } from '../../lib/kubernetes/client.ts'
+import { isTransient } from '../../lib/kubernetes/errors.ts'
+import { textAt } from '../../lib/kubernetes/reading.ts'
+import { paths } from '../../lib/kubernetes/resources.ts'
+import { diffText, manifestText, patchText } from '../../piraeus/formats.ts'
+import { hasFreezeMode, networkObstacle } from '../../piraeus/freeze-mode.ts'
+import { type Piraeus, titleOf } from '../../piraeus/objects.ts'
+import { ownerOf } from '../../piraeus/owner.ts'
+import { isChanged, type Plan, planPiraeus } from '../../piraeus/plan.ts'
+import { adviceFor, type Unfinished, unfinishedWork } from '../../piraeus/progress.ts'
+import { readPiraeus } from '../../piraeus/read.ts'
+import type { AgentStatus } from '../agent/queries/status.ts'
+
+export interface PiraeusOptions {
+  readonly roomLabel: string
+  readonly storagePool?: string
+  readonly output: 'diff' | 'yaml' | 'patch'
+  /** Seconds to wait until the configuration is fully in effect. */
+  readonly wait?: number
+}
+
+export interface PiraeusRun {
+  readonly client: KubeClient
+  readonly statusOf: (agent: { readonly namespace: string; readonly node: string }) => Promise<ArmingStatus>
+  /** Gets only the diff, manifest or patch, so that it can be piped. */
+  readonly write: (text: string) => void
+  readonly note: (line: string) => void
+  readonly pollMs: number
+  /** This command with the user's flags, for the next steps that it prints. */
+  readonly commands: { readonly self: string; readonly kubectl: string }
+}
+
+type ArmingStatus = Pick<AgentStatus, 'node' | 'isDryRun'> & { readonly members: readonly Pick<Member, 'node' | 'isInMaintenance'>[] }
+type Member = AgentStatus['members'][number]
+
+const AGENTS = 'app.kubernetes.io/name=roomfence,app.kubernetes.io/component=agent'
+/** The operator normally processes a change within seconds. */
+const APPLY_POLLS = 15
+const FORMATS = { diff: diffText, yaml: manifestText, patch: patchText }
+
+const isUnapplied = ({ stage }: Unfinished): boolean => stage === 'Applied'
+
+/** A plan is made from the workloads, so it always waits briefly until they reflect the LinstorCluster. */
+async function readWhenApplied({ client, note, pollMs }: PiraeusRun, { wait }: PiraeusOptions): Promise<Piraeus> {
+  const untilMs = performance.now() + (wait === undefined ? APPLY_POLLS * pollMs : wait * 1_000)
+  let shown = ''
+  for (; ; await sleep(pollMs)) {
+    const isOver = performance.now() >= untilMs
+    const piraeus = await readPiraeus(client).catch((error: unknown) => {
+      if (wait === undefined || isOver || !isTransient(error)) throw error
+      return (error as Error).message
+    })
+    if (piraeus === undefined) throw new Error('there is no LinstorCluster. This command needs the Piraeus operator, version 2.')
+    const awaited = typeof piraeus === 'string' ? [] : unfinishedWork(piraeus).filter((one) => wait !== undefined || isUnapplied(one))
+    const isStopped = awaited.some((one) => one.isFailed && isUnapplied(one))
+    if (typeof piraeus !== 'string' && (awaited.length === 0 || isStopped || isOver)) return piraeus
+    const text = typeof piraeus === 'string' ? piraeus : (awaited[0]?.text ?? '')
+    if (text !== shown) note(`waiting: ${text}`)
+    shown = text
+  }
+}
+
+/** Undefined if every agent is armed. During the rollout that arms them, only some are. Rejects if an agent cannot be asked. */
+async function armingObstacle({ client, statusOf }: PiraeusRun): Promise<string | undefined> {
+  const project = (pod: unknown) => ({ namespace: textAt(pod, 'metadata', 'namespace'), node: textAt(pod, 'spec', 'nodeName') })
+  const { items: agents } = await client.list(paths.pods, { project, labelSelector: AGENTS, fieldSelector: 'spec.nodeName!=' })
+  if (agents.length === 0) return 'roomfence is not installed yet'
+  const statuses = await Promise.all(
+    agents.map(async (agent) =>
+      statusOf(agent).catch((cause: unknown) => {
+        const reason = cause instanceof Error ? cause.message : 'unknown error'
+        throw new Error(`cannot tell whether the agent on ${agent.node} is armed, so nothing is printed: ${reason}`, { cause })
+      }),
+    ),
+  )
+  const inDryRun = statuses.filter(({ isDryRun }) => isDryRun !== false).map(({ node }) => node)
+  if (inDryRun.length > 0) return `the agents on ${firstNames(inDryRun)} are in dry run`
+  if (statuses.some(({ members }) => members.length === 0)) return 'the agents have no membership yet'
+  const asked = new Set(statuses.map(({ node }) => node))
+  const missing = statuses.flatMap(({ members }) => members).find(({ node, isInMaintenance }) => !isInMaintenance && !asked.has(node))
+  return missing && `${missing.node} has no agent`
+}
+
+function applyLines({ commands: { self, kubectl } }: PiraeusRun, { output }: PiraeusOptions, plan: Plan): readonly string[] {
+  const changed = plan.objects.filter(isChanged)
+  const owned = changed.flatMap(({ live }) => {
+    const owner = live && ownerOf(live)
+    return live && owner ? [`${owner} manages ${titleOf(live)}, and would undo a change by kubectl. Put this change into its source.`] : []
+  })
+  const others = changed.filter(({ wanted }) => wanted.kind !== 'LinstorCluster').map(({ wanted }) => titleOf(wanted))
+  return [
+    ...(output === 'yaml' && owned.length === 0 ? [] : ['Nothing was changed.']),
+    ...(plan.effects.length === 0 ? [] : ['When this is applied:', ...plan.effects.map((effect) => `  - ${effect}`)]),
+    ...owned,
+    ...(output === 'patch' && others.length > 0
+      ? [`The patch is only for the LinstorCluster. -o yaml also prints ${others.join(' and ')}.`]
+      : []),
+    ...(output === 'diff' && owned.length === 0 ? [`To apply it: ${self} -o yaml | ${kubectl} apply -f -`] : []),
+    `Afterwards, wait for the operator: ${self} --wait`,
+  ]
+}
+
+/** @returns the exit code */
+export async function printPiraeus(run: PiraeusRun, options: PiraeusOptions): Promise<number> {
+  const { write, note } = run
+  const piraeus = await readWhenApplied(run, options)
+  const unfinished = unfinishedWork(piraeus)
+  const describe = (one: Unfinished): void => note(`${one.text}\n  next: ${adviceFor(one)}`)
+  const unapplied = unfinished.find(isUnapplied)
+  if (unapplied) {
+    describe(unapplied)
+    return unapplied.isFailed ? 1 : 3
+  }
+  const obstacle = hasFreezeMode(piraeus.cluster) ? undefined : (networkObstacle(piraeus) ?? (await armingObstacle(run)))
+  const plan = planPiraeus(piraeus, { ...options, mayFreeze: obstacle === undefined })
+  const hasChanges = plan.objects.some(isChanged)
+  write(FORMATS[options.output](plan))
+  for (const line of hasChanges ? applyLines(run, options, plan) : ['No change is needed now.']) note(line)
+  for (const line of plan.notes) note(line)
+  if (obstacle !== undefined) note(`Freeze mode comes later, because ${obstacle}. Run this command again at step 7 of docs/install.md.`)
+  const [first] = unfinished
+  if (first === undefined) {
+    if (!hasChanges) note(`The operator reports Applied=True and Configured=True.${obstacle === undefined ? ' Freeze mode is on.' : ''}`)
+    return 0
+  }
+  describe(first)
+  if (options.wait === undefined) return 0
+  return first.isFailed ? 1 : 3
+}

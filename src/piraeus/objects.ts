@@ -1,0 +1,54 @@
+/** The objects of a Piraeus installation, and how to read their pod templates. Pure. */
+import { toleratesFence } from '../domain/failover/fence/taints.ts'
+import { at, listAt, textAt } from '../lib/kubernetes/reading.ts'
+import type { Toleration } from '../lib/kubernetes/resources.ts'
+
+export const PIRAEUS_API = 'piraeus.io/v1'
+export const LINSTOR_DRIVER = 'linstor.csi.linbit.com'
+
+export type Fields = Readonly<Record<string, unknown>>
+
+/** A complete API object. Fields that roomfence does not know must survive, so it is not reduced to a view. */
+export interface ApiObject extends Fields {
+  readonly apiVersion: string
+  readonly kind: string
+  readonly metadata: Fields & { readonly name: string }
+  readonly spec?: Fields
+}
+
+export interface Piraeus {
+  readonly cluster: ApiObject
+  /** Whether this version of the operator has the field `spec.tolerations`. */
+  readonly hasTolerationsField: boolean
+  /** The LinstorSatelliteConfigurations, sorted by name. The operator applies them in this order. */
+  readonly configurations: readonly ApiObject[]
+  /** The LinstorSatellites. */
+  readonly satellites: readonly ApiObject[]
+  /** The Deployments and DaemonSets that the operator has created. */
+  readonly workloads: readonly ApiObject[]
+  readonly satellitePods: readonly { readonly node: string; readonly isInHostNetwork: boolean }[]
+  readonly storageClasses: readonly ApiObject[]
+}
+
+export type Component = 'linstor-controller' | 'linstor-csi-controller' | 'linstor-csi-node' | 'linstor-satellite'
+
+export const workloadsOf = ({ workloads }: Piraeus, component: Component): readonly ApiObject[] =>
+  workloads.filter((workload) => textAt(workload, 'metadata', 'labels', 'app.kubernetes.io/component') === component)
+
+export const podSpecOf = (workload: ApiObject): unknown => at(workload, 'spec', 'template', 'spec')
+
+export const containerOf = (workload: ApiObject, name: string): unknown =>
+  listAt(podSpecOf(workload), 'containers').find((container) => textAt(container, 'name') === name)
+
+export const tolerationsOf = (spec: unknown): readonly Toleration[] => listAt(spec, 'tolerations') as readonly Toleration[]
+
+export const runsOnFencedNode = (workload: ApiObject): boolean => toleratesFence(tolerationsOf(podSpecOf(workload)))
+
+export const usesHostNetwork = (workload: ApiObject): boolean => at(podSpecOf(workload), 'hostNetwork') === true
+
+export const titleOf = ({ kind, metadata }: ApiObject): string => `${kind} ${metadata.name}`
+
+/** Returns a copy of `object` with `value` at `path`. */
+export function withField<T extends Fields>(object: T, [key = '', ...rest]: readonly string[], value: unknown): T {
+  return { ...object, [key]: rest.length === 0 ? value : withField((object[key] ?? {}) as Fields, rest, value) }
+}

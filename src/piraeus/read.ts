@@ -1,0 +1,58 @@
+/** Reads a Piraeus installation from the API server. Adapter. */
+import type { KubeClient } from '../lib/kubernetes/client.ts'
+import { isKubeError } from '../lib/kubernetes/errors.ts'
+import { at, listAt, textAt } from '../lib/kubernetes/reading.ts'
+import { paths } from '../lib/kubernetes/resources.ts'
+import { type ApiObject, PIRAEUS_API, type Piraeus } from './objects.ts'
+
+const DEFINITION = '/apis/apiextensions.k8s.io/v1/customresourcedefinitions/linstorclusters.piraeus.io'
+
+/** The items of a list of built-in objects have no kind, so it is added. */
+async function listAll(client: KubeClient, apiVersion: string, kind: string, plural: string, labelSelector?: string) {
+  const project = (object: unknown) => ({ apiVersion, kind, ...(object as object) }) as ApiObject
+  const { items } = await client.list(`/apis/${apiVersion}/${plural}`, { project, ...(labelSelector !== undefined && { labelSelector }) })
+  return items.toSorted((a, b) => (a.metadata.name < b.metadata.name ? -1 : 1))
+}
+
+const hasField = (definition: unknown, field: string): boolean =>
+  listAt(definition, 'spec', 'versions').some(
+    (version) => at(version, 'schema', 'openAPIV3Schema', 'properties', 'spec', 'properties', field) !== undefined,
+  )
+
+const satellitePodOf = (pod: unknown) => ({
+  node: textAt(pod, 'spec', 'nodeName') || textAt(pod, 'metadata', 'name'),
+  isInHostNetwork: at(pod, 'spec', 'hostNetwork') === true,
+})
+
+/**
+ * Returns undefined if there is no LinstorCluster. The objects are read in the order in which a change reaches them, so an object that
+ * reports a change as applied is never newer than the objects that it owns.
+ */
+export async function readPiraeus(client: KubeClient): Promise<Piraeus | undefined> {
+  const [cluster, other] = await listAll(client, PIRAEUS_API, 'LinstorCluster', 'linstorclusters').catch((error: unknown) => {
+    if (isKubeError(error, 'not-found')) return []
+    throw error
+  })
+  if (cluster === undefined) return undefined
+  if (other !== undefined)
+    throw new Error(`there are several LinstorClusters (${cluster.metadata.name}, ${other.metadata.name}), but roomfence supports only one`)
+  const owned = `app.kubernetes.io/instance=${cluster.metadata.name},app.kubernetes.io/managed-by=piraeus-operator`
+  const configurations = await listAll(client, PIRAEUS_API, 'LinstorSatelliteConfiguration', 'linstorsatelliteconfigurations')
+  const satellites = await listAll(client, PIRAEUS_API, 'LinstorSatellite', 'linstorsatellites')
+  const [deployments, daemonSets, pods, storageClasses, definition] = await Promise.all([
+    listAll(client, 'apps/v1', 'Deployment', 'deployments', owned),
+    listAll(client, 'apps/v1', 'DaemonSet', 'daemonsets', owned),
+    client.list(paths.pods, { project: satellitePodOf, labelSelector: 'app.kubernetes.io/component=linstor-satellite' }),
+    listAll(client, 'storage.k8s.io/v1', 'StorageClass', 'storageclasses'),
+    client.get(DEFINITION),
+  ])
+  return {
+    cluster,
+    hasTolerationsField: hasField(definition, 'tolerations'),
+    configurations,
+    satellites,
+    workloads: [...deployments, ...daemonSets],
+    satellitePods: pods.items,
+    storageClasses,
+  }
+}

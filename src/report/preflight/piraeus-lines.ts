@@ -1,0 +1,66 @@
+/** The checks of `roomfence check --pre` for the Piraeus operator. Pure. */
+import { numberAt } from '../../lib/kubernetes/reading.ts'
+import { type Piraeus, workloadsOf } from '../../piraeus/objects.ts'
+import { dropsFencedSatellites } from '../../piraeus/plan.ts'
+import { adviceFor, unfinishedWork } from '../../piraeus/progress.ts'
+import { cacheTimeouts, isZeroDuration, missingSettings } from '../../piraeus/settings.ts'
+import { type CheckFinding, type CheckLine, fail, warn, when } from '../conditions/check-line.ts'
+
+export interface WithPiraeus {
+  readonly roomLabel: string
+  /** Absent if there is no LinstorCluster. A string says why it could not be read. */
+  readonly piraeus?: Piraeus | string | undefined
+}
+
+export const RUN_PIRAEUS = 'roomfence piraeus prints the change'
+const MAX_FINDINGS = 3
+/** Up to ten seconds. */
+const SHORT_DURATION = /^(?:\d{1,4}ms|\d(?:\.\d+)?s|10s)$/
+
+const line = (claim: string, judge: (piraeus: Piraeus, roomLabel: string) => readonly CheckFinding[]): CheckLine<WithPiraeus> => ({
+  group: 'storage',
+  claim,
+  findings: ({ piraeus, roomLabel }) => {
+    if (typeof piraeus === 'string') return [warn(`not checked: ${piraeus}`, 'check that kubectl get linstorclusters shows one cluster')]
+    return piraeus === undefined ? [] : judge(piraeus, roomLabel)
+  },
+})
+
+/** A satellite is not configured while its node is off, which is no reason to fail. */
+const progressFindings = (piraeus: Piraeus): readonly CheckFinding[] =>
+  unfinishedWork(piraeus)
+    .slice(0, MAX_FINDINGS)
+    .map((one) => (one.isFailed && (one.stage === 'Applied' || one.object === piraeus.cluster) ? fail : warn)(one.text, adviceFor(one)))
+
+function surplusCsiPods(piraeus: Piraeus): readonly CheckFinding[] {
+  const [daemonSet] = workloadsOf(piraeus, 'linstor-csi-node')
+  const surplus =
+    (numberAt(daemonSet, 'status', 'numberUnavailable') ?? 0) > 0 ? numberAt(daemonSet, 'status', 'desiredNumberScheduled') : 0
+  return when((surplus ?? 0) > piraeus.satellites.length, () =>
+    warn(
+      'linstor-csi-node also runs on nodes without a satellite. Those pods never become ready, and block its rollout',
+      'remove { operator: Exists } from the tolerations of spec.csiNode in the LinstorCluster, and then run roomfence piraeus',
+    ),
+  )
+}
+
+function cacheFindings(piraeus: Piraeus): readonly CheckFinding[] {
+  const timeouts = workloadsOf(piraeus, 'linstor-csi-controller').flatMap(cacheTimeouts)
+  return timeouts.flatMap(({ flag, value }) => {
+    if (value === undefined || (SHORT_DURATION.test(value) && !isZeroDuration(value))) return []
+    const effect = isZeroDuration(value) ? 'the cache is never filled' : 'an attach can fail for that long after LINSTOR is back'
+    return [warn(`linstor-csi has ${flag}=${value}: ${effect}`, `set ${flag}=2s in the LinstorCluster`)]
+  })
+}
+
+export const piraeusLines: readonly CheckLine<WithPiraeus>[] = [
+  line('the Piraeus operator has applied its configuration', (piraeus) => [...progressFindings(piraeus), ...surplusCsiPods(piraeus)]),
+  line('Piraeus has the recommended settings', (piraeus, roomLabel) => {
+    const missing = missingSettings(piraeus, roomLabel).map(({ title }) => title)
+    return [
+      ...when(missing.length > 0, () => warn(`missing: ${missing.join('; ')}`, RUN_PIRAEUS)),
+      ...when(dropsFencedSatellites(piraeus), () => warn('the operator would remove the satellite of a fenced node', RUN_PIRAEUS)),
+      ...cacheFindings(piraeus),
+    ]
+  }),
+]
