@@ -16,6 +16,7 @@ const replicasOn = (nodes: readonly string[]) =>
 const before = ({ podNetwork = [] as string[], volumes = [['a1', 'b1']], isAgent = false }) =>
   stepBeforeAgents({
     rooms,
+    roomLabel: 'zone',
     pods: [{ isAgent } as NeighbourPod],
     linstor: { problem: undefined, nodes: [], podNetwork, resources: volumes.map(replicasOn) },
   })
@@ -48,7 +49,7 @@ test('Piraeus needs preparing while no volume spans the rooms, but not for singl
   expect(before({ volumes: [['a1', 'a2']] }).heading).toContain('Piraeus')
   expect(before({ volumes: [['a1'], ['a1', 'b1']] }).heading).toContain('Install')
   expect(before({ volumes: [] }).heading).toContain('Install')
-  expect(stepBeforeAgents({ rooms, pods: [], linstor: undefined }).heading).toContain('Install')
+  expect(stepBeforeAgents({ rooms, roomLabel: 'zone', pods: [], linstor: undefined }).heading).toContain('Install')
 })
 
 test('check --pre refers to the agents once they are installed', () => {

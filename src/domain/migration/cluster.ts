@@ -26,6 +26,8 @@ export interface VmInstance {
   readonly name: string
   readonly uid: string
   readonly isRunning: boolean
+  /** Wall-clock time at which it entered its phase. Undefined unless it is starting. */
+  readonly startingSinceMs: number | undefined
   /** Empty until its launcher has started. */
   readonly node: string
   /** The target of a migration in progress, or empty. */
@@ -40,6 +42,8 @@ export interface VmInstance {
   readonly preferences: readonly unknown[]
   /** From `HOME_ANNOTATION`, or empty. */
   readonly notedHome: string
+  /** Its claims for TPM and EFI state that KubeVirt replaces by new ones in a migration, as `namespace/name`. */
+  readonly replacedClaims: readonly string[]
 }
 
 export interface Guest extends VmInstance {
@@ -76,6 +80,21 @@ const nameOf = (object: unknown) => ({ namespace: textAt(object, 'metadata', 'na
 const isOver = (object: unknown): boolean => ['Succeeded', 'Failed'].includes(textAt(object, 'status', 'phase'))
 const notedHomeOf = (object: unknown): string => textAt(object, 'metadata', 'annotations', HOME_ANNOTATION)
 
+function startingSinceMs(instance: unknown): number | undefined {
+  if (['Running', 'Unknown'].includes(textAt(instance, 'status', 'phase'))) return undefined
+  const transition = listAt(instance, 'status', 'phaseTransitionTimestamps').at(-1)
+  return Date.parse(textAt(transition, 'phaseTransitionTimestamp') || textAt(instance, 'metadata', 'creationTimestamp')) || 0
+}
+
+/** Source and target share a state claim only if it is ReadWriteMany. */
+const replacedClaimsOf = (instance: unknown): readonly string[] =>
+  listAt(instance, 'status', 'volumeStatus').flatMap((volume) => {
+    const claim = at(volume, 'persistentVolumeClaimInfo')
+    const name = textAt(claim, 'claimName') || textAt(volume, 'name')
+    const isReplaced = name.startsWith('persistent-state-for-') && !listAt(claim, 'accessModes').includes('ReadWriteMany')
+    return isReplaced ? [fullName({ ...nameOf(instance), name })] : []
+  })
+
 function instanceOf(object: unknown): VmInstance | undefined {
   if (isOver(object)) return undefined
   const migratable = listAt(object, 'status', 'conditions').find((condition) => textAt(condition, 'type') === 'LiveMigratable')
@@ -84,6 +103,7 @@ function instanceOf(object: unknown): VmInstance | undefined {
     ...nameOf(object),
     uid: textAt(object, 'metadata', 'uid'),
     isRunning: textAt(object, 'status', 'phase') === 'Running',
+    startingSinceMs: startingSinceMs(object),
     node: textAt(object, 'status', 'nodeName'),
     nextNode: at(migration, 'completed') === true || at(migration, 'failed') === true ? '' : textAt(migration, 'targetNode'),
     refusal: textAt(migratable, 'status') === 'False' ? textAt(migratable, 'message') || 'KubeVirt gives no reason' : '',
@@ -92,6 +112,7 @@ function instanceOf(object: unknown): VmInstance | undefined {
     hasHostModel: ['', 'host-model'].includes(textAt(object, 'spec', 'domain', 'cpu', 'model')),
     preferences: listAt(object, 'spec', 'affinity', 'nodeAffinity', 'preferredDuringSchedulingIgnoredDuringExecution'),
     notedHome: notedHomeOf(object),
+    replacedClaims: replacedClaimsOf(object),
   }
 }
 
@@ -121,12 +142,16 @@ const launcherOf = (pod: unknown) =>
 
 /** Rejects with `KubeError`. */
 export async function readSite(client: KubeClient, roomLabel: string, call: CallOptions = {}): Promise<Site> {
-  const [{ items: hosts }, instances, homes, { items: launchers }, usage] = await Promise.all([
+  const instances = await readInstances(client, call)
+  const [{ items: hosts }, homes, { items: launchers }, usage] = await Promise.all([
     client.list(paths.nodes, { project: (node) => hostOf(node, roomLabel), ...call }),
-    readInstances(client, call),
     listOrNone(client, paths.virtualMachines, (vm) => [fullName(nameOf(vm)), notedHomeOf(vm)] as const, call),
     client.list(paths.pods, { project: launcherOf, labelSelector: 'kubevirt.io=virt-launcher', ...call }),
-    readCluster(client, call),
+    readCluster(
+      client,
+      call,
+      instances.flatMap(({ replacedClaims }) => replacedClaims),
+    ),
   ])
   const notedHomes = new Map(homes)
   const launchersByOwner = Map.groupBy(launchers, ({ owner }) => owner)

@@ -99,7 +99,7 @@ export function planHomecoming(input: HomeInput): ReturnPlan {
   )
   const vms = [...away].flatMap(([home, guests]) => {
     const targets = site.hosts.filter((host) => host.room === home && host.cordon !== 'other' && isBack(host, members))
-    const [closed, obstacles] = [whyClosed(home, members), obstaclesOf(site, guests, targets)]
+    const [closed, obstacles] = [whyClosed(home, members), obstaclesOf(site, guests, targets, { [site.roomLabel]: home })]
     return guests.map(({ namespace, name, node, uid }) => ({
       namespace,
       name,

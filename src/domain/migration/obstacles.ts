@@ -1,6 +1,8 @@
 /** Predicts which VMs cannot migrate to a set of nodes. Pure. */
+import type { Labels } from '../../lib/kubernetes/scheduling.ts'
+import type { SeenCluster } from '../failover/capacity/read-cluster.ts'
 import { FENCED_TAINT_KEY, fullName } from '../failover/fence/names.ts'
-import { capacityAfterLoss, fitText } from '../scheduling/capacity.ts'
+import { capacityAfterLoss, type Fit, fitText } from '../scheduling/capacity.ts'
 import type { CountedPod } from '../scheduling/placement.ts'
 import type { Guest, Host, Site } from './cluster.ts'
 
@@ -43,35 +45,60 @@ function ownObstacle(
   return fewest.length === 0 ? undefined : `no target node has a compatible processor (missing label: ${fewest[0]})`
 }
 
-/** A launcher as the target pod of its migration. It counts as fitting only if it need not preempt, because that could stop another VM. */
-function asTarget(pod: CountedPod, processor: readonly string[]): CountedPod {
-  const nodeSelector = { ...pod.constraints.nodeSelector, ...Object.fromEntries(processor.map((key) => [key, 'true'])) }
-  return { ...pod, isStayingBehind: false, constraints: { ...pod.constraints, nodeSelector, mayPreempt: false } }
+/** A target counts as fitting only if it need not preempt, because that could stop another VM. */
+function asTarget(source: CountedPod, selector: Labels): CountedPod {
+  // As in KubeVirt, an added selector does not override that of the VM.
+  const nodeSelector = { ...selector, ...source.constraints.nodeSelector }
+  return { ...source, isStayingBehind: false, constraints: { ...source.constraints, nodeSelector, mayPreempt: false } }
 }
 
-/** Why each of `guests` cannot move to one of `targets`, by its uid. The targets are taken to be uncordoned. */
-export function obstaclesOf({ hosts, usage }: Site, guests: readonly Guest[], targets: readonly Host[]): ReadonlyMap<string, string> {
+/**
+ * Whether the target pod of each migration finds a node. Unlike in a restart, every source pod keeps running meanwhile, so it counts for
+ * pod affinity, anti-affinity and topology spread.
+ *
+ * @param selectors what each migration adds to the node selector, by `namespace/name` of its source pod
+ * @param targets the names of the nodes to migrate to, which are taken to be uncordoned
+ */
+export function migrationFits(
+  { nodes, pods }: SeenCluster,
+  selectors: ReadonlyMap<string, Labels>,
+  targets: ReadonlySet<string>,
+): ReadonlyMap<string, Fit> {
+  const targetPods = pods.flatMap((pod) => {
+    const selector = selectors.get(fullName(pod))
+    return selector ? [asTarget(pod, selector)] : []
+  })
+  return capacityAfterLoss(
+    nodes.map((node) => ({ ...node, taints: node.taints.filter(({ key }) => key !== CORDON_TAINT) })),
+    [...pods.map((pod) => ({ ...pod, isStayingBehind: true })), ...targetPods],
+    new Set(nodes.map(({ name }) => name).filter((name) => !targets.has(name))),
+  ).fits
+}
+
+/** Why each of `guests` cannot move to one of `targets`, by its uid. `addedSelector` is that of their migrations. */
+export function obstaclesOf(
+  { hosts, usage }: Site,
+  guests: readonly Guest[],
+  targets: readonly Host[],
+  addedSelector: Labels = {},
+): ReadonlyMap<string, string> {
   const obstacles = new Map<string, string>()
   const fenced = new Set(usage.nodes.flatMap(({ name, taints }) => (taints.some(({ key }) => key === FENCED_TAINT_KEY) ? [name] : [])))
-  const moving = new Map<string, { readonly uid: string; readonly processor: readonly string[] }>()
+  const moving: { readonly uid: string; readonly pod: string; readonly selector: Labels }[] = []
   for (const guest of guests) {
     const source = hosts.find(({ name }) => name === guest.node)
     const processor = processorLabels(guest, source)
     const obstacle = ownObstacle(guest, processor, targets, fenced)
+    const selector = { ...Object.fromEntries(processor.map((key) => [key, 'true'])), ...addedSelector }
     if (obstacle !== undefined) obstacles.set(guest.uid, obstacle)
-    else if (guest.launcher) moving.set(fullName({ ...guest, name: guest.launcher.name }), { uid: guest.uid, processor })
+    else if (guest.launcher) moving.push({ uid: guest.uid, pod: fullName({ ...guest, name: guest.launcher.name }), selector })
   }
-  const { fits } = capacityAfterLoss(
-    usage.nodes.map((node) => ({ ...node, taints: node.taints.filter(({ key }) => key !== CORDON_TAINT) })),
-    usage.pods.map((pod) => {
-      const mover = moving.get(fullName(pod))
-      return mover ? asTarget(pod, mover.processor) : { ...pod, isStayingBehind: true }
-    }),
-    new Set(hosts.filter((host) => !targets.includes(host)).map(({ name }) => name)),
-  )
-  for (const [pod, { uid }] of moving) {
+  const fits = migrationFits(usage, new Map(moving.map(({ pod, selector }) => [pod, selector])), new Set(targets.map(({ name }) => name)))
+  for (const { uid, pod } of moving) {
     const fit = fits.get(pod)
-    if (fit?.answer === 'does-not-fit') obstacles.set(uid, `it would not fit: ${fitText(fit)}`)
+    if (fit?.answer !== 'does-not-fit') continue
+    const isBetweenPods = ['AntiAffinity', 'PodAffinity', 'Spread'].includes(fit.code)
+    obstacles.set(uid, `it would not fit: ${fitText(fit)}${isBetweenPods ? ', while its source pod still runs' : ''}`)
   }
   return obstacles
 }

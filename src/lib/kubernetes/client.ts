@@ -34,6 +34,8 @@ export interface ListOptions<T> extends CallOptions {
   readonly fieldSelector?: string
   /** Items per page. */
   readonly limit?: number
+  /** Wraps the call for each page, so that one failure does not restart a long list. */
+  readonly retryPage?: (read: () => Promise<unknown>) => Promise<unknown>
 }
 
 export interface Listed<T> {
@@ -288,7 +290,8 @@ async function listPages<T>(getPage: (path: string) => Promise<unknown>, path: s
     const query = selectorQuery(options)
     query.set('limit', String(limit))
     if (continueFrom !== '') query.set('continue', continueFrom)
-    const page = await unlessTooLong(getPage(`${path}?${query.toString()}`), limit)
+    const read = async (): Promise<unknown> => getPage(`${path}?${query.toString()}`)
+    const page = await unlessTooLong(options.retryPage?.(read) ?? read(), limit)
     if (!page) {
       limit = Math.ceil(limit / 4)
       continue

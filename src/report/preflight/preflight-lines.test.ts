@@ -81,7 +81,7 @@ const controlPlane = node('c1', { labels: {}, taints: [{ key: 'control-plane', v
 
 /** For every line, what makes it find something, and how grave that is. */
 const spoiled: Readonly<Record<string, readonly [level: 'warn' | 'fail', change: Partial<Cluster>, reason: string]>> = {
-  'no webhook or controller that a failover may need runs in one room only': [
+  'no webhook, and no controller that tolerates a fence, runs in one room only': [
     'warn',
     { dependencies: [{ room: 'room-b', reason: 'the webhook has all its pods there', next: 'spread them' }] as never },
     'room-b: the webhook has all its pods there',

@@ -3,7 +3,7 @@ import type { KubeClient } from '../../lib/kubernetes/client.ts'
 import { paths } from '../../lib/kubernetes/resources.ts'
 import { judged } from '../conditions/report.ts'
 import { linstorLines } from './linstor-lines.ts'
-import { readOddVolumes } from './read-neighbours.ts'
+import { readVolumes } from './read-neighbours.ts'
 
 const DRIVER = 'linstor.csi.linbit.com'
 const volume = (name: string, volumeHandle: string) => ({ metadata: { name }, spec: { csi: { driver: DRIVER, volumeHandle } } })
@@ -21,8 +21,8 @@ test('check --pre names a volume of an unknown form, and a live kubelet that kee
   const list = async (path: string, { project }: { readonly project: (object: object) => unknown }) => ({
     items: objects[path]?.map((one) => project(one)),
   })
-  const oddVolumes = await readOddVolumes({ list } as unknown as KubeClient)
-  const results = judged(linstorLines, { oddVolumes, linstor: undefined, rooms: new Map(), roomLabel: '' })
+  const volumes = await readVolumes({ list } as unknown as KubeClient)
+  const results = judged(linstorLines, { ...volumes, linstor: undefined, rooms: new Map(), roomLabel: '' })
   expect(results.flatMap(({ findings }) => findings.map(({ reason }) => reason))).toEqual([
     expect.stringMatching(/^new: the handle "cg\/left" is unknown/),
     expect.stringMatching(/^known: the kubelet of b1 /),

@@ -3,7 +3,7 @@ import { type Command, InvalidArgumentError, Option } from 'commander'
 import type { Homecoming } from '../../../domain/migration/home.ts'
 import type { RebootAnswer } from '../../../report/conditions/reboot.ts'
 import type { PlacedVm } from '../../agent/queries/rebalance.ts'
-import { configOption, names, outputOption, wholeNumber } from '../options.ts'
+import { configOption, names, outputOption, wholeNumber, withClusterOptions } from '../options.ts'
 import { printable } from '../printable.ts'
 import type { AnswerOptions } from '../read-agent.ts'
 import { askAll } from '../requests.ts'
@@ -20,15 +20,12 @@ const MIGRATION_EXIT_CODES = `
 Exit code:
   0  done
   1  a VM cannot move, or its migration failed; it keeps running
-  2  usage error, or the cluster cannot be read or changed
+  2  usage error, a missing right, or the cluster cannot be read or changed
   3  --wait has passed; migrations that have started continue`
 
 const withWorkstationOptions = (command: Command): Command =>
-  command
-    .option('--wait <seconds>', 'how long to wait in all', seconds, HOUR)
-    .option('--kubeconfig <file>', 'your kubeconfig (default: $KUBECONFIG, or ~/.kube/config)')
-    .option('--context <name>', 'the kubeconfig context to use')
-    .option('--room-label <label>', 'the label of Nodes that names their room', 'topology.kubernetes.io/zone')
+  withClusterOptions(command)
+    .option('--wait <seconds>', 'how long to wait in all, and to repeat calls that fail', seconds, HOUR)
     .addHelpText('after', MIGRATION_EXIT_CODES)
 
 function addEvacuate(program: Command, giveUp: GiveUp): void {

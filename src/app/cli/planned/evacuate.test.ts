@@ -1,9 +1,12 @@
 /** `evacuate` and `rebalance --apply` against the embedded API server. test/e2e/cluster/planned-work.test.ts has the real controllers. */
+import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, onTestFinished, test } from 'vitest'
 import { eventually } from '../../../../test/support/cluster-testbed.ts'
 import { createFailoverBed } from '../../../../test/support/failover-bed.ts'
 import { FENCED_TAINT_KEY } from '../../../domain/failover/fence/names.ts'
 import type { MemberStatus } from '../../../domain/migration/home.ts'
+import { createKubeClient, type KubeClient } from '../../../lib/kubernetes/client.ts'
+import { errorOfAnswer } from '../../../lib/kubernetes/errors.ts'
 import { textAt } from '../../../lib/kubernetes/reading.ts'
 import { createVm, type DemoVm } from '../../../testbed/stand-ins/cluster/fixtures.ts'
 import { MIGRATION_ANNOTATION, MIGRATION_FAILURE } from '../../../testbed/stand-ins/cluster/node/live-migration.ts'
@@ -27,17 +30,19 @@ async function siteWith(vms: Readonly<Record<string, Partial<DemoVm>>>) {
   for (const [name, vm] of Object.entries(vms))
     createVm(store, { name, runStrategy: 'Always', replicaNodes: NODES, ...migrating('500'), ...vm })
   const instances = () => store.list('virtualmachineinstances').filter((one) => textAt(one, 'status', 'phase') === 'Running')
-  await eventually('the VMs run', () => instances().length === Object.keys(vms).length)
+  await eventually('the VMs run', () => instances().length === Object.keys(vms).length, 50_000)
   for (const node of ['a1', 'a2']) await cordon(node, false)
   const lines: string[] = []
+  let used = client
   const run = (waitMs: number) => {
     lines.length = 0
     const print = (line: string): void => void lines.push(line)
-    return { client, roomLabel: 'topology.kubernetes.io/zone', print, untilMs: performance.now() + waitMs, lookEveryMs: 20 }
+    return { client: used, roomLabel: 'topology.kubernetes.io/zone', print, untilMs: performance.now() + waitMs, lookEveryMs: 20 }
   }
   return {
     bed,
     cordon,
+    useClient: (other: KubeClient) => void (used = other),
     printed: () => lines.join('\n'),
     rooms: () => Object.fromEntries(instances().map((one) => [one.metadata.name, textAt(one, 'status', 'nodeName')[0]])),
     uids: () => instances().map(({ metadata }) => metadata.uid),
@@ -115,4 +120,87 @@ test('says so if all other nodes are fenced or in maintenance', async () => {
   for (const node of ['a1', 'a2']) site.bed.taint(node, 'NoSchedule', FENCED_TAINT_KEY)
   expect(await site.evacuate({ dryRun: true })).toBe(1)
   expect(site.printed()).toContain('all other nodes are fenced or in maintenance')
+})
+
+type Site = Awaited<ReturnType<typeof siteWith>>
+
+function refuse(site: Site, method: 'patchMerge' | 'create', isRefused: (path: string, body: unknown) => boolean, status: number): void {
+  const { client } = site.bed
+  const call = async (path: string, body: unknown) => {
+    if (isRefused(path, body))
+      throw errorOfAnswer({ method: method === 'create' ? 'POST' : 'PATCH', path }, status, 'the webhook says no', '')
+    return client[method](path, body)
+  }
+  site.useClient({ ...client, [method]: call })
+}
+
+test.each([422, 500])('a VM whose updates get %i migrates like the others, with a warning about its home room', async (status) => {
+  const site = await siteWith({ db: {}, old: {} })
+  refuse(site, 'patchMerge', (path) => path.endsWith('/virtualmachines/old'), status)
+  expect(await site.evacuate(), site.printed()).toBe(0)
+  expect([site.rooms(), site.homeOf('db')]).toEqual([{ db: 'a', old: 'a' }, 'room-b'])
+  expect(site.printed()).toMatch(/vms\/old was not noted.*says no\n  next: kubectl -n vms annotate vm old roomfence.io\/home-room=room-b/)
+})
+
+test('a migration that can never be created does not hold up the others', async () => {
+  const site = await siteWith({ broken: {}, db: {} })
+  refuse(site, 'create', (_, body) => textAt(body, 'spec', 'vmiName') === 'broken', 500)
+  expect(await site.evacuate({}, 0), site.printed()).toBe(3)
+  expect(site.printed()).toMatch(/vms\/broken +b\d +b\d +not started yet: the webhook says no/)
+  await eventually('db has moved', () => site.rooms()['db'] === 'a')
+})
+
+test('a missing right is found before the cordon, also in a dry run', async () => {
+  const site = await siteWith({ db: {} })
+  const { client } = site.bed
+  const create = async (path: string, body: unknown) =>
+    path.endsWith('reviews') && textAt(body, 'spec', 'resourceAttributes', 'verb') === 'create' ? {} : client.create(path, body)
+  site.useClient({ ...client, create })
+  for (const more of [{}, { dryRun: true }] as const)
+    await expect(site.evacuate(more)).rejects.toThrow(/may not create migrations in vms\. .*kubevirt.io:migrate/)
+  expect(site.cordoned()).toEqual([])
+})
+
+test('the table and a next step are printed even if the API server never answers again', async () => {
+  const site = await siteWith({ db: {} })
+  site.bed.server.faults.set({ answer: { status: 503 }, appliesTo: () => site.cordoned().length > 0 })
+  expect(await site.evacuate({}, 0), site.printed()).toBe(3)
+  expect(site.printed()).toMatch(/vms\/db +b\d +b\d +not started\n\nStopped early.*\n.*run this command again/)
+})
+
+test('50 VMs leave and return while one call in five fails or is slow, and the API server restarts', { timeout: 240_000 }, async () => {
+  const names = Array.from({ length: 50 }, (_, index) => `vm-${index}`)
+  const site = await siteWith(Object.fromEntries(names.map((name) => [name, {}])))
+  const { server } = site.bed
+  const credentials = { server: server.url, tls: () => ({ ca: Buffer.from(server.caPem) }), authorization: async () => 'Bearer test-token' }
+  const client = createKubeClient({ credentials, timeoutMs: 2_000 })
+  onTestFinished(() => client.close())
+  site.useClient(client)
+  // The first rule sees every call, and chooses the fault of each fifth one. A slow call takes effect after its timeout.
+  let calls = 0
+  const at = (remainder: number) => () => calls % 25 === remainder
+  server.faults.set(
+    { appliesTo: () => ++calls < 0 },
+    { appliesTo: at(0), answer: { status: 429, retryAfterSeconds: 0 } },
+    { appliesTo: at(5), answer: { status: 500 } },
+    { appliesTo: at(10), answer: { status: 503 } },
+    { appliesTo: at(15), latencyMs: 200 },
+    { appliesTo: () => calls % 25 === 20 && calls % 100 !== 20, latencyMs: 50 },
+    { appliesTo: () => calls % 100 === 20, latencyMs: 2_200 },
+  )
+  const uids = site.uids()
+  for (const [command, room] of [
+    [async () => site.evacuate({}, 200_000), 'a'],
+    [async () => site.rebalance(undefined, 200_000), 'b'],
+  ] as const) {
+    const ended = command()
+    await eventually('a VM has moved', () => Object.values(site.rooms()).includes(room), 100_000)
+    await server.faults.refuse()
+    await eventually('the command notices the restart', () => site.printed().includes('ECONNREFUSED'))
+    await sleep(100)
+    await server.faults.accept()
+    expect(await ended, site.printed()).toBe(0)
+    expect(new Set(Object.values(site.rooms()))).toEqual(new Set([room]))
+  }
+  expect([site.uids(), site.cordoned(), names.flatMap((name) => site.homeOf(name) ?? [])]).toEqual([uids, [], []])
 })

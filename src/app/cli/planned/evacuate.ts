@@ -3,9 +3,13 @@ import { fullName } from '../../../domain/failover/fence/names.ts'
 import { type Guest, readSite, type Site } from '../../../domain/migration/cluster.ts'
 import { preferredRoom } from '../../../domain/migration/home.ts'
 import { obstaclesOf } from '../../../domain/migration/obstacles.ts'
+import { isStuck, STUCK_TEXT } from '../../../domain/migration/progress.ts'
 import { inColumns } from '../../../report/conditions/columns.ts'
 import type { PlacedVm } from '../../agent/queries/rebalance.ts'
-import { migrateAll, migrationExitCode, type MigrationRun, noteHome, type Result, resultFor, resultTable, setCordon } from './migrate.ts'
+import { type HomeNote, noteWarning, writeHomeNotes } from './home-notes.ts'
+import { Migrations, setCordon } from './migrate.ts'
+import { type MigrationRun, withRetriedReads } from './retry.ts'
+import { requireRights } from './rights.ts'
 
 export interface Evacuation extends Named {
   readonly dryRun?: true
@@ -28,52 +32,60 @@ function namedNodes({ hosts, roomLabel }: Site, { room: rooms, node: nodes }: Ev
   return new Set(hosts.filter(({ name, room }) => rooms.includes(room) || nodes.includes(name)).map(({ name }) => name))
 }
 
-/** `tried` are the uids of VMs that this run has already dealt with. */
-function planOf(site: Site, nodes: ReadonlySet<string>, tried: ReadonlySet<string> = new Set()): Plan {
-  const guests = site.guests.filter(({ uid, node, nextNode }) => !tried.has(uid) && (nodes.has(node) || nodes.has(nextNode)))
+function planOf(site: Site, nodes: ReadonlySet<string>, isDue: (guest: Guest) => boolean = () => true): Plan {
+  const guests = site.guests.filter((guest) => isDue(guest) && (nodes.has(guest.node) || nodes.has(guest.nextNode)))
   const targets = site.hosts.filter(({ name, cordon }) => !nodes.has(name) && cordon === 'none')
   // A VM that is on its way out already has its place.
-  const unplaced = guests.filter(({ nextNode }) => nextNode === '' || nodes.has(nextNode))
+  const unplaced = guests.filter((guest) => !isStuck(guest, Date.now()) && (guest.nextNode === '' || nodes.has(guest.nextNode)))
   return { site, guests, obstacles: obstaclesOf(site, unplaced, targets) }
 }
 
 function planLines({ guests, obstacles }: Plan, nodes: ReadonlySet<string>): readonly string[] {
   const where = [...nodes].join(', ')
   if (guests.length === 0) return [`No VM runs on ${where}.`]
-  const rows = guests.map((guest) => [fullName(guest), guest.node, obstacles.get(guest.uid) ?? 'migrate'])
-  return [
-    ...inColumns([['VM', 'NODE', 'PLAN'], ...rows]),
-    '',
-    `${guests.length - obstacles.size} of ${guests.length} VMs can leave ${where}.`,
-  ]
+  const stuck = new Set(guests.filter((guest) => isStuck(guest, Date.now())))
+  const rows = guests.map((guest) => [fullName(guest), guest.node, stuck.has(guest) ? STUCK_TEXT : (obstacles.get(guest.uid) ?? 'migrate')])
+  const count = guests.length - stuck.size
+  return [...inColumns([['VM', 'NODE', 'PLAN'], ...rows]), '', `${count - obstacles.size} of ${count} VMs can leave ${where}.`]
+}
+
+/** The home of a VM that has none yet is the room that it leaves. */
+function homeNotes({ site, guests, obstacles }: Plan): readonly HomeNote[] {
+  return guests.flatMap((guest) => {
+    const room = site.hosts.find(({ name }) => name === guest.node)?.room ?? ''
+    const hasHome = guest.notedHome !== '' || preferredRoom(guest, site) !== undefined
+    return room === '' || hasHome || obstacles.has(guest.uid) || isStuck(guest, Date.now()) ? [] : [{ guest, room }]
+  })
 }
 
 /** Plans again after the cordon and after each round, because a VM may have started on the nodes meanwhile. */
-async function empty(run: MigrationRun, nodes: ReadonlySet<string>): Promise<readonly Result[]> {
-  const { client, roomLabel } = run
-  const results: Result[] = []
+async function empty(run: MigrationRun, nodes: ReadonlySet<string>, migrations: Migrations, warnings: string[]): Promise<void> {
   const tried = new Set<string>()
   for (;;) {
-    const { site, guests, obstacles } = planOf(await readSite(client, roomLabel), nodes, tried)
-    if (guests.length === 0) return results
+    // A VM that was given up while it was starting gets another turn once it runs.
+    const stuck = new Set(migrations.namesOf('stuck'))
+    const isDue = (guest: Guest): boolean => !tried.has(guest.uid) || (guest.isRunning && stuck.has(fullName(guest)))
+    const plan = planOf(await readSite(run.client, run.roomLabel), nodes, isDue)
+    const { guests, obstacles } = plan
+    if (guests.length === 0) return
     for (const guest of guests) {
       tried.add(guest.uid)
-      const obstacle = obstacles.get(guest.uid)
-      const room = site.hosts.find(({ name }) => name === guest.node)?.room ?? ''
-      if (obstacle !== undefined) results.push(resultFor(guest, 'left', `left: ${obstacle}`))
-      else if (room !== '' && guest.notedHome === '' && preferredRoom(guest, site) === undefined) await noteHome(client, guest, room)
+      if (obstacles.has(guest.uid)) migrations.record(guest, 'left', `left: ${obstacles.get(guest.uid)}`)
     }
-    const moves = guests
-      .filter(({ uid }) => !obstacles.has(uid))
-      .map((guest) => ({ guest, isDestination: (node: string) => !nodes.has(node) }))
-    results.push(...(await migrateAll(run, moves)))
+    const unwritten = await writeHomeNotes(run, homeNotes(plan))
+    const moving = guests.filter(({ uid }) => !obstacles.has(uid))
+    try {
+      await migrations.migrate(moving.map((guest) => ({ guest, isDestination: (node) => !nodes.has(node) })))
+    } finally {
+      warnings.push(...(await writeHomeNotes(run, unwritten)).map(noteWarning))
+    }
   }
 }
 
 function nextSteps({ room, node }: Evacuation, exitCode: number, left: number): readonly string[] {
   if (exitCode !== 0)
     return [
-      'Some VMs have not moved, and keep running where they are. To continue, run this command again.',
+      'VMs that have not moved keep running where they are, and cordons stay. To continue, run this command again.',
       'To undo it: roomfence rebalance --apply',
     ]
   return [
@@ -84,8 +96,9 @@ function nextSteps({ room, node }: Evacuation, exitCode: number, left: number): 
   ]
 }
 
-/** @returns the exit code */
-export async function evacuate(run: MigrationRun, evacuation: Evacuation): Promise<number> {
+/** Rejects only before it has changed anything. @returns the exit code */
+export async function evacuate(given: MigrationRun, evacuation: Evacuation): Promise<number> {
+  const run = withRetriedReads(given)
   const { client, roomLabel, print } = run
   const site = await readSite(client, roomLabel)
   const nodes = namedNodes(site, evacuation)
@@ -95,15 +108,24 @@ export async function evacuate(run: MigrationRun, evacuation: Evacuation): Promi
     print('Nothing was changed. Stop the other VMs or remove their obstacles, or add --leave-unmovable to migrate the rest.')
     return 1
   }
+  const moving = plan.guests.filter(({ uid }) => !plan.obstacles.has(uid))
+  const uncordoned = site.hosts.filter(({ name, cordon }) => nodes.has(name) && cordon === 'none').map(({ name }) => name)
+  await requireRights(run, { nodes: uncordoned, namespaces: moving.map(({ namespace }) => namespace) })
   if (evacuation.dryRun === true) {
     print('Nothing was changed (--dry-run).')
     return 0
   }
-  for (const node of nodes) await setCordon(run, node, true)
-  const results = await empty(run, nodes)
-  const left = results.filter(({ kind }) => kind === 'left').length
-  const exitCode = left > 0 && evacuation.leaveUnmovable !== true ? 1 : migrationExitCode(results)
-  for (const line of [...resultTable(results), ...nextSteps(evacuation, exitCode, left)]) print(line)
+  const migrations = new Migrations(run)
+  const warnings: string[] = []
+  await migrations.attempt(async () => {
+    for (const node of nodes) await setCordon(run, node, true)
+    await empty(run, nodes, migrations, warnings)
+  })
+  if (migrations.isStopped) for (const guest of plan.guests) if (!migrations.has(guest)) migrations.record(guest, 'start', 'not started')
+  const left = migrations.namesOf('left').length
+  const exitCode = left > 0 && evacuation.leaveUnmovable !== true ? 1 : migrations.exitCode
+  const remaining = left + migrations.namesOf('stuck').length
+  for (const line of [...migrations.report(), ...warnings, ...nextSteps(evacuation, exitCode, remaining)]) print(line)
   return exitCode
 }
 

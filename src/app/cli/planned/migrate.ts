@@ -1,7 +1,7 @@
-/** Starts live migrations and follows them, for `evacuate` and `rebalance --apply`. */
+/** Starts live migrations, follows them and keeps each VM's result, for `evacuate` and `rebalance --apply`. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fullName } from '../../../domain/failover/fence/names.ts'
-import { CORDONED_ANNOTATION, HOME_ANNOTATION, hostOf, readInstances, type VmInstance } from '../../../domain/migration/cluster.ts'
+import { CORDONED_ANNOTATION, hostOf, readInstances, type VmInstance } from '../../../domain/migration/cluster.ts'
 import {
   type MigrationAttempt,
   migrationManifest,
@@ -14,22 +14,15 @@ import type { KubeClient } from '../../../lib/kubernetes/client.ts'
 import { isKubeError, isTransient } from '../../../lib/kubernetes/errors.ts'
 import { textAt } from '../../../lib/kubernetes/reading.ts'
 import { paths, unboundPodView } from '../../../lib/kubernetes/resources.ts'
+import { createTurns } from '../../../lib/time/concurrency.ts'
 import { inColumns } from '../../../report/conditions/columns.ts'
+import { isWorthRetrying, messageOf, type MigrationRun, retry } from './retry.ts'
 
-export interface MigrationRun {
-  readonly client: KubeClient
-  readonly roomLabel: string
-  readonly print: (line: string) => void
-  /** On the clock of `performance.now()`. */
-  readonly untilMs: number
-  readonly lookEveryMs: number
-}
-
-export interface Result {
+interface Result {
   readonly vm: string
   readonly from: string
   readonly node: string
-  /** `left` means that no migration was tried. */
+  /** `left` means that the VM runs, and no migration was tried. */
   readonly kind: Progress['kind'] | 'left'
   readonly text: string
 }
@@ -37,12 +30,14 @@ export interface Result {
 interface Followed {
   readonly move: Move
   attempt: MigrationAttempt
-  result: Result
 }
 
 const REMIND_EVERY_MS = 30_000
+const MAX_PARALLEL_CREATES = 8
+
 const migrationsIn = (namespace?: string): string =>
   `/apis/kubevirt.io/v1/${namespace === undefined ? '' : `namespaces/${namespace}/`}virtualmachineinstancemigrations`
+
 const isOpen = ({ kind }: Result): boolean => kind === 'start' || kind === 'waiting'
 
 /** The scheduler's message for a target pod, by the uid of its migration. */
@@ -62,98 +57,140 @@ async function look(client: KubeClient) {
   return { instances: new Map(instances.map((one) => [fullName(one), one])), migrations: Map.groupBy(explained, fullName) }
 }
 
-async function start(client: KubeClient, { guest, nodeSelector }: Move): Promise<MigrationAttempt> {
-  try {
-    return { uid: textAt(await client.create(migrationsIn(guest.namespace), migrationManifest(guest, nodeSelector)), 'metadata', 'uid') }
-  } catch (error) {
-    if (!isKubeError(error) || isTransient(error)) throw error
-    return { refusal: error.message.replace(/^POST \S+: /, '') }
-  }
-}
+/** The results survive any error, so that a command can always end with its table. */
+export class Migrations {
+  readonly #run: MigrationRun
+  readonly #results = new Map<string, Result>()
+  /** Kept apart, because the result of a restarted VM is replaced by that of its new instance. */
+  readonly #gone = new Set<string>()
+  readonly #inTurn = createTurns(MAX_PARALLEL_CREATES)
+  #stoppedBy: { readonly error: unknown } | undefined
 
-async function advance({ client, print }: MigrationRun, all: readonly Followed[]): Promise<void> {
-  const { instances, migrations } = await look(client)
-  for (const one of all.filter(({ result }) => isOpen(result))) {
-    const { vm, text: before } = one.result
-    const instance = instances.get(vm)
-    const progress = progressOf(one.move, one.attempt, instance, migrations.get(vm) ?? [])
-    if (progress.kind === 'start') {
-      one.attempt = await start(client, one.move)
-      continue
+  constructor(run: MigrationRun) {
+    this.#run = run
+  }
+
+  /** Runs `work`. An error ends it, and appears below the table. */
+  async attempt(work: () => Promise<void>): Promise<void> {
+    try {
+      await work()
+    } catch (error) {
+      this.#stoppedBy = { error }
     }
+  }
+
+  record(guest: Pick<VmInstance, 'namespace' | 'name' | 'node'>, kind: Result['kind'], text: string): void {
+    const vm = fullName(guest)
+    this.#results.set(vm, { vm, from: guest.node, node: guest.node, kind, text })
+  }
+
+  /** All migrations are created at once. KubeVirt queues them by its own limits, and finishes them even if this command is interrupted. */
+  async migrate(moves: readonly Move[]): Promise<void> {
+    const { client, print, untilMs, lookEveryMs } = this.#run
+    for (const { guest } of moves) this.record(guest, 'start', 'not started')
+    let open = moves.map((move): Followed => ({ move, attempt: {} }))
+    let remindAtMs = performance.now() + REMIND_EVERY_MS
+    while (open.length > 0) {
+      const seen = await look(client)
+      await Promise.all(open.map(async (one) => this.#advance(one, seen)))
+      open = open.filter(({ move }) => isOpen(this.#resultOf(move)))
+      if (open.length === 0 || performance.now() >= untilMs) return
+      if (performance.now() >= remindAtMs) {
+        remindAtMs = performance.now() + REMIND_EVERY_MS
+        print(`waiting for ${open.length} of ${moves.length} migrations`)
+      }
+      await sleep(lookEveryMs)
+    }
+  }
+
+  has(guest: VmInstance): boolean {
+    return this.#results.has(fullName(guest))
+  }
+
+  namesOf(kind: Result['kind']): readonly string[] {
+    return [...this.#results.values()].filter((result) => result.kind === kind).map(({ vm }) => vm)
+  }
+
+  get isStopped(): boolean {
+    return this.#stoppedBy !== undefined
+  }
+
+  /** See docs/operations.md, "Exit codes". VMs that were left are for the caller to judge. */
+  get exitCode(): number {
+    if (this.#stoppedBy && !isWorthRetrying(this.#stoppedBy.error)) return 2
+    if (this.namesOf('failed').length > 0) return 1
+    return this.isStopped || [...this.#results.values()].some(isOpen) ? 3 : 0
+  }
+
+  report(): readonly string[] {
+    const rows = [...this.#results.values()].map(({ vm, from, node, text }) => [vm, from, node || '-', text])
+    const gone = [...this.#gone].join(', ')
+    return [
+      ...(rows.length === 0 ? [] : ['', ...inColumns([['VM', 'FROM', 'RUNS ON', 'RESULT'], ...rows]), '']),
+      ...(gone === '' ? [] : [`warning: these VMs stopped or restarted before they had moved: ${gone}. See kubectl get vmis -A`]),
+      ...(this.#stoppedBy ? [`Stopped early, so the results may be outdated: ${messageOf(this.#stoppedBy.error)}`] : []),
+    ]
+  }
+
+  #resultOf({ guest }: Move): Result {
+    return this.#results.get(fullName(guest)) as Result
+  }
+
+  async #advance(one: Followed, { instances, migrations }: Awaited<ReturnType<typeof look>>): Promise<void> {
+    const before = this.#resultOf(one.move)
+    const instance = instances.get(before.vm)
+    const progress = progressOf(one.move, one.attempt, { instance, migrations: migrations.get(before.vm) ?? [], wallMs: Date.now() })
+    if (progress.kind === 'start') return this.#start(one)
     const trouble = progress.kind === 'waiting' ? progress.trouble : ''
     if (trouble !== '') one.attempt = { ...one.attempt, trouble }
     const text = trouble === '' ? progress.text : `${progress.text}: ${trouble}`
-    one.result = { ...one.result, kind: progress.kind, node: instance?.node ?? '', text }
-    if (text !== before) print(`[${all.filter(({ result }) => !isOpen(result)).length}/${all.length}] ${vm}: ${text}`)
+    this.#update({ ...before, kind: progress.kind, node: instance?.node ?? '', text })
   }
-}
 
-export const resultFor = (guest: Pick<VmInstance, 'namespace' | 'name' | 'node'>, kind: Result['kind'], text: string): Result => ({
-  vm: fullName(guest),
-  from: guest.node,
-  node: guest.node,
-  kind,
-  text,
-})
-
-/** All migrations are created at once. KubeVirt queues them by its own limits, and finishes them even if this command is interrupted. */
-export async function migrateAll(run: MigrationRun, moves: readonly Move[]): Promise<readonly Result[]> {
-  const { print, untilMs, lookEveryMs } = run
-  const all = moves.map((move): Followed => ({ move, attempt: {}, result: resultFor(move.guest, 'start', 'migration requested') }))
-  const openCount = (): number => all.filter(({ result }) => isOpen(result)).length
-  let remindAtMs = performance.now() + REMIND_EVERY_MS
-  while (openCount() > 0) {
-    await advance(run, all).catch((error: unknown) => {
-      // The API server or KubeVirt's webhook may be moving too.
-      if (!isKubeError(error) || !isTransient(error)) throw error
-      print(`${error.message}; trying again`)
-    })
-    if (openCount() === 0 || performance.now() >= untilMs) break
-    if (performance.now() >= remindAtMs) {
-      remindAtMs += REMIND_EVERY_MS
-      print(`waiting for ${openCount()} of ${all.length} migrations`)
+  /** A call without an answer may have created the migration, so it is repeated only after the next look. */
+  async #start(one: Followed): Promise<void> {
+    const { guest, nodeSelector } = one.move
+    try {
+      const created = await this.#inTurn(async () =>
+        this.#run.client.create(migrationsIn(guest.namespace), migrationManifest(guest, nodeSelector)),
+      )
+      one.attempt = { uid: textAt(created, 'metadata', 'uid') }
+      this.record(guest, 'start', 'migration requested')
+    } catch (error) {
+      if (!isKubeError(error)) throw error
+      const reason = error.message.replace(/^POST \S+: /, '')
+      if (isTransient(error)) this.#update({ ...this.#resultOf(one.move), text: `not started yet: ${reason}` })
+      else one.attempt = { refusal: reason }
     }
-    await sleep(lookEveryMs)
   }
-  return all.map(({ result }) => result)
-}
 
-/** Writes or removes a VM's home room. It goes on the VirtualMachine if there is one, because that outlives a restart. */
-export async function noteHome(client: KubeClient, { namespace, name, hasVm }: VmInstance, room: string | undefined): Promise<void> {
-  const path = (hasVm ? paths.virtualMachine : paths.virtualMachineInstance)(namespace, name)
-  await client.patchMerge(path, { metadata: { annotations: { [HOME_ANNOTATION]: room ?? null } } }).catch((error: unknown) => {
-    if (!isKubeError(error, 'not-found')) throw error
-  })
+  #update(result: Result): void {
+    const isNews = this.#results.get(result.vm)?.text !== result.text
+    this.#results.set(result.vm, result)
+    if (result.kind === 'gone') this.#gone.add(result.vm)
+    const ended = [...this.#results.values()].filter((one) => !isOpen(one)).length
+    if (isNews) this.#run.print(`[${ended}/${this.#results.size}] ${result.vm}: ${result.text}`)
+  }
 }
-
-export function resultTable(results: readonly Result[]): readonly string[] {
-  if (results.length === 0) return []
-  const rows = results.map(({ vm, from, node, text }) => [vm, from, node || '-', text])
-  const gone = results.filter(({ kind }) => kind === 'gone').map(({ vm }) => vm)
-  const warning = `warning: these VMs stopped or restarted before they had moved: ${gone.join(', ')}. See kubectl get vmis -A`
-  return ['', ...inColumns([['VM', 'FROM', 'RUNS ON', 'RESULT'], ...rows]), '', ...(gone.length === 0 ? [] : [warning])]
-}
-
-/** The exit code for these results (docs/operations.md, "Exit codes"). */
-export const migrationExitCode = (results: readonly Result[]): 0 | 1 | 3 =>
-  results.some(({ kind }) => kind === 'failed') ? 1 : results.some(isOpen) ? 3 : 0
 
 // Cordons and uncordons nodes. An annotation records which ones `evacuate` cordoned.
 
 const MAX_CONFLICTS = 5
 
 /** Leaves a cordon of somebody else alone. The write is conditional, because that cordon could come between the read and the write. */
-export async function setCordon(run: MigrationRun, node: string, isOn: boolean, conflicts = 0): Promise<void> {
+export async function setCordon(run: MigrationRun, node: string, isOn: boolean): Promise<void> {
   const { client, roomLabel, print } = run
-  const { cordon, resourceVersion } = hostOf(await client.get(paths.node(node)), roomLabel)
-  if (cordon !== (isOn ? 'none' : 'evacuate')) return
-  const metadata = { resourceVersion, annotations: { [CORDONED_ANNOTATION]: isOn ? 'evacuate' : null } }
-  try {
-    await client.patchMerge(paths.node(node), { metadata, spec: { unschedulable: isOn ? true : null } })
-    print(`node ${node} ${isOn ? 'cordoned' : 'uncordoned'}`)
-  } catch (error) {
-    if (!isKubeError(error, 'conflict') || conflicts >= MAX_CONFLICTS) throw error
-    await setCordon(run, node, isOn, conflicts + 1)
+  const attempt = async (conflicts = 0): Promise<void> => {
+    const { cordon, resourceVersion } = hostOf(await client.get(paths.node(node)), roomLabel)
+    if (cordon !== (isOn ? 'none' : 'evacuate')) return
+    const metadata = { resourceVersion, annotations: { [CORDONED_ANNOTATION]: isOn ? 'evacuate' : null } }
+    try {
+      await client.patchMerge(paths.node(node), { metadata, spec: { unschedulable: isOn ? true : null } })
+      print(`node ${node} ${isOn ? 'cordoned' : 'uncordoned'}`)
+    } catch (error) {
+      if (!isKubeError(error, 'conflict') || conflicts >= MAX_CONFLICTS) throw error
+      await attempt(conflicts + 1)
+    }
   }
+  await retry(run, async () => attempt())
 }

@@ -6,7 +6,10 @@ import { readSite } from '../../../domain/migration/cluster.ts'
 import { type AwayVm, type Homecoming, type MemberStatus, planHomecoming, whyNotBack } from '../../../domain/migration/home.ts'
 import { migrationManifest, type Move } from '../../../domain/migration/progress.ts'
 import { inColumns } from '../../../report/conditions/columns.ts'
-import { migrateAll, migrationExitCode, type MigrationRun, noteHome, resultFor, resultTable, setCordon } from './migrate.ts'
+import { noteWarning, writeHomeNotes } from './home-notes.ts'
+import { Migrations, setCordon } from './migrate.ts'
+import { type MigrationRun, retry, withRetriedReads } from './retry.ts'
+import { requireRights } from './rights.ts'
 
 /** Only an agent knows whose replicas are in sync. */
 type ReadMembers = () => Promise<readonly MemberStatus[]>
@@ -22,7 +25,7 @@ async function planNow({ client, roomLabel }: MigrationRun, members: readonly Me
 async function planWhenBack(run: MigrationRun, readMembers: ReadMembers) {
   let shown = ''
   for (;;) {
-    const members = await readMembers()
+    const members = await retry(run, readMembers)
     const plan = await planNow(run, members)
     if (plan.awaited.length === 0 || performance.now() >= run.untilMs) return { members, ...plan }
     const text = plan.awaited.map(whyNotBack).join('; ')
@@ -32,31 +35,52 @@ async function planWhenBack(run: MigrationRun, readMembers: ReadMembers) {
   }
 }
 
-/** @returns the exit code */
-export async function rebalance(run: MigrationRun, readMembers: ReadMembers): Promise<number> {
-  const { client, roomLabel, print } = run
-  const { site, members, vms, uncordon, awaited } = await planWhenBack(run, readMembers)
-  for (const { name } of uncordon) await setCordon(run, name, false)
+type Plan = Awaited<ReturnType<typeof planNow>>
+
+function movesOf({ site, vms }: Plan): readonly Move[] {
   const homes = new Map(vms.filter(canGo).map((vm) => [fullName(vm), vm.home]))
-  const moves = site.guests.flatMap((guest): Move[] => {
+  return site.guests.flatMap((guest): Move[] => {
     const home = homes.get(fullName(guest))
     const isDestination = (node: string): boolean => site.hosts.some(({ name, room }) => name === node && room === home)
-    return home === undefined ? [] : [{ guest, isDestination, nodeSelector: { [roomLabel]: home } }]
+    return home === undefined ? [] : [{ guest, isDestination, nodeSelector: { [site.roomLabel]: home } }]
   })
-  const left = vms.filter((vm) => !canGo(vm)).map((vm) => resultFor({ ...vm, node: vm.runsOn }, 'left', `not moved: ${vm.waitsFor}`))
-  const results = [...(await migrateAll(run, moves)), ...left]
-  const after = await planNow(run, members)
-  for (const guest of after.settled) await noteHome(client, guest, undefined)
-  for (const line of resultTable(results)) print(line)
-  for (const { name, cordon } of after.site.hosts) {
+}
+
+function closingLines({ site, vms }: Plan, members: readonly MemberStatus[]): readonly string[] {
+  const cordons = site.hosts.flatMap(({ name, cordon }) => {
     const why = members.flatMap((member) => (member.node === name ? (whyNotBack(member) ?? []) : []))
-    if (cordon !== 'none') print(`node ${name} stays cordoned: ${cordon === 'other' ? 'evacuate did not cordon it' : why.join()}`)
-  }
-  const away = after.vms.length
-  print(
-    away === 0 ? 'Every VM runs in its home room.' : `VMs that keep running away from home: ${away}. To try again, repeat this command.`,
-  )
-  return migrationExitCode(results) || (awaited.length > 0 ? 3 : Math.min(left.length, 1))
+    return cordon === 'none' ? [] : [`node ${name} stays cordoned: ${cordon === 'other' ? 'evacuate did not cordon it' : why.join()}`]
+  })
+  const away = `VMs that keep running away from home: ${vms.length}. To try again, repeat this command.`
+  return [...cordons, vms.length === 0 ? 'Every VM runs in its home room.' : away]
+}
+
+/** Rejects only before it has changed anything. @returns the exit code */
+export async function rebalance(given: MigrationRun, readMembers: ReadMembers): Promise<number> {
+  const run = withRetriedReads(given)
+  const { members, ...plan } = await planWhenBack(run, readMembers)
+  const moves = movesOf(plan)
+  const nodes = plan.uncordon.map(({ name }) => name)
+  await requireRights(run, { nodes, namespaces: moves.map(({ guest }) => guest.namespace) })
+  const migrations = new Migrations(run)
+  for (const { guest } of moves) migrations.record(guest, 'start', 'not started')
+  const left = plan.vms.filter((vm) => !canGo(vm))
+  for (const vm of left) migrations.record({ ...vm, node: vm.runsOn }, 'left', `not moved: ${vm.waitsFor}`)
+  let closing: readonly string[] = ['VMs that have not moved keep running where they are. To continue, run this command again.']
+  let away = left.length
+  await migrations.attempt(async () => {
+    for (const node of nodes) await setCordon(run, node, false)
+    await migrations.migrate(moves)
+    const after = await planNow(run, members)
+    away = after.vms.length
+    const unwritten = await writeHomeNotes(
+      run,
+      after.settled.map((guest) => ({ guest, room: undefined })),
+    )
+    closing = [...unwritten.map(noteWarning), ...closingLines(after, members)]
+  })
+  for (const line of [...migrations.report(), ...closing]) run.print(line)
+  return migrations.exitCode || (plan.awaited.length > 0 ? 3 : Math.min(away, 1))
 }
 
 // The output of `roomfence rebalance --plan`: a table, or migrations for `kubectl create`. Pure.

@@ -42,7 +42,8 @@ const MIGRATION_LABEL = 'kubevirt.io/migrationJobUID'
 const MIGRATION_SELECTORS = /^(?:cpu-model-migration|cpu-feature|cpu-vendor|host-model-cpu)\.node\.kubevirt\.io\//
 const KUBEVIRT_SELECTORS = /kubevirt\.io\//
 
-export async function readCluster(client: KubeClient, call: CallOptions = {}): Promise<SeenCluster> {
+/** @param replacedClaims claims, as `namespace/name`, whose volumes do not bind a new pod to a node */
+export async function readCluster(client: KubeClient, call: CallOptions = {}, replacedClaims: Iterable<string> = []): Promise<SeenCluster> {
   const share = createSharing()
   const list = async <T>(path: string, project: (object: unknown) => T | undefined, fieldSelector?: string): Promise<readonly T[]> =>
     (await client.list(path, { project, limit: PAGE, ...(fieldSelector !== undefined && { fieldSelector }), ...call })).items
@@ -51,6 +52,7 @@ export async function readCluster(client: KubeClient, call: CallOptions = {}): P
   const volumes = new Map(
     pods.some(({ claims }) => claims.length > 0) ? await list(paths.persistentVolumes, (one) => affinityOfClaim(one, share)) : [],
   )
+  for (const claim of replacedClaims) volumes.delete(claim)
   const instances = new Map(
     pods.some(({ isMigrated }) => isMigrated) ? await list(paths.virtualMachineInstances, rulesOfInstance).catch(unlessAbsent) : [],
   )
