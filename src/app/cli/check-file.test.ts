@@ -54,3 +54,27 @@ test('a file with thousands of problems reports the first fifty', async () => {
   const unknown = Array.from({ length: 5_000 }, (_, index) => `key${index}: 1\n`).join('')
   expect((await check(`${VALID}${unknown}`))?.findings).toHaveLength(50)
 })
+
+const configMap = (content: string): string => JSON.stringify({ kind: 'ConfigMap', data: { 'roomfence.yaml': content } })
+
+test.each([
+  ['an unclosed bracket', 'kind: [Service'],
+  ['a repeated key', 'kind: Service\nkind: Pod'],
+  ['an unknown alias', 'kind: *service'],
+  ['a broken ConfigMap', 'kind: ConfigMap\ndata:\n  roomfence.yaml: "node: a1'],
+])('manifests with %s in one document fail, with its line', async (_, broken) => {
+  expect(await check(`${configMap(VALID)}\n---\n${broken}\n`)).toMatchObject({
+    outcome: 'fail',
+    findings: [{ reason: expect.stringMatching(/^line [3-6], /) as string }],
+  })
+})
+
+test('every configuration in the manifests is checked', async () => {
+  expect(await check(`${configMap(VALID)}\n---\n${configMap(`${VALID}isDryRn: true`)}`)).toMatchObject({ outcome: 'fail' })
+})
+
+test('excessive aliases are refused before the file is parsed, and stars in text do not count', async () => {
+  const aliases = Array.from({ length: 40_000 }, (_, index) => `- &a${index} 1\n- *a${index}\n`).join('')
+  expect((await check(`${VALID}y:\n${aliases}[`))?.findings).toMatchObject([{ reason: 'the file: saw too many aliases (*name)' }])
+  expect(await check(`${configMap(VALID)}\n---\nverbs:\n${"- '*'\n- |\n *\n".repeat(1_100)}`)).toMatchObject({ outcome: 'pass' })
+})

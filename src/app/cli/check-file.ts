@@ -1,5 +1,4 @@
 /** `roomfence check --file`: validates a configuration before a rollout, without an agent or a cluster. */
-import { parseAllDocuments } from 'yaml'
 import { ConfigurationError } from '../../domain/config/errors.ts'
 import {
   checkConfiguration,
@@ -8,6 +7,7 @@ import {
   parseWitnessConfiguration,
   readConfigurationText,
 } from '../../domain/config/load.ts'
+import { parseYamlDocuments } from '../../domain/config/yaml-file.ts'
 import { readLimitedStream } from '../../lib/disk/files.ts'
 import { type CheckFinding, fail, warn } from '../../report/conditions/check-line.ts'
 import { type CheckResult, judged } from '../../report/conditions/report.ts'
@@ -17,15 +17,15 @@ const EXAMPLE_POD = { NODE_NAME: 'example-node', NODE_IP: '192.0.2.1' }
 
 /** The text can be an agent's file, a witness's file, or manifests that contain the agents' ConfigMap. */
 function warningsOf(text: string): readonly string[] {
-  const documents = parseAllDocuments(text, { uniqueKeys: false, prettyErrors: false })
+  const documents = parseYamlDocuments(text, 'configuration')
   if (documents[0]?.has('tlsCertFile') === true) {
     parseWitnessConfiguration(text, process.env)
     return []
   }
-  const embedded = documents.map((document) => document.getIn(['data', 'roomfence.yaml'])).find((value) => typeof value === 'string')
-  if (embedded === undefined && documents.some((document) => ['apiVersion', 'image', 'config'].some((key) => document.has(key))))
+  const embedded = documents.map((document) => document.getIn(['data', 'roomfence.yaml'])).filter((value) => typeof value === 'string')
+  if (embedded.length === 0 && documents.some((document) => ['apiVersion', 'image', 'config'].some((key) => document.has(key))))
     throw new Error('This file has no agent configuration. For Helm values, run: helm template CHART -f FILE | roomfence check --file -')
-  return checkConfiguration(embedded ?? text, { ...EXAMPLE_POD, ...process.env }).warnings
+  return (embedded.length === 0 ? [text] : embedded).flatMap((one) => checkConfiguration(one, { ...EXAMPLE_POD, ...process.env }).warnings)
 }
 
 function findingsIn(text: string): readonly CheckFinding[] {

@@ -1,5 +1,5 @@
 /** Parses a YAML file, and reads each scalar as the type that its field has: `yes` is true for a switch, and `01` is text for a room. Pure. */
-import { type Document, isScalar, LineCounter, parseDocument, visit, type YAMLError } from 'yaml'
+import { type Document, CST, isScalar, Lexer, LineCounter, parseAllDocuments, parseDocument, visit, type YAMLError } from 'yaml'
 import type * as z from 'zod/mini'
 import { ConfigurationError } from './errors.ts'
 import { fieldAt, leafKind, scalarAs, valueAt } from './shape.ts'
@@ -7,6 +7,8 @@ import { fieldAt, leafKind, scalarAs, valueAt } from './shape.ts'
 /** The parser's own check for repeated keys takes quadratic time, so `repeatedKeyOffset` replaces it. */
 const OPTIONS = { version: '1.2', merge: true, stringKeys: true, uniqueKeys: false, prettyErrors: false } as const
 const MAX_ALIASES = 20
+/** Resolving an alias takes time in proportion to all others. */
+const MAX_ALIASES_IN_FILE = 1_000
 
 /** Checked on the line of the error and the line after it, where the parser often notices the problem. */
 const CAUSES: readonly (readonly [RegExp, string])[] = [
@@ -17,6 +19,7 @@ const CAUSES: readonly (readonly [RegExp, string])[] = [
 ]
 
 const CAUSE_BY_CODE: Partial<Record<YAMLError['code'], string>> = {
+  BAD_ALIAS: 'an alias (*name) without an earlier anchor (&name)',
   DUPLICATE_KEY: 'a key that appears twice',
   MULTIPLE_DOCS: 'a second document',
   BAD_INDENT: 'wrong indentation or an unclosed bracket',
@@ -69,14 +72,49 @@ function typed(schema: z.core.$ZodType | undefined, value: unknown, spelled: unk
   return kind !== undefined && typeof value === 'string' ? scalarAs(kind, value) : value
 }
 
-/** @throws ConfigurationError */
-export function parseYamlFor(schema: z.core.$ZodType, text: string, origin: string): unknown {
-  const lineCounter = new LineCounter()
-  const document = parseDocument(text, { ...OPTIONS, lineCounter })
+/** Uses only the lexer, so that it stops at the limit without parsing the file. */
+function limitAliases(text: string, origin: string): void {
+  let [count, previous] = [0, '']
+  for (const token of text.includes('*') ? new Lexer().lex(text) : []) {
+    if (token.startsWith('*') && previous !== CST.SCALAR && ++count > MAX_ALIASES_IN_FILE)
+      throw new ConfigurationError('yaml', origin, [
+        { path: 'the file', seen: 'too many aliases (*name)', allowed: `at most ${MAX_ALIASES_IN_FILE}` },
+      ])
+    previous = token
+  }
+}
+
+function requireWellFormed(document: Document, lineCounter: LineCounter, text: string, origin: string): void {
   const [error] = [...document.errors, ...document.warnings]
   if (error) throw syntaxError(error.code, lineCounter.linePos(error.pos[0]), text, origin)
   const repeated = repeatedKeyOffset(document)
   if (repeated !== undefined) throw syntaxError('DUPLICATE_KEY', lineCounter.linePos(repeated), text, origin)
+}
+
+/** Parses a file with any number of documents, such as rendered manifests. @throws ConfigurationError if one of them is broken */
+export function parseYamlDocuments(text: string, origin: string): readonly Document[] {
+  limitAliases(text, origin)
+  const lineCounter = new LineCounter()
+  const documents = parseAllDocuments(text, { ...OPTIONS, lineCounter })
+  for (const document of documents) {
+    requireWellFormed(document, lineCounter, text, origin)
+    const anchors = new Set<string | undefined>()
+    visit(document, {
+      Alias: (_, { source, range }) => {
+        if (!anchors.has(source)) throw syntaxError('BAD_ALIAS', lineCounter.linePos(range?.[0] ?? 0), text, origin)
+      },
+      Value: (_, { anchor }) => void anchors.add(anchor),
+    })
+  }
+  return documents
+}
+
+/** @throws ConfigurationError */
+export function parseYamlFor(schema: z.core.$ZodType, text: string, origin: string): unknown {
+  limitAliases(text, origin)
+  const lineCounter = new LineCounter()
+  const document = parseDocument(text, { ...OPTIONS, lineCounter })
+  requireWellFormed(document, lineCounter, text, origin)
   try {
     const limit = { maxAliasCount: MAX_ALIASES }
     return typed(schema, document.toJS(limit) ?? {}, parseDocument(text, { ...OPTIONS, schema: 'failsafe' }).toJS(limit))
