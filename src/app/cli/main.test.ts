@@ -11,3 +11,10 @@ test('the help of the demo names each of its scenarios', () => {
     .filter((word) => word in scenarios)
   expect(named.toSorted()).toEqual(Object.keys(scenarios).toSorted())
 })
+
+test('the help puts every command into a group, with the internal ones last', () => {
+  const help = execFileSync(process.execPath, [fileURLToPath(new URL('main.ts', import.meta.url)), '--help'], { encoding: 'utf8' })
+  const headings = help.match(/^\S.*:$/gm) ?? []
+  expect([headings[1], headings.at(-1)]).toEqual(['Inspect the cluster:', expect.stringMatching(/^Internal/)])
+  expect(headings.join()).not.toMatch(/commands/i)
+})

@@ -4,6 +4,8 @@ import { type Command, CommanderError } from 'commander'
 import { fullVersion } from '../../domain/config/version.ts'
 import type { InstallOptions } from './boot-guard.ts'
 import type { CheckOptions } from './check.ts'
+import { forward } from './forward.ts'
+import { groupCommands } from './help-groups.ts'
 import { configOption, createProgram, outputOption, wholeNumber } from './options.ts'
 import type { PageOptions } from './page/serve.ts'
 import { addPiraeus } from './piraeus-command.ts'
@@ -247,6 +249,7 @@ program
 
 addPowerTest(program)
 addTrials(program)
+groupCommands(program)
 
 /** An agent without a usable configuration stays up and keeps its workloads paused. Any other error ends the command. */
 async function stayInert(cause: unknown): Promise<void> {
@@ -255,6 +258,9 @@ async function stayInert(cause: unknown): Promise<void> {
   const { startInert } = await import('../agent/agent.ts')
   await untilSignal(startInert(called.opts<{ config: string }>().config, process.env, cause))
 }
+
+const forwardedExitCode = await forward(program, process.argv.slice(2))
+if (forwardedExitCode !== undefined) process.exit(forwardedExitCode)
 
 await program
   .parseAsync()

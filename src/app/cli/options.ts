@@ -38,9 +38,10 @@ export const outputOption = (): Option =>
 
 export const defaultKubeconfig = (): string => process.env['KUBECONFIG'] || join(homedir(), '.kube', 'config')
 
-/** The default is the path in the agent's pod. */
-export const configOption = (): Option =>
-  new Option('--config <file>', 'the configuration file of the local agent').default('/etc/roomfence/config/roomfence.yaml')
+/** The path in the agent's pod. */
+export const DEFAULT_CONFIG = '/etc/roomfence/config/roomfence.yaml'
+
+export const configOption = (): Option => new Option('--config <file>', 'the configuration file of the local agent').default(DEFAULT_CONFIG)
 
 export const PLUGIN = 'kubectl-roomfence'
 

@@ -1,4 +1,9 @@
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
+import { readAgent } from '../agent/requests/client.ts'
+import { controlSocket, startControl } from '../agent/requests/control.ts'
 import { answerAndPrint } from './read-agent.ts'
 
 const answer = { by: 'ada\u001b[2J\u009b31m\r\u202eZoë' }
@@ -23,4 +28,23 @@ test('JSON has no control characters, and keeps its value', async () => {
   const printed = await printedAs('json')
   expect(printed).not.toMatch(/(?!\n)\p{Cc}/u)
   expect(JSON.parse(printed)).toEqual(answer)
+})
+
+test('an answer without a field that this version needs is blamed on an older agent', async () => {
+  const write = vi.spyOn(process.stderr, 'write').mockReturnValue(true)
+  onTestFinished(() => write.mockRestore())
+  const older = {} as { readonly losses: { readonly fences: string } }
+  const code = await answerAndPrint(
+    async () => older,
+    'text',
+    ({ losses: { fences } }) => fences,
+  )
+  expect([code, write.mock.lastCall?.[0]]).toEqual([2, expect.stringMatching(/older agent does\. Use the agent's own command/)])
+})
+
+test('a route that the agent lacks is reported as an older agent', async () => {
+  const folder = mkdtempSync(join(tmpdir(), 'roomfence-older-'))
+  const control = await startControl({ path: controlSocket(folder), reads: {}, reply: () => expect.fail('no request'), log: {} as never })
+  onTestFinished(async () => control.stop().then(() => rmSync(folder, { recursive: true })))
+  await expect(readAgent(folder, '/check-reboot/b1')).rejects.toThrow('the agent is older than this command')
 })

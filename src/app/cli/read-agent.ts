@@ -1,7 +1,8 @@
 /** Prints one answer of the local agent in the requested format, for `status`, `check` and the other read-only commands. */
 import { stringify } from 'yaml'
 import { agentDirectory } from '../../domain/config/last-valid.ts'
-import { readAgent } from '../agent/requests/client.ts'
+import { fullVersion } from '../../domain/config/version.ts'
+import { readAgent, USE_OWN_COMMAND } from '../agent/requests/client.ts'
 import type { Output } from './options.ts'
 import { printable } from './printable.ts'
 
@@ -24,6 +25,13 @@ function printed<Answer>(answer: Answer, output: Output, textOf: TextOf<Answer>)
   return output === 'yaml' ? stringify(answer, { lineWidth: 0 }) : textOf(answer, output === 'wide')
 }
 
+/** The answer of an older agent lacks fields that this version reads. */
+function explained(error: unknown): string {
+  if (!(error instanceof Error)) return String(error)
+  if (!(error instanceof TypeError && /undefined|not iterable|not a function/.test(error.message))) return error.message
+  return `the answer lacks a field that roomfence ${fullVersion()} needs, as that of an older agent does. ${USE_OWN_COMMAND} (${error.message})`
+}
+
 /** @returns the exit code: docs/operations.md, "Exit codes". */
 export async function answerAndPrint<Answer>(
   ask: () => Promise<Answer>,
@@ -37,7 +45,7 @@ export async function answerAndPrint<Answer>(
     process.stdout.write(`${before}${printable(printed(answer, output, textOf))}`)
     return exitCodeOf(answer)
   } catch (error) {
-    process.stderr.write(`roomfence: ${printable(error instanceof Error ? error.message : String(error))}\n`)
+    process.stderr.write(`roomfence: ${printable(explained(error))}\n`)
     return NOT_ASKED
   }
 }

@@ -56,7 +56,7 @@ test('npx runs the main job in an empty folder', async () => {
   expect(await run(emptyFolder('empty'), 'npx', ...npx, 'roomfence', 'demo', '--small')).toContain('No VM ran twice')
 })
 
-test('it installs from a git URL', async () => {
+test('it installs from a git URL, and a global installation says what to do', async () => {
   const [clone, project] = [emptyFolder('clone'), emptyFolder('project')]
   for (const path of ['package.json', 'package-lock.json', '.npmrc', '.gitignore', 'src', 'deploy', 'test/support/node-24'])
     cpSync(join(root, path), join(clone, path), { recursive: true, verbatimSymlinks: true })
@@ -64,6 +64,8 @@ test('it installs from a git URL', async () => {
   writeFileSync(join(project, 'package.json'), '{}')
   await run(project, 'npm', 'install', '--prefer-offline', '--no-audit', `git+file://${clone}`)
   expect(await run(project, 'node_modules/.bin/roomfence', '--version')).toMatch(`${version}+`)
+  const globally = ['install', '--global', '--offline', '--prefix', emptyFolder('from-git'), `git+file://${clone}`]
+  await expect(run(project, 'npm', ...globally)).rejects.toThrow(/^npm \S+ roomfence: npm installed no build tools.*npm pack/m)
 })
 
 test('check --pre logs in through a credential plugin, in the given context', async () => {

@@ -38,6 +38,11 @@ test('asks an agent that is ready, or the one that is named', () => {
   expect(none.stderr).toContain('no agent on c1')
 })
 
+test('warns if it chooses the node for a command that acts on one node', () => {
+  expect(run(['use-replica', '--all'])).toMatchObject({ status: 0, stderr: expect.stringContaining('ROOMFENCE_NODE') as string })
+  expect(run(['use-replica', '--all'], { ROOMFENCE_NODE: 'b1' }).stderr).toBe('')
+})
+
 test('opens the page of an agent through a forwarded port, which ends with it', () => {
   const { status, stdout } = run(['ui'], { ROOMFENCE_UI_PORT: '9000' })
   expect([status, stdout]).toEqual([0, '-n roomfence exec -i agent-2 -- roomfence ui --port 9000\n'])
@@ -67,6 +72,8 @@ test('without an API server, help and local checks work, and other commands poin
   writeFileSync(join(folder, 'roomfence'), '#!/bin/sh\necho "$*"\n', { mode: 0o755 })
   expect(run(['--help'])).toMatchObject({ status: 0, stdout: expect.stringContaining('Usage:') as string })
   expect(run(['--context', 'west', 'check', '--pre']).stdout).toBe('check --pre --context=west\n')
+  expect(run(['--context', 'west', 'piraeus', '-o', 'yaml']).stdout).toBe('piraeus -o yaml --context=west\n')
+  expect(run(['replay', 'file']).stdout).toBe('replay file\n')
   expect(run(['evacuate', '--room', 'b']).stdout).toBe('evacuate --room b\n')
   expect(run(['--context', 'west', 'rebalance', '--apply']).stdout).toBe('rebalance --apply --context=west\n')
   expect(run(['--as', 'bob', 'evacuate', '--room', 'b'])).toMatchObject({ status: 2, stdout: '' })

@@ -23,6 +23,8 @@ export interface RequestOptions {
   readonly print: (line: string) => void
 }
 
+export const USE_OWN_COMMAND = "Use the agent's own command: kubectl roomfence, or /var/lib/roomfence/roomfence on its node."
+
 const MAX_CALL_MS = 10_000
 
 /** Reads a path from the agent with this state directory. Rejects if it does not answer. */
@@ -96,7 +98,9 @@ function call(socketPath: string, { method, path, body = '', limitMs = MAX_CALL_
         response.on('end', () => {
           try {
             const answer: unknown = JSON.parse(text)
-            if (method === 'GET' && response.statusCode !== 200)
+            if (response.statusCode === 404)
+              reject(new Error(`the agent is older than this command, and does not know ${path}. ${USE_OWN_COMMAND}`))
+            else if (method === 'GET' && response.statusCode !== 200)
               reject(new Error(reasonIn(answer) ?? `the agent of this node returned an error: ${text.trim()}`))
             else resolve(answer)
           } catch (cause) {
