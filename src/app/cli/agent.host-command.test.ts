@@ -11,10 +11,10 @@ afterAll(() => {
   rmSync(folder, { recursive: true })
 })
 
-test('the host’s command says so where the agent’s container does not run; what it does there: test/e2e/pod', async () => {
+test('exits with 2 if the agent does not run on the host', async () => {
   const file = await writeHostCommand({ stateDirectory: folder, podUid: 'no-such-pod', configFile: "/etc/o'clock.yaml" })
   const { status, stderr } = spawnSync(file, ['status'], { encoding: 'utf8' })
-  expect([status, stderr]).toEqual([1, "roomfence: the agent's container does not run on this host\n"])
+  expect([status, stderr]).toEqual([2, "roomfence: the agent's container does not run on this host\n"])
 })
 
 test('it asks the host agent where that may run instead', async () => {
@@ -29,4 +29,18 @@ test('it asks the host agent where that may run instead', async () => {
   const program = `${SAFE_EXIT_FLAGS} ${guard}/roomfence.mjs`
   expect(typed('use-datastore', '--by', 'ada b')).toBe(`${program} use-datastore --by ada b --config ${guard}/agent/roomfence.yaml\n`)
   expect(typed('--help')).toBe(`${program} --help\n`)
+})
+
+test('check-reboot --wait continues after a restart of the agent has killed it, and other commands do not', async () => {
+  const stateDirectory = mkdtempSync(join(folder, 'restart-'))
+  const file = await writeHostCommand({ stateDirectory, podUid: 'no-such-pod', configFile: '/etc/roomfence.yaml' })
+  const guard = join(stateDirectory, 'boot-guard')
+  mkdirSync(join(guard, 'agent'), { recursive: true })
+  writeFileSync(join(guard, 'agent/roomfence.yaml'), '{}')
+  // Every other run is killed.
+  const program = `#!/bin/sh\nrm ${guard}/killed 2>/dev/null || { touch ${guard}/killed; kill -9 $$; }\necho "$@"\nexit 1\n`
+  writeFileSync(join(guard, 'node'), program, { mode: 0o755 })
+  const { status, stdout } = spawnSync(file, ['check-reboot', 'b1', '--wait', '600'], { encoding: 'utf8' })
+  expect([status, stdout]).toEqual([1, expect.stringMatching(/check-reboot b1 --wait 600 --wait=5\d\d --config/)])
+  expect(spawnSync(file, ['check-reboot', 'b1']).status).toBe(2)
 })

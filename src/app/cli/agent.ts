@@ -79,27 +79,52 @@ const scriptOf = ({ podUid, configFile }: HostCommand): string => `#!/bin/sh
 # Written by roomfence's agent at each start. Runs the agent's own program in its container, where its configuration and its control socket are:
 #   roomfence status
 # Where that does not run, the host agent may.
-config=yes
-case " $* " in
-  *' --config '* | '  ' | ' -'* | ' complete '*) config= ;;
-esac
-for process in /proc/[0-9]*; do
-  grep -qs -e ${quoted(`pod${podUid}`)} -e ${quoted(`pod${podUid.replaceAll('-', '_')}`)} "$process/cgroup" || continue
-  files=$process/root
-  [ -e "$files/app/roomfence.mjs" ] || continue
-  while IFS= read -r variable; do export "$variable"; done <<VARIABLES
+NO_AGENT=69 KILLED=137
+run() (
+  config=yes
+  case " $* " in
+    *' --config '* | '  ' | ' -'* | ' complete '*) config= ;;
+  esac
+  for process in /proc/[0-9]*; do
+    grep -qs -e ${quoted(`pod${podUid}`)} -e ${quoted(`pod${podUid.replaceAll('-', '_')}`)} "$process/cgroup" || continue
+    files=$process/root
+    [ -e "$files/app/roomfence.mjs" ] || continue
+    while IFS= read -r variable; do export "$variable"; done <<VARIABLES
 $(tr '\\0' '\\n' < "$process/environ")
 VARIABLES
-  [ -z "$config" ] || set -- "$@" --config ${quoted(configFile)}
-  exec nsenter --target "\${process#/proc/}" --mount --pid --net --ipc --uts /usr/local/bin/roomfence "$@"
+    [ -z "$config" ] || set -- "$@" --config ${quoted(configFile)}
+    exec nsenter --target "\${process#/proc/}" --mount --pid --net --ipc --uts /usr/local/bin/roomfence "$@"
+  done
+  guard=$(dirname "$(readlink -f "$0")")/boot-guard
+  if [ -e "$guard/agent/roomfence.yaml" ]; then
+    [ -z "$config" ] || set -- "$@" --config "$guard/agent/roomfence.yaml"
+    exec "$guard/node" ${SAFE_EXIT_FLAGS} "$guard/roomfence.mjs" "$@"
+  fi
+  echo "roomfence: the agent's container does not run on this host" >&2
+  exit $NO_AGENT
+)
+# A restart of the agent kills every process in its container, so the wait of check-reboot is continued from here.
+seconds= before=
+[ "$1" != check-reboot ] || for word; do
+  case "$before $word" in
+    *' --wait') seconds=3600 ;;
+    '--wait '[0-9]*) seconds=$word ;;
+    *' --wait='*) seconds=\${word#*=} ;;
+  esac
+  before=$word
 done
-guard=$(dirname "$(readlink -f "$0")")/boot-guard
-if [ -e "$guard/agent/roomfence.yaml" ]; then
-  [ -z "$config" ] || set -- "$@" --config "$guard/agent/roomfence.yaml"
-  exec "$guard/node" ${SAFE_EXIT_FLAGS} "$guard/roomfence.mjs" "$@"
-fi
-echo "roomfence: the agent's container does not run on this host" >&2
-exit 1
+case $seconds in '' | 0* | *[!0-9]*) seconds=0 ;; esac
+deadline=$(($(date +%s) + seconds))
+run "$@"
+code=$?
+while [ $code = $NO_AGENT ] || [ $code = $KILLED ]; do
+  [ "$(date +%s)" -lt $deadline ] || exit 2
+  sleep 1
+  left=$((deadline - $(date +%s)))
+  run "$@" --wait=$((left > 0 ? left : 0))
+  code=$?
+done
+exit $code
 `
 
 /** Replaces the script atomically, because it may be running. Returns its path. */
