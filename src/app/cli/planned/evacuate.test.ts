@@ -1,8 +1,10 @@
 /** `evacuate` and `rebalance --apply` against the embedded API server. test/e2e/cluster/planned-work.test.ts has the real controllers. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, onTestFinished, test } from 'vitest'
+import { call } from '../../../../test/support/api-connection.ts'
 import { eventually } from '../../../../test/support/cluster-testbed.ts'
 import { createFailoverBed } from '../../../../test/support/failover-bed.ts'
+import { until } from '../../../../test/support/timing.ts'
 import { FENCED_TAINT_KEY } from '../../../domain/failover/fence/names.ts'
 import type { MemberStatus } from '../../../domain/migration/home.ts'
 import { createKubeClient, type KubeClient } from '../../../lib/kubernetes/client.ts'
@@ -59,7 +61,7 @@ test('a room is emptied and refilled without a restart, and only the cordons of 
   const uids = site.uids()
   await site.cordon('b2', true)
   expect(await site.evacuate(), site.printed()).toBe(0)
-  expect(site.printed()).toContain('Next: kubectl roomfence maintenance --room room-b')
+  expect(site.printed()).toContain('Next: roomfence maintenance --room room-b')
   expect([site.rooms(), site.cordoned(), site.migrations()]).toEqual([{ db: 'a', web: 'a' }, ['b1', 'b2'], 2])
   expect([site.homeOf('db'), site.homeOf('web')]).toEqual(['room-b', undefined])
 
@@ -203,4 +205,26 @@ test('50 VMs leave and return while one call in five fails or is slow, and the A
     expect(new Set(Object.values(site.rooms()))).toEqual(new Set([room]))
   }
   expect([site.uids(), site.cordoned(), names.flatMap((name) => site.homeOf(name) ?? [])]).toEqual([uids, [], []])
+})
+
+test('a VM that has been starting for days is not waited for, and does not stop the evacuation', async () => {
+  const site = await siteWith({ test: {} })
+  const { cluster, client } = site.bed
+  cluster.stop()
+  const phaseTransitionTimestamps = [{ phase: 'Scheduling', phaseTransitionTimestamp: new Date(Date.now() - 3 * 86_400_000).toISOString() }]
+  const status = { phase: 'Scheduling', phaseTransitionTimestamps }
+  await client.patchMerge('/apis/kubevirt.io/v1/namespaces/vms/virtualmachineinstances/test', { status })
+  expect(await site.evacuate({}, 0), site.printed()).toBe(0)
+  expect(site.printed()).toMatch(/^vms\/test +b\d +it does not run/m)
+})
+
+test('the evictions of kubectl drain, which are in protobuf, migrate a VM and then remove its old pod', async () => {
+  const site = await siteWith({ db: {} })
+  const { server, store } = site.bed
+  for (const node of ['b1', 'b2']) await site.cordon(node, true)
+  const path = `/api/v1/namespaces/vms/pods/${store.list('pods', 'vms')[0]?.metadata.name}/eviction`
+  const evict = async () => (await call({ ...server, token: 'test-token' }, 'POST', path, { body: 'k8s\0' })).status
+  expect(await evict()).toBe(429)
+  await until('the old pod can be evicted', 20_000, async () => (await evict()) === 201)
+  expect([site.rooms(), site.migrations()]).toEqual([{ db: 'a' }, 1])
 })

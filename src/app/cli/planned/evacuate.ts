@@ -90,8 +90,8 @@ function nextSteps({ room, node }: Evacuation, exitCode: number, left: number): 
     ]
   return [
     left === 0 ? 'No VM is left on these nodes.' : `VMs left on these nodes: ${left}. A maintenance or a reboot stops them.`,
-    `Next: kubectl roomfence maintenance ${flagsOf({ room, node })}`,
-    ...(room.length === 0 && node.length === 1 ? [`Or, for a reboot: kubectl roomfence check-reboot ${node.join()} --wait`] : []),
+    `Next: roomfence maintenance ${flagsOf({ room, node })}`,
+    ...(room.length === 0 && node.length === 1 ? [`Or, for a reboot: roomfence check-reboot ${node.join()} --wait`] : []),
     'Afterwards: roomfence rebalance --apply',
   ]
 }

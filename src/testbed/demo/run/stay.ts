@@ -153,23 +153,20 @@ function writeCommands(controls: Controls): void {
     join(folder, 'roomfence'),
     `#!/bin/sh
 node=\${ROOMFENCE_NODE:-$(cat ${answeringFile(controls)})}
+# On a workstation, the Kubernetes user's name is added in the same way.
+case "$* " in
+  *' --by '* | *' --by='*) ;;
+  confirm-* | unfence* | suspend* | resume* | raise-* | maintenance* | end-* | use-* | release-* | drill*--for-real*) set -- "$@" --by admin ;;
+esac
 case " $* " in
-  *' --config '* | *' --pre '* | '  ' | ' -'* | ' complete '* | ' storage-hook-test '*) ;;
+  *' --config '* | *' --pre '* | '  ' | ' -'* | ' complete '* | ' storage-hook-test '* | ' piraeus '* | ' help '*) ;;
   *) set -- "$@" --config "${directory}/$node.yaml" ;;
 esac
 exec ${program.map((word) => `'${word}'`).join(' ')} "$@"
 `,
     { mode: 0o755 },
   )
-  // The real plugin adds the Kubernetes user's name in the same way.
-  const plugin = `#!/bin/sh
-case "$* " in
-  *' --by '* | *' --by='*) ;;
-  confirm-* | unfence* | suspend* | resume* | raise-* | maintenance* | end-* | use-* | release-* | drill*--for-real*) set -- "$@" --by admin ;;
-esac
-exec '${folder}/roomfence' "$@"
-`
-  writeFileSync(join(folder, 'kubectl-roomfence'), plugin, { mode: 0o755 })
+  writeFileSync(join(folder, 'kubectl-roomfence'), `#!/bin/sh\nexec '${folder}/roomfence' "$@"\n`, { mode: 0o755 })
 }
 
 interface StatusPage {

@@ -101,10 +101,21 @@ export function checkInstanceUpdate(next: KubeObject, previous: KubeObject, isSa
   )
 }
 
-/** KubeVirt's eviction webhook: a launcher pod is never evicted, its machine is asked to migrate instead. */
-export function refuseLauncherEviction(pod: KubeObject): void {
-  if (pod.metadata.labels?.['kubevirt.io'] !== 'virt-launcher') return
+const hasEnded = (object: KubeObject): boolean => ['Succeeded', 'Failed'].includes(String(record(object['status'])['phase']))
+
+/** KubeVirt's eviction webhook and evacuation controller: a running launcher is never evicted, and its VM migrates instead. */
+export function refuseLauncherEviction(store: Store, pod: KubeObject): void {
+  if (pod.metadata.labels?.['kubevirt.io'] !== 'virt-launcher' || hasEnded(pod)) return
   const machine = pod.metadata.labels['vm.kubevirt.io/name'] ?? pod.metadata.name
+  const { namespace = '' } = pod.metadata
+  const isOnNode =
+    record(store.get('virtualmachineinstances', namespace, machine)?.['status'])['nodeName'] === record(pod['spec'])['nodeName']
+  const migrations = store.list('virtualmachineinstancemigrations', namespace).filter((one) => record(one['spec'])['vmiName'] === machine)
+  if (isOnNode && migrations.every(hasEnded))
+    store.create('virtualmachineinstancemigrations', {
+      metadata: { generateName: 'kubevirt-evacuation-', namespace },
+      spec: { vmiName: machine },
+    })
   throw new StoreError(
     429,
     'TooManyRequests',

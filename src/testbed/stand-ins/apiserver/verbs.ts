@@ -38,9 +38,11 @@ const notAllowed = (): StoreError =>
 
 const json = (status: number, value: unknown): Answer => ({ status, text: JSON.stringify(value) })
 
+const isProtobuf = (text: string): boolean => text.startsWith('k8s\0')
+
 function parsed(text: string): unknown {
   // kubectl sends protobuf for typed commands such as `create configmap`, which this server does not support.
-  if (text.startsWith('k8s\0')) {
+  if (isProtobuf(text)) {
     throw new StoreError(
       415,
       'UnsupportedMediaType',
@@ -276,10 +278,11 @@ function createBelowPod(store: Store, resource: Resource, call: Call, name: stri
   const { namespace, subresource } = call.target
   const pod = store.get('pods', namespace, name)
   if (pod === undefined) throw notFound(resource, name)
-  const body = parsed(call.bodyText)
-  if (subresource === 'binding') bindPod(store, pod, body)
+  if (subresource === 'binding') bindPod(store, pod, parsed(call.bodyText))
   else {
-    refuseLauncherEviction(pod)
+    refuseLauncherEviction(store, pod)
+    // `kubectl drain` sends protobuf. The path names the pod, so only a grace period is lost.
+    const body = isProtobuf(call.bodyText) ? {} : parsed(call.bodyText)
     const options = isJsonObject(body) && isJsonObject(body['deleteOptions']) ? body['deleteOptions'] : {}
     const grace = options['gracePeriodSeconds']
     store.remove('pods', namespace, name, typeof grace === 'number' ? { gracePeriodSeconds: grace } : {})
