@@ -101,8 +101,8 @@ export default defineConfig({
           tags,
           env,
           include: filesOf('cluster', 'pod', 'power', 'takeover'),
-          // The Medik8s test needs two programs that are not in the repository.
-          exclude: process.env['ROOMFENCE_MEDIK8S'] ? [] : ['test/e2e/cluster/medik8s/**'],
+          // These tests need programs that are not in the repository. A variable names their folder.
+          exclude: ['medik8s', 'piraeus'].flatMap((name) => (process.env[`ROOMFENCE_${name.toUpperCase()}`] ? [] : [`test/e2e/cluster/${name}/**`])),
           testTimeout: 600_000,
           hookTimeout: 900_000,
           sequence: { groupOrder: 4 },

@@ -27,7 +27,8 @@ export const diffText = ({ objects }: Plan): string =>
       const path = `${wanted.kind}/${wanted.metadata.name}`
       const [before, after] = [live ? yamlOf(manifestOf(live)) : '', yamlOf(manifestOf(wanted))]
       const options = { context: 3, headerOptions: FILE_HEADERS_ONLY }
-      return createTwoFilesPatch(live ? `live/${path}` : '/dev/null', `wanted/${path}`, before, after, undefined, undefined, options)
+      const diff = createTwoFilesPatch(live ? `live/${path}` : '/dev/null', `wanted/${path}`, before, after, undefined, undefined, options)
+      return `${diff.trimEnd()}\n`
     })
     .join('')
 

@@ -148,8 +148,10 @@ const markerOf = (title: string): string => `# roomfence: ${title}\n`
 
 function entryOf(title: string, { apiVersion, kind, metadata: { name } }: ApiObject, patch: Patch): object {
   const body =
-    'operations' in patch ? patch.operations : { apiVersion, kind, metadata: { name }, spec: { template: { spec: patch.podSpec } } }
-  return { patch: `${markerOf(title)}${stringify(body)}`, target: { kind, name } }
+    'operations' in patch
+      ? patch.operations.map((operation) => `- ${stringify(operation, { collectionStyle: 'flow', lineWidth: 0 })}`).join('')
+      : stringify({ apiVersion, kind, metadata: { name }, spec: { template: { spec: patch.podSpec } } })
+  return { patch: `${markerOf(title)}${body}`, target: { kind, name } }
 }
 
 /** The settings that neither the workloads nor the LinstorCluster's patches have. */

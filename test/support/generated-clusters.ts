@@ -1,7 +1,7 @@
 /** Seeded clusters of two rooms with the placement rules that sites use, as Kubernetes objects. Room b is the one that is lost. */
 import * as fc from 'fast-check'
 import { type Capacity, capacityAfterLoss } from '../../src/domain/scheduling/capacity.ts'
-import { readCluster } from '../../src/domain/failover/capacity/read-cluster.ts'
+import { readCluster, type SeenCluster } from '../../src/domain/failover/capacity/read-cluster.ts'
 
 const ZONE = 'topology.kubernetes.io/zone'
 const HOST = 'kubernetes.io/hostname'
@@ -125,17 +125,21 @@ const volumeOf = (namespace: string, claim: string, values: readonly string[]) =
 })
 
 /** Each cluster has its own namespace, and its pods select its nodes. So one scheduler can judge many clusters at once. */
-export const generatedClusters = (count: number, seed: number): readonly GeneratedCluster[] =>
+export const generatedClusters = (count: number, seed: number, prefix = 'site'): readonly GeneratedCluster[] =>
   fc
     .sample(fc.noBias(siteArbitrary), { seed, numRuns: count })
-    .map((site, index) => clusterOf(site, LOADS[index % LOADS.length] ?? 1, `site-${index}`))
+    .map((site, index) => clusterOf(site, LOADS[index % LOADS.length] ?? 1, `${prefix}-${index}`))
 
-/** The product's count for these objects, which are listed by the plural of their kind. */
-export async function countAfterLoss(objects: object, lost: ReadonlySet<string>): Promise<Capacity> {
+/** What the product reads from these objects, which are listed by the plural of their kind. */
+export async function readObjects(objects: object): Promise<SeenCluster> {
   const byPlural = objects as Readonly<Record<string, readonly object[]>>
   const list = async (path: string, { project }: { project: (object: unknown) => unknown }) => ({
     items: (byPlural[path.slice(path.lastIndexOf('/') + 1)] ?? []).map((object) => project(object)).filter((item) => item !== undefined),
   })
-  const { nodes, pods } = await readCluster({ list } as never)
+  return readCluster({ list } as never)
+}
+
+export async function countAfterLoss(objects: object, lost: ReadonlySet<string>): Promise<Capacity> {
+  const { nodes, pods } = await readObjects(objects)
   return capacityAfterLoss(nodes, pods, lost)
 }

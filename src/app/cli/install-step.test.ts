@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { AT_MS, healthy, statusIn, volume } from '../../../test/support/known.ts'
+import { defaultPiraeus } from '../../../test/support/piraeus.ts'
 import { fencing, first, unfencing } from '../../../test/support/protocol-states.ts'
 import { fail, warn } from '../../report/conditions/check-line.ts'
 import { judged } from '../../report/conditions/report.ts'
@@ -68,4 +69,10 @@ test('a failing line comes before the next step, and a warning does not', () => 
     checkedText({ results: judged([{ group: 'rooms', claim: 'c', findings: () => [finding('r', 'n')] }], undefined), step: before({}) })
   expect(textWith(fail)).toMatch(/1 fail\n\nNext step: fix each line that fails, and check again\.\n$/)
   expect(textWith(warn)).toMatch(/0 fail\n\nNext step: install .*\nSee "4\. Install in dry run" in docs\/install\.md\.\n$/)
+})
+
+test('step 3 is not skipped while Piraeus needs a change, or while nothing is known about LINSTOR', () => {
+  const unread = { rooms, roomLabel: 'zone', pods: [], linstor: { problem: 'no answer', nodes: [], podNetwork: [], resources: [] } }
+  expect(stepBeforeAgents(unread).action).toContain('--linstor')
+  expect(stepBeforeAgents({ ...unread, piraeus: defaultPiraeus() }).action).toContain('roomfence piraeus')
 })

@@ -31,9 +31,10 @@ function storageAction({ linstor, piraeus, rooms, roomLabel }: Storage): string 
 export function stepBeforeAgents(cluster: Storage & Pick<Cluster, 'pods'>): InstallStep {
   const action = storageAction(cluster)
   if (action !== undefined) return { heading: '3. Prepare Piraeus', action }
-  return cluster.pods?.some(({ isAgent }) => isAgent) === true
-    ? { heading: '4. Install in dry run', action: 'roomfence is installed, so ask an agent: kubectl roomfence check' }
-    : { heading: '4. Install in dry run', action: 'install the chart with config.isDryRun=true.' }
+  if (cluster.pods?.some(({ isAgent }) => isAgent) !== true)
+    return { heading: '4. Install in dry run', action: 'install the chart with config.isDryRun=true.' }
+  const heading = cluster.linstor?.isFreezing === true ? '7. Turn on freeze mode' : '4. Install in dry run'
+  return { heading, action: 'roomfence is installed, so ask an agent: kubectl roomfence check' }
 }
 
 /** Undefined when the installation is complete, and during a fence, when an operator has other things to do. */

@@ -24,6 +24,8 @@ function planFor(more: Partial<Guest>, fences: readonly Fence[] = [], standings:
     name: 'db',
     uid: 'db',
     isRunning: true,
+    startingSinceMs: undefined,
+    replacedClaims: [],
     node: 'a1',
     nextNode: '',
     refusal: '',

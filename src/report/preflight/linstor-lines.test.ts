@@ -123,3 +123,11 @@ test('names a volume without a DRBD layer', async () => {
   const linstor = await read({ ...recording, rest: { ...recording.rest, 'resource-definitions': definitions } })
   expect(findings(linstor).join('\n')).toContain('pvc-plain: it has no DRBD layer')
 })
+
+test('allow-two-primaries is read from the resource definition', async () => {
+  const { rest } = recordings[0] as Recording
+  const [first, ...others] = rest['resource-definitions'] as readonly object[]
+  const definitions = [{ ...first, props: { 'DrbdOptions/Net/allow-two-primaries': 'yes' } }, ...others]
+  const { resources } = await read({ rest: { ...rest, 'resource-definitions': definitions } } as unknown as Recording)
+  expect(resources.map(({ allowsTwoPrimaries }) => allowsTwoPrimaries)).toEqual(definitions.map((_, index) => index === 0))
+})

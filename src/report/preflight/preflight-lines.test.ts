@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest'
+import { conditionsOf, csiController, defaultPiraeus, workload } from '../../../test/support/piraeus.ts'
 import { judged } from '../conditions/report.ts'
 import type { DrbdResource, Linstor } from './linstor-lines.ts'
 import type { HealthCheck, Medik8sSettings } from './medik8s-lines.ts'
@@ -79,6 +80,12 @@ const healthy: Cluster = {
 }
 const controlPlane = node('c1', { labels: {}, taints: [{ key: 'control-plane', value: '', effect: 'NoSchedule' }] })
 
+const piraeus = { ...defaultPiraeus(true), workloads: [] }
+const withConditions = (applied: string, configured: string) => ({
+  piraeus: { ...piraeus, cluster: { ...piraeus.cluster, status: conditionsOf(1, applied, configured) } },
+})
+const findingsOf = (change: Partial<Cluster>) => judged(preflightLines, { ...healthy, ...change }).flatMap(({ findings }) => findings)
+
 /** For every line, what makes it find something, and how grave that is. */
 const spoiled: Readonly<Record<string, readonly [level: 'warn' | 'fail', change: Partial<Cluster>, reason: string]>> = {
   'no webhook, and no controller that tolerates a fence, runs in one room only': [
@@ -153,6 +160,13 @@ const spoiled: Readonly<Record<string, readonly [level: 'warn' | 'fail', change:
     'linstor-satellite: a fenced node',
   ],
   'no pod is bound to its room': ['warn', { pods: [{ ...launcher, isBoundToRoom: true }] }, '1 pods, shop/virt-launcher-db first'],
+  'the Piraeus operator has applied its configuration': ['fail', withConditions('False', 'True'), 'linstorcluster has Applied=False'],
+  'Piraeus has the recommended settings': ['warn', { piraeus: defaultPiraeus() }, 'short caches in linstor-csi'],
+  'no volume allows two Primaries outside a live migration': [
+    'warn',
+    { linstor: linstor({ ...volume(), allowsTwoPrimaries: true }), attachedTwice: new Set() },
+    'pvc-1: allow-two-primaries is on',
+  ],
   'LINSTOR says how its volumes are configured': ['warn', { linstor: { ...linstor(), problem: 'no answer' } }, 'no answer'],
   'LINSTOR calls its nodes as Kubernetes does': ['fail', { linstor: linstor(volume({}, ['a1', 'node-b1'])) }, 'pvc-1: node-b1 is no Node'],
   'every volume has a replica in each room': ['warn', { linstor: linstor(volume({}, ['a1', 'a2'])) }, 'pvc-1: replicas in a alone'],
@@ -252,4 +266,44 @@ test('volumes that have the same to say are named together', () => {
   const resources = ['pvc-1', 'pvc-2', 'pvc-3', 'pvc-4', 'pvc-5'].map((name) => ({ ...volume({ 'Net/fencing': 'dont-care' }), name }))
   const found = judged(preflightLines, { ...healthy, linstor: linstor(...resources) }).flatMap(({ findings }) => findings)
   expect(found.map(({ reason }) => reason)).toEqual(['pvc-1, pvc-2, pvc-3 and 2 more: fencing is dont-care, must be resource-and-stonith'])
+})
+
+test('no claim about volumes passes if LINSTOR was not read, and none fails', () => {
+  const results = judged(preflightLines, { ...healthy, linstor: { ...linstor(), problem: 'no answer' } })
+  const outcomes = results.filter(({ group, claim }) => group === 'storage' && !/Longhorn|Piraeus|hosts' network/.test(claim))
+  expect(outcomes.map(({ outcome }) => outcome)).toEqual(Array.from({ length: 12 }, () => 'warn'))
+  expect(outcomes[0]?.findings[0]?.next).toContain('--linstor')
+})
+
+test('the command that ends two Primaries names every volume that is not migrating', () => {
+  const resources = ['pvc-1', 'pvc-2', 'pvc-3'].map((name) => ({ ...volume(), name, allowsTwoPrimaries: true }))
+  expect(findingsOf({ linstor: linstor(...resources), attachedTwice: new Set(['pvc-2']) })).toMatchObject([
+    { next: 'for volume in pvc-1 pvc-3; do linstor resource-definition drbd-options --unset-allow-two-primaries $volume; done' },
+  ])
+})
+
+test('Configured=False fails, and a Piraeus that is not configured yet or cannot be read warns', () => {
+  const levels = (change: Partial<Cluster>) => findingsOf(change).map(({ level }) => level)
+  expect([withConditions('True', 'True'), withConditions('True', 'False'), withConditions('True', 'Unknown')].map(levels)).toEqual([
+    [],
+    ['fail'],
+    ['warn'],
+  ])
+  expect(levels({ piraeus: 'forbidden' })).toEqual(['warn', 'warn'])
+})
+
+test.each([
+  ['2s', []],
+  ['0', ['the cache is never filled']],
+  ['1m', ['an attach can fail for that long after LINSTOR is back']],
+])('a resource cache timeout of %s', (value, effects) => {
+  const workloads = [csiController({ args: [`--resource-cache-timeout=${value}`] })]
+  const reasons = findingsOf({ piraeus: { ...piraeus, workloads } }).map(({ reason }) => reason)
+  expect(reasons.flatMap((reason) => /timeout=\w+: (.*)/.exec(reason)?.[1] ?? [])).toEqual(effects)
+})
+
+test('CSI pods on nodes without a satellite are named as the cause of a stalled rollout', () => {
+  const daemonSet = workload('DaemonSet', 'linstor-csi-node', { tolerations: [{ operator: 'Exists' }] })
+  const workloads = [{ ...daemonSet, status: { desiredNumberScheduled: 3, numberUnavailable: 1 } }]
+  expect(findingsOf({ piraeus: { ...piraeus, workloads } }).at(-1)?.next).toContain('remove { operator: Exists }')
 })

@@ -1,6 +1,7 @@
 /** The capacity count against the real scheduler, on generated clusters without kubelets. ROOMFENCE_CLUSTERS sets their number. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { fencedTaint } from '../../../src/domain/failover/fence/taints.ts'
+import { migrationFits } from '../../../src/domain/migration/obstacles.ts'
 import type { ApiObject } from '../../support/api-client.ts'
 import {
   countAfterLoss,
@@ -8,6 +9,7 @@ import {
   generatedClusters,
   type GeneratedPod,
   PRIORITIES,
+  readObjects,
 } from '../../support/generated-clusters.ts'
 import { stretched, until } from '../../support/timing.ts'
 import { podsPath } from './api/objects.ts'
@@ -68,13 +70,20 @@ describe.skipIf(isClusterSkipped())('the capacity count and the real scheduler',
 
   /**
    * @param promised pods that are waited for, because the scheduler tries a refused pod again after a back-off
+   * @param hasSources a copy of each moving pod keeps running on its node, as in a migration
    * @returns the names of the pods that have a node once the scheduler has judged all of them
    */
-  async function loseRooms(clusters: readonly GeneratedCluster[], promised: ReadonlySet<string>): Promise<ReadonlySet<string>> {
+  async function loseRooms(
+    clusters: readonly GeneratedCluster[],
+    promised: ReadonlySet<string>,
+    hasSources = false,
+  ): Promise<ReadonlySet<string>> {
     await Promise.all(clusters.map(createSurvivors))
     await Promise.all(
       clusters.map(async ({ pods, lost }, index) => {
         const moving = pods.filter(({ spec }) => lost.has(spec.nodeName))
+        for (const pod of hasSources ? moving : [])
+          await createPod({ ...pod, metadata: { ...pod.metadata, name: `${pod.metadata.name}-source` } }, true)
         for (const pod of index % 3 === 1 ? moving.toReversed() : moving) await createPod(pod, false)
       }),
     )
@@ -130,5 +139,36 @@ describe.skipIf(isClusterSkipped())('the capacity count and the real scheduler',
       expect(tally['does-not-fit, pending']?.length).toBeGreaterThan(Math.max(CLUSTERS / 2, tally['does-not-fit, placed']?.length ?? 0))
     },
     stretched(CLUSTERS * 10_000),
+  )
+
+  test(
+    'the same holds for the target pod of a migration, whose source pod keeps running',
+    async () => {
+      await remove(generatedClusters(CLUSTERS, 42))
+      // Half of the clusters evacuate one node, and half a room. A migration never preempts, so all pods get the same priority.
+      const clusters = generatedClusters(AT_ONCE, 7, 'migrating').map((cluster, index) => ({
+        ...cluster,
+        pods: cluster.pods.map(({ metadata, spec: { priority: _, priorityClassName: __, ...spec } }) => ({ metadata, spec })),
+        lost: index % 2 === 0 ? cluster.lost : new Set([...cluster.lost].slice(0, 1)),
+      }))
+      const fits: [string, string][] = []
+      for (const cluster of clusters) {
+        const seen = await readObjects({ ...cluster, persistentvolumes: cluster.volumes })
+        const sources = cluster.pods.filter(({ spec }) => cluster.lost.has(spec.nodeName))
+        const targets = seen.nodes.map(({ name }) => name).filter((name) => !cluster.lost.has(name))
+        for (const [pod, { answer }] of migrationFits(seen, new Map(sources.map((one) => [nameOf(one), {}])), new Set(targets)))
+          fits.push([pod, answer])
+      }
+      const placed = await loseRooms(clusters, new Set(fits.flatMap(([pod, answer]) => (answer === 'fits' ? [pod] : []))), true)
+      const count = (answer: string, isPlaced: boolean): number =>
+        fits.filter(([pod, given]) => given === answer && placed.has(pod) === isPlaced).length
+      console.info(
+        ['fits', 'unknown', 'does-not-fit'].map((one) => `${one}: ${count(one, true)} placed, ${count(one, false)} pending`).join('\n'),
+      )
+      expect(fits.filter(([pod, answer]) => answer === 'fits' && !placed.has(pod))).toEqual([])
+      expect(count('fits', true)).toBeGreaterThan(AT_ONCE)
+      expect(count('does-not-fit', false)).toBeGreaterThan(Math.max(AT_ONCE / 2, count('does-not-fit', true)))
+    },
+    stretched(AT_ONCE * 10_000),
   )
 })

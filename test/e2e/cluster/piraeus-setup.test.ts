@@ -1,101 +1,139 @@
-/** The changes that the pages make to a site's LinstorCluster, on a real API server with Piraeus' CRDs and without its operator. */
-import { execFileSync } from 'node:child_process'
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+/** What `roomfence piraeus` prints, applied on a real API server with Piraeus' CRDs. piraeus/ has the test with its operator. */
+import { spawnSync } from 'node:child_process'
+import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { parse } from 'yaml'
 import { helm } from '../../../deploy/render.ts'
-import { allBlocks } from '../../support/page-blocks.ts'
+import { printPiraeus, type PiraeusOptions } from '../../../src/app/cli/piraeus.ts'
+import { connect } from '../../../src/app/cli/workstation.ts'
+import { conditionsOf, defaultPiraeus } from '../../support/piraeus.ts'
 import { findShared } from '../../support/recordings.ts'
 import { controlPlanePrograms, helmProgram } from './build/programs.ts'
 import { type ControlPlane, startControlPlane } from './control-plane/start.ts'
 import { isClusterSkipped } from './presence.ts'
 
-interface Spec {
-  readonly properties?: readonly object[]
-  readonly csiController?: object
-}
-
 const definitions = isClusterSkipped() ? undefined : findShared('lab/neighbours-crds')
-
-function fieldsIn(page: string): Spec {
-  const blocks = allBlocks(page, readFileSync(new URL(`../../../${page}`, import.meta.url), 'utf8'))
-  return (parse(blocks.find(({ text }) => text.startsWith('spec:'))?.text ?? '') as { readonly spec: Spec }).spec
-}
+const CLUSTER = '/apis/piraeus.io/v1/linstorclusters/linstorcluster'
 
 const own = {
-  externalController: { url: 'http://linstor.example.com:3370' },
   linstorPassphraseSecret: 'passphrase',
   apiTLS: { clientSecretName: 'client-tls' },
   properties: [{ name: 'DrbdOptions/Net/tls', value: 'yes' }],
+  patches: [{ target: { kind: 'Service' }, patch: '[]' }],
 }
+const manifest = JSON.stringify({
+  apiVersion: 'piraeus.io/v1',
+  kind: 'LinstorCluster',
+  metadata: { name: 'linstorcluster', labels: { team: 'storage' } },
+  spec: own,
+})
 
-const manifestOf = (name: string, spec: object): string =>
-  JSON.stringify({ apiVersion: 'piraeus.io/v1', kind: 'LinstorCluster', metadata: { name }, spec })
+/** The shared definitions lack the two kinds for satellites. */
+const schemaless = (kind: string) => ({
+  metadata: { name: `${kind.toLowerCase()}s.piraeus.io` },
+  spec: {
+    group: 'piraeus.io',
+    scope: 'Cluster',
+    names: { kind, plural: `${kind.toLowerCase()}s` },
+    versions: [
+      {
+        name: 'v1',
+        served: true,
+        storage: true,
+        schema: { openAPIV3Schema: { type: 'object', 'x-kubernetes-preserve-unknown-fields': true } },
+      },
+    ],
+  },
+})
 
 describe.skipIf(definitions === undefined)("a site's LinstorCluster", () => {
-  let controlPlane: ControlPlane
-  let programs = { kubectl: '', helm: '' }
-  /** The site's fields, with those of freeze mode and those for speed. */
-  let edited: Spec = {}
+  let plane: ControlPlane
+  let kubectlProgram = ''
 
-  const kubectl = (words: readonly string[], input = '', editor = ''): string =>
-    execFileSync(programs.kubectl, ['--kubeconfig', controlPlane.kubeconfigFile, ...words], {
-      input,
-      encoding: 'utf8',
-      env: { PATH: process.env['PATH'], HOME: controlPlane.keeper.directory, KUBE_EDITOR: editor },
+  const kubectl = (line: string, input = '') =>
+    spawnSync(kubectlProgram, ['--kubeconfig', plane.kubeconfigFile, ...line.split(' ')], { input, encoding: 'utf8' })
+  const succeed = (line: string, input?: string): void => {
+    const { status, stderr } = kubectl(line, input)
+    expect(status, stderr).toBe(0)
+  }
+
+  /** Reports the LinstorCluster as applied, as its operator would, and runs the command with one armed agent. */
+  async function printed(output: PiraeusOptions['output']) {
+    const { metadata } = await plane.client.get<{ metadata: { generation: number } }>(CLUSTER)
+    await plane.client.patch(`${CLUSTER}/status`, { status: conditionsOf(metadata.generation) })
+    const seen = { output: '', notes: '' }
+    const options = { kubeconfig: plane.kubeconfigFile, roomLabel: 'topology.kubernetes.io/zone', storagePool: 'pool1', output }
+    const client = connect(options)
+    const run = {
+      client,
+      statusOf: async () => ({ node: 'a1', isDryRun: false, members: [{ node: 'a1', isInMaintenance: false }] }),
+      write: (text: string) => void (seen.output += text),
+      note: (line: string) => void (seen.notes += `${line}\n`),
+      pollMs: 1,
+      commands: { self: '', kubectl: '' },
+    }
+    expect(await printPiraeus(run, options).finally(() => client.close()), seen.notes).toBe(0)
+    return seen
+  }
+
+  async function expectComplete(): Promise<void> {
+    const kept = (...values: readonly object[]): unknown => expect.arrayContaining([...values])
+    expect(await plane.client.get(CLUSTER)).toMatchObject({
+      metadata: { labels: { team: 'storage' } },
+      spec: {
+        ...own,
+        patches: kept(...own.patches),
+        properties: kept(...own.properties, { name: 'DrbdOptions/Resource/quorum', value: 'off' }),
+        highAvailabilityController: { enabled: false },
+      },
     })
-  const stored = (name: string): unknown => JSON.parse(kubectl(['get', 'linstorcluster', name, '-o', 'jsonpath={.spec}']))
+    expect((await printed('diff')).output).not.toContain('LinstorCluster')
+    succeed('delete linstorcluster linstorcluster')
+  }
 
   beforeAll(async () => {
-    controlPlane = await startControlPlane()
-    programs = { kubectl: (await controlPlanePrograms(false))('kubectl'), helm: await helmProgram() }
-    kubectl(['create', '-f', join(definitions ?? '', 'piraeus.yaml')])
-    const definition = 'crd/linstorclusters.piraeus.io'
-    kubectl(['wait', '--for=condition=Established', '--timeout=60s', definition])
-    const [freezeMode, speed] = [fieldsIn('docs/install.md'), fieldsIn('docs/integrations/linstor.md')]
-    // The page says to omit `replicas` for a Piraeus that lacks the field.
-    const path = '{.spec.versions[0].schema.openAPIV3Schema.properties.spec.properties.csiController.properties.replicas}'
-    const hasReplicas = kubectl(['get', definition, '-o', `jsonpath=${path}`]) !== ''
-    const csiController = Object.fromEntries(Object.entries(speed.csiController ?? {}).filter(([key]) => hasReplicas || key !== 'replicas'))
-    edited = { ...own, ...freezeMode, ...speed, csiController, properties: [...own.properties, ...(freezeMode.properties ?? [])] }
+    plane = await startControlPlane({ flags: { controllerManager: ['--controllers=serviceaccount'] } })
+    kubectlProgram = (await controlPlanePrograms(false))('kubectl')
+    succeed(`create -f ${join(definitions ?? '', 'piraeus.yaml')}`)
+    for (const kind of ['LinstorSatellite', 'LinstorSatelliteConfiguration'])
+      await plane.client.create('/apis/apiextensions.k8s.io/v1/customresourcedefinitions', schemaless(kind))
+    succeed('wait --for=condition=Established --timeout=60s crd --all')
+    for (const workload of defaultPiraeus(true).workloads)
+      await plane.client.create(`/apis/apps/v1/namespaces/default/${workload.kind.toLowerCase()}s`, workload)
+    await plane.client.create('/api/v1/namespaces/default/pods', {
+      metadata: { name: 'agent', labels: { 'app.kubernetes.io/name': 'roomfence', 'app.kubernetes.io/component': 'agent' } },
+      spec: { nodeName: 'a1', containers: [{ name: 'agent', image: 'example.com/roomfence' }] },
+    })
   })
-  afterAll(async () => controlPlane?.stop())
+  afterAll(async () => plane?.stop())
 
-  test.each([
-    ['client-side', []],
-    ['server-side', ['--server-side']],
-  ])('keeps its fields and gets the new ones by a %s apply of its own manifest', (name, options) => {
-    for (const spec of [own, edited]) kubectl(['apply', ...options, '-f', '-'], manifestOf(name, spec))
-    expect(stored(name)).toMatchObject(edited)
+  test.each(['apply', 'apply --server-side', 'create'])(
+    'keeps its fields and gets the new ones, if it came from kubectl %s',
+    async (verb) => {
+      succeed(`${verb} -f -`, manifest)
+      succeed('apply -f -', (await printed('yaml')).output)
+      expect((await printed('diff')).output).toBe('')
+      await expectComplete()
+    },
+  )
+
+  test('takes the patch, unless it has changed since the patch was printed', async () => {
+    const patchWith = (patch: string) =>
+      kubectl(`patch linstorcluster linstorcluster --type=json -p ${JSON.stringify(JSON.parse(patch)).replaceAll(' ', '\\u0020')}`)
+    succeed('create -f -', manifest)
+    const outdated = (await printed('patch')).output
+    await plane.client.patch(CLUSTER, { spec: { repository: 'registry.example.com' } })
+    expect(patchWith(outdated).status).toBe(1)
+    expect(patchWith((await printed('patch')).output)).toMatchObject({ status: 0 })
+    await expectComplete()
   })
 
-  test('does so by kubectl edit, if it was created without a manifest to keep', () => {
-    kubectl(['create', '-f', '-'], manifestOf('created', own))
-    const saved = join(controlPlane.keeper.directory, 'edited.json')
-    writeFileSync(
-      saved,
-      JSON.stringify({ ...(JSON.parse(kubectl(['get', 'linstorcluster', 'created', '-o', 'json'])) as object), spec: edited }),
-    )
-    kubectl(['edit', 'linstorcluster', 'created', '-o', 'json'], '', `cp ${saved}`)
-    expect(stored('created')).toMatchObject(edited)
-  })
-
-  test('does so by the values of its Helm chart', () => {
-    const chart = join(controlPlane.keeper.directory, 'site')
+  test('is recognized as managed by Helm', async () => {
+    const chart = join(plane.keeper.directory, 'site')
     mkdirSync(join(chart, 'templates'), { recursive: true })
     writeFileSync(join(chart, 'Chart.yaml'), '{ apiVersion: v2, name: site, version: 1.0.0 }')
-    writeFileSync(join(chart, 'templates/cluster.yaml'), manifestOf('helm', {}).replace('"spec":{}', '"spec": {{ toJson .Values.spec }} '))
-    for (const spec of [own, edited]) {
-      writeFileSync(join(chart, 'values.yaml'), JSON.stringify({ spec }))
-      helm(programs.helm, ['upgrade', '--install', 'site', chart, '--kubeconfig', controlPlane.kubeconfigFile])
-    }
-    expect(stored('helm')).toMatchObject(edited)
-  })
-
-  test('loses its fields to a partial manifest, as the page warns', () => {
-    kubectl(['apply', '-f', '-'], manifestOf('partial', own))
-    kubectl(['apply', '--server-side', '-f', '-'], manifestOf('partial', fieldsIn('docs/install.md')))
-    expect(stored('partial')).not.toHaveProperty('linstorPassphraseSecret')
+    writeFileSync(join(chart, 'templates/cluster.yaml'), manifest)
+    helm(await helmProgram(), ['install', 'site', chart, '--kubeconfig', plane.kubeconfigFile])
+    expect((await printed('diff')).notes).toContain('Helm (release site) manages LinstorCluster linstorcluster')
   })
 })

@@ -24,7 +24,7 @@ const SCRIPTS = {
     export K8S_AWAIT_ELECTION_NAME=linstor-controller K8S_AWAIT_ELECTION_LOCK_NAME=linstor-controller K8S_AWAIT_ELECTION_LOCK_NAMESPACE=${NAMESPACE}
     exec ${CSI_PROGRAMS}/k8s-await-election ${JAVA} com.linbit.linstor.core.Controller --logs=logs --config-directory=. --rest-bind=${HOST}:3370`,
   'linstor-csi-controller': `hostname $POD; rm -f $POD.sock; until curl --silent --fail ${LINSTOR_URL}/v1/controller/version; do sleep 1; done
-    ${CSI_PROGRAMS}/linstor-csi --csi-endpoint=unix://$PWD/$POD.sock --linstor-endpoint=${LINSTOR_URL} --property-namespace=Aux/topology --label-by-storage-pool=false --node-cache-timeout=2s &
+    ${CSI_PROGRAMS}/linstor-csi --csi-endpoint=unix://$PWD/$POD.sock --linstor-endpoint=${LINSTOR_URL} --property-namespace=Aux/topology --label-by-storage-pool=false --node-cache-timeout=2s --resource-cache-timeout=2s &
     until [ -S $POD.sock ]; do sleep 0.1; done
     ${CSI_PROGRAMS}/csi-attacher --v=2 --kubeconfig=$KUBECONFIG --csi-address=$PWD/$POD.sock --timeout=1m --retry-interval-max=5s --leader-election --leader-election-namespace=${NAMESPACE}`,
 }

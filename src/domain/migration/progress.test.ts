@@ -1,0 +1,21 @@
+import { expect, test } from 'vitest'
+import type { VmInstance } from './cluster.ts'
+import { migrationOf, progressOf } from './progress.ts'
+
+test.each([
+  [{ type: 'migrationBlockedByBackup', status: 'True', message: 'waiting for the backup' }, 'waiting for the backup'],
+  [{ type: 'migrationBlockedByUtilityVolumes', status: 'True' }, 'migrationBlockedByUtilityVolumes'],
+  [{ type: 'migrationRejectedByResourceQuota', status: 'True' }, 'a ResourceQuota has no room for its target pod'],
+  [{ type: 'migrationBlockedByBackup', status: 'False' }, ''],
+])('a waiting migration shows the reason of %o', (condition, trouble) => {
+  expect(migrationOf({ status: { conditions: [condition] } }).trouble).toBe(trouble)
+})
+
+test.each([
+  [10_000, 'waiting'],
+  [130_000, 'stuck'],
+  [-3_600_000, 'stuck'],
+])('a VM that has been starting for %i ms is %s', (wallMs, kind) => {
+  const instance = { uid: 'db', isRunning: false, startingSinceMs: 0 } as VmInstance
+  expect(progressOf({ guest: instance, isDestination: () => false }, {}, { instance, migrations: [], wallMs }).kind).toBe(kind)
+})
