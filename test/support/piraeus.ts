@@ -1,5 +1,5 @@
 /** A small Piraeus installation as its operator creates it by default, with the fields that roomfence reads. */
-import type { ApiObject, Piraeus } from '../../src/piraeus/objects.ts'
+import type { ApiObject, Piraeus } from '../../src/domain/piraeus/objects.ts'
 
 export const PIRAEUS_NODES = ['a1', 'b1']
 

@@ -1,6 +1,5 @@
 /** The step of docs/install.md that comes next, for the last lines of `roomfence check`. Pure. */
-import { areSatellitesPrepared } from '../../piraeus/plan.ts'
-import { classesSpanningRooms } from '../../piraeus/storage-class.ts'
+import { areSatellitesPrepared, classesSpanningRooms } from '../../domain/piraeus/plan.ts'
 import type { Cluster } from '../../report/preflight/preflight-lines.ts'
 import type { AgentStatus } from '../agent/queries/status.ts'
 

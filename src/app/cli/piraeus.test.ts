@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest'
 import { conditionsOf, defaultPiraeus, PIRAEUS_NODES, piraeusObject } from '../../../test/support/piraeus.ts'
 import type { KubeClient, ListOptions } from '../../lib/kubernetes/client.ts'
-import type { Piraeus } from '../../piraeus/objects.ts'
+import type { Piraeus } from '../../domain/piraeus/objects.ts'
 import { type PiraeusOptions, type PiraeusRun, printPiraeus } from './piraeus.ts'
 
 const members = PIRAEUS_NODES.map((node) => ({ node, isInMaintenance: false }))

@@ -1,17 +1,15 @@
 /** `roomfence piraeus`: prints the configuration that Piraeus needs now. It only reads. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { firstNames } from '../../consensus/protocol/reasons.ts'
+import { diffText, manifestText, patchText } from '../../domain/piraeus/formats.ts'
+import { ownerOf, type Piraeus, titleOf } from '../../domain/piraeus/objects.ts'
+import { hasFreezeMode, isChanged, networkObstacle, type Plan, planPiraeus } from '../../domain/piraeus/plan.ts'
+import { adviceFor, type Unfinished, unfinishedWork } from '../../domain/piraeus/progress.ts'
+import { readPiraeus } from '../../domain/piraeus/read.ts'
 import type { KubeClient } from '../../lib/kubernetes/client.ts'
 import { isTransient } from '../../lib/kubernetes/errors.ts'
 import { textAt } from '../../lib/kubernetes/reading.ts'
 import { paths } from '../../lib/kubernetes/resources.ts'
-import { diffText, manifestText, patchText } from '../../piraeus/formats.ts'
-import { hasFreezeMode, networkObstacle } from '../../piraeus/freeze-mode.ts'
-import { type Piraeus, titleOf } from '../../piraeus/objects.ts'
-import { ownerOf } from '../../piraeus/owner.ts'
-import { isChanged, type Plan, planPiraeus } from '../../piraeus/plan.ts'
-import { adviceFor, type Unfinished, unfinishedWork } from '../../piraeus/progress.ts'
-import { readPiraeus } from '../../piraeus/read.ts'
 import type { AgentStatus } from '../agent/queries/status.ts'
 
 export interface PiraeusOptions {

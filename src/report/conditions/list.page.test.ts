@@ -7,7 +7,9 @@ const file = new URL('../../../docs/reference/conditions.md', import.meta.url)
 
 function alertOf({ alert }: ConditionType): string {
   if (alert === undefined) return ''
-  return typeof alert === 'string' ? `[${alert}](../runbook.md#${alert.toLowerCase()})` : `${alert.severity} after ${alert.afterMs / 1000} s`
+  return typeof alert === 'string'
+    ? `[${alert}](../runbook.md#${alert.toLowerCase()})`
+    : `${alert.severity} after ${alert.afterMs / 1000} s`
 }
 
 const page = `# Conditions

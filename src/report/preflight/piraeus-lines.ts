@@ -1,9 +1,9 @@
 /** The checks of `roomfence check --pre` for the Piraeus operator. Pure. */
 import { numberAt } from '../../lib/kubernetes/reading.ts'
-import { type Piraeus, workloadsOf } from '../../piraeus/objects.ts'
-import { dropsFencedSatellites } from '../../piraeus/plan.ts'
-import { adviceFor, unfinishedWork } from '../../piraeus/progress.ts'
-import { cacheTimeouts, isZeroDuration, missingSettings } from '../../piraeus/settings.ts'
+import { type Piraeus, workloadsOf } from '../../domain/piraeus/objects.ts'
+import { dropsFencedSatellites } from '../../domain/piraeus/plan.ts'
+import { adviceFor, unfinishedWork } from '../../domain/piraeus/progress.ts'
+import { cacheTimeouts, isZeroDuration, missingSettings } from '../../domain/piraeus/settings.ts'
 import { type CheckFinding, type CheckLine, fail, warn, when } from '../conditions/check-line.ts'
 
 export interface WithPiraeus {

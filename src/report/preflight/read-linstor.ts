@@ -2,8 +2,8 @@
 import type { AskLinstor } from '../../domain/storage/linstor.ts'
 import type { KubeClient } from '../../lib/kubernetes/client.ts'
 import { at, listAt, mapAt, textAt, texts } from '../../lib/kubernetes/reading.ts'
-import { freezesWriters } from '../../piraeus/freeze-mode.ts'
-import type { ApiObject } from '../../piraeus/objects.ts'
+import { freezesWriters } from '../../domain/piraeus/plan.ts'
+import type { ApiObject } from '../../domain/piraeus/objects.ts'
 import type { DrbdResource, Linstor, Replica } from './linstor-lines.ts'
 import type { NeighbourPod } from './neighbour-lines.ts'
 

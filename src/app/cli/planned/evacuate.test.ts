@@ -1,7 +1,9 @@
 /** `evacuate` and `rebalance --apply` against the embedded API server. test/e2e/cluster/planned-work.test.ts has the real controllers. */
+import { once } from 'node:events'
+import type { IncomingMessage } from 'node:http'
+import { request } from 'node:https'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, onTestFinished, test } from 'vitest'
-import { call } from '../../../../test/support/api-connection.ts'
 import { eventually } from '../../../../test/support/cluster-testbed.ts'
 import { createFailoverBed } from '../../../../test/support/failover-bed.ts'
 import { until } from '../../../../test/support/timing.ts'
@@ -223,7 +225,11 @@ test('the evictions of kubectl drain, which are in protobuf, migrate a VM and th
   const { server, store } = site.bed
   for (const node of ['b1', 'b2']) await site.cordon(node, true)
   const path = `/api/v1/namespaces/vms/pods/${store.list('pods', 'vms')[0]?.metadata.name}/eviction`
-  const evict = async () => (await call({ ...server, token: 'test-token' }, 'POST', path, { body: 'k8s\0' })).status
+  const options = { method: 'POST', ca: server.caPem, agent: false, headers: { authorization: 'Bearer test-token' } }
+  const evict = async () => {
+    const [response] = (await once(request(server.url + path, options).end('k8s\0'), 'response')) as [IncomingMessage]
+    return response.resume().statusCode
+  }
   expect(await evict()).toBe(429)
   await until('the old pod can be evicted', 20_000, async () => (await evict()) === 201)
   expect([site.rooms(), site.migrations()]).toEqual([{ db: 'a' }, 1])

@@ -6,10 +6,8 @@ import { obstaclesOf } from '../../../domain/migration/obstacles.ts'
 import { isStuck, STUCK_TEXT } from '../../../domain/migration/progress.ts'
 import { inColumns } from '../../../report/conditions/columns.ts'
 import type { PlacedVm } from '../../agent/queries/rebalance.ts'
-import { type HomeNote, noteWarning, writeHomeNotes } from './home-notes.ts'
-import { Migrations, setCordon } from './migrate.ts'
-import { type MigrationRun, withRetriedReads } from './retry.ts'
-import { requireRights } from './rights.ts'
+import { type HomeNote, Migrations, noteWarning, setCordon, writeHomeNotes } from './migrate.ts'
+import { type MigrationRun, requireRights, withRetriedReads } from './workstation.ts'
 
 export interface Evacuation extends Named {
   readonly dryRun?: true

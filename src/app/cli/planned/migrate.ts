@@ -1,7 +1,7 @@
 /** Starts live migrations, follows them and keeps each VM's result, for `evacuate` and `rebalance --apply`. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fullName } from '../../../domain/failover/fence/names.ts'
-import { CORDONED_ANNOTATION, hostOf, readInstances, type VmInstance } from '../../../domain/migration/cluster.ts'
+import { CORDONED_ANNOTATION, HOME_ANNOTATION, hostOf, readInstances, type VmInstance } from '../../../domain/migration/cluster.ts'
 import {
   type MigrationAttempt,
   migrationManifest,
@@ -16,7 +16,7 @@ import { textAt } from '../../../lib/kubernetes/reading.ts'
 import { paths, unboundPodView } from '../../../lib/kubernetes/resources.ts'
 import { createTurns } from '../../../lib/time/concurrency.ts'
 import { inColumns } from '../../../report/conditions/columns.ts'
-import { isWorthRetrying, messageOf, type MigrationRun, retry } from './retry.ts'
+import { isWorthRetrying, messageOf, type MigrationRun, retry } from './workstation.ts'
 
 interface Result {
   readonly vm: string
@@ -193,4 +193,39 @@ export async function setCordon(run: MigrationRun, node: string, isOn: boolean):
     }
   }
   await retry(run, async () => attempt())
+}
+
+export interface HomeNote {
+  readonly guest: VmInstance
+  /** Undefined removes the annotation. */
+  readonly room: string | undefined
+}
+
+export type FailedNote = HomeNote & { readonly reason: string }
+
+const MAX_PARALLEL_WRITES = 8
+/** A webhook that is down for one VM must not hold up the others for all of `--wait`. */
+const RETRIES = 5
+
+/** The annotation goes on the VirtualMachine if there is one, because that outlives a restart. */
+export async function writeHomeNotes(run: MigrationRun, notes: readonly HomeNote[]): Promise<readonly FailedNote[]> {
+  const inTurn = createTurns(MAX_PARALLEL_WRITES)
+  const write = async ({ guest, room }: HomeNote): Promise<readonly FailedNote[]> => {
+    const path = (guest.hasVm ? paths.virtualMachine : paths.virtualMachineInstance)(guest.namespace, guest.name)
+    const patch = { metadata: { annotations: { [HOME_ANNOTATION]: room ?? null } } }
+    try {
+      await retry(run, async () => inTurn(async () => run.client.patchMerge(path, patch)), { retries: RETRIES })
+      return []
+    } catch (error) {
+      return isKubeError(error, 'not-found') ? [] : [{ guest, room, reason: messageOf(error).replace(/^PATCH \S+: /, '') }]
+    }
+  }
+  return (await Promise.all(notes.map(write))).flat()
+}
+
+export function noteWarning({ guest, room, reason }: FailedNote): string {
+  const annotate = `kubectl -n ${guest.namespace} annotate ${guest.hasVm ? 'vm' : 'vmi'} ${guest.name} ${HOME_ANNOTATION}`
+  return room === undefined
+    ? `warning: ${fullName(guest)} keeps its home room: ${reason}\n  next: ${annotate}-`
+    : `warning: the home room of ${fullName(guest)} was not noted, so rebalance will not move it back: ${reason}\n  next: ${annotate}=${room}`
 }

@@ -6,10 +6,8 @@ import { readSite } from '../../../domain/migration/cluster.ts'
 import { type AwayVm, type Homecoming, type MemberStatus, planHomecoming, whyNotBack } from '../../../domain/migration/home.ts'
 import { migrationManifest, type Move } from '../../../domain/migration/progress.ts'
 import { inColumns } from '../../../report/conditions/columns.ts'
-import { noteWarning, writeHomeNotes } from './home-notes.ts'
-import { Migrations, setCordon } from './migrate.ts'
-import { type MigrationRun, retry, withRetriedReads } from './retry.ts'
-import { requireRights } from './rights.ts'
+import { Migrations, noteWarning, setCordon, writeHomeNotes } from './migrate.ts'
+import { type MigrationRun, requireRights, retry, withRetriedReads } from './workstation.ts'
 
 /** Only an agent knows whose replicas are in sync. */
 type ReadMembers = () => Promise<readonly MemberStatus[]>

@@ -1,5 +1,5 @@
 /** How far the operator has applied its configuration. The API server also accepts configurations that the operator cannot apply. Pure. */
-import { at, listAt, numberAt, textAt } from '../lib/kubernetes/reading.ts'
+import { at, listAt, numberAt, textAt } from '../../lib/kubernetes/reading.ts'
 import { type ApiObject, type Piraeus, titleOf } from './objects.ts'
 
 export interface Unfinished {

@@ -6,8 +6,8 @@
  * keep the entries of Piraeus and of the site. A value that the site has chosen itself is left alone.
  */
 import { stringify } from 'yaml'
-import { FENCED_TAINT_KEY, OUT_OF_SERVICE_TAINT_KEY } from '../domain/failover/fence/names.ts'
-import { at, listAt, numberAt, textAt, texts } from '../lib/kubernetes/reading.ts'
+import { FENCED_TAINT_KEY, OUT_OF_SERVICE_TAINT_KEY } from '../failover/fence/names.ts'
+import { at, listAt, numberAt, textAt, texts } from '../../lib/kubernetes/reading.ts'
 import { type ApiObject, type Component, containerOf, type Piraeus, podSpecOf, runsOnFencedNode, workloadsOf } from './objects.ts'
 
 /** A strategic merge patch of the pod's spec, or the operations of a JSON patch. */

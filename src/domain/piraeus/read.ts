@@ -1,8 +1,8 @@
 /** Reads a Piraeus installation from the API server. Adapter. */
-import type { KubeClient } from '../lib/kubernetes/client.ts'
-import { isKubeError } from '../lib/kubernetes/errors.ts'
-import { at, listAt, textAt } from '../lib/kubernetes/reading.ts'
-import { paths } from '../lib/kubernetes/resources.ts'
+import type { KubeClient } from '../../lib/kubernetes/client.ts'
+import { isKubeError } from '../../lib/kubernetes/errors.ts'
+import { at, listAt, textAt } from '../../lib/kubernetes/reading.ts'
+import { paths } from '../../lib/kubernetes/resources.ts'
 import { type ApiObject, PIRAEUS_API, type Piraeus } from './objects.ts'
 
 const DEFINITION = '/apis/apiextensions.k8s.io/v1/customresourcedefinitions/linstorclusters.piraeus.io'

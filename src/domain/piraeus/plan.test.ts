@@ -1,10 +1,9 @@
 import { expect, test } from 'vitest'
 import { parse, parseAllDocuments } from 'yaml'
-import { csiController, defaultPiraeus, piraeusObject } from '../../test/support/piraeus.ts'
-import { at, listAt, textAt } from '../lib/kubernetes/reading.ts'
+import { csiController, defaultPiraeus, piraeusObject } from '../../../test/support/piraeus.ts'
+import { at, listAt, textAt } from '../../lib/kubernetes/reading.ts'
 import { diffText, manifestText } from './formats.ts'
-import type { ApiObject, Piraeus } from './objects.ts'
-import { ownerOf } from './owner.ts'
+import { type ApiObject, ownerOf, type Piraeus } from './objects.ts'
 import { isChanged, type Plan, type PlanOptions, planPiraeus } from './plan.ts'
 
 const roomLabel = 'topology.kubernetes.io/zone'

@@ -1,7 +1,7 @@
-/** The objects of a Piraeus installation, and how to read their pod templates. Pure. */
-import { toleratesFence } from '../domain/failover/fence/taints.ts'
-import { at, listAt, textAt } from '../lib/kubernetes/reading.ts'
-import type { Toleration } from '../lib/kubernetes/resources.ts'
+/** The objects of a Piraeus installation, their pod templates, and the tools that deploy them. Pure. */
+import { at, listAt, mapAt, textAt } from '../../lib/kubernetes/reading.ts'
+import type { Toleration } from '../../lib/kubernetes/resources.ts'
+import { toleratesFence } from '../failover/fence/taints.ts'
 
 export const PIRAEUS_API = 'piraeus.io/v1'
 export const LINSTOR_DRIVER = 'linstor.csi.linbit.com'
@@ -51,4 +51,22 @@ export const titleOf = ({ kind, metadata }: ApiObject): string => `${kind} ${met
 /** Returns a copy of `object` with `value` at `path`. */
 export function withField<T extends Fields>(object: T, [key = '', ...rest]: readonly string[], value: unknown): T {
   return { ...object, [key]: rest.length === 0 ? value : withField((object[key] ?? {}) as Fields, rest, value) }
+}
+
+/** Tools that would undo a change by kubectl. Marks are labels, annotations and field managers. Flux installs charts with Helm, so it comes first. */
+const TOOLS: readonly (readonly [tool: string, mark: RegExp])[] = [
+  ['Flux', /^(?:kustomize|helm)(?:\.toolkit\.fluxcd\.io\/name|-controller)$/],
+  ['Argo CD', /^argocd(?:\.argoproj\.io\/(?:tracking-id|instance)|-controller|-application-controller)$/],
+  ['Fleet', /^(?:fleetagent|objectset\.rio\.cattle\.io\/id)$/],
+  ['Helm', /^(?:meta\.helm\.sh\/release-name|helm)$/],
+]
+
+export function ownerOf({ metadata }: ApiObject): string | undefined {
+  const marks = [
+    ...Object.keys({ ...mapAt(metadata, 'labels'), ...mapAt(metadata, 'annotations') }),
+    ...listAt(metadata, 'managedFields').map((entry) => textAt(entry, 'manager')),
+  ]
+  const [tool] = TOOLS.find(([, mark]) => marks.some((one) => mark.test(one))) ?? []
+  const release = textAt(metadata, 'annotations', 'meta.helm.sh/release-name')
+  return tool === undefined || release === '' ? tool : `${tool} (release ${release})`
 }

@@ -1,13 +1,13 @@
-/** The objects that a Piraeus installation needs for roomfence. A plan only adds to what the site has. Pure. */
+/** The objects that a Piraeus installation needs for roomfence. A plan keeps what the site has, and never turns freeze mode off. Pure. */
 import { isDeepStrictEqual } from 'node:util'
-import { FENCED_TAINT_KEY, OUT_OF_SERVICE_TAINT_KEY } from '../domain/failover/fence/names.ts'
-import { toleratesFence, toleratesTaint } from '../domain/failover/fence/taints.ts'
-import { at, listAt } from '../lib/kubernetes/reading.ts'
-import { hasFreezeMode, withFreezeMode } from './freeze-mode.ts'
+import { at, listAt, mapAt, textAt } from '../../lib/kubernetes/reading.ts'
+import { FENCED_TAINT_KEY, OUT_OF_SERVICE_TAINT_KEY } from '../failover/fence/names.ts'
+import { toleratesFence, toleratesTaint } from '../failover/fence/taints.ts'
 import {
   type ApiObject,
-  PIRAEUS_API,
+  LINSTOR_DRIVER,
   type Piraeus,
+  PIRAEUS_API,
   runsOnFencedNode,
   tolerationsOf,
   usesHostNetwork,
@@ -15,7 +15,6 @@ import {
   workloadsOf,
 } from './objects.ts'
 import { missingSettings } from './settings.ts'
-import { CLASS_NAME, type ClassOptions, classesSpanningRooms, defaultClassForVms, newStorageClass } from './storage-class.ts'
 
 export interface PlanOptions extends ClassOptions {
   /** The agents are armed, and every satellite uses the host network. */
@@ -139,5 +138,103 @@ export function planPiraeus(piraeus: Piraeus, options: PlanOptions): Plan {
     objects: [...satellites, ...planStorageClass(piraeus, options), planCluster(piraeus, options)],
     effects: effectsOf(piraeus, satellites, options),
     notes: notesOn(piraeus, satellites, options.roomLabel),
+  }
+}
+
+const FENCING = { name: 'DrbdOptions/Net/fencing', value: 'resource-and-stonith' }
+const PROPERTIES = [FENCING, { name: 'DrbdOptions/Net/ping-int', value: '1' }, { name: 'DrbdOptions/Resource/quorum', value: 'off' }]
+const HA_CONTROLLER = ['spec', 'highAvailabilityController', 'enabled']
+
+const propertiesOf = (cluster: ApiObject): readonly unknown[] => listAt(cluster, 'spec', 'properties')
+
+const hasProperty = (cluster: ApiObject, { name, value }: typeof FENCING): boolean =>
+  textAt(
+    propertiesOf(cluster).findLast((property) => textAt(property, 'name') === name),
+    'value',
+  ) === value
+
+/** Whether DRBD freezes a writer that loses its peer. */
+export const freezesWriters = (cluster: ApiObject): boolean => hasProperty(cluster, FENCING)
+
+export const hasFreezeMode = (cluster: ApiObject): boolean =>
+  PROPERTIES.every((property) => hasProperty(cluster, property)) && at(cluster, ...HA_CONTROLLER) === false
+
+export function withFreezeMode(cluster: ApiObject): ApiObject {
+  const own = propertiesOf(cluster)
+  const properties = [
+    ...own.map((property) => PROPERTIES.find(({ name }) => name === textAt(property, 'name')) ?? property),
+    ...PROPERTIES.filter(({ name }) => !own.some((property) => textAt(property, 'name') === name)),
+  ]
+  return withField(withField(cluster, ['spec', 'properties'], properties), HA_CONTROLLER, false)
+}
+
+/** Undefined if every satellite uses the host network. Otherwise each restart of a satellite would freeze the writers. */
+export function networkObstacle(piraeus: Piraeus): string | undefined {
+  const daemonSets = workloadsOf(piraeus, 'linstor-satellite')
+  if (daemonSets.length === 0 || daemonSets.length < piraeus.satellites.length) return 'not every satellite has been created yet'
+  const isDone = daemonSets.every(usesHostNetwork) && piraeus.satellitePods.every(({ isInHostNetwork }) => isInHostNetwork)
+  return isDone ? undefined : 'not every satellite uses the host network yet'
+}
+
+export const CLASS_NAME = 'two-rooms'
+const DEFAULT_FOR_VMS = 'storageclass.kubevirt.io/is-default-virt-class'
+
+export interface ClassOptions {
+  readonly roomLabel: string
+  readonly storagePool?: string | undefined
+}
+
+/** linstor-csi ignores the case of a parameter's name, and accepts it without the driver's prefix. */
+const parameterOf = (storageClass: ApiObject, ...names: readonly string[]): string =>
+  Object.entries(mapAt(storageClass, 'parameters')).find(([key]) =>
+    names.includes(key.replace(`${LINSTOR_DRIVER}/`, '').toLowerCase()),
+  )?.[1] ?? ''
+
+function spansRooms(storageClass: ApiObject, roomLabel: string): boolean {
+  const labels = parameterOf(storageClass, 'replicasondifferent').split(/\s+/)
+  return (
+    textAt(storageClass, 'provisioner') === LINSTOR_DRIVER &&
+    Number(parameterOf(storageClass, 'placementcount', 'autoplace')) >= 2 &&
+    labels.some((label) => label === roomLabel || label.endsWith(`/${roomLabel}`))
+  )
+}
+
+export const classesSpanningRooms = ({ storageClasses }: Piraeus, roomLabel: string): readonly ApiObject[] =>
+  storageClasses.filter((storageClass) => spansRooms(storageClass, roomLabel))
+
+/** The class on which KubeVirt puts persistent TPM and EFI state, if one is marked for VMs. */
+export const defaultClassForVms = ({ storageClasses }: Piraeus): ApiObject | undefined =>
+  storageClasses.find((storageClass) => textAt(storageClass, 'metadata', 'annotations', DEFAULT_FOR_VMS) === 'true')
+
+function onlyPool({ configurations, satellites }: Piraeus): string {
+  const declared = [...configurations, ...satellites].flatMap((object) => listAt(object, 'spec', 'storagePools'))
+  const pools = [...new Set(declared.map((pool) => textAt(pool, 'name')))]
+  const [pool, other] = pools
+  if (pool !== undefined && other === undefined) return pool
+  throw new Error(
+    pool === undefined
+      ? 'no LinstorSatelliteConfiguration has a storage pool. Add one, or name a pool that LINSTOR already has with --storage-pool NAME.'
+      : `there are several storage pools: ${pools.join(', ')}. Choose the one for VM disks with --storage-pool NAME.`,
+  )
+}
+
+/** @throws if the name is taken, or the pool is unknown */
+export function newStorageClass(piraeus: Piraeus, { roomLabel, storagePool }: ClassOptions): ApiObject {
+  if (piraeus.storageClasses.some(({ metadata }) => metadata.name === CLASS_NAME))
+    throw new Error(
+      `the StorageClass ${CLASS_NAME} does not spread two replicas by ${roomLabel}, and a class cannot be changed. ` +
+        `Check --room-label, or delete the class, which keeps its volumes: kubectl delete storageclass ${CLASS_NAME}`,
+    )
+  return {
+    apiVersion: 'storage.k8s.io/v1',
+    kind: 'StorageClass',
+    metadata: { name: CLASS_NAME, ...(defaultClassForVms(piraeus) === undefined && { annotations: { [DEFAULT_FOR_VMS]: 'true' } }) },
+    provisioner: LINSTOR_DRIVER,
+    allowVolumeExpansion: true,
+    parameters: {
+      [`${LINSTOR_DRIVER}/storagePool`]: storagePool ?? onlyPool(piraeus),
+      [`${LINSTOR_DRIVER}/placementCount`]: '2',
+      [`${LINSTOR_DRIVER}/replicasOnDifferent`]: roomLabel,
+    },
   }
 }

@@ -2,7 +2,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { createTwoFilesPatch, FILE_HEADERS_ONLY } from 'diff'
 import { stringify } from 'yaml'
-import { mapAt } from '../lib/kubernetes/reading.ts'
+import { mapAt } from '../../lib/kubernetes/reading.ts'
 import type { ApiObject } from './objects.ts'
 import { isChanged, type Plan } from './plan.ts'
 
