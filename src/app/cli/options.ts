@@ -71,7 +71,7 @@ const GROUPS: Readonly<Record<string, readonly string[]>> = {
 /** Call it after all commands have been added. Commander lists groups and commands in the order of `program.commands`. */
 export function groupCommands(program: Command): void {
   const groups = Object.entries(GROUPS)
-  const groupOf = (name: string): string => groups.find(([, names]) => names.includes(name))?.[0] ?? 'Other commands:'
+  const groupOf = (name: string): string => groups.find(([, members]) => members.includes(name))?.[0] ?? 'Other commands:'
   const order = Object.values(GROUPS).flat()
   const commands = program.commands as Command[]
   commands.sort((a, b) => order.indexOf(a.name()) - order.indexOf(b.name()))

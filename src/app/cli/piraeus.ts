@@ -31,7 +31,10 @@ export interface PiraeusRun {
   readonly commands: { readonly self: string; readonly kubectl: string }
 }
 
-type ArmingStatus = Pick<AgentStatus, 'node' | 'isDryRun'> & { readonly members: readonly Pick<Member, 'node' | 'isInMaintenance'>[] }
+type ArmingStatus = Pick<AgentStatus, 'node'> & {
+  /** Old agents do not report it. */ readonly isDryRun?: boolean
+  readonly members: readonly Pick<Member, 'node' | 'isInMaintenance'>[]
+}
 type Member = AgentStatus['members'][number]
 
 const AGENTS = 'app.kubernetes.io/name=roomfence,app.kubernetes.io/component=agent'
@@ -74,7 +77,7 @@ async function armingObstacle({ client, statusOf }: PiraeusRun): Promise<string 
       }),
     ),
   )
-  const inDryRun = statuses.filter(({ isDryRun }) => isDryRun !== false).map(({ node }) => node)
+  const inDryRun = statuses.filter(({ isDryRun }) => isDryRun ?? true).map(({ node }) => node)
   if (inDryRun.length > 0) return `the agents on ${firstNames(inDryRun)} are in dry run`
   if (statuses.some(({ members }) => members.length === 0)) return 'the agents have no membership yet'
   const asked = new Set(statuses.map(({ node }) => node))

@@ -92,8 +92,8 @@ Exit code:
 const shellWord = (word: string): string => (/^[\w./:@=-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`)
 
 /** A printed command must reach the same cluster and make the same choices. */
-function withGivenFlags(program: string, command: Command, names: readonly string[]): string {
-  const given = command.options.filter((one) => names.includes(one.name()) && command.getOptionValueSource(one.attributeName()) === 'cli')
+function withGivenFlags(program: string, command: Command, flags: readonly string[]): string {
+  const given = command.options.filter((one) => flags.includes(one.name()) && command.getOptionValueSource(one.attributeName()) === 'cli')
   return [program, ...given.map((one) => `${one.long} ${shellWord(command.getOptionValue(one.attributeName()) as string)}`)].join(' ')
 }
 

@@ -159,7 +159,7 @@ export const freezesWriters = (cluster: ApiObject): boolean => hasProperty(clust
 export const hasFreezeMode = (cluster: ApiObject): boolean =>
   PROPERTIES.every((property) => hasProperty(cluster, property)) && at(cluster, ...HA_CONTROLLER) === false
 
-export function withFreezeMode(cluster: ApiObject): ApiObject {
+function withFreezeMode(cluster: ApiObject): ApiObject {
   const own = propertiesOf(cluster)
   const properties = [
     ...own.map((property) => PROPERTIES.find(({ name }) => name === textAt(property, 'name')) ?? property),
@@ -176,7 +176,7 @@ export function networkObstacle(piraeus: Piraeus): string | undefined {
   return isDone ? undefined : 'not every satellite uses the host network yet'
 }
 
-export const CLASS_NAME = 'two-rooms'
+const CLASS_NAME = 'two-rooms'
 const DEFAULT_FOR_VMS = 'storageclass.kubevirt.io/is-default-virt-class'
 
 export interface ClassOptions {
@@ -203,7 +203,7 @@ export const classesSpanningRooms = ({ storageClasses }: Piraeus, roomLabel: str
   storageClasses.filter((storageClass) => spansRooms(storageClass, roomLabel))
 
 /** The class on which KubeVirt puts persistent TPM and EFI state, if one is marked for VMs. */
-export const defaultClassForVms = ({ storageClasses }: Piraeus): ApiObject | undefined =>
+const defaultClassForVms = ({ storageClasses }: Piraeus): ApiObject | undefined =>
   storageClasses.find((storageClass) => textAt(storageClass, 'metadata', 'annotations', DEFAULT_FOR_VMS) === 'true')
 
 function onlyPool({ configurations, satellites }: Piraeus): string {
@@ -219,7 +219,7 @@ function onlyPool({ configurations, satellites }: Piraeus): string {
 }
 
 /** @throws if the name is taken, or the pool is unknown */
-export function newStorageClass(piraeus: Piraeus, { roomLabel, storagePool }: ClassOptions): ApiObject {
+function newStorageClass(piraeus: Piraeus, { roomLabel, storagePool }: ClassOptions): ApiObject {
   if (piraeus.storageClasses.some(({ metadata }) => metadata.name === CLASS_NAME))
     throw new Error(
       `the StorageClass ${CLASS_NAME} does not spread two replicas by ${roomLabel}, and a class cannot be changed. ` +

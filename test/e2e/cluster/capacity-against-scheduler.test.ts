@@ -148,7 +148,10 @@ describe.skipIf(isClusterSkipped())('the capacity count and the real scheduler',
       // Half of the clusters evacuate one node, and half a room. A migration never preempts, so all pods get the same priority.
       const clusters = generatedClusters(AT_ONCE, 7, 'migrating').map((cluster, index) => ({
         ...cluster,
-        pods: cluster.pods.map(({ metadata, spec: { priority: _, priorityClassName: __, ...spec } }) => ({ metadata, spec })),
+        pods: cluster.pods.map(({ metadata, spec }) => ({
+          metadata,
+          spec: { ...spec, priority: undefined, priorityClassName: undefined },
+        })),
         lost: index % 2 === 0 ? cluster.lost : new Set([...cluster.lost].slice(0, 1)),
       }))
       const fits: [string, string][] = []

@@ -211,11 +211,11 @@ test('50 VMs leave and return while one call in five fails or is slow, and the A
 
 test('a VM that has been starting for days is not waited for, and does not stop the evacuation', async () => {
   const site = await siteWith({ test: {} })
-  const { cluster, client } = site.bed
+  const { cluster, store } = site.bed
   cluster.stop()
   const phaseTransitionTimestamps = [{ phase: 'Scheduling', phaseTransitionTimestamp: new Date(Date.now() - 3 * 86_400_000).toISOString() }]
-  const status = { phase: 'Scheduling', phaseTransitionTimestamps }
-  await client.patchMerge('/apis/kubevirt.io/v1/namespaces/vms/virtualmachineinstances/test', { status })
+  for (const instance of store.list('virtualmachineinstances'))
+    store.update('virtualmachineinstances', { ...instance, status: { phase: 'Scheduling', phaseTransitionTimestamps } })
   expect(await site.evacuate({}, 0), site.printed()).toBe(0)
   expect(site.printed()).toMatch(/^vms\/test +b\d +it does not run/m)
 })

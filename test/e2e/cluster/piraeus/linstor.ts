@@ -10,6 +10,8 @@ type Properties = Record<string, string>
 interface Stored {
   readonly name?: string
   readonly storage_pool_name?: string
+  readonly node_name?: string | undefined
+  readonly connection_status?: string
   readonly props?: Properties
   readonly override_props?: Properties
   readonly delete_props?: readonly string[]
@@ -61,7 +63,7 @@ export class LinstorStandIn {
   #write(path: string, { override_props: added, delete_props: deleted = [], ...created }: Stored): unknown {
     const name = created.name ?? created.storage_pool_name
     if (/^nodes(?:\/[^/]+\/storage-pools)?$/.test(path))
-      this.#objects.set(`${path}/${name}`, { props: {}, ...created, ...{ connection_status: 'ONLINE', node_name: path.split('/')[1] } })
+      this.#objects.set(`${path}/${name}`, { props: {}, ...created, connection_status: 'ONLINE', node_name: path.split('/')[1] })
     const properties = this.#objects.get(path)?.props ?? {}
     Object.assign(properties, added)
     for (const key of deleted) delete properties[key]

@@ -146,7 +146,7 @@ export class PiraeusSite {
     const kubectl = (await controlPlanePrograms(false))('kubectl')
     const write = (name: string, script: string): void => writeFileSync(join(this.#bin, name), `#!/bin/sh\n${script}\n`, { mode: 0o755 })
     mkdirSync(this.#bin)
-    write('roomfence', `exec '${process.execPath}' '${ROOT}/src/cli/main.ts' "$@"`)
+    write('roomfence', `exec '${process.execPath}' '${ROOT}/src/app/cli/main.ts' "$@"`)
     write(
       'kubectl',
       `[ "$3" != exec ] || exec '${kubectl}' -n "$2" get pod "$4" -o 'jsonpath={.metadata.annotations.status}'\nexec '${kubectl}' "$@"`,
