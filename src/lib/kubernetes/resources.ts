@@ -155,6 +155,8 @@ export interface VirtualMachineInstanceView extends Namespaced {
   readonly phase: string
   readonly nodeName: string
   readonly isTerminating: boolean
+  /** The target of a migration in post-copy. The guest runs there, although `nodeName` still names the source. */
+  readonly postCopyNode?: string
   /** Includes hot-plugged volumes, memory dumps and utility volumes. */
   readonly claims: readonly string[]
   /** The reason that its pod finds no node, when KubeVirt says so (`Unschedulable: 0/3 nodes ...`). */
@@ -353,6 +355,9 @@ export function virtualMachineInstanceView(object: unknown): VirtualMachineInsta
     (one) => textAt(one, 'type') === 'Synchronized' && textAt(one, 'status') === 'False',
   )
   const ready = listAt(object, 'status', 'conditions').find((one) => textAt(one, 'type') === 'Ready')
+  const migration = at(object, 'status', 'migrationState')
+  // A post-copy that failed cannot return to its source.
+  const isInPostCopy = textAt(migration, 'mode') === 'PostCopy' && textAt(migration, 'targetNode') !== textAt(object, 'status', 'nodeName')
   const claims = [
     ...listAt(object, 'spec', 'volumes').flatMap((volume) => [
       textAt(volume, 'persistentVolumeClaim', 'claimName'),
@@ -371,6 +376,7 @@ export function virtualMachineInstanceView(object: unknown): VirtualMachineInsta
     isTerminating: isTerminating(object),
     claims: claims.filter((claim) => claim !== ''),
     unschedulable: unschedulable(object),
+    ...(isInPostCopy && { postCopyNode: textAt(migration, 'targetNode') }),
     ...(textAt(object, 'status', 'phase') === 'Running' && textAt(ready, 'status') !== 'True' && { isUnready: true }),
     ...(failure !== undefined && { syncFailure: textAt(failure, 'message').slice(0, 500) }),
   }

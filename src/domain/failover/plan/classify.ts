@@ -137,8 +137,10 @@ function staysByTolerations({ owner, tolerations }: PodView): string | undefined
 function classOf(pod: PodView, vmi: VirtualMachineInstanceView | undefined, config: FailoverConfig): PodClass {
   // KubeVirt copies the template's labels to the launcher, so labels must not change its class.
   if (pod.owner?.kind === 'VirtualMachineInstance')
-    // The label of a migration stays on the pod after its end, so the instance's node decides.
-    return vmi !== undefined && vmi.nodeName !== '' && vmi.nodeName !== pod.nodeName ? 'migration-target' : 'launcher'
+    // The label of a migration stays on the pod after its end, so the instance's node decides. In post-copy, the VM needs both pods.
+    return vmi !== undefined && vmi.nodeName !== '' && ![vmi.nodeName, vmi.postCopyNode].includes(pod.nodeName)
+      ? 'migration-target'
+      : 'launcher'
   if (pod.owner?.kind === 'Pod') return 'hotplug'
   if (config.controlPods.some((selector) => matches(pod, selector))) return 'control'
   switch (pod.owner?.kind) {

@@ -80,6 +80,8 @@ const isKilledByFence = (vmi: VirtualMachineInstanceView, pod: PodView): boolean
 
 function phaseBeforeFence(vmi: VirtualMachineInstanceView, pod: PodView): string {
   if (pod.wasShutDown && phaseOf(vmi) !== STOPPING_PHASE) return NODE_SHUTDOWN_PHASE
+  // The source of a post-copy can fail the instance as soon as it loses its target.
+  if (vmi.phase === 'Failed' && vmi.postCopyNode === pod.nodeName && pod.phase === 'Running' && !vmi.isTerminating) return 'Running'
   return isKilledByFence(vmi, pod) ? 'Running' : phaseOf(vmi)
 }
 

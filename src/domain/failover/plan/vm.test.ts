@@ -50,8 +50,15 @@ describe('a VM whose pods were cleared', () => {
     expect(follow('Once', failed, { onceVms: 'restart' }).action).toEqual({ kind: 'delete-vmi', uid: 'vmi-one' })
   })
 
-  test('is never started when it is Halted, WaitAsReceiver, being deleted or gone', () => {
-    for (const strategy of ['Halted', 'WaitAsReceiver']) expect(follow(strategy, failed)).toMatchObject({ state: 'stopped' })
+  test('needs an operator if it ran with runStrategy WaitAsReceiver', () => {
+    expect(follow('WaitAsReceiver', failed)).toMatchObject({
+      state: 'failed',
+      reason: expect.stringContaining('set its runStrategy') as string,
+    })
+  })
+
+  test('is never started when it is Halted, being deleted or gone', () => {
+    expect(follow('Halted', failed)).toMatchObject({ state: 'stopped' })
     expect(follow('Manual', failed, { vm: { isTerminating: true } })).toMatchObject({ state: 'stopped' })
   })
 

@@ -92,6 +92,7 @@ function waitForController(vmi: VirtualMachineInstanceView, situation: VmSituati
 
 /** The instance's node, unless it is fenced. */
 function survivorOf(vmi: VirtualMachineInstanceView | undefined, fencedNodes: ReadonlySet<string>): string | undefined {
+  if (vmi?.postCopyNode !== undefined && fencedNodes.has(vmi.postCopyNode)) return undefined
   return vmi === undefined || vmi.phase !== 'Running' || vmi.nodeName === '' || fencedNodes.has(vmi.nodeName) ? undefined : vmi.nodeName
 }
 
@@ -192,7 +193,10 @@ function startAgain(
     case 'Halted':
       return settled('stopped', 'runStrategy Halted')
     case 'WaitAsReceiver':
-      return settled('stopped', 'runStrategy WaitAsReceiver: it waits for a migration from elsewhere')
+      // KubeVirt keeps this strategy after a migration from another cluster, unless an annotation restores the original one.
+      return record.phaseBefore === 'Running'
+        ? settled('failed', 'it ran with runStrategy WaitAsReceiver, which never restarts it: set its runStrategy to Always')
+        : settled('stopped', 'runStrategy WaitAsReceiver: it waits for a migration from elsewhere')
     default:
       return settled('failed', `unknown runStrategy "${vm.runStrategy}"`)
   }
