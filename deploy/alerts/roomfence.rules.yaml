@@ -84,7 +84,7 @@ groups:
         annotations:
           runbook_url: docs/runbook.md#roomfenceroomnotsurvivable
           summary: 'if {{ $labels.room }} were lost now, the cluster would need an operator'
-          description: 'For half an hour, the loss of this room would have needed an operator. Do: follow the first lines of `roomfence status`. During a resync, wait.'
+          description: 'For half an hour, the loss of this room would have needed an operator. Do: follow the steps for this room in `roomfence status`. During a resync, wait.'
       - alert: RoomfenceVolumesWithoutReplica
         # A room that is back gets its replicas anew for some time.
         expr: sum by (cluster, room) (roomfence_storage_volumes_without_replica) > 0

@@ -25,6 +25,7 @@ spec:
         - { name: Rooms, type: string, jsonPath: .spec.rooms }
         - { name: VMs, type: integer, jsonPath: .status.counts.vms }
         - { name: Running, type: integer, jsonPath: .status.counts.running }
+        - { name: Down, type: integer, jsonPath: .status.report.down }
         - { name: Held, type: integer, jsonPath: .status.counts.held }
         - { name: Unplaced, type: integer, jsonPath: .status.counts.unplaced }
         - { name: Age, type: date, jsonPath: .metadata.creationTimestamp }
@@ -188,6 +189,27 @@ spec:
                           runningAt: { type: string }
                           readyAt: { type: string }
                       at: { type: string }
+                report:
+                  type: object
+                  description: What the coordinator observed. It is for people, and the failover never reads it.
+                  properties:
+                    down: { type: integer, description: VMs that do not run and need an operator. }
+                    earlyVms:
+                      type: array
+                      description: VMs that stopped on these nodes before the fence, with the fields of a workload. KubeVirt restarts them.
+                      items: { type: object, x-kubernetes-preserve-unknown-fields: true }
+                    stalls:
+                      type: array
+                      description: VMs on other nodes that were frozen or paused meanwhile.
+                      items:
+                        type: object
+                        properties:
+                          namespace: { type: string }
+                          name: { type: string }
+                          node: { type: string }
+                          state: { type: string }
+                          from: { type: string }
+                          seconds: { type: number }
                 overflow:
                   type: string
                   description: The rest of the long lists of a very large fence, as base64 of gzipped JSON. roomfence explain prints all workloads.

@@ -22,6 +22,17 @@ export const volume = {
 
 export const setup = (more: object = {}) => ({ kind: 'setup', formats: SPOKEN, times: agreedOf(defaultTimings), ...more }) as const
 
+const OUTSIDE = [{ room: 'outside' }]
+
+/** The coordinator's count of a cluster whose control plane runs in neither room. */
+export const counted = (more: Partial<AgentFacts['count']> = {}): NonNullable<AgentFacts['count']> => ({
+  protection: { at: '', rooms: [], vms: [] },
+  unplacedPods: {},
+  unguarded: [],
+  controlPlane: { etcd: OUTSIDE, apiServers: OUTSIDE },
+  ...more,
+})
+
 /** What a1 knows in a healthy cluster. */
 export function healthy(membership = first): { readonly made: Agent; readonly known: AgentFacts } {
   const made = agent('a1', { durable: { membership } })
@@ -47,7 +58,6 @@ export function healthy(membership = first): { readonly made: Agent; readonly kn
     clockStep: undefined,
     lackingRights: [],
     witnessLostWith: undefined,
-    unguarded: [],
     unansweredSinceMs: new Map([['b1 node', AT_MS - 1_000]]),
     clockRates: new Map([['b1', { share: 0.17, error: 0.001 }]]),
     otherKeyAtMs: -Infinity,
@@ -61,7 +71,8 @@ export function healthy(membership = first): { readonly made: Agent; readonly kn
       { driver: 'array.example.com', prefers: 'a' },
       { driver: 'rbd.csi.example.com', prefers: 'none' },
     ],
-    unplacedPods: new Map(),
+    count: counted(),
+    inventory: { instances: new Map(), resources: new Map() },
     paths: ['node', 'storage'],
     heardOnMs: new Map(peers.flatMap((node) => [[`${node} node`, AT_MS] as const, [`${node} storage`, AT_MS] as const])),
   }

@@ -1,7 +1,7 @@
 /** The Fence of a lost room and KubeVirt's objects for its VM `shop/db`. The room's last sign of life is at second 0. */
 import type { Fence, FenceStatus, RecordedWorkload } from '../../src/domain/failover/fence/fence.ts'
 import { fullName } from '../../src/domain/failover/fence/names.ts'
-import { liveInstance, liveVm, type LiveVms } from '../../src/domain/failover/outcome/live-vms.ts'
+import { liveInstance, liveVm, type LiveVms, type VmInventory } from '../../src/domain/failover/outcome/live-vms.ts'
 import { exampleRecord } from './failover-examples.ts'
 import { fenceOfRoomB } from './watched.ts'
 
@@ -43,4 +43,14 @@ export function liveOf(...objects: readonly { readonly kind: string }[]): LiveVm
   const keyed = <View extends typeof metadata>(kind: string, project: (object: unknown) => View): ReadonlyMap<string, View> =>
     new Map(objects.flatMap((object) => (object.kind === kind ? [project(object)] : [])).map((view) => [fullName(view), view]))
   return { vms: keyed('VirtualMachine', liveVm), instances: keyed('VirtualMachineInstance', liveInstance) }
+}
+
+/** Running VMs by name, with their nodes. Each has one DRBD volume of its own name. */
+export function inventoryOf(nodes: Readonly<Record<string, string>>): VmInventory {
+  const instances = Object.entries(nodes).map(([name, nodeName]) => ({
+    ...instanceOf({ nodeName }),
+    metadata: { ...metadata, name },
+    spec: { volumes: [{ persistentVolumeClaim: { claimName: name } }] },
+  }))
+  return { instances: liveOf(...instances).instances, resources: new Map(Object.keys(nodes).map((name) => [`shop/${name}`, name])) }
 }

@@ -1,5 +1,5 @@
-/** What `roomfence ui` reads of a1, in two rooms of two, from the agent's own code. */
-import type { Watched } from '../../src/app/cli/page/verdict.ts'
+/** The status of a1, in two rooms of two, from the agent's own code. */
+import type { AgentStatus } from '../../src/app/agent/queries/status.ts'
 import { emptyFenceStatus, type Fence, type FenceStatus } from '../../src/domain/failover/fence/fence.ts'
 import type { Membership } from '../../src/consensus/protocol/membership.ts'
 import { statusIn } from './known.ts'
@@ -12,23 +12,23 @@ export interface WatchedOptions {
   /** By node. A node without an entry was just heard. */
   readonly silentMs?: Readonly<Record<string, number>>
   readonly hasPermit?: boolean
-  readonly fences?: readonly Fence[]
-  readonly problem?: string
+  readonly isApiReachable?: boolean
+  readonly stating?: Parameters<typeof heartbeat>[2]
   readonly shell?: object
 }
 
-export function watched(options: WatchedOptions = {}): Watched {
-  const { membership = first, silentMs = {}, hasPermit = true, fences = [], problem = '', shell = {} } = options
+export function watched(options: WatchedOptions = {}): AgentStatus {
+  const { membership = first, silentMs = {}, hasPermit = true, isApiReachable = true, stating = {}, shell = {} } = options
   const made = agent('a1', { durable: { membership } })
   if (!hasPermit) ackedBy(made, ['a2'], AT_MS)
-  for (const node of ['a2', 'b1', 'b2']) made.hear(node, heartbeat(membership), AT_MS - (silentMs[node] ?? 200))
+  for (const node of ['a2', 'b1', 'b2']) made.hear(node, heartbeat(membership, 1, stating), AT_MS - (silentMs[node] ?? 200))
   made.state.process.witness.answeredAtMs = AT_MS
   made.state.process.watchdogMs = 5_000
+  made.state.process.isApiReachable = isApiReachable
   made.state.epoch.carriedUntilMs = hasPermit ? AT_MS + 3_000 : -Infinity
   const known = { paths: ['node'], heardOnMs: new Map([['a2 node', AT_MS - 200]]), ...shell }
   // As it comes out of the control socket.
-  const status = JSON.parse(JSON.stringify(statusIn(made.state, AT_MS, known))) as Watched['status']
-  return { status, fences, problem }
+  return JSON.parse(JSON.stringify(statusIn(made.state, AT_MS, known))) as AgentStatus
 }
 
 export const fenceOfRoomB = (status: Partial<FenceStatus>): Fence => ({

@@ -38,7 +38,7 @@ import { createFencesRead } from './queries/fences-read.ts'
 import { httpStatus } from './queries/http-status.ts'
 import { lackingRights } from './queries/own-rights.ts'
 import { placedVms, planReturn } from './queries/rebalance.ts'
-import { readinessOf, showBmcs, showRoomLosses, statusOf, updateMetrics } from './queries/status.ts'
+import { readinessOf, showBmcs, statusOf, updateMetrics } from './queries/status.ts'
 import type { Report } from './report/report.ts'
 import { controlSocket, handleRequest, startControl } from './requests/control.ts'
 import { type ConfigurationSource, rejectionText, trackConfiguration } from './state/configuration-source.ts'
@@ -202,15 +202,12 @@ function startPulse(
 type Served = Subsystems & { readonly report: Report }
 
 /** Gauges are computed only when they are scraped. */
-function numbersNow(context: AgentContext, subsystems: Served): Promise<string> {
-  const [{ network, metrics }, { loop, storage, capacity, datastore, bmcs, report }] = [context, subsystems]
-  report.show()
+function numbersNow(context: AgentContext, subsystems: Served, known: AgentFacts): Promise<string> {
+  const [{ network, metrics }, { loop, bmcs, report }] = [context, subsystems]
+  report.show(known)
   metrics.packetsDropped.reset()
   metrics.packetsDropped.inc(network.transport.dropped())
-  const volumes = storage.status()
-  updateMetrics(metrics, loop.state(), network.transport.stats(), volumes, nowMs())
-  const facts = { storage: volumes, datastore: datastore?.status(), unplacedPods: capacity.unplacedPods() }
-  showRoomLosses(metrics, loop.state(), facts, nowMs())
+  updateMetrics(metrics, loop.state(), network.transport.stats(), known.storage, nowMs())
   metrics.rebootAllowed.set(rebootOf(context, subsystems, context.self.node).isAllowed ? 1 : 0)
   showBmcs(metrics, loop.state(), bmcs.status())
   return metrics.registry.metrics()
@@ -242,7 +239,7 @@ async function startServers(
   const observe = await startObserveServer({
     host: configuration.observe.host,
     port: configuration.observe.port,
-    metrics: () => numbersNow(context, subsystems),
+    metrics: () => numbersNow(context, subsystems, known()),
     status: () => httpStatus(status(), configuration.observe.isStatusDetailed),
     readiness: () => (rejection ? { isReady: false, text: rejectionText(rejection) } : readinessOf(state(), nowMs())),
     onEnd: (error) => log.error({ error }, 'the thread that answers on the port for metrics has ended: another one begins'),
@@ -275,7 +272,9 @@ async function startServers(
       '/events': keptLog.read,
       '/fences': createFencesRead({ client, nowMs, signal: stopping.signal }),
       '/drill': async (room) =>
-        drill(room, { client, configuration, known: known(), storageFacts: storage.facts(), signal: stopping.signal }),
+        report
+          .refresh()
+          .then(async () => drill(room, { client, configuration, known: known(), storageFacts: storage.facts(), signal: stopping.signal })),
       '/report': async () => supportReport({ client, keptLog, signal: stopping.signal, status, check }),
       '/rebalance': async () => planReturn(client, state(), configuration.cluster.roomLabel, stopping.signal),
       '/vms': async () => placedVms(client, state(), stopping.signal),

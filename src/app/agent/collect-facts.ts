@@ -15,7 +15,7 @@ import type { AgentContext } from './context.ts'
 import { advanceRotation } from './peers/network.ts'
 import { configuredFacts } from './queries/configured.ts'
 import { forecastRoom } from './queries/drill.ts'
-import { createReport, type Report } from './report/report.ts'
+import { Report } from './report/report.ts'
 import type { Subsystems } from './subsystems.ts'
 
 export interface FactCollector {
@@ -36,13 +36,14 @@ function watchHost({ isDryRun, containment, stateDirectory }: AgentContext['conf
   }
 }
 
-const reportOf = (context: AgentContext, { loop, fences, capacity }: Subsystems): Report =>
-  createReport({
+const reportOf = (context: AgentContext, { loop, fences, capacity, storage }: Subsystems): Report =>
+  new Report({
     ...context,
     state: loop.state,
     isCoordinator: fences.isCoordinator,
     isExecuting: () => fences.underWay().length > 0,
-    counted: capacity.protection,
+    counted: capacity.result,
+    storage,
     signal: context.stopping.signal,
   })
 
@@ -77,10 +78,8 @@ export function createFactCollector(context: AgentContext, subsystems: Subsystem
     underWay: fences.underWay(),
     blockedFailovers: fences.operatorNeeds(),
     returns: fences.returns(),
-    losses: report.losses(),
-    lossesProblem: report.problem(),
-    protection: report.protection(),
-    ...report.versions(),
+    ...report.facts(),
+    reported: storage.reported,
     blindness: guard.blindness(),
     openVolumes: [...new Set(guard.openVolumes().map(({ name }) => name))],
     host: host(),
@@ -91,8 +90,6 @@ export function createFactCollector(context: AgentContext, subsystems: Subsystem
     storage: storage.status(),
     datastore: datastore?.status(),
     instanceNodes,
-    unplacedPods: capacity.unplacedPods(),
-    unguarded: capacity.unguarded(),
     bmcs: bmcs.status(),
     arrays,
     unnamedClients: fences.unnamedClients(),

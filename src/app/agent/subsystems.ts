@@ -110,6 +110,7 @@ export function createSubsystems(context: AgentContext): Subsystems {
     client,
     nowMs,
     everyMs: configuration.failover.capacityEveryMs,
+    roomLabel: configuration.cluster.roomLabel,
     membership: () => state().durable.membership,
     isMine: () => fences.isCoordinator() && state().process.isApiReachable && fences.underWay().length === 0,
     log,

@@ -1,5 +1,5 @@
 /** The text output of `roomfence drill`. Pure. */
-import { firstNames } from '../../consensus/protocol/reasons.ts'
+import { type Advice, firstNames } from '../../consensus/protocol/reasons.ts'
 import { fullName } from '../../domain/failover/fence/names.ts'
 import { fitText } from '../../domain/scheduling/capacity.ts'
 import type { Drill } from '../agent/queries/drill.ts'
@@ -9,8 +9,13 @@ const MAX_NAMES = 20
 const named = (names: readonly string[], isWide: boolean): string => firstNames(names, isWide ? Infinity : MAX_NAMES)
 
 const section = (title: string, lines: readonly string[]): readonly string[] => (lines.length === 0 ? [] : ['', title, ...lines])
-const adviceLines = (advice: Drill['obstacles']): readonly string[] =>
+const adviceLines = (advice: readonly Advice[]): readonly string[] =>
   advice.flatMap(({ reason, next }) => [`  - ${reason}`, `    next: ${next}`])
+
+const downtimeText = ({ measured }: Drill): string =>
+  measured
+    ? `By the times of ${measured.incident}, VMs run again after ${measured.fromSeconds} to ${measured.toSeconds} s. Their guests then boot.`
+    : 'Starting the VMs adds to that, often a minute or more, and their guests then boot. This site has no measured time yet.'
 
 export function drillPlanText(drill: Drill, isWide: boolean): string {
   const { room, nodes, obstacles, fenceSeconds, startSeconds, vms, moves, blocked, doubtful, preempted, warnings } = drill
@@ -25,10 +30,11 @@ export function drillPlanText(drill: Drill, isWide: boolean): string {
   const blockedPods = blocked.filter(({ workload }) => !vmNames.has(workload)).map(({ workload, reason }) => `  - ${workload}: ${reason}`)
   const restarts = Map.groupBy(
     vms.filter(({ state }) => state === 'protected'),
-    ({ proof, seconds }) => `after about ${seconds} s, with the ${proof} proof`,
+    ({ proof, seconds }) => `restart ordered after about ${seconds} s, with the ${proof} proof`,
   )
   return [
-    `If room ${room} were lost now (${nodes.join(', ')}): fenced after about ${fenceSeconds} s, first start ${start}.`,
+    `If room ${room} were lost now (${nodes.join(', ')}): fenced after about ${fenceSeconds} s, first restart ordered ${start}.`,
+    ...(vms.length === 0 ? [] : [downtimeText(drill)]),
     ...section('That needs an operator, because:', adviceLines(obstacles)),
     ...section('What stays down:', limited([...vmsIn('unprotected'), ...blockedPods, ...podsWith('does-not-fit')])),
     ...section('What stays off by policy:', limited(vmsIn('off'))),
@@ -44,6 +50,7 @@ export function drillPlanText(drill: Drill, isWide: boolean): string {
     ...(preempted.length === 0 ? [] : ['', `To make space, the scheduler preempts: ${named(preempted, isWide)}`]),
     ...section('What adds to the downtime:', adviceLines(drill.delays)),
     ...section('Warnings:', adviceLines(warnings)),
+    ...section('Not checked:', adviceLines(drill.notChecked ?? [])),
     '',
   ].join('\n')
 }

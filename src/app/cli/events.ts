@@ -1,7 +1,7 @@
 /** The text output of `roomfence events` and `explain`. Pure. */
 import type { Fence } from '../../domain/failover/fence/fence.ts'
 import { inColumns } from '../../report/conditions/columns.ts'
-import { fenceText, vmTable } from '../../report/conditions/vm-lines.ts'
+import { incidentReportLines } from '../../report/conditions/vm-lines.ts'
 import type { Explained } from '../agent/journal/explain.ts'
 import type { LogLine } from '../agent/journal/log-file.ts'
 
@@ -38,10 +38,14 @@ const evidenceLines = (evidence: Fence['spec']['evidence']): readonly string[] =
         ...Object.entries(evidence.lastHeard).map(([node, text]) => `  ${node}: ${text}`),
       ]
 
-export function explanationText({ fence, problem, events, summary, vms = [] }: Explained): string {
+export function explanationText({ fence, problem, events, incident, fences, isMissing }: Explained): string {
   const log = events.length === 0 ? ['This agent logged nothing of it: ask on another node.'] : [eventsText(events, true).trimEnd()]
-  if (fence === null) return [problem, '', ...log, ''].join('\n')
-  const { spec, status } = fence
+  if (fence === null) return [problem, ...(isMissing && events.length === 0 ? [] : ['', ...log]), ''].join('\n')
+  const outcome = incident && !fence.spec.dryRun ? [...incidentReportLines(incident), ''] : []
+  return [...outcome, ...(fences ?? [fence]).flatMap(fenceLines), ...log, ''].join('\n')
+}
+
+function fenceLines({ name: fenceName, spec, status }: Fence): readonly string[] {
   const workloads = status.workloads.map(({ at, kind, namespace, name, state, node, newNode, proof, reason }) => [
     at,
     `${kind} ${namespace}/${name}`,
@@ -51,8 +55,7 @@ export function explanationText({ fence, problem, events, summary, vms = [] }: E
     reason,
   ])
   return [
-    ...(summary && !spec.dryRun ? [fenceText(summary), ...vmTable(vms, true), ''] : []),
-    `${fence.name}: ${status.phase}${status.message === '' ? '' : `, ${status.message}`}`,
+    `${fenceName}: ${status.phase}${status.message === '' ? '' : `, ${status.message}`}`,
     `Why: ${spec.reason}`,
     ...(status.flapping ? [`Fenced again soon after an un-fence. The next one is accepted from ${status.flapping.unfenceNotBefore}.`] : []),
     ...evidenceLines(spec.evidence),
@@ -61,7 +64,5 @@ export function explanationText({ fence, problem, events, summary, vms = [] }: E
     ...inColumns([['NODE', 'PROOF', 'WAITS FOR'], ...status.nodes.map(({ name, proof, waitingFor }) => [name, proof, waitingFor])]),
     '',
     ...(workloads.length === 0 ? [] : [...inColumns([['AT', 'WORKLOAD', 'STATE', 'NODE', 'PROOF', 'REASON'], ...workloads]), '']),
-    ...log,
-    '',
-  ].join('\n')
+  ]
 }

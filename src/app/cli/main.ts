@@ -119,7 +119,7 @@ Exit code:
 const reading = (name: string, description: string): Command =>
   program.command(name).description(description).addOption(configOption()).addOption(outputOption()).addHelpText('after', EXIT_CODES)
 
-reading('status', 'show whether the loss of each room is survivable, the nodes, and any problems with their next steps')
+reading('status', 'show the state of rooms and VMs now, what to do, and whether each room may be lost')
   .option('-w, --watch', 'print it again every two seconds')
   .action(async ({ watch: isRepeated = false, ...options }: AnswerOptions & { watch?: boolean }) => {
     const { statusText } = await import('./status.ts')
@@ -133,6 +133,8 @@ reading('check', 'check that a lost room would be fenced and its VMs restarted')
   .option('--kubeconfig <file>', 'with --pre (default: $KUBECONFIG, or ~/.kube/config)')
   .option('--context <name>', 'with --pre: the kubeconfig context to use')
   .option('--room-label <label>', 'with --pre: the label of Nodes that names their room', 'topology.kubernetes.io/zone')
+  .option('--etcd-rooms <rooms>', 'with --pre: the room of each etcd member, such as room-a,room-b,outside; or takeover')
+  .option('--api-server-rooms <rooms>', 'with --pre: the room of each API server, or outside')
   .option('--linstor <url>', "with --pre: LINSTOR's REST API, where it cannot be asked through the API server")
   .option('--linstor-secret <file>', 'with --linstor: the Secret with the client certificate that it wants, as JSON')
   .action(async (options: CheckOptions) => {
@@ -146,12 +148,12 @@ reading('events', "show the agent's recent log, including earlier runs").action(
   process.exit(await readAndPrint(options, '/events', eventsText))
 })
 
-reading('explain', 'print why and how something was fenced: evidence, votes, vetoes, steps, and each workload')
-  .argument('<fence>', 'for example fence-7')
-  .action(async (fence: string, options: AnswerOptions) => {
-    const { explanationText } = await import('./events.ts')
-    const { readAndPrint } = await import('./read-agent.ts')
-    process.exit(await readAndPrint(options, `/explain/${encodeURIComponent(fence)}`, explanationText))
+reading('explain', "print an incident: each VM's downtime, and the evidence, votes and steps of its fences")
+  .argument('[fence]', 'for example fence-7 (default: the newest incident)', '')
+  .option('--html', 'print a self-contained HTML report')
+  .action(async (fence: string, options: AnswerOptions & { readonly html?: true }) => {
+    const { runExplain } = await import('./explain.ts')
+    process.exit(await runExplain(fence, options))
   })
 
 reading('record', 'print the inputs that led to a fence, for roomfence replay')
@@ -206,6 +208,9 @@ program
   .addOption(configOption())
   .option('--listen <address>', 'the address to listen on; addresses other than loopback use TLS', '127.0.0.1')
   .option('--port <number>', 'TCP port', wholeNumber(0, 65_535), 9813)
+  .option('--published', 'show the status that the coordinator publishes; it needs only the role roomfence-view')
+  .option('--kubeconfig <file>', 'with --published (default: $KUBECONFIG, or ~/.kube/config)')
+  .option('--context <name>', 'with --published: the kubeconfig context to use')
   .action(async (options: PageOptions) => {
     const { runPage } = await import('./page/serve.ts')
     await untilSignal(runPage(options))

@@ -15,7 +15,11 @@ export interface PreflightArguments {
   readonly roomLabel: string
   readonly linstor?: string
   readonly linstorSecret?: string
+  readonly etcdRooms?: string
+  readonly apiServerRooms?: string
 }
+
+const listOf = (text = ''): readonly string[] => text.split(/[\s,]+/).filter((word) => word !== '')
 
 export async function runPreflight({
   kubeconfig = defaultKubeconfig(),
@@ -23,12 +27,16 @@ export async function runPreflight({
   roomLabel,
   linstor: url,
   linstorSecret: file,
+  etcdRooms,
+  apiServerRooms,
 }: PreflightArguments): Promise<{ readonly results: readonly CheckResult[]; readonly cluster: Cluster }> {
   const linstor =
     url === undefined ? undefined : linstorAt({ url, secret: file === undefined ? undefined : readSmallFile(file).toString() })
   const client = createKubeClient({ credentials: kubeconfigCredentials(kubeconfig, context) })
   try {
-    const cluster = await readForPreflight(client, roomLabel, true, linstor?.ask)
+    const read = await readForPreflight(client, roomLabel, true, linstor?.ask)
+    const stated = { etcd: listOf(etcdRooms), apiServers: listOf(apiServerRooms) }
+    const cluster = { ...read, controlPlane: { found: read.controlPlane?.found, stated, hasTakeover: etcdRooms === 'takeover' } }
     return { results: judgeCluster(cluster), cluster }
   } catch (cause) {
     if (!isKubeError(cause)) throw cause

@@ -1,13 +1,16 @@
 /** `roomfence drill ROOM --for-real`: the room consents to its fence as for maintenance, its VMs restart elsewhere, and it returns. No link is cut. */
 import { createInterface } from 'node:readline'
-import { fenceId } from '../../domain/failover/fence/names.ts'
-import type { Explained } from '../agent/journal/explain.ts'
+import { countsText, plural, incidentReportLines } from '../../report/conditions/vm-lines.ts'
 import type { Drill } from '../agent/queries/drill.ts'
 import type { AgentStatus } from '../agent/queries/status.ts'
 import { requestAndWait } from '../agent/requests/client.ts'
 import { drillExitCode, drillPlanText } from './drill.ts'
 import { printLine } from './printable.ts'
 import { askAgent } from './read-agent.ts'
+import { firstNames } from '../../consensus/protocol/reasons.ts'
+import { fullName } from '../../domain/failover/fence/names.ts'
+import type { Incident } from '../../domain/failover/outcome/losses.ts'
+import type { SiteVm } from '../../report/conditions/site.ts'
 
 export interface RealDrill {
   readonly config: string
@@ -16,11 +19,13 @@ export interface RealDrill {
 }
 
 const REJECTED = 1
+const FAILED = 1
 const STILL_OPEN = 3
 const CHOSEN_TIMEOUT_MS = 60_000
 const OVER_TIMEOUT_MS = 600_000
 const LOOK_EVERY_MS = 1_000
-const OVER: ReadonlySet<string> = new Set(['Finished', 'NeedsOperator', 'Unfenced'])
+/** A guest whose readiness probe failed before the drill never becomes ready. */
+const READY_TIMEOUT_MS = 120_000
 
 const seconds = (ms: number): string => `${(ms / 1000).toFixed(0)} s`
 
@@ -32,15 +37,18 @@ export async function drillForReal({ config, room, by = '' }: RealDrill): Promis
   printLine(drillPlanText(first, false))
   const status = (await askAgent(config, '/status')) as AgentStatus
   if (first.nodes.includes(status.node)) return refuse(`this is the agent of ${status.node}, which is in ${room}: ask one of another room`)
-  if (drillExitCode(first) !== 0) return refuse('the other rooms could not continue alone: fix the problems above first')
+  if (!isSafe(first)) return refuse('the other rooms could not continue alone: fix the problems above first')
   const lines = createInterface({ input: process.stdin })
   try {
     const answers = lines[Symbol.asyncIterator]()
     printLine(`ALL THAT RUNS IN ${room} STOPS NOW, and starts elsewhere. To continue, type the name of the room:`)
     if (await isOther(answers, room)) return refuse('that is not its name')
     // A node or replica may have failed during the prompt.
-    if (drillExitCode(await plan()) !== 0) return refuse('meanwhile the other rooms could not continue alone')
-    printLine(`Once more: ${vmsOf(first)} workloads are down for about ${first.startSeconds ?? 0} s. To continue, type "yes":`)
+    if (!isSafe(await plan())) return refuse('meanwhile the other rooms could not continue alone')
+    const others = workloadsOf(first) - expectedVms(first).length
+    const stopped = `${plural(first.vms.length, 'VM', 'VMs')} and ${plural(Math.max(0, others), 'other pod', 'other pods')}`
+    const known = first.measured ? `up to ${first.measured.toSeconds} s, as in ${first.measured.incident}` : 'a minute or more'
+    printLine(`Once more: ${stopped} stop. Expect ${known} of downtime, and then the guests' boot. To continue, type "yes":`)
     if (await isOther(answers, 'yes')) return refuse('that is not "yes"')
   } finally {
     lines.close()
@@ -48,7 +56,12 @@ export async function drillForReal({ config, room, by = '' }: RealDrill): Promis
   return perform({ config, room, by }, first)
 }
 
-const vmsOf = ({ moves }: Drill): number => moves.reduce((sum, { workloads }) => sum + workloads.length, 0)
+/** The hosts stay on, so a control plane in that room does not prevent the drill. It does prevent a pass. */
+const isControlPlane = ({ code }: Drill['obstacles'][number]): boolean => code === 'ControlPlaneLost'
+const isSafe = (drill: Drill): boolean =>
+  drillExitCode({ ...drill, obstacles: drill.obstacles.filter((one) => !isControlPlane(one)) }) === 0
+
+const workloadsOf = ({ moves }: Drill): number => moves.reduce((sum, { workloads }) => sum + workloads.length, 0)
 
 async function isOther(answers: AsyncIterator<string>, expected: string): Promise<boolean> {
   const next = await answers.next()
@@ -71,33 +84,95 @@ async function perform({ config, room, by }: Required<RealDrill>, planned: Drill
     })
   const asked = await request(true)
   if (asked !== 0) return asked
-  const isDone = await follow(config, planned, beganMs)
+  const result = await follow(config, planned, beganMs)
   const ended = await request(false)
   if (ended !== 0) printLine(`${room} stays in maintenance. To end that: roomfence end-maintenance --room ${room} --by NAME`)
   else printLine(`The drill is over. ${room} comes back by itself; to migrate its VMs home: roomfence rebalance --apply`)
-  return isDone ? ended : STILL_OPEN
+  const failures = [
+    ...drillFailures(planned, result),
+    ...planned.obstacles.filter(isControlPlane).map(({ reason }) => `in a real loss, ${reason}`),
+  ]
+  for (const line of drillResultLines(result.incident, failures)) printLine(line)
+  return failures.length === 0 ? ended : result.isOver ? FAILED : STILL_OPEN
 }
 
-/** Prints the progress of the failover until it ends, and returns whether it succeeded. */
-async function follow(config: string, planned: Drill, beganMs: number): Promise<boolean> {
+/** Prints the progress until every VM is ready, or stays down. */
+async function follow(config: string, planned: Drill, beganMs: number): Promise<DrillProgress> {
   let shown = ''
+  let overAtMs: number | undefined
+  let progress: DrillProgress = { isOver: false, isReady: false }
   while (performance.now() - beganMs < OVER_TIMEOUT_MS) {
     await new Promise((resolve) => setTimeout(resolve, LOOK_EVERY_MS))
-    const { members } = (await askAgent(config, '/status')) as AgentStatus
-    const fenced = members.filter(({ node, standing }) => planned.nodes.includes(node) && standing === 'fenced')
-    if (fenced.length < planned.nodes.length) continue
-    // Its nodes stop one after the other, and each may have a fence of its own.
-    const names = [...new Set(fenced.map(({ lastFence }) => fenceId(lastFence)))]
-    const explained = await Promise.all(names.map(async (name) => (await askAgent(config, `/explain/${name}`)) as Explained))
-    const fences = explained.flatMap(({ fence }) => fence ?? [])
-    const sinceMs = performance.now() - beganMs
-    const text = fences.map(({ name, status }) => `${name}: ${status.message}`).join('\n  ')
-    if (text !== shown) printLine(`After ${seconds(sinceMs)}:\n  ${text}`)
-    shown = text
-    if (fences.length < names.length || !fences.every(({ status }) => OVER.has(status.phase))) continue
-    printLine(`Over after ${seconds(sinceMs)}; planned were about ${planned.startSeconds ?? 0} s to the first start after a loss.`)
-    return fences.every(({ status }) => status.phase === 'Finished')
+    // The room must leave its maintenance again, also if one answer is late.
+    const status = (await askAgent(config, '/status').catch(() => undefined)) as AgentStatus | undefined
+    if (!status) continue
+    progress = drillProgress(planned, status)
+    const text = progress.incident ? countsText({ ...progress.incident, longestDownSeconds: 0 }) : `${planned.room} is stopping.`
+    const line = `${text}${progress.isOver && !progress.isReady ? ' Waiting until they are ready.' : ''}`
+    if (line !== shown) printLine(`After ${seconds(performance.now() - beganMs)}: ${line}`)
+    shown = line
+    overAtMs = progress.isOver ? (overAtMs ?? performance.now()) : undefined
+    if (overAtMs !== undefined && (progress.isReady || performance.now() - overAtMs > READY_TIMEOUT_MS)) break
   }
-  printLine(`not over within ${seconds(OVER_TIMEOUT_MS)}: roomfence status says what it waits for`)
-  return false
+  return progress
 }
+
+// Judges a real drill: whether every VM that was to restart runs again. Pure.
+
+interface DrillProgress {
+  /** Absent until the agent has read the fences of all nodes. */
+  readonly incident?: Incident
+  /** The VMs that run outside the room, by `namespace/name`. */
+  readonly running?: ReadonlySet<string>
+  /** Nothing more happens by itself. */
+  readonly isOver: boolean
+  readonly isReady: boolean
+}
+
+type Planned = Pick<Drill, 'nodes' | 'vms'>
+
+/** The VMs of the room, without those that stay off by their own policy. */
+const expectedVms = ({ vms }: Planned): readonly string[] => vms.filter(({ state }) => state !== 'off').map(fullName)
+
+export function drillProgress({ nodes }: Planned, { members, overview }: Pick<AgentStatus, 'members' | 'overview'>): DrillProgress {
+  const stopped = members.filter(({ node, standing }) => nodes.includes(node) && standing === 'fenced')
+  const incident = overview.incidents.find(({ fences }) =>
+    stopped.every(({ lastFence }) => fences.some(({ epoch }) => epoch === lastFence)),
+  )
+  if (stopped.length < nodes.length || !incident) return { isOver: false, isReady: false }
+  const isElsewhere = ({ state, node }: SiteVm): boolean => state === 'running' && !nodes.includes(node)
+  return {
+    incident,
+    running: new Set(overview.site.vms?.filter(isElsewhere).map(fullName)),
+    isOver:
+      incident.fences.some(({ phase }) => phase === 'NeedsOperator') ||
+      (incident.counts.starting === 0 && (incident.counts.down > 0 || incident.fences.every(({ phase }) => phase === 'Finished'))),
+    isReady: incident.vms.every(({ state, readyAt }) => state !== 'running' || readyAt !== undefined),
+  }
+}
+
+/** Why the drill failed. Empty if it passed. */
+export function drillFailures(planned: Planned, { incident, running, isOver }: DrillProgress): readonly string[] {
+  // The replacement of an instance in a replica set has another name, so the incident's word counts too.
+  const returned = new Set(incident?.vms.filter(({ state }) => state === 'running').map(fullName))
+  const down = incident?.vms.filter(({ state }) => state === 'down').map(fullName) ?? []
+  const missing = [...new Set([...expectedVms(planned).filter((name) => !returned.has(name) && running?.has(name) !== true), ...down])]
+  return [
+    ...(missing.length === 0 ? [] : [`not running: ${firstNames(missing)}`]),
+    ...(incident?.fences.flatMap(({ operator }) => (operator ? [`an operator is needed: ${operator.waitingFor}`] : [])) ?? []),
+    ...(isOver ? [] : ['it did not end in time: roomfence status says what it waits for']),
+  ]
+}
+
+export const drillResultLines = (incident: Incident | undefined, failures: readonly string[]): readonly string[] => [
+  '',
+  ...(incident
+    ? [
+        ...incidentReportLines(incident).slice(1),
+        countsText(incident),
+        '',
+        `As a report: roomfence explain ${incident.id} --html > drill.html`,
+      ]
+    : []),
+  failures.length === 0 ? 'PASSED: every VM that was to restart runs again.' : `FAILED: ${failures.join('; ')}`,
+]

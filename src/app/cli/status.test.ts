@@ -24,9 +24,9 @@ function linesOf(membership: typeof first, isWide = false, more: object = {}): r
   return statusText(statusIn(made.state, AT_MS, { ...shell, ...more }), isWide).split('\n')
 }
 
-test('begins with the answer that matters, then has a line for each node, and what waits with what ends it', () => {
+test('begins with the present, and then lists the nodes and the conditions with their next steps', () => {
   const lines = linesOf(fencing(first, 'b1', 'b2'))
-  expect(lines[0]).toBe('May room a be lost now? NO:')
+  expect(lines[0]).toMatch(/^NOW: b is fenced\. .*VMs: 0 running/)
   expect(lines).toContain('NODE  ROOM  STATE             HEARD        DRBD CONNECTED  VERSION')
   expect(lines).toContain('a1    a     votes             answers you                  1.2.3+0123abcd')
   expect(lines).toContain('a2    a     votes             0.5 s ago    -               0.1.0')
@@ -40,10 +40,10 @@ test('says plainly that the witness was never heard', () => {
   expect(linesOf(first).join('\n')).toContain('; witness heard: no;')
 })
 
-test('begins with what needs an operator, and says that once', () => {
+test('says next what needs an operator, and says that once', () => {
   const next = 'go and look; if they are off: roomfence confirm-dead --room b --by NAME'
   const lines = linesOf(first, false, { conditions: [{ id: 'NoPermit', isUrgent: true, reason: 'room b is gone', next }] })
-  expect(lines.slice(0, 4)).toEqual([
+  expect(lines.slice(1, 5)).toEqual([
     'AN OPERATOR IS NEEDED: this does not resolve by itself.',
     '  - room b is gone',
     `    next: ${next}`,

@@ -1,10 +1,10 @@
-/** The text of `roomfence status`: what happened to the VMs, what needs an operator, whether a room may be lost, the nodes, and all other conditions. Pure. */
+/** The text of `roomfence status`: the overview, the nodes, and all other conditions. Pure. */
 import { stringify } from 'yaml'
 import { firstNames } from '../../consensus/protocol/reasons.ts'
 import { inColumns } from '../../report/conditions/columns.ts'
 import type { Condition } from '../../report/conditions/condition.ts'
-import { lossLines } from '../../report/conditions/room-loss.ts'
-import { durationText, lossesLines, protectionLines } from '../../report/conditions/vm-lines.ts'
+import { overviewLines } from '../../report/conditions/overview-text.ts'
+import { durationText } from '../../report/conditions/vm-lines.ts'
 import type { AgentStatus } from '../agent/queries/status.ts'
 
 /** An agent caps durations at one hour. */
@@ -13,17 +13,19 @@ const MAX_VM_ROWS = 20
 
 const ago = (seconds = NEVER_SECONDS): string => (seconds >= NEVER_SECONDS ? 'no' : `${Math.max(0, seconds).toFixed(1)} s ago`)
 
+/** The summary or the verdicts already say these, or they are details of a failover that `roomfence explain` has. */
+const SHOWN_ELSEWHERE = new Set(['RoomNotSurvivable', 'DecideBeforeArming', 'FailoverRunning'])
+
 export function statusText(status: AgentStatus, isWide: boolean): string {
-  const { roomLosses, conditions, losses, lossesProblem, protection, ...rest } = status
+  const { overview, roomLosses: _roomLosses, conditions, losses, lossesProblem: _problem, protection, ...rest } = status
+  if (overview === undefined) throw new Error('the agent is older than this command. Use its own: /var/lib/roomfence/roomfence status')
   const { lastVeto } = status
-  const urgent = conditions.filter(({ isUrgent }) => isUrgent)
-  const others = conditions.filter(({ id, isUrgent }) => !isUrgent && id !== 'RoomNotSurvivable' && id !== 'DecideBeforeArming')
+  const steps = new Set(overview.steps.map(({ next }) => next))
+  const others = conditions.filter(
+    ({ id, next, severity }) => !steps.has(next) && (isWide || severity !== 'info' || id !== 'ProofPending') && !SHOWN_ELSEWHERE.has(id),
+  )
   return [
-    ...(lossesProblem === null ? [] : [`The state of the VMs may be outdated: ${lossesProblem}.`]),
-    ...lossesLines(losses, isWide ? Infinity : MAX_VM_ROWS, isWide),
-    ...(urgent.length === 0 ? [] : ['AN OPERATOR IS NEEDED: this does not resolve by itself.', ...conditionLines(urgent), '']),
-    ...lossLines(roomLosses),
-    ...protectionLines(protection ?? undefined, isWide ? Infinity : MAX_VM_ROWS, isWide),
+    ...overviewLines(overview, protection ?? undefined, isWide ? Infinity : MAX_VM_ROWS, isWide),
     '',
     ...nodeLines(status),
     '',

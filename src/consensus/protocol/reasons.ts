@@ -15,6 +15,11 @@ export interface Advice {
   readonly next: string
 }
 
+/** Advice with a stable identity. Programs compare the code, and never the sentence. */
+export interface Problem extends Advice {
+  readonly code: string
+}
+
 // Shortens a list of names for a message: the first few, and the number of the rest.
 
 export const firstNames = (names: readonly string[], most = 5): string =>

@@ -28,6 +28,13 @@ import { power } from './power-schema.ts'
 import { datastore, networkFence, storageHooks, watchdog } from './subsystem-schemas.ts'
 import { rollbackWindowMs, timings } from './timings-schema.ts'
 
+const controlPlaneRooms = (instance: string) =>
+  field(
+    z._default(z.array(z.string().check(z.minLength(1))), []),
+    `The room of each ${instance}, or \`outside\`. Empty: read from the cluster.`,
+    'a list of strings',
+  )
+
 const heartbeatPath = field(
   z.strictObject({
     name: pathName('Name of the path (`node`, `storage`). It must be the same on every node.'),
@@ -303,6 +310,13 @@ export const configurationSchema = z.strictObject({
         z._default(z.record(z.string(), z.string().check(z.regex(/^https:\/\/[^/]+$/))), {}),
         'The API server of each room, where each has one of its own. An agent uses that of its room first, and none of a fenced room. Default: that of the kubeconfig or of the service account.',
         'a mapping of room to `https://HOST:PORT`',
+      ),
+      controlPlane: group(
+        {
+          etcd: controlPlaneRooms('etcd member'),
+          apiServers: controlPlaneRooms('API server'),
+        },
+        'Where the control plane runs, if the cluster does not show it. It changes reports only.',
       ),
       kubeconfig: textOr(/^(?:\/[^\0]*)?$/, '', 'Kubeconfig file; empty: the service account of the pod.', 'an absolute path, or empty'),
     },

@@ -97,7 +97,7 @@ const standingMetrics = ({ gauge }: Maker) => ({
   fencedNodes: gauge('fenced_nodes', 'Nodes fenced in the present epoch, without those in maintenance.'),
   fencingSuspended: gauge('fencing_suspended', '1 while an operator has suspended all fencing.'),
   rebootAllowed: gauge('reboot_allowed', '1 if `roomfence check-reboot` would succeed for this node.'),
-  roomSurvivable: gauge('room_survivable', '1 if the loss of this room would need no operator. Absent while this node has no permit.', [
+  roomSurvivable: gauge('room_survivable', '1 if the loss of this room would need no operator. Absent if this agent cannot tell.', [
     'room',
   ]),
   operatorNeeded: gauge(
@@ -248,7 +248,16 @@ const recoveryMetrics = ({ gauge, counter, histogram }: Maker) => ({
 
 /** Only the coordinator has series of these. */
 const lossMetrics = ({ gauge }: Maker) => ({
-  vmsDown: gauge('vms_down', 'VMs that ran before a fence, do not run now, and need an operator.'),
+  roomState: gauge(
+    'room_state',
+    'State of each room as this agent sees it: 0 running, 1 resyncing, 2 degraded, 3 in maintenance, 4 fenced, 5 paused, 6 silent.',
+    ['room'],
+  ),
+  vms: gauge('vms', 'VMs by their state now: running, starting, frozen, paused, down, unknown or off. Absent until they are read.', [
+    'state',
+  ]),
+  vmStall: gauge('vm_stall_seconds', 'How long a VM was last frozen or paused, or has been so far. The last 50 stalls.', ['vm']),
+  vmsDown: gauge('vms_down', 'VMs that ran before a fence, do not run now, and need an operator. Absent if this agent cannot tell.'),
   vmDownSince: gauge(
     'vm_down_since_timestamp_seconds',
     'Last sign of life of a VM that has not returned. `state` is starting or down. At most 50 VMs, those that are down first.',

@@ -4,9 +4,10 @@ import type { State } from '../../consensus/protocol/state.ts'
 import type { ApiReachability } from '../../consensus/wire/api-probe.ts'
 import type { ClockRate } from '../../consensus/wire/probe.ts'
 import type { StorageStatus } from '../../domain/drbd/runtime/storage-status.ts'
-import type { OperatorNeed, RecordedReturn } from '../../domain/failover/fence/fence.ts'
+import type { StatedControlPlane } from '../../domain/failover/capacity/control-plane.ts'
+import type { OperatorNeed, RecordedReturn, Stall } from '../../domain/failover/fence/fence.ts'
+import type { VmInventory } from '../../domain/failover/outcome/live-vms.ts'
 import type { Losses } from '../../domain/failover/outcome/losses.ts'
-import type { Protection } from '../../domain/failover/outcome/protection.ts'
 import type { CheckFinding } from './check-line.ts'
 import type { LossFacts } from './room-loss.ts'
 
@@ -19,6 +20,7 @@ export interface AgentFacts extends LossFacts {
     readonly warnings: readonly string[]
     readonly apiServerRooms: readonly string[]
     readonly hasWitness: boolean
+    readonly controlPlane?: StatedControlPlane
     /** The timeout that the watchdog would have if it were opened now. */
     readonly watchdogMs: () => number | undefined
     readonly kubeletStatusMs?: () => number | undefined
@@ -32,8 +34,10 @@ export interface AgentFacts extends LossFacts {
   /** What happened to the VMs of the recent fences, and why that may be outdated. */
   readonly losses?: Losses
   readonly lossesProblem?: string | undefined
-  /** The coordinator's last forecast for each VM. */
-  readonly protection?: Protection | undefined
+  /** The instances as this agent last saw them. Undefined until it has read them. */
+  readonly inventory?: VmInventory | undefined
+  /** The recent stalls that this agent saw. */
+  readonly stalls?: readonly Stall[]
   /** This agent's version, and what the others publish. They are read only when an operator asks. */
   readonly version?: string
   readonly agents?: readonly OtherAgent[]
@@ -58,8 +62,6 @@ export interface AgentFacts extends LossFacts {
   readonly hasHostAgent?: boolean
   /** A room that fell silent together with the witness, and when. */
   readonly witnessLostWith: { readonly room: string; readonly atMs: number } | undefined
-  /** Non-members that run VMs or StatefulSet pods. Only the coordinator knows them. */
-  readonly unguarded: readonly string[]
   readonly storage: StorageStatus
   /** The power switches of the other nodes. */
   readonly bmcs: readonly { readonly node: string; readonly problem: string | undefined }[]

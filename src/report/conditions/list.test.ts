@@ -1,11 +1,12 @@
 import { expect, test } from 'vitest'
-import { AT_MS, healthy, setup, volume } from '../../../test/support/known.ts'
+import { AT_MS, counted, healthy, setup, volume } from '../../../test/support/known.ts'
 import { lostFence } from '../../../test/support/lost-vms.ts'
 import { type Agent, fencing, first, heartbeat } from '../../../test/support/protocol-states.ts'
 import { SPOKEN } from '../../consensus/protocol/formats.ts'
 import { nodeId, room as roomOf } from '../../consensus/protocol/ids.ts'
 import { agreedOf, defaultTimings } from '../../consensus/protocol/timings.ts'
 import { lossesOf } from '../../domain/failover/outcome/losses.ts'
+import { protectionOf } from '../../domain/failover/outcome/protection.ts'
 import { vmOutcomes } from '../../domain/failover/outcome/vm-outcome.ts'
 import type { AgentFacts } from './agent-facts.ts'
 import { conditionTypes } from './list.ts'
@@ -14,6 +15,7 @@ import { arraySites } from './types/storage.ts'
 
 const checked = conditionTypes.filter(({ check }) => check !== undefined)
 
+const unprotected = { namespace: 'shop', name: 'db', node: 'b1', state: 'unprotected' } as const
 const withFailedVm = lostFence([{ state: 'failed' }])
 
 const datastore = {
@@ -164,6 +166,11 @@ const spoiled: Readonly<Record<string, readonly [level: 'warn' | 'fail', known: 
     }),
     'pvc-1: no freeze mode: no fencing policy',
   ],
+  VolumeNotice: [
+    'warn',
+    withKnown({ storage: { problem: null, volumes: [{ ...volume, warnings: ['quorum is majority'] }], alarms: [] } }),
+    'quorum is majority',
+  ],
   ConfigurationInvalid: ['fail', withKnown({ configured: { ...healthy().known.configured, error: 'a typo' } }), 'a typo'],
   UnknownRoom: ['fail', withKnown({ configured: { ...healthy().known.configured, apiServerRooms: ['1'] } }), 'room "1"'],
   VmDown: [
@@ -171,8 +178,13 @@ const spoiled: Readonly<Record<string, readonly [level: 'warn' | 'fail', known: 
     withKnown({ losses: lossesOf([{ fence: withFailedVm, outcomes: vmOutcomes({ fence: withFailedVm, nowMs: 0 }) }]) }),
     'shop/db is down',
   ],
-  NodeUnguarded: ['fail', withKnown({ unguarded: ['x1'] }), 'x1'],
-  RoomNotSurvivable: ['fail', withKnown({ unplacedPods: new Map([['b', 2]]) }), '2 pods would find no node'],
+  VmUnprotected: [
+    'warn',
+    withKnown({ count: counted({ protection: protectionOf(new Map([['b', [unprotected]]]), '') }) }),
+    '1 VMs would stay down',
+  ],
+  NodeUnguarded: ['fail', withKnown({ count: counted({ unguarded: ['x1'] }) }), 'x1'],
+  RoomNotSurvivable: ['fail', withKnown({ count: counted({ unplacedPods: { b: 2 } }) }), '2 pods would find no node'],
 }
 
 test('all lines pass where all is well', () => {

@@ -1,11 +1,12 @@
 import { expect, test } from 'vitest'
+import { counted } from '../../../test/support/known.ts'
 import { type Agent, agent, fencing, first, heartbeat, unfencing } from '../../../test/support/protocol-states.ts'
 import { type Membership, nextEpoch } from '../../consensus/protocol/membership.ts'
 import type { Statement } from '../../consensus/protocol/messages.ts'
 import { type LossFacts, lossLines, roomLosses } from './room-loss.ts'
 
 const AT_MS = 10_000
-const nothing: LossFacts = { storage: { volumes: [] }, unplacedPods: new Map() }
+const nothing: LossFacts = { storage: { volumes: [] }, count: counted(), configured: {} }
 const change = (now: Membership, changed: Partial<Parameters<typeof nextEpoch>[1]>): Membership =>
   nextEpoch(now, { cause: { kind: 'no-op' }, ...changed })
 const withoutWitnessVote = change(first, { witness: { incarnation: 'w0', isVoting: false } })
@@ -22,7 +23,7 @@ interface Scene {
 }
 
 /** a1 in two healthy rooms of two, with a watchdog everywhere and a witness, but for what the scene changes. */
-function answers(scene: Scene = {}): Readonly<Record<string, readonly string[]>> {
+function lossesIn(scene: Scene) {
   const { membership = first, silent = [], stating = {}, facts = {} } = scene
   const made = agent('a1', { durable: { membership }, isDryRun: scene.isDryRun ?? false })
   for (const node of ['a2', 'b1', 'b2']) if (!silent.includes(node)) made.hear(node, heartbeat(membership, 1, stating), AT_MS)
@@ -31,9 +32,15 @@ function answers(scene: Scene = {}): Readonly<Record<string, readonly string[]>>
   state.process.witness.answeredAtMs = scene.isWitnessLost === true ? -Infinity : AT_MS
   state.epoch.carriedUntilMs = scene.hasPermit === false ? -Infinity : AT_MS + 5_000
   scene.set?.(made)
-  const losses = roomLosses(state, { ...nothing, ...facts }, AT_MS)
-  for (const { isSurvivable, obstacles } of losses) {
-    expect(isSurvivable).toBe(obstacles.length === 0)
+  return roomLosses(state, { ...nothing, ...facts }, AT_MS)
+}
+
+const verdicts = (scene: Scene): readonly string[] => lossesIn(scene).map(({ verdict }) => verdict)
+
+function answers(scene: Scene = {}): Readonly<Record<string, readonly string[]>> {
+  const losses = lossesIn(scene)
+  for (const { isSurvivable, obstacles, unknowns } of losses) {
+    expect(isSurvivable).toBe(obstacles.length + unknowns.length === 0)
     for (const { next } of obstacles) expect(next).not.toBe('')
   }
   return Object.fromEntries(losses.map(({ room, obstacles }) => [room, obstacles.map(({ reason }) => reason)]))
@@ -143,7 +150,7 @@ test('a room may not be lost while a volume that is written there has no current
 })
 
 test('pods that would find no node speak against the loss of their room', () => {
-  expect(answers({ facts: { unplacedPods: new Map([['b', 3]]) } })).toEqual({ a: [], b: ['3 pods would find no node'] })
+  expect(answers({ facts: { count: counted({ unplacedPods: { b: 3 } }) } })).toEqual({ a: [], b: ['3 pods would find no node'] })
 })
 
 test('in words: a line a room, and what to do under each reason', () => {
@@ -164,4 +171,23 @@ test('a room cannot be lost while the datastore instance in the other room could
   ]
   const datastore = { isInSync: true, unmet } as unknown as LossFacts['datastore']
   expect(answers({ facts: { datastore } })).toEqual({ a: ['the datastore on b1 could not take over: a limit is too low'], b: [] })
+})
+
+test('the verdict is unknown without the count, a visible control plane or a permit, but a known obstacle is still a no', () => {
+  const hidden = counted({ controlPlane: { etcd: [], apiServers: [] } })
+  for (const scene of [{ facts: { count: undefined } }, { facts: { count: hidden } }, { hasPermit: false }])
+    expect(verdicts(scene)).toEqual(['unknown', 'unknown'])
+  expect(verdicts({ facts: { count: undefined }, membership: change(first, { fencingPausedBy: 'ada' }) })).toEqual(['no', 'no'])
+})
+
+test('a room with the control plane may not be lost', () => {
+  const controlPlane = { etcd: [{ room: 'a' }], apiServers: [{ room: 'a' }, { room: 'b' }] }
+  expect(verdicts({ facts: { count: counted({ controlPlane }) } })).toEqual(['no', 'yes'])
+})
+
+test("a volume without a replica in the other room is an obstacle on every node, by its writer's report", () => {
+  const reportedWith = (isPeerUpToDate: boolean) => (node: string) =>
+    node === 'b1' ? [{ resource: 'vm-1', peer: 'a2', isPrimary: true, isConnected: true, isPeerUpToDate } as never] : []
+  expect(verdicts({ facts: { reported: reportedWith(false) } })).toEqual(['yes', 'no'])
+  expect(verdicts({ facts: { reported: reportedWith(true) } })).toEqual(['yes', 'yes'])
 })

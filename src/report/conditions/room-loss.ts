@@ -1,5 +1,5 @@
 /** Evaluates what would happen if each room were lost now (docs/verify.md, "May a room be lost now?"). Pure. */
-import { contactOf, isHeard } from '../../consensus/protocol/contact.ts'
+import { contactOf, coordinator, isHeard } from '../../consensus/protocol/contact.ts'
 import type { NodeId, Room } from '../../consensus/protocol/ids.ts'
 import {
   isMajority,
@@ -10,31 +10,38 @@ import {
   votesOf,
   witnessVoter,
 } from '../../consensus/protocol/membership.ts'
-import { type Advice, firstNames } from '../../consensus/protocol/reasons.ts'
+import { type Advice, firstNames, type Problem } from '../../consensus/protocol/reasons.ts'
 import { hasPermit } from '../../consensus/protocol/running.ts'
 import type { State } from '../../consensus/protocol/state.ts'
 import { isWitnessInReach } from '../../consensus/protocol/witness-view.ts'
+import type { StorageEntry } from '../../consensus/wire/storage-report.ts'
 import type { DatastoreStatus } from '../../domain/datastore/runtime/datastore-status.ts'
 import type { StorageStatus } from '../../domain/drbd/runtime/storage-status.ts'
+import type { ClusterCount } from '../../domain/failover/capacity/capacity.ts'
+import { controlPlaneProblems, type RoomProblems, type StatedControlPlane } from '../../domain/failover/capacity/control-plane.ts'
 
-export interface RoomLoss {
+export interface RoomLoss extends RoomProblems {
   readonly room: Room
-  /** Its loss would need no operator. */
+  /** `yes`: its loss would need no operator. */
+  readonly verdict: 'yes' | 'no' | 'unknown'
+  /** The verdict is `yes`. */
   readonly isSurvivable: boolean
   /** Nothing runs there: it is lost already, or out of service. */
   readonly isFenced: boolean
-  readonly obstacles: readonly Advice[]
 }
 
 /** What the agent's other parts know. */
 export interface LossFacts {
   readonly storage: Pick<StorageStatus, 'volumes'>
+  /** A node's current report on its replicas. */
+  readonly reported?: (node: NodeId) => readonly StorageEntry[] | undefined
   /** Undefined where this node has no instance of it. */
   readonly datastore?: DatastoreStatus | undefined
   /** The nodes that run a datastore instance. */
   readonly instanceNodes?: readonly string[]
-  /** Pods that would find no node, by the room that is lost. Only the agent that counts them knows it. */
-  readonly unplacedPods: ReadonlyMap<string, number>
+  /** The coordinator's count in this epoch, if this agent has it. */
+  readonly count: Omit<ClusterCount, 'epoch'> | undefined
+  readonly configured: { readonly controlPlane?: StatedControlPlane }
 }
 
 interface Loss {
@@ -54,34 +61,62 @@ export function roomLosses(state: State, facts: LossFacts, nowMs: number): reado
   return [...new Set(now.members.map(({ room }) => room))].sort().map((room) => {
     const lost = running.filter((member) => member.room === room)
     const loss = { state, now, nowMs, room, lost, remaining: running.filter((member) => member.room !== room) }
-    const obstacles = lost.length === 0 ? [] : obstaclesOf(loss, facts)
-    return { room, isSurvivable: obstacles.length === 0, isFenced: lost.length === 0, obstacles }
+    const { obstacles, unknowns } = lost.length === 0 ? { obstacles: [], unknowns: [] } : problemsOf(loss, facts)
+    const verdict = obstacles.some(({ code }) => code !== 'NoPermit') ? 'no' : obstacles.length + unknowns.length > 0 ? 'unknown' : 'yes'
+    return { room, verdict, isSurvivable: verdict === 'yes', isFenced: lost.length === 0, obstacles, unknowns }
   })
 }
 
-function obstaclesOf(loss: Loss, facts: LossFacts): readonly Advice[] {
-  const { state, nowMs, remaining } = loss
-  const { node } = state.self
-  if (!hasPermit(state, nowMs))
-    return [
-      {
-        reason: `${node} has no permit, so it cannot tell`,
-        next: 'run roomfence status on a node that has a permit. If none has one, follow the step for the missing permit',
-      },
-    ]
-  if (remaining.length === 0) return [nobodyRemaining(loss)]
-  const found = [
-    suspension(loss.now),
-    ...votesMissing(loss, facts),
-    apiOutOfReach(loss),
-    unproved(loss, facts),
-    unconfirmed(loss, facts),
-    onlyHere(loss, facts),
-    unplaced(loss, facts),
-    datastoreLost(loss, facts),
-    takeoverBlocked(loss, facts),
-  ]
-  return found.filter((one) => one !== undefined)
+type Rule = (loss: Loss, facts: LossFacts) => Advice | readonly Advice[] | undefined
+
+/** By code, in the order in which they are printed. */
+const OBSTACLES: Readonly<Record<string, Rule>> = {
+  FencingSuspended: ({ now }) => suspension(now),
+  VotesMissing: votesMissing,
+  ApiUnreachable: apiOutOfReach,
+  NoProof: unproved,
+  ReplicaUnconfirmed: unconfirmed,
+  NoOtherReplica: onlyHere,
+  NoCapacity: unplaced,
+  DatastoreLagging: datastoreLost,
+  TakeoverBlocked: takeoverBlocked,
+}
+
+const UNKNOWNS: Readonly<Record<string, Rule>> = { NotCounted: notCounted, DatastoreUnseen: datastoreUnseen }
+
+function problemsOf(loss: Loss, facts: LossFacts): RoomProblems {
+  const { state, now, nowMs, room, remaining } = loss
+  const apply = (rules: Readonly<Record<string, Rule>>): readonly Problem[] =>
+    Object.entries(rules).flatMap(([code, rule]) => [rule(loss, facts) ?? []].flat().map((advice) => ({ code, ...advice })))
+  if (!hasPermit(state, nowMs)) return { obstacles: apply({ NoPermit: noPermit }), unknowns: [] }
+  if (remaining.length === 0) return { obstacles: apply({ LastRoom: nobodyRemaining }), unknowns: [] }
+  const controlPlane = controlPlaneProblems(room, {
+    found: facts.count?.controlPlane,
+    stated: facts.configured.controlPlane ?? {},
+    hasTakeover: (facts.instanceNodes ?? []).length > 0,
+    rooms: [...new Set(now.members.map((member) => member.room))],
+  })
+  return { obstacles: [...controlPlane.obstacles, ...apply(OBSTACLES)], unknowns: [...controlPlane.unknowns, ...apply(UNKNOWNS)] }
+}
+
+const noPermit = ({ state }: Loss): Advice => ({
+  reason: `${state.self.node} has no permit, so it cannot tell`,
+  next: 'run roomfence status on a node that has a permit. If none has one, follow the step for the missing permit',
+})
+
+function notCounted({ state, nowMs, room }: Loss, { count }: LossFacts): Advice | undefined {
+  if (count) return undefined
+  const counter = coordinator(state, nowMs) ?? state.self.node
+  const reason =
+    counter === state.self.node ? 'capacity has not been checked yet' : `${state.self.node} has no current capacity check from ${counter}`
+  return { reason, next: `roomfence drill ${room} checks it now` }
+}
+
+/** Only the nodes with an instance know the state of the datastore. */
+function datastoreUnseen({ state, lost }: Loss, { instanceNodes = [], datastore }: LossFacts): Advice | undefined {
+  return datastore || !lost.some(({ node }) => instanceNodes.includes(node))
+    ? undefined
+    : { reason: `${state.self.node} cannot see the datastore`, next: `run roomfence status on ${instanceNodes.join(' or ')}` }
 }
 
 /** Formatted for `--node`. */
@@ -246,10 +281,23 @@ export function volumesWithoutReplica({ self, durable }: State, volumes: LossFac
   return new Map([...Map.groupBy(running, ({ room }) => room)].map(([room, members]) => [room, withoutReplicaOn(members, volumes).length]))
 }
 
-/** Only the writer's room can notice that a volume has no replica elsewhere. */
-function onlyHere({ state, room, remaining }: Loss, { storage: { volumes } }: LossFacts): Advice | undefined {
-  if (state.self.room !== room) return undefined
-  const names = withoutReplicaOn(remaining, volumes)
+/** The same for another node, from its report. */
+function reportedWithoutReplicaOn(members: readonly Member[], entries: readonly StorageEntry[] = []): readonly string[] {
+  const nodes = new Set<string>(members.map(({ node }) => node))
+  const isCurrent = ({ peer, isConnected, isPeerUpToDate, isPeerSkipped = false }: StorageEntry): boolean =>
+    nodes.has(peer) && isConnected && isPeerUpToDate && !isPeerSkipped
+  const written = Map.groupBy(
+    entries.filter(({ isPrimary }) => isPrimary),
+    ({ resource }) => resource,
+  )
+  return [...written].flatMap(([resource, ends]) => (ends.some(isCurrent) ? [] : [resource]))
+}
+
+/** Only the writer knows that a volume has no replica elsewhere. */
+function onlyHere({ state, lost, remaining }: Loss, { storage: { volumes }, reported }: LossFacts): Advice | undefined {
+  const ofNode = ({ node }: Member): readonly string[] =>
+    node === state.self.node ? withoutReplicaOn(remaining, volumes) : reportedWithoutReplicaOn(remaining, reported?.(node))
+  const names = [...new Set(lost.flatMap(ofNode))]
   return names.length === 0
     ? undefined
     : {
@@ -258,8 +306,8 @@ function onlyHere({ state, room, remaining }: Loss, { storage: { volumes } }: Lo
       }
 }
 
-function unplaced({ room }: Loss, { unplacedPods }: LossFacts): Advice | undefined {
-  const pods = unplacedPods.get(room) ?? 0
+function unplaced({ room }: Loss, { count }: LossFacts): Advice | undefined {
+  const pods = count?.unplacedPods[room] ?? 0
   return pods === 0 ? undefined : { reason: `${pods} pods would find no node`, next: `roomfence drill ${room} names them and the reasons` }
 }
 
@@ -276,8 +324,10 @@ export function waitForVote({ members }: Membership, room: Room, instanceNodes: 
 /** One line per room, followed by the reasons for a "no". */
 export function lossLines(losses: readonly RoomLoss[]): readonly string[] {
   if (losses.length === 0) return ['No room may be lost yet: roomfence has not begun. Next: roomfence init']
-  return losses.flatMap(({ room, isFenced, isSurvivable, obstacles }) => [
-    `May room ${room} be lost now? ${isFenced ? 'It is fenced already: nothing runs there.' : isSurvivable ? 'Yes.' : 'NO:'}`,
-    ...obstacles.flatMap(({ reason, next }) => [`  - ${reason}`, `    next: ${next}`]),
+  return losses.flatMap(({ room, isFenced, verdict, obstacles, unknowns }) => [
+    `May room ${room} be lost now? ${isFenced ? 'It is fenced already: nothing runs there.' : VERDICT_WORDS[verdict]}`,
+    ...(obstacles.length > 0 ? obstacles : unknowns).flatMap(({ reason, next }) => [`  - ${reason}`, `    next: ${next}`]),
   ])
 }
+
+const VERDICT_WORDS = { yes: 'Yes.', no: 'NO:', unknown: 'Unknown:' } as const

@@ -1,11 +1,12 @@
 /** The words for the VMs' records. `status`, `explain`, the page and the published status share them. Pure. */
+import type { Stall } from '../../domain/failover/fence/fence.ts'
 import { fullName } from '../../domain/failover/fence/names.ts'
-import { type FenceSummary, isMissing, type Losses } from '../../domain/failover/outcome/losses.ts'
+import { currentIncidents, type Incident } from '../../domain/failover/outcome/losses.ts'
 import type { Protection, VmForecast } from '../../domain/failover/outcome/protection.ts'
 import type { VmOutcome, VmState } from '../../domain/failover/outcome/vm-outcome.ts'
 import { inColumns } from './columns.ts'
 
-export const STATE_WORDS: Readonly<Record<VmState, string>> = { down: 'DOWN', starting: 'starting', off: 'off', running: 'runs' }
+const STATE_WORDS: Readonly<Record<VmState, string>> = { down: 'DOWN', starting: 'starting', off: 'off', running: 'runs' }
 
 export function durationText(seconds: number | undefined): string {
   if (seconds === undefined) return '-'
@@ -16,11 +17,14 @@ export function durationText(seconds: number | undefined): string {
 
 export const timeText = (time: string): string => `${time.slice(0, 19).replace('T', ' ')} UTC`
 
-export const nodeText = ({ node, newNode }: VmOutcome): string => (newNode === undefined ? node : `${node} -> ${newNode}`)
+const nodeText = ({ node, newNode }: VmOutcome): string => (newNode === undefined ? node : `${node} -> ${newNode}`)
 
-export function countsText({ counts: { down, starting, off, running }, longestDownSeconds }: FenceSummary): string {
+export function countsText({
+  counts: { down, starting, off, running },
+  longestDownSeconds,
+}: Pick<Incident, 'counts' | 'longestDownSeconds'>): string {
   const all = down + starting + off + running
-  if (all === 0) return 'No VM is recorded for it.'
+  if (all === 0) return 'No VM is known to have stopped.'
   const parts = [
     `${running} of ${all} VMs run again`,
     ...(down === 0 ? [] : [`${down} DOWN`]),
@@ -30,20 +34,24 @@ export function countsText({ counts: { down, starting, off, running }, longestDo
   return `${parts.join(', ')}.${longestDownSeconds === 0 ? '' : ` Longest downtime: ${durationText(longestDownSeconds)}.`}`
 }
 
-export function fenceText(summary: FenceSummary): string {
-  const { fence, subject, cause, startedAt, unfenced } = summary
-  const end = unfenced ? `, and un-fenced by ${unfenced.by} at ${timeText(unfenced.at)}` : ' and is fenced'
-  return `${subject} was ${cause === 'loss' ? 'lost' : 'stopped in order'} at ${timeText(startedAt)}${end} (${fence}). ${countsText(summary)}`
+export const plural = (count: number, one: string, many: string): string => `${count} ${count === 1 ? one : many}`
+
+export function stallsText(stalls: readonly Stall[]): string {
+  const longest = stalls.reduce((most, { seconds }) => Math.max(most, seconds), 0)
+  return stalls.length === 0
+    ? ''
+    : `${plural(new Set(stalls.map(fullName)).size, 'other VM', 'other VMs')} stood still for up to ${durationText(Math.max(1, longest))}.`
 }
 
-/** The fences that stand or still have VMs down. If there are none, the newest. */
-export function currentFences({ fences, vms }: Losses): readonly FenceSummary[] {
-  const current = fences.filter(({ fence, unfenced }) => !unfenced || vms.some((vm) => vm.fence === fence && isMissing(vm)))
-  return current.length > 0 ? current : fences.slice(0, 1)
+function incidentText(incident: Incident): string {
+  const { fences, subject, cause, startedAt, unfenced, stalls } = incident
+  const end = unfenced ? `, and un-fenced by ${unfenced.by} at ${timeText(unfenced.at)}` : ' and is fenced'
+  const what = `${subject} was ${cause === 'loss' ? 'lost' : 'stopped in order'} at ${timeText(startedAt)}${end}`
+  return `${what} (${fences.map(({ fence }) => fence).join(', ')}). ${countsText(incident)} ${stallsText(stalls)}`.trimEnd()
 }
 
 /** @param hasTimes adds the times of day of each step */
-export function vmTable(vms: readonly VmOutcome[], hasTimes: boolean): readonly string[] {
+function vmTable(vms: readonly VmOutcome[], hasTimes: boolean): readonly string[] {
   const times = (...values: readonly (string | undefined)[]): readonly string[] =>
     hasTimes ? values.map((time) => time?.slice(11, 19) ?? '-') : []
   const rows = vms.map((vm) => [
@@ -58,20 +66,29 @@ export function vmTable(vms: readonly VmOutcome[], hasTimes: boolean): readonly 
   return rows.length === 0 ? [] : inColumns([head, ...rows])
 }
 
-/** What happened, and the VMs that do not run. @param hasAll also lists those that run again */
-export function lossesLines(losses: Losses, maxRows: number, hasAll: boolean): readonly string[] {
-  const current = currentFences(losses)
-  const { down, starting, off, running } = losses.counts
-  const shown = losses.vms.filter(({ state }) => hasAll || state !== 'running').slice(0, maxRows)
-  const more = down + starting + off + (hasAll ? running : 0) - shown.length
-  const [newest] = current
-  if (!newest) return []
+/** An incident in full: every VM with its times, and the stalls of the others. */
+export function incidentReportLines(incident: Incident): readonly string[] {
+  const stalls = incident.stalls.map((stall) => [fullName(stall), stall.state, `${stall.seconds} s`, stall.node, stall.from.slice(11, 19)])
   return [
-    ...current.map(fenceText),
-    ...vmTable(shown, false),
-    `${more > 0 ? `And ${more} more. ` : ''}All VMs: roomfence explain ${newest.fence}`,
-    '',
+    incidentText(incident),
+    ...vmTable(incident.vms, true),
+    ...(stalls.length === 0 ? [] : ['', ...inColumns([['VM', 'STALL', 'DURATION', 'NODE', 'FROM'], ...stalls])]),
   ]
+}
+
+/** The current incidents, and their VMs that stay down or off. @param hasAll also lists those that start or run again */
+export function incidentLines(incidents: readonly Incident[], maxRows: number, hasAll: boolean): readonly string[] {
+  return currentIncidents(incidents).flatMap((incident) => {
+    const { down, starting, off, running } = incident.counts
+    const shown = incident.vms.filter(({ state }) => hasAll || state === 'down' || state === 'off').slice(0, maxRows)
+    const more = down + off + (hasAll ? starting + running : 0) - shown.length
+    return [
+      `${incident.unfenced ? 'Last incident' : 'Incident'}: ${incidentText(incident)}`,
+      ...vmTable(shown, false),
+      `${more > 0 ? `And ${more} more. ` : ''}All VMs: roomfence explain ${incident.id}`,
+      '',
+    ]
+  })
 }
 
 export const PROTECTION_WORDS: Readonly<Record<VmForecast['state'], string>> = {
@@ -81,10 +98,10 @@ export const PROTECTION_WORDS: Readonly<Record<VmForecast['state'], string>> = {
   protected: 'protected',
 }
 
-export const forecastText = ({ reason, proof, seconds }: VmForecast): string =>
-  reason?.message ?? `restarts after about ${durationText(seconds)}, with the ${proof} proof`
+const forecastText = ({ reason, seconds }: VmForecast): string =>
+  reason?.message ?? `its restart is ordered after about ${durationText(seconds)}`
 
-export function protectionText({ at, rooms }: Protection): string {
+function protectionText({ at, rooms }: Protection): string {
   const parts = Object.entries(PROTECTION_WORDS).flatMap(([state, word]) => {
     const count = rooms.reduce((sum, { counts }) => sum + counts[state as VmForecast['state']], 0)
     return count === 0 ? [] : [`${count} ${word}`]

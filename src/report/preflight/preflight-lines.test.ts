@@ -88,6 +88,11 @@ const findingsOf = (change: Partial<Cluster>) => judged(preflightLines, { ...hea
 
 /** For every line, what makes it find something, and how grave that is. */
 const spoiled: Readonly<Record<string, readonly [level: 'warn' | 'fail', change: Partial<Cluster>, reason: string]>> = {
+  'the control plane survives the loss of either room': [
+    'fail',
+    { controlPlane: { found: undefined, stated: { etcd: ['a', 'a', 'b'] }, hasTakeover: false } },
+    'NO for a: etcd would lose its majority, with 2 of its 3 members',
+  ],
   'no webhook, and no controller that tolerates a fence, runs in one room only': [
     'warn',
     { dependencies: [{ room: 'room-b', reason: 'the webhook has all its pods there', next: 'spread them' }] as never },

@@ -1,5 +1,6 @@
 /** The checks of `roomfence check --pre`, which use the API server only. Pure. */
 import { firstNames } from '../../consensus/protocol/reasons.ts'
+import { type ControlPlaneFacts, controlPlaneProblems } from '../../domain/failover/capacity/control-plane.ts'
 import type { NodeView } from '../../lib/kubernetes/resources.ts'
 import { type CheckFinding, type CheckLine, fail, warn, when } from '../conditions/check-line.ts'
 import { linstorLines, type Stored } from './linstor-lines.ts'
@@ -23,6 +24,8 @@ export interface Cluster extends Neighbours, Stored, Placement, WithPiraeus {
   readonly pods: Neighbours['pods']
   /** `namespace/name` of pods that would find no node, by the room that is lost; undefined: not counted. */
   readonly unplaced: ReadonlyMap<string, readonly string[]> | undefined
+  /** Absent if the pods were not read, as in `roomfence init`, which must not depend on it. */
+  readonly controlPlane?: Pick<ControlPlaneFacts, 'found' | 'stated' | 'hasTakeover'>
   /** What a failover may need, and would lose with a room. */
   readonly dependencies?: readonly { readonly room: string; readonly reason: string; readonly next: string }[]
 }
@@ -37,7 +40,30 @@ const isOld = (kernel: string): boolean => {
 export const roomsOf = ({ nodes, roomLabel }: Pick<Cluster, 'nodes' | 'roomLabel'>): readonly string[] =>
   [...new Set(nodes.map(({ labels }) => labels[roomLabel] ?? ''))].filter((room) => room !== '').sort()
 
+const controlPlaneLine: CheckLine<Cluster> = {
+  group: 'rooms',
+  claim: 'the control plane survives the loss of either room',
+  findings: ({ controlPlane, ...cluster }) => {
+    const rooms = roomsOf(cluster)
+    const found = (controlPlane ? rooms : []).flatMap((room) => {
+      const { obstacles, unknowns } = controlPlaneProblems(room, {
+        found: undefined,
+        stated: {},
+        hasTakeover: false,
+        ...controlPlane,
+        rooms,
+      })
+      return [
+        ...obstacles.map(({ reason, next }) => fail(`NO for ${room}: ${reason}`, next)),
+        ...unknowns.map(({ reason, next }) => warn(`unknown: ${reason}`, next)),
+      ]
+    })
+    return [...new Map(found.map((finding) => [finding.reason, finding])).values()]
+  },
+}
+
 export const preflightLines: readonly CheckLine<Cluster>[] = [
+  controlPlaneLine,
   {
     group: 'rooms',
     claim: 'every node that takes VMs has its room label',
@@ -96,6 +122,7 @@ export const preflightLines: readonly CheckLine<Cluster>[] = [
 export function linesFor(cluster: Cluster): readonly CheckLine<Cluster>[] {
   const { medik8s, longhorn, piraeus, linstor } = cluster
   const unused = new Set<CheckLine<Cluster>>([
+    ...(cluster.controlPlane ? [] : [controlPlaneLine]),
     ...(medik8s ? [] : medik8sLines),
     ...(longhorn ? [] : longhornLines),
     ...(piraeus ? [] : piraeusLines),

@@ -17,6 +17,10 @@ test('reads a cluster by its API server alone, and counts its pods where it may'
   })
   const found = async (isCounting: boolean) =>
     (await preflight(bed.client, 'topology.kubernetes.io/zone', isCounting)).flatMap(({ findings }) => findings.map(({ reason }) => reason))
-  expect(await found(true)).toEqual(['without room-b, 1 pods find no node: default/giant'])
+  expect(await found(true)).toEqual([
+    'unknown: the cluster does not show where etcd runs',
+    'unknown: the cluster does not show where the API server runs',
+    'without room-b, 1 pods find no node: default/giant',
+  ])
   expect(await found(false)).toEqual(['pods were not counted'])
 })

@@ -1,4 +1,5 @@
 /** Reads the cluster for `roomfence check --pre` and `roomfence init`. Adapter shell. */
+import { findControlPlane } from '../../domain/failover/capacity/control-plane.ts'
 import { dependenciesOn, readWebhooksIfAllowed } from '../../domain/failover/capacity/dependencies.ts'
 import { readCluster } from '../../domain/failover/capacity/read-cluster.ts'
 import { capacityAfterLoss } from '../../domain/scheduling/capacity.ts'
@@ -64,13 +65,14 @@ const unasked = {
 async function roomLosses(
   client: KubeClient,
   cluster: Pick<Cluster, 'nodes' | 'roomLabel'>,
-): Promise<Pick<Cluster, 'unplaced' | 'dependencies'>> {
+): Promise<Pick<Cluster, 'unplaced' | 'dependencies' | 'controlPlane'>> {
   const [{ nodes, pods }, webhooks] = await Promise.all([readCluster(client), readWebhooksIfAllowed(client)])
   const rooms = roomsOf(cluster).map((room) => ({
     room,
     lost: new Set(nodes.filter(({ labels }) => labels[cluster.roomLabel] === room).map(({ name }) => name)),
   }))
   return {
+    controlPlane: { found: findControlPlane(nodes, pods, cluster.roomLabel), stated: {}, hasTakeover: false },
     unplaced: new Map(rooms.map(({ room, lost }) => [room, capacityAfterLoss(nodes, pods, lost).unplaced])),
     dependencies: rooms.flatMap(({ room, lost }) => dependenciesOn(lost, pods, webhooks).map((one) => ({ ...one, room }))),
   }

@@ -92,6 +92,9 @@ test('the coordinator shows what the loss of each room would move, and asks the 
     'GET /api/v1/nodes/b2',
     // The status is published only if its ConfigMap exists.
     'GET /api/v1/namespaces/roomfence/configmaps/roomfence-status',
+    // Every agent follows the VMs.
+    'GET /apis/kubevirt.io/v1/virtualmachineinstances',
+    'WATCH /apis/kubevirt.io/v1/virtualmachineinstances',
   ]
   expect([...new Set(asked)].toSorted().filter((request) => !silent.includes(request))).toEqual([
     'GET /api/v1/nodes',

@@ -9,6 +9,7 @@ import { eventually } from '../../support/cluster-testbed.ts'
 import { createFailoverBed, type FailoverBed, testConfig } from '../../support/failover-bed.ts'
 import { agent, first, heartbeat } from '../../support/protocol-states.ts'
 
+const ROOM_LABEL = 'topology.kubernetes.io/zone'
 const AT_MS = 10_000
 let bed: FailoverBed
 beforeEach(async () => {
@@ -32,7 +33,12 @@ function optionsOf(storageFacts?: DrillOptions['storageFacts'], watchdogMs = 5_0
   made.state.epoch.carriedUntilMs = AT_MS + 5_000
   return {
     client: bed.client,
-    configuration: { failover: testConfig, containment: { localDrivers: [] }, timings: { apiCallMs: 2_000 } } as never,
+    configuration: {
+      failover: testConfig,
+      containment: { localDrivers: [] },
+      timings: { apiCallMs: 2_000 },
+      cluster: { roomLabel: ROOM_LABEL },
+    } as never,
     known: { state: made.state, nowMs: AT_MS, storage: { volumes: [] }, arrays: [], configured: {} } as unknown as AgentFacts,
     storageFacts,
     signal: new AbortController().signal,
@@ -109,3 +115,42 @@ test('does not list a finished pod as starting elsewhere', async () => {
   const { moves } = await drill('b', optionsOf())
   expect(moves.flatMap(({ workloads }) => workloads)).toEqual([`${metadata.namespace}/one`])
 })
+
+test('fails for a room with the whole control plane, and does not fail where it cannot see one', async () => {
+  const unseen = await drill('b', optionsOf())
+  expect([drillExitCode(unseen), unseen.notChecked[0]?.code]).toEqual([0, 'ControlPlaneUnknown'])
+  const labels = { [ROOM_LABEL]: 'b', 'node-role.kubernetes.io/control-plane': 'true', 'node-role.kubernetes.io/etcd': 'true' }
+  await bed.client.patchMerge('/api/v1/nodes/b2', { metadata: { labels } })
+  const result = await drill('b', optionsOf())
+  expect([drillExitCode(result), result.vms[0]?.state]).toEqual([1, 'unknown'])
+  expect(drillText(result, false)).toContain('no API server would be left (b2), so no VM would restart')
+})
+
+test.each([
+  ['more memory than any node has', { domain: { memory: { guest: '64Ti' } } }, 'unprotected'],
+  ['a little more memory', { domain: { memory: { guest: '256Mi' } } }, 'protected'],
+  ['a selector for the lost room', { nodeSelector: { [ROOM_LABEL]: 'room-b' } }, 'unprotected'],
+  ['a CPU feature that no survivor has', { domain: { cpu: { features: [{ name: 'vmx' }] } } }, 'unprotected'],
+  ['a GPU', { domain: { devices: { gpus: [{ name: 'one', deviceName: 'example.com/gpu' }] } } }, 'unknown'],
+  ['a network without a definition', { networks: [{ name: 'lan', multus: { networkName: 'deleted' } }] }, 'unprotected'],
+])('judges a VM by its changed template, with %s', async (_, spec, state) => {
+  expect(await withTemplate(spec)).toMatchObject({ vms: [{ state }] })
+})
+
+test('lists the Secrets of a VM as not checked, and keeps its verdict', async () => {
+  const volumes = [
+    { name: 'root', persistentVolumeClaim: { claimName: 'one' } },
+    { name: 'init', cloudInitNoCloud: { secretRef: { name: 'user-data' } } },
+  ]
+  const result = await withTemplate({ volumes })
+  expect([result.vms[0]?.state, drillExitCode(result)]).toEqual(['protected', 0])
+  expect(drillText(result, false)).toMatch(/Not checked:[^]*whether these Secrets exist: vms\/user-data/)
+})
+
+async function withTemplate(spec: object) {
+  const path = `/apis/kubevirt.io/v1/namespaces/${DEMO_NAMESPACE}/virtualmachines/one`
+  bed.cluster.stop()
+  await bed.client.patchMerge(path, { spec: { template: { spec } } })
+  await bed.client.patchMerge(`${path}/status`, { status: { conditions: [{ type: 'RestartRequired', status: 'True' }] } })
+  return drill('b', optionsOf())
+}

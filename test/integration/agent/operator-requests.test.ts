@@ -62,7 +62,7 @@ test("goes on by an operator's confirmation on its control socket, without API s
   expect((await fetch(`http://127.0.0.1:${agent.observePort}/readyz`)).status).toBe(503)
 
   expect(await confirm('a1')).toBe(0)
-  expect(printed.at(0)).toContain('a forced epoch is requested, by the confirmation of ada: it fences a1')
+  expect(printed.at(0)).toContain('Fencing a1 on the confirmation of ada, in a forced epoch')
   expect(printed.at(-1)).toBe(`epoch ${FORCED_STEP}: a1 fenced by the confirmation of ada`)
   await until('it is ready', 10_000, async () => (await fetch(`http://127.0.0.1:${agent.observePort}/readyz`)).status === 200)
   const status = (await readStatus(state)) as { proofs: unknown }
@@ -116,7 +116,7 @@ test('goes on by an OperatorRequest as well, though it has no permit, and replie
   await until('it has a permit', 30_000, isReady)
   expect(bed.store.get('operatorrequests', undefined, 'one')?.['status']).toMatchObject({
     reply: 'Accepted',
-    text: 'a forced epoch is requested, by the confirmation of ada: it fences a1',
+    text: 'Fencing a1 on the confirmation of ada, in a forced epoch',
     repliedBy: 'b1',
   })
 })

@@ -6,7 +6,6 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { expect, onTestFinished, test } from 'vitest'
 import { showLosses } from '../../../src/app/agent/report/loss-gauges.ts'
-import { verdictOf } from '../../../src/app/cli/page/verdict.ts'
 import { statusText } from '../../../src/app/cli/status.ts'
 import { checkAll, exitCodeOf } from '../../../src/report/conditions/report.ts'
 import type { RecordedWorkload } from '../../../src/domain/failover/fence/fence.ts'
@@ -60,16 +59,23 @@ function surfacesOf([, record, objects]: Row) {
   const fence = lostFence([record])
   const losses = lossesOf([{ fence, outcomes: vmOutcomes({ fence, live: liveOf(...objects), nowMs: Date.parse(at(60)) }) }])
   const silentMs = { b1: 60_000, b2: 60_000 }
-  return { losses, seen: watched({ membership: fencing(first, 'b1', 'b2'), silentMs, fences: [fence], shell: { losses } }) }
+  return {
+    losses,
+    seen: watched({
+      membership: fencing(first, 'b1', 'b2'),
+      silentMs,
+      shell: { losses, inventory: { ...liveOf(...objects), resources: new Map() } },
+    }),
+  }
 }
 
 test.each(rows)('%s', (...row) => {
   const [, , , state, reason] = row
   const { losses, seen } = surfacesOf(row)
-  expect(verdictOf(seen).answer).toBe({ DOWN: 'No', starting: 'Not yet' }[state] ?? 'Yes')
-  const lines = statusText(seen.status, false).split('\n')
-  expect(lines[0]).toMatch(/^b was lost at 2026-12-22 01:24:00 UTC/)
-  expect(lines[state === 'runs' ? 0 : 2]).toMatch(state === 'runs' ? '1 of 1 VMs run again' : new RegExp(`^shop/db +${state} .*${reason}`))
+  expect(seen.overview.answer).toBe({ DOWN: 'act', starting: 'wait' }[state] ?? 'ok')
+  const lines = statusText(seen, true).split('\n')
+  expect(lines[0]).toMatch(/^NOW: b is fenced\./)
+  expect(lines).toContainEqual(expect.stringMatching(new RegExp(`^shop/db +${state} .*${reason}`)))
   expect(lines.some((line) => line.startsWith('AN OPERATOR IS NEEDED'))).toBe(state === 'DOWN')
   expect(exitCodeOf(checkAll({ ...healthy().known, losses }))).toBe(state === 'DOWN' ? 1 : 0)
 })

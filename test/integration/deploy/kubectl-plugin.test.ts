@@ -97,3 +97,19 @@ test('a viewer gets the published status with its age, and enters no pod', () =>
   expect([status, stdout]).toEqual([0, 'all is well\n'])
   expect(stderr).toMatch(/^Published 3\d\d s ago\.\nThis is OUTDATED/)
 })
+
+test('a viewer gets the newest incident, the forecast, the checks and the page from the published status', () => {
+  const texts = `*explain*txt*) echo 'b was lost' ;; *drill*txt*) echo 'May room b be lost now? NO:' ;; *check*txt*) echo '9 pass, 0 warn, 10 fail' ;;`
+  writeFileSync(
+    join(folder, 'kubectl'),
+    `#!/bin/sh\ncase $* in *can-i*) echo no ;; *publishedAt*) date +%s ;; ${texts} *) exit 1 ;; esac\n`,
+  )
+  writeFileSync(join(folder, 'roomfence'), '#!/bin/sh\necho "$ROOMFENCE_NAMESPACE $*"\n', { mode: 0o755 })
+  expect(run(['explain'])).toMatchObject({ status: 0, stdout: 'b was lost\n' })
+  expect([run(['drill', 'a']).status, run(['drill', 'b']).status, run(['check']).status]).toEqual([0, 1, 1])
+  expect(run(['-n', 'other', 'ui']).stdout).toBe('other ui --published\n')
+  expect(run(['explain', 'fence-3'])).toMatchObject({
+    status: 2,
+    stderr: expect.stringContaining("the right to enter the agents' pods") as string,
+  })
+})

@@ -62,7 +62,7 @@ async function drillOf({ client }: FailoverBed, site: Site): Promise<Drill> {
   const failover = { ...testConfig, onceVms: site.onceVms }
   return drill('b', {
     client,
-    configuration: { failover, containment: { localDrivers: [] }, timings: { apiCallMs: 2_000 } } as never,
+    configuration: { failover, containment: { localDrivers: [] }, timings: { apiCallMs: 2_000 }, cluster: {} } as never,
     known: { ...known, bmcs, unnamedClients: undefined, storage: { ...known.storage, volumes } },
     storageFacts: undefined,
     signal: new AbortController().signal,

@@ -46,6 +46,7 @@ async function count(bed: Bed, writes: Write[]): Promise<(name: string) => numbe
   const membership = genesis(clusterId('lines'), members, room(LIVING_ROOM), undefined)
   let nowMs = 0
   const one = createCapacityCount({
+    roomLabel: 'topology.kubernetes.io/zone',
     client: recordingClient(bed.client, writes),
     nowMs: () => nowMs,
     everyMs: 1_000,

@@ -1,24 +1,30 @@
-/** Describes one fence from its object and this agent's log. */
+/** Describes one incident from its Fences and this agent's log. */
 import type { Epoch, NodeId } from '../../../consensus/protocol/ids.ts'
 import { type Membership, newlyFenced } from '../../../consensus/protocol/membership.ts'
 import type { Message } from '../../../consensus/protocol/messages.ts'
 import type { NoteCode, State } from '../../../consensus/protocol/state.ts'
-import { readFence } from '../../../domain/failover/fence/fence-object.ts'
+import { readFences } from '../../../domain/failover/fence/fence-object.ts'
 import type { Fence, FenceEvidence } from '../../../domain/failover/fence/fence.ts'
 import { fenceId } from '../../../domain/failover/fence/names.ts'
-import { fenceSummary, type FenceSummary } from '../../../domain/failover/outcome/losses.ts'
-import { byAttention, type VmOutcome } from '../../../domain/failover/outcome/vm-outcome.ts'
+import type { Incident, FenceSummary } from '../../../domain/failover/outcome/losses.ts'
+import type { VmOutcome } from '../../../domain/failover/outcome/vm-outcome.ts'
 import type { KubeClient } from '../../../lib/kubernetes/client.ts'
 import { paths } from '../../../lib/kubernetes/resources.ts'
 import type { Log } from '../../../lib/observe/log.ts'
 import type { KeptLog, LogLine } from './log-file.ts'
 
 export interface Explained {
+  /** The Fence that was asked for, or the first of the newest incident. */
   readonly fence: Fence | null
   /** Why the Fence could not be read, or empty. */
   readonly problem: string
   readonly events: readonly LogLine[]
-  /** Both are absent without the Fence. */
+  /** The API server has no such Fence. */
+  readonly isMissing?: true
+  /** The rest is absent without the Fence. `summary` and `vms` are those of that Fence alone. */
+  readonly incident?: Incident
+  /** All Fences of the incident. */
+  readonly fences?: readonly Fence[]
   readonly summary?: FenceSummary
   readonly vms?: readonly VmOutcome[]
 }
@@ -26,7 +32,7 @@ export interface Explained {
 interface ExplainOptions {
   readonly client: KubeClient
   readonly keptLog: KeptLog
-  readonly report: { readonly refresh: () => Promise<void>; readonly outcomesOf: (fence: Fence) => readonly VmOutcome[] }
+  readonly report: { readonly refresh: () => Promise<void>; readonly incidentsOf: (fences: readonly Fence[]) => readonly Incident[] }
   readonly signal: AbortSignal
 }
 
@@ -44,19 +50,25 @@ export function linesAbout(name: string, lines: readonly LogLine[]): readonly Lo
   return lines.filter((line) => line['fence'] === name || (line['fence'] === undefined && isNear(line)))
 }
 
+/** @param name a Fence of the incident, or empty for the newest incident */
 export async function explain(name: string, { client, keptLog, report, signal }: ExplainOptions): Promise<Explained> {
-  const found = readFence(client, name, { signal }).then(
-    (fence) => ({ fence: fence ?? null, problem: fence ? '' : `there is no Fence ${name}: kubectl get fences` }),
-    (error: unknown) => ({
-      fence: null,
-      problem: `no API server gives it: ${error instanceof Error ? error.message : String(error)}`,
-    }),
-  )
-  const events = linesAbout(name, await keptLog.read())
-  const [{ fence, problem }] = await Promise.all([found, report.refresh()])
-  if (fence === null) return { fence, problem, events }
-  const outcomes = report.outcomesOf(fence)
-  return { fence, problem, events, summary: fenceSummary({ fence, outcomes }), vms: outcomes.toSorted(byAttention) }
+  const reading = readFences(client, { signal }).catch((error: unknown) => (error instanceof Error ? error.message : String(error)))
+  const [all, log] = await Promise.all([reading, keptLog.read(), report.refresh()])
+  if (typeof all === 'string') {
+    const logged = name || log.map((line) => line['fence']).findLast((one) => typeof one === 'string') || ''
+    return { fence: null, problem: `no API server gives it: ${all}`, events: linesAbout(logged, log) }
+  }
+  const incident = report.incidentsOf(all).find(({ fences }) => name === '' || fences.some((one) => one.fence === name))
+  const names = incident?.fences.map((one) => one.fence) ?? [name]
+  const fences = names.flatMap((one) => all.filter(({ spec }) => fenceId(spec.epoch) === one))
+  const fence = fences.find(({ spec }) => name === '' || fenceId(spec.epoch) === name)
+  const events = [...new Set(names.flatMap((one) => linesAbout(one, log)))].sort((a, b) => Date.parse(a.time) - Date.parse(b.time))
+  const summary = incident?.fences.find((one) => one.epoch === fence?.spec.epoch)
+  if (!fence || !incident || !summary) {
+    const problem = name === '' ? 'there has been no incident' : `there is no Fence ${name}: kubectl get fences`
+    return { fence: null, problem, events, isMissing: true }
+  }
+  return { fence, problem: '', events, incident, fences, summary, vms: incident.vms.filter((vm) => vm.fence === summary.fence) }
 }
 
 // Logs the evidence for and against a fence, for `roomfence explain`.

@@ -11,6 +11,7 @@ export function configuredFacts({ configuration, warnings, rejection }: InForce)
     error: rejection?.message.replaceAll(/\n\s*/g, ': '),
     warnings,
     apiServerRooms: Object.keys(cluster.apiServers),
+    controlPlane: cluster.controlPlane,
     hasWitness: witness.kind !== 'none',
     watchdogMs: () => (isUsable ? expectedTimeoutMs(watchdog) : undefined),
     kubeletStatusMs: () => kubeletStatusMs(containment.kubeletDirectory),

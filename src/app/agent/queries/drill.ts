@@ -2,11 +2,12 @@
 import { contactOf } from '../../../consensus/protocol/contact.ts'
 import { type Epoch, type NodeId, nodeId } from '../../../consensus/protocol/ids.ts'
 import { fencedNodes, type Membership, withStanding } from '../../../consensus/protocol/membership.ts'
-import { type Advice, firstNames } from '../../../consensus/protocol/reasons.ts'
+import { type Advice, firstNames, type Problem } from '../../../consensus/protocol/reasons.ts'
 import { proofTimesOf } from '../../../consensus/protocol/state.ts'
 import { fenceWithinMs, graceLastsMs, silentAfterMs } from '../../../consensus/protocol/timings.ts'
 import type { Configuration } from '../../../domain/config/schema.ts'
 import { missingReplica, type StorageFacts } from '../../../domain/drbd/replicas/storage-proof.ts'
+import { findControlPlane, type RoomProblems } from '../../../domain/failover/capacity/control-plane.ts'
 import { controllersInOneRoom } from '../../../domain/failover/capacity/controllers.ts'
 import { type Dependency, dependenciesOn, lastingWebhooks, readWebhooksIfAllowed } from '../../../domain/failover/capacity/dependencies.ts'
 import { type Forecast, forecast, type ForecastInput } from '../../../domain/failover/capacity/forecast.ts'
@@ -28,8 +29,12 @@ export interface Drill {
   readonly room: string
   readonly nodes: readonly string[]
   /** What would keep the room from being fenced, or its VMs from coming back by themselves. */
-  readonly obstacles: readonly Advice[]
-  /** From the loss to the fence, and to the first start; null: an operator would have to confirm that the nodes are off. */
+  readonly obstacles: readonly Problem[]
+  /** What could not be checked. It changes no verdict. */
+  readonly notChecked: readonly Problem[]
+  /** How long the VMs of the last loss were down, from their last sign of life until they ran. */
+  readonly measured?: { readonly incident: string; readonly at: string; readonly fromSeconds: number; readonly toSeconds: number }
+  /** From the loss to the fence, and to the first ordered restart; null: an operator would have to confirm that the nodes are off. */
   readonly fenceSeconds: number
   readonly startSeconds: number | null
   /** Every VM that runs in the room. Those that need attention come first. */
@@ -50,7 +55,7 @@ export interface Drill {
 
 export interface DrillOptions {
   readonly client: KubeClient
-  readonly configuration: Pick<Configuration, 'failover' | 'containment' | 'timings'>
+  readonly configuration: Pick<Configuration, 'failover' | 'containment' | 'timings' | 'cluster'>
   readonly known: AgentFacts
   readonly storageFacts: StorageFacts | undefined
   readonly signal: AbortSignal
@@ -74,16 +79,20 @@ export async function drill(room: string, options: DrillOptions): Promise<Drill>
   const launchers = new Set(plan.verdicts.flatMap(({ pod, classified }) => (classified.podClass === 'launcher' ? [fullName(pod)] : [])))
   const isAnnotated = plan.verdicts.some(({ pod, classified }) => classified.priority !== pod.priority)
   const starts = vms.length > 0 ? vms.flatMap(({ seconds }) => seconds ?? []) : [Math.ceil(fenceMs / 1000)]
+  const problems = problemsOf(room, cluster, options)
+  const measured = lastMeasured(known)
   const isWaiting = plan.verdicts.some(({ kind }) => kind === 'waiting')
   return {
     room,
     nodes,
     obstacles: [
-      ...obstaclesOf(known, room),
-      ...lastingWebhooks(new Set<string>(nodes), webhooks, capacity),
+      ...problems.obstacles,
+      ...lastingWebhooks(new Set<string>(nodes), webhooks, capacity).map((advice) => ({ code: 'Webhook', ...advice })),
       ...preemptedVms(cluster, capacity),
-      ...(operator ? [{ reason: operator.waitingFor, next: `after the loss: ${operator.next}` }] : []),
+      ...(operator ? [{ code: 'OperatorNeeded', reason: operator.waitingFor, next: `after the loss: ${operator.next}` }] : []),
     ],
+    notChecked: [...problems.unknowns, ...uncheckedReferences(cluster, new Set<string>(nodes))],
+    ...(measured && { measured }),
     fenceSeconds: Math.ceil(fenceMs / 1000),
     startSeconds: starts.length > 0 ? Math.min(...starts) : isWaiting ? null : Math.ceil(fenceMs / 1000),
     vms,
@@ -110,7 +119,7 @@ function blockedOf({ verdicts }: Forecast['plan']): Drill['blocked'] {
 }
 
 /** A negative priority marks a VM as expendable. Any other would be a victim of the failover. */
-function preemptedVms({ pods }: SeenCluster, { preempted }: Forecast['capacity']): readonly Advice[] {
+function preemptedVms({ pods }: SeenCluster, { preempted }: Forecast['capacity']): readonly Problem[] {
   const victims = new Set(preempted)
   const names = pods.flatMap((pod) =>
     pod.ownerKind === 'VirtualMachineInstance' && pod.priority >= 0 && victims.has(fullName(pod))
@@ -118,7 +127,9 @@ function preemptedVms({ pods }: SeenCluster, { preempted }: Forecast['capacity']
       : [],
   )
   const reason = `to make space, the scheduler would shut down VMs in the surviving room: ${firstNames(names)}`
-  return names.length === 0 ? [] : [{ reason, next: 'add capacity, or give expendable pods a PriorityClass with a negative value' }]
+  return names.length === 0
+    ? []
+    : [{ code: 'VmPreempted', reason, next: 'add capacity, or give expendable pods a PriorityClass with a negative value' }]
 }
 
 function delaysOf(known: AgentFacts, room: string, { pods }: SeenCluster, vms: readonly VmForecast[]): readonly Advice[] {
@@ -139,8 +150,44 @@ function roomIn({ state }: AgentFacts, name: string): { readonly membership: Mem
   return { membership, nodes: lost.map(({ node }) => node) }
 }
 
-const obstaclesOf = (known: AgentFacts, name: string): readonly Advice[] =>
-  roomLosses(known.state, { ...known, unplacedPods: new Map() }, known.nowMs).find(({ room }) => room === name)?.obstacles ?? []
+/** The forecast itself reports the pods that find no node. */
+function problemsOf(name: string, { nodes, pods }: SeenCluster, { known, configuration }: DrillOptions): RoomProblems {
+  const controlPlane = findControlPlane(nodes, pods, configuration.cluster.roomLabel)
+  const count = { controlPlane, unplacedPods: {}, unguarded: [], protection: undefined }
+  return roomLosses(known.state, { ...known, count }, known.nowMs).find(({ room }) => room === name) ?? { obstacles: [], unknowns: [] }
+}
+
+/** Objects that a new pod needs, and that agents have no right to read. */
+function uncheckedReferences({ pods }: SeenCluster, lost: ReadonlySet<string>): readonly Problem[] {
+  const starts = pods.flatMap(({ nodeName, nextStart }) => (nextStart && lost.has(nodeName) ? [nextStart] : []))
+  const unchecked = (code: string, what: string, resource: string, names: readonly string[]): readonly Problem[] => {
+    const [namespace, name] = names[0]?.split('/') ?? []
+    const reason = `whether these ${what} exist: ${firstNames([...new Set(names)])}`
+    return names.length === 0 ? [] : [{ code, reason, next: `check each, as in: kubectl -n ${namespace} get ${resource} ${name}` }]
+  }
+  const networks = starts.flatMap(({ networks: named, missingNetworks }) => (missingNetworks ? [] : named))
+  return [
+    ...unchecked(
+      'SecretsNotChecked',
+      'Secrets',
+      'secret',
+      starts.flatMap(({ secrets }) => secrets),
+    ),
+    ...unchecked('NetworksNotChecked', 'network definitions', 'network-attachment-definition', networks),
+  ]
+}
+
+/** Only a loss includes the detection and the proof. After a planned stop, the times of the restart are added to the forecast. */
+function lastMeasured({ losses, state }: AgentFacts): Drill['measured'] {
+  const { id, startedAt, cause, vms = [] } = losses?.incidents[0] ?? {}
+  const addedSeconds = cause === 'planned' ? fenceWithinMs(state.timings) / 1_000 : 0
+  const times = vms.flatMap(({ state: now, downSeconds }) =>
+    now === 'running' && downSeconds !== undefined ? [downSeconds + addedSeconds] : [],
+  )
+  return id === undefined || startedAt === undefined || times.length === 0
+    ? undefined
+    : { incident: id, at: startedAt, fromSeconds: Math.floor(Math.min(...times)), toSeconds: Math.ceil(Math.max(...times)) }
+}
 
 /** The drill and the coordinator's periodic count both use this, so they agree. */
 export async function forecastRoom(room: string, cluster: SeenCluster, options: DrillOptions): Promise<Forecast> {
@@ -184,7 +231,7 @@ export async function forecastRoom(room: string, cluster: SeenCluster, options: 
     isFreezing: freezingOf(known, storageFacts),
     unaskedDrivers: [LONGHORN_DRIVER, ...known.arrays.map(({ driver }) => driver), ...new Set(isNetworkNeeded ? otherDrivers : [])],
     mayReleaseVolumes: hasExclusive && (await mayReleaseVolumes(client, signal)) === true,
-    obstacle: obstaclesOf(known, room)[0]?.reason,
+    obstacle: problemsOf(room, cluster, options).obstacles[0]?.reason,
   })
 }
 

@@ -37,7 +37,8 @@ test('a room that runs without a vote is reported with the nodes that are missin
     isArmed: false,
     blindness: undefined,
     api: {},
-    storage: {},
+    storage: { volumes: [] },
+    configured: {},
   } as unknown as Parameters<typeof statusOf>[2]
   const status = (membership: typeof first): unknown => statusOf(agent('a1', { durable: { membership } }).state, 0, shell)
   expect(status(first)).toMatchObject({ roomsWithoutVote: [] })

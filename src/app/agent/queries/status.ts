@@ -19,8 +19,9 @@ import { droppedLines } from '../../../lib/observe/log.ts'
 import type { Metrics } from '../../../lib/observe/metrics.ts'
 import type { AgentFacts, OtherAgent } from '../../../report/conditions/agent-facts.ts'
 import type { Condition } from '../../../report/conditions/condition.ts'
+import { overviewOf } from '../../../report/conditions/overview.ts'
 import { mayBeInQuarantine } from '../../../report/conditions/quarantine.ts'
-import { type LossFacts, roomLosses, volumesWithoutReplica, waitForVote } from '../../../report/conditions/room-loss.ts'
+import { volumesWithoutReplica, waitForVote } from '../../../report/conditions/room-loss.ts'
 import type { Veto } from '../journal/explain.ts'
 import type { WorkInForce } from '../journal/operator-work.ts'
 
@@ -51,13 +52,16 @@ const operatorNeedOf = ({ wait, subject, reason, next }: Condition) =>
 export function statusOf(state: State, nowMs: number, shell: ShellStatus) {
   const { membership, accepted } = state.durable
   const { target, level, isVerified } = state.process.containment
+  const overview = overviewOf({ ...shell, state, nowMs }, shell.conditions)
+  const { incidents: _incidents, ...losses } = shell.losses ?? noLosses
   return {
+    overview,
     conditions: shell.conditions,
     operatorNeeds: shell.conditions.flatMap(operatorNeedOf),
-    losses: shell.losses ?? noLosses,
+    losses,
     lossesProblem: shell.lossesProblem ?? null,
-    protection: shell.protection ?? null,
-    roomLosses: roomLosses(state, shell, nowMs),
+    protection: shell.count?.protection ?? null,
+    roomLosses: overview.roomLosses,
     node: state.self.node,
     isDryRun: state.brakes.isDryRun,
     /** This is the host agent. */
@@ -237,13 +241,6 @@ export function updateMetrics(metrics: Metrics, state: State, packets: Transport
 export function showBmcs({ bmcsUnusable }: Metrics, { durable: { membership } }: State, bmcs: AgentFacts['bmcs']): void {
   const fenced = new Set<string>(membership ? fencedNodes(membership) : [])
   bmcsUnusable.set(bmcs.filter(({ node, problem }) => problem !== undefined && !fenced.has(node)).length)
-}
-
-/** A node without a permit reports nothing, so that one isolated node cannot raise the alert. */
-export function showRoomLosses(metrics: Metrics, state: State, facts: LossFacts, nowMs: number): void {
-  metrics.roomSurvivable.reset()
-  if (!hasPermit(state, nowMs)) return
-  for (const { room, isSurvivable } of roomLosses(state, facts, nowMs)) metrics.roomSurvivable.set({ room }, isSurvivable ? 1 : 0)
 }
 
 function showStorage(metrics: Metrics, { volumes, alarms, cut }: StorageStatus): void {

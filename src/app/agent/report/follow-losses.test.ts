@@ -3,11 +3,14 @@ import { createFailoverBed, eventually, roomB, startUnfenceOfRoomB } from '../..
 import { readFence } from '../../../domain/failover/fence/fence-object.ts'
 import { createVm, DEMO_NAMESPACE } from '../../../testbed/stand-ins/cluster/fixtures.ts'
 import { createFollowedLosses } from './follow-losses.ts'
+import { VmWatch } from './vm-watch.ts'
 
 test('the coordinator follows the VMs through a failover, and another agent reads the same record after the un-fence', async () => {
   const bed = await createFailoverBed()
   const stopping = new AbortController()
   const world = { epoch: 7, standing: 'fenced', isExecuting: true }
+  const instances = new VmWatch({ client: bed.client, nowMs: () => performance.now(), wallMs: Date.now, signal: stopping.signal })
+  instances.review()
   const agentOf = (isCoordinator: boolean) =>
     createFollowedLosses({
       client: bed.client,
@@ -17,6 +20,8 @@ test('the coordinator follows the VMs through a failover, and another agent read
       isCoordinator: () => isCoordinator,
       isExecuting: () => world.isExecuting,
       proofWithinMs: () => 0,
+      instances,
+      stalls: () => [],
       signal: stopping.signal,
       log: { debug: () => undefined },
     })

@@ -1,13 +1,15 @@
 /**
- * Follows the VMs of each fence until they run or are switched off, also after the un-fence. The coordinator does this all the time, and
- * other agents only while an operator asks them. Adapter shell.
+ * Follows the VMs of each fence until they run or are switched off, also after the un-fence. Every agent does this, so that all give the
+ * same answer. Only the coordinator writes, and the others read the Fences less often unless an operator asks them. Adapter shell.
  */
 import type { Membership } from '../../../consensus/protocol/membership.ts'
-import { readFence, readFences, writeFenceStatus } from '../../../domain/failover/fence/fence-object.ts'
-import type { Fence } from '../../../domain/failover/fence/fence.ts'
+import { readFence, readFences, writeFenceReport, writeFenceStatus } from '../../../domain/failover/fence/fence-object.ts'
+import type { Fence, FenceReport, Stall } from '../../../domain/failover/fence/fence.ts'
 import { fenceId, fullName } from '../../../domain/failover/fence/names.ts'
-import { type LiveInstance, liveInstance, type LiveVm, liveVm } from '../../../domain/failover/outcome/live-vms.ts'
+import { earlyVms, MAX_REPORTED, stallsDuring } from '../../../domain/failover/outcome/fence-report.ts'
 import {
+  type Incident,
+  incidentsOf,
   type FenceOutcomes,
   fenceSummary,
   type FenceSummary,
@@ -17,6 +19,7 @@ import {
   MAX_FENCES,
   noLosses,
 } from '../../../domain/failover/outcome/losses.ts'
+import { type LiveVm, liveVm } from '../../../domain/failover/outcome/live-vms.ts'
 import { followSurvivors } from '../../../domain/failover/outcome/survivors.ts'
 import { recordedOutcome, vmOutcomes } from '../../../domain/failover/outcome/vm-outcome.ts'
 import type { KubeClient } from '../../../lib/kubernetes/client.ts'
@@ -24,6 +27,7 @@ import { paths } from '../../../lib/kubernetes/resources.ts'
 import { type Collection, sleepUnless, startCollection } from '../../../lib/kubernetes/watch.ts'
 import type { Log } from '../../../lib/observe/log.ts'
 import { createPoll } from '../../../lib/time/poll.ts'
+import type { VmWatch } from './vm-watch.ts'
 
 export interface FollowOptions {
   readonly client: KubeClient
@@ -34,6 +38,8 @@ export interface FollowOptions {
   /** Whether this agent executes a failover, whose writes to the Fence must not be disturbed. */
   readonly isExecuting: () => boolean
   readonly proofWithinMs: () => number
+  readonly instances: Pick<VmWatch, 'inventory' | 'stopped' | 'version'>
+  readonly stalls: () => readonly Stall[]
   readonly signal: AbortSignal
   readonly log: Pick<Log, 'debug'>
 }
@@ -44,15 +50,18 @@ export interface FollowedLosses {
   readonly losses: () => Losses
   /** Why the losses may be outdated, or undefined. */
   readonly problem: () => string | undefined
-  /** Starts following on an agent that does not coordinate, and waits briefly for the first result. */
+  /** Reads more often on an agent that does not coordinate, and waits briefly for a current result. */
   readonly refresh: () => Promise<void>
-  readonly outcomesOf: (fence: Fence) => FenceOutcomes['outcomes']
+  /** The incidents of these Fences, with all their VMs. */
+  readonly incidentsOf: (fences: readonly Fence[]) => readonly Incident[]
 }
 
 const BUSY_EVERY_MS = 1_000
 /** Each read of a Fence with 5,000 VMs takes a megabyte, so large ones are read less often. */
 const EXTRA_MS_PER_WORKLOAD = 2
 const CALM_EVERY_MS = 30_000
+/** An agent that nobody asks leaves the API server to the failover. */
+const PASSIVE_EVERY_MS = 10_000
 const JUDGE_EVERY_MS = 250
 const IDLE_JUDGE_EVERY_MS = 3_000
 const ASKED_FOR_MS = 60_000
@@ -69,7 +78,11 @@ class Follower implements FollowedLosses {
   #followed = new Map<number, FenceOutcomes>()
   #older: readonly FenceSummary[] = []
   #losses = noLosses
-  #watches: { readonly vms: Collection<LiveVm>; readonly instances: Collection<LiveInstance> } | undefined
+  #vms: Collection<LiveVm> | undefined
+  #seenVersion = 0
+  /** The reports last written, by epoch. */
+  readonly #reported = new Map<number, string>()
+  #epoch: { readonly number: number; readonly sinceMs: number } | undefined
   /** The outcomes last written, by epoch. A released CRD drops them, so the stored Fence cannot tell. */
   readonly #written = new Map<number, string>()
   #listedInEpoch: number | undefined
@@ -93,16 +106,21 @@ class Follower implements FollowedLosses {
   readonly losses = (): Losses => this.#losses
 
   readonly problem = (): string | undefined =>
-    this.#failure ?? (this.#isActive() && (this.#listedInEpoch === undefined || (this.#watches && !this.#live())) ? NOT_READ : undefined)
+    this.#failure ?? (this.#isActive() && (this.#listedInEpoch === undefined || (this.#vms && !this.#live())) ? NOT_READ : undefined)
 
-  readonly outcomesOf = (fence: Fence): FenceOutcomes['outcomes'] => this.#judged(fence).outcomes
+  readonly incidentsOf = (fences: readonly Fence[]): readonly Incident[] => {
+    const judged = fences.map((fence) => this.#judged(fence))
+    return incidentsOf(judged.map(fenceSummary), judged)
+  }
 
   readonly refresh = async (): Promise<void> => {
     const { nowMs, signal } = this.#options
-    const wasActive = this.#isActive()
+    const wasPassive = this.#isPassive()
     this.#askedAtMs = nowMs()
-    const untilMs = nowMs() + (wasActive ? 0 : FIRST_RESULT_TIMEOUT_MS)
-    for (this.review(); this.problem() === NOT_READ && nowMs() < untilMs && !signal.aborted; this.review()) await sleepUnless(20, signal)
+    const untilMs = nowMs() + (wasPassive && this.#isActive() ? FIRST_RESULT_TIMEOUT_MS : 0)
+    if (wasPassive) this.#readAtMs = -Infinity
+    const isOutdated = (): boolean => this.problem() === NOT_READ || (this.#readAtMs === -Infinity && this.#failure === undefined)
+    for (this.review(); isOutdated() && nowMs() < untilMs && !signal.aborted; this.review()) await sleepUnless(20, signal)
     if (this.#isActive()) this.#judge()
   }
 
@@ -111,15 +129,26 @@ class Follower implements FollowedLosses {
     const epoch = membership()?.epoch
     if (epoch === undefined || !this.#isActive()) return this.#forget()
     this.#hasExecuted ||= this.#options.isExecuting()
-    if (epoch !== this.#listedInEpoch || nowMs() - this.#readAtMs >= this.#readEveryMs()) this.#poll.runIfDue(epoch)
+    if (this.#epoch?.number !== epoch) this.#epoch = { number: epoch, sinceMs: nowMs() }
+    const pauseMs = this.#isPassive() ? PASSIVE_EVERY_MS : 0
+    const isDue =
+      epoch === this.#listedInEpoch
+        ? nowMs() - this.#readAtMs >= Math.max(pauseMs, this.#readEveryMs())
+        : nowMs() - this.#epoch.sinceMs >= pauseMs
+    if (isDue) this.#poll.runIfDue(epoch)
+    this.#isChanged ||= this.#seenVersion !== this.#options.instances.version()
     const everyMs = this.#isChanged ? JUDGE_EVERY_MS + this.#workloads() / 10 : IDLE_JUDGE_EVERY_MS
     if (nowMs() - this.#judgedAtMs >= everyMs) this.#judge()
   }
 
   #isActive(): boolean {
-    const { nowMs, membership, isCoordinator, signal } = this.#options
-    const wasEverFenced = membership()?.members.some(({ lastFence }) => lastFence > 0) === true
-    return wasEverFenced && !signal.aborted && (isCoordinator() || nowMs() - this.#askedAtMs < ASKED_FOR_MS)
+    const { membership, signal } = this.#options
+    return membership()?.members.some(({ lastFence }) => lastFence > 0) === true && !signal.aborted
+  }
+
+  #isPassive(): boolean {
+    const { nowMs, isCoordinator } = this.#options
+    return !isCoordinator() && nowMs() - this.#askedAtMs >= ASKED_FOR_MS
   }
 
   #forget(): void {
@@ -144,7 +173,8 @@ class Follower implements FollowedLosses {
     const isChanging = ({ fence: { spec, status } }: FenceOutcomes): boolean =>
       !spec.dryRun && status.phase !== (standing.has(spec.epoch) ? 'Finished' : 'Unfenced')
     const isAwaited = (this.#hasExecuted || !this.#options.isCoordinator()) && [...standing].some((epoch) => !this.#followed.has(epoch))
-    const isBusy = isAwaited || this.#unwritten().length > 0 || [...this.#followed.values()].some(isChanging)
+    const isBusy =
+      isAwaited || this.#unwritten().length > 0 || this.#unreported().length > 0 || [...this.#followed.values()].some(isChanging)
     return isBusy ? this.#workloads() * EXTRA_MS_PER_WORKLOAD : CALM_EVERY_MS
   }
 
@@ -167,31 +197,38 @@ class Follower implements FollowedLosses {
     this.#failure = undefined
     this.#judge()
     for (const outcomes of this.#unwritten()) await this.#write(outcomes)
+    for (const outcomes of this.#unreported()) await this.#report(outcomes)
   }
 
   #keep(fences: readonly Fence[]): void {
     const all = fences.toSorted((a, b) => b.spec.epoch - a.spec.epoch).map((fence) => this.#judged(fence))
+    const [newest] = incidentsOf(all.map(fenceSummary), [])
     const isKept = (one: FenceOutcomes, index: number): boolean =>
-      index === 0 || isOpen(one) || (this.#followed.has(one.fence.spec.epoch) && this.#isUnwritten(one))
+      index === 0 ||
+      newest?.fences.some(({ epoch }) => epoch === one.fence.spec.epoch) === true ||
+      isOpen(one) ||
+      (this.#followed.has(one.fence.spec.epoch) && this.#isUnwritten(one))
     const older = all.filter((one, index) => !isKept(one, index) && !one.fence.spec.dryRun)
     this.#followed = new Map(all.filter(isKept).map((one) => [one.fence.spec.epoch, one]))
     this.#older = older.slice(0, MAX_FENCES).map(fenceSummary)
   }
 
   #live() {
-    const { vms, instances } = this.#watches ?? {}
-    return vms?.isFresh() === true && instances?.isFresh() === true ? { vms: vms.items(), instances: instances.items() } : undefined
+    const instances = this.#options.instances.inventory()?.instances
+    return this.#vms?.isFresh() === true && instances ? { vms: this.#vms.items(), instances } : undefined
   }
 
   #judged(fence: Fence): FenceOutcomes {
-    const { wallMs, proofWithinMs } = this.#options
+    const { wallMs, proofWithinMs, instances, stalls } = this.#options
     const known = this.#followed.get(fence.spec.epoch)
     const live = this.#live()
     // A judgement of the Fence alone is no observation, so it must not time a VM's return.
     const before = known && this.#observed.has(known) ? new Map(known.outcomes.map((one) => [fullName(one), one])) : undefined
     const nowMs = wallMs()
     const survivors = live ? followSurvivors(known?.survivors, fence, live, nowMs) : known?.survivors
-    const result = { fence, survivors, outcomes: vmOutcomes({ fence, live, before, survivors, nowMs, proofWithinMs: proofWithinMs() }) }
+    const early = earlyVms(fence, [...(known?.early ?? []), ...instances.stopped()])
+    const outcomes = vmOutcomes({ fence, live, before, survivors, early, nowMs, proofWithinMs: proofWithinMs() })
+    const result = { fence, survivors, early, stalls: stallsDuring(fence, stalls()), outcomes }
     if (live || before) this.#observed.add(result)
     return result
   }
@@ -203,24 +240,21 @@ class Follower implements FollowedLosses {
     const followed = [...this.#followed.values()]
     this.#watch(followed.some(isOpen))
     // Until KubeVirt's objects are read, an old Fence may name VMs as failed that have long been repaired.
-    if (this.#watches === undefined || this.#live()) this.#losses = lossesOf(followed, this.#older)
+    if (this.#vms === undefined || this.#live()) this.#losses = lossesOf(followed, this.#older)
     this.#judgedAtMs = this.#options.nowMs()
     this.#isChanged = false
+    this.#seenVersion = this.#options.instances.version()
   }
 
   #watch(isNeeded: boolean): void {
-    if (isNeeded === (this.#watches !== undefined)) return
-    this.#watches?.vms.stop()
-    this.#watches?.instances.stop()
+    if (isNeeded === (this.#vms !== undefined)) return
+    this.#vms?.stop()
     const onChange = (): void => {
       this.#isChanged = true
     }
-    const common = { client: this.#options.client, keyOf: fullName, onChange }
-    this.#watches = isNeeded
-      ? {
-          vms: startCollection<LiveVm>({ ...common, path: paths.virtualMachines, project: liveVm }),
-          instances: startCollection<LiveInstance>({ ...common, path: paths.virtualMachineInstances, project: liveInstance }),
-        }
+    const { client } = this.#options
+    this.#vms = isNeeded
+      ? startCollection<LiveVm>({ client, keyOf: fullName, onChange, path: paths.virtualMachines, project: liveVm })
       : undefined
   }
 
@@ -241,6 +275,30 @@ class Follower implements FollowedLosses {
 
   #compared: { readonly atMs: number; readonly unwritten: readonly FenceOutcomes[] } = { atMs: Number.NaN, unwritten: [] }
 
+  /** While a failover runs, a write costs its executor a retry. So only a change in the number of VMs that are down is written then. */
+  #unreported(): readonly FenceOutcomes[] {
+    const { isCoordinator, isExecuting } = this.#options
+    if (!isCoordinator()) return []
+    return [...this.#followed.values()].filter((one) => {
+      const { spec, status } = one.fence
+      const [report, written] = [reportOf(one), this.#reported.get(spec.epoch)]
+      const isDue = !isExecuting() || report.down !== (status.report?.down ?? 0)
+      return this.#observed.has(one) && !spec.dryRun && status.phase !== 'Recorded' && isDue && JSON.stringify(report) !== written
+    })
+  }
+
+  async #report(one: FenceOutcomes): Promise<void> {
+    const { client, signal, log } = this.#options
+    const { epoch } = one.fence.spec
+    const report = reportOf(one)
+    try {
+      await writeFenceReport(client, fenceId(epoch), report, { signal })
+      this.#reported.set(epoch, JSON.stringify(report))
+    } catch (error) {
+      log.debug({ error, epoch }, 'could not record the report of a fence; trying again')
+    }
+  }
+
   async #write(one: FenceOutcomes): Promise<void> {
     const { client, signal, log } = this.#options
     const { epoch } = one.fence.spec
@@ -259,6 +317,22 @@ class Follower implements FollowedLosses {
 /** Whether KubeVirt's objects can still change the outcomes. */
 const isOpen = ({ fence: { spec, status }, outcomes }: FenceOutcomes): boolean =>
   !spec.dryRun && (status.phase !== 'Unfenced' || outcomes.some(isMissing))
+
+function reportOf({ outcomes, early = [], stalls = [] }: FenceOutcomes): FenceReport {
+  const byName = new Map(early.length === 0 ? [] : outcomes.map((one) => [fullName(one), recordedOutcome(one)]))
+  const open = new Set(stalls.filter(({ isOpen: isStalled }) => isStalled).map(fullName))
+  return {
+    down: outcomes.filter(({ state }) => state === 'down').length,
+    earlyVms: early.slice(0, MAX_REPORTED).map(({ kind, namespace, name, uid, node, at }) => {
+      const outcome = byName.get(fullName({ namespace, name }))
+      return { kind, namespace, name, uid, node, at, ...(outcome && { outcome }) }
+    }),
+    stalls: stalls
+      .filter((stall) => !open.has(fullName(stall)))
+      .slice(0, MAX_REPORTED)
+      .map(({ namespace, name, node, state, from, seconds }) => ({ namespace, name, node, state, from, seconds })),
+  }
+}
 
 function withOutcomes({ fence, outcomes }: FenceOutcomes): Fence['status']['workloads'] {
   const byName = new Map(outcomes.map((one) => [fullName(one), recordedOutcome(one)]))

@@ -1,10 +1,12 @@
 import { setImmediate } from 'node:timers/promises'
 import { expect, test } from 'vitest'
+import { counted } from '../../../../test/support/known.ts'
+import { watched } from '../../../../test/support/watched.ts'
 import { at, lostFence } from '../../../../test/support/lost-vms.ts'
 import { lossesOf } from '../../../domain/failover/outcome/losses.ts'
 import { protectionOf } from '../../../domain/failover/outcome/protection.ts'
 import { vmOutcomes } from '../../../domain/failover/outcome/vm-outcome.ts'
-import { createPublisher, type PublishedStatus, readPublishedProtection } from './published-status.ts'
+import { createPublisher, type PublishedStatus, readPublishedCount } from './published-status.ts'
 
 const names = Array.from({ length: 5_000 }, (_, index) => `${'long-name-'.repeat(5)}${index}`)
 const message = 'a long reason '.repeat(100)
@@ -12,13 +14,10 @@ const fence = lostFence(names.map((name) => ({ name, state: 'failed', reason: me
 const forecasts = names.map(
   (name) => ({ namespace: 'shop', name, node: 'a1', state: 'unprotected', reason: { code: 'NoPlace', message } }) as const,
 )
-const status: PublishedStatus = {
-  node: 'a1',
-  rooms: [],
-  conditions: [],
-  losses: lossesOf([{ fence, outcomes: vmOutcomes({ fence, nowMs: Date.parse(at(700)) }) }]),
-  protection: protectionOf(new Map([['a', forecasts]]), at(0)),
-}
+const losses = lossesOf([{ fence, outcomes: vmOutcomes({ fence, nowMs: Date.parse(at(700)) }) }])
+const count = { ...counted({ protection: protectionOf(new Map([['a', forecasts]]), at(0)) }), epoch: 0 }
+const status: PublishedStatus = { overview: watched({ shell: { losses } }).overview, conditions: [], checks: [], losses, count }
+const small: PublishedStatus = { ...status, overview: watched().overview, losses: lossesOf([]), count: undefined }
 
 async function publishFor(seconds: number, statusAt: (nowMs: number) => PublishedStatus) {
   let nowMs = 0
@@ -43,11 +42,12 @@ async function publishFor(seconds: number, statusAt: (nowMs: number) => Publishe
 test('5,000 VMs in each list are published in less than half of the size limit, with their totals', async () => {
   const { writes, options } = await publishFor(1, () => status)
   expect(JSON.stringify(writes).length).toBeLessThan(512 * 1_024)
-  expect(writes[0]?.data['status.txt']).toMatch(/5000 DOWN[^]*And 4800 more[^]*5000 NOT protected/)
-  expect((await readPublishedProtection(options))?.rooms).toEqual(status.protection?.rooms)
+  expect(writes[0]?.data['status.txt']).toMatch(/5000 DOWN[^]*And 4\d+ more[^]*5000 NOT protected/)
+  expect((await readPublishedCount(options))?.protection?.rooms).toEqual(count.protection?.rooms)
+  expect(await readPublishedCount({ ...options, wallMs: () => 200_000 }), 'an outdated count').toBeUndefined()
 })
 
 test('a changing status is written every ten seconds, and an unchanged one every minute', async () => {
-  expect((await publishFor(120, (nowMs) => ({ ...status, node: `a${nowMs}` }))).writes).toHaveLength(12)
-  expect((await publishFor(120, () => status)).writes.map(({ data }) => data['publishedAt'])).toEqual(['0', '60'])
+  expect((await publishFor(120, (nowMs) => ({ ...small, overview: { ...small.overview, node: `a${nowMs}` } }))).writes).toHaveLength(12)
+  expect((await publishFor(120, () => small)).writes.map(({ data }) => data['publishedAt'])).toEqual(['0', '60'])
 })

@@ -1,24 +1,27 @@
 /**
  * The status in the ConfigMap `roomfence-status`, which viewers can read without access to a pod (docs/access.md). The coordinator writes
- * it, and other agents read the VMs' protection from it. Adapter shell.
+ * it, and other agents read its count from it. Adapter shell.
  */
+import type { ClusterCount } from '../../../domain/failover/capacity/capacity.ts'
 import { type Losses, MAX_LISTED_VMS } from '../../../domain/failover/outcome/losses.ts'
-import type { Protection } from '../../../domain/failover/outcome/protection.ts'
 import type { KubeClient } from '../../../lib/kubernetes/client.ts'
 import { isKubeError } from '../../../lib/kubernetes/errors.ts'
 import { textAt } from '../../../lib/kubernetes/reading.ts'
 import type { Log } from '../../../lib/observe/log.ts'
 import { createPoll } from '../../../lib/time/poll.ts'
 import type { Condition } from '../../../report/conditions/condition.ts'
-import { lossLines, type RoomLoss } from '../../../report/conditions/room-loss.ts'
-import { lossesLines, protectionLines } from '../../../report/conditions/vm-lines.ts'
+import { adviceLines, overviewLines } from '../../../report/conditions/overview-text.ts'
+import type { Overview } from '../../../report/conditions/overview.ts'
+import { type CheckResult, checkText } from '../../../report/conditions/report.ts'
+import { lossLines } from '../../../report/conditions/room-loss.ts'
+import { incidentReportLines, protectionLines } from '../../../report/conditions/vm-lines.ts'
 
 export interface PublishedStatus {
-  readonly node: string
-  readonly rooms: readonly RoomLoss[]
+  readonly overview: Overview
   readonly conditions: readonly Condition[]
+  readonly checks: readonly CheckResult[]
   readonly losses: Losses
-  readonly protection: Protection | undefined
+  readonly count: ClusterCount | undefined
 }
 
 export interface PublishOptions {
@@ -35,32 +38,50 @@ const MIN_INTERVAL_MS = 10_000
 const MAX_INTERVAL_MS = 60_000
 /** The manifests of earlier releases have neither the ConfigMap nor the right to write it. */
 const ABSENT_RETRY_MS = 300_000
-/** `roomfence status` must not wait for a slow API server. */
-const READ_TIMEOUT_MS = 400
+const READ_TIMEOUT_MS = 5_000
 const MAX_CONDITIONS = 50
-/** With all lists full, this keeps the ConfigMap far below its limit of 1 MiB. */
 const MAX_TEXT_LENGTH = 400
+/** Half of a ConfigMap's limit. */
+const MAX_BYTES = 512 * 1_024
+const MAX_LIST_LENGTH = 2_000
+/** A coordinator that works publishes at least twice in this time. */
+export const OUTDATED_MS = 150_000
 
-const pathIn = (namespace: string): string => `/api/v1/namespaces/${namespace}/configmaps/roomfence-status`
+export const publishedPath = (namespace: string): string => `/api/v1/namespaces/${namespace}/configmaps/roomfence-status`
 
-function dataOf(given: PublishedStatus): Readonly<Record<'status.txt' | 'status.json', string>> {
+/** The keys that `kubectl roomfence` prints for a viewer. Lists are cut to `maxLength`, and the totals stay. */
+function dataOf(given: PublishedStatus, maxLength = MAX_LIST_LENGTH): Readonly<Record<string, string>> {
   const urgentFirst = given.conditions.toSorted((a, b) => Number(b.isUrgent) - Number(a.isUrgent))
-  const json = JSON.stringify({ ...given, conditions: urgentFirst.slice(0, MAX_CONDITIONS) }, (_key, value: unknown) =>
-    typeof value === 'string' ? value.slice(0, MAX_TEXT_LENGTH) : value,
-  )
-  const { node, rooms, conditions, losses, protection } = JSON.parse(json) as PublishedStatus
-  const lines = [
-    ...lossesLines(losses, MAX_LISTED_VMS, true),
-    ...lossLines(rooms),
-    ...protectionLines(protection, MAX_LISTED_VMS, true),
-    '',
-    conditions.length === 0 ? `${node} reports no conditions.` : `Conditions, as ${node} sees them:`,
-    ...conditions.flatMap(({ isUrgent, reason, next }) => [
-      `  - ${isUrgent ? 'AN OPERATOR IS NEEDED: ' : ''}${reason}`,
-      `    next: ${next}`,
+  const bounded = JSON.stringify({ ...given, conditions: urgentFirst.slice(0, MAX_CONDITIONS) }, (key, value: unknown) => {
+    if (Array.isArray(value)) return key === 'vms' || key === 'stalls' ? value.slice(0, maxLength) : value
+    return typeof value === 'string' ? value.slice(0, MAX_TEXT_LENGTH) : value
+  })
+  const { overview, conditions, checks, losses, count } = JSON.parse(bounded) as PublishedStatus
+  const { node, roomLosses, incidents } = overview
+  const { protection, ...rest } = count ?? {}
+  const text = (lines: readonly string[]): string => `${lines.join('\n')}\n`
+  const data = {
+    'status.txt': text([
+      ...overviewLines(overview, protection, MAX_LISTED_VMS, true),
+      '',
+      conditions.length === 0 ? `${node} reports no conditions.` : `Conditions, as ${node} sees them:`,
+      ...adviceLines(conditions),
     ]),
-  ]
-  return { 'status.txt': `${lines.join('\n')}\n`, 'status.json': json }
+    'status.json': JSON.stringify({
+      node,
+      overview,
+      rooms: roomLosses,
+      conditions,
+      losses: { ...losses, incidents: undefined },
+      protection,
+      count: count && rest,
+    }),
+    'explain.txt': text(incidents[0] ? incidentReportLines(incidents[0]) : ['There has been no incident.']),
+    'drill.txt': text([...lossLines(roomLosses), ...protectionLines(protection, MAX_LISTED_VMS, true)]),
+    // The details have measured times, which would make every status a new one.
+    'check.txt': checkText(checks.map((result) => ({ ...result, detail: '' }))),
+  }
+  return maxLength > 1 && Buffer.byteLength(JSON.stringify(data)) > MAX_BYTES ? dataOf(given, Math.floor(maxLength / 2)) : data
 }
 
 /** @returns a function to call every few seconds. It writes at a bounded rate. */
@@ -74,11 +95,12 @@ export function createPublisher({
 }: PublishOptions): (status: () => PublishedStatus) => void {
   let written: { readonly json: string; readonly atMs: number } | undefined
   const publish = async (status: () => PublishedStatus): Promise<void> => {
-    if (!written) await client.get(pathIn(namespace), { signal })
+    if (!written) await client.get(publishedPath(namespace), { signal })
     const data = dataOf(status())
-    if (written?.json === data['status.json'] && nowMs() - written.atMs < MAX_INTERVAL_MS) return
-    await client.patchMerge(pathIn(namespace), { data: { ...data, publishedAt: String(Math.floor(wallMs() / 1_000)) } }, { signal })
-    written = { json: data['status.json'], atMs: nowMs() }
+    const json = JSON.stringify(data)
+    if (written?.json === json && nowMs() - written.atMs < MAX_INTERVAL_MS) return
+    await client.patchMerge(publishedPath(namespace), { data: { ...data, publishedAt: String(Math.floor(wallMs() / 1_000)) } }, { signal })
+    written = { json, atMs: nowMs() }
   }
   const onError = (error: unknown): number => {
     log.debug({ error }, 'cannot publish the status')
@@ -87,12 +109,22 @@ export function createPublisher({
   return createPoll(publish, { nowMs, everyMs: MIN_INTERVAL_MS, onError }).runIfDue
 }
 
-/** Undefined if none is published, or if it cannot be read. */
-export async function readPublishedProtection({ client, namespace, signal }: PublishOptions): Promise<Protection | undefined> {
+/** Undefined if none is published, if it is outdated, or if it cannot be read. */
+export async function readPublishedCount({ client, namespace, signal, wallMs }: PublishOptions): Promise<ClusterCount | undefined> {
   try {
-    const published = await client.get(pathIn(namespace), { signal, timeoutMs: READ_TIMEOUT_MS })
-    const { protection } = JSON.parse(textAt(published, 'data', 'status.json')) as Partial<PublishedStatus>
-    return Array.isArray(protection?.vms) && Array.isArray(protection.rooms) && typeof protection.at === 'string' ? protection : undefined
+    const published = await client.get(publishedPath(namespace), { signal, timeoutMs: READ_TIMEOUT_MS })
+    const { protection, count } = JSON.parse(textAt(published, 'data', 'status.json')) as Pick<ClusterCount, 'protection'> & {
+      readonly count?: Omit<ClusterCount, 'protection'>
+    }
+    const isCurrent = wallMs() - 1_000 * Number(textAt(published, 'data', 'publishedAt')) < OUTDATED_MS
+    const lists = [
+      count?.unguarded,
+      count?.controlPlane.etcd,
+      count?.controlPlane.apiServers,
+      protection?.vms ?? [],
+      protection?.rooms ?? [],
+    ]
+    return count?.unplacedPods && isCurrent && lists.every((list) => Array.isArray(list)) ? { ...count, protection } : undefined
   } catch {
     return undefined
   }

@@ -1,88 +1,166 @@
-/** Connects the parts that report on VMs to the agent. Adapter shell. */
+/** Collects what the overview needs beyond the protocol's state, and exports and publishes the overview. Adapter shell. */
 import { proofTimesOf, type State } from '../../../consensus/protocol/state.ts'
 import { silentAfterMs } from '../../../consensus/protocol/timings.ts'
 import type { Configuration } from '../../../domain/config/schema.ts'
 import { fullVersion } from '../../../domain/config/version.ts'
-import type { Protection } from '../../../domain/failover/outcome/protection.ts'
+import type { Storage } from '../../../domain/drbd/runtime/storage.ts'
+import type { ClusterCount } from '../../../domain/failover/capacity/capacity.ts'
+import type { Fence, Stall } from '../../../domain/failover/fence/fence.ts'
+import type { Incident } from '../../../domain/failover/outcome/losses.ts'
 import type { KubeClient } from '../../../lib/kubernetes/client.ts'
 import type { Log } from '../../../lib/observe/log.ts'
 import type { Metrics } from '../../../lib/observe/metrics.ts'
-import { nowMs, wallMs } from '../../../lib/time/clock.ts'
+import { nowMs, sleep, wallMs } from '../../../lib/time/clock.ts'
 import { cachedFor } from '../../../lib/time/poll.ts'
 import type { AgentFacts, OtherAgent } from '../../../report/conditions/agent-facts.ts'
 import type { Condition } from '../../../report/conditions/condition.ts'
-import { roomLosses } from '../../../report/conditions/room-loss.ts'
+import { overviewOf } from '../../../report/conditions/overview.ts'
+import { checkAll } from '../../../report/conditions/report.ts'
+import { followStalls } from '../../../report/conditions/site.ts'
 import { createFollowedLosses, type FollowedLosses } from './follow-losses.ts'
-import { showLosses, showMembers, showProtection } from './loss-gauges.ts'
+import { showLosses, showMembers, showOverview, showProtection } from './loss-gauges.ts'
 import { createOtherAgents } from './other-agents.ts'
-import { createPublisher, readPublishedProtection } from './published-status.ts'
+import { createPublisher, readPublishedCount } from './published-status.ts'
+import { VmWatch } from './vm-watch.ts'
 
 export interface ReportOptions {
   readonly configuration: Configuration
   readonly client: KubeClient
   readonly state: () => State
+  readonly storage: Pick<Storage, 'status' | 'reported'>
   readonly isCoordinator: () => boolean
   readonly isExecuting: () => boolean
   /** The result of this agent's own count. */
-  readonly counted: () => Protection | undefined
+  readonly counted: () => ClusterCount | undefined
   readonly signal: AbortSignal
   readonly log: Log
   readonly metrics: Metrics
 }
 
-export interface Report extends FollowedLosses {
-  /** Sets the gauges, before a scrape. */
-  readonly show: () => void
-  readonly protection: () => Protection | undefined
-  readonly versions: () => Pick<AgentFacts, 'version' | 'agents'>
-  /** Does nothing unless this agent coordinates. */
-  readonly publish: (known: AgentFacts, conditions: readonly Condition[]) => void
-}
+/** How often the coordinator's count is read: for an operator, while it is missing, and otherwise. */
+const COUNT_FRESH_MS = 2_000
+const COUNT_RETRY_MS = 15_000
+const COUNT_EVERY_MS = 60_000
+/** A count that could not be read again is dropped after this time. */
+const COUNT_KEPT_MS = 150_000
+/** `roomfence status` must not wait for a slow API server. The read goes on. */
+const COUNT_WAIT_MS = 400
+const STALLS_EVERY_MS = 500
 
-/** How long another agent's published result is used before it is read again, and before it is dropped. */
-const PUBLISHED_FRESH_MS = 10_000
-const PUBLISHED_KEPT_MS = 30_000
+export class Report {
+  readonly #options: ReportOptions
+  readonly #instances: VmWatch
+  readonly #followed: FollowedLosses
+  readonly #publish
+  readonly #readAgents
+  readonly #readCount
+  readonly #version = fullVersion()
+  #agents: readonly OtherAgent[] = []
+  #stalls: readonly Stall[] = []
+  #hasFailed = false
+  #stallsAtMs = -Infinity
+  #published: { readonly count: ClusterCount; readonly atMs: number } | undefined
+  #countReadAtMs = nowMs()
 
-export function createReport(options: ReportOptions): Report {
-  const { state, isCoordinator, counted, metrics } = options
-  const membership = () => state().durable.membership
-  const proofWithinMs = (): number => {
-    const watchdogs = [...state().process.contacts.values()].map(({ statement }) => statement?.watchdogMs ?? 0)
-    return silentAfterMs(proofTimesOf(state()), Math.max(0, ...watchdogs))
+  constructor(options: ReportOptions) {
+    const { state, configuration, isCoordinator } = options
+    const common = { ...options, namespace: configuration.cluster.namespace, nowMs, wallMs }
+    const isApiReachable = (): boolean => state().process.isApiReachable
+    const proofWithinMs = (): number => {
+      const watchdogs = [...state().process.contacts.values()].map(({ statement }) => statement?.watchdogMs ?? 0)
+      return silentAfterMs(proofTimesOf(state()), Math.max(0, ...watchdogs))
+    }
+    this.#options = options
+    this.#instances = new VmWatch(common)
+    this.#followed = createFollowedLosses({
+      ...common,
+      membership: () => state().durable.membership,
+      proofWithinMs,
+      instances: this.#instances,
+      stalls: () => this.#stalls,
+    })
+    this.#publish = createPublisher(common)
+    this.#readAgents = createOtherAgents({ ...common, isApiReachable })
+    this.#readCount = cachedFor(COUNT_FRESH_MS, nowMs, async () => {
+      this.#countReadAtMs = nowMs()
+      const count = !isCoordinator() && isApiReachable() ? await readPublishedCount(common) : undefined
+      if (count) this.#published = { count, atMs: nowMs() }
+    })
   }
-  const followed = createFollowedLosses({ ...options, nowMs, wallMs, membership, proofWithinMs })
-  const { review, losses, problem, refresh, outcomesOf } = followed
-  const publishing = { ...options, namespace: options.configuration.cluster.namespace, nowMs, wallMs }
-  const publish = createPublisher(publishing)
-  let published: { readonly protection: Protection | undefined; readonly atMs: number } | undefined
-  const readPublished = cachedFor(PUBLISHED_FRESH_MS, nowMs, async () => {
-    if (!isCoordinator() && state().process.isApiReachable)
-      published = { protection: await readPublishedProtection(publishing), atMs: nowMs() }
-  })
-  const version = fullVersion()
-  const readAgents = createOtherAgents({ ...publishing, isApiReachable: () => state().process.isApiReachable })
-  let agents: readonly OtherAgent[] = []
-  return {
-    review,
-    losses,
-    problem,
-    refresh: async () => {
-      const [read] = await Promise.all([readAgents(), refresh(), readPublished()])
-      agents = read
-    },
-    versions: () => ({ version, agents }),
-    protection: () =>
-      isCoordinator() ? counted() : published && nowMs() - published.atMs < PUBLISHED_KEPT_MS ? published.protection : undefined,
-    publish: (known, conditions) => {
-      if (!isCoordinator() || !state().process.isApiReachable) return
-      const { node } = known.state.self
-      publish(() => ({ node, rooms: roomLosses(known.state, known, known.nowMs), conditions, losses: losses(), protection: counted() }))
-    },
-    outcomesOf,
-    show: () => {
-      showLosses(metrics, isCoordinator() ? losses() : undefined)
-      showProtection(metrics, counted())
-      showMembers(metrics, isCoordinator() ? membership() : undefined)
-    },
+
+  /** Called several times a second. An error in a report must not end the agent, because that would pause its node. */
+  review(): void {
+    try {
+      this.#review()
+    } catch (error) {
+      if (!this.#hasFailed) this.#options.log.error({ error }, 'cannot follow the VMs; please report this line')
+      this.#hasFailed = true
+    }
+  }
+
+  #review(): void {
+    const { state, storage } = this.#options
+    if (!state().durable.membership) return
+    if (state().process.isApiReachable) this.#instances.review()
+    if (nowMs() - this.#countReadAtMs >= (this.#count() ? COUNT_EVERY_MS : COUNT_RETRY_MS)) void this.#readCount()
+    const inventory = this.#instances.inventory()
+    if (inventory && inventory.instances.size > 0 && nowMs() - this.#stallsAtMs >= STALLS_EVERY_MS) {
+      const facts = { state: state(), nowMs: nowMs(), inventory, storage: storage.status(), reported: storage.reported }
+      this.#stalls = followStalls(this.#stalls, facts, wallMs())
+      this.#stallsAtMs = nowMs()
+    }
+    this.#followed.review()
+  }
+
+  /** Brings the facts up to date for an operator, within about a second. */
+  async refresh(): Promise<void> {
+    const count = Promise.race([this.#readCount(), sleep(COUNT_WAIT_MS)])
+    const [agents] = await Promise.all([this.#readAgents(), this.#followed.refresh(), count])
+    this.#agents = agents
+  }
+
+  facts(): Pick<AgentFacts, 'losses' | 'lossesProblem' | 'count' | 'inventory' | 'stalls' | 'version' | 'agents'> {
+    return {
+      losses: this.#followed.losses(),
+      lossesProblem: this.#followed.problem(),
+      count: this.#count(),
+      inventory: this.#instances.inventory(),
+      stalls: this.#stalls,
+      version: this.#version,
+      agents: this.#agents,
+    }
+  }
+
+  incidentsOf(fences: readonly Fence[]): readonly Incident[] {
+    return this.#followed.incidentsOf(fences)
+  }
+
+  /** Does nothing unless this agent coordinates. */
+  publish(known: AgentFacts, conditions: readonly Condition[]): void {
+    const { isCoordinator, counted } = this.#options
+    if (!isCoordinator() || !known.state.process.isApiReachable) return
+    this.#publish(() => ({
+      overview: overviewOf(known, conditions),
+      conditions,
+      checks: checkAll(known),
+      losses: this.#followed.losses(),
+      count: counted(),
+    }))
+  }
+
+  /** Sets the gauges, before a scrape. Only the coordinator exports those that name VMs, fences and members. */
+  show(known: AgentFacts): void {
+    const { isCoordinator, counted, metrics } = this.#options
+    showOverview(metrics, overviewOf(known, []), known.lossesProblem === undefined ? known.losses : undefined)
+    showLosses(metrics, isCoordinator() ? known.losses : undefined)
+    showProtection(metrics, counted()?.protection)
+    showMembers(metrics, isCoordinator() ? known.state.durable.membership : undefined)
+  }
+
+  #count(): ClusterCount | undefined {
+    const { isCoordinator, counted, state } = this.#options
+    if (isCoordinator()) return counted()
+    const { count, atMs = -Infinity } = this.#published ?? {}
+    return count?.epoch === state().durable.membership?.epoch && nowMs() - atMs < COUNT_KEPT_MS ? count : undefined
   }
 }

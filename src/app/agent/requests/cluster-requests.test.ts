@@ -141,7 +141,7 @@ test('what takes a majority is requested until an epoch has it, and then no more
   made.state.epoch.carriedUntilMs = Infinity
   request('one', { verb: 'suspend', rooms: [] })
   await eventually('it was made again', () => fed.length >= 2)
-  expect(replyOn('one')).toMatchObject({ reply: 'Accepted', text: expect.stringContaining('in which fencing is suspended') })
+  expect(replyOn('one')).toMatchObject({ reply: 'Accepted', text: expect.stringContaining('Suspending fencing') })
   const suspended = nextEpoch(first, { fencingPausedBy: 'ada', cause: { kind: 'pause-fencing', by: 'ada' } })
   made.state.durable = { ...made.state.durable, membership: suspended }
   await eventually('it is seen', () => clock.nowMs > LATER + 5_000)

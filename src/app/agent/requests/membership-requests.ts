@@ -8,10 +8,13 @@ import { formatOf } from '../../../consensus/protocol/formats.ts'
 import type { NodeId } from '../../../consensus/protocol/ids.ts'
 import { lastSeenMs } from '../../../consensus/protocol/last-acked.ts'
 import { fencedNodes, memberOf } from '../../../consensus/protocol/membership.ts'
+import { proofTimesOf } from '../../../consensus/protocol/state.ts'
+import { quarantineMs } from '../../../consensus/protocol/timings.ts'
 import { seenByWitness } from '../../../consensus/protocol/witness-view.ts'
 import { lastReplicas } from '../../../domain/drbd/replicas/last-replicas.ts'
 import { UNFENCE_ANNOTATION } from '../../../domain/failover/fence/names.ts'
 import { writeUnfenceRequest } from '../../../domain/unfence/annotations.ts'
+import { mayBeInQuarantine } from '../../../report/conditions/quarantine.ts'
 import { unfenceValue } from './annotations.ts'
 import { evidenceOfLife, membersNamed, namedNodes, withoutMajority } from './checks.ts'
 import { accept, authorField, defineRequest, nodeFields, nodeOptions, reject, type RequestFacts } from './request.ts'
@@ -76,10 +79,7 @@ export const confirmDeadRequest = defineRequest({
     const isForcing = lacksVotes(state, nowMs)
     const reason = isForcing ? againstForce(dead, isRecovery, facts) : undefined
     if (reason !== undefined) return reject(reason)
-    return accept(
-      `${isForcing ? 'a forced epoch' : 'an epoch'} is requested, by the confirmation of ${by}: it fences ${dead.join(', ')}`,
-      named,
-    )
+    return accept(`Fencing ${dead.join(', ')} on the confirmation of ${by}${isForcing ? ', in a forced epoch' : ''}`, named)
   },
   act: ({ by, isRecovery }, nodes, { feed }) => feed({ kind: 'confirm-dead', nodes, by, ...(isRecovery === true && { isRecovery }) }),
   outcome({ by }, nodes, facts) {
@@ -123,8 +123,13 @@ export const unfenceNodesRequest = defineRequest({
     options.onUnfenceWritten()
     return [...new Set(replies.filter((reply) => reply !== undefined))].join('; ')
   },
-  outcome: (_, nodes, { state }) =>
-    nodes.some((node) => state.epoch.fences.has(node)) ? undefined : `${nodes.join(', ')} not fenced (any more)`,
+  outcome(_, nodes, { state, membership, nowMs }) {
+    if (nodes.some((node) => state.epoch.fences.has(node))) return undefined
+    const isWaiting = membersNamed(membership, nodes).some((member) => mayBeInQuarantine(state, member, nowMs))
+    const seconds = Math.ceil(quarantineMs(proofTimesOf(state)) / 1_000)
+    const back = `Back in service: ${nodes.join(', ')}. VMs may run there within ${seconds} s. Then: roomfence rebalance --apply`
+    return `${nodes.join(', ')} not fenced (any more)${isWaiting ? `\n${back}` : ''}`
+  },
   withdrawal: (nodes) => `kubectl annotate node ${nodes.join(' ')} ${UNFENCE_ANNOTATION}-`,
 })
 
@@ -158,9 +163,9 @@ export const maintenanceRequest = defineRequest({
     const reason = isOn ? againstMaintenance(named, facts) : undefined
     if (reason !== undefined) return reject(reason)
     const what = isOn
-      ? 'is in maintenance, until roomfence end-maintenance. Its remaining workloads are killed and start elsewhere'
-      : 'is no longer in maintenance. It returns by itself when it is healthy'
-    return accept(`an epoch is requested in which ${named.join(', ')} ${what}`, named)
+      ? `Stopping ${named.join(', ')}. The remaining workloads are killed and start elsewhere. To return: roomfence end-maintenance`
+      : `Returning ${named.join(', ')} to service. Each node may run VMs again once it is healthy`
+    return accept(what, named)
   },
   act: ({ isOn, by }, nodes, { feed }) => feed({ kind: 'maintenance', nodes, isOn, by }),
   outcome({ isOn }, nodes, { membership }) {
@@ -186,8 +191,8 @@ export const suspendRequest = defineRequest({
       return accept(isSuspended ? `fencing is suspended by ${fencingPausedBy}` : 'fencing is not suspended')
     return accept(
       isSuspended
-        ? 'an epoch is requested in which fencing is suspended. Until roomfence resume, nothing fails over, and each DRBD volume in freeze mode stands still while one of its nodes is away'
-        : 'an epoch is requested in which fencing goes on',
+        ? 'Suspending fencing. Until roomfence resume, nothing fails over, and each DRBD volume in freeze mode stands still while one of its nodes is away'
+        : 'Resuming fencing',
     )
   },
   act: ({ isSuspended, by }, _, { feed }) => feed({ kind: 'suspend-fencing', isSuspended, by }),
@@ -220,7 +225,7 @@ export const raiseFormatRequest = defineRequest({
       return reject(`format ${most} is not spoken by ${lacking.join(', ')}: install the version of this node there first`)
     if (!membership.times && otherTimes(state, membership, nowMs).length > 0)
       return reject(`the configurations have different timings, and format ${most} needs the same everywhere: roomfence check lists them`)
-    return accept(`an epoch is requested that uses format ${most}. After that, the previous version of roomfence cannot be installed again`)
+    return accept(`Switching to format ${most}. After that, the previous version of roomfence cannot be installed again`)
   },
   act: ({ by }, _, { feed }) => feed({ kind: 'raise-format', by }),
   outcome: (_, __, facts) => inUse(facts),

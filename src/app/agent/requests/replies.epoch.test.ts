@@ -17,7 +17,7 @@ describe("an operator's confirmation of a room", () => {
     expect(replyToConfirmation(agent('b1').state, ofRoomA, LATER)).toEqual({
       isAccepted: true,
       nodes: ['a1', 'a2'],
-      text: 'a forced epoch is requested, by the confirmation of ada: it fences a1, a2',
+      text: 'Fencing a1, a2 on the confirmation of ada, in a forced epoch',
     })
   })
 
@@ -28,7 +28,7 @@ describe("an operator's confirmation of a room", () => {
     expect(replyToConfirmation(made.state, { rooms: [], nodes: ['a1'], by: 'ada' }, LATER)).toEqual({
       isAccepted: true,
       nodes: ['a1'],
-      text: 'an epoch is requested, by the confirmation of ada: it fences a1',
+      text: 'Fencing a1 on the confirmation of ada',
     })
   })
 
@@ -105,7 +105,7 @@ describe('pausing and maintenance', () => {
   it('are accepted, with what comes of it', () => {
     expect(replyToSuspension(permitted(), { isSuspended: true, by: 'ada' }, LATER)).toMatchObject({
       isAccepted: true,
-      text: expect.stringMatching(/fencing is suspended.*freeze mode stands still/),
+      text: expect.stringMatching(/Suspending fencing.*freeze mode stands still/),
     })
     expect(replyToSuspension(permitted(), { isSuspended: false, by: 'ada' }, LATER)).toMatchObject({
       isAccepted: true,

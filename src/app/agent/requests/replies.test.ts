@@ -51,7 +51,7 @@ describe('an OperatorRequest', () => {
     expect(replyOf(agent('a1').state)).toMatchObject({
       isAccepted: true,
       nodes: ['b1', 'b2'],
-      text: expect.stringContaining('a forced epoch is requested'),
+      text: expect.stringContaining('in a forced epoch'),
     })
   })
 
@@ -76,10 +76,10 @@ describe('an OperatorRequest', () => {
   })
 
   test.each([
-    ['suspend', {}, 'in which fencing is suspended'],
+    ['suspend', {}, 'Suspending fencing'],
     ['resume', {}, 'fencing is not suspended'],
-    ['maintenance', { nodes: ['b1'] }, 'in which b1 is in maintenance'],
-    ['end-maintenance', { nodes: ['b1'] }, 'in which b1 is no longer in maintenance'],
+    ['maintenance', { nodes: ['b1'] }, 'Stopping b1'],
+    ['end-maintenance', { nodes: ['b1'] }, 'Returning b1 to service'],
     ['unfence', { nodes: ['b1'] }, 'b1 not fenced'],
     ['raise-format', {}, 'format 5 is not spoken by a2, b1, b2'],
   ])('to %s is answered by who has a majority, and left to it by others', (verb, change, text) => {

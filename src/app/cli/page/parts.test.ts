@@ -1,8 +1,12 @@
 import { expect, test } from 'vitest'
+import { at, inventoryOf, lostFence } from '../../../../test/support/lost-vms.ts'
 import { fencing, first } from '../../../../test/support/protocol-states.ts'
-import { fenceOfRoomB, watched } from '../../../../test/support/watched.ts'
-import type { RecordedWorkload } from '../../../domain/failover/fence/fence.ts'
-import { partsOf } from './parts.ts'
+import { watched } from '../../../../test/support/watched.ts'
+import { lossesOf } from '../../../domain/failover/outcome/losses.ts'
+import { vmOutcomes } from '../../../domain/failover/outcome/vm-outcome.ts'
+import { documentOf } from './document.ts'
+import { partsOf, reportParts } from './parts.ts'
+import { publishedSource } from './sources.ts'
 
 const plain = (part: string): string =>
   part
@@ -10,51 +14,57 @@ const plain = (part: string): string =>
     .replaceAll(/\s+/g, ' ')
     .trim()
 
-const workload = (name: string, more: Partial<RecordedWorkload>): RecordedWorkload => ({
-  kind: 'VirtualMachine',
-  namespace: 'shop',
-  name,
-  uid: name,
-  node: 'b1',
-  priority: 0,
-  runStrategy: 'Always',
-  phaseBefore: 'Running',
-  state: 'waiting',
-  proof: '',
-  reason: '',
-  newNode: '',
-  startAsked: false,
-  at: '2026-12-22T01:24:05Z',
-  ...more,
+const MARKUP = '<img src=x>"'
+const fence = lostFence([
+  { name: 'db', state: 'running', at: at(10), outcome: { state: 'running', newNode: 'a2', runningAt: at(14), readyAt: at(20) } },
+  { name: MARKUP, state: 'held', reason: MARKUP },
+])
+const started = { ...fence, status: { ...fence.status, startedAt: at(7) } }
+const losses = lossesOf([{ fence: started, outcomes: vmOutcomes({ fence: started, nowMs: Date.parse(at(60)) }) }])
+const { overview } = watched({
+  membership: fencing(first, 'b1', 'b2'),
+  silentMs: { b1: 9_000, b2: 9_000 },
+  shell: { losses, inventory: inventoryOf({ db: 'a2', [MARKUP]: 'b1' }) },
 })
 
-test('every part says in words what is so', () => {
-  const fence = fenceOfRoomB({
-    phase: 'Acting',
-    counts: { pods: 2, vms: 2, running: 1, held: 0, unplaced: 0, volumeAttachments: 0 },
-    workloads: [workload('db', { state: 'running', newNode: 'a2' }), workload('<b>web</b>', { state: 'held', reason: 'no replica' })],
-  })
-  const parts = partsOf(
-    watched({ membership: fencing(first, 'b1', 'b2'), silentMs: { b1: 9_000, b2: 9_000 }, fences: [fence] }),
-    '03:00:00',
-  )
-  expect(parts.title).toBe('Not yet: roomfence')
-  expect(plain(parts.rooms)).toContain('a: RUNS 2 of 2 nodes heard, 0 fenced. May be lost now: NO. b: FENCED 0 of 2 nodes heard, 2 fenced.')
-  expect(plain(parts.evidence)).toContain('a2 a votes 0.2 s never')
-  expect(plain(parts.evidence)).toContain('b1 b FENCED never never ? ?')
-  expect(plain(parts.way)).toMatch(/starting shop\/\S+ 0 s b1 no replica runs shop\/db - b1 -&gt; a2$/)
-  expect(parts.way).toContain('&lt;b&gt;web&lt;/b&gt;')
-  expect(plain(parts.history)).toContain('2026-12-22 01:23:59 UTC fence-1 room b silent on every path Acting. 1 of 2 VMs run again')
+test('the picture and the table give every state in words', () => {
+  const { title, site, vms } = partsOf(overview, '')
+  expect(title).toBe('No: roomfence')
+  expect(plain(site)).toMatch(/^a ● running a1 ● running no VMs a2 ● running ● db .* witness .* b ✕ fenced b1 ✕ fenced ✕ &lt;img/)
+  expect(plain(vms)).toContain('shop/db ● running a2 ✕ NOT protected no other room runs')
 })
 
-test('a failover that has recorded no VM yet does not count "0 of 0"', () => {
-  const fences = [fenceOfRoomB({ phase: 'Recorded', workloads: [] })]
-  const { history } = partsOf(watched({ membership: fencing(first, 'b1', 'b2'), fences }), '03:00:00')
-  expect(plain(history)).toContain('No VM is recorded for it.')
+test("a VM's bar is divided into detection, proof, restart and readiness", () => {
+  const { incident } = partsOf(overview, '')
+  expect(incident).toContain('aria-label="detection 7.0 s, proof 3.0 s, restart 4.0 s, readiness 6.0 s"')
+  expect(incident).toContain('aria-label="detection 7.0 s, down 53.0 s"')
 })
 
-test('nothing but the time of day changes while all is well', () => {
-  const [one, other] = ['03:00:00', '03:00:01'].map((time) => partsOf(watched(), time))
-  expect({ ...one, foot: '' }).toEqual({ ...other, foot: '' })
-  expect(plain(one?.way ?? '')).toBe('No VM has been lost.')
+test('names and messages from the cluster stay text, on the page and in the report', () => {
+  const report = overview.incidents.map((incident) => documentOf(reportParts(incident, [fence], overview, at(60)))).join()
+  for (const text of [report, Object.values(partsOf(overview, '')).join()]) {
+    expect(text).toContain('&lt;img src=x&gt;&quot;')
+    expect(text).not.toMatch(/<img| style=/)
+  }
+  expect(report).toContain(`content="default-src 'none';`)
+})
+
+test('counts that are unknown are not shown as zero', () => {
+  expect(plain(partsOf(watched({ shell: { inventory: undefined } }).overview, '').answer)).toMatch(/Unknown .*\? ● running .*\? ✕ down$/)
+})
+
+test('with many VMs on a node, tiles have no names, and the table has every VM', () => {
+  const inventory = inventoryOf(Object.fromEntries(Array.from({ length: 1_000 }, (_, index) => [`vm-${index}`, 'a1'])))
+  const { site, vms } = partsOf(watched({ shell: { inventory } }).overview, '')
+  expect(plain(site)).not.toContain('vm-')
+  expect(vms.match(/<tr class/g)).toHaveLength(1_000)
+})
+
+test('a viewer gets the page from the published status, unless that is outdated', async () => {
+  const publishedAgo = async (seconds: number) => {
+    const data = { 'status.json': JSON.stringify({ overview }), publishedAt: String(Date.now() / 1_000 - seconds) }
+    return publishedSource({ get: async () => ({ data }) }, 'roomfence')()
+  }
+  expect((await publishedAgo(30)).site).toBe(partsOf(overview, '').site)
+  await expect(publishedAgo(300)).rejects.toThrow('no coordinator has published')
 })

@@ -1,185 +1,162 @@
-/** Renders the parts of the status page. No information depends on colour. Pure. */
-import type { Fence, OperatorNeed } from '../../../domain/failover/fence/fence.ts'
-import { fenceId, fullName } from '../../../domain/failover/fence/names.ts'
-import type { Losses } from '../../../domain/failover/outcome/losses.ts'
-import {
-  countsText,
-  currentFences,
-  durationText,
-  fenceText,
-  forecastText,
-  nodeText,
-  PROTECTION_WORDS,
-  protectionText,
-  STATE_WORDS,
-  timeText,
-} from '../../../report/conditions/vm-lines.ts'
-import type { AgentStatus } from '../../agent/queries/status.ts'
-import { isSilent, lossesSeen, silences, type OperatorAnswer, verdictOf, type Watched } from './verdict.ts'
-
-// HTML templates that escape their values, because names and reasons come from the cluster. Pure.
-
-const ESCAPES: Readonly<Record<string, string>> = { '&': '&amp;', '<': '&lt;', '>': '&gt;', '"': '&quot;', "'": '&#39;' }
-
-/** HTML that is already escaped. */
-export class Html {
-  readonly text: string
-  constructor(text: string) {
-    this.text = text
-  }
-}
-
-type Value = string | number | Html | readonly Html[]
-
-function textOf(value: Value): string {
-  if (value instanceof Html) return value.text
-  if (typeof value === 'object') return value.map(textOf).join('')
-  return String(value).replace(/[&<>"']/g, (character) => ESCAPES[character] ?? '')
-}
-
-export const html = (strings: TemplateStringsArray, ...values: readonly Value[]): Html =>
-  new Html(strings.map((string, place) => string + (place < values.length ? textOf(values[place] ?? '') : '')).join(''))
+/** Renders the overview as the parts of the status page, and an incident as those of a report. Pure. */
+import type { Advice } from '../../../consensus/protocol/reasons.ts'
+import type { Fence } from '../../../domain/failover/fence/fence.ts'
+import { fullName } from '../../../domain/failover/fence/names.ts'
+import { currentIncidents, type Incident } from '../../../domain/failover/outcome/losses.ts'
+import type { Overview } from '../../../report/conditions/overview.ts'
+import type { Site, SiteVm } from '../../../report/conditions/site.ts'
+import { countsText, durationText, PROTECTION_WORDS, stallsText, timeText } from '../../../report/conditions/vm-lines.ts'
+import { badge, type Html, html, type Look, table, VM_LOOKS } from './elements.ts'
+import { sitePicture } from './site-picture.ts'
+import { incidentTitle, timeline } from './timeline.ts'
 
 /** HTML by element id. Unchanged parts are not sent again. */
-export type PageParts = Readonly<Record<'title' | 'answer' | 'rooms' | 'evidence' | 'way' | 'history' | 'foot', string>>
+export type PageParts = Readonly<Record<'title' | 'source' | 'answer' | 'site' | 'incident' | 'later' | 'vms' | 'history', string>>
 
-const MAX_ROWS = 200
-/** An agent caps durations at one hour. */
-const NEVER_SECONDS = 3600
+const MAX_LIVE_BARS = 200
+const QUESTION = 'May I go back to bed?'
 
-const ago = (seconds: number): string => (seconds >= NEVER_SECONDS ? 'never' : `${Math.max(0, seconds).toFixed(1)} s`)
-const table = (head: readonly string[], rows: readonly (readonly (string | Html)[])[]): Html =>
-  html`<div class="wide"><table><tr>${head.map((cell) => html`<th>${cell}</th>`)}</tr>${rows.map(
-    (row) => html`<tr>${row.map((cell) => html`<td>${cell}</td>`)}</tr>`,
-  )}</table></div>`
+const ANSWERS: Readonly<Record<Overview['answer'], readonly [tone: Look[0], word: string]>> = {
+  ok: ['good', 'Yes'],
+  wait: ['warn', 'Not yet'],
+  act: ['bad', 'No'],
+  unknown: ['idle', 'Unknown'],
+}
 
-/** A reason has a row of its own, because on a phone a last column is out of sight and only makes its row tall. */
-const vmTable = (
-  head: readonly string[],
-  rows: readonly { readonly cells: readonly (string | Html)[]; readonly reason: string | undefined }[],
-): Html =>
-  html`<div class="wide"><table><tr>${head.map((cell) => html`<th>${cell}</th>`)}</tr>${rows.map(
-    ({ cells, reason }) =>
-      html`<tbody><tr>${cells.map((cell) => html`<td>${cell}</td>`)}</tr>${
-        reason === undefined ? html`` : html`<tr><td colspan="${head.length}"><p class="why">${reason}</p></td></tr>`
-      }</tbody>`,
-  )}</table></div>`
+const PROTECTION_LOOKS: Readonly<Record<NonNullable<SiteVm['protection']>, Look>> = {
+  protected: ['good', '✓', PROTECTION_WORDS.protected],
+  unprotected: ['warn', '✕', PROTECTION_WORDS.unprotected],
+  unknown: ['idle', '?', PROTECTION_WORDS.unknown],
+  off: ['idle', '○', PROTECTION_WORDS.off],
+}
 
 /** Prevents line breaks inside names, and inside options such as `--by`. */
 const wordsOf = (text: string): readonly Html[] => text.split(' ').map((word) => html`<span>${word}</span> `)
 
-const needList = (needs: readonly OperatorNeed[]): Html =>
-  html`<ol>${needs.map(({ waitingFor, next }) => html`<li>${wordsOf(waitingFor)}<p class="next">${wordsOf(next)}</p></li>`)}</ol>`
+const stepList = (steps: readonly Advice[]): Html =>
+  html`<ol class="steps">${steps.map(({ reason, next }) => html`<li>${reason}<p class="next"><code>${wordsOf(next)}</code></p></li>`)}</ol>`
 
-const KINDS = { Yes: 'yes', 'Not yet': 'wait', No: 'no' } as const
+const banner = (question: string, [tone, word]: readonly [Look[0], string], body: Html): Html =>
+  html`<section class="card answer ${tone}"><div class="word"><p>${question}</p><h1>${word}</h1></div><div class="said">${body}</div></section>`
 
-function answerPart({ answer, because, now, later }: OperatorAnswer): Html {
-  const reasons = html`${because.map((reason) => html`<p>${reason}</p>`)}`
-  const morning = html`<h2>This can wait until morning</h2>${needList(later)}`
-  return html`<div class="answer ${KINDS[answer]}"><p>May I go back to bed?</p><h1>${answer}</h1></div>${
-    now.length > 0 ? html`<h2>Do this now</h2>${needList(now)}` : html``
-  }${reasons}${later.length > 0 ? morning : html``}`
+function countList(counts: Partial<NonNullable<Site['counts']>> | undefined, states: readonly SiteVm['state'][]): Html {
+  const item = (state: SiteVm['state']): Html => {
+    const [tone, symbol, word] = VM_LOOKS[state]
+    return html`<li class="${counts?.[state] ? tone : 'zero'}"><b>${counts?.[state] ?? '?'}</b>${symbol} ${word}</li>`
+  }
+  return html`<ul class="counts" aria-label="VMs">${states.map(item)}</ul>`
 }
 
-function roomsPart(status: AgentStatus): Html {
-  const silent = silences(status)
-  const rooms = Map.groupBy(status.members, ({ room }) => room)
-  return html`${[...rooms].map(([room, members]) => {
-    const out = members.filter(({ standing }) => standing === 'fenced')
-    const heard = members.filter(({ node }) => !isSilent(status, node))
-    const isRoomSilent = silent.some((one) => one.isRoom && one.name === room)
-    const word = out.length === members.length ? 'FENCED' : isRoomSilent ? 'SILENT' : out.length > 0 ? 'RUNS IN PART' : 'RUNS'
-    const loss = status.roomLosses.find((one) => one.room === room)
-    const spare = loss === undefined || loss.isFenced ? 'Nothing runs there.' : `May be lost now: ${loss.isSurvivable ? 'yes' : 'NO'}.`
-    return html`<section class="room"><h2>${room}: ${word}</h2><p>${heard.length} of ${members.length} nodes heard, ${out.length} fenced. ${spare}</p></section>`
-  })}`
+function answerPart({ answer, summary, steps, site }: Overview): Html {
+  const todo = html`<div><h2>${answer === 'act' ? 'Do this now' : 'If that does not change'}</h2>${stepList(steps)}</div>`
+  const counts = countList(site.counts, ['running', 'starting', 'frozen', 'paused', 'unknown', 'down'])
+  return banner(QUESTION, ANSWERS[answer], html`<p class="lead">${summary.join(' ')}</p>${steps.length === 0 ? html`` : todo}${counts}`)
 }
 
-function evidencePart(status: AgentStatus): Html {
-  const { node: self, members, peers, watchdog, api, witness } = status
-  const paths = Object.keys(peers[0]?.pathSecondsAgo ?? {})
-  const yesNo = (isSo: boolean | null): string => (isSo === null ? '?' : isSo ? 'yes' : 'NO')
-  const rows = members.map(({ node, room, standing, isInMaintenance }) => {
-    const state = isInMaintenance ? 'in maintenance' : standing === 'fenced' ? 'FENCED' : standing === 'voting' ? 'votes' : 'no vote yet'
-    const peer = peers.find((one) => one.node === node)
-    // What a silent node last reported says nothing about its state now.
-    const heard = isSilent(status, node) ? undefined : peer
-    const seen =
-      node === self
-        ? [...paths.map(() => 'here'), 'here', yesNo(api.isReachable), yesNo(watchdog.isArmed)]
-        : [
-            ...paths.map((path) => ago(peer?.pathSecondsAgo[path] ?? NEVER_SECONDS)),
-            ago(peer?.storageSecondsAgo ?? NEVER_SECONDS),
-            yesNo(heard?.isApiReachable ?? null),
-            yesNo(heard === undefined ? null : heard.watchdogMs !== null),
-          ]
-    return [node, room, state, ...seen]
-  })
-  const third =
-    witness.seat === null
-      ? 'There is no witness.'
-      : `Witness: ${witness.ackedSecondsAgo >= NEVER_SECONDS ? 'NOT heard' : `heard ${ago(witness.ackedSecondsAgo)} ago`}${witness.seat.isVoting ? '' : ', WITHOUT a vote'}.`
-  return html`${table(['node', 'room', 'state', ...paths.map((path) => `path ${path}`), 'DRBD', 'API server', 'watchdog'], rows)}<p>${third}</p>`
+function vmsPart({ vms, counts }: Site): Html {
+  if (!vms) return html`<p>The VMs have not been read.</p>`
+  const isExposed = ({ protection }: SiteVm): boolean => protection === 'unprotected' || protection === 'unknown'
+  const rank = (vm: SiteVm): number => (vm.state === 'off' ? 3 : vm.state === 'running' ? (isExposed(vm) ? 1 : 2) : 0)
+  const rows = vms
+    .toSorted((a, b) => rank(a) - rank(b))
+    .map((vm) => ({
+      kinds: vm.state === 'running' ? (isExposed(vm) ? 'exposed' : '') : 'stopped',
+      cells: [
+        fullName(vm),
+        badge(VM_LOOKS[vm.state]),
+        vm.node,
+        vm.protection ? badge(PROTECTION_LOOKS[vm.protection]) : '',
+        vm.reason ?? vm.protectionReason ?? '',
+      ],
+    }))
+  const more = Object.values(counts ?? {}).reduce((sum, count) => sum + count, 0) - vms.length
+  return html`${table(['VM', 'State', 'Node', 'If its room were lost', 'Reason'], rows)}${more > 0 ? html`<p class="soft">And ${more} more.</p>` : html``}`
 }
 
-function wayPart(losses: Losses): Html {
-  const current = currentFences(losses)
-  const [newest] = current
-  if (!newest) return html`<p>No VM has been lost.</p>`
-  const rows = losses.vms.map((vm) => ({
+function historyPart(incidents: readonly Incident[]): Html {
+  const rows = incidents.map((one) => ({
     cells: [
-      vm.state === 'down' ? html`<b>${STATE_WORDS.down}</b>` : STATE_WORDS[vm.state],
-      fullName(vm),
-      durationText(vm.downSeconds),
-      nodeText(vm),
+      timeText(one.startedAt),
+      incidentTitle(one),
+      countsText(one),
+      one.unfenced ? timeText(one.unfenced.at) : 'still fenced',
+      one.id,
     ],
-    reason: vm.reason?.message,
   }))
-  const more = Object.values(losses.counts).reduce((sum, count) => sum + count, 0) - rows.length
-  return html`${current.map((summary) => html`<p>${fenceText(summary)}</p>`)}${
-    rows.length === 0 ? html`` : vmTable(['now', 'VM', 'downtime', 'node'], rows)
-  }${more > 0 ? html`<p>And ${more} more: roomfence explain ${newest.fence}</p>` : html``}`
+  const list =
+    rows.length === 0
+      ? html`<p class="soft">There has been no incident.</p>`
+      : table(['Start', 'Incident', 'VMs', 'End', 'Name'], rows, ['End'])
+  return html`<section class="card"><h2>History</h2>${list}</section>`
 }
 
-function protectionPart({ protection }: AgentStatus): Html {
-  if (!protection) return html``
-  const rows = protection.vms
-    .filter(({ state }) => state === 'unprotected' || state === 'unknown')
-    .map((vm) => ({ cells: [PROTECTION_WORDS[vm.state], fullName(vm), vm.room], reason: forecastText(vm) }))
-  return html`<p>${protectionText(protection)}</p>${rows.length === 0 ? html`` : vmTable(['state', 'VM', 'room'], rows)}`
-}
-
-function historyPart(fences: readonly Fence[], losses: Losses): Html {
-  if (fences.length === 0) return html`<p>Nothing was ever fenced here.</p>`
-  const rows = fences.slice(0, MAX_ROWS).map(({ name, createdAt, spec, status }) => {
-    const summary = losses.fences.find(({ fence }) => fence === fenceId(spec.epoch))
-    return [timeText(createdAt), name, spec.reason, `${status.phase}. ${summary ? countsText(summary) : ''}`]
-  })
-  return table(['when', 'fence', 'why', 'now'], rows)
-}
-
-/** @param time the time of day */
-export function partsOf(watched: Watched, time: string): PageParts {
-  const { status, fences, problem } = watched
-  const verdict = verdictOf(watched)
-  const losses = lossesSeen(watched)
-  const old = problem === '' ? html`` : html`<p><b>This may be old:</b> ${problem}</p>`
+/** @param source when the overview was made */
+export function partsOf(overview: Overview, source: string): PageParts {
+  const { answer, node, site, later, incidents } = overview
   return {
-    title: html`${verdict.answer}: roomfence`.text,
-    answer: answerPart(verdict).text,
-    rooms: roomsPart(status).text,
-    evidence: evidencePart(status).text,
-    way: html`${old}${wayPart(losses)}${protectionPart(status)}`.text,
-    history: historyPart(fences, losses).text,
-    foot: html`As ${status.node} sees it, epoch ${status.epoch ?? 'none'}, at ${time}. This page changes nothing: <code>roomfence status</code> says more.`
-      .text,
+    title: html`${ANSWERS[answer][1]}: roomfence`.text,
+    source: html`As ${node} sees it, ${source}. This page changes nothing.`.text,
+    answer: answerPart(overview).text,
+    site: sitePicture(overview).text,
+    incident: html`${currentIncidents(incidents).map((incident) => timeline(incident, MAX_LIVE_BARS))}`.text,
+    later: later.length === 0 ? '' : html`<section class="card warn"><h2>This can wait until morning</h2>${stepList(later)}</section>`.text,
+    vms: vmsPart(site).text,
+    history: historyPart(incidents).text,
   }
 }
 
-/** When the agent itself does not answer. */
-export const unanswered = (reason: string): Pick<PageParts, 'title' | 'answer'> => ({
-  title: '?: roomfence',
-  answer:
-    html`<div class="answer no"><p>May I go back to bed?</p><h1>Unknown</h1></div><p>${reason}</p><p>Open this page on another node. The data below is outdated.</p>`
-      .text,
+/** When there is no current overview. The old picture is removed, so that it cannot pass for the present. */
+export const unanswered = (reason: string): Partial<PageParts> => ({
+  title: 'Unknown: roomfence',
+  answer: banner(QUESTION, ANSWERS.unknown, html`<p class="lead">${reason}</p><p>Open this page on another node.</p>`).text,
+  site: '',
+  later: '',
+  vms: '',
 })
+
+function fenceRecords(fences: readonly Fence[]): Html {
+  const rows = fences.map(({ name, spec, status }) => ({
+    cells: [
+      name,
+      spec.reason,
+      spec.evidence?.votes?.join(', ') ?? 'counted by another agent',
+      status.nodes.map((node) => `${node.name}: ${node.proof || 'none'}`).join(', '),
+      status.phase,
+    ],
+  }))
+  return html`<section class="card"><h2>Fences</h2>${table(['Fence', 'Why', 'Votes', 'Proofs', 'Phase'], rows, ['Votes', 'Proofs'])}</section>`
+}
+
+/** The report of one incident. Only its picture shows the present. @param at when it is made, in RFC 3339 */
+export function reportParts(incident: Incident, fences: readonly Fence[], overview: Overview, at: string): PageParts {
+  const { counts, vms, stalls, startedAt } = incident
+  const result =
+    counts.down > 0
+      ? (['bad', 'VMs down'] as const)
+      : counts.starting > 0
+        ? (['warn', 'Not over'] as const)
+        : (['good', 'Recovered'] as const)
+  const lead = html`<p class="lead">${incidentTitle(incident)} at ${timeText(startedAt)}. ${countsText(incident)} ${stallsText(stalls)}</p>`
+  const time = (value: string | undefined): string => value?.slice(11, 19) ?? ''
+  const times = ['Downtime', 'Last seen', 'Ordered', 'Running', 'Ready']
+  const rows = vms.map((vm) => ({
+    kinds: vm.state === 'running' ? '' : 'stopped exposed',
+    cells: [
+      fullName(vm),
+      badge(VM_LOOKS[vm.state]),
+      vm.newNode === undefined ? vm.node : `${vm.node} → ${vm.newNode}`,
+      vm.downSeconds === undefined ? '' : durationText(vm.downSeconds),
+      ...[vm.lastSeenAt, vm.orderedAt, vm.runningAt, vm.readyAt].map(time),
+    ],
+  }))
+  return {
+    title: html`${incident.id}: ${incidentTitle(incident)}`.text,
+    source: html`Report of ${incident.id}, made by ${overview.node} at ${timeText(at)}. All times are UTC.`.text,
+    answer: banner('Incident report', result, html`${lead}${countList(counts, ['running', 'starting', 'down', 'off'])}`).text,
+    incident: timeline(incident, Infinity).text,
+    site: html`<p class="soft">The site at ${timeText(at)}</p>${sitePicture(overview)}`.text,
+    later: '',
+    vms: table(['VM', 'State', 'Node', ...times], rows, times).text,
+    history: fenceRecords(fences).text,
+  }
+}

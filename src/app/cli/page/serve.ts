@@ -6,14 +6,15 @@ import { createServer as createSecure } from 'node:https'
 import { isIPv6 } from 'node:net'
 import { agentDirectory } from '../../../domain/config/last-valid.ts'
 import { listenOn } from '../../../lib/http/listen.ts'
+import { createKubeClient } from '../../../lib/kubernetes/client.ts'
+import { kubeconfigCredentials } from '../../../lib/kubernetes/credentials.ts'
 import { createPoll } from '../../../lib/time/poll.ts'
 import { createAuthority } from '../../../lib/tls.ts'
-import type { FencesRead } from '../../agent/queries/fences-read.ts'
-import type { AgentStatus } from '../../agent/queries/status.ts'
-import { readAgent } from '../../agent/requests/client.ts'
+import { defaultKubeconfig } from '../options.ts'
 import { printLine } from '../printable.ts'
-import { DOCUMENT, POLICY } from './document.ts'
-import { partsOf, unanswered } from './parts.ts'
+import { documentOf, POLICY } from './document.ts'
+import { unanswered } from './parts.ts'
+import { agentSource, type PageSource, publishedSource } from './sources.ts'
 
 export interface PageServerOptions {
   readonly host: string
@@ -80,7 +81,7 @@ export async function servePage({ host, port, tls, onOpened }: PageServerOptions
         'This link was used already, or is from before. Take the newest that <code>roomfence ui</code> has printed.',
       )
     if (pathname === '/live') return watch(response)
-    return pathname === '/' ? answer(response, 200, DOCUMENT) : answer(response, 404, 'There is one page: <a href="/">here</a>.')
+    return pathname === '/' ? answer(response, 200, documentOf()) : answer(response, 404, 'There is one page: <a href="/">here</a>.')
   }
   const server = tls ? createSecure({ ...tls, minVersion: 'TLSv1.2' }, listener) : createPlain(listener)
   server.maxConnections = MAX_CONNECTIONS
@@ -112,10 +113,13 @@ export interface PageOptions {
   /** An address of this host. */
   readonly listen: string
   readonly port: number
+  /** Shows the published status through the API server, instead of asking this node's agent. */
+  readonly published?: true
+  readonly kubeconfig?: string
+  readonly context?: string
 }
 
 const LOOK_EVERY_MS = 1_000
-const ANSWER_TIMEOUT_MS = 4_000
 /** A forgotten page stops after this time. */
 const MAX_MS = 24 * 3_600_000
 const CERTIFICATE_DAYS = 2
@@ -127,30 +131,27 @@ function whenLeft(end: () => void): void {
   setTimeout(end, MAX_MS).unref()
 }
 
-async function look(stateDirectory: string): Promise<Readonly<Record<string, string>>> {
-  try {
-    const [status, fences] = await Promise.all(
-      ['/status', '/fences'].map(async (path) => readAgent(stateDirectory, path, ANSWER_TIMEOUT_MS)),
-    )
-    return partsOf({ ...(fences as FencesRead), status: status as AgentStatus }, new Date().toISOString().slice(11, 19))
-  } catch (error) {
-    return unanswered(error instanceof Error ? error.message : String(error))
-  }
-}
-
-function showEverySecond(server: PageServer, stateDirectory: string): () => void {
-  const show = async (): Promise<void> => server.show(await look(stateDirectory))
-  const poll = createPoll(show, { nowMs: () => performance.now(), everyMs: 0, onError: (error) => server.show(unanswered(String(error))) })
+function showEverySecond(server: PageServer, source: PageSource): () => void {
+  const show = async (): Promise<void> => server.show(await source())
+  const onError = (error: unknown): void => server.show(unanswered(error instanceof Error ? error.message : String(error)))
+  const poll = createPoll(show, { nowMs: () => performance.now(), everyMs: 0, onError })
   const timer = setInterval(() => {
     if (server.hasWatchers()) poll.runIfDue()
   }, LOOK_EVERY_MS)
   return () => clearInterval(timer)
 }
 
-export async function runPage({ config, listen, port }: PageOptions): Promise<{ readonly stop: () => Promise<void> }> {
-  const stateDirectory = agentDirectory(config, process.env)
-  // Fail at once if there is no agent.
-  await readAgent(stateDirectory, '/status', ANSWER_TIMEOUT_MS)
+function sourceOf({ config, published, kubeconfig = defaultKubeconfig(), context }: PageOptions): PageSource {
+  if (!published) return agentSource(agentDirectory(config, process.env))
+  const client = createKubeClient({ credentials: kubeconfigCredentials(kubeconfig, context) })
+  return publishedSource(client, process.env['ROOMFENCE_NAMESPACE'] || 'roomfence')
+}
+
+export async function runPage(options: PageOptions): Promise<{ readonly stop: () => Promise<void> }> {
+  const { listen, port } = options
+  const source = sourceOf(options)
+  // Fail at once if there is nothing to show.
+  await source()
   const isHere = listen === 'localhost' || listen === '::1' || listen.startsWith('127.')
   const credentials = isHere ? undefined : createAuthority('roomfence ui', CERTIFICATE_DAYS).server(listen, [listen])
   const tls = credentials && { cert: credentials.certificatePem, key: credentials.keyPem }
@@ -168,7 +169,7 @@ export async function runPage({ config, listen, port }: PageOptions): Promise<{ 
   if (tls) printLine(`Your browser does not know the certificate. Its SHA-256 fingerprint: ${new X509Certificate(tls.cert).fingerprint256}`)
   printLine('Open this link. It works once; Ctrl-C ends the page:')
   printLink()
-  const end = showEverySecond(server, stateDirectory)
+  const end = showEverySecond(server, source)
   const stop = async (): Promise<void> => {
     end()
     await server.stop()

@@ -40,6 +40,7 @@ function countOf(more: { readonly membership?: Membership; readonly isFailing?: 
   } as unknown as KubeClient
   const metrics = createMetrics()
   const count = createCapacityCount({
+    roomLabel: 'topology.kubernetes.io/zone',
     client,
     nowMs: () => nowMs,
     everyMs: 300_000,

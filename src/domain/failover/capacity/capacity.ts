@@ -6,6 +6,7 @@ import type { Metrics } from '../../../lib/observe/metrics.ts'
 import { createPoll } from '../../../lib/time/poll.ts'
 import { type Capacity, capacityAfterLoss } from '../../scheduling/capacity.ts'
 import { type Protection, protectionOf, type VmForecast } from '../outcome/protection.ts'
+import { type ControlPlane, findControlPlane } from './control-plane.ts'
 import type { Forecast } from './forecast.ts'
 import { readCluster, type SeenCluster, type SeenPod } from './read-cluster.ts'
 
@@ -13,6 +14,7 @@ export interface CapacityCountOptions {
   readonly client: KubeClient
   readonly nowMs: () => number
   readonly everyMs: number
+  readonly roomLabel: string
   readonly membership: () => Membership | undefined
   /** Whether this agent is the coordinator, reaches the API server, and runs no failover. */
   readonly isMine: () => boolean
@@ -25,15 +27,22 @@ export interface Forecaster {
   readonly isoTime: () => string
 }
 
+/** What the coordinator finds by reading the whole cluster. It publishes this, so that every agent gives the same answer. */
+export interface ClusterCount {
+  readonly epoch: number
+  readonly protection: Protection | undefined
+  /** Pods that would find no node, by lost room. */
+  readonly unplacedPods: Readonly<Record<string, number>>
+  /** Non-members that run VMs or StatefulSet pods. */
+  readonly unguarded: readonly string[]
+  readonly controlPlane: ControlPlane
+}
+
 export interface CapacityCount {
   /** Called several times a second. It reads the cluster only when a count is due. */
   readonly review: (forecaster?: Forecaster) => void
-  /** Undefined on other agents, and until the first count. */
-  readonly protection: () => Protection | undefined
-  /** Pods that would find no node, by lost room. Empty on other agents. */
-  readonly unplacedPods: () => ReadonlyMap<string, number>
-  /** Non-members that run VMs or StatefulSet pods. Empty on other agents. */
-  readonly unguarded: () => readonly string[]
+  /** Undefined on other agents, and until the first count of this epoch. */
+  readonly result: () => ClusterCount | undefined
   readonly stop: () => void
 }
 
@@ -46,10 +55,7 @@ export function createCapacityCount(options: CapacityCountOptions): CapacityCoun
   const stopping = new AbortController()
   let mineSinceMs: number | undefined
   const logUnplaced = createUnplacedLog(log)
-  const unplacedPods = new Map<string, number>()
-  let unguarded: readonly string[] = []
-
-  let protection: Protection | undefined
+  let result: ClusterCount | undefined
   let countedEpoch: number | undefined
 
   const count = async (membership: Membership, forecaster: Forecaster | undefined): Promise<void> => {
@@ -58,11 +64,15 @@ export function createCapacityCount(options: CapacityCountOptions): CapacityCoun
     const results = await countRooms(rooms, seen, forecaster)
     if (!options.isMine()) return
     forget()
-    unguarded = showUnguarded(metrics, membership, seen.pods)
-    protection = forecaster && protectionOf(new Map(results.map(({ room, vms }) => [room, vms])), forecaster.isoTime())
+    result = {
+      epoch: membership.epoch,
+      protection: forecaster && protectionOf(new Map(results.map(({ room, vms }) => [room, vms])), forecaster.isoTime()),
+      unplacedPods: Object.fromEntries(results.map(({ room, capacity }) => [room, capacity.unplaced.length])),
+      unguarded: showUnguarded(metrics, membership, seen.pods),
+      controlPlane: findControlPlane(seen.nodes, seen.pods, options.roomLabel),
+    }
     for (const { room, capacity } of results) {
       show(metrics, room, capacity)
-      unplacedPods.set(room, capacity.unplaced.length)
       logUnplaced(room, capacity)
     }
     metrics.capacityCounts.inc({ outcome: 'ok' })
@@ -76,9 +86,7 @@ export function createCapacityCount(options: CapacityCountOptions): CapacityCoun
 
   const forget = (): void => {
     for (const gauge of gaugesOf(metrics)) gauge.reset()
-    unplacedPods.clear()
-    unguarded = []
-    protection = undefined
+    result = undefined
   }
 
   return {
@@ -95,9 +103,7 @@ export function createCapacityCount(options: CapacityCountOptions): CapacityCoun
       mineSinceMs ??= nowMs()
       if (membership && nowMs() - mineSinceMs >= Math.min(FIRST_AFTER_MS, everyMs)) poll.runIfDue(membership, forecaster)
     },
-    protection: () => protection,
-    unplacedPods: () => unplacedPods,
-    unguarded: () => unguarded,
+    result: () => result,
     stop: () => {
       stopping.abort()
     },

@@ -14,7 +14,7 @@ import { type Plan, planFailover } from '../plan/plan.ts'
 import type { PodVerdict } from '../plan/pod-verdict.ts'
 import { volumesByClaim } from '../plan/snapshot.ts'
 import { followVm, isFinal } from '../plan/vm.ts'
-import type { SeenCluster } from './read-cluster.ts'
+import type { SeenCluster, SeenPod } from './read-cluster.ts'
 
 export interface ForecastInput extends Pick<PlanInput, 'committed' | 'snapshot' | 'dataGate' | 'config'> {
   readonly cluster: SeenCluster
@@ -118,7 +118,8 @@ export function forecast(input: ForecastInput): Forecast {
     plan,
     input,
   )
-  const context = { input, early, plan, first, byClaim: volumesByClaim(input.snapshot) }
+  const nextStarts = new Map(input.cluster.pods.map((pod) => [fullName(pod), pod.nextStart]))
+  const context = { input, early, plan, first, nextStarts, byClaim: volumesByClaim(input.snapshot) }
   return {
     plan,
     capacity,
@@ -190,14 +191,18 @@ interface Context {
   readonly plan: Plan
   /** The uids of the pods that are deleted right after the fence. */
   readonly first: ReadonlySet<string>
+  readonly nextStarts: ReadonlyMap<string, SeenPod['nextStart']>
   readonly byClaim: ReturnType<typeof volumesByClaim>
 }
 
-function restartOf(verdict: PodVerdict, fit: Fit | undefined, { input, early, plan, first, byClaim }: Context): Judgement {
+function restartOf(verdict: PodVerdict, fit: Fit | undefined, { input, early, plan, first, nextStarts, byClaim }: Context): Judgement {
   const { pod, classified, kind, reason } = verdict
   const unasked = classified.volumes.find(({ name }) => input.unaskedDrivers.includes(name.driver))?.name.driver
   const ofStorage = judged('unknown', 'Storage', `the storage of ${unasked} is asked only after a fence`)
   if (fit?.answer === 'does-not-fit') return judged('unprotected', 'NoPlace', fitText(fit))
+  const { missingNetworks = [], isPredictable = true } = nextStarts.get(fullName(pod)) ?? {}
+  if (missingNetworks.length > 0)
+    return judged('unprotected', 'NoNetwork', `its network definition ${missingNetworks.join(', ')} does not exist`)
   if (kind === 'blocked') return judged('unprotected', 'Blocked', reason)
   if (kind === 'waiting') return unasked === undefined ? judged('unprotected', 'NoProof', reason) : ofStorage
   // A DRBD volume is released by itself. Any other for a single node is detached only when that node is out of service, which takes the
@@ -216,6 +221,11 @@ function restartOf(verdict: PodVerdict, fit: Fit | undefined, { input, early, pl
     seconds: Math.ceil(Math.max(input.fenceMs, afterMs) / 1_000),
   }
   if (input.obstacle !== undefined) return { ...judged('unknown', 'Room', input.obstacle), ...restart }
+  if (!isPredictable)
+    return {
+      ...judged('unknown', 'TemplateChanged', 'its template has changes that wait for a restart, and may need another node'),
+      ...restart,
+    }
   if (fit?.answer !== 'fits')
     return { ...judged('unknown', 'Placement', fit ? fitText(fit) : 'its pod was created during the count'), ...restart }
   return { ...(unasked === undefined ? { state: 'protected' } : ofStorage), ...restart }

@@ -5,8 +5,6 @@ import { createSharing, type Share, textAt } from '../../../lib/kubernetes/readi
 import { nodeView, paths, persistentVolumeView, podView } from '../../../lib/kubernetes/resources.ts'
 import {
   constraintsOf,
-  type NodeRules,
-  nodeRulesOf,
   type NodeTerms,
   type SchedulableNode,
   schedulableNode,
@@ -16,6 +14,8 @@ import type { CountedPod } from '../../scheduling/placement.ts'
 import { fullName, OPT_OUT_ANNOTATION } from '../fence/names.ts'
 import { toleratesFence } from '../fence/taints.ts'
 import { skipReason } from '../plan/classify.ts'
+import { type ControlPlaneNode, controlPlaneNode } from './control-plane.ts'
+import { type GuestSpec, guestSpec, isPredictable, nextConstraints, pendingTemplate } from './next-pod.ts'
 
 export interface SeenPod extends CountedPod {
   /** The kind and name of its controller, or empty. */
@@ -27,10 +27,16 @@ export interface SeenPod extends CountedPod {
   readonly claims: readonly string[]
   /** A launcher that was created as the target of a live migration. */
   readonly isMigrated: boolean
+  /** For a launcher: what its VM needs at its next start. */
+  readonly nextStart?: Pick<GuestSpec, 'secrets' | 'networks'> & {
+    readonly isPredictable: boolean
+    /** The network definitions that do not exist. Undefined without the right to list them. */
+    readonly missingNetworks: readonly string[] | undefined
+  }
 }
 
 export interface SeenCluster {
-  readonly nodes: readonly SchedulableNode[]
+  readonly nodes: readonly (SchedulableNode & ControlPlaneNode)[]
   /** In the order in which a failover moves them: pods that need no proof first, and then by priority. */
   readonly pods: readonly SeenPod[]
 }
@@ -38,28 +44,55 @@ export interface SeenCluster {
 /** A page of this many pods takes one or two megabytes. */
 const PAGE = 250
 const MIGRATION_LABEL = 'kubevirt.io/migrationJobUID'
-/** KubeVirt pins the target of a migration to the CPU of its source with selectors that begin with these. */
-const MIGRATION_SELECTORS = /^(?:cpu-model-migration|cpu-feature|cpu-vendor|host-model-cpu)\.node\.kubevirt\.io\//
-const KUBEVIRT_SELECTORS = /kubevirt\.io\//
+const NETWORK_DEFINITIONS = '/apis/k8s.cni.cncf.io/v1/network-attachment-definitions'
 
-/** @param replacedClaims claims, as `namespace/name`, whose volumes do not bind a new pod to a node */
-export async function readCluster(client: KubeClient, call: CallOptions = {}, replacedClaims: Iterable<string> = []): Promise<SeenCluster> {
+/**
+ * @param replacedClaims given for a live migration: the claims, as `namespace/name`, whose volumes do not bind the new pod to a node. A
+ * migration keeps the running instance, so changes that wait for a restart do not count then.
+ */
+export async function readCluster(client: KubeClient, call: CallOptions = {}, replacedClaims?: Iterable<string>): Promise<SeenCluster> {
   const share = createSharing()
   const list = async <T>(path: string, project: (object: unknown) => T | undefined, fieldSelector?: string): Promise<readonly T[]> =>
     (await client.list(path, { project, limit: PAGE, ...(fieldSelector !== undefined && { fieldSelector }), ...call })).items
-  const nodes = await list(paths.nodes, (object) => schedulableNode(object, nodeView(object)))
+  const nodes = await list(paths.nodes, (object) => ({ ...controlPlaneNode(object), ...schedulableNode(object, nodeView(object)) }))
   const pods = await list(paths.pods, (object) => seenPod(object, share), 'spec.nodeName!=,status.phase!=Succeeded,status.phase!=Failed')
   const volumes = new Map(
     pods.some(({ claims }) => claims.length > 0) ? await list(paths.persistentVolumes, (one) => affinityOfClaim(one, share)) : [],
   )
-  for (const claim of replacedClaims) volumes.delete(claim)
-  const instances = new Map(
-    pods.some(({ isMigrated }) => isMigrated) ? await list(paths.virtualMachineInstances, rulesOfInstance).catch(unlessAbsent) : [],
-  )
+  for (const claim of replacedClaims ?? []) volumes.delete(claim)
+  const specs = async (
+    path: string,
+    specOf: (object: unknown) => GuestSpec | undefined,
+  ): Promise<ReadonlyMap<string, GuestSpec | undefined>> =>
+    new Map(
+      pods.some(({ ownerKind }) => ownerKind === 'VirtualMachineInstance')
+        ? await list(path, (object) => [nameOf(object), share(specOf(object))] as const)
+            .catch(unlessAbsent)
+            .catch((error: unknown) => unlessForbidden(error) ?? [])
+        : [],
+    )
+  const instances = await specs(paths.virtualMachineInstances, (one) => guestSpec(one, textAt(one, 'metadata', 'namespace')))
+  const templates = replacedClaims ? new Map<string, GuestSpec>() : await specs(paths.virtualMachines, pendingTemplate)
+  const hasNetworks = [...instances.values(), ...templates.values()].some((spec) => spec !== undefined && spec.networks.length > 0)
+  const definitions = hasNetworks
+    ? await list(NETWORK_DEFINITIONS, nameOf)
+        .catch(unlessAbsent)
+        .then((names) => new Set(names), unlessForbidden)
+    : new Set()
   const complete = (pod: SeenPod): SeenPod => {
-    const own = pod.isMigrated ? instances.get(`${pod.namespace}/${pod.ownerName}`) : undefined
     const volumeAffinities = pod.claims.map((claim) => volumes.get(`${pod.namespace}/${claim}`)).filter((terms) => terms !== undefined)
-    return { ...pod, volumeAffinities, constraints: own ? afterRestart(pod.constraints, own) : pod.constraints }
+    const vm = `${pod.namespace}/${pod.ownerName}`
+    const running = pod.ownerKind === 'VirtualMachineInstance' ? instances.get(vm) : undefined
+    if (!running) return { ...pod, volumeAffinities }
+    const next = templates.get(vm) ?? running
+    const { secrets, networks } = next
+    const missingNetworks = definitions && networks.filter((name) => !definitions.has(name))
+    return {
+      ...pod,
+      volumeAffinities,
+      constraints: pod.isMigrated || next !== running ? nextConstraints(pod.constraints, running, next) : pod.constraints,
+      nextStart: share({ secrets, networks, missingNetworks, isPredictable: isPredictable(running, next) }),
+    }
   }
   return { nodes, pods: pods.map(complete).sort((a, b) => Number(needsProof(a)) - Number(needsProof(b)) || b.priority - a.priority) }
 }
@@ -71,27 +104,18 @@ function unlessAbsent(error: unknown): readonly never[] {
   throw error
 }
 
+function unlessForbidden(error: unknown): undefined {
+  if (isKubeError(error, 'forbidden')) return undefined
+  throw error
+}
+
 function affinityOfClaim(object: unknown, share: Share): readonly [string, NodeTerms] | undefined {
   const { claim } = persistentVolumeView(object)
   const terms = volumeNodeAffinity(object)
   return claim && terms && [fullName(claim), share(terms)]
 }
 
-const rulesOfInstance = (object: unknown): readonly [string, NodeRules] => [
-  `${textAt(object, 'metadata', 'namespace')}/${textAt(object, 'metadata', 'name')}`,
-  nodeRulesOf(object),
-]
-
-/** A migration adds selectors, and an anti-affinity to its source, to the target pod. A restarted VM has only those of its instance. */
-function afterRestart(constraints: SeenPod['constraints'], own: NodeRules): SeenPod['constraints'] {
-  const derived = Object.entries(constraints.nodeSelector).filter(([key]) => KUBEVIRT_SELECTORS.test(key) && !MIGRATION_SELECTORS.test(key))
-  return {
-    ...constraints,
-    nodeSelector: { ...Object.fromEntries(derived), ...own.nodeSelector },
-    nodeAffinity: own.nodeAffinity,
-    antiAffinity: constraints.antiAffinity.filter(({ selector }) => selector?.some(({ key }) => key === 'kubevirt.io/created-by') !== true),
-  }
-}
+const nameOf = (object: unknown): string => `${textAt(object, 'metadata', 'namespace')}/${textAt(object, 'metadata', 'name')}`
 
 function seenPod(object: unknown, share: Share): SeenPod {
   const pod = podView(object, share)

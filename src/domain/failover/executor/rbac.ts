@@ -48,6 +48,7 @@ export const webhookRules: readonly RbacRule[] = [
     verbs: ['list'],
   },
   { apiGroups: ['discovery.k8s.io'], resources: ['endpointslices'], verbs: ['list'] },
+  { apiGroups: ['k8s.cni.cncf.io'], resources: ['network-attachment-definitions'], verbs: ['list'] },
 ]
 
 /** Granted only with a network fence (docs/integrations/network-fence.md), because they can cut any node off its storage. */

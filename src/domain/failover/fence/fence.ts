@@ -50,6 +50,7 @@ export interface VmReason {
     | 'Starting'
     | 'Blocked'
     | 'Failed'
+    | 'NoVirtualMachine'
     | 'Unschedulable'
     | 'KubeVirtError'
     | 'IOError'
@@ -94,6 +95,34 @@ export interface RecordedWorkload {
   readonly replacedBy?: string
   readonly outcome?: RecordedOutcome
   readonly at: string
+}
+
+/** A VM that stopped on a fenced node before the executor listed it, so that KubeVirt restarts it by itself. */
+export interface EarlyVm extends Pick<RecordedWorkload, 'kind' | 'namespace' | 'name' | 'uid' | 'node' | 'outcome'> {
+  /** When it was seen to stop. */
+  readonly at: string
+}
+
+/** A time in which a VM stood still without stopping. */
+export interface Stall {
+  readonly namespace: string
+  readonly name: string
+  readonly node: string
+  /** `frozen`: DRBD held its writes. `paused`: its node had no permit. */
+  readonly state: 'frozen' | 'paused'
+  /** RFC 3339. */
+  readonly from: string
+  readonly seconds: number
+  /** It has not ended yet. */
+  readonly isOpen?: true
+}
+
+/** What the coordinator observed. It is for people, and the failover never reads it. */
+export interface FenceReport {
+  /** The VMs that need an operator. */
+  readonly down: number
+  readonly earlyVms: readonly EarlyVm[]
+  readonly stalls: readonly Stall[]
 }
 
 export interface RecordedLease {
@@ -209,6 +238,7 @@ export interface FenceStatus {
   /** By node: which agents asked its BMC to switch it off, and when. */
   readonly powerOrders?: Readonly<Record<string, Readonly<Record<string, string>>>>
   readonly flapping?: RecordedFlapping
+  readonly report?: FenceReport
   readonly returns?: readonly RecordedReturn[]
   readonly counts: {
     readonly pods: number

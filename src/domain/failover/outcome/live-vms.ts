@@ -1,5 +1,6 @@
 /** What KubeVirt reports about a VM now, reduced to the fields that say whether it runs. Pure. */
-import { at, listAt, textAt } from '../../../lib/kubernetes/reading.ts'
+import { listAt, textAt } from '../../../lib/kubernetes/reading.ts'
+import { virtualMachineInstanceView, virtualMachineView } from '../../../lib/kubernetes/resources.ts'
 
 export interface LiveVm {
   readonly namespace: string
@@ -13,20 +14,30 @@ export interface LiveVm {
 }
 
 export interface LiveInstance {
+  /** `VirtualMachine` if it has one. */
+  readonly kind: 'VirtualMachine' | 'VirtualMachineInstance'
   readonly namespace: string
   readonly name: string
   readonly uid: string
   readonly phase: string
   readonly node: string
+  readonly postCopyNode?: string | undefined
   /** When it entered the phase Running, and when it became ready. Empty if it has not, or if KubeVirt does not report the time. */
   readonly runningAt: string
   readonly readyAt: string
   readonly isReady: boolean
+  readonly isPausedByUser: boolean
+  readonly claims: readonly string[]
   /** The next three fields are KubeVirt's or the scheduler's own messages. */
   readonly ioError: string | undefined
   readonly unschedulable: string | undefined
   readonly error: string | undefined
   readonly notReadyReason: string
+}
+
+export interface VmInventory extends Pick<LiveVms, 'instances'> {
+  /** The DRBD resource, or other volume handle, by `namespace/claim`. */
+  readonly resources: ReadonlyMap<string, string>
 }
 
 /** By `namespace/name`. */
@@ -48,32 +59,35 @@ const messageOf = (condition: unknown): string | undefined =>
         .replaceAll(/\p{Cc}/gu, ' ')
         .slice(0, MAX_MESSAGE_LENGTH)
 
-const nameOf = (object: unknown) => ({ namespace: textAt(object, 'metadata', 'namespace'), name: textAt(object, 'metadata', 'name') })
-
 export function liveVm(object: unknown): LiveVm {
-  const status = textAt(object, 'status', 'printableStatus')
+  const { namespace, name, runStrategy, isTerminating, printableStatus, stateChanges, startFailure } = virtualMachineView(object)
   const failure = conditionOf(object, 'ManualRecoveryRequired', 'True') ?? conditionOf(object, 'Failure', 'True')
   return {
-    ...nameOf(object),
-    runStrategy: textAt(object, 'spec', 'runStrategy') || (at(object, 'spec', 'running') === true ? 'Always' : 'Halted'),
-    isTerminating: textAt(object, 'metadata', 'deletionTimestamp') !== '',
-    isStartPending:
-      listAt(object, 'status', 'stateChangeRequests').some((request) => textAt(request, 'action') === 'Start') ||
-      textAt(object, 'status', 'startFailure', 'retryAfterTimestamp') !== '',
-    error: messageOf(failure) ?? (ERROR_STATUSES.has(status) ? status : undefined),
+    namespace,
+    name,
+    runStrategy,
+    isTerminating,
+    isStartPending: stateChanges.includes('Start') || (startFailure?.retryAfter ?? '') !== '',
+    error: messageOf(failure) ?? (ERROR_STATUSES.has(printableStatus) ? printableStatus : undefined),
   }
 }
 
 export function liveInstance(object: unknown): LiveInstance {
+  const { namespace, name, uid, phase, nodeName, postCopyNode, owner, claims } = virtualMachineInstanceView(object)
   const ready = conditionOf(object, 'Ready', 'True')
   const paused = conditionOf(object, 'Paused', 'True')
   const unscheduled = conditionOf(object, 'PodScheduled', 'False')
   const running = listAt(object, 'status', 'phaseTransitionTimestamps').find((one) => textAt(one, 'phase') === 'Running')
   return {
-    ...nameOf(object),
-    uid: textAt(object, 'metadata', 'uid'),
-    phase: textAt(object, 'status', 'phase'),
-    node: textAt(object, 'status', 'nodeName'),
+    kind: owner?.kind === 'VirtualMachine' ? 'VirtualMachine' : 'VirtualMachineInstance',
+    namespace,
+    name,
+    uid,
+    phase,
+    node: nodeName,
+    postCopyNode,
+    claims,
+    isPausedByUser: textAt(paused, 'reason') === 'PausedByUser',
     runningAt: textAt(running, 'phaseTransitionTimestamp'),
     readyAt: textAt(ready, 'lastTransitionTime'),
     isReady: ready !== undefined,

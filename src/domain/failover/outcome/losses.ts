@@ -1,16 +1,28 @@
 /** The recent fences and their VMs, in a form of bounded size. Pure. */
-import type { Fence } from '../fence/fence.ts'
-import { compareText, fenceId, fullName } from '../fence/names.ts'
+import type { EarlyVm, Fence, FenceStatus, OperatorNeed, Stall } from '../fence/fence.ts'
+import { fenceId, fullName, compareText } from '../fence/names.ts'
+import { isPlanned, lastSeenAtOf } from './fence-report.ts'
 import type { Survivor } from './survivors.ts'
-import { byAttention, lastSeenAtOf, type VmOutcome, type VmState } from './vm-outcome.ts'
+import { byAttention, countsOf, longestDownSeconds, type VmOutcome, type VmState } from './vm-outcome.ts'
 
 export interface FenceSummary {
   readonly fence: string
+  readonly epoch: number
+  readonly rooms: readonly string[]
+  readonly nodes: readonly string[]
+  readonly phase: FenceStatus['phase']
+  /** What the failover needs from an operator, if anything. */
+  readonly operator?: OperatorNeed
+  readonly unplacedPods: number
+  /** An operator confirmed that nodes are off. */
+  readonly confirmed?: { readonly at: string; readonly by: string }
   /** The rooms, or the nodes if no whole room was fenced. */
   readonly subject: string
   /** `planned`: every node stopped its workloads and asked for the fence, as in a maintenance or a shutdown. */
   readonly cause: 'loss' | 'planned'
+  /** The last sign of life, and the time of the fence. */
   readonly startedAt: string
+  readonly fencedAt: string
   readonly counts: Readonly<Record<VmState, number>>
   readonly longestDownSeconds: number
   readonly unfenced?: { readonly at: string; readonly by: string }
@@ -19,7 +31,8 @@ export interface FenceSummary {
 export interface Losses {
   /** Newest first. */
   readonly fences: readonly FenceSummary[]
-  /** The VMs of the newest fence and of all that stand, and every VM that is still down. Those that need attention come first. */
+  readonly incidents: readonly Incident[]
+  /** The VMs of the newest incident and of all that stand, and every VM that is still down. Those that need attention come first. */
   readonly vms: readonly VmOutcome[]
   /** Includes the VMs that did not fit into the list. */
   readonly counts: FenceSummary['counts']
@@ -28,44 +41,119 @@ export interface Losses {
 export interface FenceOutcomes {
   readonly fence: Fence
   readonly outcomes: readonly VmOutcome[]
+  readonly early?: readonly EarlyVm[]
+  readonly stalls?: readonly Stall[]
   readonly survivors?: readonly Survivor[] | undefined
 }
 
 export const MAX_FENCES = 20
 export const MAX_LISTED_VMS = 200
 
-function countsOf(outcomes: readonly VmOutcome[]): FenceSummary['counts'] {
-  const counts = { down: 0, starting: 0, off: 0, running: 0 }
-  for (const { state } of outcomes) counts[state] += 1
-  return counts
-}
-
-export const noLosses: Losses = { fences: [], vms: [], counts: countsOf([]) }
+export const noLosses: Losses = { fences: [], incidents: [], vms: [], counts: countsOf([]) }
 
 export const isMissing = ({ state }: VmOutcome): boolean => state === 'down' || state === 'starting'
 
 export function fenceSummary({ fence, outcomes }: FenceOutcomes): FenceSummary {
   const { spec, status, createdAt } = fence
+  const starts = [...spec.nodes.map((node) => lastSeenAtOf(fence, node)), ...outcomes.map(({ lastSeenAt }) => lastSeenAt)]
   const last = status.phase === 'Unfenced' ? status.unfenced.at(-1) : undefined
   return {
     fence: fenceId(spec.epoch),
+    epoch: spec.epoch,
+    rooms: spec.rooms,
+    nodes: spec.nodes,
+    phase: status.phase,
+    ...(status.phase === 'NeedsOperator' && { operator: status.operator }),
+    unplacedPods: status.counts.unplaced,
+    ...(status.confirmation?.reply === 'Accepted' && { confirmed: { at: status.confirmation.at, by: status.confirmation.by } }),
+    fencedAt: status.startedAt || createdAt,
     subject: (spec.rooms.length > 0 ? spec.rooms : spec.nodes).join(', '),
-    cause: spec.nodes.every((node) => spec.consented?.includes(node)) ? 'planned' : 'loss',
-    startedAt: spec.nodes.map((node) => lastSeenAtOf(fence, node)).sort(compareText)[0] ?? createdAt,
+    cause: isPlanned(fence) ? 'planned' : 'loss',
+    startedAt: starts.sort((a, b) => Date.parse(a) - Date.parse(b))[0] ?? createdAt,
     counts: countsOf(outcomes),
-    longestDownSeconds: outcomes.reduce((longest, { downSeconds = 0 }) => Math.max(longest, downSeconds), 0),
+    longestDownSeconds: longestDownSeconds(outcomes),
     ...(last && { unfenced: { at: last.at, by: last.by } }),
   }
 }
 
 /** @param older summaries of fences whose VMs are no longer followed */
 export function lossesOf(followed: readonly FenceOutcomes[], older: readonly FenceSummary[] = []): Losses {
-  const oldestFirst = followed.filter(({ fence }) => !fence.spec.dryRun).toSorted((a, b) => a.fence.spec.epoch - b.fence.spec.epoch)
-  const listed = oldestFirst.flatMap(({ fence, outcomes }, index) =>
-    fence.status.phase !== 'Unfenced' || index === oldestFirst.length - 1 ? outcomes : outcomes.filter(isMissing),
-  )
-  // A VM that was lost twice is listed with the later fence.
-  const vms = [...new Map(listed.map((vm) => [fullName(vm), vm])).values()].sort(byAttention)
-  const fences = [...oldestFirst.map(fenceSummary), ...older].sort((a, b) => Date.parse(b.startedAt) - Date.parse(a.startedAt))
-  return { fences: fences.slice(0, MAX_FENCES), vms: vms.slice(0, MAX_LISTED_VMS), counts: countsOf(vms) }
+  const real = followed.filter(({ fence }) => !fence.spec.dryRun).toSorted((a, b) => a.fence.spec.epoch - b.fence.spec.epoch)
+  const fences = [...real.map(fenceSummary), ...older].sort((a, b) => b.epoch - a.epoch).slice(0, MAX_FENCES)
+  const incidents = incidentsOf(fences, real)
+  const listed = incidents.flatMap(({ unfenced, vms: ofIt }, index) => (!unfenced || index === 0 ? ofIt : ofIt.filter(isMissing)))
+  // A VM that was lost twice is listed with the later incident.
+  const vms = [...new Map(listed.toReversed().map((vm) => [fullName(vm), vm])).values()].sort(byAttention)
+  return { fences, incidents, vms: vms.slice(0, MAX_LISTED_VMS), counts: countsOf(vms) }
+}
+
+// Groups fences into incidents. One loss, maintenance or drill is one incident, however many fences it took. Pure.
+
+export interface Incident extends Pick<FenceSummary, 'subject' | 'cause' | 'startedAt' | 'counts' | 'longestDownSeconds' | 'unfenced'> {
+  /** The name of its first fence. */
+  readonly id: string
+  /** Oldest first. */
+  readonly fences: readonly FenceSummary[]
+  /** Every affected VM, those that need attention first. Empty for an old incident, until `roomfence explain` reads it. */
+  readonly vms: readonly VmOutcome[]
+  /** VMs outside the fenced nodes that stood still meanwhile. */
+  readonly stalls: readonly Stall[]
+}
+
+/** The nodes of a room stop or fail one after the other, within this time. */
+const SAME_INCIDENT_MS = 120_000
+
+const continues = (last: FenceSummary, next: FenceSummary): boolean =>
+  last.cause === next.cause &&
+  Date.parse(next.startedAt) - Date.parse(last.fencedAt) <= SAME_INCIDENT_MS &&
+  (last.unfenced === undefined || Date.parse(next.fencedAt) < Date.parse(last.unfenced.at))
+
+/** @returns newest first */
+export function incidentsOf(summaries: readonly FenceSummary[], followed: readonly FenceOutcomes[]): readonly Incident[] {
+  const groups: FenceSummary[][] = []
+  for (const summary of summaries.toSorted((a, b) => a.epoch - b.epoch)) {
+    const group = groups.at(-1)
+    if (group?.some((one) => continues(one, summary)) === true) group.push(summary)
+    else groups.push([summary])
+  }
+  const byEpoch = new Map(followed.map((one) => [one.fence.spec.epoch, one]))
+  return groups
+    .map((fences) =>
+      incidentOf(
+        fences,
+        fences.flatMap(({ epoch }) => byEpoch.get(epoch) ?? []),
+      ),
+    )
+    .toReversed()
+}
+
+function incidentOf(fences: readonly FenceSummary[], followed: readonly FenceOutcomes[]): Incident {
+  const rooms = [...new Set(fences.flatMap((one) => one.rooms))]
+  const nodes = [...new Set(fences.flatMap((one) => one.nodes))]
+  // A VM can restart on a node that is fenced a moment later. The later fence has its outcome.
+  const vms = [...new Map(followed.flatMap(({ outcomes }) => outcomes).map((vm) => [fullName(vm), vm])).values()].sort(byAttention)
+  const lost = new Set(vms.map(fullName))
+  const stalls = followed.flatMap((one) => one.stalls ?? []).filter((stall) => !lost.has(fullName(stall)) && !nodes.includes(stall.node))
+  const ends = fences.flatMap(({ unfenced }) => unfenced ?? []).sort((a, b) => compareText(a.at, b.at))
+  const unfenced = ends.length === fences.length ? ends.at(-1) : undefined
+  const isComplete = followed.length === fences.length
+  const sum = (state: VmOutcome['state']): number => fences.reduce((total, { counts }) => total + counts[state], 0)
+  return {
+    id: fences[0]?.fence ?? '',
+    fences,
+    subject: (rooms.length > 0 ? rooms : nodes).toSorted(compareText).join(', '),
+    cause: fences[0]?.cause ?? 'loss',
+    startedAt: fences.map(({ startedAt }) => startedAt).sort((a, b) => Date.parse(a) - Date.parse(b))[0] ?? '',
+    counts: isComplete ? countsOf(vms) : { down: sum('down'), starting: sum('starting'), off: sum('off'), running: sum('running') },
+    longestDownSeconds: Math.max(longestDownSeconds(vms), ...fences.map((one) => one.longestDownSeconds)),
+    ...(unfenced && { unfenced }),
+    vms,
+    stalls: [...new Map(stalls.map((stall) => [`${fullName(stall)} ${stall.from}`, stall])).values()],
+  }
+}
+
+/** The incidents that are not over. If there are none, the newest. */
+export function currentIncidents(incidents: readonly Incident[]): readonly Incident[] {
+  const current = incidents.filter(({ unfenced, counts }) => !unfenced || counts.down + counts.starting > 0)
+  return current.length > 0 ? current : incidents.slice(0, 1)
 }

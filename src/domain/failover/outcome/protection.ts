@@ -19,6 +19,8 @@ export interface VmForecast {
       | 'Placement'
       | 'Storage'
       | 'Room'
+      | 'NoNetwork'
+      | 'TemplateChanged'
       | 'RunStrategy'
       | 'OptedOut'
     readonly message: string

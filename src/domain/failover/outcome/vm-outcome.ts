@@ -2,8 +2,9 @@
  * What happened to each VM of a fence (docs/operations.md, "What happened to the VMs"). The Fence records what roomfence did, and KubeVirt
  * reports what runs. Where they differ, KubeVirt is right. Every surface prints this record, and none judges a VM by itself. Pure.
  */
-import type { Fence, RecordedOutcome, RecordedWorkload, VmReason } from '../fence/fence.ts'
+import type { EarlyVm, Fence, RecordedOutcome, RecordedWorkload, VmReason } from '../fence/fence.ts'
 import { compareText, fenceId, fullName } from '../fence/names.ts'
+import { lastSeenAtOf } from './fence-report.ts'
 import type { LiveInstance, LiveVm, LiveVms } from './live-vms.ts'
 import type { Survivor } from './survivors.ts'
 
@@ -36,6 +37,8 @@ export interface OutcomeInput {
   /** The previous result for this fence, by `namespace/name`. */
   readonly before?: ReadonlyMap<string, VmOutcome> | undefined
   readonly survivors?: readonly Survivor[] | undefined
+  /** The default is those that the Fence has recorded. */
+  readonly early?: readonly EarlyVm[]
   /** The wall clock. */
   readonly nowMs: number
   /** The longest time from a node's last sign of life to a proof that comes by itself. */
@@ -54,24 +57,40 @@ export function vmOutcomes(input: OutcomeInput): readonly VmOutcome[] {
   const { spec, status } = input.fence
   if (spec.dryRun) return []
   // A VM has two records if a second instance was started on a fenced node. The later one counts.
-  const records = [...new Map(status.workloads.filter(({ kind }) => kind !== 'Pod').map((one) => [fullName(one), one])).values()]
+  const listed = [...new Map(status.workloads.filter(({ kind }) => kind !== 'Pod').map((one) => [fullName(one), one])).values()]
+  const stopped = new Map((input.early ?? status.report?.earlyVms ?? []).map((vm) => [fullName(vm), vm]))
+  const names = new Set(listed.map(fullName))
+  const early = [...stopped].flatMap(([name, vm]) => (names.has(name) ? [] : [earlyRecord(vm)]))
+  const records = [...listed, ...early]
   const lastOrderMs = records.reduce((latest, record) => Math.max(latest, Date.parse(orderedAtOf(record) ?? '') || 0), 0)
   return [
-    ...records.map((record) => outcomeOf(record, input, lastOrderMs)),
+    ...records.map((record) =>
+      outcomeOf(record, input, lastOrderMs, stopped.get(fullName(record))?.at ?? lastSeenAtOf(input.fence, record.node)),
+    ),
     ...stalledSurvivors(records, input),
     ...stoppedSurvivors(records, input),
   ]
 }
 
+const earlyRecord = (vm: EarlyVm): RecordedWorkload => ({
+  priority: 0,
+  runStrategy: '',
+  phaseBefore: 'Running',
+  state: 'cleared',
+  proof: '',
+  reason: 'it stopped before the fence, and KubeVirt restarts it',
+  newNode: '',
+  startAsked: false,
+  ...vm,
+})
+
 /** The plan sets `at` when it orders the restart, and keeps it while it follows the VM. */
 const orderedAtOf = ({ state, at }: RecordedWorkload): string | undefined =>
   state === 'waiting' || state === 'held' || state === 'skipped' || at === '' ? undefined : at
 
-export const lastSeenAtOf = ({ spec, createdAt }: Fence, node: string): string => spec.evidence?.lastSeenAt?.[node] ?? createdAt
-
 const secondsBetween = (from: string, toMs: number): number => Math.max(0, Math.round((toMs - Date.parse(from)) / 100) / 10)
 
-function outcomeOf(record: RecordedWorkload, input: OutcomeInput, lastOrderMs: number): VmOutcome {
+function outcomeOf(record: RecordedWorkload, input: OutcomeInput, lastOrderMs: number, lastSeenAt: string): VmOutcome {
   const { fence, nowMs } = input
   const before = input.before?.get(fullName(record))
   const known = before ?? record.outcome
@@ -80,16 +99,17 @@ function outcomeOf(record: RecordedWorkload, input: OutcomeInput, lastOrderMs: n
   const hasReturned = known?.runningAt !== undefined
   const stoppedAgainAt = hasReturned ? (before?.stoppedAgainAt ?? now) : undefined
   const orderedAt = orderedAtOf(record)
-  const lastSeenAt = lastSeenAtOf(fence, record.node)
   const waitsUntilMs = Math.max(Date.parse(lastSeenAt) + (input.proofWithinMs ?? 0), record.proof === '' ? 0 : lastOrderMs)
   const sinceMs = Date.parse(stoppedAgainAt ?? orderedAt ?? '')
   const ages = { lateMs: nowMs - (sinceMs || waitsUntilMs), stateMs: nowMs - (sinceMs || Date.parse(record.at)) }
   const closed = closedAs(record, known, input)
   const judgement = closed ?? judge(record, instance, input, { ...ages, hasReturned })
   const seen = closed === undefined && judgement.state === 'running' ? instance : undefined
-  // A change that this agent watched is timed by its own clock, like the last sign of life. KubeVirt's times have whole seconds.
-  const runningAt = known?.runningAt ?? (seen && (before && before.state !== 'running' ? now : seen.runningAt || undefined))
-  const readyAt = known?.readyAt ?? (seen?.isReady === true ? laterOf(seen.readyAt || now, runningAt) : undefined)
+  // The recorded times come first, so that all agents agree. A change that this agent watched is timed by its own clock, like the last sign of life. KubeVirt's times have whole seconds.
+  const runningAt =
+    record.outcome?.runningAt ?? known?.runningAt ?? (seen && (before && before.state !== 'running' ? now : seen.runningAt || undefined))
+  const readyAt =
+    record.outcome?.readyAt ?? known?.readyAt ?? (seen?.isReady === true ? laterOf(seen.readyAt || now, runningAt) : undefined)
   const newNode = known?.newNode ?? seen?.node ?? (record.newNode || undefined)
   const isOut = judgement.state === 'down' || judgement.state === 'starting'
   const downUntilMs = isOut ? nowMs : Date.parse(runningAt ?? '')
@@ -122,7 +142,9 @@ function closedAs(record: RecordedWorkload, known: RecordedOutcome | VmOutcome |
 /** The old instance stays Running in the API for as long as its node is silent, so it counts only if it has left that node. */
 function newInstanceOf(record: RecordedWorkload, { fence, live }: OutcomeInput): LiveInstance | undefined {
   const instance = live?.instances.get(`${record.namespace}/${record.replacedBy ?? record.name}`)
-  return instance?.uid === record.uid && fence.spec.nodes.includes(instance.node) ? undefined : instance
+  return instance?.uid === record.uid && fence.spec.nodes.some((node) => node === instance.node || node === instance.postCopyNode)
+    ? undefined
+    : instance
 }
 
 interface Progress {
@@ -180,7 +202,7 @@ function switchedOff(record: Judged, instance: LiveInstance | undefined, live: L
 }
 
 /** What the Fence alone says. */
-function byRecord({ state, reason, proof, newNode }: Judged): Judgement {
+function byRecord({ kind, state, reason, proof, newNode }: Judged): Judgement {
   switch (state) {
     case 'running':
       return { state: 'running' }
@@ -189,7 +211,7 @@ function byRecord({ state, reason, proof, newNode }: Judged): Judgement {
     case 'skipped':
       return judged('off', 'OptedOut', reason)
     case 'failed':
-      return judged('down', 'Failed', reason)
+      return judged('down', kind === 'VirtualMachineInstance' ? 'NoVirtualMachine' : 'Failed', reason)
     case 'held':
       return judged('down', 'Blocked', reason)
     case 'waiting':
@@ -235,6 +257,15 @@ function stoppedSurvivors(records: readonly RecordedWorkload[], input: OutcomeIn
 }
 
 const ATTENTION: readonly VmState[] = ['down', 'starting', 'off', 'running']
+
+export function countsOf(outcomes: readonly VmOutcome[]): Readonly<Record<VmState, number>> {
+  const counts = { down: 0, starting: 0, off: 0, running: 0 }
+  for (const { state } of outcomes) counts[state] += 1
+  return counts
+}
+
+export const longestDownSeconds = (outcomes: readonly VmOutcome[]): number =>
+  outcomes.reduce((longest, { downSeconds = 0 }) => Math.max(longest, downSeconds), 0)
 
 /** VMs that need attention come first. */
 export const byAttention = (a: VmOutcome, b: VmOutcome): number =>

@@ -126,10 +126,16 @@ export const storageConditions: readonly ConditionType[] = [
   {
     id: 'VolumeNotice',
     summary: 'has volumes that are waiting or have unusual settings',
-    findings: ({ storage: { volumes } }) =>
-      byText(volumes, ({ warnings, waitsFor }) => (waitsFor === null ? warnings : [...warnings, `waits: ${waitsFor}`])).map((text) =>
+    check: { group: 'storage', claim: 'every volume here has the recommended DRBD options' },
+    findings: ({ state, storage: { volumes } }) => [
+      // In dry run, every volume in freeze mode has a notice that needs no action.
+      ...byText(volumes, ({ warnings }) => warnings).map((text) =>
+        (state.brakes.isDryRun ? info : warn)(text, 'set the recommended options: docs/integrations/linstor.md'),
+      ),
+      ...byText(volumes, ({ waitsFor }) => (waitsFor === null ? [] : [`waits: ${waitsFor}`])).map((text) =>
         info(text, 'for details: drbdsetup status, on this node'),
       ),
+    ],
   },
 ]
 

@@ -7,22 +7,22 @@ import type { VmOutcome } from '../../../domain/failover/outcome/vm-outcome.ts'
 import { fail, warn } from '../check-line.ts'
 import type { ConditionFinding, ConditionType } from '../condition.ts'
 
-const DESCRIBE = 'kubectl describe vm,vmi NAME'
 const NEXT_STEPS: Partial<Record<VmReason['code'], string>> = {
   AwaitingProof: 'roomfence status names the proof that is missing',
   Blocked: 'docs/runbook.md, "A workload is blocked"',
   Unschedulable: 'add a node that suits it, or stop less important workloads',
+  NoVirtualMachine: 'it has no VirtualMachine, so create it again; or: kubectl delete vmi NAME',
   IOError: 'repair its storage; then virtctl unpause vm NAME',
 }
 
 function nextStep({ namespace, name, reason }: VmOutcome): string {
   const step =
-    (reason && NEXT_STEPS[reason.code]) ?? `remove the cause that ${DESCRIBE} shows; or stop or delete the VM if it is not needed`
+    (reason && NEXT_STEPS[reason.code]) ?? 'remove the cause that kubectl describe vm NAME shows; or stop the VM if it is not needed'
   return step.replace('NAME', `-n ${namespace} ${name}`)
 }
 
 /** One finding for each kind of cause, so that their number stays small. */
-export function downFindings({ vms, counts }: Losses): readonly ConditionFinding[] {
+function downFindings({ vms, counts }: Losses): readonly ConditionFinding[] {
   const down = vms.filter(({ state }) => state === 'down')
   const groups = [...Map.groupBy(down, ({ reason }) => reason?.code).values()]
   return groups.flatMap((group, index) => {
@@ -47,9 +47,12 @@ export const vmConditions: readonly ConditionType[] = [
   {
     id: 'VmUnprotected',
     summary: 'has VMs that would stay down if it were lost',
+    check: { group: 'rooms', claim: 'every VM would restart if its room were lost' },
+    // Without a count, RoomNotSurvivable warns.
+    isInUse: ({ count }) => count?.protection !== undefined,
     alert: 'RoomfenceVmUnprotected',
-    findings: ({ protection }) =>
-      (protection?.rooms ?? []).flatMap(({ room, counts: { unprotected } }) => {
+    findings: ({ count }) =>
+      (count?.protection?.rooms ?? []).flatMap(({ room, counts: { unprotected } }) => {
         const reason = `${unprotected} VMs would stay down if ${room} were lost`
         return unprotected === 0 ? [] : [{ ...warn(reason, `roomfence drill ${room} names them and the reasons`), subject: [room] }]
       }),

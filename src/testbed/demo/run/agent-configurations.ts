@@ -145,7 +145,8 @@ async function configurationOf(node: PlacedNode, nodes: readonly PlacedNode[], l
   writeFileSync(kubeconfig, api.kubeconfig(agentToken, `https://${inUrl(apiAddress)}`), { mode: 0o600 })
   return {
     node: name,
-    cluster: { namespace, kubeconfig },
+    // The embedded API server runs in neither room.
+    cluster: { namespace, kubeconfig, controlPlane: { etcd: ['outside'], apiServers: ['outside'] } },
     paths: PATHS.map((path) => ({ name: path, listenHost: host, listenPort: listening.get(name)?.get(path)?.port })),
     ...(options.isDirect ? {} : { peerAddresses: await linksToPeers(node, nodes, listening, network) }),
     keys: { file: keyFileOf(context, name) },

@@ -184,8 +184,12 @@ function layOut(store: Store): void {
   })
   store.create('roles', {
     metadata: { name: 'roomfence', namespace: NAMESPACE },
-    rules: [{ apiGroups: [''], resources: ['configmaps'], verbs: ['get'] }],
+    rules: [
+      { apiGroups: [''], resources: ['configmaps'], verbs: ['get'] },
+      { apiGroups: [''], resources: ['configmaps'], resourceNames: ['roomfence-status'], verbs: ['patch'] },
+    ],
   })
+  store.create('configmaps', { metadata: { name: 'roomfence-status', namespace: NAMESPACE } })
   store.create('rolebindings', {
     metadata: { name: 'roomfence', namespace: NAMESPACE },
     roleRef: { apiGroup: 'rbac.authorization.k8s.io', kind: 'Role', name: 'roomfence' },

@@ -14,6 +14,8 @@ const SOFTDOG = '/var/lib/roomfence/softdog'
 /** What these nodes need beyond the page. */
 const config = {
   watchdog: { device: '/host/dev/watchdog1', timeoutFile: `${SOFTDOG}/timeout`, nowayoutFile: `${SOFTDOG}/nowayout`, inGuest: 'allow' },
+  // The control plane runs on the host, outside the virtual nodes.
+  cluster: { controlPlane: { etcd: ['outside'], apiServers: ['outside'] } },
   // The scenarios follow each other immediately, and cordon nodes to place the VMs.
   failover: { unfenceBackoffMs: 0, capacityEveryMs: 10_000 },
   timings: {

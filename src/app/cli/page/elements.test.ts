@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { html } from './parts.ts'
+import { html } from './elements.ts'
 
 test('what the cluster names stays text, and what was made here stays HTML', () => {
   const name = `<img src=x onerror="alert('1')">&`

@@ -1,0 +1,115 @@
+/**
+ * Every agent's view of the VM instances. It is kept all the time, because after a loss neither the coordinator nor an API server may be
+ * left to say which VMs ran where. Adapter shell.
+ */
+import type { EarlyVm } from '../../../domain/failover/fence/fence.ts'
+import { fullName } from '../../../domain/failover/fence/names.ts'
+import { type LiveInstance, liveInstance, type VmInventory } from '../../../domain/failover/outcome/live-vms.ts'
+import type { KubeClient } from '../../../lib/kubernetes/client.ts'
+import { paths, persistentVolumeView } from '../../../lib/kubernetes/resources.ts'
+import { resourceOfHandle } from '../../../lib/kubernetes/volumes.ts'
+import { type Collection, startCollection } from '../../../lib/kubernetes/watch.ts'
+import { createPoll } from '../../../lib/time/poll.ts'
+
+export interface VmWatchOptions {
+  readonly client: KubeClient
+  readonly nowMs: () => number
+  readonly wallMs: () => number
+  readonly signal: AbortSignal
+}
+
+/** Long enough for a fence that waits for an operator or for an API server. */
+const STOPPED_KEPT_MS = 3_600_000
+const MAX_STOPPED = 5_000
+const VOLUMES_MIN_INTERVAL_MS = 30_000
+const VOLUMES_PAGE = 250
+
+export class VmWatch {
+  readonly #options: VmWatchOptions
+  readonly #volumes
+  #collection: Collection<LiveInstance> | undefined
+  /** As the collection has them, but with the times of the changes that this agent saw. */
+  readonly #instances = new Map<string, LiveInstance>()
+  #resources: ReadonlyMap<string, string> = new Map()
+  #stopped: EarlyVm[] = []
+  #version = 0
+  #isVolumeMissing = false
+
+  constructor(options: VmWatchOptions) {
+    this.#options = options
+    // A failed read is repeated, because the volumes are still missing.
+    this.#volumes = createPoll(async () => this.#readVolumes(), {
+      nowMs: options.nowMs,
+      everyMs: VOLUMES_MIN_INTERVAL_MS,
+      onError: () => {},
+    })
+    options.signal.addEventListener('abort', () => this.#collection?.stop())
+  }
+
+  /** Call it while an API server answers. */
+  review(): void {
+    const { client, signal } = this.#options
+    if (signal.aborted) return
+    this.#collection ??= startCollection<LiveInstance>({
+      client,
+      path: paths.virtualMachineInstances,
+      project: liveInstance,
+      keyOf: fullName,
+      onChange: ({ item }) => {
+        const current = this.#collection?.items() ?? new Map<string, LiveInstance>()
+        for (const name of item ? [fullName(item)] : new Set([...this.#instances.keys(), ...current.keys()]))
+          this.#update(name, current.get(name), item !== undefined)
+        this.#version += 1
+      },
+    })
+    if (this.#isVolumeMissing) this.#volumes.runIfDue()
+  }
+
+  /** Undefined until the first list. */
+  inventory(): VmInventory | undefined {
+    return this.#collection?.isFresh() === true ? { instances: this.#instances, resources: this.#resources } : undefined
+  }
+
+  /** The instances that this agent saw stop, oldest first. */
+  stopped(): readonly EarlyVm[] {
+    return this.#stopped
+  }
+
+  /** Increases with every change. */
+  version(): number {
+    return this.#version
+  }
+
+  /** @param isTimely the change has just happened. A list may report one that is much older. */
+  #update(key: string, next: LiveInstance | undefined, isTimely: boolean): void {
+    const before = this.#instances.get(key)
+    const nowMs = this.#options.wallMs()
+    const at = new Date(nowMs).toISOString()
+    const isSameRun = before?.phase === 'Running' && next?.phase === 'Running' && before.uid === next.uid
+    if (before?.phase === 'Running' && !isSameRun) {
+      const { kind, namespace, name, uid, node } = before
+      this.#stopped.push({ kind, namespace, name, uid, node, at })
+      while (this.#stopped.length > MAX_STOPPED || Date.parse(this.#stopped[0]?.at ?? at) < nowMs - STOPPED_KEPT_MS) this.#stopped.shift()
+    }
+    if (!next) return void this.#instances.delete(key)
+    // KubeVirt's own times have whole seconds, by another clock.
+    const runningAt = isSameRun ? before.runningAt : next.phase === 'Running' && isTimely ? at : next.runningAt
+    this.#instances.set(key, { ...next, runningAt })
+    if (next.phase === 'Running' && !next.claims.every((claim) => this.#resources.has(`${next.namespace}/${claim}`)))
+      this.#isVolumeMissing = true
+  }
+
+  async #readVolumes(): Promise<void> {
+    const { client, signal } = this.#options
+    const project = (object: unknown): readonly [string, string] | undefined => {
+      const { claim, handle } = persistentVolumeView(object)
+      return claim && [fullName(claim), resourceOfHandle(handle)]
+    }
+    const version = this.#version
+    this.#resources = new Map((await client.list(paths.persistentVolumes, { project, limit: VOLUMES_PAGE, signal })).items)
+    const isMissing = ({ namespace, phase, claims }: LiveInstance): boolean =>
+      phase === 'Running' && claims.some((claim) => !this.#resources.has(`${namespace}/${claim}`))
+    // Only an instance that changed during the read can have a volume that another read would find.
+    this.#isVolumeMissing = version !== this.#version && [...this.#instances.values()].some(isMissing)
+  }
+}

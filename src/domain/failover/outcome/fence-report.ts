@@ -1,0 +1,42 @@
+/** Attributes to a fence what agents saw around it, and what its executor does not record. Pure. */
+import type { EarlyVm, Fence, Stall } from '../fence/fence.ts'
+import { fullName } from '../fence/names.ts'
+
+/** A node that stops in order ends its VMs first, and asks for its fence afterwards. */
+const ORDERLY_STOP_MS = 60_000
+/** KubeVirt and the agents notice a change a little later than it happens. */
+const NOTICE_MS = 30_000
+/** Bounds the size of the Fence. */
+export const MAX_REPORTED = 500
+
+export const isPlanned = ({ spec }: Fence): boolean => spec.nodes.every((node) => spec.consented?.includes(node))
+
+export const lastSeenAtOf = ({ spec, createdAt }: Fence, node: string): string => spec.evidence?.lastSeenAt?.[node] ?? createdAt
+
+function overlaps(fence: Fence, fromMs: number, toMs: number): boolean {
+  const startMs = Math.min(...fence.spec.nodes.map((node) => Date.parse(lastSeenAtOf(fence, node))))
+  return toMs >= startMs - (isPlanned(fence) ? ORDERLY_STOP_MS : 0) && fromMs <= Date.parse(fence.createdAt) + NOTICE_MS
+}
+
+/**
+ * The VMs that stopped on the fenced nodes before the executor listed them. What the Fence has recorded takes precedence, so that all agents
+ * agree.
+ */
+export function earlyVms(fence: Fence, stopped: readonly EarlyVm[]): readonly EarlyVm[] {
+  const { spec, status } = fence
+  // Until the executor has written its first list, every VM would seem early.
+  if (status.phase === 'Recorded') return []
+  const listed = new Set(status.workloads.filter(({ kind }) => kind !== 'Pod').map(fullName))
+  const seen = stopped.filter(({ node, at }) => spec.nodes.includes(node) && overlaps(fence, Date.parse(at), Date.parse(at)))
+  const byName = new Map([...seen.toReversed(), ...(status.report?.earlyVms ?? [])].map((vm) => [fullName(vm), vm]))
+  // A listed VM is kept only for its time, if it stopped while its node still answered.
+  return [...byName.values()].filter((vm) => !listed.has(fullName(vm)) || Date.parse(vm.at) < Date.parse(lastSeenAtOf(fence, vm.node)))
+}
+
+/** The stalls during the fence. For each VM, the recorded ones take precedence. */
+export function stallsDuring(fence: Fence, seen: readonly Stall[]): readonly Stall[] {
+  const recorded = fence.status.report?.stalls ?? []
+  const names = new Set(recorded.map(fullName))
+  const isDuring = ({ from, seconds }: Stall): boolean => overlaps(fence, Date.parse(from), Date.parse(from) + 1_000 * seconds)
+  return [...recorded, ...seen.filter((stall) => !names.has(fullName(stall)) && !fence.spec.nodes.includes(stall.node) && isDuring(stall))]
+}

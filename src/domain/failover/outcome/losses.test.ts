@@ -1,0 +1,87 @@
+import { expect, test } from 'vitest'
+import { at, instanceOf, liveOf, lostFence, vmOf } from '../../../../test/support/lost-vms.ts'
+import type { EarlyVm, Fence, Stall } from '../fence/fence.ts'
+import { earlyVms, stallsDuring } from './fence-report.ts'
+import { lossesOf } from './losses.ts'
+import { vmOutcomes } from './vm-outcome.ts'
+
+/** The fence of one node, which stopped in order or was lost at `second`. */
+function fenceOf(epoch: number, node: string, second: number, { isPlanned = true, endsAt = Infinity, vms = [] as string[] } = {}): Fence {
+  const { spec, status, ...fence } = lostFence(
+    vms.map((name) => ({ name, node, state: 'running' })),
+    endsAt === Infinity ? 'Finished' : 'Unfenced',
+  )
+  const evidence = { seenBy: 'a1', lastHeard: {}, lastSeenAt: { [node]: at(second) } }
+  return {
+    ...fence,
+    createdAt: at(second + 2),
+    spec: { ...spec, epoch, nodes: [node], rooms: [], consented: isPlanned ? [node] : [], evidence },
+    status: { ...status, startedAt: at(second + 2), unfenced: status.unfenced.map((one) => ({ ...one, at: at(endsAt) })) },
+  }
+}
+
+const incidentsOf = (...fences: readonly Fence[]) =>
+  lossesOf(fences.map((fence) => ({ fence, outcomes: vmOutcomes({ fence, nowMs: 0 }) }))).incidents
+
+test('the fences of one maintenance are one incident, which counts each VM once', () => {
+  const incidents = incidentsOf(fenceOf(12, 'b1', 0, { vms: ['db', 'web'] }), fenceOf(13, 'b2', 3, { vms: ['web', 'mail'] }))
+  expect(incidents).toMatchObject([{ id: 'fence-12', subject: 'b1, b2', counts: { running: 3 } }])
+})
+
+test.each([
+  ['much later', fenceOf(1, 'b1', 0), fenceOf(2, 'b2', 600)],
+  ['after the un-fence of the first', fenceOf(1, 'b1', 0, { endsAt: 50 }), fenceOf(3, 'b2', 60)],
+  ['for a loss during a maintenance', fenceOf(1, 'b1', 0), fenceOf(2, 'a2', 10, { isPlanned: false })],
+])('a fence %s begins another incident', (_, first, second) => {
+  expect(incidentsOf(first, second).map(({ id }) => id)).toEqual([`fence-${second.spec.epoch}`, 'fence-1'])
+})
+
+const stopped = (name: string, node: string, second: number): EarlyVm => ({
+  kind: 'VirtualMachine',
+  namespace: 'shop',
+  name,
+  uid: 'old',
+  node,
+  at: at(second),
+})
+
+test('a VM that KubeVirt restarted before the fence belongs to it, with its downtime', () => {
+  const fence = fenceOf(1, 'b1', 12, { vms: ['listed'] })
+  const early = earlyVms(fence, [
+    stopped('db', 'b1', 9),
+    stopped('listed', 'b1', 20),
+    stopped('elsewhere', 'a1', 9),
+    stopped('earlier', 'b1', -600),
+  ])
+  expect(early.map(({ name }) => name)).toEqual(['db'])
+  expect(vmOutcomes({ fence, early, live: liveOf(vmOf(), instanceOf()), nowMs: Date.parse(at(30)) })).toContainEqual(
+    expect.objectContaining({ name: 'db', state: 'running', node: 'b1', newNode: 'a1', downSeconds: 5 }),
+  )
+})
+
+test('the downtime of a listed VM begins when it stopped, if its node answered for longer', () => {
+  const fence = fenceOf(1, 'b1', 12, { vms: ['db'] })
+  const input = { fence, early: earlyVms(fence, [stopped('db', 'b1', 9)]), live: liveOf(vmOf(), instanceOf()), nowMs: Date.parse(at(30)) }
+  expect(vmOutcomes(input)).toMatchObject([{ name: 'db', downSeconds: 5 }])
+})
+
+test('a VM that stopped before a node was lost does not belong to the loss', () => {
+  expect(earlyVms(fenceOf(1, 'b1', 12, { isPlanned: false }), [stopped('db', 'b1', 9)])).toEqual([])
+})
+
+test('a fence has the stalls that overlap it, and the recorded ones take precedence', () => {
+  const stall = (name: string, second: number, seconds: number): Stall => ({
+    namespace: 'shop',
+    name,
+    node: 'a1',
+    state: 'frozen',
+    from: at(second),
+    seconds,
+  })
+  const { status, ...fence } = fenceOf(1, 'b1', 0, { isPlanned: false })
+  const recorded = { ...fence, status: { ...status, report: { down: 0, earlyVms: [], stalls: [stall('db', 1, 6)] } } }
+  expect(stallsDuring(recorded, [stall('db', 1, 7), stall('web', 1, 5), stall('mail', -60, 5)])).toEqual([
+    stall('db', 1, 6),
+    stall('web', 1, 5),
+  ])
+})

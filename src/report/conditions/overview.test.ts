@@ -1,0 +1,102 @@
+import { expect, test } from 'vitest'
+import { healthy, volume } from '../../../test/support/known.ts'
+import { at, inventoryOf, lostFence } from '../../../test/support/lost-vms.ts'
+import { fencing, first } from '../../../test/support/protocol-states.ts'
+import { watched, type WatchedOptions } from '../../../test/support/watched.ts'
+import { nextEpoch } from '../../consensus/protocol/membership.ts'
+import type { Fence } from '../../domain/failover/fence/fence.ts'
+import { lossesOf } from '../../domain/failover/outcome/losses.ts'
+import { vmOutcomes } from '../../domain/failover/outcome/vm-outcome.ts'
+import { followStalls } from './site.ts'
+
+const inventory = inventoryOf({ web: 'a1', mail: 'a2', db: 'b1' })
+const frozen = { problem: null, alarms: [], volumes: [{ ...volume, resource: 'web', isFrozen: true }] }
+const roomB = (silentMs: number) => ({ b1: silentMs, b2: silentMs })
+const fenced = { membership: fencing(first, 'b1', 'b2'), silentMs: roomB(30_000) }
+const lossesAfter = (fence: Fence) => lossesOf([{ fence, outcomes: vmOutcomes({ fence, nowMs: Date.parse(at(12)) }) }])
+
+function overviewOf({ shell, ...options }: WatchedOptions = {}) {
+  const { answer, summary, steps, site } = watched({ ...options, shell: { inventory, reported: () => [], ...shell } }).overview
+  return { answer, text: summary.join(' '), steps, vms: Object.fromEntries(site.vms?.map(({ name, state }) => [name, state]) ?? []) }
+}
+
+test('a healthy site needs nothing', () => {
+  expect(overviewOf()).toMatchObject({ answer: 'ok', text: expect.stringMatching(/^All rooms run\. VMs: 3 running\. Nothing/) as string })
+})
+
+test('a VM on a silent node does not run, and the countdown to the fence is shown', () => {
+  expect(overviewOf({ silentMs: roomB(3_000), shell: { storage: frozen } })).toMatchObject({
+    answer: 'wait',
+    text: 'b has been silent for 3 s and is not fenced. VMs: 1 unknown, 1 frozen, 1 running. Unless it is heard again, b is fenced within 4 s. Nothing to do.',
+    vms: { web: 'frozen', mail: 'running', db: 'unknown' },
+  })
+})
+
+test('with fencing suspended there is no countdown, and the next step is shown before an operator is called', () => {
+  const membership = nextEpoch(first, { cause: { kind: 'no-op' }, fencingPausedBy: 'ada' })
+  const { text, steps } = overviewOf({ membership, silentMs: roomB(12_000) })
+  expect(text).not.toMatch(/is fenced within|Nothing to do/)
+  expect(steps[0]?.next).toContain('roomfence resume')
+})
+
+test('without a permit and without an API server, it still counts the paused VMs', () => {
+  const { answer, text, vms } = overviewOf({
+    hasPermit: false,
+    isApiReachable: false,
+    silentMs: roomB(30_000),
+    stating: { isAcked: false },
+  })
+  expect([answer, vms]).toEqual(['unknown', { web: 'paused', mail: 'paused', db: 'unknown' }])
+  expect(text).toContain('2 paused, 0 running, as last seen: no API server answers')
+})
+
+test('a VM whose node has not reported its storage during an outage is unknown', () => {
+  expect(overviewOf({ silentMs: roomB(3_000), shell: { reported: () => undefined } }).vms).toMatchObject({
+    web: 'running',
+    mail: 'unknown',
+  })
+})
+
+test('VMs that were never read are not counted as zero', () => {
+  expect(overviewOf({ shell: { inventory: undefined } })).toMatchObject({
+    answer: 'unknown',
+    text: expect.stringContaining('VMs is unknown') as string,
+  })
+})
+
+test('a normal failover says how many VMs restart, and nothing of proofs', () => {
+  const losses = lossesAfter(lostFence([{ state: 'waiting', reason: 'no storage proof' }], 'Acting'))
+  const { answer, text } = overviewOf({ ...fenced, shell: { losses } })
+  expect(answer).toBe('wait')
+  expect(text).toMatch(/^b is fenced\. VMs: 1 starting, 2 running\. 1 VM (?:is restarting|restarts in about \d+ s)\. Nothing to do\.$/)
+})
+
+test('a fence whose object has not been read is under way', () => {
+  expect(overviewOf(fenced)).toMatchObject({ answer: 'wait', vms: { db: 'starting' } })
+})
+
+test('a failover that needs an operator gives its command on every agent', () => {
+  const operator = { waitingFor: 'nothing proves that b1 stopped', next: 'roomfence confirm-dead --node b1 --by NAME' }
+  const fence = lostFence([], 'NeedsOperator')
+  const losses = lossesAfter({ ...fence, status: { ...fence.status, operator } })
+  expect(overviewOf({ ...fenced, shell: { losses } })).toMatchObject({ answer: 'act', steps: [{ next: operator.next }] })
+})
+
+test('a node without votes calls no operator if the others have fenced it', () => {
+  const conditions = [{ id: 'NoPermit', isUrgent: true, wait: 'votes', reason: 'room b is gone', next: 'go and look' }]
+  const fence = lostFence([])
+  const losses = lossesAfter({ ...fence, spec: { ...fence.spec, nodes: ['a1', 'a2'] } })
+  expect(overviewOf({ hasPermit: false, shell: { conditions } }).answer).toBe('act')
+  expect(overviewOf({ hasPermit: false, shell: { conditions, losses } }).answer).toBe('wait')
+})
+
+test('a stall lasts from the first to the last time that the VM is seen frozen', () => {
+  const known = { ...healthy().known, inventory, reported: () => [] }
+  const begun = followStalls([], { ...known, storage: frozen }, 1_000)
+  const open = followStalls(begun, { ...known, storage: frozen }, 4_000)
+  expect(open).toMatchObject([{ name: 'web', state: 'frozen', seconds: 3, isOpen: true }])
+  const ended = followStalls(open, known, 7_000)
+  expect(followStalls(ended, known, 60_000)).toEqual([
+    { namespace: 'shop', name: 'web', node: 'a1', state: 'frozen', from: '1970-01-01T00:00:01.000Z', seconds: 6 },
+  ])
+})
