@@ -7,18 +7,21 @@ import * as timeline from '@grafana/grafana-foundation-sdk/statetimeline'
 import * as table from '@grafana/grafana-foundation-sdk/table'
 import { datasource, metric, newDashboard, query, states, withIds } from './parts.ts'
 
-const statPanel = (title: string, description: string, expr: string, legend = ''): stat.PanelBuilder =>
+/** One value for each row of the result, named by its labels. Rows are sorted, so that rooms keep their places. */
+const statPanel = (title: string, description: string, expr: string, sortedBy: 'cluster' | 'room'): stat.PanelBuilder =>
   new stat.PanelBuilder()
     .title(title)
     .description(description)
     .datasource(datasource)
     .height(4)
-    .targets(withIds([query(expr, legend).instant()]))
-    .reduceOptions(new common.ReduceDataOptionsBuilder().calcs(['lastNotNull']))
+    .targets(withIds([query(expr).instant().format(prometheus.PromQueryFormat.Table)]))
+    .withTransformation({ id: 'sortBy', options: { sort: [{ field: sortedBy }] } })
+    .reduceOptions(new common.ReduceDataOptionsBuilder().values(true).calcs([]))
     .colorMode(common.BigValueColorMode.Background)
     .graphMode(common.BigValueGraphMode.None)
-    .textMode(legend === '' ? common.BigValueTextMode.Value : common.BigValueTextMode.ValueAndName)
+    .textMode(sortedBy === 'room' ? common.BigValueTextMode.ValueAndName : common.BigValueTextMode.Auto)
     .noValue('unknown')
+    .thresholds(new dashboard.ThresholdsConfigBuilder().mode(dashboard.ThresholdsMode.Absolute).steps([{ value: -1, color: 'gray' }]))
 
 /** Without data the panel is grey, so that a missing agent never looks healthy. */
 const alarming = (color: string): dashboard.ThresholdsConfigBuilder =>
@@ -56,36 +59,54 @@ function tablePanel(
 }
 
 const members = metric('member_state')
-const stoppedRooms = `min by (room) (${members}) >= 2`
-const vmsOfFence = (state: string): string => `max by (fence) (${metric('fence_vms', `state="${state}"`)})`
+const vmsOfFence = (state: string): string => `max by (cluster, fence) (${metric('fence_vms', `state="${state}"`)})`
+
+/** An isolated agent sees every other node as silent. So agents without a permit count only if none has one. */
+function agreed(labels: string, expr: string): string {
+  const withPermit = `${expr} and on (cluster, instance) ${metric('permit_remaining_seconds')} > 0`
+  return `(max by (${labels}) (${withPermit}) or max by (${labels}) (${expr}))`
+}
+
+const rooms = agreed('cluster, room', metric('room_state'))
+const vmsIn = (state: string): string => agreed('cluster', `sum by (cluster, instance) (${metric('vms', `state=~"${state}"`)})`)
+
+/** A cluster that reports nothing for this count is shown as unknown, also beside one that does. */
+const countPanel = (title: string, description: string, expr: string, color: string): stat.PanelBuilder =>
+  statPanel(title, description, `${expr} or -group by (cluster) (${metric('epoch')})`, 'cluster')
+    .span(4)
+    .thresholds(alarming(color))
+    .mappings([{ type: dashboard.MappingType.ValueToText, options: { '-1': { text: 'unknown', color: 'gray', index: 0 } } }])
 
 const summary = (): readonly stat.PanelBuilder[] => [
-  statPanel(
-    'Rooms',
-    'A room runs in part if some of its nodes are fenced or in maintenance.',
-    `${stoppedRooms} or max by (room) (${members}) >= bool 2`,
-    '{{room}}',
-  )
-    .span(8)
-    .mappings(states(['runs', 'green'], ['runs in part', 'yellow'], ['in maintenance', 'blue'], ['FENCED', 'red'])),
+  statPanel('Rooms', 'A silent room is not fenced yet. A paused room has no majority.', rooms, 'room')
+    .span(6)
+    .mappings(
+      states(
+        ['runs', 'green'],
+        ['resyncing', 'yellow'],
+        ['runs in part', 'yellow'],
+        ['in maintenance', 'blue'],
+        ['FENCED', 'red'],
+        ['PAUSED', 'red'],
+        ['SILENT', 'red'],
+      ),
+    ),
   statPanel(
     'May it be lost now?',
-    'Only rooms that run. `roomfence status` gives the reasons.',
-    `min by (room) (${metric('room_survivable')}) unless on (room) ${stoppedRooms}`,
-    '{{room}}',
+    'Only rooms that are in service. `roomfence status` gives the reasons.',
+    `(min by (cluster, room) (${metric('room_survivable')}) or 0 * ${rooms} + 2) unless (${rooms} >= 3 <= 4)`,
+    'room',
   )
-    .span(8)
-    .mappings(states(['no', 'orange'], ['yes', 'green'])),
-  statPanel('VMs down', 'VMs that ran before a fence, do not run now, and need an operator.', `max(${metric('vms_down')})`)
-    .span(4)
-    .thresholds(alarming('red')),
-  statPanel(
+    .span(6)
+    .mappings(states(['no', 'orange'], ['yes', 'green'], ['unknown', 'gray'])),
+  countPanel('VMs not running', 'VMs that are down, frozen, paused, or on a silent node.', vmsIn('down|frozen|paused|unknown'), 'red'),
+  countPanel('VMs starting', 'VMs that start or restart, and need no operator.', vmsIn('starting'), 'blue'),
+  countPanel(
     'VMs not protected',
-    'VMs that would stay down if their room were lost. It is unknown while only one room runs.',
-    `sum(max by (room) (${metric('vm_protection', 'state="unprotected"')}))`,
-  )
-    .span(4)
-    .thresholds(alarming('orange')),
+    'VMs that would or might stay down if their room were lost. It is unknown while only one room runs.',
+    `sum by (cluster) (max by (cluster, room, state) (${metric('vm_protection', 'state=~"unprotected|unknown"')}))`,
+    'orange',
+  ),
 ]
 
 const fences = (): table.PanelBuilder =>
@@ -93,15 +114,16 @@ const fences = (): table.PanelBuilder =>
     'Fences',
     'The last 20 fences. Downtime counts from the last sign of life. `roomfence explain FENCE` lists every VM.',
     [
-      `1000 * max by (fence, subject, cause) (${metric('fence_start_timestamp_seconds')})`,
+      `1000 * max by (cluster, fence, subject, cause) (${metric('fence_start_timestamp_seconds')})`,
       vmsOfFence('running'),
       vmsOfFence('down'),
       vmsOfFence('off'),
-      `max by (fence) (${metric('fence_longest_downtime_seconds')})`,
-      `1000 * max by (fence, operator) (${metric('fence_end_timestamp_seconds')})`,
+      `max by (cluster, fence) (${metric('fence_longest_downtime_seconds')})`,
+      `1000 * max by (cluster, fence, operator) (${metric('fence_end_timestamp_seconds')})`,
     ],
     {
       'Value #A': ['Start', 'dateTimeAsIso'],
+      cluster: ['Cluster'],
       fence: ['Fence'],
       subject: ['Room or nodes'],
       cause: ['Cause'],
@@ -118,16 +140,16 @@ const down = (): table.PanelBuilder =>
   tablePanel(
     'VMs that have not returned',
     'At most 50, those that are down first. `roomfence status` has the full reasons.',
-    [`time() - max by (vm, state, reason, fence) (${metric('vm_down_since_timestamp_seconds')})`],
-    { vm: ['VM'], state: ['State'], reason: ['Reason'], Value: ['Downtime', 's'], fence: ['Fence'] },
+    [`time() - max by (cluster, vm, state, reason, fence) (${metric('vm_down_since_timestamp_seconds')})`],
+    { cluster: ['Cluster'], vm: ['VM'], state: ['State'], reason: ['Reason'], Value: ['Downtime', 's'], fence: ['Fence'] },
   )
 
 const unprotected = (): table.PanelBuilder =>
   tablePanel(
     'VMs that would stay down',
     'At most 50. `roomfence drill ROOM` has the full reasons.',
-    [`max by (vm, room, reason) (${metric('vm_unprotected')})`],
-    { vm: ['VM'], room: ['Room'], reason: ['Reason'] },
+    [`max by (cluster, vm, room, reason) (${metric('vm_unprotected')})`],
+    { cluster: ['Cluster'], vm: ['VM'], room: ['Room'], reason: ['Reason'] },
   )
 
 const nodes = (): timeline.PanelBuilder =>
@@ -135,7 +157,7 @@ const nodes = (): timeline.PanelBuilder =>
     .title('Nodes')
     .description('The state of each node in the membership. A gap means that no coordinator was scraped.')
     .datasource(datasource)
-    .targets(withIds([query(`max by (room, member) (${members})`, '{{room}} {{member}}').range()]))
+    .targets(withIds([query(`max by (cluster, room, member) (${members})`, '{{cluster}} {{room}} {{member}}').range()]))
     .mergeValues(true)
     .mappings(states(['votes', 'green'], ['no vote yet', 'yellow'], ['in maintenance', 'blue'], ['fenced', 'red']))
 

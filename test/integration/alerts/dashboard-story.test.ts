@@ -9,15 +9,15 @@ import { type AddressInfo, createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { showLosses, showMembers, showProtection } from '../../../src/app/agent/report/loss-gauges.ts'
-import { roomLosses } from '../../../src/report/conditions/room-loss.ts'
+import { showLosses, showMembers, showOverview, showProtection } from '../../../src/app/agent/report/loss-gauges.ts'
+import { overviewOf } from '../../../src/report/conditions/overview.ts'
 import type { Fence } from '../../../src/domain/failover/fence/fence.ts'
 import { lossesOf } from '../../../src/domain/failover/outcome/losses.ts'
 import { protectionOf } from '../../../src/domain/failover/outcome/protection.ts'
 import { vmOutcomes } from '../../../src/domain/failover/outcome/vm-outcome.ts'
 import { createMetrics } from '../../../src/lib/observe/metrics.ts'
 import { healthy } from '../../support/known.ts'
-import { at, lostFence } from '../../support/lost-vms.ts'
+import { at, inventoryOf, lostFence } from '../../support/lost-vms.ts'
 import { first } from '../../support/protocol-states.ts'
 import { until } from '../../support/timing.ts'
 
@@ -63,29 +63,53 @@ async function scrapeAt(now: number): Promise<readonly { readonly name: string; 
       : member,
   )
   const fences = begun.map((one) => fenceAt(now, one))
-  showLosses(metrics, lossesOf(fences.map((fence) => ({ fence, outcomes: vmOutcomes({ fence, nowMs: Date.parse(at(now)) }) }))))
+  const losses = lossesOf(fences.map((fence) => ({ fence, outcomes: vmOutcomes({ fence, nowMs: Date.parse(at(now)) }) })))
+  showLosses(metrics, losses)
   showMembers(metrics, { members })
   const cad = { namespace: 'shop', name: 'cad', node: 'b1', state: 'unprotected', reason: { code: 'NoPlace', message: '' } } as const
   showProtection(metrics, standing?.rooms.length ? undefined : protectionOf(new Map([['b', [cad]]]), ''))
   const { known } = healthy({ ...first, members })
   // The other room of a lost one has no room left to fail over to. Otherwise the story has no obstacle.
-  for (const { room, isFenced } of roomLosses(known.state, known, known.nowMs))
-    metrics.roomSurvivable.set({ room }, Number(isFenced || !standing?.rooms.length))
+  const overview = overviewOf({ ...known, losses, inventory: inventoryOf({}) }, [])
+  const verdictOf = (isFenced: boolean) => (isFenced || !standing?.rooms.length ? 'yes' : 'no')
+  showOverview(
+    metrics,
+    { ...overview, roomLosses: overview.roomLosses.map((loss) => ({ ...loss, verdict: verdictOf(loss.isFenced) }) as const) },
+    losses,
+  )
+  metrics.permitRemaining.set(4)
   const instance = standing?.epoch === 9 ? 'b1' : 'a1'
   const shown = metrics.registry
     .getMetricsAsArray()
-    .filter(({ name }) => /^roomfence_(?:vm|fence_|member|room_surv)/.test(name) && !/_(?:fence|recovery)_seconds$/.test(name))
+    .filter(
+      ({ name }) => /^roomfence_(?:vm|fence_|member|room_s|permit_rem|epoch$)/.test(name) && !/_(?:fence|recovery)_seconds$/.test(name),
+    )
   const families = await Promise.all(shown.map(async ({ name }) => metrics.registry.getSingleMetric(name)?.get()))
   return families.flatMap(
-    (family) => family?.values.map(({ labels, value }) => ({ name: family.name, labels: { ...labels, instance }, value })) ?? [],
+    (family) =>
+      family?.values.map(({ labels, value }) => ({ name: family.name, labels: { ...labels, instance, cluster: 'one' }, value })) ?? [],
   )
 }
+
+const ofOther = (name: string, value: number, labels: object = {}, instance = 'a1') => ({
+  name: `roomfence_${name}`,
+  labels: { ...labels, instance, cluster: 'two' },
+  value,
+})
+
+/** A second cluster with the same names. Its node b1 is isolated and has no permit, and no agent has read the VMs or has a verdict. */
+const OTHER_SERIES = [
+  ...[ofOther('epoch', 3), ofOther('permit_remaining_seconds', 4), ofOther('permit_remaining_seconds', -60, {}, 'b1')],
+  ...[ofOther('room_state', 0, { room: 'a' }), ofOther('room_state', 2, { room: 'b' })],
+  ...[ofOther('room_state', 6, { room: 'a' }, 'b1'), ofOther('room_state', 5, { room: 'b' }, 'b1')],
+  ofOther('fence_vms', 77, { fence: 'fence-3', state: 'running' }),
+]
 
 /** A live Prometheus marks a series as stale when it vanishes. Backfilling cannot, so a query looks back only one scrape interval. */
 async function startPrometheus(folder: string, interval: number): Promise<{ readonly url: string; readonly program: ChildProcess }> {
   const lines: string[] = []
   for (let now = 0; now <= END; now += interval)
-    for (const { name, labels, value } of await scrapeAt(now)) {
+    for (const { name, labels, value } of [...(await scrapeAt(now)), ...OTHER_SERIES]) {
       const text = Object.entries({ ...labels, job: 'roomfence' }).map(([key, one]) => `${key}="${one}"`)
       lines.push(`${name}{${text.join(',')}} ${value} ${epochSeconds(now)}\n`)
     }
@@ -129,19 +153,29 @@ describe.skipIf(isMissing).each(INTERVALS)('scraped every %i s', (interval) => {
   })
 
   /** Each series as its label values, in the order of their names, and its value. */
-  async function valuesOf(expr: string, now: number): Promise<Readonly<Record<string, number>>> {
-    const parameters = new URLSearchParams({ query: expr.replaceAll(/"\$\w+"/g, '".*"'), time: String(epochSeconds(now)) })
+  async function valuesOf(expr: string, now: number, cluster = 'one'): Promise<Readonly<Record<string, number>>> {
+    const parameters = new URLSearchParams({
+      query: expr.replaceAll('$cluster', cluster).replaceAll(/"\$\w+"/g, '".*"'),
+      time: String(epochSeconds(now)),
+    })
     const { data } = (await (await fetch(`${prometheus?.url}/api/v1/query?${parameters.toString()}`)).json()) as {
       readonly data: {
         readonly result: readonly { readonly metric: Readonly<Record<string, string>>; readonly value: readonly [number, string] }[]
       }
     }
-    return Object.fromEntries(data.result.map(({ metric, value }) => [Object.values(metric).join(' '), Number(value[1])]))
+    return Object.fromEntries(
+      data.result.map(({ metric, value }) => [
+        Object.values(metric)
+          .filter((label) => label !== cluster)
+          .join(' '),
+        Number(value[1]),
+      ]),
+    )
   }
 
-  async function panelsAt(now: number) {
+  async function panelsAt(now: number, cluster = 'one') {
     const panels = dashboard.panels.map(
-      async ({ title, targets }) => [title, await Promise.all(targets.map(async ({ expr }) => valuesOf(expr, now)))] as const,
+      async ({ title, targets }) => [title, await Promise.all(targets.map(async ({ expr }) => valuesOf(expr, now, cluster)))] as const,
     )
     return Object.fromEntries(await Promise.all(panels))
   }
@@ -151,10 +185,11 @@ describe.skipIf(isMissing).each(INTERVALS)('scraped every %i s', (interval) => {
 
   test('at the end, room a is fenced, one VM is down, and the table has all three fences', async () => {
     expect(await panelsAt(2_221)).toEqual({
-      Rooms: [{ a: 3, b: 0 }],
+      Rooms: [{ a: 4, b: 0 }],
       'May it be lost now?': [{ b: 0 }],
-      'VMs down': [{ '': 1 }],
-      'VMs not protected': [{}],
+      'VMs not running': [{ '': 1 }],
+      'VMs starting': [{ '': 0 }],
+      'VMs not protected': [{ '': -1 }],
       Fences: [
         starts,
         { 'fence-3': 2, 'fence-7': 1, 'fence-9': 2 },
@@ -170,17 +205,31 @@ describe.skipIf(isMissing).each(INTERVALS)('scraped every %i s', (interval) => {
   })
 
   test('during the first loss, the lost room is the fenced one', async () => {
-    expect(await panelsAt(425)).toMatchObject({ Rooms: [{ a: 0, b: 3 }], 'VMs down': [{ '': 0 }], Nodes: [{ 'a1 a': 0, 'b1 b': 3 }] })
+    expect(await panelsAt(425)).toMatchObject({
+      Rooms: [{ a: 0, b: 4 }],
+      'VMs not running': [{ '': 0 }],
+      Nodes: [{ 'a1 a': 0, 'b1 b': 3 }],
+    })
   })
 
   test('during the maintenance, room a runs in part, and the unprotected VM is named', async () => {
     expect(await panelsAt(1_205)).toMatchObject({
-      Rooms: [{ a: 1, b: 0 }],
+      Rooms: [{ a: 2, b: 0 }],
       'May it be lost now?': [{ a: 1, b: 1 }],
       'VMs not protected': [{ '': 1 }],
       'VMs that would stay down': [{ 'NoPlace b shop/cad': 1 }],
       Nodes: [{ 'a1 a': 0, 'a2 a': 2 }],
     })
+  })
+
+  test('two clusters stay apart, an isolated agent is outvoted, and what no agent knows is unknown', async () => {
+    const panels = await panelsAt(2_221, '.*')
+    expect(panels).toMatchObject({
+      Rooms: [{ 'one a': 4, 'one b': 0, 'two a': 0, 'two b': 2 }],
+      'May it be lost now?': [{ 'one b': 0, 'two a': 2, 'two b': 2 }],
+      'VMs not running': [{ one: 1, two: -1 }],
+    })
+    expect(panels['Fences']?.[1]).toMatchObject({ 'one fence-3': 2, 'two fence-3': 77 })
   })
 
   test('each fence has one mark, at its start, and a return has none', async () => {
