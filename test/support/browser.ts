@@ -16,6 +16,7 @@ export interface Page {
   readonly screenshot: (mostHeight: number) => Promise<Buffer>
   /** Renders the page in greyscale. */
   readonly withoutColours: () => Promise<void>
+  readonly emulate: (how: { readonly width: number; readonly scheme: 'light' | 'dark'; readonly media?: 'print' }) => Promise<void>
 }
 
 const PROGRAM = process.env['CHROMIUM'] || 'chromium'
@@ -72,7 +73,8 @@ export async function openBrowser(): Promise<Browser> {
       socket.send(JSON.stringify({ id, method, params, sessionId }))
     })
   return {
-    open: async (url, width, height) => {
+    open: async (url, firstWidth, height) => {
+      let width = firstWidth
       const { targetId } = await ask('Target.createTarget', { url: 'about:blank' })
       const { sessionId } = await ask('Target.attachToTarget', { targetId, flatten: true })
       const here = async (method: string, params?: object) => ask(method, params, String(sessionId))
@@ -86,6 +88,11 @@ export async function openBrowser(): Promise<Browser> {
       }
       return {
         evaluate,
+        emulate: async ({ scheme, media = '', ...how }) => {
+          ;({ width } = how)
+          await size(height)
+          await here('Emulation.setEmulatedMedia', { media, features: [{ name: 'prefers-color-scheme', value: scheme }] })
+        },
         withoutColours: async () => void (await here('Emulation.setEmulatedVisionDeficiency', { type: 'achromatopsia' })),
         screenshot: async (mostHeight) => {
           await size(Math.min(mostHeight, Number(await evaluate('document.documentElement.scrollHeight'))))

@@ -11,9 +11,16 @@ export interface Series {
   readonly values: readonly (readonly [number, string])[]
 }
 
+interface Sample {
+  readonly metric: Readonly<Record<string, string>>
+  readonly value: readonly [number, string]
+}
+
 export interface Scraping {
   /** Over all that was scraped so far, a value a second. */
   readonly query: (query: string) => Promise<readonly Series[]>
+  /** The present values, as Prometheus returns them. */
+  readonly instant: (query: string) => Promise<readonly Sample[]>
   readonly end: () => Promise<void>
 }
 
@@ -43,7 +50,10 @@ export async function scrape(directory: string, nodes: readonly string[]): Promi
   const configuration = {
     global: { scrape_interval: '1s', scrape_timeout: '900ms' },
     scrape_configs: [
-      { job_name: 'roomfence', static_configs: [{ targets: agents.map(({ observe }) => `${observe.host}:${observe.port}`) }] },
+      {
+        job_name: 'roomfence',
+        static_configs: [{ targets: agents.map(({ observe }) => `${observe.host}:${observe.port}`), labels: { cluster: 'demo' } }],
+      },
       {
         job_name: 'roomfence-witness',
         scheme: 'https',
@@ -70,6 +80,14 @@ export async function scrape(directory: string, nodes: readonly string[]): Promi
       }
       if (answer.status !== 'success') throw new Error(`${answer.error}: ${query}`)
       return answer.data?.result ?? []
+    },
+    instant: async (query) => {
+      const answer = (await (await fetch(`${url}/api/v1/query?${new URLSearchParams({ query }).toString()}`)).json()) as {
+        readonly error?: string
+        readonly data?: { readonly result: readonly Sample[] }
+      }
+      if (!answer.data) throw new Error(`${answer.error}: ${query}`)
+      return answer.data.result
     },
     end: async () => {
       const hasEnded = new Promise((resolve) => program.once('exit', resolve))

@@ -1,5 +1,5 @@
 /** One failover of the demo as an operator sees it: by the page in a browser, and by the dashboard's queries in a Prometheus that scraped the agents. */
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -34,11 +34,11 @@ const filled = (query: string): string =>
 
 /** One after the other, with others between. */
 const expected = [
-  { answer: 'Yes', text: 'Nothing is down', image: '' },
-  { answer: 'Not yet', text: 'room-b has been silent', image: 'page-not-yet' },
-  { answer: 'No', text: 'roomfence confirm-dead --node b1,b2 --by NAME', image: 'page-no' },
-  { answer: 'Not yet', text: 'is under way', image: '' },
-  { answer: 'Yes', text: 'is fenced (fence-1)', image: 'page-yes' },
+  { answer: 'Yes', text: 'All rooms run' },
+  { answer: 'Not yet', text: 'room-b has been silent' },
+  { answer: 'No', text: 'roomfence confirm-dead --node b1,b2 --by NAME' },
+  { answer: 'Not yet', text: 'Nothing to do' },
+  { answer: 'Yes', text: 'room-b is fenced' },
 ] as const
 
 let result: DemoResult
@@ -86,14 +86,11 @@ test('the run ended well', () => {
 
 test('the page answers what is so: yes, not yet, no with the command, and yes again', () => {
   let from = 0
-  for (const { answer, text, image } of expected) {
+  for (const { answer, text } of expected) {
     const place = moments.findIndex((moment, at) => at >= from && moment.answer === answer && moment.text.includes(text))
     const story = moments.map((one) => `${one.answer}: ${one.text}`).join('\n---\n')
     expect(place, `${answer}: ${text}, after ${story}`).toBeGreaterThanOrEqual(from)
     from = place
-    const { screenshot } = moments[place] ?? {}
-    if (process.env['UPDATE_DOCS'] === '1' && image !== '' && screenshot)
-      writeFileSync(new URL(`docs/images/${image}.png`, root), screenshot)
   }
   expect(foreign, 'what the page loads beside itself').toEqual([])
 })

@@ -9,7 +9,6 @@ export interface Moment {
   readonly answer: string
   /** What stands below it. */
   readonly text: string
-  readonly screenshot: Buffer
 }
 
 export interface PageWatch {
@@ -23,9 +22,13 @@ const PHONE = { width: 390, height: 780 }
 const LOOK_EVERY_MS = 200
 const READ = `({ answer: document.querySelector('h1')?.textContent ?? '', text: document.getElementById('answer')?.innerText ?? '' })`
 
-/** Starts it as soon as the agent of a1 answers. */
-async function linkOf(program: readonly string[], directory: string): Promise<{ readonly link: string; readonly end: () => void }> {
-  const config = join(directory, 'a1.yaml')
+/** Starts it as soon as the agent of that node answers. */
+export async function linkOf(
+  program: readonly string[],
+  directory: string,
+  node = 'a1',
+): Promise<{ readonly link: string; readonly end: () => void }> {
+  const config = join(directory, `${node}.yaml`)
   for (;;) {
     const [file = '', ...before] = program
     const page = spawn(file, [...before, 'ui', '--port', '0', '--config', config], { stdio: ['pipe', 'pipe', 'ignore'] })
@@ -56,8 +59,7 @@ export async function watchPage(program: readonly string[], directory: string): 
     while (!over.signal.aborted) {
       const seen = (await page.evaluate(READ)) as Pick<Moment, 'answer' | 'text'>
       const last = moments.at(-1)
-      if (seen.answer !== '' && (!last || kindOf(last) !== kindOf(seen)))
-        moments.push({ ...seen, screenshot: await page.screenshot(PHONE.height) })
+      if (seen.answer !== '' && (!last || kindOf(last) !== kindOf(seen))) moments.push(seen)
       await sleep(LOOK_EVERY_MS)
     }
   })()

@@ -1,0 +1,72 @@
+/** What Grafana would show in the dashboard's stat panels, by the transformations and colours of its own library, `@grafana/data`. */
+import { readFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
+import { join } from 'node:path'
+
+interface Panel {
+  readonly title: string
+  readonly type: string
+  readonly targets: readonly { readonly expr: string }[]
+  readonly transformations: readonly { readonly id: string; readonly options: object }[]
+  readonly fieldConfig: { readonly defaults: object }
+  readonly options: { readonly reduceOptions: object }
+}
+
+type Query = (
+  expr: string,
+) => Promise<readonly { readonly metric: Readonly<Record<string, string>>; readonly value: readonly [number, string] }[]>
+
+const { panels } = JSON.parse(readFileSync(new URL('../../../deploy/dashboards/roomfence.json', import.meta.url), 'utf8')) as {
+  readonly panels: readonly Panel[]
+}
+
+/** A folder with `@grafana/data` and `jsdom`. They are too large to be dependencies: CONTRIBUTING.md. */
+export const GRAFANA_DATA = process.env['GRAFANA_DATA']
+
+function loadLibrary(folder: string) {
+  const load = createRequire(join(folder, 'package.json'))
+  // The library reads the browser's globals when it is loaded.
+  const { window } = new (load('jsdom').JSDOM)('', { url: 'http://localhost' })
+  Object.assign(globalThis, { window, document: window.document })
+  const library = load('@grafana/data')
+  return { library, rxjs: load('rxjs') }
+}
+
+/** Loading blocks this process for seconds, so it must not wait until a demo runs in it. */
+const loaded = GRAFANA_DATA === undefined ? undefined : loadLibrary(GRAFANA_DATA)
+
+/** By panel title, each value as `name: text (colour)`. */
+export async function statPanels(query: Query): Promise<Readonly<Record<string, readonly string[]>>> {
+  const { library, rxjs } = loaded ?? {}
+  const theme = library.createTheme()
+  const colours = new Map(
+    ['green', 'red', 'orange', 'yellow', 'blue', 'gray'].map((name) => [theme.visualization.getColorByName(name), name]),
+  )
+  const valuesOf = async ({ targets, transformations, fieldConfig, options }: Panel): Promise<readonly string[]> => {
+    const samples = await query(targets[0]?.expr.replaceAll(/"\$\w+"/g, '".*"') ?? '')
+    // The table format of the Prometheus data source: one text field for each label, and the value.
+    const labels = Object.keys(samples[0]?.metric ?? {}).map((name) => ({
+      name,
+      type: 'string',
+      values: samples.map(({ metric }) => metric[name]),
+    }))
+    const config = { color: { mode: 'thresholds' }, ...fieldConfig.defaults }
+    const value = { name: 'Value', type: 'number', config, values: samples.map((sample) => Number(sample.value[1])) }
+    let frames = rxjs.of([library.toDataFrame({ fields: [...labels, value] })])
+    for (const step of transformations)
+      frames = frames.pipe(library.standardTransformers[`${step.id}Transformer`].operator(step.options, { interpolate: String }))
+    const data = await rxjs.lastValueFrom(frames)
+    const shown = library.getFieldDisplayValues({
+      data,
+      fieldConfig,
+      theme,
+      reduceOptions: options.reduceOptions,
+      replaceVariables: String,
+    })
+    return (shown as readonly { readonly display: Readonly<Record<string, string>> }[]).map(
+      ({ display: { title, text, color } }) => `${title}: ${text} (${colours.get(color) ?? color})`,
+    )
+  }
+  const stats = panels.filter(({ type }) => type === 'stat')
+  return Object.fromEntries(await Promise.all(stats.map(async (panel) => [panel.title, await valuesOf(panel)] as const)))
+}

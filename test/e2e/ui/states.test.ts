@@ -1,0 +1,267 @@
+/**
+ * Drives the demo through the states that an operator meets. In each, every agent's `status`, `check`, page and metrics must agree with the
+ * independent observer, which knows only what the VMs wrote. `SCREENSHOTS=DIR` keeps pictures of the page.
+ */
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { afterAll, beforeAll, expect, inject, test, vi } from 'vitest'
+import { parse } from 'yaml'
+import type { AgentStatus } from '../../../src/app/agent/queries/status.ts'
+import { readAgent } from '../../../src/app/agent/requests/client.ts'
+import { partsOf } from '../../../src/app/cli/page/parts.ts'
+import { statusText } from '../../../src/app/cli/status.ts'
+import type { Overview } from '../../../src/report/conditions/overview.ts'
+import type { CheckResult } from '../../../src/report/conditions/report.ts'
+import { type Controls, createControls, expectedVms, runCommand } from '../../../src/testbed/demo/run/controls.ts'
+import { createEndings } from '../../../src/testbed/demo/run/endings.ts'
+import { A, allWrite, B, bringBack, loseRoom, nodesIn, untilReturned, vmsOn } from '../../../src/testbed/demo/run/outcomes.ts'
+import { startProgress } from '../../../src/testbed/demo/run/progress.ts'
+import { type Demo, setUp } from '../../../src/testbed/demo/run/setup.ts'
+import { createVm, DEMO_NAMESPACE } from '../../../src/testbed/stand-ins/cluster/fixtures.ts'
+import { type Browser, openBrowser, type Page } from '../../support/browser.ts'
+import { withoutAgent } from '../../support/metrics-page.ts'
+import { scrape, type Scraping } from './scrape.ts'
+import { GRAFANA_DATA, statPanels } from './stat-panels.ts'
+import { linkOf } from './watch-page.ts'
+
+const { program, compileCache } = inject('bundle')
+const SOON = { timeout: 90_000, interval: 1_000 }
+const WORDS = { ok: 'Yes', wait: 'Not yet', act: 'No', unknown: 'Unknown' } as const
+const screenshots = process.env['SCREENSHOTS']
+const directory = mkdtempSync('/tmp/rf-')
+const endings = createEndings()
+let demo: Demo
+let controls: Controls
+let scraping: Scraping
+let browser: Browser
+let page: Page
+
+beforeAll(async () => {
+  process.env['NODE_COMPILE_CACHE'] = compileCache
+  const run = [process.execPath, program]
+  const site = {
+    nodesARoom: 2,
+    vmCount: 8,
+    hasWitness: true,
+    hasWatchdog: true,
+    watchdogSeconds: 5,
+    freeze: true,
+    layout: 'pairs',
+  } as const
+  demo = await setUp(
+    { ...site, directory, isIPv6: false, rejoinAfterMs: 4_000, timeFactor: 2, broken: undefined, program: run, print: () => {} },
+    endings,
+  )
+  const progress = startProgress(demo, { log: () => {}, story: () => {} })
+  endings.add(async () => progress.stop())
+  controls = createControls(demo, progress)
+  scraping = await scrape(directory, [...demo.rooms.nodes.keys()])
+  endings.add(scraping.end)
+  browser = await openBrowser()
+  endings.add(browser.close)
+  const { link, end } = await linkOf(run, directory)
+  endings.add(async () => end())
+  page = await browser.open(link, 1_280, 800)
+  await allWrite(controls, expectedVms(controls), 90_000)
+})
+afterAll(async () => {
+  await endings.run()
+  rmSync(directory, { recursive: true, force: true })
+})
+
+async function surfacesOf(node: string) {
+  const { stateDirectory, observe } = parse(readFileSync(join(directory, `${node}.yaml`), 'utf8'))
+  return {
+    status: (await readAgent(stateDirectory, '/status')) as AgentStatus,
+    checks: (await readAgent(stateDirectory, '/check')) as readonly CheckResult[],
+    metrics: withoutAgent(await (await fetch(`http://${observe.host}:${observe.port}/metrics`)).text()),
+  }
+}
+
+/** At both widths and in both schemes, nothing is wider than the screen. */
+async function expectLayout(shown: Page, name: string): Promise<void> {
+  for (const width of [390, 1_280])
+    for (const scheme of ['dark', 'light'] as const) {
+      await shown.emulate({ width, scheme })
+      expect(await shown.evaluate('document.documentElement.scrollWidth'), `${name} at ${width}`).toBeLessThanOrEqual(width)
+      if (screenshots) writeFileSync(join(screenshots, `${name}-${width}-${scheme}.png`), await shown.screenshot(3_000))
+    }
+}
+
+interface Expected {
+  readonly answer: Overview['answer']
+  readonly firstLine: RegExp
+  readonly verdicts: readonly string[]
+  /** The checks that fail. */
+  readonly failing: readonly string[]
+  /** The default is all. */
+  readonly nodes?: readonly string[]
+  readonly panels: Readonly<Record<string, readonly unknown[]>>
+}
+
+async function expectEverywhere(name: string, { answer, firstLine, verdicts, failing, nodes, panels }: Expected): Promise<void> {
+  const isVm = (writer: string): boolean => demo.vms.some((vm) => vm.name === writer)
+  await vi.waitFor(async () => {
+    for (const node of nodes ?? demo.rooms.nodes.keys()) {
+      const { status, checks, metrics } = await surfacesOf(node)
+      const { overview } = status
+      const text = statusText(status, false)
+      const running = overview.site.vms?.filter(({ state }) => state === 'running').map((vm) => vm.name) ?? []
+      if (screenshots) writeFileSync(join(screenshots, `${name}-${node}.txt`), text)
+      expect(running.filter(isVm).sort(), text).toEqual([...controls.writing()].filter(isVm).sort())
+      expect([overview.answer, overview.roomLosses.map(({ verdict }) => verdict)], text).toEqual([answer, verdicts])
+      expect(text.split('\n')[0]).toMatch(firstLine)
+      expect(
+        checks.filter(({ outcome }) => outcome === 'fail').map(({ id }) => id),
+        text,
+      ).toEqual(failing)
+      expect(partsOf(overview, '').title).toBe(`${WORDS[answer]}: roomfence`)
+      expect(metrics).toContain(`roomfence_vms{state="running"} ${running.length}\n`)
+      expect(metrics.match(/(?<=^roomfence_room_survivable\S+ )\d/gm) ?? []).toEqual(
+        verdicts.flatMap((one) => ({ yes: ['1'], no: ['0'] })[one] ?? []),
+      )
+    }
+    expect(await page.evaluate('document.querySelector("h1").textContent')).toBe(WORDS[answer])
+    if (GRAFANA_DATA) expect(await statPanels(scraping.instant)).toMatchObject(panels)
+  }, SOON)
+  await expectLayout(page, name)
+  expect(controls.wrongs).toEqual([])
+}
+
+const rooms = (a: string, b: string) => [`demo room-a: ${a}`, `demo room-b: ${b}`]
+const NONE_STOPPED = { 'VMs not running': ['demo: 0 (green)'] }
+const SOME_STOPPED = { 'VMs not running': [expect.stringMatching(/^demo: [1-9]\d* \(red\)$/)] }
+const HEALTHY: Expected = {
+  answer: 'ok',
+  firstLine: /^NOW: All rooms run\. VMs: \d+ running/,
+  verdicts: ['yes', 'yes'],
+  failing: [],
+  panels: { Rooms: rooms('runs (green)', 'runs (green)'), 'May it be lost now?': rooms('yes (green)', 'yes (green)'), ...NONE_STOPPED },
+}
+const inA = (): readonly string[] => nodesIn(controls, A)
+const PINNED = 'erp-database-production-frankfurt-01'
+
+test('a healthy site', async () => {
+  await expectEverywhere('healthy', { ...HEALTHY, firstLine: /Nothing to do\.$/ })
+})
+
+test('a real drill ends with every VM of the room, and with PASSED', async () => {
+  const lost = demo.vms.filter(({ name }) => vmsOn(controls, new Set(nodesIn(controls, B))).has(name))
+  const { lines, exitCode } = await runCommand(demo, 'a2', ['drill', B, '--for-real', '--by', 'ada'], `${B}\nyes\n`)
+  const text = lines.join('\n')
+  if (screenshots) writeFileSync(join(screenshots, 'drill.txt'), text)
+  expect([exitCode, lines.at(-1)], text).toEqual([0, expect.stringMatching(/^PASSED/)])
+  for (const { name } of lost) expect(text).toMatch(new RegExp(`^vms/${name} +(?:runs +\\d+ s|off)`, 'm'))
+  await untilReturned(controls, nodesIn(controls, B))
+  await expectEverywhere('after-drill', HEALTHY)
+  for (const node of demo.rooms.nodes.keys())
+    expect(
+      (await surfacesOf(node)).status.overview.incidents.map(({ vms }) => vms.length),
+      node,
+    ).toEqual([lost.length])
+})
+
+test('a maintenance', async () => {
+  await controls.command('a1', ['maintenance', '--node', 'a2'], 'yes\n')
+  await expectEverywhere('maintenance', {
+    ...HEALTHY,
+    nodes: ['a1', 'b1', 'b2'],
+    firstLine: /^NOW: a2 is in maintenance\./,
+    verdicts: ['yes', 'no'],
+    failing: ['RoomNotSurvivable'],
+    panels: { Rooms: rooms('runs in part (yellow)', 'runs (green)'), ...NONE_STOPPED },
+  })
+  expect((await surfacesOf('a2')).status.overview.answer).toBe('unknown')
+  await controls.command('a1', ['end-maintenance', '--node', 'a2'])
+  await untilReturned(controls, ['a2'])
+  await expectEverywhere('after-maintenance', HEALTHY)
+})
+
+test('a silent room with fencing suspended, and then without the witness', async () => {
+  await controls.command('a1', ['suspend'])
+  await controls.powerOff(B)
+  await expectEverywhere('silent', {
+    nodes: inA(),
+    answer: 'act',
+    firstLine: /^NOW: room-b has been silent for \d+ s and is not fenced\. VMs: .*\d+ frozen, 0 running/,
+    verdicts: ['no', 'no'],
+    failing: ['PeerSilent', 'RoomNotSurvivable'],
+    panels: { Rooms: rooms('runs (green)', 'SILENT (red)'), ...SOME_STOPPED },
+  })
+  await demo.stopWitness()
+  await expectEverywhere('witness-lost', {
+    nodes: inA(),
+    answer: 'act',
+    firstLine: /^NOW: room-a is paused.* room-b has been silent .* The witness does not answer\. VMs: .*\d+ paused, 0 running/,
+    verdicts: ['unknown', 'unknown'],
+    failing: ['NoPermit', 'PeerSilent', 'WitnessUnavailable'],
+    panels: {
+      Rooms: rooms('PAUSED (red)', 'SILENT (red)'),
+      'May it be lost now?': rooms('unknown (gray)', 'unknown (gray)'),
+      ...SOME_STOPPED,
+    },
+  })
+})
+
+test('a normal failover reports the VMs that restarted, and those that stood still', async () => {
+  await demo.startWitness()
+  await controls.until('a permit', () => (controls.progress.statuses().get('a1')?.permitRemainingSeconds ?? 0) > 0, 30_000)
+  await controls.command('a1', ['resume'])
+  await expectEverywhere('failover', {
+    nodes: inA(),
+    answer: 'ok',
+    firstLine: /^NOW: room-b is fenced\. VMs: \d+ running/,
+    verdicts: ['no', 'yes'],
+    failing: ['RoomNotSurvivable'],
+    panels: { Rooms: rooms('runs (green)', 'FENCED (red)'), 'May it be lost now?': ['demo room-a: no (orange)'], ...NONE_STOPPED },
+  })
+  for (const node of inA()) {
+    const [incident] = (await surfacesOf(node)).status.overview.incidents
+    expect(
+      [incident?.counts.running, incident?.stalls.length].every((count = 0) => count > 0),
+      node,
+    ).toBe(true)
+  }
+  await controls.powerOn(B)
+  await bringBack(controls, B)
+})
+
+test('a room that is short of capacity', async () => {
+  createVm(demo.store, { name: PINNED, runStrategy: 'Always', replicaNodes: ['b1'] })
+  await expectEverywhere('short', {
+    ...HEALTHY,
+    verdicts: ['yes', 'no'],
+    failing: ['RoomNotSurvivable'],
+    panels: { 'May it be lost now?': rooms('yes (green)', 'no (orange)'), 'VMs not protected': [expect.stringMatching(/\(orange\)$/)] },
+  })
+})
+
+test('a VM that stays down', async () => {
+  await loseRoom(controls, B)
+  await expectEverywhere('down', {
+    nodes: inA(),
+    answer: 'act',
+    firstLine: /^NOW: room-b is fenced\. VMs: 1 DOWN, \d+ running/,
+    verdicts: ['no', 'yes'],
+    failing: ['VmDown', 'RoomNotSurvivable'],
+    panels: { 'VMs not running': ['demo: 1 (red)'] },
+  })
+  await expect.poll(() => JSON.stringify(demo.store.list('fences')), SOON).toContain('"down":1')
+  await page.evaluate('document.getElementById("kind").value = "stopped"; document.getElementById("search").value = "erp down"; filter()')
+  expect(
+    await page.evaluate('[...document.querySelectorAll("#vms tbody tr:not([hidden])")].map((row) => row.cells[0].textContent)'),
+  ).toEqual([`${DEMO_NAMESPACE}/${PINNED}`])
+})
+
+test('the report of the newest incident is one file that loads nothing, and its policy allows its style', async () => {
+  const file = join(screenshots ?? directory, 'report.html')
+  writeFileSync(file, (await runCommand(demo, 'a2', ['explain', '--html'])).lines.join('\n'))
+  const report = await browser.open(`file://${file}`, 1_280, 800)
+  await expect.poll(async () => report.evaluate('document.querySelector("h1")?.textContent'), SOON).toBe('VMs down')
+  expect(await report.evaluate('performance.getEntriesByType("resource").length')).toBe(0)
+  expect(await report.evaluate('getComputedStyle(document.querySelector("main")).display')).toBe('grid')
+  await expectLayout(report, 'report')
+  await report.emulate({ width: 720, scheme: 'dark', media: 'print' })
+  expect(await report.evaluate('getComputedStyle(document.querySelector(".card")).backgroundColor')).toBe('rgb(255, 255, 255)')
+  if (screenshots) writeFileSync(join(screenshots, 'report-print.png'), await report.screenshot(3_000))
+})
