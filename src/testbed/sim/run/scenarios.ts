@@ -18,8 +18,10 @@ export interface Scenario {
  * @throws when the file is not a scenario: the message names the field.
  */
 export function findScenario(name: string): readonly Scenario[] {
-  if (!scenarioNames().includes(name)) return []
-  const file = readScenario(name)
+  return scenarioNames().includes(name) ? scenariosOf(name, readScenario(name)) : []
+}
+
+export function scenariosOf(name: string, file: ScenarioFile): readonly Scenario[] {
   const modes = file.freezeMode ? [file.freezeMode.isOn] : [false, true]
   return modes.map((isFreezeMode) => ({ name, isFreezeMode, checkpoints: checkpointsOf(file), schedule: scheduleOf(file, isFreezeMode) }))
 }
