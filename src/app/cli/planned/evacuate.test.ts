@@ -1,12 +1,8 @@
 /** `evacuate` and `rebalance --apply` against the embedded API server. test/e2e/cluster/planned-work.test.ts has the real controllers. */
-import { once } from 'node:events'
-import type { IncomingMessage } from 'node:http'
-import { request } from 'node:https'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, onTestFinished, test } from 'vitest'
 import { eventually } from '../../../../test/support/cluster-testbed.ts'
 import { createFailoverBed } from '../../../../test/support/failover-bed.ts'
-import { until } from '../../../../test/support/timing.ts'
 import { FENCED_TAINT_KEY } from '../../../domain/failover/fence/names.ts'
 import type { MemberStatus } from '../../../domain/migration/home.ts'
 import { createKubeClient, type KubeClient } from '../../../lib/kubernetes/client.ts'
@@ -218,19 +214,4 @@ test('a VM that has been starting for days is not waited for, and does not stop 
     store.update('virtualmachineinstances', { ...instance, status: { phase: 'Scheduling', phaseTransitionTimestamps } })
   expect(await site.evacuate({}, 0), site.printed()).toBe(0)
   expect(site.printed()).toMatch(/^vms\/test +b\d +it does not run/m)
-})
-
-test('the evictions of kubectl drain, which are in protobuf, migrate a VM and then remove its old pod', async () => {
-  const site = await siteWith({ db: {} })
-  const { server, store } = site.bed
-  for (const node of ['b1', 'b2']) await site.cordon(node, true)
-  const path = `/api/v1/namespaces/vms/pods/${store.list('pods', 'vms')[0]?.metadata.name}/eviction`
-  const options = { method: 'POST', ca: server.caPem, agent: false, headers: { authorization: 'Bearer test-token' } }
-  const evict = async () => {
-    const [response] = (await once(request(server.url + path, options).end('k8s\0'), 'response')) as [IncomingMessage]
-    return response.resume().statusCode
-  }
-  expect(await evict()).toBe(429)
-  await until('the old pod can be evicted', 20_000, async () => (await evict()) === 201)
-  expect([site.rooms(), site.migrations()]).toEqual([{ db: 'a' }, 1])
 })

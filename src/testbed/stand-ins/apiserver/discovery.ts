@@ -37,7 +37,9 @@ function entries(resource: Resource): Record<string, unknown>[] {
     verbs,
   })
   const status = resource.hasStatus ? [below('status', kind, ['get', 'patch', 'update'])] : []
-  const pod = plural === 'pods' ? [below('binding', 'Binding', ['create']), below('eviction', 'Eviction', ['create'])] : []
+  // Without its group, `kubectl drain` deletes pods instead of evicting them.
+  const eviction = { ...below('eviction', 'Eviction', ['create']), group: 'policy', version: 'v1' }
+  const pod = plural === 'pods' ? [below('binding', 'Binding', ['create']), eviction] : []
   return [own, ...status, ...pod]
 }
 
