@@ -27,7 +27,7 @@ const files = readdirSync(RELEASED, { recursive: true, encoding: 'utf8' }).flatM
 })
 
 test.each(files)('$path still holds', async ({ path, name, text }) => {
-  const [{ schedule, checkpoints }] = scenariosOf(name, parseScenario(text, path)) as [Scenario]
+  const [{ schedule, checkpoints }] = scenariosOf(name, { ...parseScenario(text, path), name, title: name }) as [Scenario]
   const { violations, unmet } = await runSchedule(schedule, true, checkpoints)
   expect([violations, unmet]).toEqual([[], WRONG_EXPECTATIONS[path] ?? []])
 })

@@ -11,7 +11,7 @@ import { addPlannedWork } from './planned/commands.ts'
 import { addRequestCommands } from './requests.ts'
 
 const program = new Command()
-for (const name of ['status', 'check', 'drill', 'agent']) program.command(name).addOption(configOption())
+for (const name of ['status', 'check', 'drill', 'agent', 'ui']) program.command(name).addOption(configOption())
 program.command('demo')
 addRequestCommands(program, async () => undefined)
 addPlannedWork(program, () => expect.fail('gave up'))
@@ -21,7 +21,19 @@ test.each([
   ['named-agent', ['use-replica --all', '--as ada confirm-dead --room b', 'use-datastore', 'release-datastore', 'drill b --for-real']],
   [
     'local',
-    ['', 'typo', 'demo', 'agent', 'evacuate', 'check --pre', 'check --file=-', 'rebalance --apply', 'status -h', 'status --config f'],
+    [
+      '',
+      'typo',
+      'demo',
+      'agent',
+      'evacuate',
+      'check --pre',
+      'check --file=-',
+      'rebalance --apply',
+      'ui --published',
+      'status -h',
+      'status --config f',
+    ],
   ],
 ])('the route is %s', (route, lines) => {
   expect(lines.filter((line) => routeOf(program, line.split(' ')) !== route)).toEqual([])

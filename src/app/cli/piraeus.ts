@@ -10,7 +10,6 @@ import type { KubeClient } from '../../lib/kubernetes/client.ts'
 import { isTransient } from '../../lib/kubernetes/errors.ts'
 import { textAt } from '../../lib/kubernetes/reading.ts'
 import { paths } from '../../lib/kubernetes/resources.ts'
-import type { AgentStatus } from '../agent/queries/status.ts'
 
 export interface PiraeusOptions {
   readonly roomLabel: string
@@ -31,11 +30,12 @@ export interface PiraeusRun {
   readonly commands: { readonly self: string; readonly kubectl: string }
 }
 
-type ArmingStatus = Pick<AgentStatus, 'node'> & {
-  /** Old agents do not report it. */ readonly isDryRun?: boolean
-  readonly members: readonly Pick<Member, 'node' | 'isInMaintenance'>[]
+interface ArmingStatus {
+  readonly node: string
+  /** Old agents do not report it. */
+  readonly isDryRun?: boolean
+  readonly members: readonly { readonly node: string; readonly isInMaintenance: boolean }[]
 }
-type Member = AgentStatus['members'][number]
 
 const AGENTS = 'app.kubernetes.io/name=roomfence,app.kubernetes.io/component=agent'
 /** The operator normally processes a change within seconds. */
