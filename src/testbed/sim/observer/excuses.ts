@@ -165,9 +165,11 @@ const peerExcuses: readonly (readonly [Exception, (waiter: Waiter, peer: SimNode
   ['storagePath', isStorageCut],
 ]
 
-export function excuseFor(waiter: Waiter, peers: readonly SimNode[]): Exception | undefined {
+/** @param hasStorageProof the VM needs no other proof */
+export function excuseFor(waiter: Waiter, peers: readonly SimNode[], hasStorageProof = false): Exception | undefined {
+  const possible = peerExcuses.filter(([exception]) => exception !== 'noProof' || !hasStorageProof)
   const [exception] =
-    peerExcuses.find(([, holds]) => peers.some((peer) => holds(waiter, peer))) ?? ownExcuses.find(([, holds]) => holds(waiter)) ?? []
+    possible.find(([, holds]) => peers.some((peer) => holds(waiter, peer))) ?? ownExcuses.find(([, holds]) => holds(waiter)) ?? []
   return exception
 }
 

@@ -6,12 +6,14 @@ import { longGraceOf } from '../world/array.ts'
 import { isLive, isWriting, liveCopy } from '../world/copies.ts'
 import { isAwake, reachesApi } from '../world/links.ts'
 import type { Mesh } from '../world/mesh.ts'
+import type { Stall } from '../world/observations.ts'
 import { hasNewestOn, missedOn, replicaNodesOf } from '../world/volumes.ts'
 import type { Copy, SimNode, World } from '../world/world.ts'
+import { isCleanLoss } from './confirmed.ts'
 import { allow, type Exception } from './exceptions.ts'
 import { excuseFor, isHeldByBrake, lacksConfirmation, type Waiter, waitsForSwitches } from './excuses.ts'
 import { groupAround } from './group.ts'
-import { mayReach } from './history.ts'
+import { mayReach, TURN_MS } from './history.ts'
 import { isBlocked } from './outage.ts'
 import { violate } from './violations.ts'
 import { isFencedInTruth } from './writers.ts'
@@ -23,15 +25,12 @@ const START_MS = 2_000
 /** The longest restart of the switches that a site must survive without a fence. */
 const SWITCH_RESTART_MS = 200_000
 
-/** The longest allowed stall after a replica is lost: the time to strand, fence or prove its node, plus the DRBD commands. */
-function longestStallMs(world: World): number {
-  const { timings } = world.options
-  const { clockRateError, detectNodeMs, attemptMs, heartbeatMs, arbitrationDelayMs, strandedMs } = timings
-  const fencedMs = (1 + clockRateError) * (detectNodeMs + 3 * (attemptMs + 6 * heartbeatMs + arbitrationDelayMs))
-  return Math.max(fencedMs, proofMs(world)) + strandedMs + STORAGE_MS
+/** The time to strand and fence a node. The timed proof runs meanwhile. */
+function fenceMs({ options }: World, proofMs: number): number {
+  const { clockRateError, detectNodeMs, attemptMs, heartbeatMs, arbitrationDelayMs, strandedMs } = options.timings
+  const silenceMs = (1 + clockRateError) * (detectNodeMs + 3 * (attemptMs + 6 * heartbeatMs + arbitrationDelayMs))
+  return Math.max(silenceMs, proofMs) + strandedMs
 }
-
-const proofMs = (world: World): number => (world.options.watchdogMs === undefined ? 0 : provedAfterMs(world, world.options.watchdogMs))
 
 /** The time from a node's last ack to its timed proof. */
 export const provedAfterMs = ({ observer, genesis, options }: World, watchdogMs: number): number =>
@@ -39,25 +38,27 @@ export const provedAfterMs = ({ observer, genesis, options }: World, watchdogMs:
   (options.array ? graceLastsMs(options.timings, longGraceOf(options) ?? options.timings.unmountGraceMs) : 0)
 
 /** Why a VM must run now, or the limit that lets it wait. Undefined if no majority could run it. */
-type Verdict = { readonly why: string; readonly extraMs?: number } | Exception | undefined
+type Verdict = { readonly why: string; readonly isOutnumbered?: boolean } | Exception | undefined
 
 /** Called at each turn. */
 export function checkStalls(world: World): void {
   const { nowMs } = world.timeline
+  const { stalls } = world.observer
+  const writing = new Set(world.copies.filter((copy) => isWriting(copy, nowMs)).map(({ vm }) => vm))
+  for (const vm of writing) stalls.delete(vm)
   for (const { vm, disks } of world.vms) {
-    const copies = world.copies.filter((copy) => copy.vm === vm)
-    if (copies.some((copy) => isWriting(copy, nowMs))) {
-      world.observer.stalls.delete(vm)
-      continue
-    }
+    if (writing.has(vm)) continue
+    const stall = stalls.get(vm) ?? { sinceMs: nowMs, lastFence: 0, countedMs: 0, excusedMs: 0, outnumberedMs: 0, vmsDown: 0 }
+    stalls.set(vm, stall)
+    stall.vmsDown = Math.max(stall.vmsDown, world.vms.length - writing.size)
     const host = world.nodes[world.api.placement[vm] ?? -1]
     const copy = host && liveCopy(world, vm, host.index)
     const inPlace = host && copy && (ofAllDisks(disks, (disk) => mustWrite(world, disk, copy, host)) ?? mustMove(world, copy, host))
-    const isFenced = host !== undefined && isFencedInTruth(world, host.index)
-    const startsMs = world.vms.length * START_MS
-    const restart = (): Verdict => ofAllDisks(disks, (disk) => mustRestart(world, disk, host))
-    if (inPlace) judge(world, vm, inPlace, longestStallMs(world))
-    else judge(world, vm, restart(), (isFenced ? proofMs(world) + STORAGE_MS : longestStallMs(world)) + startsMs)
+    const verdict = inPlace ?? ofAllDisks(disks, (disk) => mustRestart(world, disk, host) ?? mustStart(world, disk, host))
+    const { watchdogMs } = world.options
+    const proofMs = watchdogMs === undefined || disks.every((disk) => isCleanLoss(world, disk)) ? 0 : provedAfterMs(world, watchdogMs)
+    const isFenced = !inPlace && host !== undefined && isFencedInTruth(world, host.index)
+    judge(world, vm, stall, verdict, (isFenced ? proofMs : fenceMs(world, proofMs)) + STORAGE_MS + (inPlace ? 0 : stall.vmsDown * START_MS))
   }
 }
 
@@ -65,26 +66,26 @@ export function checkStalls(world: World): void {
 function ofAllDisks(disks: readonly Mesh[], verdictOf: (disk: Mesh) => Verdict): Verdict {
   const verdicts = disks.map(verdictOf)
   if (verdicts.includes(undefined)) return undefined
-  return verdicts.find((one) => typeof one === 'string' || one?.extraMs !== undefined) ?? verdicts[0]
+  return verdicts.find((one) => typeof one === 'string' || one?.isOutnumbered === true) ?? verdicts[0]
 }
 
 /**
- * A new reason is a new fault, and gets the whole bound. A reason that returns continues its count, so alternating reasons hide no stall.
- * An exception counts only if the stall outlasts its bound.
+ * The clock runs while the VM could run, whatever the reason, and otherwise only stops. A fence starts it again, because the lost node is
+ * then known. An exception counts only if it outlasts the bound.
  */
-function judge(world: World, vm: number, verdict: Verdict, withinMs: number): void {
-  const { stalls } = world.observer
-  const { nowMs } = world.timeline
-  if (verdict === undefined) return void stalls.delete(vm)
-  const why = typeof verdict === 'string' ? verdict : verdict.why
-  const stall = stalls.get(vm)
-  const spentMs = stall?.spentMs ?? new Map<string, number>()
-  const stalledMs = (spentMs.get(why) ?? 0) + (stall?.why === why ? nowMs - stall.atMs : 0)
-  stalls.set(vm, { why, atMs: nowMs, spentMs: spentMs.set(why, stalledMs) })
-  if (stalledMs <= withinMs + (typeof verdict === 'string' ? 0 : (verdict.extraMs ?? 0))) return
-  if (typeof verdict === 'string') return allow(world, verdict)
-  stalls.delete(vm)
-  violate(world, 'P7 no stall', `vm${vm} has not written for ${(stalledMs / 1000).toFixed(1)} s ${why}`)
+function judge(world: World, vm: number, stall: Stall, verdict: Verdict, withinMs: number): void {
+  const lastFence = Math.max(...latestOf(world).members.map((member) => member.lastFence))
+  if (lastFence !== stall.lastFence) Object.assign(stall, { lastFence, countedMs: 0 })
+  if (verdict === undefined) return
+  if (typeof verdict === 'string') {
+    stall.excusedMs += TURN_MS
+    return stall.excusedMs > withinMs ? allow(world, verdict) : undefined
+  }
+  if (verdict.isOutnumbered === true && stall.outnumberedMs < SWITCH_RESTART_MS) stall.outnumberedMs += TURN_MS
+  else stall.countedMs += TURN_MS
+  if (stall.countedMs <= withinMs) return
+  violate(world, 'P7 no stall', `vm${vm} has not written for ${(stall.countedMs / 1000).toFixed(1)} s ${verdict.why}`)
+  stall.countedMs = 0
 }
 
 const latestOf = ({ observer, genesis }: World): Membership => observer.latest ?? genesis
@@ -117,16 +118,17 @@ function excuseOf(waiter: Waiter, volume: Mesh, host?: SimNode): Verdict {
     (other) => replicas.includes(other) || isFencedInTruth(world, other),
   )
   const peers = world.nodes.filter((peer) => peer !== node && (peer === host || missed.includes(peer.index)))
-  const exception = excuseFor(waiter, peers) ?? (lacksConfirmation(world, volume, node.index) ? 'unconfirmedReplica' : undefined)
+  const isClean = isCleanLoss(world, volume)
+  const isUnconfirmed = !isClean && lacksConfirmation(world, volume, node.index)
+  const exception = excuseFor(waiter, peers, isClean) ?? (isUnconfirmed ? 'unconfirmedReplica' : undefined)
   // The storage path is down then too, but that limit is about a cut of the storage network alone.
   if ((exception && exception !== 'storagePath') || !waitsForSwitches(waiter, peers)) return exception
-  return { why: 'while every group of nodes is outnumbered', extraMs: SWITCH_RESTART_MS }
+  return { why: 'while every group of nodes is outnumbered', isOutnumbered: true }
 }
 
 function mustWrite(world: World, volume: Mesh, copy: Copy, host: SimNode): Verdict {
   const waiter = isLive(copy) && copy.state !== 'incoming' ? asWaiter(world, host) : undefined
-  const survivors = waiter?.group.nodes.map(({ index }) => index).filter((index) => !isFencedInTruth(world, index))
-  if (!waiter || !hasNewestOn(volume, new Set(survivors))) return undefined
+  if (!waiter || !hasNewestOn(volume, survivorsOf(waiter))) return undefined
   return excuseOf(waiter, volume) ?? { why: `on ${host.name}, which is well and in a majority` }
 }
 
@@ -162,6 +164,16 @@ function mustRestart(world: World, volume: Mesh, host: SimNode | undefined): Ver
   }
   return excuse
 }
+
+/** The VM is bound to a healthy node that reaches the newest data, with or without a replica of its own, and has not started there. */
+function mustStart(world: World, volume: Mesh, host: SimNode | undefined): Verdict {
+  const waiter = host && !liveCopy(world, volume.vm, host.index) && !host.isShuttingDown ? asWaiter(world, host) : undefined
+  if (!waiter || !waiter.group.nodes.every((one) => reachesApi(world, one)) || !hasNewestOn(volume, survivorsOf(waiter))) return undefined
+  return excuseOf(waiter, volume) ?? { why: `since it was bound to ${waiter.node.name}, which is well and in a majority` }
+}
+
+const survivorsOf = ({ world, group }: Waiter): ReadonlySet<number> =>
+  new Set(group.nodes.map(({ index }) => index).filter((index) => !isFencedInTruth(world, index)))
 
 const isLostTo = ({ world, group }: Waiter, host: SimNode): boolean =>
   isFencedInTruth(world, host.index) ||

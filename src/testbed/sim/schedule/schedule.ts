@@ -312,3 +312,9 @@ export const shippedBrakes: Brakes = { isDryRun: false, maxFencedShareOfRoom: 0.
 
 /** As `shippedBrakes`. */
 export const shippedRejoin: ReturnPolicy = { nodes: 'automatic', rooms: 'manual', rejoinAfterMs: 60_000, isPromptAfterConsent: true }
+
+/** Freeze mode on all connections, no usermode helper, and DRBD's quorum off. */
+export const hasRecommendedStorage = ({ isFreezeMode, storage }: WorldOptions): boolean =>
+  isFreezeMode &&
+  (storage === undefined ||
+    (!storage.hasQuorum && storage.fencing !== 'between-rooms' && storage.withHelper === undefined && storage.peerNames === undefined))

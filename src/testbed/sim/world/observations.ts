@@ -53,6 +53,28 @@ export interface Confirmation {
   connectedAtMs: number
 }
 
+/** The one clock of a VM that does not write. */
+export interface Stall {
+  readonly sinceMs: number
+  /** The newest fence, which starts the clock again. */
+  lastFence: number
+  /** The time in which it could have run. */
+  countedMs: number
+  /** The time under an exception, and the time in which the site seemed to restart its switches. */
+  excusedMs: number
+  outnumberedMs: number
+  /** The most VMs that were down at once. */
+  vmsDown: number
+}
+
+export interface VolumeHealth {
+  /** Since when nothing is wrong with it; otherwise Infinity. */
+  sinceMs: number
+  /** When that had last been so for long enough that every agent knew it, and in which epoch. */
+  knownAtMs: number
+  epoch: number
+}
+
 export interface Observations {
   readonly violations: Violation[]
   /** The nodes that an operator has confirmed dead while they had power. */
@@ -61,8 +83,10 @@ export interface Observations {
   /** By node index. */
   readonly history: NodeHistory[]
   readonly confirmations: WeakMap<MeshEnd, Confirmation>
-  /** By VM: why it should run or may wait, and since when. */
-  readonly stalls: Map<number, { readonly why: string; readonly atMs: number; readonly spentMs: Map<string, number> }>
+  /** By VM, from its last write to its next. */
+  readonly stalls: Map<number, Stall>
+  /** By DRBD resource. */
+  readonly health: Map<string, VolumeHealth>
   /** Every epoch that anyone ever learned. */
   readonly chosen: Map<number, Membership>
   latest: Membership | undefined
@@ -89,6 +113,7 @@ export const createObservations = (): Observations => ({
   history: [],
   confirmations: new WeakMap(),
   stalls: new Map(),
+  health: new Map(),
   chosen: new Map(),
   latest: undefined,
   announcedEpoch: 0,
