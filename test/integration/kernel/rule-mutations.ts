@@ -200,6 +200,7 @@ export const ruleMutations = [
     'isFreezeMode && isAllowed': 'isAllowed',
     'configuration.containment.unmountGraceMs !== undefined': 'false',
     '!options.areVmsOnDrbd()': 'false',
+    'hasAsynchronousDatastore(configuration)': 'false',
   }),
   ...caughtBy('src/app/agent/guard/long-grace', 'domain/drbd/replicas/site-mode.ts#isSiteInFreezeMode', {
     'isFenced(connection.peer)': 'false',

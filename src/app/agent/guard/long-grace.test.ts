@@ -5,6 +5,7 @@ import { agent, fencing, first, lifeOf } from '../../../../test/support/protocol
 import { storageEntry } from '../../../../test/support/storage-entry.ts'
 import { nodeId } from '../../../consensus/protocol/ids.ts'
 import { NO_REPORTS, pagesOf, type StorageReports, withPage } from '../../../consensus/wire/storage-report.ts'
+import type { Configuration } from '../../../domain/config/schema.ts'
 import type { DrbdSnapshot, KnownDrbd } from '../../../domain/drbd/drbdsetup.ts'
 import type { ShownResource } from '../../../domain/drbd/show.ts'
 import { parseStatus } from '../../../domain/drbd/status.ts'
@@ -33,11 +34,21 @@ function onlyReplicas(drbd: KnownDrbd): LongGraceOptions['drbd'] {
   return { snapshot: () => ({ ...drbd, resources: resources.map((resource) => ({ ...resource, role: 'Secondary' })) }) }
 }
 
+const configuration: LongGraceOptions['configuration'] = { node: nodeId('a1'), containment: {}, datastore: { kind: 'none' } }
+
+function withDatastore(node: string, mayGiveUpMs: number): Partial<LongGraceOptions> {
+  const datastore = { kind: 'postgres', instances: { [node]: {}, b1: {} }, mayGiveUpMs } as unknown as Configuration['datastore']
+  return { configuration: { ...configuration, datastore } }
+}
+
 const allPeersFenced = () => agent('a1', { durable: { membership: fencing(first, 'b1', 'b2') } }).state
 
 test.each<readonly [string, Partial<LongGraceOptions>, number | undefined]>([
   ['by default', {}, 240_000],
-  ['if a period is configured', { configuration: { containment: { unmountGraceMs: 20_000 } } }, undefined],
+  ['if a period is configured', { configuration: { ...configuration, containment: { unmountGraceMs: 20_000 } } }, undefined],
+  ['beside a synchronous datastore', withDatastore('a1', 0), 240_000],
+  ['beside an asynchronous datastore', withDatastore('a1', 10_000), undefined],
+  ['if other nodes run an asynchronous datastore', withDatastore('a2', 10_000), 240_000],
   ['without the right to release volumes', { mayReleaseVolumes: async () => false }, undefined],
   ['with a pod that Kubernetes evicts sooner', { firstEvictionMs: async () => 60_000 }, undefined],
   ['with a VM on other storage', { areVmsOnDrbd: () => false }, undefined],
@@ -52,7 +63,7 @@ test.each<readonly [string, Partial<LongGraceOptions>, number | undefined]>([
 ])('the long grace period %s', async (_, change, graceMs) => {
   const { state } = agent('a1')
   const review = watchLongGrace({
-    configuration: { containment: {} },
+    configuration,
     drbd: { snapshot: () => drbdWith('resource-and-stonith') },
     reports: () => NO_REPORTS,
     state: () => state,

@@ -8,7 +8,9 @@ import type { Drbd } from '../../../domain/drbd/drbdsetup.ts'
 import { isSiteInFreezeMode } from '../../../domain/drbd/replicas/site-mode.ts'
 
 export interface LongGraceOptions {
-  readonly configuration: { readonly containment: Pick<Configuration['containment'], 'unmountGraceMs'> }
+  readonly configuration: Pick<Configuration, 'node' | 'datastore'> & {
+    readonly containment: Pick<Configuration['containment'], 'unmountGraceMs'>
+  }
   readonly drbd: Pick<Drbd, 'snapshot'>
   /** The other nodes' storage reports. */
   readonly reports: () => StorageReports | undefined
@@ -27,6 +29,10 @@ const JUDGE_EVERY_MS = 1_000
 const ASK_EVERY_MS = 300_000
 const ASK_RETRY_MS = 10_000
 
+/** Its takeover waits for this node's timed proof, and every VM waits for the API server. */
+const hasAsynchronousDatastore = ({ node, datastore }: LongGraceOptions['configuration']): boolean =>
+  datastore.kind !== 'none' && datastore.mayGiveUpMs > 0 && Object.hasOwn(datastore.instances, node)
+
 /** @returns the function to call at every tick, which gives the longer period if the node wants one. */
 export function watchLongGrace(options: LongGraceOptions): () => number | undefined {
   const { configuration, drbd, reports, state, nowMs } = options
@@ -44,7 +50,8 @@ export function watchLongGrace(options: LongGraceOptions): () => number | undefi
     askAtMs = nowMs() + (isAnswered ? ASK_EVERY_MS : ASK_RETRY_MS)
   }
   return () => {
-    if (configuration.containment.unmountGraceMs !== undefined || !options.areVmsOnDrbd()) return undefined
+    if (configuration.containment.unmountGraceMs !== undefined || hasAsynchronousDatastore(configuration) || !options.areVmsOnDrbd())
+      return undefined
     const podUids = options.openPods()
     if (nowMs() >= askAtMs || (askAtMs !== Infinity && podUids.join() !== askedFor)) void ask(podUids)
     if (nowMs() >= judgeAtMs) {
