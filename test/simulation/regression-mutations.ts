@@ -58,7 +58,7 @@ export const keptMutations: readonly DirectedMutation[] = [
     ...replayed('hostile 849437726'),
   },
   {
-    name: 'who had no disk is believed to have left a volume only once it votes',
+    name: 'a diskless node is believed to have left a volume only once it votes',
     edits: [edit('domain/drbd/replicas/reports.ts#peerStatements', 'standing !== undefined', 'standing === undefined')],
     caughtBy: 'P7 no stall',
     schedule: (seed) => anewAs('hostile storage 807404923', seed),
@@ -79,12 +79,6 @@ export const keptMutations: readonly DirectedMutation[] = [
       const schedule = reordered(rememberedAs('hostile 850407167'), seed)
       return { ...schedule, isLeftUnrepaired: true, options: { ...schedule.options, newestFormat: 2 } }
     },
-  },
-  {
-    name: 'who is fenced and had no disk is never believed to have left a volume',
-    edits: [edit('domain/drbd/replicas/reports.ts#peerStatements', '|| epoch === membership.epoch))', '))')],
-    caughtBy: 'P7 no stall',
-    ...replayed('hostile 850600360'),
   },
   {
     name: 'a node that has consented to its fence trusts its replicas again',

@@ -189,6 +189,10 @@ export const ruleMutations = [
     'restarts, room': 'room',
     ', room === membership.preferredRoom': '',
   }),
+  ...caughtBy('src/domain/drbd/replicas/reports.test', 'domain/drbd/replicas/reports.ts#peerStatements', {
+    '|| epoch === membership.epoch))': '))',
+    'epoch === membership.epoch': 'true',
+  }),
   ...caughtBy('src/consensus/protocol/shutdown', 'consensus/protocol/shutdown.ts#awaitedReturns', {
     'isLastVoter || ': '',
     ' || statement?.isLeaving !== false': '',
