@@ -21,7 +21,7 @@ const slowFiles = [
   'test/{integration,bench}/**/*.test.ts',
   'test/compatibility/released/released-agent.test.ts',
   'src/{app/boot-guard,app/cli/planned,domain/power}/**/*.test.ts',
-  'src/app/agent/{fences/fences*,guard/guard,requests/cluster-requests}.test.ts',
+  'src/app/agent/{fences/coordinator*,guard/guard,requests/cluster-requests}.test.ts',
   'src/app/cli/{check-file,watchdog-test}.test.ts',
   'src/domain/containment/containment.test.ts',
   'src/consensus/wire/transport.life-watch.test.ts',
@@ -102,7 +102,9 @@ export default defineConfig({
           env,
           include: filesOf('cluster', 'pod', 'power', 'takeover'),
           // These tests need programs that are not in the repository. A variable names their folder.
-          exclude: ['medik8s', 'piraeus'].flatMap((name) => (process.env[`ROOMFENCE_${name.toUpperCase()}`] ? [] : [`test/e2e/cluster/${name}/**`])),
+          exclude: ['medik8s', 'piraeus'].flatMap((name) =>
+            process.env[`ROOMFENCE_${name.toUpperCase()}`] ? [] : [`test/e2e/cluster/${name}/**`],
+          ),
           testTimeout: 600_000,
           hookTimeout: 900_000,
           sequence: { groupOrder: 4 },

@@ -7,7 +7,7 @@ import type { YesOrNo } from '../consensus/protocol/reasons.ts'
 import type { State } from '../consensus/protocol/state.ts'
 import type { KubeClient } from '../lib/kubernetes/client.ts'
 import type { Log } from '../lib/observe/log.ts'
-import type { FailoverClock } from '../lib/time/clock.ts'
+import type { Clock } from '../lib/time/clock.ts'
 import type { Configuration } from './config/schema.ts'
 import type { CommittedFence } from './failover/fence/fence.ts'
 
@@ -20,7 +20,7 @@ export interface Plugin {
 export interface StorageContext {
   readonly configuration: Configuration
   readonly client: KubeClient
-  readonly clock: FailoverClock
+  readonly clock: Clock
   readonly state: () => State
   readonly signal: AbortSignal
   readonly log: Log

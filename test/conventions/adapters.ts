@@ -1,8 +1,7 @@
 /** The files, and folders with a trailing slash, that may use clocks, timers, randomness or the network. All others get them as arguments. */
 export const adapters: readonly string[] = [
-  'src/app/agent/agent.ts',
+  'src/app/agent/run.ts',
   'src/lib/time/clock.ts',
-  'src/app/agent/fences/fences.ts',
   'src/app/agent/guard/inert.ts',
   'src/app/agent/guard/host-shutdown.ts',
   'src/app/agent/guard/workload-facts.ts',

@@ -1,8 +1,8 @@
 /** What is simulated is what is shipped: a default that changes in src/domain/config changes in the simulator, too. */
 import { expect, it } from 'vitest'
-import { parseConfiguration } from '../../src/domain/config/load.ts'
 import { returnPolicy } from '../../src/consensus/protocol/rejoin.ts'
 import { defaultTimings } from '../../src/consensus/protocol/timings.ts'
+import { parseConfiguration } from '../../src/domain/config/load.ts'
 import { shippedFailover } from '../../src/testbed/sim/node/failover-config.ts'
 import { findScenario } from '../../src/testbed/sim/run/scenarios.ts'
 import { shippedBrakes, shippedRejoin } from '../../src/testbed/sim/schedule/schedule.ts'

@@ -1,18 +1,17 @@
 /** For the tests of failover: the embedded API server over two rooms of stand-ins, and a real client to it. */
 import { readFileSync } from 'node:fs'
 import { parse } from 'yaml'
-import { type ApiServer, startApiServer } from '../../src/testbed/stand-ins/apiserver/server.ts'
-import { createTestbed, eventually, type Testbed } from './cluster-testbed.ts'
-import { createKubeClient, type KubeClient } from '../../src/lib/kubernetes/client.ts'
-import { sleepUnless } from '../../src/lib/kubernetes/watch.ts'
 import { clusterId, epoch, nodeId, room } from '../../src/consensus/protocol/ids.ts'
-import { type Failover, type FailoverInput, startFailover } from '../../src/domain/failover/executor/failover.ts'
-import { startUnfence, type UnfenceInput } from '../../src/domain/unfence/unfence.ts'
-import { defaultFailoverConfig } from './failover-examples.ts'
-import type { FailoverClock } from '../../src/lib/time/clock.ts'
+import { Failover, type FailoverInput } from '../../src/domain/failover/executor/failover.ts'
 import type { FailoverEvent } from '../../src/domain/failover/executor/progress.ts'
 import type { CommittedFence } from '../../src/domain/failover/fence/fence.ts'
 import type { Proofs } from '../../src/domain/failover/fence/proofs.ts'
+import { unfence, type UnfenceInput } from '../../src/domain/unfence/unfence.ts'
+import { createKubeClient, type KubeClient } from '../../src/lib/kubernetes/client.ts'
+import { realClock } from '../../src/lib/time/clock.ts'
+import { type ApiServer, startApiServer } from '../../src/testbed/stand-ins/apiserver/server.ts'
+import { createTestbed, eventually, type Testbed } from './cluster-testbed.ts'
+import { defaultFailoverConfig } from './failover-examples.ts'
 
 export interface FailoverBed extends Testbed {
   readonly server: ApiServer
@@ -22,11 +21,7 @@ export interface FailoverBed extends Testbed {
   close(): Promise<void>
 }
 
-export const testClock: FailoverClock = {
-  nowMs: () => performance.now(),
-  isoTime: () => new Date().toISOString(),
-  sleep: sleepUnless,
-}
+export const testClock = realClock
 
 export const allProved: Proofs = {
   node: () => ({ isProved: true, proof: { kind: 'power' } }),
@@ -84,7 +79,7 @@ export async function createFailoverBed(
     start: (input = {}) => {
       // At these times Kubernetes would evict three seconds after the loss, and win the race on a busy machine.
       bed.cluster.stopController('taint-eviction')
-      const failover = startFailover({
+      const failover = new Failover({
         committed: roomB,
         client,
         proofs: allProved,
@@ -109,19 +104,22 @@ export async function createFailoverBed(
 }
 
 /** An operator's un-fence of room b that its agents have killed for and whose epoch is chosen. */
-export const startUnfenceOfRoomB = ({ client }: Pick<FailoverBed, 'client'>, more: Partial<UnfenceInput> = {}) =>
-  startUnfence({
-    lastFence: roomB.epoch,
-    nodes: roomB.nodes,
-    by: 'operator',
-    isForced: false,
-    client,
-    clock: testClock,
-    agentReport: () => ({ killedUnderEpoch: roomB.epoch, resources: [] }),
-    chooseEpoch: async () => ({ isChosen: true, epoch: epoch(8), clusterId: roomB.clusterId }),
-    freshnessMs: 5_000,
-    backoff: defaultFailoverConfig,
-    ...more,
-  })
+export const unfenceRoomB = ({ client }: Pick<FailoverBed, 'client'>, more: Partial<UnfenceInput> = {}) =>
+  unfence(
+    {
+      lastFence: roomB.epoch,
+      nodes: roomB.nodes,
+      by: 'operator',
+      isForced: false,
+      client,
+      clock: testClock,
+      agentReport: () => ({ killedUnderEpoch: roomB.epoch, resources: [] }),
+      chooseEpoch: async () => ({ isChosen: true, epoch: epoch(8), clusterId: roomB.clusterId }),
+      freshnessMs: 5_000,
+      backoff: defaultFailoverConfig,
+      ...more,
+    },
+    new AbortController().signal,
+  )
 
 export { eventually }

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 
 export interface Edit {
-  /** `FILE#NAME`: a file below the root, and a function or constant at its top level. Without a name, the whole file. */
+  /** `FILE#NAME`: a file below the root, and a declaration at its top level or `CLASS.METHOD`. Without a name, the whole file. */
   readonly place: string
   /** The condition or statement. It must occur exactly once in that place. */
   readonly find: string
@@ -14,11 +14,21 @@ export const edit = (place: string, find: string, replace: string): Edit => ({ p
 
 const DECLARATION = /^(?:export )?(?:async )?(?:function\*?|const|class|interface|type) (\w+)/gm
 
-function rangeOf(text: string, name: string | undefined): readonly [from: number, to: number] {
-  if (name === undefined) return [0, text.length]
-  const all = [...text.matchAll(DECLARATION)]
+const METHOD = /^ {2}(?:async )?#?(\w+)(?:<.*>)?\(/gm
+
+function rangeIn(text: string, pattern: RegExp, name: string): readonly [from: number, to: number] {
+  const all = [...text.matchAll(pattern)]
   const index = all.findIndex(([, declared]) => declared === name)
   return index === -1 ? [0, 0] : [all[index]?.index ?? 0, all[index + 1]?.index ?? text.length]
+}
+
+function rangeOf(text: string, name: string | undefined): readonly [from: number, to: number] {
+  if (name === undefined) return [0, text.length]
+  const [declaration = '', method] = name.split('.')
+  const [from, to] = rangeIn(text, DECLARATION, declaration)
+  if (method === undefined) return [from, to]
+  const [start, end] = rangeIn(text.slice(from, to), METHOD, method)
+  return [from + start, from + end]
 }
 
 /** Matches the same tokens with any white space, and with or without trailing commas. */

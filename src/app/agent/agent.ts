@@ -1,339 +1,171 @@
-/** `roomfence agent`: creates the adapters, connects them to the protocol, and shuts down in order. */
-import type { BootId } from '../../consensus/protocol/ids.ts'
-import { type ApiProbe, startApiProbe } from '../../consensus/wire/api-probe.ts'
-import { KeyError } from '../../consensus/wire/keys.ts'
-import type { Environment } from '../../domain/config/environment.ts'
-import { ConfigurationError } from '../../domain/config/errors.ts'
-import { remainsOf } from '../../domain/config/last-valid.ts'
-import { readConfigurationText } from '../../domain/config/load.ts'
-import type { Configuration } from '../../domain/config/schema.ts'
-import { commit, fullVersion, version } from '../../domain/config/version.ts'
-import { networkFenceRules } from '../../domain/failover/executor/rbac.ts'
-import { withOwnFences } from '../../domain/failover/fence/fence-object.ts'
-import { isAnyClosed } from '../../domain/failover/fence/network-fence.ts'
-import { DurableError } from '../../lib/disk/state-file.ts'
-import { CredentialsError } from '../../lib/kubernetes/credentials.ts'
-import { createLog } from '../../lib/observe/log.ts'
-import { createMetrics, describeAgent } from '../../lib/observe/metrics.ts'
-import { startObserveServer } from '../../lib/observe/server.ts'
-import { isoTime, nowMs, sleep } from '../../lib/time/clock.ts'
-import type { AgentFacts } from '../../report/conditions/agent-facts.ts'
-import type { Condition } from '../../report/conditions/condition.ts'
-import { checkAll } from '../../report/conditions/report.ts'
-import { hasHostAgent } from '../boot-guard/host-agent.ts'
-import { createConditions, createFactCollector, rebootOf } from './collect-facts.ts'
-import { type AgentContext, apiServersFor, createAgentContext, createClient, readBootId } from './context.ts'
-import { type RunningAgent, UNEXPECTED } from './guard/inert.ts'
-import { reportReset } from './guard/reset.ts'
-import { explain, supportReport } from './journal/explain.ts'
-import { createKeptLog } from './journal/log-file.ts'
-import { createRecorder } from './journal/recorder.ts'
-import { exitInOrder } from './lifecycle.ts'
-import { TICK_MS } from './loop.ts'
-import { createDeafness } from './peers/network.ts'
-import { createFindMoved, watchAbsentAgents } from './peers/silent-peers.ts'
-import { announceExit, announceStart, runInertAgent } from './presence.ts'
-import { drill } from './queries/drill.ts'
-import { createFencesRead } from './queries/fences-read.ts'
-import { httpStatus } from './queries/http-status.ts'
-import { lackingRights } from './queries/own-rights.ts'
-import { placedVms, planReturn } from './queries/rebalance.ts'
-import { readinessOf, showBmcs, statusOf, updateMetrics } from './queries/status.ts'
-import type { Report } from './report/report.ts'
-import { controlSocket, handleRequest, startControl } from './requests/control.ts'
-import { type ConfigurationSource, rejectionText, trackConfiguration } from './state/configuration-source.ts'
-import { createFollowLabel } from './state/membership-source.ts'
-import type { OpenState } from './state/store.ts'
-import { lifeOnHost, takeState, takeStateOnHost } from './state/take-over.ts'
-import { storedFindings } from './stored-findings.ts'
-import { createSubsystems, type Subsystems } from './subsystems.ts'
+/**
+ * The agent: the protocol, and the parts that act on its decisions. It does no I/O of its own. `subsystems.ts` builds the real ports, and
+ * the simulator builds simulated ones.
+ */
+import { isCopied } from '../../consensus/protocol/contact.ts'
+import type { NodeId } from '../../consensus/protocol/ids.ts'
+import type { Membership } from '../../consensus/protocol/membership.ts'
+import type { Message, WitnessAnswer, WitnessRequest } from '../../consensus/protocol/messages.ts'
+import type { Durable, Effect, NoteCode, State } from '../../consensus/protocol/state.ts'
+import type { AgentMessage, Received } from '../../consensus/wire/transport.ts'
+import type { Datastore } from '../../domain/datastore/runtime/run-datastore.ts'
+import { mayVote } from '../../domain/datastore/runtime/voting.ts'
+import { stalledBy } from '../../domain/drbd/replicas/brake.ts'
+import type { Storage, StorageOptions } from '../../domain/drbd/runtime/storage.ts'
+import type { Env } from '../../domain/env.ts'
+import type { FenceEvidence } from '../../domain/failover/fence/fence.ts'
+import { Coordinator, type CoordinatorPorts } from './fences/coordinator.ts'
+import type { Guard, GuardOptions } from './guard/guard.ts'
+import { keepPodsAway } from './guard/own-pods.ts'
+import type { ExitContext } from './lifecycle.ts'
+import { Loop, type LoopPorts } from './loop.ts'
 
-const API_PROBE_EVERY_MS = 2_000
-/** A slow API server is not down. Handing the failover to another agent would only add load. */
-const API_PROBE_TIMEOUT_MS = 5_000
-const SLOW_REVIEW_MS = 300
-const CONDITIONS_EVERY_MS = 3_000
-/** Time for the last packets to leave before the sockets close. */
-const LAST_PACKETS_MS = 20
+export const REVIEW_MS = 300
 
-/** Only the host agent gets `giveWay`, which ends it when the pod's agent starts. Each thrown error names its cause and a next step. */
-export async function runAgent(
-  configuration: Configuration,
-  giveWay?: () => void,
-  source: ConfigurationSource = { warnings: [] },
-): Promise<RunningAgent> {
-  const { stateDirectory, node } = configuration
-  const keptLog = createKeptLog(stateDirectory)
-  const recorder = createRecorder({ stateDirectory, version: fullVersion(), node, isoTime, sleep })
-  const log = createLog(configuration.log.level, configuration.node, keptLog.add)
-  const metrics = createMetrics()
-  const description = { node: configuration.node, room: undefined, version: version(), commit: commit(), isDryRun: configuration.isDryRun }
-  describeAgent(metrics, description)
-  const thisBoot = readBootId(configuration)
-  const isOnHost = giveWay !== undefined
-  const boot = isOnHost ? lifeOnHost(thisBoot) : thisBoot
-  let place: Parameters<typeof apiServersFor>[1] = { room: undefined, membership: undefined }
-  const plainClient = createClient(configuration, { metrics, isOnHost, servers: () => apiServersFor(configuration, place) })
-  const client = withOwnFences(plainClient, () => place.membership?.clusterId)
-  const opened = giveWay ? await takeStateOnHost(configuration, thisBoot, giveWay) : await openOrDamaged(configuration, boot)
-  if (opened instanceof DurableError) return runInertAgent(configuration, opened, log, metrics)
-  log.info({ incarnation: opened.own, boot, epoch: opened.durable?.membership?.epoch }, 'agent starts')
-  if (opened.forgotten)
-    log.error(
-      { error: opened.forgotten },
-      'what was remembered of DRBD replicas cannot be read: each is in doubt until its peer was connected again',
-    )
-  const context = await createAgentContext({
-    configuration,
-    source,
-    isOnHost,
-    opened,
-    client,
-    plainClient,
-    boot,
-    log,
-    keptLog,
-    recorder,
-    metrics,
-  })
-  describeAgent(metrics, { ...description, room: context.self.room })
-  const subsystems = createSubsystems(context)
-  const { loop } = subsystems
-  place = {
-    room: context.self.room,
-    get membership() {
-      return loop.state().durable.membership
-    },
-  }
-  const probe = startProbe(context, subsystems)
-  const { guard } = subsystems
-  if (loop.state().process.containment.target !== 'none') guard.contain(loop.state().process.containment.target)
-  const { known, review, report } = createFactCollector(context, subsystems, probe)
-  const conditions = createConditions(context, subsystems, { known, report })
-  const pulse = startPulse(context, subsystems, review, conditions)
-  void announceStart(context, loop, known)
-  if (guard.lastReset !== undefined)
-    void reportReset(guard.lastReset, { ...context, node: configuration.node, isoTime, sleep, signal: context.stopping.signal })
-  const servers = await startServers(context, { ...subsystems, report }, known, conditions)
-  log.info({ port: servers.observePort, addresses: context.self.addresses }, 'agent runs')
-  const stop = async (isPaused = false): Promise<void> => stopInOrder(context, subsystems, { probe, pulse, servers, isPaused })
-  return {
-    observePort: servers.observePort,
-    stop,
-    abandon: async (error) => {
-      log.fatal({ error }, UNEXPECTED)
-      if (!configuration.isDryRun) await guard.pauseAll()
-      await stop(true)
-    },
-  }
+/** Each of these starts I/O, and reports the result later. */
+export interface ProtocolPorts {
+  /** Also delivers messages to this node itself. */
+  readonly send: (to: NodeId, message: AgentMessage) => void
+  /** @param onDone gets the reason of a failure */
+  readonly persist: (durable: Durable, onDone: (failure?: string) => void) => void
+  readonly askWitness: (request: WitnessRequest, onAnswer: (answer: WitnessAnswer) => void) => void
+  /** Calls back only if every live pod is still bound to this node. Otherwise the protocol asks again. */
+  readonly checkBound: (onBound: () => void) => void
+  readonly askPower: (effect: Extract<Effect, { kind: 'switch-off' | 'look-power' }>) => void
 }
 
-/** @returns the error if this node's promises cannot be read. */
-async function openOrDamaged(configuration: Configuration, boot: BootId): Promise<OpenState | DurableError> {
-  try {
-    return await takeState(configuration, boot)
-  } catch (error) {
-    // `locked` means that another agent guards this node. After any other error, this agent must stay and guard it.
-    if (error instanceof DurableError && error.code !== 'locked') return error
-    throw error
-  }
+/** Records what happens, and decides nothing. */
+export interface Journal {
+  readonly onMessage: (from: NodeId, message: Message) => void
+  readonly onNote: (code: NoteCode, text: string, nodes: readonly NodeId[]) => void
+  /** @returns the evidence for the Fence, if the epoch fences nodes */
+  readonly onLearned: (membership: Membership, before: Membership | undefined) => FenceEvidence | undefined
 }
 
-function startProbe({ client, log }: AgentContext, { loop }: Subsystems): ApiProbe {
-  return startApiProbe({
-    probe: (signal) => client.probe({ signal, timeoutMs: API_PROBE_TIMEOUT_MS }),
-    everyMs: API_PROBE_EVERY_MS,
-    timeoutMs: API_PROBE_TIMEOUT_MS,
-    clock: nowMs,
-    onChange: ({ isReachable, failure }) => {
-      loop.feed({ kind: 'api', isReachable: isReachable === true })
-      log.info(isReachable === true ? 'the API server answers' : `the API server does not answer: ${failure}`)
-    },
-  })
+export type StorageEvents = Pick<StorageOptions, 'onEvidence' | 'onChange' | 'onPausedVolumes'>
+
+/** What the agent itself needs of a `Guard`. */
+export type AgentGuard = ExitContext['guard'] & Pick<Guard, 'contain' | 'limitPets' | 'reboot' | 'review' | 'pauseVolumeUsers'>
+
+/** What a guard needs of the other parts. */
+export type GuardPeers = Pick<Storage, 'drbd' | 'distrustReplicas' | 'pausedVolumes'> & Pick<GuardOptions, 'reports' | 'elseSecuredUntilMs'>
+
+export interface Ports<G extends AgentGuard> extends ProtocolPorts, Pick<CoordinatorPorts, 'plugins' | 'returnPolicy' | 'powerOn'> {
+  readonly env: Omit<Env, 'state' | 'feed'>
+  readonly first: State
+  readonly step: LoopPorts['step']
+  /** Executes the effects of one step in order. The simulator may stall or kill the process between two of them. */
+  readonly eachEffect?: (effects: readonly Effect[], execute: (effect: Effect) => void) => void
+  readonly journal: Journal
+  /** The nodes that have an instance of the API server's datastore. */
+  readonly instanceNodes: readonly string[]
+  /** Undefined if this node has no instance. */
+  readonly openDatastore: (env: Env) => Datastore | undefined
+  readonly openStorage: (env: Env, events: StorageEvents) => Storage
+  readonly openGuard: (env: Env, peers: GuardPeers) => G
 }
 
-interface Pulse {
-  readonly stop: () => void
-}
+export class Agent<G extends AgentGuard = Guard> {
+  readonly env: Env
+  readonly datastore: Datastore | undefined
+  readonly storage: Storage
+  readonly guard: G
+  readonly coordinator: Coordinator
+  readonly #ports: Ports<G>
 
-/** Starts the periodic work. */
-function startPulse(
-  { configuration, source, self, client, network, stopping, log }: AgentContext,
-  { loop, storage, guard, fences, datastore, bmcs }: Subsystems,
-  reviewKnown: () => void,
-  reviewConditions: () => unknown,
-): Pulse {
-  const { isCoordinator } = fences
-  const findMoved = createFindMoved({ client, nowMs, state: loop.state, isCoordinator, introduce: network.introduce, log })
-  const followLabel = createFollowLabel(
-    { client, node: self.node, roomLabel: configuration.cluster.roomLabel, log },
-    { state: loop.state, feed: loop.feed, nowMs },
-  )
-  const readAbsent = watchAbsentAgents({ ...loop, client, nowMs, signal: stopping.signal, log })
-  const deafness = createDeafness(() => network.transport.dropped(), loop.feed)
-  const saveConfiguration = trackConfiguration(source, loop.state, log)
-  const tick = setInterval(() => {
-    loop.feed({ kind: 'tick' })
-    guard.review()
-  }, TICK_MS)
-  const slow = setInterval(() => {
-    storage.review()
-    datastore?.review()
-    bmcs.review()
-    fences.review()
-    findMoved()
-    readAbsent()
-    followLabel()
-    saveConfiguration()
-    network.probe()
-    reviewKnown()
-    deafness.review()
-  }, SLOW_REVIEW_MS)
-  const conditions = setInterval(reviewConditions, CONDITIONS_EVERY_MS)
-  return {
-    stop: () => {
-      clearInterval(tick)
-      clearInterval(slow)
-      clearInterval(conditions)
-    },
-  }
-}
-
-type Served = Subsystems & { readonly report: Report }
-
-/** Gauges are computed only when they are scraped. */
-function numbersNow(context: AgentContext, subsystems: Served, known: AgentFacts): Promise<string> {
-  const [{ network, metrics }, { loop, bmcs, report }] = [context, subsystems]
-  report.show(known)
-  metrics.packetsDropped.reset()
-  metrics.packetsDropped.inc(network.transport.dropped())
-  updateMetrics(metrics, loop.state(), network.transport.stats(), known.storage, nowMs())
-  metrics.rebootAllowed.set(rebootOf(context, subsystems, context.self.node).isAllowed ? 1 : 0)
-  showBmcs(metrics, loop.state(), bmcs.status())
-  return metrics.registry.metrics()
-}
-
-interface Servers {
-  readonly observePort: number
-  readonly stop: () => Promise<unknown>
-}
-
-/** Starts the metrics port and the control socket. */
-async function startServers(
-  context: AgentContext,
-  subsystems: Served,
-  known: () => AgentFacts,
-  conditions: () => readonly Condition[],
-): Promise<Servers> {
-  const { configuration, client, stopping, log, keptLog, recorder, operatorWork } = context
-  const { loop, fences, storage, verdicts, datastore, guard, report } = subsystems
-  const { state } = loop
-  const { rejection } = context.source
-  const status = () =>
-    statusOf(state(), nowMs(), {
-      ...known(),
-      conditions: conditions(),
-      lastVeto: verdicts.lastVeto(),
-      operatorWork: operatorWork.inForce(state().durable.membership),
+  constructor(ports: Ports<G>) {
+    this.#ports = ports
+    const { eachEffect = (effects, execute) => effects.forEach(execute) } = ports
+    const executeOne = (effect: Effect): void => this.#execute(effect)
+    const { state, feed } = new Loop(ports.first, { step: ports.step, execute: (effects) => eachEffect(effects, executeOne) })
+    this.env = { ...ports.env, state, feed }
+    this.datastore = ports.openDatastore(this.env)
+    this.storage = ports.openStorage(this.env, {
+      onEvidence: (...evidence) => this.#onStorageEvidence(...evidence),
+      onChange: () => this.coordinator.failovers.poke(),
+      onPausedVolumes: () => this.guard.pauseVolumeUsers(),
     })
-  const observe = await startObserveServer({
-    host: configuration.observe.host,
-    port: configuration.observe.port,
-    metrics: () => numbersNow(context, subsystems, known()),
-    status: () => httpStatus(status(), configuration.observe.isStatusDetailed),
-    readiness: () => (rejection ? { isReady: false, text: rejectionText(rejection) } : readinessOf(state(), nowMs())),
-    onEnd: (error) => log.error({ error }, 'the thread that answers on the port for metrics has ended: another one begins'),
-  })
-  const moreRights = isAnyClosed(configuration.networkFence.classes) ? networkFenceRules : []
-  const check = async (): Promise<unknown> =>
-    checkAll({
-      ...known(),
-      lackingRights: await lackingRights(client, stopping.signal, moreRights),
-      storedMismatches: await storedFindings(context, state),
-      hasHostAgent: await hasHostAgent(configuration.stateDirectory),
-    })
-  const handling = {
-    open: fences.confirmations.open,
-    nowMs,
-    state,
-    useReplica: storage.useReplica,
-    doubtedReplicas: storage.awaitingApproval,
-    datastore,
-    testWatchdog: guard.watchdog.test,
-    reported: storage.reported,
-    log,
+    const { drbd, distrustReplicas, pausedVolumes, facts, reported } = this.storage
+    const elseSecuredUntilMs = (): number => this.datastore?.securedUntilMs() ?? Infinity
+    this.guard = ports.openGuard(this.env, { drbd, distrustReplicas, pausedVolumes, elseSecuredUntilMs, reports: () => facts()?.reports })
+    this.coordinator = new Coordinator(this.env, { ...ports, storageFacts: facts, reported })
   }
-  const control = await startControl({
-    path: controlSocket(configuration.stateDirectory),
-    reads: {
-      '/status': async () => Promise.all([fences.readReplies(), report.refresh()]).then(status),
-      '/check': async () => report.refresh().then(check),
-      '/watchdog-test': guard.watchdog.tested,
-      '/events': keptLog.read,
-      '/fences': createFencesRead({ client, nowMs, signal: stopping.signal }),
-      '/drill': async (room) =>
-        report
-          .refresh()
-          .then(async () => drill(room, { client, configuration, known: known(), storageFacts: storage.facts(), signal: stopping.signal })),
-      '/report': async () => supportReport({ client, keptLog, signal: stopping.signal, status, check }),
-      '/rebalance': async () => planReturn(client, state(), configuration.cluster.roomLabel, stopping.signal),
-      '/vms': async () => placedVms(client, state(), stopping.signal),
-      '/check-reboot': (node) => rebootOf(context, subsystems, node),
-      '/record': async (fence) => ({ text: await recorder.read(fence) }),
-      '/explain': async (name) => explain(name, { client, keptLog, report, signal: stopping.signal }),
-    },
-    reply: (request) => handleRequest(request, handling),
-    log,
-  })
-  return { observePort: observe.port, stop: async () => Promise.all([observe.stop(), control.stop()]) }
-}
 
-async function stopInOrder(
-  context: AgentContext,
-  subsystems: Subsystems,
-  {
-    probe,
-    pulse,
-    servers,
-    isPaused,
-  }: { readonly probe: ApiProbe; readonly pulse: Pulse; readonly isPaused: boolean; readonly servers: Servers },
-): Promise<void> {
-  const {
-    configuration,
-    network: { transport },
-    opened,
-    keyRing,
-    witness,
-    client,
-    stopping,
-    log,
-    keptLog,
-  } = context
-  const { loop, storage, guard, fences, capacity, datastore, bmcs } = subsystems
-  const isWithHost = !configuration.isDryRun && (await guard.isHostStopping())
-  const send = transport.send.bind(transport)
-  const isLeft = await exitInOrder({ ...subsystems, ...loop, send, nowMs, sleep, handOverKeys: () => keyRing.handOver(), log }, isWithHost)
-  stopping.abort()
-  for (const part of [pulse, probe, fences, capacity, guard]) part.stop()
-  if (isLeft && !isPaused && !isWithHost && !context.isOnHost && loop.state().process.containment.target === 'none')
-    await announceExit(context, loop.state())
-  await sleep(LAST_PACKETS_MS)
-  await Promise.all([transport.stop(), servers.stop(), storage.stop(), datastore?.stop(), bmcs.stop()])
-  // Release the lock last: a waiting agent will bind the same ports.
-  await opened.store.close()
-  keyRing.stop()
-  witness?.close()
-  client.close()
-  log.info(isLeft ? 'stopped' : 'stopped, and the watchdog resets this node')
-  await keptLog.writeNow()
-}
+  /** Call it every `TICK_MS`. */
+  tick(): void {
+    this.env.feed({ kind: 'tick' })
+    this.guard.review()
+  }
 
-// Starts an inert agent if the real one cannot start. Exiting would leave the node's workloads unguarded.
+  /** Call it every `REVIEW_MS`. */
+  review(): void {
+    this.storage.review()
+    this.datastore?.review()
+    this.coordinator.review()
+  }
 
-/** Rethrows `error` unless a configuration exists and is invalid. */
-export async function startInert(file: string, environment: Environment, error: unknown): Promise<RunningAgent> {
-  if (!(error instanceof ConfigurationError || error instanceof KeyError || error instanceof CredentialsError) || error.code === 'file')
-    throw error
-  const remains = remainsOf(error.code === 'size' ? '' : readConfigurationText(file), environment)
-  return runInertAgent(remains, error, createLog(remains.log.level, remains.node), createMetrics())
+  /** Takes a verified message of a peer. */
+  receive(received: Received): void {
+    const { from, incarnation, message } = received
+    if (isCopied(this.env.state(), from, incarnation)) return
+    if (message.kind === 'storage-report' || message.kind === 'storage-notes') this.storage.onReport(received, message)
+    else if (message.kind === 'confirmations') this.coordinator.confirmations.onMessage(from, message)
+    else if (message.kind === 'datastore') this.datastore?.onStatement(received, message)
+    else {
+      this.#ports.journal.onMessage(from, message)
+      this.env.feed({ kind: 'message', from, incarnation, message })
+    }
+  }
+
+  #execute(effect: Effect): void {
+    const ports = this.#ports
+    const { feed } = this.env
+    switch (effect.kind) {
+      case 'persist':
+        return this.#persist(effect.durable, effect.version)
+      case 'send':
+        return ports.send(effect.to, effect.message)
+      case 'witness':
+        return ports.askWitness(effect.request, (answer) => feed({ kind: 'witness', answer }))
+      case 'contain':
+        if (effect.level === 'kill' && !this.env.configuration.isDryRun) void keepPodsAway(this.env)
+        return this.guard.contain(effect.level)
+      case 'reboot':
+        return this.guard.reboot(effect.reason)
+      case 'check-bound':
+        return ports.checkBound(() => feed({ kind: 'bound', lastFence: effect.lastFence }))
+      case 'switch-off':
+      case 'look-power':
+        return ports.askPower(effect)
+      case 'learned':
+        return this.#onLearned(effect.membership, effect.before)
+      case 'note':
+        return ports.journal.onNote(effect.code, effect.text, effect.nodes ?? [])
+    }
+  }
+
+  #persist(durable: Durable, version: number): void {
+    // Others rely on this state as soon as it is saved, so the petting thread must know it by then.
+    this.guard.limitPets()
+    this.#ports.persist(durable, (failure) => {
+      if (failure !== undefined) return this.env.feed({ kind: 'persist-failed', reason: failure })
+      this.env.feed({ kind: 'persisted', version })
+      // A fence that was learned during the save is executed now.
+      this.coordinator.review()
+    })
+  }
+
+  #onLearned(membership: Membership, before: Membership | undefined): void {
+    const evidence = this.#ports.journal.onLearned(membership, before)
+    this.datastore?.onLearned(membership)
+    this.storage.onLearned(membership, before)
+    this.coordinator.onLearned(membership, before, evidence)
+  }
+
+  /** This node is in sync only if both its volumes and its datastore instance are. */
+  #onStorageEvidence(connected: readonly NodeId[], isCaughtUp: boolean, mayDiverge: boolean): void {
+    const { state, feed, nowMs } = this.env
+    const isInSync = isCaughtUp && mayVote(this.datastore?.voting, this.#ports.instanceNodes, state(), nowMs())
+    feed({ kind: 'storage', connected, isInSync, mayDiverge, stalledBy: stalledBy(state(), this.storage.facts, nowMs()) })
+  }
 }

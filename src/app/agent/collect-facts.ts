@@ -36,12 +36,12 @@ function watchHost({ isDryRun, containment, stateDirectory }: AgentContext['conf
   }
 }
 
-const reportOf = (context: AgentContext, { loop, fences, capacity, storage }: Subsystems): Report =>
+const reportOf = (context: AgentContext, { env, coordinator, capacity, storage }: Subsystems): Report =>
   new Report({
     ...context,
-    state: loop.state,
-    isCoordinator: fences.isCoordinator,
-    isExecuting: () => fences.underWay().length > 0,
+    state: env.state,
+    isCoordinator: coordinator.isActive,
+    isExecuting: () => coordinator.failovers.underWay().length > 0,
     counted: capacity.result,
     storage,
     signal: context.stopping.signal,
@@ -60,7 +60,7 @@ const forecasterOf = (
 export function createFactCollector(context: AgentContext, subsystems: Subsystems, probe: ApiProbe): FactCollector {
   const { configuration, source, network, keyRing, saves, isOnHost } = context
   const report = reportOf(context, subsystems)
-  const { loop, guard, fences, storage, capacity, datastore, bmcs } = subsystems
+  const { env, guard, coordinator, storage, capacity, datastore, bmcs } = subsystems
   const paths = configuration.paths.map(({ name }) => name)
   const { byDriver, preferredRooms } = configuration.storageHooks
   const instanceNodes = instanceNodesOf(configuration)
@@ -71,13 +71,13 @@ export function createFactCollector(context: AgentContext, subsystems: Subsystem
   const witnessWay = createWitnessWay()
   let withoutNewKey: readonly string[] = []
   const known = (): AgentFacts => ({
-    state: loop.state(),
+    state: env.state(),
     nowMs: nowMs(),
     configured,
     isOnHost,
-    underWay: fences.underWay(),
-    blockedFailovers: fences.operatorNeeds(),
-    returns: fences.returns(),
+    underWay: coordinator.failovers.underWay(),
+    blockedFailovers: coordinator.failovers.operatorNeeds(),
+    returns: coordinator.rejoining.waiting(),
     ...report.facts(),
     reported: storage.reported,
     blindness: guard.blindness(),
@@ -92,8 +92,8 @@ export function createFactCollector(context: AgentContext, subsystems: Subsystem
     instanceNodes,
     bmcs: bmcs.status(),
     arrays,
-    unnamedClients: fences.unnamedClients(),
-    missingPolicies: fences.confirmations.missingPolicies(),
+    unnamedClients: coordinator.failovers.storageProblems(),
+    missingPolicies: coordinator.policies.missing(),
     witnessLostWith: witnessWay.lostWith(),
     paths,
     heardOnMs: network.heardOnMs,
@@ -110,34 +110,34 @@ export function createFactCollector(context: AgentContext, subsystems: Subsystem
     review: () => {
       capacity.review(forecaster)
       clockSteps.review(wallMs(), nowMs())
-      witnessWay.review(loop.state(), nowMs())
+      witnessWay.review(env.state(), nowMs())
       report.review()
-      saves.probe(loop.state())
-      withoutNewKey = advanceRotation(keyRing, network.transport, loop.state().self.node, loop.state().durable.membership)
+      saves.probe(env.state())
+      withoutNewKey = advanceRotation(keyRing, network.transport, env.state().self.node, env.state().durable.membership)
     },
   }
 }
 
-export function rebootOf({ configuration }: AgentContext, { loop, storage, datastore }: Subsystems, node: string): RebootAnswer {
+export function rebootOf({ configuration }: AgentContext, { env, storage, datastore }: Subsystems, node: string): RebootAnswer {
   const facts = {
     own: storage.facts()?.own,
     reported: storage.reported,
     datastore: datastore?.status(),
     instanceNodes: instanceNodesOf(configuration),
   }
-  return rebootAnswer(loop.state(), facts, node, nowMs())
+  return rebootAnswer(env.state(), facts, node, nowMs())
 }
 
 /** @returns a function that evaluates the conditions, publishes them, and returns those that hold. */
 export function createConditions(
   context: AgentContext,
-  { fences }: Subsystems,
+  { coordinator }: Subsystems,
   { known, report }: Omit<FactCollector, 'review'>,
 ): () => readonly Condition[] {
   const { client, configuration, stopping, log, metrics } = context
   const isEnabled = configuration.failover.events && !configuration.isDryRun
   const events = startEventWriter({ client, reporter: configuration.node, isoTime, signal: stopping.signal, isEnabled })
-  const track = createTracker({ types: conditionTypes, isoTime, isCoordinator: fences.isCoordinator, events, log, metrics })
+  const track = createTracker({ types: conditionTypes, isoTime, isCoordinator: coordinator.isActive, events, log, metrics })
   return () => {
     const now = known()
     const conditions = track(now)

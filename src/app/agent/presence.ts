@@ -5,27 +5,27 @@ import type { State } from '../../consensus/protocol/state.ts'
 import { UNKNOWN_NODE } from '../../domain/config/last-valid.ts'
 import type { Configuration } from '../../domain/config/schema.ts'
 import { fullVersion } from '../../domain/config/version.ts'
+import type { Env } from '../../domain/env.ts'
 import type { Log } from '../../lib/observe/log.ts'
 import type { Metrics } from '../../lib/observe/metrics.ts'
 import { nowMs, sleep, wallMs } from '../../lib/time/clock.ts'
 import type { AgentFacts } from '../../report/conditions/agent-facts.ts'
 import { failingHere } from '../../report/conditions/report.ts'
 import { bootGuardMismatch } from '../boot-guard/host-files.ts'
-import { createClient, type AgentContext } from './context.ts'
+import { type AgentContext, createClient } from './context.ts'
 import { identityOf, introduceAgent } from './genesis/introduce.ts'
 import { type InertReason, runInert, type RunningAgent } from './guard/inert.ts'
-import type { Loop } from './loop.ts'
 import { publishIdentity, withdrawExit } from './state/membership-source.ts'
 
 const API_TIMEOUT_MS = 3_000
 
 export const announceStart = async (
   { client, configuration, self, network, stopping, log }: AgentContext,
-  loop: Loop,
+  env: Env,
   known: () => AgentFacts,
 ): Promise<void> =>
   introduceAgent({
-    ...loop,
+    ...env,
     client,
     self,
     version: fullVersion(),

@@ -1,170 +1,123 @@
-/** Connects the protocol's loop, the storage, the guard, the fences and the capacity check. Adapter shell. */
+/** Builds an `Agent` on the real disk, network and host, and the parts that only observe it. Adapter shell. */
 import { randomInt } from 'node:crypto'
 import { isCopied } from '../../consensus/protocol/contact.ts'
-import { start, type State } from '../../consensus/protocol/state.ts'
-import { createDatastore, type Datastore, type DatastoreOptions } from '../../domain/datastore/runtime/datastore.ts'
-import { instanceNodesOf, mayVote } from '../../domain/datastore/runtime/voting.ts'
+import { fencedNodes } from '../../consensus/protocol/membership.ts'
+import type { Message } from '../../consensus/protocol/messages.ts'
+import { returnPolicy } from '../../consensus/protocol/rejoin.ts'
+import { type NoteCode, start, type State } from '../../consensus/protocol/state.ts'
+import { step } from '../../consensus/protocol/step.ts'
+import { createDatastore } from '../../domain/datastore/runtime/datastore.ts'
+import { instanceNodesOf } from '../../domain/datastore/runtime/voting.ts'
 import { createDrbd } from '../../domain/drbd/drbdsetup.ts'
-import { stalledBy } from '../../domain/drbd/replicas/brake.ts'
 import { createHost } from '../../domain/drbd/runtime/host.ts'
 import { createPodVolumes } from '../../domain/drbd/runtime/pod-volumes.ts'
-import { createStorage, type Storage, type StorageOptions } from '../../domain/drbd/runtime/storage.ts'
+import { createStorage } from '../../domain/drbd/runtime/storage.ts'
 import { type CapacityCount, createCapacityCount } from '../../domain/failover/capacity/capacity.ts'
-import { type PowerSwitches, createPowerSwitches } from '../../domain/power/switches.ts'
+import { createPowerSwitches, type PowerSwitches } from '../../domain/power/switches.ts'
 import { resourceOfHandle } from '../../lib/kubernetes/volumes.ts'
-import { isoTime, nowMs, PROCESS_ZERO_MS, sleep } from '../../lib/time/clock.ts'
+import { isoTime, nowMs, PROCESS_ZERO_MS, realClock, sleep } from '../../lib/time/clock.ts'
+import { Agent, type Journal, type ProtocolPorts } from './agent.ts'
 import type { AgentContext } from './context.ts'
-import { createFences, type Fences } from './fences/fences.ts'
-import { createGuard, type Guard, guardOnHost, type GuardOptions } from './guard/guard.ts'
+import { createGuard, guardOnHost } from './guard/guard.ts'
+import { podsNotBound } from './guard/own-pods.ts'
 import { createVerdicts, type Verdicts } from './journal/explain.ts'
-import { loopAdapters } from './loop-adapters.ts'
-import { createLoop, type Loop } from './loop.ts'
 import { createAlarmEvents, createPowerEvents } from './node-events.ts'
 import { plugins } from './plugins.ts'
 import { mayReleaseVolumes } from './queries/own-rights.ts'
 
-export interface Subsystems {
-  readonly loop: Loop
-  readonly storage: Storage
-  readonly guard: Guard
-  readonly fences: Fences
+export interface Subsystems extends Pick<Agent, 'env' | 'storage' | 'guard' | 'coordinator' | 'datastore'> {
+  readonly agent: Agent
   readonly capacity: CapacityCount
   readonly verdicts: Verdicts
-  /** Undefined where this node has no instance of it. */
-  readonly datastore: Datastore | undefined
   readonly bmcs: PowerSwitches
 }
 
-function guardOf(
-  { configuration, client, isOnHost, stopping, log, metrics }: AgentContext,
-  { state, feed }: Loop,
-  storage: Pick<GuardOptions, 'drbd' | 'reports' | 'distrustReplicas' | 'pausedVolumes' | 'elseSecuredUntilMs'>,
-): Guard {
-  if (isOnHost) return guardOnHost(configuration.node, { state, feed })
-  const mayRelease = async () => mayReleaseVolumes(client, stopping.signal)
-  return createGuard({ ...storage, configuration, client, mayReleaseVolumes: mayRelease, nowMs, state, feed, log, metrics })
-}
+const PERSIST_RETRY_MS = 1_000
+
+const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error))
 
 export function createSubsystems(context: AgentContext): Subsystems {
-  const { configuration, client, network, opened, log, metrics } = context
-  const { transport } = network
-  const loop: Loop = createLoop(
-    firstState(context),
-    loopAdapters(context, () => ({ state, guard, storage, fences, verdicts, datastore, bmcs })),
-  )
-  const { state, feed } = loop
-  const bmcs = createPowerSwitches({
-    plugins,
-    configuration,
-    client,
-    nowMs,
-    sleep,
-    state,
-    feed,
-    log,
-    onOrder: createPowerEvents(context),
-  })
+  const { configuration, client, network, opened, self, saves, witness, recorder, log, metrics } = context
+  const { signal } = context.stopping
+  const first = firstState(context)
   const paths = configuration.paths.map(({ name }) => name)
-  const verdicts = createVerdicts({ state, heardOnMs: network.heardOnMs, paths, nowMs, isoTime, log })
-  const datastore = datastoreOf(context, state)
-  const storage: Storage = createStorage({
-    ...storageAdapters(configuration),
-    nowMs,
-    state,
-    store: opened.replicaStore,
-    kept: opened.kept,
-    send: (to, message) => transport.send(to, message),
-    onEvidence: evidenceOf(configuration, loop, datastore, () => storage.facts()),
-    onChange: () => fences.poke(),
-    onPausedVolumes: () => guard.pauseVolumeUsers(),
-    onAlarm: createAlarmEvents(context),
-    onFailure: (command) => metrics.drbdFailures.inc({ command }),
-    isDryRun: configuration.isDryRun,
-    sleep,
-    log,
+  const verdicts = createVerdicts({ state: () => agent.env.state(), heardOnMs: network.heardOnMs, paths, nowMs, isoTime, log })
+  const send: ProtocolPorts['send'] = (to, message) => network.transport.send(to, message)
+  const agent: Agent = new Agent({
+    env: { ...realClock, configuration, client, signal, log, metrics },
+    first,
+    step: (state, input) => {
+      const atMs = nowMs()
+      recorder.onInput(state, input, atMs)
+      return step(state, input, atMs)
+    },
+    send: (to, message) => {
+      if (to !== self.node) return send(to, message)
+      queueMicrotask(() => feed({ kind: 'message', from: to, incarnation: self.incarnation, message: message as Message }))
+    },
+    persist: (durable, onDone) =>
+      void saves.save(durable).then(
+        () => onDone(),
+        (error: unknown) => sleep(PERSIST_RETRY_MS).then(() => onDone(messageOf(error))),
+      ),
+    askWitness: (request, onAnswer) =>
+      void (witness?.request(request, signal) ?? Promise.reject(new Error('no witness is configured here'))).then(
+        onAnswer,
+        (error: unknown) => onAnswer({ kind: 'failed', id: request.id, reason: messageOf(error) }),
+      ),
+    checkBound: (onBound) =>
+      void isAllBound(agent).then(
+        (isBound) => isBound && onBound(),
+        () => {},
+      ),
+    askPower: (effect) => void bmcs.ask(effect).then((answer) => answer && feed(answer)),
+    powerOn: (nodes) => bmcs.powerOn(nodes),
+    plugins,
+    returnPolicy: returnPolicy(configuration.failover.rejoin, configuration.failover.rejoinAfterMs),
+    journal: journalOf(context, verdicts, () => agent.env.state()),
+    instanceNodes: instanceNodesOf(configuration),
+    openDatastore: (env) => createDatastore({ ...env, send, firstSequence: randomInt(2 ** 40) }),
+    openStorage: (env, events) =>
+      createStorage({
+        ...env,
+        ...events,
+        configuration: configuration.drbd,
+        drbd: createDrbd(configuration.drbd, { nowMs }),
+        host: createHost({ ...configuration, nowMs }),
+        hasPod: createPodVolumes(configuration.containment.kubeletDirectory, resourceOfHandle),
+        store: opened.replicaStore,
+        kept: opened.kept,
+        send,
+        onAlarm: createAlarmEvents(context),
+        onFailure: (command) => metrics.drbdFailures.inc({ command }),
+        isDryRun: configuration.isDryRun,
+      }),
+    openGuard: (env, peers) =>
+      context.isOnHost
+        ? guardOnHost(configuration.node, env)
+        : createGuard({ ...env, ...peers, mayReleaseVolumes: async () => mayReleaseVolumes(client, signal) }),
   })
-  const { distrustReplicas, pausedVolumes, drbd } = storage
-  const elseSecuredUntilMs = (): number => datastore?.securedUntilMs() ?? Infinity
-  const guard: Guard = guardOf(context, loop, {
-    drbd,
-    reports: () => storage.facts()?.reports,
-    distrustReplicas,
-    pausedVolumes,
-    elseSecuredUntilMs,
-  })
-  const fences = createFences({
-    configuration,
-    client,
-    nowMs,
-    state,
-    storageFacts: storage.facts,
-    reported: storage.reported,
-    requestUnfence: (nodes, by) => feed({ kind: 'unfence', nodes, by }),
-    powerOn: bmcs.powerOn,
-    feed,
-    send: (to, message) => transport.send(to, message),
-    log,
-    metrics,
-  })
+  const { env, storage, guard, coordinator, datastore } = agent
+  const { state, feed } = env
+  const bmcs = createPowerSwitches({ ...env, plugins, onOrder: createPowerEvents(context) })
   const capacity = createCapacityCount({
     client,
     nowMs,
     everyMs: configuration.failover.capacityEveryMs,
     roomLabel: configuration.cluster.roomLabel,
     membership: () => state().durable.membership,
-    isMine: () => fences.isCoordinator() && state().process.isApiReachable && fences.underWay().length === 0,
+    isMine: () => coordinator.isActive() && state().process.isApiReachable && coordinator.failovers.underWay().length === 0,
     log,
     metrics,
   })
-  const subsystems = { loop, storage, guard, fences, capacity, verdicts, datastore, bmcs }
-  listen(context, subsystems)
-  return subsystems
-}
-
-const storageAdapters = (
-  configuration: AgentContext['configuration'],
-): Pick<StorageOptions, 'configuration' | 'drbd' | 'host' | 'hasPod'> => ({
-  configuration: configuration.drbd,
-  drbd: createDrbd(configuration.drbd, { nowMs }),
-  host: createHost({ ...configuration, nowMs }),
-  hasPod: createPodVolumes(configuration.containment.kubeletDirectory, resourceOfHandle),
-})
-
-/** Dispatches each received message. */
-function listen({ network }: AgentContext, { loop: { state, feed }, storage, fences, verdicts, datastore }: Subsystems): void {
   network.transport.onMessage((received) => {
-    const { from, incarnation, message, path, atMs } = received
-    if (isCopied(state(), from, incarnation)) return
-    network.heardOnMs.set(`${from} ${path}`, atMs)
-    if (message.kind === 'storage-report' || message.kind === 'storage-notes') storage.onReport(received, message)
-    else if (message.kind === 'confirmations') fences.confirmations.onMessage(from, message)
-    else if (message.kind === 'datastore') datastore?.onStatement(received, message)
-    else {
-      verdicts.onMessage(from, message)
-      feed({ kind: 'message', from, incarnation, message })
-    }
+    const { from, incarnation, path, atMs } = received
+    if (!isCopied(state(), from, incarnation)) network.heardOnMs.set(`${from} ${path}`, atMs)
+    agent.receive(received)
   })
   network.onCopied((node, incarnation) => feed({ kind: 'copied', node, incarnation }))
   network.setMembers(state().durable.membership)
-}
-
-/** This node is in sync only if both its volumes and its datastore instance are. */
-function evidenceOf(
-  configuration: AgentContext['configuration'],
-  { state, feed }: Loop,
-  datastore: Datastore | undefined,
-  facts: Storage['facts'],
-): StorageOptions['onEvidence'] {
-  const instanceNodes = instanceNodesOf(configuration)
-  return (connected, isCaughtUp, mayDiverge) => {
-    const isInSync = isCaughtUp && mayVote(datastore?.voting, instanceNodes, state(), nowMs())
-    feed({ kind: 'storage', connected, isInSync, mayDiverge, stalledBy: stalledBy(state(), facts, nowMs()) })
-  }
-}
-
-function datastoreOf({ configuration, network: { transport }, log, metrics }: AgentContext, state: () => State): Datastore | undefined {
-  const send: DatastoreOptions['send'] = (to, message) => transport.send(to, message)
-  return createDatastore({ configuration, nowMs, state, send, firstSequence: randomInt(2 ** 40), log, metrics })
+  return { agent, env, storage, guard, coordinator, datastore, capacity, verdicts, bmcs }
 }
 
 function firstState({ configuration, self, opened }: AgentContext): State {
@@ -181,3 +134,43 @@ function firstState({ configuration, self, opened }: AgentContext): State {
     seed: randomInt(1, 2 ** 31),
   })
 }
+
+async function isAllBound({ env: { client, state, signal, log }, guard }: Agent): Promise<boolean> {
+  const pods = await podsNotBound(client, state().self.node, await guard.alive(), signal)
+  if (pods.length > 0) log.warn({ pods }, 'pods that were deleted meanwhile are still here: all stays paused until their end')
+  return pods.length === 0
+}
+
+const WARNINGS: ReadonlySet<NoteCode> = new Set<NoteCode>([
+  'conflict',
+  'forced-rejected',
+  'own-fence',
+  'permit-lost',
+  'fence-chosen',
+  'not-understood',
+  'copied',
+])
+
+const levelOf = (code: NoteCode) =>
+  code === 'invariant-broken' ? 'fatal' : WARNINGS.has(code) ? 'warn' : code === 'learned' ? 'debug' : 'info'
+
+const journalOf = ({ network, recorder, operatorWork, log, metrics }: AgentContext, verdicts: Verdicts, state: () => State): Journal => ({
+  onMessage: verdicts.onMessage,
+  onNote: (code, text, nodes) => {
+    verdicts.onNote(code, text)
+    if (code === 'veto') metrics.vetoes.inc()
+    if (code === 'permit-lost') metrics.permitLosses.inc()
+    if (code === 'late') metrics.late.inc()
+    log[levelOf(code)]({ note: code, ...(nodes.length > 0 && { nodes }) }, text)
+  },
+  onLearned: (membership, before) => {
+    const { epoch, cause } = membership
+    const evidence = verdicts.about(membership, before)
+    network.setMembers(state().durable.membership)
+    recorder.onLearned(membership, before)
+    operatorWork.onLearned(cause, isoTime())
+    log.warn({ epoch, cause, fenced: fencedNodes(membership), ...evidence }, `epoch ${epoch}: ${cause.kind}`)
+    if (cause.kind === 'fence' || cause.kind === 'forced') metrics.fences.inc()
+    return evidence
+  },
+})

@@ -258,7 +258,7 @@ groupCommands(program)
 async function stayInert(cause: unknown): Promise<void> {
   // The boot guard continues without the host agent.
   if (called.name() !== 'agent' || called.opts<{ untilPod?: boolean }>().untilPod === true) fail(cause)
-  const { startInert } = await import('../agent/agent.ts')
+  const { startInert } = await import('../agent/run.ts')
   await untilSignal(startInert(called.opts<{ config: string }>().config, process.env, cause))
 }
 

@@ -13,7 +13,7 @@ import {
   type VolumeAttachmentView,
   volumeAttachmentView,
 } from '../../lib/kubernetes/resources.ts'
-import type { FailoverClock } from '../../lib/time/clock.ts'
+import type { Clock } from '../../lib/time/clock.ts'
 import { readFence, readPastFences } from '../failover/fence/fence-object.ts'
 import { type Fence, pastFence } from '../failover/fence/fence.ts'
 import { fenceId, OPT_OUT_ANNOTATION, remediationTaints } from '../failover/fence/names.ts'
@@ -29,7 +29,7 @@ export interface FactsInput {
   readonly lastFence: number
   readonly nodes: readonly NodeId[]
   readonly client: KubeClient
-  readonly clock: FailoverClock
+  readonly clock: Clock
   readonly agentReport: (node: NodeId) => AgentReport | undefined
   /** How long to watch for a renewed kubelet Lease: kubelets renew every 10 s. */
   readonly freshnessMs?: number

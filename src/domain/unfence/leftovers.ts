@@ -1,12 +1,11 @@
 /** Removes our taints and network fences from nodes that are no longer fenced. */
 import { nodeId, type NodeId } from '../../consensus/protocol/ids.ts'
 import { memberOf, type Membership } from '../../consensus/protocol/membership.ts'
-import type { State } from '../../consensus/protocol/state.ts'
 import type { KubeClient } from '../../lib/kubernetes/client.ts'
 import { nodeView, paths } from '../../lib/kubernetes/resources.ts'
 import type { Log } from '../../lib/observe/log.ts'
-import type { FailoverClock } from '../../lib/time/clock.ts'
-import type { Configuration } from '../config/schema.ts'
+import type { Clock } from '../../lib/time/clock.ts'
+import type { Env } from '../env.ts'
 import { excludedIn, fenceId } from '../failover/fence/names.ts'
 import { isAnyClosed, type NetworkFence } from '../failover/fence/network-fence.ts'
 import { fencedEpoch, isOurs } from '../failover/fence/taints.ts'
@@ -21,7 +20,7 @@ export type LeftOver =
 /** Leftovers remain if an agent died during an un-fence, or after an API server rollback. Taints of unknown epochs are kept. */
 export async function takeAwayLeftovers(options: {
   readonly client: KubeClient
-  readonly clock: FailoverClock
+  readonly clock: Clock
   readonly membership: Membership
   readonly isClosingStorage: boolean
   /** Whether an un-fence of the node is in progress. */
@@ -78,67 +77,63 @@ function closedIn({ clusterId }: Membership, fences: readonly NetworkFence[]): R
   return epochs
 }
 
-// Schedules the removal of taints that an interrupted un-fence left behind.
-
-export interface Leftovers {
-  /** Called frequently. It checks periodically, and soon after `expect`. */
-  readonly review: (isMine: boolean) => void
-  readonly expect: () => void
-}
-
 /** The agent that asked has a head start. */
 const SOON_MS = 5_000
-const EVERY_MS = 300_000
+const INTERVAL_MS = 300_000
 
-export function createLeftovers(options: {
-  readonly configuration: Configuration
-  readonly client: KubeClient
-  readonly clock: FailoverClock
-  readonly state: () => State
-  readonly isUnderWay: (node: NodeId) => boolean
-  readonly signal: AbortSignal
-  readonly log: Log
-}): Leftovers {
-  const { client, clock, isUnderWay, signal, log } = options
-  const isClosingStorage = isAnyClosed(options.configuration.networkFence.classes)
-  let wasMine = false
+/** Schedules the removal of what an interrupted un-fence left behind: periodically, and soon after `expect`. */
+export class Leftovers {
+  readonly #env: Env
+  readonly #isUnderWay: (node: NodeId) => boolean
   /** Nodes that are still being released. Blocked storage delays only its own node. */
-  const found = new Set<NodeId>()
-  /** Taints whose epoch was unknown at an earlier look. */
-  const unknown = new Set<string>()
-  let lookAtMs = Infinity
-  const expect = (): void => {
-    lookAtMs = Math.min(lookAtMs, clock.nowMs() + SOON_MS)
+  readonly #releasing = new Set<NodeId>()
+  /** Taints whose epoch was unknown at an earlier check. */
+  readonly #unknown = new Set<string>()
+  #wasCoordinator = false
+  #dueAtMs = Infinity
+
+  constructor(env: Env, isUnderWay: (node: NodeId) => boolean) {
+    this.#env = env
+    this.#isUnderWay = isUnderWay
   }
-  return {
-    expect,
-    review: (mine) => {
-      if (mine && !wasMine) expect()
-      wasMine = mine
-      const { membership } = options.state().durable
-      if (!mine || !membership || options.configuration.isDryRun || clock.nowMs() < lookAtMs) return
-      lookAtMs = clock.nowMs() + EVERY_MS
-      const onFound = (one: LeftOver): void => {
-        // Another agent may taint a node a moment before this one learns of its fence.
-        const taint = `${one.node} ${one.lastFence}`
-        if (!one.isKnown && one.lastFence !== undefined && !unknown.has(taint)) {
-          unknown.add(taint)
-          return expect()
-        }
-        logFound(one, log)
-        if (one.isKnown) found.add(one.node)
-      }
-      const onOver = (nodes: readonly NodeId[]): void => {
-        for (const node of nodes) found.delete(node)
-      }
-      const isTaken = (node: NodeId): boolean => isUnderWay(node) || found.has(node)
-      takeAwayLeftovers({ client, clock, membership, isClosingStorage, isUnderWay: isTaken, onFound, onOver, signal }).catch(
-        (error: unknown) => {
-          log.debug({ error }, 'cannot check the Nodes for leftover taints')
-          expect()
-        },
-      )
-    },
+
+  expect(): void {
+    this.#dueAtMs = Math.min(this.#dueAtMs, this.#env.nowMs() + SOON_MS)
+  }
+
+  review(isCoordinator: boolean): void {
+    const { client, configuration, state, nowMs, signal, log } = this.#env
+    if (isCoordinator && !this.#wasCoordinator) this.expect()
+    this.#wasCoordinator = isCoordinator
+    const { membership } = state().durable
+    if (!isCoordinator || !membership || configuration.isDryRun || nowMs() < this.#dueAtMs) return
+    this.#dueAtMs = nowMs() + INTERVAL_MS
+    takeAwayLeftovers({
+      client,
+      clock: this.#env,
+      membership,
+      isClosingStorage: isAnyClosed(configuration.networkFence.classes),
+      isUnderWay: (node) => this.#isUnderWay(node) || this.#releasing.has(node),
+      onFound: (found) => this.#onFound(found),
+      onOver: (nodes) => {
+        for (const node of nodes) this.#releasing.delete(node)
+      },
+      signal,
+    }).catch((error: unknown) => {
+      log.debug({ error }, 'cannot check the Nodes for leftover taints')
+      this.expect()
+    })
+  }
+
+  #onFound(found: LeftOver): void {
+    // Another agent may taint a node a moment before this one learns of its fence.
+    const taint = `${found.node} ${found.lastFence}`
+    if (!found.isKnown && found.lastFence !== undefined && !this.#unknown.has(taint)) {
+      this.#unknown.add(taint)
+      return this.expect()
+    }
+    logFound(found, this.#env.log)
+    if (found.isKnown) this.#releasing.add(found.node)
   }
 }
 

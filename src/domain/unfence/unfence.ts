@@ -10,7 +10,7 @@ import {
   type VirtualMachineView,
   virtualMachineView,
 } from '../../lib/kubernetes/resources.ts'
-import type { FailoverClock } from '../../lib/time/clock.ts'
+import type { Clock } from '../../lib/time/clock.ts'
 import { startEventWriter } from '../failover/executor/events.ts'
 import { isStartUnderWay } from '../failover/executor/execute-step.ts'
 import { refusalReason } from '../failover/executor/rbac.ts'
@@ -63,17 +63,7 @@ export type UnfenceResult =
   | { readonly outcome: 'not-chosen'; readonly reason: string }
   | { readonly outcome: 'stopped' }
 
-export function startUnfence(input: UnfenceInput): { readonly done: Promise<UnfenceResult>; stop(): void } {
-  const stopping = new AbortController()
-  return {
-    done: unfence(input, stopping.signal),
-    stop: () => {
-      stopping.abort()
-    },
-  }
-}
-
-async function unfence(input: UnfenceInput, signal: AbortSignal): Promise<UnfenceResult> {
+export async function unfence(input: UnfenceInput, signal: AbortSignal): Promise<UnfenceResult> {
   const { clock, onProgress } = input
   const facts = await readFacts(input, signal)
   const verdict = checkUnfence(facts, input.isForced)
@@ -248,7 +238,7 @@ const LOOK_EVERY_MS = 1_000
 async function startUnstartedManual(
   client: KubeClient,
   left: readonly RecordedWorkload[],
-  options: { readonly clock: FailoverClock; readonly signal: AbortSignal; readonly withinMs: number },
+  options: { readonly clock: Clock; readonly signal: AbortSignal; readonly withinMs: number },
 ): Promise<readonly string[]> {
   const { clock, signal, withinMs } = options
   const started: string[] = []

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { nodeId } from '../../consensus/protocol/ids.ts'
 import type { KubeClient } from '../../lib/kubernetes/client.ts'
-import { createRenewals } from './unfencing.ts'
+import { Renewals } from './unfencing.ts'
 
 const b1 = nodeId('b1')
 
@@ -20,7 +20,7 @@ function createBed() {
       }
     },
   } as unknown as KubeClient
-  const renewals = createRenewals({ client, nowMs: () => atMs, signal: new AbortController().signal })
+  const renewals = new Renewals({ client, nowMs: () => atMs, signal: new AbortController().signal })
   return {
     renewals,
     lists: () => lists,

@@ -1,4 +1,5 @@
 /** A collection that is kept current by list and watch. It reports every ending, and retries until it is stopped. */
+import { sleep } from '../time/clock.ts'
 import { type KubeClient, selectorQuery } from './client.ts'
 import { isKubeError, KubeError } from './errors.ts'
 
@@ -49,136 +50,123 @@ interface WatchLine {
 const FIRST_WAIT_MS = 250
 const MAX_WAIT_MS = 10_000
 
-export function startCollection<T>(options: CollectionOptions<T>): Collection<T> {
-  const stopping = new AbortController()
-  const items = createItems(options)
-  let relisting = new AbortController()
-  void keepCurrent(options, items, stopping.signal, {
-    signal: () => relisting.signal,
-    renew: () => {
-      relisting = new AbortController()
-    },
-  })
-  return {
-    items: items.all,
-    isFresh: items.isFresh,
-    isServed: items.isServed,
-    whenFresh: items.whenFresh,
-    put: items.put,
-    relist: () => {
-      relisting.abort()
-    },
-    stop: () => {
-      stopping.abort()
-      items.markFresh()
-    },
-  }
+/** A client that keeps collections current by itself, as the simulator's does. */
+export interface WatchingClient extends KubeClient {
+  watch<T>(options: CollectionOptions<T>): Collection<T>
 }
 
-interface Items<T> {
-  readonly all: () => ReadonlyMap<string, T>
-  readonly isFresh: () => boolean
-  readonly isServed: () => boolean
+const isWatching = (client: KubeClient): client is WatchingClient => 'watch' in client
+
+export const startCollection = <T>(options: CollectionOptions<T>): Collection<T> =>
+  isWatching(options.client) ? options.client.watch(options) : new Informer(options)
+
+class Informer<T> implements Collection<T> {
   readonly whenFresh: Promise<void>
-  readonly markFresh: () => void
-  readonly put: (item: T) => void
-  readonly take: (line: WatchLine) => void
-  /** undefined: the kind is not served here. */
-  readonly listed: (list: readonly T[] | undefined) => void
-}
+  readonly #options: CollectionOptions<T>
+  readonly #stopping = new AbortController()
+  #relisting = new AbortController()
+  #items = new Map<string, T>()
+  #isServed = true
+  #isFresh = false
+  #markFresh = (): void => {}
 
-function createItems<T>({ project, keyOf, onChange }: CollectionOptions<T>): Items<T> {
-  let items = new Map<string, T>()
-  let isServed = true
-  let isFresh = false
-  let markFresh: () => void = () => {}
-  const whenFresh = new Promise<void>((resolve) => {
-    markFresh = resolve
-  })
-  return {
-    all: () => items,
-    isFresh: () => isFresh,
-    isServed: () => isServed,
-    whenFresh,
-    markFresh,
-    put: (item) => {
-      items.set(keyOf(item), item)
-    },
-    take: (line) => {
-      const item = project(line.object)
-      if (item === undefined) return
-      if (line.type === 'DELETED') {
-        items.delete(keyOf(item))
-        onChange?.({ type: 'deleted', item })
-        return
-      }
-      items.set(keyOf(item), item)
-      onChange?.({ type: line.type === 'ADDED' ? 'added' : 'modified', item })
-    },
-    listed: (list) => {
-      items = new Map(list?.map((item) => [keyOf(item), item]))
-      isServed = list !== undefined
-      isFresh = true
-      markFresh()
-      onChange?.({ type: 'listed' })
-    },
+  constructor(options: CollectionOptions<T>) {
+    this.#options = options
+    this.whenFresh = new Promise((resolve) => (this.#markFresh = resolve))
+    void this.#keepCurrent()
   }
-}
 
-/** An external request to list again. */
-interface Relisting {
-  readonly signal: () => AbortSignal
-  readonly renew: () => void
-}
+  items(): ReadonlyMap<string, T> {
+    return this.#items
+  }
 
-async function keepCurrent<T>(options: CollectionOptions<T>, items: Items<T>, stopping: AbortSignal, relisting: Relisting): Promise<void> {
-  const { path, onEnding } = options
-  let resourceVersion: string | undefined
-  let retryMs = FIRST_WAIT_MS
-  while (!stopping.aborted) {
-    try {
-      if (relisting.signal().aborted) {
-        relisting.renew()
-        resourceVersion = undefined
+  isFresh(): boolean {
+    return this.#isFresh
+  }
+
+  isServed(): boolean {
+    return this.#isServed
+  }
+
+  put(item: T): void {
+    this.#items.set(this.#options.keyOf(item), item)
+  }
+
+  relist(): void {
+    this.#relisting.abort()
+  }
+
+  stop(): void {
+    this.#stopping.abort()
+    this.#markFresh()
+  }
+
+  async #keepCurrent(): Promise<void> {
+    const options = this.#options
+    const { path, onEnding } = options
+    const stopping = this.#stopping.signal
+    const interrupted = (): AbortSignal => AbortSignal.any([stopping, this.#relisting.signal])
+    let resourceVersion: string | undefined
+    let retryMs = FIRST_WAIT_MS
+    while (!stopping.aborted) {
+      try {
+        if (this.#relisting.signal.aborted) {
+          this.#relisting = new AbortController()
+          resourceVersion = undefined
+        }
+        // The watch may have ended because the API server restarted from a backup.
+        if (resourceVersion !== undefined && (await isSetBack(options, resourceVersion, stopping))) resourceVersion = undefined
+        resourceVersion ??= await this.#list()
+        const startedMs = performance.now()
+        resourceVersion = await watchOnce(options, (line) => this.#onEvent(line), resourceVersion, interrupted())
+        onEnding?.('closed', undefined)
+        // A server that closes at once must not be asked in a tight loop.
+        if (performance.now() - startedMs > 1_000) retryMs = FIRST_WAIT_MS
+        else await sleep(retryMs, stopping)
+      } catch (error) {
+        if (stopping.aborted) return
+        if (this.#relisting.signal.aborted) continue
+        const typed =
+          error instanceof KubeError
+            ? error
+            : new KubeError('bad-answer', String(error), { ...watchOf(path), status: 0, reason: 'Unexpected', cause: error })
+        const ending = endingOf(typed)
+        onEnding?.(ending, typed)
+        if (ending === 'absent') this.#onListed(undefined)
+        if (ending !== 'broken' && ending !== 'throttled') resourceVersion = undefined
+        await sleep(ending === 'absent' ? MAX_WAIT_MS : (typed.retryAfterMs ?? (ending === 'expired' ? 0 : retryMs)), interrupted())
+        retryMs = this.#relisting.signal.aborted ? FIRST_WAIT_MS : Math.min(MAX_WAIT_MS, retryMs * 2)
       }
-      // The watch may have ended because the API server restarted from a backup.
-      if (resourceVersion !== undefined && (await isSetBack(options, resourceVersion, stopping))) resourceVersion = undefined
-      resourceVersion ??= await listAll(options, items, stopping)
-      const startedMs = performance.now()
-      resourceVersion = await watchOnce(options, items.take, resourceVersion, AbortSignal.any([stopping, relisting.signal()]))
-      onEnding?.('closed', undefined)
-      // A server that closes at once must not be asked in a tight loop.
-      if (performance.now() - startedMs > 1_000) retryMs = FIRST_WAIT_MS
-      else await sleepUnless(retryMs, stopping)
-    } catch (error) {
-      if (stopping.aborted) return
-      if (relisting.signal().aborted) continue
-      const typed =
-        error instanceof KubeError
-          ? error
-          : new KubeError('bad-answer', String(error), { ...watchOf(path), status: 0, reason: 'Unexpected', cause: error })
-      const ending = endingOf(typed)
-      onEnding?.(ending, typed)
-      if (ending === 'absent') items.listed(undefined)
-      if (ending !== 'broken' && ending !== 'throttled') resourceVersion = undefined
-      await sleepUnless(
-        ending === 'absent' ? MAX_WAIT_MS : (typed.retryAfterMs ?? (ending === 'expired' ? 0 : retryMs)),
-        AbortSignal.any([stopping, relisting.signal()]),
-      )
-      retryMs = relisting.signal().aborted ? FIRST_WAIT_MS : Math.min(MAX_WAIT_MS, retryMs * 2)
     }
   }
-}
 
-async function listAll<T>(options: CollectionOptions<T>, items: Items<T>, stopping: AbortSignal): Promise<string> {
-  const { client, path, project, labelSelector, fieldSelector } = options
-  const selectors = {
-    ...(labelSelector === undefined ? {} : { labelSelector }),
-    ...(fieldSelector === undefined ? {} : { fieldSelector }),
+  /** @returns the version from which the watch continues */
+  async #list(): Promise<string> {
+    const { client, path, project, labelSelector, fieldSelector } = this.#options
+    const selectors = { ...(labelSelector !== undefined && { labelSelector }), ...(fieldSelector !== undefined && { fieldSelector }) }
+    const list = await client.list(path, { project, signal: this.#stopping.signal, ...selectors })
+    this.#onListed(list.items)
+    return list.resourceVersion
   }
-  const list = await client.list(path, { project, signal: stopping, ...selectors })
-  items.listed(list.items)
-  return list.resourceVersion
+
+  /** @param list undefined if the kind is not served here */
+  #onListed(list: readonly T[] | undefined): void {
+    const { keyOf, onChange } = this.#options
+    this.#items = new Map(list?.map((item) => [keyOf(item), item]))
+    this.#isServed = list !== undefined
+    this.#isFresh = true
+    this.#markFresh()
+    onChange?.({ type: 'listed' })
+  }
+
+  #onEvent({ type, object }: WatchLine): void {
+    const { project, keyOf, onChange } = this.#options
+    const item = project(object)
+    if (item === undefined) return
+    if (type === 'DELETED') this.#items.delete(keyOf(item))
+    else this.put(item)
+    onChange?.({ type: type === 'DELETED' ? 'deleted' : type === 'ADDED' ? 'added' : 'modified', item })
+  }
 }
 
 /** Detects a restored datastore by listing one object. A watch from a future version is accepted, but delivers nothing. */
@@ -293,19 +281,5 @@ function watchError(path: string, line: WatchLine): KubeError {
     ...watchOf(path),
     status: code,
     reason: 'ErrorEvent',
-  })
-}
-
-/** Resolves early when stopped. */
-export function sleepUnless(ms: number, signal: AbortSignal): Promise<void> {
-  if (signal.aborted || ms <= 0) return Promise.resolve()
-  return new Promise((resolve) => {
-    const done = (): void => {
-      clearTimeout(timer)
-      signal.removeEventListener('abort', done)
-      resolve()
-    }
-    const timer = setTimeout(done, ms)
-    signal.addEventListener('abort', done)
   })
 }

@@ -2,14 +2,15 @@
  * The nodes of the surviving room, and those of the other one once they are back: the shipped protocol and loop for each, in one process. Their disks answer at
  * once, and what they say to each other arrives.
  */
-import { createLoop, type Loop, TICK_MS } from '../../../src/app/agent/loop.ts'
+import { Loop, TICK_MS } from '../../../src/app/agent/loop.ts'
+import { bootId, type NodeId } from '../../../src/consensus/protocol/ids.ts'
+import type { GenesisNode, Membership } from '../../../src/consensus/protocol/membership.ts'
+import type { AskDoors, Message } from '../../../src/consensus/protocol/messages.ts'
+import { type Effect, newDurable, start } from '../../../src/consensus/protocol/state.ts'
+import { step } from '../../../src/consensus/protocol/step.ts'
+import { defaultTimings } from '../../../src/consensus/protocol/timings.ts'
 import { pagesOf } from '../../../src/consensus/wire/storage-report.ts'
 import type { AgentMessage, Received } from '../../../src/consensus/wire/transport.ts'
-import type { GenesisNode, Membership } from '../../../src/consensus/protocol/membership.ts'
-import { bootId, type NodeId } from '../../../src/consensus/protocol/ids.ts'
-import type { AskDoors, Message } from '../../../src/consensus/protocol/messages.ts'
-import { newDurable, start } from '../../../src/consensus/protocol/state.ts'
-import { defaultTimings } from '../../../src/consensus/protocol/timings.ts'
 
 export interface Survivors {
   hear(node: NodeId, received: Pick<Received, 'from' | 'incarnation' | 'message'>): void
@@ -122,19 +123,17 @@ function startNode({ membership, node, boot, sequence, send }: SimulatedNode): L
     seed: sequence,
   })
   first.process.sequence = sequence
-  const loop = createLoop(first, {
-    nowMs: () => performance.now(),
-    onInput: () => {},
-    persist: async () => {},
-    onPersisted: () => {},
-    send,
-    askWitness: async () => Promise.reject(new Error('there is no witness')),
-    contain: (level) => loop.feed({ kind: 'contained', level, isVerified: true }),
-    reboot: () => {},
-    isAllBound: async () => true,
-    askBmc: async () => undefined,
-    onLearned: () => {},
-    onNote: () => {},
+  const execute = (effect: Effect): void => {
+    if (effect.kind === 'persist') loop.feed({ kind: 'persisted', version: effect.version })
+    if (effect.kind === 'contain') loop.feed({ kind: 'contained', level: effect.level, isVerified: true })
+    if (effect.kind === 'check-bound') loop.feed({ kind: 'bound', lastFence: effect.lastFence })
+    if (effect.kind !== 'send') return
+    if (effect.to !== node.node) send(effect.to, effect.message)
+    else loop.feed({ kind: 'message', from: node.node, incarnation: node.incarnation, message: effect.message })
+  }
+  const loop = new Loop(first, {
+    step: (state, input) => step(state, input, performance.now()),
+    execute: (effects) => effects.forEach(execute),
   })
   loop.feed({ kind: 'watchdog', timeoutMs: WATCHDOG_MS })
   loop.feed({ kind: 'storage', connected: [], isInSync: true })

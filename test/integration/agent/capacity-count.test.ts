@@ -1,15 +1,15 @@
 /** An agent that executes fences and has none to execute: what it counts, and all that it asks of the API server. */
 import { afterEach, expect, test } from 'vitest'
-import { runAgent } from '../../../src/app/agent/agent.ts'
+import { runAgent } from '../../../src/app/agent/run.ts'
+import { clusterId, type Incarnation, nodeId, room } from '../../../src/consensus/protocol/ids.ts'
+import { genesis, type Membership, withStanding } from '../../../src/consensus/protocol/membership.ts'
 import { loadConfiguration } from '../../../src/domain/config/load.ts'
 import { startApiServer } from '../../../src/testbed/stand-ins/apiserver/server.ts'
 import { createTestbed } from '../../support/cluster-testbed.ts'
-import { clusterId, type Incarnation, nodeId, room } from '../../../src/consensus/protocol/ids.ts'
-import { genesis, type Membership, withStanding } from '../../../src/consensus/protocol/membership.ts'
-import { until } from '../../support/timing.ts'
-import { startApiProxy } from '../../support/proxy.ts'
-import { createNodeOnDisk } from './node-on-disk.ts'
 import { withoutAgent } from '../../support/metrics-page.ts'
+import { startApiProxy } from '../../support/proxy.ts'
+import { until } from '../../support/timing.ts'
+import { createNodeOnDisk } from './node-on-disk.ts'
 
 const endings: (() => void | Promise<void>)[] = []
 afterEach(async () => {

@@ -1,15 +1,15 @@
 /** `roomfence check`, `explain` and `report` as an operator and a script see them, on the shipped command and the control socket of a running agent. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { text } from 'node:stream/consumers'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import { afterEach, expect, test } from 'vitest'
 import { parse } from 'yaml'
-import { runAgent } from '../../../src/app/agent/agent.ts'
-import type { CheckResult } from '../../../src/report/conditions/report.ts'
+import { runAgent } from '../../../src/app/agent/run.ts'
 import { loadConfiguration } from '../../../src/domain/config/load.ts'
+import type { CheckResult } from '../../../src/report/conditions/report.ts'
 import { createNodeOnDisk, membershipOfOne } from './node-on-disk.ts'
 
 const endings: (() => void | Promise<void>)[] = []

@@ -1,16 +1,16 @@
 /** Nodes that come back by themselves: the coordinator's shell against the embedded API server. */
 import { afterEach, expect, test, vi } from 'vitest'
 import { fencingEpochs } from '../../../src/app/agent/fences/committed-fence.ts'
-import { createRejoining } from '../../../src/domain/unfence/rejoining.ts'
-import { createUnfencing } from '../../../src/domain/unfence/unfencing.ts'
-import type { Configuration } from '../../../src/domain/config/schema.ts'
-import type { RecordedReturn } from '../../../src/domain/failover/fence/fence.ts'
-import { createLog } from '../../../src/lib/observe/log.ts'
 import { contactOf } from '../../../src/consensus/protocol/contact.ts'
 import { nodeId } from '../../../src/consensus/protocol/ids.ts'
 import type { Membership } from '../../../src/consensus/protocol/membership.ts'
-import { defaultTimings } from '../../../src/consensus/protocol/timings.ts'
-import { createFailoverBed, eventually, type FailoverBed, testClock, testConfig } from '../../support/failover-bed.ts'
+import { returnPolicy } from '../../../src/consensus/protocol/rejoin.ts'
+import type { Configuration } from '../../../src/domain/config/schema.ts'
+import type { RecordedReturn } from '../../../src/domain/failover/fence/fence.ts'
+import { Rejoining } from '../../../src/domain/unfence/rejoining.ts'
+import { Unfencing } from '../../../src/domain/unfence/unfencing.ts'
+import { testEnv } from '../../support/env.ts'
+import { createFailoverBed, eventually, type FailoverBed, testConfig } from '../../support/failover-bed.ts'
 import { agent, fencing, first, lifeOf, unfencing } from '../../support/protocol-states.ts'
 
 let bed: FailoverBed
@@ -39,30 +39,20 @@ async function coordinatorOf(membership: Membership, failover: Partial<Configura
       statement: { killedEpoch: membership.epoch, isLeaving: false },
     })
   const asked: string[] = []
-  const options = {
-    configuration: {
-      failover: { ...testConfig, rejoin: { nodes: 'automatic', rooms: 'manual' }, rejoinAfterMs: 100, ...failover },
-      timings: defaultTimings,
-      networkFence: { classes: {} },
-      isDryRun: false,
-    } as unknown as Configuration,
+  const env = testEnv({
+    configuration: { failover: { ...testConfig, rejoin: { nodes: 'automatic', rooms: 'manual' }, rejoinAfterMs: 100, ...failover } },
     client: bed.client,
-    clock: testClock,
     state: () => state,
-    reported: () => [],
-    requestUnfence: (nodes: readonly string[], by: string) => {
-      asked.push(`${nodes.join()} by ${by}`)
-      state.durable = { ...state.durable, membership: unfencing(membership, ...nodes) }
+    feed: (input) => {
+      if (input.kind !== 'unfence') return
+      asked.push(`${input.nodes.join()} by ${input.by}`)
+      state.durable = { ...state.durable, membership: unfencing(membership, ...input.nodes) }
     },
     signal: stopping.signal,
-    log: createLog('fatal', 'test'),
-  }
-  const unfencer = createUnfencing(options)
-  const rejoining = createRejoining({
-    ...options,
-    unfencing: unfencer,
-    executed: () => fencingEpochs(membership, options.configuration.failover.singleNodes),
   })
+  const { rejoin, rejoinAfterMs, singleNodes } = env.configuration.failover
+  const executed = () => fencingEpochs(membership, singleNodes)
+  const rejoining = new Rejoining(env, returnPolicy(rejoin, rejoinAfterMs), new Unfencing(env, { reported: () => [] }), executed)
   const timer = setInterval(() => {
     rejoining.review(true)
   }, 20)
@@ -70,7 +60,7 @@ async function coordinatorOf(membership: Membership, failover: Partial<Configura
   const returns = (): readonly RecordedReturn[] | undefined =>
     (bed.store.get('fences', undefined, `fence-${membership.epoch}`)?.['status'] as { returns?: readonly RecordedReturn[] } | undefined)
       ?.returns
-  return { asked, returns, ...rejoining }
+  return { asked, returns, waiting: () => rejoining.waiting(), readReplies: () => rejoining.readReplies() }
 }
 
 test('a node that was fenced alone is un-fenced without being asked for, and its Fence says so', async () => {

@@ -4,7 +4,7 @@ import { closeSync, constants, mkdtempSync, openSync, readSync, rmSync, writeFil
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, expect, test } from 'vitest'
-import { runAgent } from '../../../src/app/agent/agent.ts'
+import { runAgent } from '../../../src/app/agent/run.ts'
 import { loadConfiguration } from '../../../src/domain/config/load.ts'
 import { sleep, until } from '../../support/timing.ts'
 import { createNodeOnDisk, membershipOfOne } from './node-on-disk.ts'

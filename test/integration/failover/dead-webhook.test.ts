@@ -51,7 +51,7 @@ async function siteWith(refusedPath: string) {
       return items ? { items: items.flatMap((item) => options.project(item) ?? []), resourceVersion: '1' } : real.list(path, options)
     },
   }
-  const sleep = async (ms: number, signal: AbortSignal) => testClock.sleep(ms / SPEED, signal)
+  const sleep = async (ms: number, signal?: AbortSignal) => testClock.sleep(ms / SPEED, signal)
   const statuses: FenceStatus[] = []
   const start = () =>
     bed.start({

@@ -1,7 +1,7 @@
 /** A Manual VM that the losing side kills itself, on the embedded cluster: it ran before the fence, so it runs after it, elsewhere or, where it was held, at home. */
 import { afterEach, describe, expect, test } from 'vitest'
 import { createVm, DEMO_NAMESPACE, requestStart } from '../../../src/testbed/stand-ins/cluster/fixtures.ts'
-import { createFailoverBed, eventually, type FailoverBed, startUnfenceOfRoomB } from '../../support/failover-bed.ts'
+import { createFailoverBed, eventually, type FailoverBed, unfenceRoomB } from '../../support/failover-bed.ts'
 
 let bed: FailoverBed
 afterEach(async () => {
@@ -44,7 +44,7 @@ describe('a Manual VM that its fenced node killed before the failover looked', (
     await failover.done
     expect(instance('manual')?.metadata.uid).toBe(before)
     const started: string[] = []
-    const result = await startUnfenceOfRoomB(bed, { onProgress: (event) => event.kind === 'vm-started' && started.push(event.vm) }).done
+    const result = await unfenceRoomB(bed, { onProgress: (event) => event.kind === 'vm-started' && started.push(event.vm) })
     expect(result).toMatchObject({ outcome: 'unfenced' })
     expect(started).toEqual([`${DEMO_NAMESPACE}/manual`])
     await eventually('it runs in room-b again', () => runsIn('manual', 'b') && instance('manual')?.metadata.uid !== before)

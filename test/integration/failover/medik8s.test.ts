@@ -5,7 +5,7 @@ import { EXCLUDE_LABEL } from '../../../src/domain/failover/fence/names.ts'
 import { takeAwayLeftovers } from '../../../src/domain/unfence/leftovers.ts'
 import { planFailover } from '../../../src/domain/failover/plan/plan.ts'
 import { nodeView, paths, type Taint } from '../../../src/lib/kubernetes/resources.ts'
-import { createFailoverBed, eventually, type FailoverBed, roomB, startUnfenceOfRoomB, testClock } from '../../support/failover-bed.ts'
+import { createFailoverBed, eventually, type FailoverBed, roomB, unfenceRoomB, testClock } from '../../support/failover-bed.ts'
 import { exampleInput, exampleLauncher, exampleRecord } from '../../support/failover-examples.ts'
 import { changesOf } from '../../support/medik8s-recordings.ts'
 import { first } from '../../support/protocol-states.ts'
@@ -65,7 +65,7 @@ describe('where Medik8s is installed', () => {
     await made.start().done
     expect((await nodeOf(made, 'b1')).labels[EXCLUDE_LABEL]).toBe('true')
     powerOn(made)
-    expect(await startUnfenceOfRoomB(made).done).toMatchObject({ outcome: 'unfenced' })
+    expect(await unfenceRoomB(made)).toMatchObject({ outcome: 'unfenced' })
     const [b1, b2] = [await nodeOf(made, 'b1'), await nodeOf(made, 'b2')]
     expect([b1, b2].map(({ labels }) => labels[EXCLUDE_LABEL])).toEqual([undefined, 'true'])
     expect(Object.keys(b1.annotations)).not.toContain('roomfence.io/excluded-from-remediation')
@@ -80,8 +80,8 @@ describe('where Medik8s is installed', () => {
     expect((await nodeOf(made, 'b1')).labels[EXCLUDE_LABEL]).toBeUndefined()
     expect((await nodeOf(made, 'b2')).labels[EXCLUDE_LABEL]).toBe('true')
     powerOn(made)
-    expect(await startUnfenceOfRoomB(made).done).toMatchObject({ outcome: 'rejected', checks: [{ node: 'b1', check: 'remediation' }] })
-    expect(await startUnfenceOfRoomB(made, { isForced: true }).done).toMatchObject({ outcome: 'unfenced' })
+    expect(await unfenceRoomB(made)).toMatchObject({ outcome: 'rejected', checks: [{ node: 'b1', check: 'remediation' }] })
+    expect(await unfenceRoomB(made, { isForced: true })).toMatchObject({ outcome: 'unfenced' })
   })
 
   test('taints that it put back after an un-fence are taken away again, and who un-fenced the node stands there still', async () => {
@@ -90,7 +90,7 @@ describe('where Medik8s is installed', () => {
     await made.start().done
     const { taints } = await nodeOf(made, 'b1')
     powerOn(made)
-    await startUnfenceOfRoomB(made, { by: 'ada' }).done
+    await unfenceRoomB(made, { by: 'ada' })
     await made.client.patchMerge(paths.node('b1'), { spec: { taints } })
     const later = { ...first, clusterId: roomB.clusterId, epoch: (roomB.epoch + 3) as typeof roomB.epoch }
     const found: unknown[] = []

@@ -4,15 +4,7 @@ import { createVm, DEMO_NAMESPACE, requestStart } from '../../../src/testbed/sta
 import { type RbacRule, rbacRules } from '../../../src/domain/failover/executor/rbac.ts'
 import { finishUnfence, type UnfenceEvent } from '../../../src/domain/unfence/unfence.ts'
 import { epoch } from '../../../src/consensus/protocol/ids.ts'
-import {
-  createFailoverBed,
-  eventually,
-  type FailoverBed,
-  roomB,
-  startUnfenceOfRoomB,
-  testClock,
-  testConfig,
-} from '../../support/failover-bed.ts'
+import { createFailoverBed, eventually, type FailoverBed, roomB, unfenceRoomB, testClock, testConfig } from '../../support/failover-bed.ts'
 
 let bed: FailoverBed
 afterEach(async () => {
@@ -64,7 +56,7 @@ test('a ServiceAccount with these rights and no others executes a fence and un-f
     host.setPower(true)
     bed.cluster.hostChanged(host.name)
   }
-  const unfenced = await startUnfenceOfRoomB(bed).done
+  const unfenced = await unfenceRoomB(bed)
   expect(unfenced.outcome).toBe('unfenced')
   // Every field that was written is in the schema: nothing was pruned.
   const fence = bed.store.get('fences', undefined, roomB.id)
@@ -111,7 +103,7 @@ test('with them the un-fence starts a Manual VM that was blocked', async () => {
     bed.cluster.hostChanged(host.name)
   }
   const events: UnfenceEvent[] = []
-  const result = await startUnfenceOfRoomB(bed, { onProgress: (event) => events.push(event) }).done
+  const result = await unfenceRoomB(bed, { onProgress: (event) => events.push(event) })
   expect(result).toMatchObject({ outcome: 'unfenced' })
   expect(events.filter(({ kind }) => kind === 'api-unavailable')).toEqual([])
   expect(events).toContainEqual(expect.objectContaining({ kind: 'vm-started', vm: `${DEMO_NAMESPACE}/manual` }))

@@ -3,7 +3,7 @@ import { afterEach, describe, expect, test } from 'vitest'
 import { createVm, DEMO_NAMESPACE } from '../../../src/testbed/stand-ins/cluster/fixtures.ts'
 import type { UnfenceInput } from '../../../src/domain/unfence/unfence.ts'
 import { nodeView } from '../../../src/lib/kubernetes/resources.ts'
-import { createFailoverBed, eventually, type FailoverBed, roomB, startUnfenceOfRoomB } from '../../support/failover-bed.ts'
+import { createFailoverBed, eventually, type FailoverBed, roomB, unfenceRoomB } from '../../support/failover-bed.ts'
 
 let bed: FailoverBed
 afterEach(async () => {
@@ -17,7 +17,7 @@ const node = (name: string) =>
 const ourTaints = (name: string) =>
   (node(name)?.spec?.taints ?? []).filter(({ key }) => key.includes('fenced') || key.includes('out-of-service'))
 const isReady = (name: string): boolean => nodeView(node(name)).isReady
-const unfence = (more: Partial<UnfenceInput> = {}) => startUnfenceOfRoomB(bed, more).done
+const unfence = (more: Partial<UnfenceInput> = {}) => unfenceRoomB(bed, more)
 
 async function failedOver(): Promise<void> {
   bed = await createFailoverBed()

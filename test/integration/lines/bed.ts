@@ -1,21 +1,21 @@
 /** What a scene runs on: one world, a namespace of its own, the shipped failover engine in this process, and a log of all that happened. */
 import { readFileSync } from 'node:fs'
 import { parse } from 'yaml'
-import { type Failover, type FailoverInput, startFailover } from '../../../src/domain/failover/executor/failover.ts'
-import type { FailoverConfig } from '../../../src/domain/failover/plan/config.ts'
-import type { FailoverEvent, FailoverResult } from '../../../src/domain/failover/executor/progress.ts'
-import type { CommittedFence } from '../../../src/domain/failover/fence/fence.ts'
-import { type RbacRule, rbacRules } from '../../../src/domain/failover/executor/rbac.ts'
-import { startUnfence, type UnfenceInput, type UnfenceResult } from '../../../src/domain/unfence/unfence.ts'
-import { createKubeClient, type KubeClient } from '../../../src/lib/kubernetes/client.ts'
 import { clusterId, epoch, nodeId, room } from '../../../src/consensus/protocol/ids.ts'
+import { Failover, type FailoverInput } from '../../../src/domain/failover/executor/failover.ts'
+import type { FailoverEvent, FailoverResult } from '../../../src/domain/failover/executor/progress.ts'
+import { type RbacRule, rbacRules } from '../../../src/domain/failover/executor/rbac.ts'
+import type { CommittedFence } from '../../../src/domain/failover/fence/fence.ts'
+import type { FailoverConfig } from '../../../src/domain/failover/plan/config.ts'
+import { unfence, type UnfenceInput, type UnfenceResult } from '../../../src/domain/unfence/unfence.ts'
+import { createKubeClient, type KubeClient } from '../../../src/lib/kubernetes/client.ts'
 import { type ApiClient, apiClient, isApiError } from '../../support/api-client.ts'
-import { until } from '../../support/timing.ts'
 import { allProved, testClock } from '../../support/failover-bed.ts'
 import { defaultFailoverConfig } from '../../support/failover-examples.ts'
+import { type ApiProxy, startApiProxy } from '../../support/proxy.ts'
+import { until } from '../../support/timing.ts'
 import { clearNamespace, healNodes } from './cleaning.ts'
 import { ensureCsiDriver } from './line-objects.ts'
-import { type ApiProxy, startApiProxy } from '../../support/proxy.ts'
 import { type AnyObject, type ApiLog, recordingClient, startApiLog, type Write } from './recording.ts'
 import { DEAD_ROOM, type World } from './world.ts'
 
@@ -202,7 +202,7 @@ export async function openBed(world: World, namespace: string): Promise<Bed> {
     }
     const events: FailoverEvent[] = []
     const writes: Write[] = []
-    const started = startFailover({
+    const started = new Failover({
       proofs: allProved,
       dataGate: () => ({ isOpen: true }),
       frozenVolumes: () => [],
@@ -264,19 +264,22 @@ export async function openBed(world: World, namespace: string): Promise<Bed> {
       return { ...one, result }
     },
     unfence: async (committed, options = {}) =>
-      startUnfence({
-        lastFence: committed.epoch,
-        nodes: committed.nodes,
-        by: 'operator',
-        isForced: false,
-        client,
-        clock: testClock,
-        agentReport: () => ({ killedUnderEpoch: committed.epoch, resources: [] }),
-        chooseEpoch: async () => ({ isChosen: true, epoch: epoch(committed.epoch + 1), clusterId: committed.clusterId }),
-        freshnessMs: 10_000,
-        backoff: defaultFailoverConfig,
-        ...options,
-      }).done,
+      unfence(
+        {
+          lastFence: committed.epoch,
+          nodes: committed.nodes,
+          by: 'operator',
+          isForced: false,
+          client,
+          clock: testClock,
+          agentReport: () => ({ killedUnderEpoch: committed.epoch, resources: [] }),
+          chooseEpoch: async () => ({ isChosen: true, epoch: epoch(committed.epoch + 1), clusterId: committed.clusterId }),
+          freshnessMs: 10_000,
+          backoff: defaultFailoverConfig,
+          ...options,
+        },
+        new AbortController().signal,
+      ),
     clientWith: async (serviceAccount, rules) => {
       await grant(api, serviceAccount, rules)
       const own = await kubeClient(serviceAccount)

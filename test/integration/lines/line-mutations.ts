@@ -222,7 +222,7 @@ export const mutations: readonly LineMutation[] = [
     ],
   }),
   ...inFile('src/lib/kubernetes/watch.ts', {
-    'kubevirt-not-installed': ['keepCurrent', "if (ending === 'absent') items.listed(undefined)", '', 'the fence ends'],
+    'kubevirt-not-installed': ['Informer.keepCurrent', "if (ending === 'absent') this.#onListed(undefined)", '', 'the fence ends'],
   }),
   ...inFile('src/domain/failover/plan/pod-verdict.ts', {
     'finalizers-of-others-stay': ['decideAnew', "other finalizers keep it: ${pod.finalizers.join(', ')}`", 'other finalizers keep it`'],
@@ -283,20 +283,20 @@ export const mutations: readonly LineMutation[] = [
     ],
   }),
   ...inFile('src/domain/failover/executor/failover.ts', {
-    'control-plane-forbidden-immunity': ['executorOf', '!isTransient(error)', 'isTransient(error)'],
-    'transaction-written-before-acting': ['record', 'isBehind && isPressing', 'isBehind && plan.stages.length === 0'],
+    'control-plane-forbidden-immunity': ['Failover.onStepFailed', '!isTransient(error)', 'isTransient(error)'],
+    'transaction-written-before-acting': ['Failover.record', 'isBehind && isPressing', 'isBehind && plan.stages.length === 0'],
     'kubevirt-manual-started-once': [
-      'executorOf',
-      "if (step.kind === 'vm' && step.action.kind === 'start') done.startAsked.add(step.workload.uid)",
+      'Failover.onStepDone',
+      "if (step.kind === 'vm' && step.action.kind === 'start') this.#startAsked.add(step.workload.uid)",
       '',
     ],
-    'kubevirt-away-others-served': ['restAfter', "round.failed.find(({ step }) => step.kind !== 'vm')", 'round.failed[0]'],
-    'flapping-is-reported': ['lookPlanAndAct', 'flapping === undefined ? fence.status : { ...fence.status, flapping }', 'fence.status'],
+    'kubevirt-away-others-served': ['Failover.restAfter', "round.failed.find(({ step }) => step.kind !== 'vm')", 'round.failed[0]'],
+    'flapping-is-reported': ['Failover.round', 'flapping === undefined ? fence.status : { ...fence.status, flapping }', 'fence.status'],
   }),
   ...inFile('src/domain/failover/executor/failover.ts', {
-    'control-plane-unreachable': ['backOff', 'on.backoffMs * 2', 'on.backoffMs'],
+    'control-plane-unreachable': ['Failover.backOff', 'this.#backoffMs * 2', 'this.#backoffMs'],
     'control-plane-rolled-back-fence': [
-      'recover',
+      'Failover.recover',
       "isKubeError(error, 'conflict', 'not-found')",
       "isKubeError(error, 'conflict')",
       'the fence is written again',

@@ -5,7 +5,7 @@ import { type NodeId, nodeId } from '../../../consensus/protocol/ids.ts'
 import { confirmerOf } from '../../../consensus/protocol/proof.ts'
 import type { Confirmations } from '../../../consensus/wire/statements.ts'
 import { createLog } from '../../../lib/observe/log.ts'
-import { createPassing } from './confirmations.ts'
+import { ConfirmationRelay } from './confirmations.ts'
 
 const LATER = 20_000
 
@@ -13,13 +13,15 @@ function survivor(node: string, membership = fencing(first, 'b1', 'b2')) {
   const made = agent(node, { durable: { membership } })
   const sent: { readonly to: NodeId; readonly message: Confirmations }[] = []
   const clock = { nowMs: LATER }
-  const passing = createPassing({
-    nowMs: () => clock.nowMs,
-    state: () => made.state,
-    feed: (input) => void made.give(input, clock.nowMs),
-    send: (to, message) => void sent.push({ to, message }),
-    log: createLog('fatal', 'test'),
-  })
+  const passing = new ConfirmationRelay(
+    {
+      nowMs: () => clock.nowMs,
+      state: () => made.state,
+      feed: (input) => void made.give(input, clock.nowMs),
+      log: createLog('fatal', 'test'),
+    },
+    (to, message) => void sent.push({ to, message }),
+  )
   const by = (whom: string): string | undefined => confirmerOf(made.state, nodeId(whom))
   return { made, sent, clock, passing, by }
 }

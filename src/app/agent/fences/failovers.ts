@@ -1,189 +1,182 @@
 /** Starts and tracks the failovers of this agent. Adapter shell. */
+import type { Membership } from '../../../consensus/protocol/membership.ts'
 import { hasPermit } from '../../../consensus/protocol/running.ts'
-import type { State } from '../../../consensus/protocol/state.ts'
-import type { Configuration } from '../../../domain/config/schema.ts'
 import { frozenVolumes, type StorageFacts } from '../../../domain/drbd/replicas/storage-proof.ts'
-import { type Failover, type FailoverInput, startFailover } from '../../../domain/failover/executor/failover.ts'
+import type { Env } from '../../../domain/env.ts'
+import { Failover } from '../../../domain/failover/executor/failover.ts'
 import type { FailoverEvent } from '../../../domain/failover/executor/progress.ts'
-import type { CommittedFence, FenceStatus, OperatorNeed } from '../../../domain/failover/fence/fence.ts'
+import type { CommittedFence, FenceEvidence, FenceStatus, OperatorNeed } from '../../../domain/failover/fence/fence.ts'
 import { fenceId } from '../../../domain/failover/fence/names.ts'
-import type { StorageAnswers, StorageSystem } from '../../../domain/plugin.ts'
+import type { Plugin, StorageAnswers, StorageSystem } from '../../../domain/plugin.ts'
 import { gateOf } from '../../../domain/proofs/data-gate.ts'
-import { createProofs, type ProofSources } from '../../../domain/proofs/proofs.ts'
+import { createProofs } from '../../../domain/proofs/proofs.ts'
 import { createDataGate } from '../../../domain/storage/data-gate.ts'
 import { type UnfenceBackoff, waitsForMs } from '../../../domain/unfence/flapping.ts'
-import { guardedWrites, type KubeClient } from '../../../lib/kubernetes/client.ts'
-import type { Log } from '../../../lib/observe/log.ts'
+import { guardedWrites } from '../../../lib/kubernetes/client.ts'
 import type { Metrics } from '../../../lib/observe/metrics.ts'
-import type { FailoverClock } from '../../../lib/time/clock.ts'
-import { plugins } from '../plugins.ts'
+import { committedFence, fenceReason, fencingEpochs } from './committed-fence.ts'
 
-export interface ExecutingOptions {
-  readonly configuration: Configuration
-  readonly client: KubeClient
-  readonly clock: FailoverClock
-  readonly state: () => State
+export interface FailoverPorts {
+  readonly plugins: readonly Plugin[]
   readonly storageFacts: () => StorageFacts | undefined
-  /** Undefined if the fence was learned before this agent started. */
-  readonly learnedAtMs: (epoch: number) => number | undefined
-  readonly signal: AbortSignal
-  readonly log: Log
-  readonly metrics: Metrics
 }
 
-export interface Executing {
-  readonly start: (committed: CommittedFence) => void
-  /** Whether the fence is being executed, or has finished. */
-  readonly isTaken: (epoch: number) => boolean
-  /** Whether this agent completed the fence, and need not execute it again. */
-  readonly isExecuted: (epoch: number) => boolean
-  /** Allows a finished fence to be executed again. */
-  readonly again: (epoch: number) => void
-  /** Allows all completed fences to be executed again. */
-  readonly allAgain: () => void
-  /** Also forgets the status of the other fences. */
-  readonly stopExcept: (epochs: ReadonlySet<number>) => void
-  readonly poke: () => void
-  readonly underWay: () => readonly number[]
-  /** By epoch. */
-  readonly statuses: () => ReadonlyMap<number, FenceStatus>
-  readonly operatorNeeds: () => readonly OperatorNeed[]
+export class Failovers {
   readonly storages: readonly StorageSystem[]
-}
-
-export function createExecuting(options: ExecutingOptions): Executing {
-  const running = new Map<number, Failover>()
-  const finished = new Set<number>()
+  /** The latest status of each fence that this agent executes, by epoch. */
+  readonly statuses = new Map<number, FenceStatus>()
+  readonly #env: Env
+  readonly #storageFacts: FailoverPorts['storageFacts']
+  readonly #running = new Map<number, Failover>()
+  /** The fences that need no further run. */
+  readonly #finished = new Set<number>()
   /** The finished fences that ran to completion. */
-  const completed = new Set<number>()
-  const statuses = new Map<number, FenceStatus>()
-  const storages = plugins.flatMap(({ storage }) => storage?.(options) ?? [])
+  readonly #completed = new Set<number>()
+  /** The fences that were learned since this agent started. */
+  readonly #learned = new Map<number, { readonly reason: string; readonly evidence: FenceEvidence | undefined; readonly atMs: number }>()
 
-  const start = (committed: CommittedFence): void => {
-    const { log } = options
-    log.warn(
-      { fence: committed.id, nodes: committed.nodes, rooms: committed.rooms },
-      `executing the fence of ${committed.nodes.join(', ')}: ${committed.reason}`,
-    )
-    const before = statuses.get(committed.epoch)
-    const about = { committed, finished: before?.phase === 'Finished' ? before : undefined }
-    const failover = failoverOf(about, options, storages, (status) => statuses.set(committed.epoch, status))
-    running.set(committed.epoch, failover)
+  constructor(env: Env, { plugins, storageFacts }: FailoverPorts) {
+    this.#env = env
+    this.#storageFacts = storageFacts
+    this.storages = plugins.flatMap(({ storage }) => storage?.({ ...env, clock: env }) ?? [])
+    env.signal.addEventListener('abort', () => this.stopExcept(new Set()))
+  }
+
+  /** The epochs of the fences that roomfence executes. Nodes of other fences never get its taint. */
+  epochs(): ReadonlySet<number> {
+    const { membership } = this.#env.state().durable
+    return membership ? fencingEpochs(membership, this.#env.configuration.failover.singleNodes) : new Set()
+  }
+
+  /** The names of the running fences. */
+  underWay(): readonly string[] {
+    return [...this.#running.keys()].map(fenceId)
+  }
+
+  isCompleted(epoch: number): boolean {
+    return this.#completed.has(epoch)
+  }
+
+  operatorNeeds(): readonly OperatorNeed[] {
+    return [...this.statuses.values()].flatMap(({ operator }) => (operator.next === '' ? [] : [operator]))
+  }
+
+  /** Why a network fence would fail. Undefined if no plug-in has read its storage yet. */
+  storageProblems(): readonly string[] | undefined {
+    const lists = this.storages.map(({ problems }) => problems?.()).filter((list) => list !== undefined)
+    return lists.length === 0 ? undefined : lists.flat()
+  }
+
+  onLearned(membership: Membership, evidence: FenceEvidence | undefined): void {
+    const reason = fenceReason(membership)
+    if (reason !== undefined) this.#learned.set(membership.epoch, { reason, evidence, atMs: this.#env.nowMs() })
+  }
+
+  /** Proofs or replicas have changed. */
+  poke(): void {
+    for (const failover of this.#running.values()) failover.poke()
+  }
+
+  /** Allows a finished fence to be executed again. */
+  repeat(epoch: number): void {
+    this.#completed.delete(epoch)
+    this.#finished.delete(epoch)
+  }
+
+  repeatAll(): void {
+    for (const epoch of this.#completed) this.#finished.delete(epoch)
+  }
+
+  /** Also forgets the status of the other fences. */
+  stopExcept(epochs: ReadonlySet<number>): void {
+    for (const [epoch, failover] of this.#running) if (!epochs.has(epoch)) failover.stop()
+    for (const epoch of this.statuses.keys()) if (!epochs.has(epoch)) this.statuses.delete(epoch)
+  }
+
+  ensureStarted(membership: Membership, epoch: number): void {
+    if (this.#running.has(epoch) || this.#finished.has(epoch)) return
+    const { state, configuration, log, metrics } = this.#env
+    const about = { ...this.#learned.get(epoch), carriedOutBy: state().self.node, isDryRun: configuration.isDryRun }
+    const committed = committedFence(membership, epoch, about)
+    const { id: fence, nodes, rooms } = committed
+    log.warn({ fence, nodes, rooms }, `executing the fence of ${nodes.join(', ')}: ${committed.reason}`)
+    const failover = this.#start(committed)
+    this.#running.set(epoch, failover)
     failover.done.then(
       (result) => {
-        running.delete(committed.epoch)
-        if (result.outcome !== 'stopped') finished.add(committed.epoch)
+        this.#running.delete(epoch)
+        if (result.outcome !== 'stopped') this.#finished.add(epoch)
         if (result.outcome === 'finished' && !committed.isDryRun) {
-          completed.add(committed.epoch)
-          observeSince(options.metrics.fenceSeconds, committed.epoch, options)
+          this.#completed.add(epoch)
+          this.#observeDuration(metrics.fenceSeconds, epoch)
         }
-        log.info(
-          { fence: committed.id, result },
-          `fence ${committed.id}: ${result.outcome}${result.reason === '' ? '' : `: ${result.reason}`}`,
-        )
+        log.info({ fence, result }, `fence ${fence}: ${result.outcome}${result.reason === '' ? '' : `: ${result.reason}`}`)
       },
       (error: unknown) => {
-        running.delete(committed.epoch)
-        log.error({ error, fence: committed.id }, `fence ${committed.id} failed and is taken up again`)
+        this.#running.delete(epoch)
+        log.error({ error, fence }, `fence ${fence} failed and is taken up again`)
       },
     )
   }
 
-  return {
-    start,
-    isTaken: (epoch) => running.has(epoch) || finished.has(epoch),
-    isExecuted: (epoch) => completed.has(epoch),
-    again: (epoch) => {
-      completed.delete(epoch)
-      finished.delete(epoch)
-    },
-    allAgain: () => {
-      for (const epoch of completed) finished.delete(epoch)
-    },
-    stopExcept: (epochs) => {
-      for (const [epoch, failover] of running) if (!epochs.has(epoch)) failover.stop()
-      for (const epoch of statuses.keys()) if (!epochs.has(epoch)) statuses.delete(epoch)
-    },
-    poke: () => {
-      for (const failover of running.values()) failover.poke()
-    },
-    underWay: () => [...running.keys()],
-    statuses: () => statuses,
-    storages,
-    operatorNeeds: () => [...statuses.values()].flatMap(({ operator }) => (operator.next === '' ? [] : [operator])),
+  #start(committed: CommittedFence): Failover {
+    const { configuration, state, nowMs } = this.#env
+    const { drbdDrivers } = configuration.failover
+    const storageFacts = this.#storageFacts
+    const poke = (): void => failover.poke()
+    // Only the permit is checked. A second coordinator does no harm, and a pending save must not delay a call.
+    const client = guardedWrites(this.#env.client, () => hasPermit(state(), nowMs()))
+    const answers = this.storages.map(({ drivers, forFence }) => ({ drivers, ...forFence(committed, client, poke) }))
+    const ask = <Question extends keyof StorageAnswers>(question: Question, driver: string): StorageAnswers[Question] | undefined =>
+      answers.find((one) => one.drivers.includes(driver) && one[question] !== undefined)?.[question]
+    const before = this.statuses.get(committed.epoch)
+    const failover: Failover = new Failover({
+      committed,
+      finished: before?.phase === 'Finished' ? before : undefined,
+      client,
+      proofs: createProofs({ state, nowMs, storageFacts, isBlocked: (node, driver) => ask('isBlocked', driver)?.(node, driver) }),
+      dataGate: createDataGate((volumes) => gateOf(storageFacts(), volumes, drbdDrivers), {
+        drbdDrivers,
+        judgeOf: (driver) => ask('isDataCurrent', driver),
+        nowMs,
+        onAnswer: poke,
+      }),
+      frozenVolumes: (lost) => {
+        const facts = storageFacts()
+        return facts ? frozenVolumes(facts, lost) : []
+      },
+      config: {
+        ...configuration.failover,
+        apiCallMs: configuration.timings.apiCallMs,
+        localDrivers: configuration.containment.localDrivers,
+        closedDrivers: answers.flatMap((one) => (one.isBlocked ? one.drivers : [])),
+      },
+      clock: this.#env,
+      onProgress: (event) => {
+        if (event.kind === 'fence-recorded') for (const { onRecorded } of answers) onRecorded?.()
+        this.#logProgress(committed.epoch, event)
+      },
+      onStatus: (status) => this.statuses.set(committed.epoch, status),
+    })
+    return failover
+  }
+
+  /** Ignores fences that were learned before this agent started. */
+  #observeDuration(histogram: Metrics['fenceSeconds'], epoch: number): void {
+    const sinceMs = this.#learned.get(epoch)?.atMs
+    if (sinceMs !== undefined) histogram.observe((this.#env.nowMs() - sinceMs) / 1000)
+  }
+
+  #logProgress(epoch: number, { atMs: _, kind, ...rest }: FailoverEvent): void {
+    const { metrics, log } = this.#env
+    metrics.failoverEvents.inc({ kind })
+    if (kind === 'vm-running') this.#observeDuration(metrics.recoverySeconds, epoch)
+    // A room has thousands of steps, and their results are logged separately.
+    log[kind === 'step-done' ? 'debug' : 'info']({ fence: fenceId(epoch), event: kind, ...rest }, `fence ${epoch}: ${kind}`)
   }
 }
 
-/** Undefined if no plug-in has read its storage yet. */
-export function storageProblems(storages: readonly StorageSystem[]): readonly string[] | undefined {
-  const lists = storages.map(({ problems }) => problems?.()).filter((list) => list !== undefined)
-  return lists.length === 0 ? undefined : lists.flat()
-}
-
-function failoverOf(
-  { committed, finished }: Pick<FailoverInput, 'committed' | 'finished'>,
-  options: ExecutingOptions,
-  storages: readonly StorageSystem[],
-  onStatus: (status: FenceStatus) => void,
-): Failover {
-  const { configuration, client, clock, state, storageFacts } = options
-  // Only the permit is checked. A second coordinator does no harm, and a pending save must not delay a call.
-  const guarded = guardedWrites(client, () => hasPermit(state(), clock.nowMs()))
-  const answers = storages.map(({ drivers, forFence }) => ({ drivers, ...forFence(committed, guarded, () => failover.poke()) }))
-  const ask = <Question extends keyof StorageAnswers>(question: Question, driver: string): StorageAnswers[Question] | undefined =>
-    answers.find((one) => one.drivers.includes(driver) && one[question] !== undefined)?.[question]
-  const isBlocked: ProofSources['isBlocked'] = (node, driver) => ask('isBlocked', driver)?.(node, driver)
-  const { drbdDrivers } = configuration.failover
-  const failover: Failover = startFailover({
-    committed,
-    finished,
-    client: guarded,
-    proofs: createProofs({ state, nowMs: () => clock.nowMs(), storageFacts, isBlocked }),
-    dataGate: createDataGate((volumes) => gateOf(storageFacts(), volumes, drbdDrivers), {
-      drbdDrivers,
-      judgeOf: (driver) => ask('isDataCurrent', driver),
-      nowMs: () => clock.nowMs(),
-      onAnswer: () => failover.poke(),
-    }),
-    frozenVolumes: (lost) => {
-      const facts = storageFacts()
-      return facts ? frozenVolumes(facts, lost) : []
-    },
-    config: {
-      ...configuration.failover,
-      apiCallMs: configuration.timings.apiCallMs,
-      localDrivers: configuration.containment.localDrivers,
-      closedDrivers: answers.flatMap((one) => (one.isBlocked ? one.drivers : [])),
-    },
-    clock,
-    onProgress: (event) => {
-      if (event.kind === 'fence-recorded') for (const { onRecorded } of answers) onRecorded?.()
-      logProgress(committed.epoch, event, options)
-    },
-    onStatus,
-  })
-  return failover
-}
-
-/** Ignores fences that were learned before this agent started. */
-function observeSince(histogram: Metrics['fenceSeconds'], epoch: number, { learnedAtMs, clock }: ExecutingOptions): void {
-  const sinceMs = learnedAtMs(epoch)
-  if (sinceMs !== undefined) histogram.observe((clock.nowMs() - sinceMs) / 1000)
-}
-
-function logProgress(epoch: number, event: FailoverEvent, options: ExecutingOptions): void {
-  const { metrics, log } = options
-  metrics.failoverEvents.inc({ kind: event.kind })
-  const { atMs: _, kind, ...rest } = event
-  if (kind === 'vm-running') observeSince(metrics.recoverySeconds, epoch, options)
-  // A room has thousands of steps, and their results are logged separately.
-  const level = kind === 'step-done' ? 'debug' : 'info'
-  log[level]({ fence: fenceId(epoch), event: kind, ...rest }, `fence ${epoch}: ${kind}`)
-}
-
-// Gauges of what the active fences wait for, taken from their status.
-
-/** Only the coordinator has statuses, so all other agents report zero. */
+/** Sets the gauges of what the active fences wait for. Only the coordinator has statuses, so all other agents report zero. */
 export function showFences(metrics: Metrics, statuses: ReadonlyMap<number, FenceStatus>, backoff: UnfenceBackoff, isoTime: string): void {
   let blocked = 0
   let unplaced = 0

@@ -6,8 +6,8 @@ import { existsSync, readFileSync, rmSync } from 'node:fs'
 import type { KubeClient } from '../../../lib/kubernetes/client.ts'
 import { listAt, textAt } from '../../../lib/kubernetes/reading.ts'
 import { paths } from '../../../lib/kubernetes/resources.ts'
-import { sleepUnless } from '../../../lib/kubernetes/watch.ts'
 import type { Log } from '../../../lib/observe/log.ts'
+import { sleep } from '../../../lib/time/clock.ts'
 
 export interface ShutdownSigns {
   readonly stateDirectory: string
@@ -55,7 +55,7 @@ export async function untilVolumesReleased({ client, node }: ShutdownSigns, with
   while (!signal.aborted) {
     const object = await client.get(paths.node(node), { signal }).catch(() => undefined)
     if (object !== undefined && listAt(object, 'status', 'volumesInUse').length === 0) return true
-    await sleepUnless(ASK_EVERY_MS, signal)
+    await sleep(ASK_EVERY_MS, signal)
   }
   return false
 }

@@ -16,16 +16,16 @@ const how = () => ({ client: bed.client, log: createLog('fatal', 'b1'), signal: 
 test('a node whose host stops has the taint of the fence to come, before anybody has chosen that', async () => {
   bed = await createFailoverBed()
   const made = agent('b1')
-  await keepPodsAway(made.state, how())
+  await keepPodsAway({ ...how(), state: () => made.state })
   expect(taintsOfB1()).toEqual([])
   made.give({ kind: 'leaving', isHostStopping: true }, 600)
-  await keepPodsAway(made.state, how())
+  await keepPodsAway({ ...how(), state: () => made.state })
   expect(taintsOfB1()).toEqual([{ key: 'roomfence.io/fenced', value: '1', effect: 'NoSchedule' }])
 })
 
 test('a node that others fenced leaves that to them', async () => {
   bed = await createFailoverBed()
-  await keepPodsAway(agent('b1', { durable: { membership: fencing(first, 'b1') } }).state, how())
+  await keepPodsAway({ ...how(), state: () => agent('b1', { durable: { membership: fencing(first, 'b1') } }).state })
   expect(taintsOfB1()).toEqual([])
 })
 
@@ -34,5 +34,5 @@ test('while the API server is away the node goes all the same', async () => {
   await bed.server.faults.refuse()
   const made = agent('b1')
   made.give({ kind: 'leaving', isHostStopping: true }, 600)
-  await expect(keepPodsAway(made.state, how())).resolves.toBeUndefined()
+  await expect(keepPodsAway({ ...how(), state: () => made.state })).resolves.toBeUndefined()
 })

@@ -2,8 +2,8 @@
 import { randomUUID } from 'node:crypto'
 import { hasConsented, wantsFence } from '../../../consensus/protocol/consent.ts'
 import type { NodeId } from '../../../consensus/protocol/ids.ts'
-import type { State } from '../../../consensus/protocol/state.ts'
 import type { OpenVolume } from '../../../domain/containment/open-volumes.ts'
+import type { Env } from '../../../domain/env.ts'
 import { taintNode } from '../../../domain/failover/executor/execute-step.ts'
 import { FENCED_TAINT_KEY, OPT_OUT_ANNOTATION } from '../../../domain/failover/fence/names.ts'
 import { fencedTaint } from '../../../domain/failover/fence/taints.ts'
@@ -11,7 +11,6 @@ import { skipReason } from '../../../domain/failover/plan/classify.ts'
 import { GRACEFUL_SECONDS } from '../../../domain/failover/plan/held-mounts.ts'
 import type { KubeClient } from '../../../lib/kubernetes/client.ts'
 import { mayServeStorage, nodeView, paths, type PodView, podView } from '../../../lib/kubernetes/resources.ts'
-import type { Log } from '../../../lib/observe/log.ts'
 
 const isOptedOut = ({ annotations }: PodView): boolean => (annotations[OPT_OUT_ANNOTATION] ?? 'false') !== 'false'
 
@@ -88,15 +87,9 @@ export async function podsNotBound(
 // add to KubeVirt's back-off.
 
 /** Uses the taint of the coming fence. The coordinator removes it if the node stays. */
-export async function keepPodsAway(
-  state: State,
-  {
-    client,
-    log,
-    signal,
-    timeoutMs,
-  }: { readonly client: KubeClient; readonly log: Log; readonly signal: AbortSignal; readonly timeoutMs: number },
-): Promise<void> {
+export async function keepPodsAway(env: Pick<Env, 'state' | 'client' | 'signal' | 'log'>): Promise<void> {
+  const { client, signal, log } = env
+  const state = env.state()
   const { membership } = state.durable
   if (membership === undefined || !wantsFence(state) || hasConsented(state)) return
   const { clusterId, epoch } = membership
@@ -104,6 +97,6 @@ export async function keepPodsAway(
     client,
     { node: state.self.node, taint: fencedTaint(epoch + 1) },
     { epoch: epoch + 1, clusterId },
-    { signal, timeoutMs },
+    { signal, timeoutMs: state.timings.apiCallMs },
   ).catch((error: unknown) => log.info({ error }, 'this node is not tainted yet: pods may be started here until it is fenced'))
 }

@@ -38,10 +38,10 @@ export function watchWorkloads(options: WorkloadFactsOptions): () => void {
       .finally(() => (askAtMs = nowMs() + ASK_EVERY_MS))
   }
   return () => {
-    const { process, epoch, timings } = state()
+    const { process, epoch } = state()
     if (process.containment.isUnmounting && wantsFence(state()) && hasPermit(state(), nowMs()))
       ask(async (api, node, signal) => {
-        await keepPodsAway(state(), { client: api, log, signal, timeoutMs: timings.apiCallMs })
+        await keepPodsAway({ state, client: api, log, signal })
         await deleteHolders(api, node, openVolumes(), signal)
       })
     // No voter acks a fenced node, so a blind one cannot withdraw its watchdog. It stays up once the failover has emptied it.

@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test } from 'vitest'
-import { createFailoverBed, eventually, roomB, startUnfenceOfRoomB } from '../../../../test/support/failover-bed.ts'
+import { createFailoverBed, eventually, roomB, unfenceRoomB } from '../../../../test/support/failover-bed.ts'
 import { readFence } from '../../../domain/failover/fence/fence-object.ts'
 import { createVm, DEMO_NAMESPACE } from '../../../testbed/stand-ins/cluster/fixtures.ts'
 import { createFollowedLosses } from './follow-losses.ts'
@@ -53,7 +53,7 @@ test('the coordinator follows the VMs through a failover, and another agent read
     host.setPower(true)
     bed.cluster.hostChanged(host.name)
   }
-  await startUnfenceOfRoomB(bed).done
+  await unfenceRoomB(bed)
   Object.assign(world, { epoch: 8, standing: 'voting' })
   const other = agentOf(false)
   other.review()

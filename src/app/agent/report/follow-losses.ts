@@ -7,25 +7,26 @@ import { readFence, readFences, writeFenceReport, writeFenceStatus } from '../..
 import type { Fence, FenceReport, Stall } from '../../../domain/failover/fence/fence.ts'
 import { fenceId, fullName } from '../../../domain/failover/fence/names.ts'
 import { earlyVms, MAX_REPORTED, stallsDuring } from '../../../domain/failover/outcome/fence-report.ts'
+import { type LiveVm, liveVm } from '../../../domain/failover/outcome/live-vms.ts'
 import {
-  type Incident,
-  incidentsOf,
   type FenceOutcomes,
   fenceSummary,
   type FenceSummary,
+  type Incident,
+  incidentsOf,
   isMissing,
   type Losses,
   lossesOf,
   MAX_FENCES,
   noLosses,
 } from '../../../domain/failover/outcome/losses.ts'
-import { type LiveVm, liveVm } from '../../../domain/failover/outcome/live-vms.ts'
 import { followSurvivors } from '../../../domain/failover/outcome/survivors.ts'
 import { recordedOutcome, vmOutcomes } from '../../../domain/failover/outcome/vm-outcome.ts'
 import type { KubeClient } from '../../../lib/kubernetes/client.ts'
 import { paths } from '../../../lib/kubernetes/resources.ts'
-import { type Collection, sleepUnless, startCollection } from '../../../lib/kubernetes/watch.ts'
+import { type Collection, startCollection } from '../../../lib/kubernetes/watch.ts'
 import type { Log } from '../../../lib/observe/log.ts'
+import { sleep } from '../../../lib/time/clock.ts'
 import { createPoll } from '../../../lib/time/poll.ts'
 import type { VmWatch } from './vm-watch.ts'
 
@@ -120,7 +121,7 @@ class Follower implements FollowedLosses {
     const untilMs = nowMs() + (wasPassive && this.#isActive() ? FIRST_RESULT_TIMEOUT_MS : 0)
     if (wasPassive) this.#readAtMs = -Infinity
     const isOutdated = (): boolean => this.problem() === NOT_READ || (this.#readAtMs === -Infinity && this.#failure === undefined)
-    for (this.review(); isOutdated() && nowMs() < untilMs && !signal.aborted; this.review()) await sleepUnless(20, signal)
+    for (this.review(); isOutdated() && nowMs() < untilMs && !signal.aborted; this.review()) await sleep(20, signal)
     if (this.#isActive()) this.#judge()
   }
 

@@ -3,7 +3,7 @@ import type { KubeClient } from '../../../lib/kubernetes/client.ts'
 import { isKubeError } from '../../../lib/kubernetes/errors.ts'
 import { type NodeView, nodeView, paths } from '../../../lib/kubernetes/resources.ts'
 import { nodeWithVolumes } from '../../../lib/kubernetes/volumes.ts'
-import type { FailoverClock } from '../../../lib/time/clock.ts'
+import type { Clock } from '../../../lib/time/clock.ts'
 import { EXCLUDE_LABEL, EXCLUDED_ANNOTATION, mayExclude, TOUCH_ANNOTATION } from '../fence/names.ts'
 import { fencedEpoch, type FencedIn, hasTaint, isUnfencedSince, outOfServiceTaint, staleUnfencePatch, withTaint } from '../fence/taints.ts'
 import { releasedVolumeKey } from '../plan/attachments.ts'
@@ -15,7 +15,7 @@ import { touchText } from '../plan/vm.ts'
 export interface StepCalls {
   readonly client: KubeClient
   readonly config: FailoverConfig
-  readonly clock: FailoverClock
+  readonly clock: Clock
   readonly fence: FencedIn
   readonly signal: AbortSignal
 }

@@ -1,12 +1,12 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { sleepUnless } from '../../../lib/kubernetes/watch.ts'
-import { createPace, type Pace, recordEveryMs } from './failover.ts'
+import { sleep } from '../../../lib/time/clock.ts'
+import { Pace, recordEveryMs } from './failover.ts'
 
 beforeEach(() => void vi.useFakeTimers())
 afterEach(() => void vi.useRealTimers())
 
-const clock = { nowMs: () => Date.now(), isoTime: () => '', sleep: sleepUnless }
-const newPace = () => createPace(clock, new AbortController().signal)
+const clock = { nowMs: () => Date.now(), isoTime: () => '', sleep }
+const newPace = () => new Pace(clock, new AbortController().signal)
 
 async function restedMs(pace: Pace, ms: number, workloads: number): Promise<number> {
   const startedMs = Date.now()
@@ -29,7 +29,7 @@ test.each([
   ['poke', 200, 5_000, 700, 700],
 ] as const)('%s: with %i workloads, a rest of %i ms with that at %i ms ends after %i ms', async (cause, workloads, ms, atMs, endsMs) => {
   const pace = newPace()
-  if (cause !== 'nothing') setTimeout(pace[cause], atMs)
+  if (cause !== 'nothing') setTimeout(() => pace[cause](), atMs)
   expect(await restedMs(pace, ms, workloads)).toBe(endsMs)
 })
 
@@ -40,7 +40,7 @@ test.each(['poke', 'onWatchEvent'] as const)('%s during a plan ends only the nex
 })
 
 test('a stopped failover does not rest', async () => {
-  expect(await restedMs(createPace(clock, AbortSignal.abort()), 5_000, 200)).toBe(0)
+  expect(await restedMs(new Pace(clock, AbortSignal.abort()), 5_000, 200)).toBe(0)
 })
 
 test('observations are recorded every second for a few workloads, and at least every five seconds', () => {

@@ -15,7 +15,8 @@ import {
   volumeAttachmentView,
 } from '../../../lib/kubernetes/resources.ts'
 import { nodeWithVolumes } from '../../../lib/kubernetes/volumes.ts'
-import { type Collection, sleepUnless, startCollection, type WatchEnding } from '../../../lib/kubernetes/watch.ts'
+import { type Collection, startCollection, type WatchEnding } from '../../../lib/kubernetes/watch.ts'
+import { sleep } from '../../../lib/time/clock.ts'
 import { emptyFenceStatus, type FenceStatus } from '../fence/fence.ts'
 import { fullName, type Medik8s } from '../fence/names.ts'
 import { NODE_LEASE_NAMESPACE } from '../plan/leases.ts'
@@ -228,7 +229,7 @@ export async function rehearsalSnapshot(client: KubeClient, nodes: readonly stri
     for (let waitedMs = 0; !observation.isFresh(); waitedMs += LOOK_EVERY_MS) {
       if (waitedMs > SEEN_TIMEOUT_MS || signal.aborted)
         throw new Error(`the API server does not show what runs there. ${missing.join('; ')}`)
-      await sleepUnless(LOOK_EVERY_MS, signal)
+      await sleep(LOOK_EVERY_MS, signal)
     }
     // There is no fence, so no unscheduled pod counts.
     return { ...observation.snapshot(emptyFenceStatus, ''), unbound: [] }

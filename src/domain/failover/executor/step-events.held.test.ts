@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { exampleFence, exampleInput } from '../../../../test/support/failover-examples.ts'
-import type { FailoverClock } from '../../../lib/time/clock.ts'
+import type { Clock } from '../../../lib/time/clock.ts'
 import { emptyFenceStatus, type Fence } from '../fence/fence.ts'
 import type { DataGate } from '../fence/proofs.ts'
 import { planFailover } from '../plan/plan.ts'
@@ -17,7 +17,7 @@ function warningsOf(...answers: readonly (readonly [atMs: number, gate: Gate])[]
   const events = { write: ({ type, reason }) => void (type === 'Warning' && reasons.push(reason)) } as EventWriter
   const stepEvents = createStepEvents({
     committed: exampleFence,
-    clock: { nowMs: () => nowMs } as FailoverClock,
+    clock: { nowMs: () => nowMs } as Clock,
     onProgress: () => {},
     events,
   })

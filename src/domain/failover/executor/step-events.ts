@@ -1,6 +1,6 @@
 /** Turns plans and steps into progress and Kubernetes Events: each thing reported once, when it changes. */
 import { isTransient, type KubeError } from '../../../lib/kubernetes/errors.ts'
-import type { FailoverClock } from '../../../lib/time/clock.ts'
+import type { Clock } from '../../../lib/time/clock.ts'
 import { flappingNote } from '../../unfence/flapping.ts'
 import type { CommittedFence, Fence, FenceStatus, RecordedWorkload } from '../fence/fence.ts'
 import { FENCED_TAINT_KEY, fullName } from '../fence/names.ts'
@@ -28,7 +28,7 @@ export const OPERATOR_NEEDED = 'OperatorNeeded'
 
 interface StepEventsOptions {
   readonly committed: CommittedFence
-  readonly clock: FailoverClock
+  readonly clock: Clock
   readonly onProgress: FailoverProgress
   readonly events: EventWriter
 }

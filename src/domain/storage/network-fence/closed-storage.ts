@@ -10,7 +10,7 @@ import { proofTimesOf, type State } from '../../../consensus/protocol/state.ts'
 import { guardedWrites, type KubeClient } from '../../../lib/kubernetes/client.ts'
 import { isKubeError } from '../../../lib/kubernetes/errors.ts'
 import type { Log } from '../../../lib/observe/log.ts'
-import type { FailoverClock } from '../../../lib/time/clock.ts'
+import type { Clock } from '../../../lib/time/clock.ts'
 import { createPoll } from '../../../lib/time/poll.ts'
 import { refusalReason } from '../../failover/executor/rbac.ts'
 import type { CommittedFence } from '../../failover/fence/fence.ts'
@@ -44,7 +44,7 @@ import { volumesElsewhere } from './volumes-elsewhere.ts'
 export interface ClosedStorageOptions {
   readonly classes: FenceClasses
   readonly client: KubeClient
-  readonly clock: FailoverClock
+  readonly clock: Clock
   readonly state: () => State
   readonly log: Log
   readonly signal: AbortSignal
@@ -261,7 +261,7 @@ async function close(
 export interface KeptClosedOptions {
   /** Writes only while this agent has a permit. */
   readonly client: KubeClient
-  readonly clock: FailoverClock
+  readonly clock: Clock
   readonly log: Log
   readonly signal: AbortSignal
 }

@@ -1,27 +1,26 @@
 /** What the agent writes, by its own code, with the token of the agent on a1. */
-import { createKubeClient, type KubeClient } from '../../../../src/lib/kubernetes/client.ts'
-import { type PodView, podView, paths } from '../../../../src/lib/kubernetes/resources.ts'
-import { sleepUnless } from '../../../../src/lib/kubernetes/watch.ts'
-import { missingPolicies } from '../../../../src/app/agent/requests/policies.ts'
 import { createWritten } from '../../../../src/app/agent/requests/cluster-requests.ts'
+import { missingPolicies } from '../../../../src/app/agent/requests/policies.ts'
 import { publishIdentity } from '../../../../src/app/agent/state/membership-source.ts'
-import { writeUnfenceRequest } from '../../../../src/domain/unfence/annotations.ts'
+import { clusterId, epoch, incarnation, nodeId, room } from '../../../../src/consensus/protocol/ids.ts'
 import { createExecutor } from '../../../../src/domain/failover/executor/execute.ts'
-import { defaultFailoverConfig, exampleRecord } from '../../../support/failover-examples.ts'
 import { ensureFence, writeFenceStatus } from '../../../../src/domain/failover/fence/fence-object.ts'
 import type { CommittedFence } from '../../../../src/domain/failover/fence/fence.ts'
-import type { FailoverClock } from '../../../../src/lib/time/clock.ts'
-import { finishUnfence } from '../../../../src/domain/unfence/unfence.ts'
-import type { Step } from '../../../../src/domain/failover/plan/steps.ts'
 import { fencedTaint, immuneTolerations, outOfServiceTaint } from '../../../../src/domain/failover/fence/taints.ts'
-import { clusterId, epoch, incarnation, nodeId, room } from '../../../../src/consensus/protocol/ids.ts'
+import type { Step } from '../../../../src/domain/failover/plan/steps.ts'
+import { writeUnfenceRequest } from '../../../../src/domain/unfence/annotations.ts'
+import { finishUnfence } from '../../../../src/domain/unfence/unfence.ts'
+import { createKubeClient, type KubeClient } from '../../../../src/lib/kubernetes/client.ts'
+import { paths, type PodView, podView } from '../../../../src/lib/kubernetes/resources.ts'
 import { createLog } from '../../../../src/lib/observe/log.ts'
+import { realClock } from '../../../../src/lib/time/clock.ts'
 import type { ApiObject } from '../../../support/api-client.ts'
+import { defaultFailoverConfig, exampleRecord } from '../../../support/failover-examples.ts'
 import { agent, fencing, first } from '../../../support/protocol-states.ts'
 import { until } from '../../../support/timing.ts'
 import { fenced, outOfService, type Setting } from './admission-setting.ts'
 
-const clock: FailoverClock = { nowMs: () => performance.now(), isoTime: () => new Date().toISOString(), sleep: sleepUnless }
+const clock = realClock
 const committed: CommittedFence = {
   id: 'fence-12',
   epoch: epoch(12),

@@ -5,14 +5,15 @@ import { createFailoverBed, eventually, type FailoverBed } from '../../../../tes
 import { fencing, first, unfencing } from '../../../../test/support/protocol-states.ts'
 import type { Membership } from '../../../consensus/protocol/membership.ts'
 import type { State } from '../../../consensus/protocol/state.ts'
-import { type Fences } from './fences.ts'
+import type { Coordinator } from './coordinator.ts'
 
 let bed: FailoverBed
-let fences: Fences
+let coordinator: Coordinator
+let stop: () => void
 let reviews: NodeJS.Timeout
 afterEach(async () => {
   clearInterval(reviews)
-  fences.stop()
+  stop()
   await bed.close()
 })
 
@@ -24,10 +25,11 @@ const phase = (): string | undefined =>
 
 function startCoordinator(membership = fencing(first, 'b1', 'b2'), isReviewed = true): State {
   const made = createCoordinator(bed, membership)
-  fences = made.fences
+  coordinator = made.coordinator
+  stop = made.stop
   if (isReviewed)
     reviews = setInterval(() => {
-      fences.review()
+      coordinator.review()
     }, 50)
   return made.state
 }
@@ -36,13 +38,13 @@ test('executes it again when the API server was set back to before it, and not w
   bed = await createFailoverBed()
   const snapshot = bed.server.faults.snapshot()
   startCoordinator()
-  expect(fences.isCoordinator()).toBe(true)
+  expect(coordinator.isActive()).toBe(true)
   await eventually('it is carried out', () => phase() === 'Finished' && isFenced('b1') && isFenced('b2'))
-  await eventually('nothing is under way', () => fences.underWay().length === 0)
+  await eventually('nothing is under way', () => coordinator.failovers.underWay().length === 0)
   bed.server.faults.rollback(snapshot)
   expect(isFenced('b1')).toBe(false)
   await eventually('and again', () => phase() === 'Finished' && isFenced('b1') && isFenced('b2'))
-  await eventually('nothing is under way', () => fences.underWay().length === 0)
+  await eventually('nothing is under way', () => coordinator.failovers.underWay().length === 0)
   const b1 = structuredClone(bed.store.get('nodes', undefined, 'b1'))
   if (b1 === undefined) throw new Error('no node b1')
   bed.store.update('nodes', {
@@ -52,12 +54,12 @@ test('executes it again when the API server was set back to before it, and not w
   })
   await isLookedAt()
   expect(isFenced('b1')).toBe(false)
-  expect(fences.underWay()).toEqual([])
+  expect(coordinator.failovers.underWay()).toEqual([])
 })
 
 const completed = async (): Promise<void> => {
   await eventually('it is carried out', () => phase() === 'Finished' && isFenced('b1') && isFenced('b2'))
-  await eventually('nothing is under way', () => fences.underWay().length === 0)
+  await eventually('nothing is under way', () => coordinator.failovers.underWay().length === 0)
 }
 /** For a few reviews, which share this process's timers. */
 const apiWasAway = async (state: State, meanwhile: () => void = () => {}): Promise<void> => {
@@ -182,18 +184,18 @@ test('is taken up again when the API server was away: it may have been set back 
 const learn = (state: State, membership: Membership): void => {
   const before = state.durable.membership
   state.durable = { ...state.durable, membership }
-  fences.onLearned(membership, before)
+  coordinator.onLearned(membership, before)
 }
 
 test('a fence is executed when it is learned, and its un-fence ends it, though nobody reviews', async () => {
   bed = await createFailoverBed()
   const state = startCoordinator(first, false)
   learn(state, fencing(first, 'b1', 'b2'))
-  expect(fences.underWay()).toEqual(['fence-1'])
+  expect(coordinator.failovers.underWay()).toEqual(['fence-1'])
   // It does not end by itself.
   await bed.server.faults.refuse()
   learn(state, unfencing(fencing(first, 'b1', 'b2'), 'b1', 'b2'))
-  await eventually('it is over', () => fences.underWay().length === 0)
+  await eventually('it is over', () => coordinator.failovers.underWay().length === 0)
 })
 
 test('a fence that is learned while the state is being written is executed once it is written', async () => {
@@ -201,10 +203,10 @@ test('a fence that is learned while the state is being written is executed once 
   const state = startCoordinator(first, false)
   state.disk.version = state.disk.persistedVersion + 1
   learn(state, fencing(first, 'b1', 'b2'))
-  expect(fences.underWay()).toEqual([])
+  expect(coordinator.failovers.underWay()).toEqual([])
   state.disk.persistedVersion = state.disk.version
-  fences.review()
-  expect(fences.underWay()).toEqual(['fence-1'])
+  coordinator.review()
+  expect(coordinator.failovers.underWay()).toEqual(['fence-1'])
 })
 
 test('a fence that is under way goes on while the state is being written, and lists nothing anew', async () => {
@@ -212,12 +214,12 @@ test('a fence that is under way goes on while the state is being written, and li
   const state = startCoordinator(fencing(first, 'b1', 'b2'), false)
   let reads = 0
   bed.server.faults.set({ appliesTo: ({ path }) => (path.endsWith('/persistentvolumes') ? ++reads : reads) < 0 })
-  fences.review()
+  coordinator.review()
   await eventually('volumes are listed and watched', () => reads === 2)
   state.disk.version = state.disk.persistedVersion + 1
-  fences.review()
+  coordinator.review()
   state.disk.persistedVersion = state.disk.version
-  reviews = setInterval(() => fences.review(), 50)
+  reviews = setInterval(() => coordinator.review(), 50)
   await completed()
   expect(reads).toBe(2)
 })
@@ -225,9 +227,9 @@ test('a fence that is under way goes on while the state is being written, and li
 test('an un-fence that this agent has written on the Node is looked for at once', async () => {
   bed = await createFailoverBed()
   startCoordinator(fencing(first, 'b1', 'b2'), false)
-  fences.review()
+  coordinator.review()
   await eventually('it is carried out', () => phase() === 'Finished')
   annotate('b1', { 'roomfence.io/unfence': 'true,ada' })
-  fences.onRequestWritten()
+  coordinator.onRequestWritten()
   await eventually('the coordinator replies', () => answerOn('b1')?.includes('rejected') === true)
 })

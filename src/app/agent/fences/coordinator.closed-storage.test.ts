@@ -1,23 +1,24 @@
 /** A coordinator whose lost room has no watchdogs: its nodes are proved never, and their storage refuses them. */
 import { afterEach, expect, test } from 'vitest'
 import { createCoordinator } from '../../../../test/support/coordinator.ts'
-import { type StandInStorage, FENCE_CLASS, installCsiAddons } from '../../../../test/support/csi-addons.ts'
+import { FENCE_CLASS, installCsiAddons, type StandInStorage } from '../../../../test/support/csi-addons.ts'
 import { createFailoverBed, eventually, type FailoverBed, testClock, testConfig } from '../../../../test/support/failover-bed.ts'
 import { fencing, first } from '../../../../test/support/protocol-states.ts'
 import { epoch, nodeId } from '../../../consensus/protocol/ids.ts'
 import type { State } from '../../../consensus/protocol/state.ts'
 import { finishUnfence } from '../../../domain/unfence/unfence.ts'
 import { createVm, CSI_DRIVER, DEMO_NAMESPACE } from '../../../testbed/stand-ins/cluster/fixtures.ts'
-import { type Fences } from './fences.ts'
+import type { Coordinator } from './coordinator.ts'
 
 let bed: FailoverBed
-let fences: Fences
+let coordinator: Coordinator
+let stop: () => void
 let storage: StandInStorage
 let reviews: NodeJS.Timeout
 afterEach(async () => {
   clearInterval(reviews)
   storage.stop()
-  fences.stop()
+  stop()
   await bed.close()
 })
 
@@ -47,10 +48,11 @@ async function loseRoom(named: Readonly<Record<string, readonly string[]>> = cli
   storage = installCsiAddons(bed.store, named)
   createVm(bed.store, { name: 'one', runStrategy: 'Always', replicaNodes: ['a1', 'b1'], preferredRoom: 'room-b' })
   await eventually('it runs in room b', () => vmOn() === 'b1')
-  const { state, fences: made } = createCoordinator(bed, first, configuration)
-  fences = made
-  reviews = setInterval(() => fences.review(), 50)
-  await eventually('the addresses are read', () => fences.unnamedClients())
+  const { state, ...made } = createCoordinator(bed, first, configuration)
+  coordinator = made.coordinator
+  stop = made.stop
+  reviews = setInterval(() => coordinator.review(), 50)
+  await eventually('the addresses are read', () => coordinator.failovers.storageProblems())
   bed.powerOff('room-b')
   // The plugins' objects go soon after their nodes.
   for (const node of ['b1', 'b2']) bed.store.remove('csiaddonsnodes', 'default', `${node}-daemonset-plugin`)

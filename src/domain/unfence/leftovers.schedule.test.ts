@@ -1,15 +1,14 @@
 import { once } from 'node:events'
 import { expect, it, vi } from 'vitest'
+import { testEnv } from '../../../test/support/env.ts'
 import { agent, fencing, first, unfencing } from '../../../test/support/protocol-states.ts'
 import { epoch, nodeId } from '../../consensus/protocol/ids.ts'
 import type { KubeClient } from '../../lib/kubernetes/client.ts'
 import { KubeError } from '../../lib/kubernetes/errors.ts'
 import { paths } from '../../lib/kubernetes/resources.ts'
-import { createLog } from '../../lib/observe/log.ts'
-import type { Configuration } from '../config/schema.ts'
 import { NETWORK_FENCE_CLASSES, NETWORK_FENCES, newNetworkFence } from '../failover/fence/network-fence.ts'
 import { fencedTaint } from '../failover/fence/taints.ts'
-import { createLeftovers } from './leftovers.ts'
+import { Leftovers } from './leftovers.ts'
 
 /** On a machine that has much else to do. */
 const until = async (holds: () => unknown): Promise<unknown> => vi.waitFor(holds, { timeout: 20_000, interval: 5 })
@@ -50,22 +49,18 @@ function createBed(tainted: ReadonlySet<string>, release: (node: string) => void
   } as unknown as KubeClient
   const stopping = new AbortController()
   let atMs = 0
-  const leftovers = createLeftovers({
-    configuration: { networkFence: { classes: { 'rbd.csi.example.com': 'rbd' } }, isDryRun: false } as unknown as Configuration,
+  const env = testEnv({
+    configuration: { networkFence: { classes: { 'rbd.csi.example.com': 'rbd' } } },
     client,
-    clock: {
-      nowMs: () => atMs,
-      isoTime: () => '',
-      sleep: async () => {
-        waiting += 1
-        await once(stopping.signal, 'abort')
-      },
+    nowMs: () => atMs,
+    sleep: async () => {
+      waiting += 1
+      await once(stopping.signal, 'abort')
     },
     state: () => agent('a1', { durable: { membership } }).state,
-    isUnderWay: () => false,
     signal: stopping.signal,
-    log: createLog('fatal', 'test'),
   })
+  const leftovers = new Leftovers(env, () => false)
   /** Looks until so many were listed. */
   const sees = async (nodes: number): Promise<unknown> =>
     until(() => {

@@ -1,0 +1,31 @@
+import { expect, test } from 'vitest'
+import type { Storage } from '../../domain/drbd/runtime/storage.ts'
+import { testEnv } from '../../../test/support/env.ts'
+import { agent as protocol, first } from '../../../test/support/protocol-states.ts'
+import { step } from '../../consensus/protocol/step.ts'
+import { Agent, type AgentGuard, type Ports } from './agent.ts'
+
+test('limits the pets before a save, and announces a new epoch only when it is on disk', () => {
+  const events: string[] = []
+  let onSaved = (): void => {}
+  const ports = {
+    // This keeps the coordinator from reading the cluster.
+    env: testEnv({ signal: AbortSignal.abort() }),
+    first: protocol('a1', { isDiskEmpty: true }).state,
+    step: (state, input) => step(state, input, 0),
+    persist: (_, onDone) => {
+      events.push('persist')
+      onSaved = onDone
+    },
+    send: () => {},
+    plugins: [],
+    journal: { onMessage: () => {}, onNote: () => {}, onLearned: () => undefined },
+    openDatastore: () => undefined,
+    openStorage: () => ({ onLearned: ({ epoch }) => void events.push(`epoch ${epoch}`) }) satisfies Partial<Storage> as unknown as Storage,
+    openGuard: () => ({ limitPets: () => void events.push('limit'), contain: () => {} }) as unknown as AgentGuard,
+  } satisfies Partial<Ports<AgentGuard>>
+  new Agent(ports as unknown as Ports<AgentGuard>).env.feed({ kind: 'genesis', membership: first })
+  expect(events).toEqual(['limit', 'persist'])
+  onSaved()
+  expect(events).toEqual(['limit', 'persist', 'epoch 0'])
+})
