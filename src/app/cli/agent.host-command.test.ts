@@ -42,5 +42,5 @@ test('check-reboot --wait continues after a restart of the agent has killed it, 
   writeFileSync(join(guard, 'node'), program, { mode: 0o755 })
   const { status, stdout } = spawnSync(file, ['check-reboot', 'b1', '--wait', '600'], { encoding: 'utf8' })
   expect([status, stdout]).toEqual([1, expect.stringMatching(/check-reboot b1 --wait 600 --wait=5\d\d --config/)])
-  expect(spawnSync(file, ['check-reboot', 'b1']).status).toBe(2)
+  expect(spawnSync(file, ['check-reboot', 'b1']).signal).toBe('SIGKILL')
 })

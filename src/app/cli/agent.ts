@@ -79,8 +79,8 @@ const scriptOf = ({ podUid, configFile }: HostCommand): string => `#!/bin/sh
 # Written by roomfence's agent at each start. Runs the agent's own program in its container, where its configuration and its control socket are:
 #   roomfence status
 # Where that does not run, the host agent may.
-NO_AGENT=69 KILLED=137
-run() (
+no_agent=2
+run() {
   config=yes
   case " $* " in
     *' --config '* | '  ' | ' -'* | ' complete '*) config= ;;
@@ -101,8 +101,8 @@ VARIABLES
     exec "$guard/node" ${SAFE_EXIT_FLAGS} "$guard/roomfence.mjs" "$@"
   fi
   echo "roomfence: the agent's container does not run on this host" >&2
-  exit $NO_AGENT
-)
+  exit $no_agent
+}
 # A restart of the agent kills every process in its container, so the wait of check-reboot is continued from here.
 seconds= before=
 [ "$1" != check-reboot ] || for word; do
@@ -113,18 +113,16 @@ seconds= before=
   esac
   before=$word
 done
-case $seconds in '' | 0* | *[!0-9]*) seconds=0 ;; esac
-deadline=$(($(date +%s) + seconds))
-run "$@"
-code=$?
-while [ $code = $NO_AGENT ] || [ $code = $KILLED ]; do
-  [ "$(date +%s)" -lt $deadline ] || exit 2
-  sleep 1
-  left=$((deadline - $(date +%s)))
-  run "$@" --wait=$((left > 0 ? left : 0))
+case $seconds in '' | 0* | *[!0-9]*) run "$@" ;; esac
+no_agent=69 killed=137 deadline=$(($(date +%s) + seconds))
+while :; do
+  (run "$@" --wait="$seconds")
   code=$?
+  [ $code = $no_agent ] || [ $code = $killed ] || exit $code
+  sleep 1
+  seconds=$((deadline - $(date +%s)))
+  [ $seconds -gt 0 ] || exit 2
 done
-exit $code
 `
 
 /** Replaces the script atomically, because it may be running. Returns its path. */
