@@ -10,6 +10,7 @@ const armed: PiraeusRun['statusOf'] = async ({ node }) => ({ node, isDryRun: fal
 
 function clientOf(read: () => Piraeus, agents: readonly string[]): KubeClient {
   const objectsAt = (path: string, selector = ''): readonly object[] => {
+    if (path.endsWith('/nodes')) return PIRAEUS_NODES.map((name) => ({ metadata: { labels: { zone: name[0] } } }))
     if (selector.includes('agent')) return agents.map((nodeName) => ({ spec: { nodeName } }))
     const { cluster, configurations, satellites, workloads, satellitePods } = read()
     if (path.endsWith('/pods')) return satellitePods.map(({ isInHostNetwork: hostNetwork }) => ({ spec: { hostNetwork } }))
@@ -54,7 +55,7 @@ test('freeze mode and the removal of the HA controller are printed once all agen
   const { code, output, notes } = await printed()
   expect(code).toBe(0)
   expect(output).toMatch(/resource-and-stonith[^]*ping-int[^]*value: "off"\n\+ {2}highAvailabilityController:\n\+ {4}enabled: false\n$/)
-  expect(notes).toMatch(/Freeze mode begins[^]*roomfence piraeus -o yaml \| kubectl apply -f -/)
+  expect(notes).toMatch(/Freeze mode replaces[^]*roomfence piraeus -o yaml \| kubectl apply -f -/)
 })
 
 test.each<[string, Site]>([
@@ -73,7 +74,7 @@ test.each<[string, Site]>([
   ],
 ])('both are withheld while %s', async (reason, site) => {
   const { code, output, notes } = await printed({ ...site, output: 'yaml' })
-  expect([code, notes]).toEqual([0, expect.stringContaining(`Freeze mode comes later, because ${reason}`)])
+  expect([code, notes]).toEqual([0, expect.stringContaining(`armed agents, but ${reason}`)])
   expect(output).not.toMatch(/DrbdOptions|highAvailabilityController/)
 })
 
@@ -100,6 +101,10 @@ test('--wait ends when LINSTOR is configured, and otherwise says what is missing
   })
   expect((await printed({ read: withStatus(conditionsOf(1, 'True', 'Unknown')), wait: 0 })).code).toBe(3)
   expect((await printed({ read: withStatus(conditionsOf(1, 'True', 'False')), wait: 0 })).code).toBe(1)
+})
+
+test('nothing is printed for a room label that the nodes lack', async () => {
+  expect(await printed({ roomLabel: 'typo' })).toMatchObject({ output: '', code: expect.stringContaining('--room-label') as string })
 })
 
 test('kubectl is not advised for an object that Helm manages', async () => {

@@ -64,6 +64,13 @@ async function readWhenApplied({ client, note, pollMs }: PiraeusRun, { wait }: P
   }
 }
 
+/** With a label that no node has, the StorageClass would put both replicas anywhere. */
+async function requireRooms(client: KubeClient, roomLabel: string): Promise<void> {
+  const { items } = await client.list(paths.nodes, { project: (node) => textAt(node, 'metadata', 'labels', roomLabel) })
+  if (new Set(items.filter((room) => room !== '')).size < 2)
+    throw new Error(`the label ${roomLabel} does not divide the nodes into rooms. Label them, or name your label with --room-label.`)
+}
+
 /** Undefined if every agent is armed. During the rollout that arms them, only some are. Rejects if an agent cannot be asked. */
 async function armingObstacle({ client, statusOf }: PiraeusRun): Promise<string | undefined> {
   const project = (pod: unknown) => ({ namespace: textAt(pod, 'metadata', 'namespace'), node: textAt(pod, 'spec', 'nodeName') })
@@ -93,7 +100,7 @@ function applyLines({ commands: { self, kubectl } }: PiraeusRun, { output }: Pir
   })
   const others = changed.filter(({ wanted }) => wanted.kind !== 'LinstorCluster').map(({ wanted }) => titleOf(wanted))
   return [
-    ...(output === 'yaml' && owned.length === 0 ? [] : ['Nothing was changed.']),
+    ...(output === 'yaml' ? [] : ['Nothing was changed.']),
     ...(plan.effects.length === 0 ? [] : ['When this is applied:', ...plan.effects.map((effect) => `  - ${effect}`)]),
     ...owned,
     ...(output === 'patch' && others.length > 0
@@ -108,6 +115,7 @@ function applyLines({ commands: { self, kubectl } }: PiraeusRun, { output }: Pir
 export async function printPiraeus(run: PiraeusRun, options: PiraeusOptions): Promise<number> {
   const { write, note } = run
   const piraeus = await readWhenApplied(run, options)
+  await requireRooms(run.client, options.roomLabel)
   const unfinished = unfinishedWork(piraeus)
   const describe = (one: Unfinished): void => note(`${one.text}\n  next: ${adviceFor(one)}`)
   const unapplied = unfinished.find(isUnapplied)
@@ -119,9 +127,10 @@ export async function printPiraeus(run: PiraeusRun, options: PiraeusOptions): Pr
   const plan = planPiraeus(piraeus, { ...options, mayFreeze: obstacle === undefined })
   const hasChanges = plan.objects.some(isChanged)
   write(FORMATS[options.output](plan))
-  for (const line of hasChanges ? applyLines(run, options, plan) : ['No change is needed now.']) note(line)
+  for (const line of hasChanges ? applyLines(run, options, plan) : ['Piraeus has everything that it needs at this step.']) note(line)
   for (const line of plan.notes) note(line)
-  if (obstacle !== undefined) note(`Freeze mode comes later, because ${obstacle}. Run this command again at step 7 of docs/install.md.`)
+  if (obstacle !== undefined)
+    note(`Freeze mode needs the host network and armed agents, but ${obstacle}. It follows in step 7 of docs/install.md.`)
   const [first] = unfinished
   if (first === undefined) {
     if (!hasChanges) note(`The operator reports Applied=True and Configured=True.${obstacle === undefined ? ' Freeze mode is on.' : ''}`)

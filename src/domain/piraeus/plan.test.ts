@@ -114,6 +114,21 @@ test('an operator that drops the satellites of tainted nodes is told to keep the
   ])
 })
 
+test('another room label is copied to LINSTOR, which restarts no satellite', () => {
+  const plan = planOf(defaultPiraeus(true), { roomLabel: 'example.com/room' })
+  const configurations = wanted(plan, 'LinstorSatelliteConfiguration')
+  expect(configurations.map(({ spec }) => spec)).toEqual([
+    {
+      properties: [
+        { name: 'Aux/topology/example.com/room', optional: true, valueFrom: { nodeFieldRef: "metadata.labels['example.com/room']" } },
+      ],
+    },
+  ])
+  expect(plan.effects.join()).not.toContain('satellites')
+  const second = planOf({ ...defaultPiraeus(true), configurations }, { roomLabel: 'example.com/room', storagePool: 'pool1' })
+  expect(wanted(second, 'LinstorSatelliteConfiguration')).toEqual(configurations)
+})
+
 test('prepared satellites and a suitable class are left alone, and an unclear pool is not guessed', () => {
   const parameters = { autoPlace: '2', replicasOnDifferent: `rack ${roomLabel}` }
   const own = { apiVersion: 'storage.k8s.io/v1', kind: 'StorageClass', metadata: { name: 'own' }, provisioner: 'linstor.csi.linbit.com' }

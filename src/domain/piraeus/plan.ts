@@ -30,12 +30,13 @@ export interface PlannedObject {
 export interface Plan {
   /** This includes objects without a change, so that a manifest stays complete for a tool that prunes. */
   readonly objects: readonly PlannedObject[]
-  /** What applying the plan restarts or interrupts. */
+  /** What applying the plan sets, restarts or interrupts. */
   readonly effects: readonly string[]
   readonly notes: readonly string[]
 }
 
 const CONFIGURATION_NAME = 'roomfence'
+const COPIED_LABELS = ['topology.kubernetes.io/zone', 'topology.kubernetes.io/region']
 const POD_SPEC = ['spec', 'podTemplate', 'spec']
 const OUT_OF_SERVICE = { key: OUT_OF_SERVICE_TAINT_KEY, operator: 'Exists', effect: 'NoExecute' }
 
@@ -46,9 +47,11 @@ const RESTART_EFFECTS: Readonly<Record<string, string>> = {
 }
 const SATELLITES_RESTART = 'All satellites restart at the same time.'
 const NETWORK_CHANGES =
-  'VMs without quorum or a local replica stall meanwhile. First allow TCP ports 3366, 3367 and 7000 to 7999 between the hosts.'
+  'Until they run again, VMs that lose quorum or have no replica on their node stall. They then use TCP ports 3366, 3367 and 7000 to 7999 of the hosts.'
 const FREEZE_EFFECT =
-  'Freeze mode begins, and the HA controller is removed. From then on, only the agents resume a writer that lost its peer.'
+  "Freeze mode replaces DRBD's quorum and the HA controller: a writer that loses its peer waits for the agents. No VM restarts."
+
+const propertiesOf = (object: ApiObject): readonly unknown[] => listAt(object, 'spec', 'properties')
 
 export const isChanged = ({ live, wanted }: PlannedObject): boolean => !isDeepStrictEqual(live, wanted)
 
@@ -62,14 +65,24 @@ function withTolerations(configuration: ApiObject, added: readonly object[]): Ap
   return toleratesFence(own) ? configuration : withField(configuration, [...POD_SPEC, 'tolerations'], [...own, ...added])
 }
 
+/** LINSTOR knows only the labels that the operator copies to it, and ignores a placement rule for any other. */
+function withRoomProperty(configuration: ApiObject, { satellites }: Piraeus, roomLabel: string): ApiObject {
+  const name = `Aux/topology/${roomLabel}`
+  const hasIt = (object: ApiObject): boolean => propertiesOf(object).some((property) => textAt(property, 'name') === name)
+  if (COPIED_LABELS.includes(roomLabel) || hasIt(configuration) || (satellites.length > 0 && satellites.every(hasIt))) return configuration
+  const property = { name, optional: true, valueFrom: { nodeFieldRef: `metadata.labels['${roomLabel}']` } }
+  return withField(configuration, ['spec', 'properties'], [...propertiesOf(configuration), property])
+}
+
 /**
  * A list of tolerations replaces those of all configurations with earlier names. Ours tolerates every taint, so it loses none of theirs.
  * That adds no pod, because each satellite has its own DaemonSet for one node. A later list must tolerate a fence itself.
  */
-function planSatellites(piraeus: Piraeus): readonly PlannedObject[] {
+function planSatellites(piraeus: Piraeus, roomLabel: string): readonly PlannedObject[] {
   const live = piraeus.configurations.find(({ metadata }) => metadata.name === CONFIGURATION_NAME)
-  if (areSatellitesPrepared(piraeus)) return live ? [{ live, wanted: live }] : []
-  const base = live ?? { apiVersion: PIRAEUS_API, kind: 'LinstorSatelliteConfiguration', metadata: { name: CONFIGURATION_NAME } }
+  const empty = { apiVersion: PIRAEUS_API, kind: 'LinstorSatelliteConfiguration', metadata: { name: CONFIGURATION_NAME } }
+  const base = withRoomProperty(live ?? empty, piraeus, roomLabel)
+  if (areSatellitesPrepared(piraeus)) return base === empty ? [] : [{ live, wanted: base }]
   const fence = [FENCED_TAINT_KEY, OUT_OF_SERVICE_TAINT_KEY].map((key) => ({ key, operator: 'Exists' }))
   const overriding = piraeus.configurations
     .filter((one) => one.metadata.name > CONFIGURATION_NAME && at(one, ...POD_SPEC, 'tolerations') !== undefined)
@@ -102,22 +115,28 @@ function planCluster(piraeus: Piraeus, { roomLabel, mayFreeze }: PlanOptions): P
 
 function effectsOf(piraeus: Piraeus, satellites: readonly PlannedObject[], { roomLabel, mayFreeze }: PlanOptions): readonly string[] {
   const isTolerationAdded = dropsFencedSatellites(piraeus)
-  const restarted = isTolerationAdded ? piraeus.workloads : missingSettings(piraeus, roomLabel).map(({ workload }) => workload)
+  const settings = missingSettings(piraeus, roomLabel)
+  const restarted = isTolerationAdded ? piraeus.workloads : settings.map(({ workload }) => workload)
   const isInHostNetwork = workloadsOf(piraeus, 'linstor-satellite').every(usesHostNetwork)
   const satelliteEffect = isInHostNetwork ? `${SATELLITES_RESTART} VMs keep running.` : `${SATELLITES_RESTART} ${NETWORK_CHANGES}`
   return [
-    ...(satellites.some(isChanged) ? [satelliteEffect] : []),
+    ...(settings.length === 0 ? [] : [`The new patches set: ${settings.map(({ title }) => title).join('; ')}.`]),
+    ...(satellites.some(isChanged) && !areSatellitesPrepared(piraeus) ? [satelliteEffect] : []),
     ...new Set(restarted.flatMap(({ metadata }) => RESTART_EFFECTS[metadata.name] ?? [])),
     ...(mayFreeze && !hasFreezeMode(piraeus.cluster) ? [FREEZE_EFFECT] : []),
   ]
 }
 
-function notesOn(piraeus: Piraeus, satellites: readonly PlannedObject[], roomLabel: string): readonly string[] {
+function notesOn(piraeus: Piraeus, satellites: readonly PlannedObject[], { roomLabel, storagePool }: ClassOptions): readonly string[] {
   const notes: string[] = []
   const spanning = classesSpanningRooms(piraeus, roomLabel)
   const forVms = defaultClassForVms(piraeus)
-  if (spanning.length > 0)
-    notes.push(`Create VM disks from the StorageClass ${spanning.map(({ metadata }) => metadata.name).join(' or ')}.`)
+  const names = spanning.map(({ metadata }) => metadata.name).join(' or ')
+  notes.push(
+    names
+      ? `Create VM disks from the StorageClass ${names}.`
+      : `The StorageClass ${CLASS_NAME} uses the pool ${storagePool ?? `${onlyPool(piraeus)}, your only one`}.`,
+  )
   if (forVms ? !spanning.includes(forVms) : spanning.length > 0)
     notes.push(
       'The default class for VMs, which holds their TPM and EFI state, may not span the rooms. Give a class that does, and no other, ' +
@@ -133,19 +152,17 @@ function notesOn(piraeus: Piraeus, satellites: readonly PlannedObject[], roomLab
 
 /** @throws if the StorageClass cannot be planned */
 export function planPiraeus(piraeus: Piraeus, options: PlanOptions): Plan {
-  const satellites = planSatellites(piraeus)
+  const satellites = planSatellites(piraeus, options.roomLabel)
   return {
     objects: [...satellites, ...planStorageClass(piraeus, options), planCluster(piraeus, options)],
     effects: effectsOf(piraeus, satellites, options),
-    notes: notesOn(piraeus, satellites, options.roomLabel),
+    notes: notesOn(piraeus, satellites, options),
   }
 }
 
 const FENCING = { name: 'DrbdOptions/Net/fencing', value: 'resource-and-stonith' }
 const PROPERTIES = [FENCING, { name: 'DrbdOptions/Net/ping-int', value: '1' }, { name: 'DrbdOptions/Resource/quorum', value: 'off' }]
 const HA_CONTROLLER = ['spec', 'highAvailabilityController', 'enabled']
-
-const propertiesOf = (cluster: ApiObject): readonly unknown[] => listAt(cluster, 'spec', 'properties')
 
 const hasProperty = (cluster: ApiObject, { name, value }: typeof FENCING): boolean =>
   textAt(
@@ -230,6 +247,8 @@ function newStorageClass(piraeus: Piraeus, { roomLabel, storagePool }: ClassOpti
     kind: 'StorageClass',
     metadata: { name: CLASS_NAME, ...(defaultClassForVms(piraeus) === undefined && { annotations: { [DEFAULT_FOR_VMS]: 'true' } }) },
     provisioner: LINSTOR_DRIVER,
+    reclaimPolicy: 'Delete',
+    volumeBindingMode: 'Immediate',
     allowVolumeExpansion: true,
     parameters: {
       [`${LINSTOR_DRIVER}/storagePool`]: storagePool ?? onlyPool(piraeus),

@@ -29,10 +29,15 @@ const satellitePodOf = (pod: unknown) => ({
  * reports a change as applied is never newer than the objects that it owns.
  */
 export async function readPiraeus(client: KubeClient): Promise<Piraeus | undefined> {
-  const [cluster, other] = await listAll(client, PIRAEUS_API, 'LinstorCluster', 'linstorclusters').catch((error: unknown) => {
-    if (isKubeError(error, 'not-found')) return []
-    throw error
-  })
+  // Everyone may read discovery. A list would be forbidden even where Piraeus is not installed.
+  const isInstalled = await client.get(`/apis/${PIRAEUS_API}`).then(
+    () => true,
+    (error: unknown) => {
+      if (isKubeError(error, 'not-found')) return false
+      throw error
+    },
+  )
+  const [cluster, other] = isInstalled ? await listAll(client, PIRAEUS_API, 'LinstorCluster', 'linstorclusters') : []
   if (cluster === undefined) return undefined
   if (other !== undefined)
     throw new Error(`there are several LinstorClusters (${cluster.metadata.name}, ${other.metadata.name}), but roomfence supports only one`)

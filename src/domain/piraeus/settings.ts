@@ -11,7 +11,7 @@ import { at, listAt, numberAt, textAt, texts } from '../../lib/kubernetes/readin
 import { type ApiObject, type Component, containerOf, type Piraeus, podSpecOf, runsOnFencedNode, workloadsOf } from './objects.ts'
 
 /** A strategic merge patch of the pod's spec, or the operations of a JSON patch. */
-type Patch = { readonly podSpec: object } | { readonly operations: readonly object[] }
+type Patch = { readonly podSpec: object; readonly comment?: string } | { readonly operations: readonly object[] }
 
 interface Context {
   readonly workload: ApiObject
@@ -67,7 +67,7 @@ function addArguments(name: string, values: readonly string[]): readonly Patch[]
     { op: 'test', path: `${POD}/containers/0/name`, value: name },
     ...values.map((value) => ({ op: 'add', path: `${POD}/containers/0/args/-`, value })),
   ]
-  return [{ podSpec: { containers: [{ name }] } }, { operations }]
+  return [{ podSpec: { containers: [{ name }] }, comment: 'This moves the container to position 0, for the next patch.' }, { operations }]
 }
 
 function http2Timeouts(workload: ApiObject, name: string): readonly Patch[] {
@@ -151,7 +151,8 @@ function entryOf(title: string, { apiVersion, kind, metadata: { name } }: ApiObj
     'operations' in patch
       ? patch.operations.map((operation) => `- ${stringify(operation, { collectionStyle: 'flow', lineWidth: 0 })}`).join('')
       : stringify({ apiVersion, kind, metadata: { name }, spec: { template: { spec: patch.podSpec } } })
-  return { patch: `${markerOf(title)}${body}`, target: { kind, name } }
+  const comment = 'comment' in patch ? `# ${patch.comment}\n` : ''
+  return { patch: `${markerOf(title)}${comment}${body}`, target: { kind, name } }
 }
 
 /** The settings that neither the workloads nor the LinstorCluster's patches have. */

@@ -48,6 +48,7 @@ test('reports what is wrong with each configuration', async () => {
     "1-piraeus-defaults
       warn plain: this resource group may put all replicas of a new volume into one room
       warn pvc-plain, pvc-zoned: fencing is dont-care, must be resource-and-stonith
+      warn freeze mode is off
       warn pvc-plain: quorum is majority, with the tie-breaker in room-a: without that room, the other room's writers wait for the fence
       warn pvc-zoned: quorum is automatic: LINSTOR turns it on at the next diskless attach
       warn pvc-plain, pvc-zoned: ping-int is not set, better 1

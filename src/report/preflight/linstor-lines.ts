@@ -99,10 +99,12 @@ const linstorLine = (claim: string, findings: (linstor: Linstor, stored: Stored)
 })
 
 /** A check of each resource. */
-const line = (claim: string, judge: Judge): CheckLine<Stored> =>
-  linstorLine(claim, ({ resources }, { rooms, roomLabel }) =>
+const line = (claim: string, judge: Judge): CheckLine<Stored> => ({
+  detail: ({ linstor }) => (linstor?.resources.length === 0 ? 'there is no volume yet' : ''),
+  ...linstorLine(claim, ({ resources }, { rooms, roomLabel }) =>
     together(resources.flatMap((resource) => judge(resource, rooms, roomLabel).map((finding) => ({ resource: resource.name, finding })))),
-  )
+  ),
+})
 
 /** linstor-csi takes a fast failover for a live migration, and then leaves the option on. */
 function twoPrimaries({ resources }: Linstor, { attachedTwice }: Stored): readonly CheckFinding[] {
@@ -258,6 +260,11 @@ export const linstorLines: readonly CheckLine<Stored>[] = [
   line('every volume has freeze mode between the rooms', (resource, rooms) =>
     wrongOptions(resource, pairsOf(resource, rooms, true), { fencing: FREEZING, protocol: 'C' }, 'must be'),
   ),
+  linstorLine('new volumes get freeze mode', ({ isFreezing, resources }, { rooms }) =>
+    when(isFreezing === false && !resources.some((resource) => usesFreezeMode(resource, rooms)), () =>
+      warn('freeze mode is off', 'turn it on once the agents are armed: step 7 of docs/install.md'),
+    ),
+  ),
   line('freeze mode also covers connections inside a room', (resource, rooms) =>
     when(usesFreezeMode(resource, rooms) && otherValue(resource, pairsOf(resource, rooms, false), 'fencing', FREEZING) !== undefined, () =>
       warn('a VM on a node without a replica can leave the replica in its own room behind', setOnController('Net/fencing', FREEZING)),
@@ -290,7 +297,7 @@ export const linstorLines: readonly CheckLine<Stored>[] = [
     claim: "DRBD uses the hosts' network",
     findings: ({ linstor, rooms }) => {
       if (linstor === undefined || linstor.podNetwork.length === 0) return []
-      const reason = `${firstNames(linstor.podNetwork, MAX_LISTED)} uses the pod network`
+      const reason = `${firstNames(linstor.podNetwork, MAX_LISTED)} ${linstor.podNetwork.length === 1 ? 'uses' : 'use'} the pod network`
       const next = `give the satellites hostNetwork: true; ${RUN_PIRAEUS}`
       return linstor.isFreezing === true || linstor.resources.some((resource) => usesFreezeMode(resource, rooms))
         ? [fail(`${reason} in freeze mode: every satellite restart freezes the writers`, next)]

@@ -172,6 +172,7 @@ const spoiled: Readonly<Record<string, readonly [level: 'warn' | 'fail', change:
     { linstor: linstor({ ...volume(), allowsTwoPrimaries: true }), attachedTwice: new Set() },
     'pvc-1: allow-two-primaries is on',
   ],
+  'new volumes get freeze mode': ['warn', { linstor: { ...linstor(), isFreezing: false } }, 'freeze mode is off'],
   'LINSTOR says how its volumes are configured': ['warn', { linstor: { ...linstor(), problem: 'no answer' } }, 'no answer'],
   'LINSTOR calls its nodes as Kubernetes does': ['fail', { linstor: linstor(volume({}, ['a1', 'node-b1'])) }, 'pvc-1: node-b1 is no Node'],
   'every volume has a replica in each room': ['warn', { linstor: linstor(volume({}, ['a1', 'a2'])) }, 'pvc-1: replicas in a alone'],
@@ -276,7 +277,7 @@ test('volumes that have the same to say are named together', () => {
 test('no claim about volumes passes if LINSTOR was not read, and none fails', () => {
   const results = judged(preflightLines, { ...healthy, linstor: { ...linstor(), problem: 'no answer' } })
   const outcomes = results.filter(({ group, claim }) => group === 'storage' && !/Longhorn|Piraeus|hosts' network/.test(claim))
-  expect(outcomes.map(({ outcome }) => outcome)).toEqual(Array.from({ length: 12 }, () => 'warn'))
+  expect(outcomes.map(({ outcome }) => outcome)).toEqual(Array.from({ length: 13 }, () => 'warn'))
   expect(outcomes[0]?.findings[0]?.next).toContain('--linstor')
 })
 

@@ -6,7 +6,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { helm } from '../../../deploy/render.ts'
 import { printPiraeus, type PiraeusOptions } from '../../../src/app/cli/piraeus.ts'
 import { connect } from '../../../src/app/cli/workstation.ts'
-import { conditionsOf, defaultPiraeus } from '../../support/piraeus.ts'
+import { conditionsOf, defaultPiraeus, PIRAEUS_NODES } from '../../support/piraeus.ts'
 import { findShared } from '../../support/recordings.ts'
 import { controlPlanePrograms, helmProgram } from './build/programs.ts'
 import { type ControlPlane, startControlPlane } from './control-plane/start.ts'
@@ -98,6 +98,8 @@ describe.skipIf(definitions === undefined)("a site's LinstorCluster", () => {
     for (const kind of ['LinstorSatellite', 'LinstorSatelliteConfiguration'])
       await plane.client.create('/apis/apiextensions.k8s.io/v1/customresourcedefinitions', schemaless(kind))
     succeed('wait --for=condition=Established --timeout=60s crd --all')
+    for (const name of PIRAEUS_NODES)
+      await plane.client.create('/api/v1/nodes', { metadata: { name, labels: { 'topology.kubernetes.io/zone': name[0] } } })
     for (const workload of defaultPiraeus(true).workloads)
       await plane.client.create(`/apis/apps/v1/namespaces/default/${workload.kind.toLowerCase()}s`, workload)
     await plane.client.create('/api/v1/namespaces/default/pods', {

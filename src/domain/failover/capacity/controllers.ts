@@ -12,7 +12,7 @@ const ANY_LOSS: Advice = {
 const LOSSES: Readonly<Record<string, Advice>> = {
   'linstor-controller': {
     reason: 'if that room is lost, VMs wait 15 s for its Lease, and then for a new controller to start',
-    next: 'run it outside both rooms, or shorten its start: docs/integrations/linstor.md, "Speed"',
+    next: 'Piraeus can run only one, so this is normal. To shorten the wait, see docs/integrations/linstor.md, "Speed"',
   },
   'linstor-csi-controller': {
     reason: 'if that room is lost, VMs wait at least 15 s for its Lease',

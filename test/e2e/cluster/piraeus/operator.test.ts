@@ -51,7 +51,7 @@ const nodesOf = async (site: PiraeusSite, component: string): Promise<readonly s
 
 /** Types the page's commands, and checks what every site must have afterwards. */
 async function followThePage(site: PiraeusSite): Promise<void> {
-  expect(await succeed(site, PREPARE)).toContain('Freeze mode comes later, because roomfence is not installed yet')
+  expect(await succeed(site, PREPARE)).toContain('armed agents, but roomfence is not installed yet')
   expect(await site.type('roomfence piraeus')).toMatchObject({ code: 0, stdout: '' })
   await site.setAgents(true)
   expect(await succeed(site, 'roomfence piraeus -o yaml')).not.toContain('resource-and-stonith')
@@ -99,6 +99,13 @@ test('the default objects get every setting, and a failing patch is reported', a
   const stopped = expect.stringContaining('LinstorCluster linstorcluster has Applied=False') as string
   expect(await site.type('roomfence piraeus --wait')).toMatchObject({ code: 1, stdout: '', stderr: stopped })
   expect(await site.type('roomfence check --pre')).toMatchObject({ code: 1, stdout: stopped })
+})
+
+test('a custom room label reaches LINSTOR', async () => {
+  const site = await siteWith({})
+  for (const node of WORKERS) await site.plane.kubectl('label', 'node', node, `example.com/room=${node[0]}`)
+  await succeed(site, 'roomfence piraeus --room-label example.com/room -o yaml | kubectl apply -f -')
+  await until('LINSTOR has the label', 180_000, async () => site.linstor.topologyKeys('b1')?.includes('example.com/room'))
 })
 
 test('a site keeps its TLS, properties, tolerations, pod templates and positional patches', async () => {
