@@ -123,7 +123,7 @@ export const directed: readonly DirectedMutation[] = [
   ].map((name) => ({ name, edits: editsOf(name), caughtBy: 'P4 no stale start' as const, schedule: unfencedWithoutResync })),
   {
     name: 'nobody asks for how long a lost room had written alone',
-    edits: [edit('domain/drbd/doubt.ts#MAX_LOST_MS', 'MAX_LOST_MS = 10_000', 'MAX_LOST_MS = Infinity')],
+    edits: [edit('domain/drbd/verdict.ts#MAX_LOST_MS', 'MAX_LOST_MS = 10_000', 'MAX_LOST_MS = Infinity')],
     caughtBy: 'P4 no stale start',
     schedule: aloneForLong,
   },
@@ -248,10 +248,7 @@ export const directed: readonly DirectedMutation[] = [
   {
     name: 'a voter vouches for a watchdog by what was stated under other votes',
     // Room b also gets no vote while a voter sends no storage report.
-    edits: [
-      ...oldStatementOfWatchdog,
-      edit('domain/drbd/replicas/in-sync.ts#isInSync', 'return isWell && voters.every(', 'return isWell || voters.every('),
-    ],
+    edits: [...oldStatementOfWatchdog, edit('domain/drbd/replicas/in-sync.ts#catchUp', 'reported(node) === undefined', 'false')],
     caughtBy: 'P1 single writer',
     schedule: watchdogOfBefore,
   },

@@ -3,7 +3,7 @@ import { edit } from '../support/mutation.ts'
 import type { Mutation } from './mutant.ts'
 
 /** What a replica lacks may be noticed by its time alone. */
-const nobodyAsksForTheTime = edit('domain/drbd/doubt.ts#MAX_LOST_MS', 'MAX_LOST_MS = 10_000', 'MAX_LOST_MS = Infinity')
+const nobodyAsksForTheTime = edit('domain/drbd/verdict.ts#MAX_LOST_MS', 'MAX_LOST_MS = 10_000', 'MAX_LOST_MS = Infinity')
 
 export const mutationsOfDeeds: readonly Mutation[] = [
   {
@@ -71,10 +71,7 @@ export const mutationsOfDeeds: readonly Mutation[] = [
   },
   {
     name: 'what a fenced node remembers of its replicas is not distrusted',
-    edits: [
-      edit('domain/drbd/memory.ts#distrust', '{ ...known, wasUpToDate: false, isVouched: false, hasFollowed: false }', 'known'),
-      nobodyAsksForTheTime,
-    ],
+    edits: [edit('domain/drbd/memory.ts#distrust', "{ ...known, confirmation: 'none' }", 'known'), nobodyAsksForTheTime],
     caughtBy: 'P4 no stale start',
     firstSeed: undefined,
   },
@@ -82,9 +79,9 @@ export const mutationsOfDeeds: readonly Mutation[] = [
     // The planner in freeze mode, the data gate of a delete, and the storage proof.
     name: 'nobody asks what is remembered of a replica from before the cut',
     edits: [
-      edit('domain/drbd/doubt.ts#reasonAgainst', '!known.wasUpToDate', 'view.nowMs < 0'),
+      edit('domain/drbd/verdict.ts#doubtAboutFenced', '!isTrusted(known)', 'view.nowMs < 0'),
       nobodyAsksForTheTime,
-      edit('domain/drbd/doubt.ts#reasonAgainst', '!known.isVouched', 'view.nowMs < 0'),
+      edit('domain/drbd/verdict.ts#doubtAboutFenced', '!isConfirmed(known)', 'view.nowMs < 0'),
     ],
     caughtBy: 'P4 no stale start',
     firstSeed: undefined,

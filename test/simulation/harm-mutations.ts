@@ -66,7 +66,7 @@ export const harmMutations: readonly ScenarioMutation[] = [
   },
   {
     name: 'a node that left its replica Outdated may have written alone',
-    edits: [edit('domain/drbd/doubt.ts#aloneMs', 'behindUntilMs(view, peer)', '-Infinity')],
+    edits: [edit('domain/drbd/verdict.ts#doubtWithoutFreezeMode', 'behindUntilMs(view, peer)', '-Infinity')],
     scenario: 'room-shut-down-node-by-node',
     isFreezeMode: true,
   },

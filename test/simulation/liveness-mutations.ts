@@ -109,7 +109,7 @@ export const livenessMutations: readonly ScenarioMutation[] = [
   },
   {
     name: 'a replica that followed to the end stays distrusted',
-    edits: [edit('domain/drbd/replicas/blackout.ts#afterRecovery', 'hasFollowed === true', 'false')],
+    edits: [edit('domain/drbd/replicas/blackout.ts#afterRecovery', "confirmation === 'followed'", 'false')],
     scenario: 'last-voting-room-lost',
     isFreezeMode: true,
   },
@@ -121,7 +121,7 @@ export const livenessMutations: readonly ScenarioMutation[] = [
   },
   {
     name: 'a blackout forgets freeze mode',
-    edits: [edit('domain/drbd/memory.ts#wasFrozenBeforeBoot', 'known.isVouched && known.hasPeerFreezeMode === true', 'false')],
+    edits: [edit('domain/drbd/memory.ts#wasFrozenBeforeBoot', 'isConfirmed(known) && known.hasPeerFreezeMode === true', 'false')],
     scenario: 'blackout-one-room-returns',
     isFreezeMode: true,
   },

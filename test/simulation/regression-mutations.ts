@@ -68,7 +68,7 @@ export const keptMutations: readonly DirectedMutation[] = [
     name: 'a node without a disk reads from a replica that lacks writes, as long as it has a good one, too',
     edits: [
       edit(
-        'domain/drbd/doubt.ts#doubtOfDiskless',
+        'domain/drbd/survivor.ts#doubtWithoutDisk',
         'doubtful === undefined) return undefined',
         'read.some(({ peer }) => goodReplicas.has(peer))) return undefined',
       ),
@@ -82,7 +82,7 @@ export const keptMutations: readonly DirectedMutation[] = [
   },
   {
     name: 'a node that has consented to its fence trusts its replicas again',
-    edits: [edit('domain/drbd/replicas/stored-changes.ts#mayTrustReplicas', '&& !isKilling(state)', '')],
+    edits: [edit('domain/drbd/replicas/stored-changes.ts#mayTrustReplica', '&& !isKilling(state)', '')],
     caughtBy: 'P4 no stale start',
     ...replayed('array 916021653'),
   },
@@ -100,7 +100,7 @@ export const keptMutations: readonly DirectedMutation[] = [
   },
   {
     name: 'a restarted agent relies on the confirmation of a connection that it has not watched',
-    edits: [edit('domain/drbd/memory.ts#whileAway', '|| before.isInherited', '')],
+    edits: [edit('domain/drbd/memory.ts#whileAway', "|| before.confirmation === 'restored'", '')],
     caughtBy: 'P4 no stale start',
     ...replayed('hostile 208982'),
   },

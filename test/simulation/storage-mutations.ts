@@ -12,6 +12,61 @@ export const storageMutations: readonly ScenarioMutation[] = [
     scenario: 'writer-and-tie-breaker-lost',
   },
   {
+    name: 'a diskless peer holds up the un-fence of a replica',
+    edits: [edit('domain/unfence/agent-report.ts#agentReport', '&& mayHaveData(end)', "&& end.peer !== 'b1'")],
+    scenario: 'last-replica-reboots',
+  },
+  {
+    name: 'a diskless node does not read the verdict of the last replica',
+    edits: [edit('domain/drbd/replicas/views.ts#mayBeRead', '|| current.has(node)', '')],
+    scenario: 'last-replica-reboots',
+  },
+  {
+    name: 'a Consistent replica is not promoted',
+    edits: [edit('domain/drbd/survivor.ts#planPromotion', '!isIdle ||', 'true ||')],
+    scenario: 'last-replica-and-its-writer-reboot',
+  },
+  {
+    name: 'a vote waits for a replica that has no source',
+    edits: [edit('domain/drbd/replicas/in-sync.ts#catchUp', '&& hasSource(name)', '')],
+    scenario: 'stale-replica-returns-first',
+  },
+  {
+    name: 'a rebuilt replica inherits nothing',
+    edits: [edit('domain/drbd/replicas/saved-verdicts.ts#nextSavedVerdict', '|| isTakenOverAtSource(event, peer)', '')],
+    scenario: 'replica-rebuilt-beside-a-dead-node',
+  },
+  {
+    name: 'an inherited takeover is no proof',
+    edits: [edit('domain/drbd/replicas/own-replicas.ts#shownEntries', '|| isSettled(peer)', '')],
+    scenario: 'replica-rebuilt-after-node-lost',
+  },
+  {
+    name: 'a vote waits for a failed disk',
+    edits: [edit('domain/drbd/replicas/in-sync.ts#catchUp', '!isDetached(here)', 'true')],
+    scenario: 'node-returns-with-a-failed-disk',
+  },
+  {
+    name: 'a replica stays Consistent beside a failed disk',
+    edits: [edit('domain/drbd/survivor.ts#planPromotion', 'detached !== undefined', 'false')],
+    scenario: 'only-working-replica-reboots',
+  },
+  {
+    name: 'the storage proof waits for every agent',
+    edits: [edit('domain/drbd/replicas/storage-proof.ts#storageProof', 'mayHave(facts, node, resource)', 'true')],
+    scenario: 'room-lost-beside-an-unrelated-missing-agent',
+  },
+  {
+    name: 'a failed disk counts as behind',
+    edits: [edit('domain/drbd/verdict.ts#judgeReplica', 'failed !== undefined &&', 'false &&')],
+    scenario: 'stale-replica-beside-a-failed-disk',
+  },
+  {
+    name: 'a takeover outlasts a new disk',
+    edits: [edit('domain/drbd/replicas/saved-verdicts.ts#nextSavedVerdict', 'if (isResyncing &&', 'if (false &&')],
+    scenario: 'disk-swapped-while-its-host-is-off',
+  },
+  {
     name: 'a skipped replica is not resynced',
     edits: [edit('domain/drbd/skipped.ts#planRepair', 'source === undefined', 'true')],
     scenario: 'skipped-replica-is-repaired',
@@ -66,18 +121,18 @@ export const storageMutations: readonly ScenarioMutation[] = [
   },
   {
     name: 'freeze mode is stated with a disk that has failed',
-    edits: [edit('domain/drbd/freeze-mode.ts#judgeFreezeMode', 'reasons.push(...reasonsOfDisks(resource))', '')],
+    edits: [edit('domain/drbd/freeze-mode.ts#staysFrozen', '&& reasonsOfDisks(resource).length === 0', '')],
     scenario: 'disk-fails-then-rooms-cut',
     isFreezeMode: true,
   },
   {
     name: 'a replica is believed that calls itself UpToDate',
-    edits: [edit('domain/drbd/doubt.ts#reasonAgainst', '!known.isVouched', 'view.nowMs < 0')],
+    edits: [edit('domain/drbd/verdict.ts#doubtAboutFenced', '!isConfirmed(known)', 'view.nowMs < 0')],
     scenario: 'replica-skipped-by-drbd',
   },
   {
     name: 'it does not matter for how long a lost room wrote alone',
-    edits: [edit('domain/drbd/doubt.ts#MAX_LOST_MS', 'MAX_LOST_MS = 10_000', 'MAX_LOST_MS = Infinity')],
+    edits: [edit('domain/drbd/verdict.ts#MAX_LOST_MS', 'MAX_LOST_MS = 10_000', 'MAX_LOST_MS = Infinity')],
     scenario: 'storage-path-cut-then-room-lost',
   },
   {
@@ -92,7 +147,7 @@ export const storageMutations: readonly ScenarioMutation[] = [
   },
   {
     name: 'a node without a disk never hears which replicas are good',
-    edits: [edit('domain/drbd/replicas/views.ts#survivorView', 'isClient ? facts.goodReplicas(name) : NOBODY', 'new Set()')],
+    edits: [edit('domain/drbd/replicas/views.ts#survivorView', 'facts.goodReplicas(name)', 'NOBODY')],
     scenario: 'diskless-vms-lose-a-room',
     isFreezeMode: true,
   },
@@ -103,19 +158,13 @@ export const storageMutations: readonly ScenarioMutation[] = [
   },
   {
     name: 'a survivor forgets with a restart that its replica is the newest',
-    edits: [
-      edit(
-        'domain/drbd/doubt.ts#doubtAboutData',
-        'view.settled.has(peer) && areOthersThere(view)',
-        'view.settled.has(peer) && peer === "" && areOthersThere(view)',
-      ),
-    ],
+    edits: [edit('domain/drbd/verdict.ts#isSettled', 'view.settled.has(peer) ||', '')],
     scenario: 'survivor-restarts-alone',
     isFreezeMode: true,
   },
   {
     name: 'a fenced node takes its replicas for the newest',
-    edits: [edit('domain/drbd/replicas/settled.ts#afterTakeovers', 'if (presentFence(membership, self) !== undefined) return settled', '')],
+    edits: [edit('domain/drbd/replicas/saved-verdicts.ts#nextSavedVerdict', '|| presentFence(membership, self) !== undefined', '')],
     scenario: 'stale-survivor-restarts',
   },
   {
@@ -125,7 +174,7 @@ export const storageMutations: readonly ScenarioMutation[] = [
   },
   {
     name: 'a node is in sync by its own list of volumes',
-    edits: [edit('domain/drbd/replicas/in-sync.ts#isInSync', 'return isWell && voters.every(', 'return isWell || voters.every(')],
+    edits: [edit('domain/drbd/replicas/in-sync.ts#catchUp', 'behind.add(resource)', 'behind.delete(resource)')],
     scenario: 'drbd-up-long-after-boot',
   },
   {

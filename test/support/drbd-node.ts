@@ -41,7 +41,14 @@ export function planFactsOf(membership: Membership, kept: KeptReplicas, ...leavi
   Object.assign(made.state.process, { startedAtMs: 0 })
   for (const node of leaving) made.hear(node, heartbeat(membership, 1, { isLeaving: true, killedEpoch: 1 }), nowMs)
   const nobody = (): ReadonlySet<string> => new Set()
-  const none = { goodReplicas: nobody, tried: nobody, ordered: nobody, isProvedByStorage: () => false, isInUse: () => false }
+  const none = {
+    currentReplicas: nobody,
+    goodReplicas: nobody,
+    tried: nobody,
+    ordered: nobody,
+    isProvedByStorage: () => false,
+    isInUse: () => false,
+  }
   return { ...none, state: made.state, kept, reports: NO_REPORTS, learnedAtMs: nowMs, firstReadAtMs: 0, staleReads: 'allow', nowMs }
 }
 

@@ -7,8 +7,7 @@ import { parseStatus } from '../../src/domain/drbd/status.ts'
 
 /** The memory of a peer that was in sync when it was lost. */
 export const wellRemembered: PeerMemory = {
-  wasUpToDate: true,
-  isVouched: true,
+  confirmation: 'confirmed',
   lostAtMs: 0,
   connectedAtMs: -Infinity,
   hasPeerNoticed: false,
@@ -51,6 +50,11 @@ export const quietView = (resource: Resource, shown: SurvivorView['shown']): Sur
   lastAcks: new Map(),
   reportedBehindAtMs: new Map(),
   settled: nobody,
+  covered: nobody,
+  dependent: nobody,
+  detached: nobody,
+  hasCurrentSource: false,
+  unreadable: nobody,
   approvedBy: undefined,
   formerQuorum: undefined,
   goodReplicas: nobody,

@@ -233,7 +233,8 @@ function writeEntry(out: ByteWriter, entry: StorageEntry): void {
   out.text(entry.peer)
   const first = [entry.isOwnUpToDate, entry.isPrimary, entry.isFrozen, entry.isConnected, entry.isPeerUpToDate, entry.hasFreezeMode]
   const rest = [entry.isUnlocked, entry.isCutByForce, entry.isClient, entry.isPeerSkipped === true, entry.isDetached === true]
-  out.short(flagsOf(...first, ...rest))
+  const { verdict } = entry
+  out.short(flagsOf(...first, ...rest, ...(verdict ? [true, verdict.isCurrent, verdict.survivesLoss, verdict.isPeerClient] : [])))
 }
 
 function readEntry(from: ByteReader): StorageEntry {
@@ -254,6 +255,7 @@ function readEntry(from: ByteReader): StorageEntry {
     isClient: flag(8),
     ...(flag(9) && { isPeerSkipped: true }),
     ...(flag(10) && { isDetached: true }),
+    ...(flag(11) && { verdict: { isCurrent: flag(12), survivesLoss: flag(13), isPeerClient: flag(14) } }),
   }
 }
 

@@ -26,6 +26,27 @@ export interface StorageEntry {
   readonly isDetached?: boolean
   /** Format 4. A counter that grows whenever this end loses the connection, so it tells one connection from the next. */
   readonly losses?: number
+  /** Format 5. The verdict of this node's agent on its replica (src/domain/drbd/verdict.ts). */
+  readonly verdict?: {
+    readonly isCurrent: boolean
+    /** The loss of this peer would leave no doubt about its writes. */
+    readonly survivesLoss: boolean
+    readonly isPeerClient: boolean
+  }
+}
+
+/** Whether the reporting node's replica has every acknowledged write. Before format 5, only DRBD's own opinion is reported. */
+export const isCurrentReplica = ({ verdict, isOwnUpToDate }: Pick<StorageEntry, 'verdict' | 'isOwnUpToDate'>): boolean =>
+  verdict?.isCurrent ?? isOwnUpToDate
+
+const indexes = new WeakMap<readonly StorageEntry[], ReadonlyMap<string, readonly StorageEntry[]>>()
+
+/** The entries of one resource. Each report is indexed once, because it may have thousands. */
+export function entriesFor(entries: readonly StorageEntry[] | undefined, resource: string): readonly StorageEntry[] {
+  if (entries === undefined) return []
+  const index = indexes.get(entries) ?? Map.groupBy(entries, (entry) => entry.resource)
+  indexes.set(entries, index)
+  return index.get(resource) ?? []
 }
 
 /** One page: a report of many volumes does not fit one packet. A report replaces the whole one before it. */

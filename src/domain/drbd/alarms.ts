@@ -1,7 +1,7 @@
 /** Storage states that an operator must know about at once (docs/protocol/freeze-mode.md). Pure. */
 import type { FrozenWriter } from './frozen-writers.ts'
 import type { ReplicaMemory } from './memory.ts'
-import { isDisklessPeer, isSkippedPeer, type Resource } from './model.ts'
+import { isDiskless, isDisklessPeer, isSkippedPeer, type Resource } from './model.ts'
 import { hasOwnGap, repairAdvice } from './skipped.ts'
 
 export interface Alarm {
@@ -22,7 +22,9 @@ export function alarmsOf(resource: Resource, living: ReadonlySet<string>, memory
     const known = memory?.get(peer)
     const raise = (kind: Alarm['kind'], text: string): void => void alarms.push({ kind, resource: name, peer, text })
     const isFrozen = suspended.fencing || frozen?.peers.includes(peer) === true
-    if (isWriter && isFrozen && connectionState !== 'Connected' && !isDisklessPeer(connection) && living.has(peer))
+    // A diskless node closes a connection itself if that replica may be stale.
+    const isRefused = connectionState === 'StandAlone' && isDiskless(resource)
+    if (isWriter && isFrozen && !isRefused && connectionState !== 'Connected' && !isDisklessPeer(connection) && living.has(peer))
       raise(
         'path-cut',
         `the writer of ${name} is frozen: DRBD has no connection to ${peer}, which is alive. Repair the storage network between them, and it resumes`,

@@ -14,6 +14,8 @@ export interface ConnectionView {
   readonly fenced: ReadonlySet<string>
   /** Fenced nodes that have killed their workloads and may resync. */
   readonly rejoining: ReadonlySet<string>
+  /** On a node without a disk: un-fenced peers that it disconnected for their fence, and whose replica may be stale. */
+  readonly unreadable: ReadonlySet<string>
   /** Nodes that cannot be a frozen Primary from before a fence. */
   readonly confirmedSecondary: ReadonlySet<string>
   /** Peers that this agent has disconnected by force or unlocked. */
@@ -40,7 +42,7 @@ export function targetState(view: ConnectionView, peer: string): 'disconnected' 
   const { standing, fenced, touched } = view
   const mayBeFrozen = fenced.has(peer) && !view.rejoining.has(peer)
   if (standing === 'unfenced') {
-    if (mayBeFrozen || isGivenUp(view, peer)) return 'disconnected'
+    if (mayBeFrozen || isGivenUp(view, peer) || view.unreadable.has(peer)) return 'disconnected'
     return touched.has(peer) || view.returning.has(peer) ? 'connected' : 'unchanged'
   }
   // This node may have written without that peer before it was fenced itself.
@@ -60,10 +62,11 @@ export function planConnection(
 ): NextStep<ConnectionCommand> | undefined {
   const target = { resource: view.resource.name, peer, peerNodeId }
   const wanted = targetState(view, peer)
+  const danger = view.unreadable.has(peer) ? `the replica on ${peer} may be stale` : `${peer} is fenced and may still be Primary`
   if (wanted === 'disconnected' && connectionState !== 'StandAlone')
     return connectionState === 'Disconnecting'
       ? { kind: 'wait', reason: `the connection to ${peer} is closing` }
-      : { kind: 'run', command: { kind: 'disconnect-force', ...target }, why: `${peer} is fenced and may still be Primary` }
+      : { kind: 'run', command: { kind: 'disconnect-force', ...target }, why: danger }
   if (wanted !== 'connected' || connectionState !== 'StandAlone') return undefined
   if (isBeingSetUp) return { kind: 'wait', reason: `LINSTOR is setting up the connection to ${peer}` }
   if (!view.confirmedSecondary.has(peer)) return { kind: 'wait', reason: `${peer} may reconnect once it is confirmed Secondary` }

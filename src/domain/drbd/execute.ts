@@ -23,10 +23,12 @@ const ownTurn = (): Promise<void> => (lastTurn = lastTurn.then(() => setImmediat
 export async function runCommand(runner: CommandRunner, command: DrbdCommand, shown: readonly ShownResource[]): Promise<ProgramResult> {
   const connections = shown.find(({ name }) => name === command.resource)?.connections
   const connection = 'peerNodeId' in command ? connections?.find(({ peerNodeId }) => peerNodeId === command.peerNodeId) : undefined
+  // DRBD waits five seconds for its peers before it promotes a Consistent disk.
+  const limits = { ...runner.limits, timeoutMs: runner.limits.timeoutMs + (command.kind === 'take' ? 10_000 : 0) }
   await ownTurn()
   let result: ProgramResult = { exitCode: 0, stdout: '', stderr: '' }
   for (const line of commandLines(command))
-    if (result.exitCode === 0) result = await runLine(runner, line, connection?.paths?.[0]?.local.address)
+    if (result.exitCode === 0) result = await runLine({ ...runner, limits }, line, connection?.paths?.[0]?.local.address)
   return result
 }
 

@@ -17,7 +17,7 @@ export interface FreezeJudgementInput {
 
 export interface FreezeJudgement {
   readonly resource: string
-  /** A Primary here freezes as soon as it loses a replica in another room. The peer uses this statement for its `storage` proof. */
+  /** A Primary here freezes as soon as it loses a replica in another room. */
   readonly isOn: boolean
   /** The options are in force, whatever the disk state. */
   readonly isConfigured: boolean
@@ -62,6 +62,10 @@ export function judgeFreezeMode({ resource, shown, ownRoom, peerRoom, usermodeHe
 /** Whether a Primary on this node freezes when it loses this peer. Connections inside a room may be configured differently. */
 export const isFreezing = (shown: ShownResource | undefined, connection: Connection): boolean =>
   reasonsOf(connection, optionsOf(shown, connection)).length === 0
+
+/** Whether a Primary on this node would stay frozen. DRBD itself thaws one that has a helper, or whose own disk is not current. */
+export const staysFrozen = (resource: Resource, usermodeHelper: string | undefined): boolean =>
+  usermodeHelper?.trim() === 'disabled' && reasonsOfDisks(resource).length === 0
 
 /** The options in force on the connection; undefined where `show` does not have it. */
 export const optionsOf = (shown: ShownResource | undefined, { peer, peerNodeId }: Connection): ShownConnection | undefined =>

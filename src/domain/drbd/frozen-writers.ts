@@ -5,7 +5,7 @@
  * acknowledge writes alone, while the other room relies on its being frozen. So the agent pauses the volume's pods from the moment when
  * both suspensions meet, and after any thaw that it did not cause.
  */
-import { isFreezing } from './freeze-mode.ts'
+import { isFreezing, staysFrozen } from './freeze-mode.ts'
 import type { ReplicaMemory } from './memory.ts'
 import { type Connection, isDisklessPeer, isKnownBehind, type Resource } from './model.ts'
 import type { ShownResource } from './show.ts'
@@ -31,7 +31,7 @@ export interface WriterReading {
 export function frozenWriter(before: FrozenWriter | undefined, reading: WriterReading): FrozenWriter | undefined {
   const { resource, shown, memory, mayContinueWithout } = reading
   const { role, suspended, connections } = resource
-  if (role !== 'Primary' || !staysFrozen(reading)) return undefined
+  if (role !== 'Primary' || !staysFrozen(resource, reading.usermodeHelper ?? 'disabled')) return undefined
   const freezes = (connection: Connection): boolean =>
     connection.connectionState !== 'Connected' &&
     !isDisklessPeer(connection) &&
@@ -52,7 +52,3 @@ export function frozenWriter(before: FrozenWriter | undefined, reading: WriterRe
   if (peers.length === 0 || (!suspended.fencing && peers.every(mayContinueWithout))) return undefined
   return { peers, isPaused: suspended.user || !suspended.fencing }
 }
-
-/** DRBD itself thaws a Primary that has a helper, or whose own disk is not current. Such a volume states no freeze mode. */
-const staysFrozen = ({ resource, usermodeHelper }: WriterReading): boolean =>
-  (usermodeHelper ?? 'disabled') === 'disabled' && resource.volumes.every(({ diskState, isClient }) => isClient || diskState === 'UpToDate')

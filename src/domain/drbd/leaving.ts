@@ -58,7 +58,7 @@ export function planStayer({ resource, self, leaving, isTaken }: StayerView): Ne
     // Until the connection is down, DRBD does not know that the leaving node is Outdated.
     const isClosing = connections.some(({ connectionState }) => connectionState === 'TearDown' || connectionState === 'Disconnecting')
     if (!isTaken || role !== 'Primary' || isClosing) return undefined
-    return { kind: 'run', command: { kind: 'release', resource: name }, why: 'the leaving node has disconnected' }
+    return { kind: 'run', command: { kind: 'release', resource: name }, why: 'the promotion is no longer needed' }
   }
   const isGood = volumes.length > 0 && volumes.every(({ diskState }) => diskState === 'UpToDate')
   if (!isGood || role === 'Primary' || connected.some(({ peerRole }) => peerRole === 'Primary')) return undefined

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { readingOf } from '../../../test/support/survivor-views.ts'
-import { distrust, isSameMemory, type Reading, remember } from './memory.ts'
+import { distrust, isConfirmed, isSameMemory, isTrusted, type Reading, remember } from './memory.ts'
 import { type Connection, connectionStates, type Resource } from './model.ts'
 import { parseStatus } from './status.ts'
 
@@ -20,28 +20,46 @@ describe('memory', () => {
   test('keeps what was seen last of a peer that is away, and takes what is seen of one that came back', () => {
     const healthy = recorded('healthy.status-9.22.txt')
     const good = remember(new Map(), readingOf(healthy, 5))
-    expect(good.get('node-b1')).toMatchObject({ wasUpToDate: true, isVouched: true, connectedAtMs: 5, lostAtMs: undefined })
+    expect(good.get('node-b1')).toMatchObject({ confirmation: 'confirmed', connectedAtMs: 5, lostAtMs: undefined })
     for (const connectionState of connectionStates.filter((state) => state !== 'Connected')) {
       const after = remember(good, readingOf(withConnections(healthy, { connectionState }), 9)).get('node-b1')
       expect(after, connectionState).toEqual({ ...good.get('node-b1'), lostAtMs: 9 })
     }
     const target = { ...healthy, volumes: healthy.volumes.map((one) => ({ ...one, diskState: 'Inconsistent' as const })) }
-    expect(remember(good, readingOf(target, 11)).get('node-b1')?.wasUpToDate).toBe(false)
-    expect(distrust(good).get('node-b1')?.wasUpToDate).toBe(false)
+    expect(isTrusted(remember(good, readingOf(target, 11)).get('node-b1'))).toBe(false)
+    expect(isTrusted(distrust(good).get('node-b1'))).toBe(false)
     // Without a vote nothing is trusted anew, and what was trusted stays so only as long as it is seen good.
-    expect(remember(distrust(good), readingOf(healthy, 12, { mayTrust: false })).get('node-b1')?.wasUpToDate).toBe(false)
-    expect(remember(good, readingOf(healthy, 12, { mayTrust: false })).get('node-b1')?.wasUpToDate).toBe(true)
-    expect(remember(distrust(good), readingOf(healthy, 12)).get('node-b1')?.wasUpToDate).toBe(true)
+    expect(isTrusted(remember(distrust(good), readingOf(healthy, 12, { mayTrust: false })).get('node-b1'))).toBe(false)
+    expect(isTrusted(remember(good, readingOf(healthy, 12, { mayTrust: false })).get('node-b1'))).toBe(true)
+    expect(isTrusted(remember(distrust(good), readingOf(healthy, 12)).get('node-b1'))).toBe(true)
     expect([isSameMemory(good, remember(good, readingOf(healthy, 7))), isSameMemory(good, distrust(good))]).toEqual([true, false])
+  })
+
+  test('a peer whose disk has failed confirms only a replica that has not been left behind', () => {
+    const healthy = recorded('healthy.status-9.22.txt')
+    const volumes = healthy.connections[0]?.volumes.map((one) => ({ ...one, peerDiskState: 'Diskless' as const })) ?? []
+    const after = (change: Partial<Reading>) =>
+      remember(new Map(), readingOf(withConnections(healthy, { volumes }), 5, change)).get('node-b1')?.confirmation
+    expect([{}, { isCurrent: true }, { isNeverFenced: true }].map(after)).toEqual(['followed', 'confirmed', 'confirmed'])
+  })
+
+  test('a replica without a history lacks the fenced peers that its source lacks', () => {
+    const after = (isCurrent: boolean) =>
+      remember(new Map(), readingOf(recorded('healthy.status-9.22.txt'), 5, { isCurrent, lostBy: () => ['gone'] })).get('gone')
+        ?.confirmation
+    expect([after(false), after(true)]).toEqual(['none', undefined])
   })
 
   test('keeps a confirmation after a loss, but not after another connection that no reading saw', () => {
     const healthy = recorded('healthy.status-9.22.txt')
     const good = remember(new Map(), readingOf(healthy, 5))
     const lost = (lossesAtConnect: number) => withConnections(healthy, { connectionState: 'Connecting', losses: 6, lossesAtConnect })
-    expect([0, 3].map((losses) => remember(good, readingOf(lost(losses), 9)).get('node-b1')?.isVouched)).toEqual([true, false])
+    expect([0, 3].map((losses) => isConfirmed(remember(good, readingOf(lost(losses), 9)).get('node-b1')))).toEqual([true, false])
     const followed = remember(new Map(), readingOf(healthy, 5, { mayTrust: false }))
-    expect([0, 3].map((losses) => remember(followed, readingOf(lost(losses), 9)).get('node-b1')?.hasFollowed)).toEqual([true, false])
+    expect([0, 3].map((losses) => remember(followed, readingOf(lost(losses), 9)).get('node-b1')?.confirmation)).toEqual([
+      'followed',
+      'none',
+    ])
   })
 
   test('a new process that finds the connection up needs a confirmation of its own before the loss', () => {
@@ -54,7 +72,7 @@ describe('memory', () => {
     )
     const unheard = readingOf(healthy, 6, { statementOf: () => undefined })
     const lost = readingOf(withConnections(healthy, { connectionState: 'Connecting' }), 9)
-    const isVouchedAfter = (...readings: readonly Reading[]) => readings.reduce(remember, saved).get('node-b1')?.isVouched
+    const isVouchedAfter = (...readings: readonly Reading[]) => isConfirmed(readings.reduce(remember, saved).get('node-b1'))
     expect(isVouchedAfter(unheard, unheard, lost)).toBe(false)
     expect(isVouchedAfter(unheard, readingOf(healthy, 7), unheard, lost)).toBe(true)
     expect(isVouchedAfter(lost)).toBe(true)
@@ -74,7 +92,7 @@ describe('memory', () => {
       readingOf(withConnections(healthy, { connectionState: 'Connecting', losses: 3 }), 7_000, stating(0, 6_000)),
       readingOf(withConnections(healthy, { losses: 6, lossesAtConnect: 6, lossesAtFormerConnect: former }), 11_000, stating(3, 9_000)),
     ]
-    expect(readings.reduce(remember, new Map()).get('node-b1')?.isVouched).toBe(isVouched)
+    expect(isConfirmed(readings.reduce(remember, new Map()).get('node-b1'))).toBe(isVouched)
   })
 
   describe('after a restart of the agent while the peer is away', () => {
@@ -85,7 +103,7 @@ describe('memory', () => {
     })
     // The counters belong to a process, and are not saved.
     const saved = new Map([
-      ['node-b1', { wasUpToDate: true, isVouched: true, lostAtMs: 0, connectedAtMs: undefined, hasPeerNoticed: false, isClient: false }],
+      ['node-b1', { confirmation: 'confirmed', lostAtMs: 0, connectedAtMs: undefined, hasPeerNoticed: false, isClient: false }],
     ])
 
     test.each([
@@ -96,12 +114,12 @@ describe('memory', () => {
         readingOf(away(), 1_000, stating(false, 900)),
         readingOf(withConnections(healthy, counters), 2_000, stating(true, 1_500)),
       ]
-      expect(readings.reduce(remember, saved).get('node-b1')?.isVouched).toBe(isVouched)
+      expect(isConfirmed(readings.reduce(remember, saved).get('node-b1'))).toBe(isVouched)
     })
 
     test('the saved confirmation ends with a connection that no reading saw', () => {
       const after = [away(), away({ losses: 4, lossesAtConnect: 1 })].map((resource) => remember(saved, readingOf(resource, 1_000)))
-      expect(after.map((memory) => memory.get('node-b1')?.isVouched)).toEqual([true, false])
+      expect(after.map((memory) => isConfirmed(memory.get('node-b1')))).toEqual([true, false])
     })
   })
 
@@ -128,7 +146,7 @@ describe('memory', () => {
     let memory = remember(remember(new Map(), readingOf(healthy, 0, before)), readingOf(healthy, 6_000, before))
     for (const report of reports)
       memory = remember(remember(memory, readingOf(lost, 7_000, before)), readingOf(healthy, 8_000, stating(report, 8_000)))
-    expect(memory.get('node-b1')?.isVouched).toBe(isVouched)
+    expect(isConfirmed(memory.get('node-b1'))).toBe(isVouched)
   })
 
   test('trusts nothing that was said of a connection that went down and came back between two readings', () => {
@@ -136,11 +154,11 @@ describe('memory', () => {
     const good = remember(new Map(), readingOf(healthy, 5))
     const flapped = withConnections(healthy, { losses: 1 })
     const silent = { statementOf: () => undefined }
-    expect(remember(good, readingOf(healthy, 9, silent)).get('node-b1')?.isVouched).toBe(true)
+    expect(isConfirmed(remember(good, readingOf(healthy, 9, silent)).get('node-b1'))).toBe(true)
     const doubted = remember(good, readingOf(flapped, 9, silent))
-    expect(doubted.get('node-b1')).toMatchObject({ isVouched: false, connectedAtMs: 9 })
+    expect(doubted.get('node-b1')).toMatchObject({ confirmation: 'unconfirmed', connectedAtMs: 9 })
     const statedBefore = { statementOf: () => ({ isConnected: true, isUpToDate: true, receivedAtMs: 10 }) }
-    expect(remember(doubted, readingOf(flapped, 11, statedBefore)).get('node-b1')?.isVouched).toBe(false)
-    expect(remember(doubted, readingOf(flapped, 12)).get('node-b1')?.isVouched).toBe(true)
+    expect(isConfirmed(remember(doubted, readingOf(flapped, 11, statedBefore)).get('node-b1'))).toBe(false)
+    expect(isConfirmed(remember(doubted, readingOf(flapped, 12)).get('node-b1'))).toBe(true)
   })
 })

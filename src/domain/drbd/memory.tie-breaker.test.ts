@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest'
 import { keptAfter, rebooted, snapshotOf } from '../../../test/support/drbd-node.ts'
 import { quietView, readingOf, recordedStatus } from '../../../test/support/survivor-views.ts'
-import { doubtAboutData } from './doubt.ts'
+import { doubtAboutData } from './survivor.ts'
 import { remember, type ReplicaMemory } from './memory.ts'
 import type { Resource } from './model.ts'
 
@@ -13,8 +13,7 @@ const lost = new Set(['b1', 'b2'])
 
 function doubtAfter(...readings: readonly Resource[]): string | undefined {
   const memory = readings.reduce<ReplicaMemory>((known, resource, i) => remember(known, readingOf(resource, 1_000 * i)), new Map())
-  return doubtAboutData({ ...quietView(readings.at(-1) ?? alone, undefined), memory, fenced: lost, statedFreezeMode: lost }, [...lost])
-    ?.kind
+  return doubtAboutData({ ...quietView(readings.at(-1) ?? alone, undefined), memory, fenced: lost, statedFreezeMode: lost })?.kind
 }
 
 test('the replica waits while it is Consistent, and is used once it is UpToDate again', () => {
@@ -38,7 +37,7 @@ test('a diskless peer without freeze mode may have written through the lost repl
       new Map(),
     )
     const memory = rebooted({ ...keptAfter(), memory: new Map([['vm-03', known]]) }).memory.get('vm-03') ?? new Map()
-    return doubtAboutData({ ...quietView(deleted, undefined), ...fence, memory }, ['b1'])?.kind
+    return doubtAboutData({ ...quietView(deleted, undefined), ...fence, memory })?.kind
   }
   expect(doubt([], healthy, alone)).toBeUndefined()
   // The doubt outlasts that peer's connection and a reboot, and ends when the replicas meet.

@@ -1,40 +1,62 @@
-/** Remembers the state of each connection, because DRBD forgets it when the connection drops. Pure. */
+/**
+ * Remembers each connection, because DRBD forgets its state when it drops. The verdict (verdict.ts) is built on this. Pure.
+ *
+ * Invariant: a confirmation is about the latest connection to that peer, and dates from after this node's last fence.
+ *
+ *   event                                                              confirmation
+ *   connected, and the local disk is not UpToDate                      none
+ *   connected and UpToDate, no report on this connection says so       unconfirmed; none while the replica may not be trusted
+ *   the peer's report on this connection calls the replica UpToDate    confirmed; followed while the replica may not be trusted
+ *   a new agent finds the connection up                                confirmed becomes restored
+ *   the connection is lost                                             restored becomes unconfirmed; the others stay
+ *   a later connection came and went unseen                            confirmed becomes unconfirmed, and followed becomes none
+ *   this node kills its workloads for a fence, or its disk fails       none
+ */
 import { optionsOf } from './freeze-mode.ts'
-import { isDisklessPeer, type Resource } from './model.ts'
+import { isConnectedUpToDate, isDetachedPeer, isDisklessPeer, type Resource } from './model.ts'
 import type { ShownResource } from './show.ts'
 import { type GapMemory, hasOwnGap, rememberGap } from './skipped.ts'
 
-export interface PeerMemory extends GapMemory {
-  /** At the last reading that saw the peer connected, every volume's own disk was UpToDate. */
-  readonly wasUpToDate: boolean
-  /**
-   * The peer confirmed that on the latest connection. After a handshake race (seen on DRBD 9.2.18), only the writer knows that a replica is
-   * skipped.
-   */
-  readonly isVouched: boolean
-  /** An earlier process got that confirmation, and DRBD may have reconnected unseen before this one started. It is not saved. */
-  readonly isInherited?: true
-  /** When the loss was first read, in monotonic ms. -Infinity if that is unknown, and undefined while connected. */
-  readonly lostAtMs: number | undefined
+/**
+ * - `none`: nothing shows that the local disk had the peer's writes.
+ * - `unconfirmed`: the local disk was UpToDate. After a handshake race (seen on DRBD 9.2.18), only the writer knows that it is skipped.
+ * - `confirmed`: the peer's agent said so too.
+ * - `restored`: it told an earlier agent, and DRBD may have reconnected unseen since.
+ * - `followed`: it said so while this node was fenced or had just returned. That counts only in a recovery, and is not saved.
+ */
+export type Confirmation = 'none' | 'unconfirmed' | 'confirmed' | 'restored' | 'followed'
+
+/** Tells whether a peer's report is about the latest connection. Only this process knows it. */
+interface ConnectionIdentity {
   /** When the latest connection was first read. Undefined if this process has not seen it. */
   readonly connectedAtMs: number | undefined
   /** The peer has reported the loss too, so its later reports are about a new connection. */
   readonly hasPeerNoticed: boolean
-  /** The peer was diskless when it was last connected. */
-  readonly isClient: boolean
-  /** The peer last stated freeze mode towards this replica. Unlike its reports, this outlives a blackout. */
-  readonly hasPeerFreezeMode?: boolean
-  /** This node had no vote, but both ends found the replica UpToDate until the connection was lost. It counts only in a recovery, and is not saved. */
-  readonly hasFollowed?: boolean
-  /** The connection's loss counter at this process's last reading. */
+  /** The connection's loss counter at the last reading. */
   readonly losses?: number | undefined
   /** The peer's loss counter for the latest connection, if it has reported on that. */
   readonly peerLosses?: number | undefined
   /** The same for the connection just before. A report with a higher counter is about a later one. */
   readonly formerPeerLosses?: number | undefined
+}
+
+export interface PeerMemory extends ConnectionIdentity, GapMemory {
+  readonly confirmation: Confirmation
+  /** When the loss was first read, in monotonic ms. -Infinity if that is unknown, and undefined while connected. */
+  readonly lostAtMs: number | undefined
+  /** The peer was diskless when it was last connected. */
+  readonly isClient: boolean
+  /** The peer last stated freeze mode towards this replica. Unlike its reports, this outlives a blackout. */
+  readonly hasPeerFreezeMode?: boolean
   /** Diskless peers without freeze mode that were away at the same time as this peer. They may have written through it. */
   readonly absentClients?: readonly string[]
 }
+
+export const isConfirmed = (known: PeerMemory | undefined): boolean =>
+  known?.confirmation === 'confirmed' || known?.confirmation === 'restored'
+
+/** The local disk was UpToDate when the peer was last connected, and this node has not been fenced since. */
+export const isTrusted = (known: PeerMemory | undefined): boolean => isConfirmed(known) || known?.confirmation === 'unconfirmed'
 
 /** By peer name. Includes peers whose connection LINSTOR has deleted, because they may still have newer data. */
 export type ReplicaMemory = ReadonlyMap<string, PeerMemory>
@@ -55,11 +77,17 @@ export interface Reading {
   readonly resource: Resource
   readonly shown?: ShownResource | undefined
   readonly readAtMs: number
-  /** See `mayTrustReplicas`. A node without a vote may still see a connection that the peer has already cut. */
+  /** False on a node that is fenced or has just returned. It may still see a connection that the peer has already cut. */
   readonly mayTrust: boolean
+  /** The replica's saved verdict is current, and this node has not been fenced since. */
+  readonly isCurrent?: boolean | undefined
+  /** This node has never been fenced, so no peer has continued without it. */
+  readonly isNeverFenced?: boolean | undefined
   /** Peers that this agent unlocked. They still have freeze mode at their own end. */
   readonly unlocked?: ReadonlySet<string> | undefined
   readonly statementOf: (peer: string) => PeerStatement | undefined
+  /** Fenced replicas that a peer lacks. A replica without a history of its own is only as new as its source, so it lacks them too. */
+  readonly lostBy?: ((peer: string) => readonly string[]) | undefined
   /** Whether the peer reports that it no longer has the resource, which means that it was removed deliberately. */
   readonly hasGivenUp: (peer: string, isClient: boolean) => boolean
 }
@@ -68,8 +96,7 @@ export interface Reading {
 const OLDEST_STATEMENT_MS = 5_000
 
 const NOTHING_KNOWN: PeerMemory = {
-  wasUpToDate: false,
-  isVouched: false,
+  confirmation: 'none',
   lostAtMs: -Infinity,
   connectedAtMs: undefined,
   hasPeerNoticed: false,
@@ -90,6 +117,9 @@ export function remember(memory: ReplicaMemory, reading: Reading): ReplicaMemory
   }
   for (const [peer, known] of memory)
     if (!next.has(peer) && (hasOwnGap(known) || !hasGivenUp(peer, known.isClient))) next.set(peer, whileAway(known, peer, reading))
+  for (const connection of resource.connections)
+    for (const lost of isConnectedUpToDate(connection) && reading.isCurrent !== true ? (reading.lostBy?.(connection.peer) ?? []) : [])
+      if (!next.has(lost)) next.set(lost, NOTHING_KNOWN)
   for (const [peer, known] of next) if (known.lostAtMs !== undefined) next.set(peer, withAbsentClients(known, next, reading))
   return next
 }
@@ -123,9 +153,13 @@ function noticedByPeer(
   return { hasPeerNoticed: known.hasPeerNoticed || (statement?.losses ?? -1) > (formerPeerLosses ?? Infinity), formerPeerLosses }
 }
 
-function whileConnected(known: PeerMemory, peer: string, { resource, readAtMs, mayTrust, statementOf }: Reading): PeerMemory {
+function whileConnected(known: PeerMemory, peer: string, reading: Reading): PeerMemory {
+  const { resource, readAtMs, statementOf } = reading
   const isUpToDate = resource.volumes.length > 0 && resource.volumes.every(({ diskState }) => diskState === 'UpToDate')
   const connection = resource.connections.find((one) => one.peer === peer)
+  // A peer whose disk has failed calls any replica UpToDate, because it has nothing to compare.
+  const isCompared = connection === undefined || !isDetachedPeer(connection) || reading.isCurrent === true || reading.isNeverFenced === true
+  const mayTrust = reading.mayTrust && isCompared
   const losses = connection?.losses ?? 0
   // Down and up again between two readings.
   const hasFlapped = known.losses !== undefined && losses !== known.losses
@@ -144,13 +178,12 @@ function whileConnected(known: PeerMemory, peer: string, { resource, readAtMs, m
   if (isUndecided) return known
   const isOfThisConnection =
     statement?.isConnected === true && (hasPeerNoticed || statement.receivedAtMs - connectedAtMs >= OLDEST_STATEMENT_MS)
-  const isVouched = isOfThisConnection ? statement.isUpToDate : !isNew && known.isVouched
   const hasPeerFreezeMode = isOfThisConnection ? statement.hasFreezeMode : !isNew && known.hasPeerFreezeMode
-  const hasFollowed = isOfThisConnection ? statement.isUpToDate : !isNew && statement === undefined && known.hasFollowed
-  const isInherited = isVouched && !isOfThisConnection && (known.connectedAtMs === undefined || known.isInherited === true)
+  // Without a report on this connection, the last one stands for as long as the connection does.
+  const stands = !isNew && (isConfirmed(known) || (known.confirmation === 'followed' && statement === undefined))
+  const report = isOfThisConnection ? (statement.isUpToDate ? 'fresh' : undefined) : stands ? 'earlier' : undefined
   return {
-    wasUpToDate: isUpToDate && (mayTrust || known.wasUpToDate),
-    isVouched: isVouched && (mayTrust || known.isVouched),
+    confirmation: isUpToDate ? confirmationAfter(known, report, mayTrust) : 'none',
     lostAtMs: undefined,
     connectedAtMs,
     hasPeerNoticed,
@@ -158,17 +191,23 @@ function whileConnected(known: PeerMemory, peer: string, { resource, readAtMs, m
     losses,
     peerLosses: isOfThisConnection ? statement.losses : isNew ? undefined : known.peerLosses,
     formerPeerLosses,
-    ...(isInherited && { isInherited }),
     ...(mayTrust && hasPeerFreezeMode === true && { hasPeerFreezeMode }),
-    ...(isUpToDate && hasFollowed === true && (!mayTrust || known.hasFollowed === true) && { hasFollowed }),
   }
+}
+
+/** For a connected peer, while the local disk is UpToDate. @param report the peer's confirmation of this connection, if any */
+function confirmationAfter(known: PeerMemory, report: 'fresh' | 'earlier' | undefined, mayTrust: boolean): Confirmation {
+  if (!mayTrust && !isTrusted(known)) return report === undefined ? 'none' : 'followed'
+  if (report === 'fresh') return mayTrust || isConfirmed(known) ? 'confirmed' : 'unconfirmed'
+  if (report === undefined || !isConfirmed(known)) return 'unconfirmed'
+  return known.connectedAtMs === undefined ? 'restored' : known.confirmation
 }
 
 function whileAway(before: PeerMemory, peer: string, { resource, readAtMs, statementOf }: Reading): PeerMemory {
   // The peer's confirmation does not cover a later connection that no reading saw. A new process counts from zero.
   const { lossesAtConnect = 0 } = resource.connections.find((one) => one.peer === peer) ?? {}
-  const isUnseen = (before.isVouched || before.hasFollowed === true) && lossesAtConnect > (before.losses ?? 0)
-  const unconfirmed = isUnseen || before.isInherited ? { ...before, isVouched: false, hasFollowed: false } : before
+  const isVoid = lossesAtConnect > (before.losses ?? 0) || before.confirmation === 'restored'
+  const unconfirmed: PeerMemory = isVoid ? { ...before, confirmation: isTrusted(before) ? 'unconfirmed' : 'none' } : before
   const known =
     before.peerLosses !== undefined && lossesAtConnect > (before.losses ?? Infinity)
       ? { ...unconfirmed, peerLosses: undefined }
@@ -181,17 +220,15 @@ function whileAway(before: PeerMemory, peer: string, { resource, readAtMs, state
   return notices && !known.hasPeerNoticed ? { ...known, hasPeerNoticed: true } : known
 }
 
-/** Whether this replica would count as UpToDate if the connection were lost now. */
-export const isConfirmedBy = (known: PeerMemory): boolean => known.wasUpToDate && known.isVouched && !known.isInherited
-
 /** Compares the persisted fields. */
 export const isSameMemory = (a: ReplicaMemory, b: ReplicaMemory): boolean =>
   a.size === b.size &&
   [...a].every(([peer, before]) => {
     const after = b.get(peer)
     return (
-      after?.wasUpToDate === before.wasUpToDate &&
-      after.isVouched === before.isVouched &&
+      after !== undefined &&
+      isTrusted(after) === isTrusted(before) &&
+      isConfirmed(after) === isConfirmed(before) &&
       after.gap === before.gap &&
       after.hasPeerFreezeMode === before.hasPeerFreezeMode &&
       after.hasDiverged === before.hasDiverged &&
@@ -203,11 +240,11 @@ export const isSameMemory = (a: ReplicaMemory, b: ReplicaMemory): boolean =>
 
 /** For a node that learns of its own fence: others may have written since. */
 export const distrust = (memory: ReplicaMemory): ReplicaMemory =>
-  new Map([...memory].map(([peer, known]) => [peer, { ...known, wasUpToDate: false, isVouched: false, hasFollowed: false }]))
+  new Map([...memory].map(([peer, known]) => [peer, { ...known, confirmation: 'none' }]))
 
 /**
  * Whether the peer was in sync and in freeze mode when it was last connected, before this agent started. It can have written nothing without this replica
  * since, unless this node was fenced. In that case `distrust` has erased this.
  */
 export const wasFrozenBeforeBoot = (known: PeerMemory | undefined): boolean =>
-  known?.lostAtMs === -Infinity && known.wasUpToDate && known.isVouched && known.hasPeerFreezeMode === true
+  known?.lostAtMs === -Infinity && isConfirmed(known) && known.hasPeerFreezeMode === true

@@ -151,6 +151,14 @@ const mirrors: ReadonlySet<ReplicationState> = new Set(['Established', 'VerifyS'
 /** The peer has no disk for any volume, on purpose: a tie-breaker or a diskless user, never a replica. */
 export const isDisklessPeer = ({ volumes }: Connection): boolean => volumes.length > 0 && volumes.every(({ isPeerClient }) => isPeerClient)
 
+/** DRBD does not know whether the local disk is the newest. */
+export const isConsistent = ({ volumes }: Resource): boolean => volumes.some(({ diskState }) => diskState === 'Consistent')
+
+/** The peer is connected and should have a replica, but its disk failed or did not attach. */
+export const isDetachedPeer = ({ connectionState, volumes }: Connection): boolean =>
+  connectionState === 'Connected' &&
+  volumes.some(({ peerDiskState, isPeerClient }) => !isPeerClient && (peerDiskState === 'Diskless' || peerDiskState === 'Failed'))
+
 /** DRBD knows that the peer's replica is older, and resyncs it when it connects. */
 export const isKnownBehind = ({ volumes }: Connection): boolean =>
   volumes.length > 0 && volumes.every(({ peerDiskState }) => peerDiskState === 'Outdated' || peerDiskState === 'Inconsistent')

@@ -11,6 +11,7 @@ import { type Connection, connectionStates, diskStates, type Resource, roles, ty
 import type { ShownConnection, ShownResource } from './show.ts'
 import { parseStatus } from './status.ts'
 import type { SurvivorView } from './survivor-view.ts'
+import { isTrusted } from './memory.ts'
 import { planSurvivor } from './survivor.ts'
 import { planThawWithoutTieBreaker } from './tie-breaker.ts'
 
@@ -95,7 +96,10 @@ describe('whatever the state, a planner', () => {
       unlocked: nodes,
       members: fc.oneof(fc.constant(new Set(peers)), nodes),
       memory: fc
-        .record({ wasUpToDate: fc.boolean(), isVouched: fc.boolean(), lostAtMs: fc.constantFrom(-Infinity, 0, 50_000) })
+        .record({
+          confirmation: fc.constantFrom('none', 'followed', 'unconfirmed', 'confirmed'),
+          lostAtMs: fc.constantFrom(-Infinity, 0, 50_000),
+        })
         .map((change) => remembered(peers, change)),
       reportedBehindAtMs: fc.constant(new Map<string, number>()),
       lastAcks: fc.constantFrom(
@@ -103,6 +107,11 @@ describe('whatever the state, a planner', () => {
         new Map(peers.map((peer) => [peer, { atMs: 50_000, isWhole: true }])),
       ),
       settled: fc.constant(new Set<string>()),
+      covered: nodes,
+      dependent: nodes,
+      detached: fc.constant(new Set<string>()),
+      hasCurrentSource: fc.boolean(),
+      unreadable: fc.constant(new Set<string>()),
       approvedBy: fc.constant(undefined),
       formerQuorum: fc.constantFrom(undefined, 'majority'),
       goodReplicas: nodes,
@@ -191,7 +200,7 @@ describe('whatever the state, a planner', () => {
       (command, { resource: { volumes }, memory }) =>
         (command.kind !== 'resume-io' && command.kind !== 'unlock') ||
         (volumes.every(({ isClient, diskState }) => isClient || diskState === 'UpToDate') &&
-          (volumes.every(({ isClient }) => isClient) || [...memory.values()].every(({ wasUpToDate }) => wasUpToDate))),
+          (volumes.every(({ isClient }) => isClient) || [...memory.values()].every(isTrusted))),
     )
   })
 

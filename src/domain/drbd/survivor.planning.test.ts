@@ -132,7 +132,7 @@ describe('a survivor', () => {
   })
 
   test('does not go on from a replica that was not UpToDate before the cut, or of which nobody knows', () => {
-    const stale = remembered(['node-a1'], { wasUpToDate: false })
+    const stale = remembered(['node-a1'], { confirmation: 'none' })
     const alone = withConnections(survivorSecondary, { connectionState: 'StandAlone' })
     expect(planSurvivor(viewOf(alone, { memory: stale }))).toMatchObject({
       kind: 'blocked',

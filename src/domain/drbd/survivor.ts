@@ -1,13 +1,25 @@
 /** The survivor's side of one DRBD resource: next command after a committed fence, and on the way back (docs/protocol/freeze-mode.md). Pure. */
 import { type DrbdCommand, type NextStep, setFencing } from './commands.ts'
 import { connectionsToBe, targetState, isGivenUp, planConnection, planConnections } from './connections.ts'
-import { doubtAboutData } from './doubt.ts'
 import { optionsOf } from './freeze-mode.ts'
-import { type Connection, isConnectedTo, isDiskless, isDisklessPeer, isKnownBehind, isSkippedPeer, type Resource } from './model.ts'
+import {
+  type Connection,
+  isConnectedTo,
+  isConnectedUpToDate,
+  isConsistent,
+  isDetached,
+  isDetachedPeer,
+  isDiskless,
+  isDisklessPeer,
+  isKnownBehind,
+  isSkippedPeer,
+  type Resource,
+} from './model.ts'
 import { planQuorumBack, planWithoutQuorum } from './quorum.ts'
 import { mayBeRemoved } from './removal.ts'
 import { repairAdvice } from './skipped.ts'
 import type { SurvivorView } from './survivor-view.ts'
+import { type Doubt, hasJustLostPeer, judgeReplica, lacksData } from './verdict.ts'
 
 /** The next step on a node that is not fenced. It is asked again after the takeover too, because `drbdadm adjust` reconnects and relocks peers. */
 export function planSurvivor(view: SurvivorView): NextStep {
@@ -28,13 +40,17 @@ export function planSurvivor(view: SurvivorView): NextStep {
   for (const { step } of steps) if (step.kind === 'run') return { ...step, isFree }
   if (takeover !== undefined && takeover.kind !== 'done') return takeover
   if (awaited[0] !== undefined) return awaited[0].step
+  const [stale] = view.unreadable
+  if (stale !== undefined && !view.resource.connections.some(isConnectedUpToDate))
+    return { kind: 'wait', reason: `no disk here: waiting until the agent of ${stale} finds its replica to be the newest` }
   if (lost.length > 0) return { kind: 'done', outcome: 'the lost peers are disconnected and the volume may be written here' }
   return planQuorumBack(view) ?? { kind: 'done', outcome: view.fenced.size === 0 ? 'nothing is fenced' : 'nothing is locked' }
 }
 
 /** A fenced peer that may reconnect is lost until it does: its storage path may stay down. */
 const isLost = (view: SurvivorView, peer: string): boolean =>
-  targetState(view, peer) === 'disconnected' || (view.fenced.has(peer) && !isConnectedTo(view.resource, peer))
+  (targetState(view, peer) === 'disconnected' && !view.unreadable.has(peer)) ||
+  (view.fenced.has(peer) && !isConnectedTo(view.resource, peer))
 
 /** Comes before any doubt about the local data, or a survivor that restarted would let a frozen Primary in. */
 function planCut(view: SurvivorView): NextStep | undefined {
@@ -67,7 +83,7 @@ function planTakeover(view: SurvivorView, connections: readonly Connection[], lo
   const outsider = outsiderAway(view)
   if (outsider !== undefined) return outsider
   if (lost.length === 0) return { kind: 'done', outcome: 'no lost peer has a replica of it' }
-  const doubt = doubtAboutData(view, lost) ?? awaitLastWrites(view, connections)
+  const doubt = doubtAboutData(view) ?? awaitLastWrites(view, connections)
   if (doubt !== undefined) return doubt
   const hasStopped = (peer: string): boolean =>
     isGivenUp(view, peer) || view.statedFreezeMode.has(peer) || view.provedStopped.has(peer) || view.settled.has(peer)
@@ -87,6 +103,55 @@ function planTakeover(view: SurvivorView, connections: readonly Connection[], lo
     }
   }
   return planWithoutQuorum(view) ?? (resource.role === 'Primary' ? planThaw(resource) : planUnlock(view, connections))
+}
+
+/** Why the data that this node would read may be stale. Undefined if it is the newest. */
+export function doubtAboutData(view: SurvivorView): Doubt | undefined {
+  const verdict = judgeReplica(view)
+  if (verdict.kind === 'current') return undefined
+  return verdict.kind === 'no-disk' ? doubtWithoutDisk(view) : verdict.doubt
+}
+
+/** A node without a disk reads from any connected replica, so each of them must be the newest. */
+function doubtWithoutDisk({ resource, goodReplicas, fenced }: SurvivorView): Doubt | undefined {
+  const read = resource.connections.filter((connection) => !fenced.has(connection.peer) && isConnectedUpToDate(connection))
+  const doubtful = read.find(({ peer }) => !goodReplicas.has(peer))
+  if (read.length > 0 && doubtful === undefined) return undefined
+  if (read.length === 0 && isDetached(resource)) return lacksData('the disk has failed here, and no other replica is connected')
+  const agent = doubtful === undefined ? 'the agent of a connected survivor' : `the agent of ${doubtful.peer}`
+  return {
+    kind: 'wait',
+    reason: `diskless here: waiting until ${agent} finds its replica to be the newest; if that agent is missing, start it`,
+  }
+}
+
+/**
+ * After a boot, DRBD leaves the newest replica Consistent while another is missing, and no diskless node can read it. A brief promotion
+ * makes it UpToDate. That starts a new data generation, which a frozen diskless writer would refuse. So every unfenced peer must be
+ * connected first: DRBD upgrades the disk by itself when it meets that writer.
+ */
+export function planPromotion(view: SurvivorView): NextStep | undefined {
+  const { resource, memory, fenced } = view
+  const isIdle = resource.connections.every((one) =>
+    one.connectionState === 'Connected' ? one.peerRole === 'Secondary' : fenced.has(one.peer),
+  )
+  if (!isIdle || resource.role !== 'Secondary' || hasJustLostPeer(memory)) return undefined
+  const detached = resource.connections.find(isDetachedPeer)
+  if (detached !== undefined) return planReconnect(view, detached)
+  return {
+    kind: 'run',
+    command: { kind: 'take', resource: resource.name },
+    why: 'this replica is the newest, but DRBD calls it Consistent',
+  }
+}
+
+/** DRBD refuses that promotion beside a peer whose disk has failed. It upgrades the disk when that peer connects without freeze mode. */
+function planReconnect(view: SurvivorView, connection: Connection): NextStep | undefined {
+  const { name } = view.resource
+  const { peer, peerNodeId } = connection
+  const why = `the disk on ${peer} has failed, and DRBD calls this replica Consistent although it is the newest`
+  if (fencingOf(view, connection) !== 'dont-care') return setFencing('unlock', name, connection, why)
+  return view.tried.has(peer) ? undefined : { kind: 'run', command: { kind: 'disconnect-force', resource: name, peer, peerNodeId }, why }
 }
 
 /** An absent peer whose name matches no node may still be writing. */
@@ -155,6 +220,6 @@ function planRelock(view: SurvivorView, connection: Connection): NextStep | unde
   if (connectionState !== 'Connected') return { kind: 'wait', reason: `the connection to ${peer} is ${connectionState}` }
   if (!view.unlocked.has(peer)) return undefined
   if (view.leaving.has(peer) && isDisklessPeer(connection)) return undefined
-  if (mayBeRemoved(view, connection)) return undefined
+  if (mayBeRemoved(view, connection) || (isDetachedPeer(connection) && isConsistent(view.resource))) return undefined
   return setFencing('relock', view.resource.name, connection, `${peer} is connected again`)
 }

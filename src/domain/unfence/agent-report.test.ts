@@ -7,10 +7,10 @@ import { agentReport } from './agent-report.ts'
 
 const b1 = nodeId('b1')
 
-function reported(entries: readonly StorageEntry[] | undefined, nowMs = 1_000) {
+function reported(entries: readonly StorageEntry[] | undefined, nowMs = 1_000, others: Record<string, readonly StorageEntry[]> = {}) {
   const made = agent('a1')
   made.hear('b1', heartbeat(first, 1, { killedEpoch: 4 }), 1_000)
-  return agentReport(made.state, entries, b1, nowMs)
+  return agentReport(made.state, (node) => (node === b1 ? entries : others[node]), b1, nowMs)
 }
 
 test('a node that reports nothing of its replicas is not one that has none', () => {
@@ -22,17 +22,23 @@ test('a node that is not heard any more reports nothing', () => {
   expect(reported([], 60_000)).toBeUndefined()
 })
 
-test('a replica is judged as a whole: it resyncs from one peer although another is dead', () => {
+const away = { isConnected: false, isPeerUpToDate: false }
+
+test('a replica that resyncs from one peer is not apart, although another is dead', () => {
   const behind = { isOwnUpToDate: false }
-  expect(reported([end('a1', behind), end('b2', { ...behind, isConnected: false })])?.resources).toEqual([
-    { name: 'pvc-1', role: 'Secondary', disk: 'not UpToDate', isSyncTarget: true, isApart: false },
+  expect(reported([end('a1', behind), end('b2', { ...behind, ...away })])?.resources).toEqual([
+    { name: 'pvc-1', isPrimary: false, isApart: false },
   ])
-  expect(reported([end('a1', { ...behind, isConnected: false })])?.resources).toMatchObject([{ disk: 'not UpToDate', isSyncTarget: false }])
+  expect(reported([end('a1', { ...behind, ...away })])?.resources).toMatchObject([{ isApart: true }])
 })
 
-test('a tie-breaker has no data to be behind with', () => {
-  const diskless = { isOwnUpToDate: false, isClient: true }
-  expect(reported([end('a1', diskless), end('b2', { ...diskless, isConnected: false })])?.resources).toMatchObject([{ disk: 'Diskless' }])
+test.each([
+  ['has a replica', [end('b1', away)], true],
+  ['is diskless', [end('b1', { ...away, isClient: true })], false],
+  ['has lost its disk', [end('b1', { ...away, isDetached: true })], false],
+  ['has deleted the volume', [], false],
+])('a replica is apart from a disconnected survivor only if that one may have data: it %s', (_, a2, isApart) => {
+  expect(reported([end('a2', away)], 1_000, { a2 })?.resources).toMatchObject([{ isApart }])
 })
 
 test('a replica is apart while no survivor that has it is connected, whatever it calls itself', () => {
@@ -43,10 +49,8 @@ test('a replica is apart while no survivor that has it is connected, whatever it
   expect(isApart(tieBreaker)).toBe(false)
 })
 
-test('a disk that did not attach is not resyncing', () => {
-  expect(reported([end('a1', { isOwnUpToDate: false, isDetached: true })])?.resources).toMatchObject([
-    { disk: 'disk not attached', isSyncTarget: false },
-  ])
+test.each([{ isClient: true }, { isDetached: true }])('a volume without a disk does not hold up the un-fence: %j', (noDisk) => {
+  expect(reported([end('a1', { ...away, ...noDisk, isOwnUpToDate: false })])?.resources).toMatchObject([{ isApart: false }])
 })
 
 test('a disconnected peer that has no member’s name counts as a survivor', () => {

@@ -2,43 +2,45 @@
 import type { NodeId } from '../../consensus/protocol/ids.ts'
 import { memberOf } from '../../consensus/protocol/membership.ts'
 import type { State } from '../../consensus/protocol/state.ts'
-import type { StorageEntry } from '../../consensus/wire/storage-report.ts'
+import { entriesFor, type StorageEntry } from '../../consensus/wire/storage-report.ts'
 import type { AgentReport } from './checks.ts'
 
-/** Whether no surviving replica is connected. A tie-breaker does not count, because it has none of the newer writes. */
+/** Whether no surviving replica is connected. */
 const isApart = (ends: readonly StorageEntry[]): boolean =>
-  ends.some(({ isConnected, isClient }) => !isConnected && !isClient) &&
+  ends.some(({ isConnected }) => !isConnected) &&
   !ends.some(({ isConnected, isOwnUpToDate, isPeerUpToDate }) => isConnected && (isPeerUpToDate || !isOwnUpToDate))
 
-/** Undefined unless the node is heard in its present incarnation. @param entries its storage report, if any */
+/** Undefined unless the node is heard in its present incarnation. @param reported a node's storage report in the present epoch, if any */
 export function agentReport(
   state: State,
-  entries: readonly StorageEntry[] | undefined,
+  reported: (node: NodeId) => readonly StorageEntry[] | undefined,
   node: NodeId,
   nowMs: number,
 ): AgentReport | undefined {
+  const { membership } = state.durable
   const contact = state.process.contacts.get(node)
-  const member = state.durable.membership && memberOf(state.durable.membership, node)
-  if (!contact?.statement || contact.incarnation !== member?.incarnation || nowMs - contact.heardAtMs > state.timings.detectMs)
-    return undefined
+  if (!membership || !contact?.statement || contact.incarnation !== memberOf(membership, node)?.incarnation) return undefined
+  if (nowMs - contact.heardAtMs > state.timings.detectMs) return undefined
   const { killedEpoch } = contact.statement
-  const fenced = new Set<string>(state.durable.membership?.members.flatMap((one) => (one.standing === 'fenced' ? [one.node] : [])))
-  // There is one entry per connection. A replica can resync from any peer, so dead peers do not count against it.
+  // A replica must meet the survivors that may have newer data. If there is none, its verdict decides after the un-fence whether it is used.
+  const mayHaveData = ({ resource, peer, verdict }: StorageEntry): boolean => {
+    // A peer that is no member may be a survivor under another name.
+    const standing = memberOf(membership, peer as NodeId)?.standing
+    if (peer === '' || standing === 'fenced' || verdict?.isPeerClient === true) return false
+    const entries = reported(peer as NodeId)
+    const [end] = entriesFor(entries, resource)
+    // A node that does not vote yet may not show all of its volumes.
+    return end === undefined ? entries === undefined || standing !== 'voting' : hasDisk(end)
+  }
+  const entries = reported(node)
   const resources =
     entries &&
     [...Map.groupBy(entries, ({ resource }) => resource)].map(([name, ends]) => ({
       name,
-      role: ends.some(({ isPrimary }) => isPrimary) ? 'Primary' : 'Secondary',
-      disk: ends.every(({ isClient }) => isClient)
-        ? 'Diskless'
-        : ends.every(({ isOwnUpToDate }) => isOwnUpToDate)
-          ? 'UpToDate'
-          : ends.some(({ isDetached }) => isDetached)
-            ? 'disk not attached'
-            : 'not UpToDate',
-      isSyncTarget: ends.some(({ isConnected, isOwnUpToDate, isDetached }) => isConnected && !isOwnUpToDate && isDetached !== true),
-      // A peer that is no member may be a survivor under another name.
-      isApart: isApart(ends.filter(({ peer }) => peer !== '' && !fenced.has(peer))),
+      isPrimary: ends.some(({ isPrimary }) => isPrimary),
+      isApart: isApart(ends.filter((end) => hasDisk(end) && mayHaveData(end))),
     }))
   return { killedUnderEpoch: killedEpoch >= 0 ? killedEpoch : undefined, resources }
 }
+
+const hasDisk = ({ isClient, isDetached }: StorageEntry): boolean => !isClient && isDetached !== true

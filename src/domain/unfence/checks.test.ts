@@ -10,7 +10,7 @@ const good: UnfenceFacts = {
   lastFence: 7,
   report: {
     killedUnderEpoch: 7,
-    resources: [{ name: 'r1', role: 'Secondary', disk: 'UpToDate', isSyncTarget: false, isApart: false }],
+    resources: [{ name: 'r1', isPrimary: false, isApart: false }],
   },
   oldPods: [],
   volumeAttachments: [],
@@ -40,18 +40,8 @@ describe('an un-fence', () => {
     ['volume-attachments', { volumeAttachments: ['VolumeAttachment va'] }],
     ['remediation', { remediation: ['remediation.medik8s.io/self-node-remediation:NoSchedule'] }],
     ['flapping', { flapping: { fencesBefore: 1, unfenceNotBefore: '2026-01-01T00:00:00Z' } }],
-    [
-      'storage',
-      { report: report({ resources: [{ name: 'r1', role: 'Primary', disk: 'UpToDate', isSyncTarget: false, isApart: false }] }) },
-    ],
-    [
-      'storage',
-      { report: report({ resources: [{ name: 'r1', role: 'Secondary', disk: 'Outdated', isSyncTarget: false, isApart: false }] }) },
-    ],
-    [
-      'storage',
-      { report: report({ resources: [{ name: 'r1', role: 'Secondary', disk: 'UpToDate', isSyncTarget: false, isApart: true }] }) },
-    ],
+    ['storage', { report: report({ resources: [{ name: 'r1', isPrimary: true, isApart: false }] }) }],
+    ['storage', { report: report({ resources: [{ name: 'r1', isPrimary: false, isApart: true }] }) }],
     ['storage', { report: report({ resources: undefined }) }],
   ] as const)('is refused by the check "%s" for %j', (check, more) => {
     expect(failing(more)).toEqual([check])
@@ -73,7 +63,7 @@ describe('an un-fence', () => {
   test('accepts a replica that resyncs as target', () => {
     expect(
       failing({
-        report: report({ resources: [{ name: 'r1', role: 'Secondary', disk: 'Inconsistent', isSyncTarget: true, isApart: false }] }),
+        report: report({ resources: [{ name: 'r1', isPrimary: false, isApart: false }] }),
       }),
     ).toEqual([])
   })

@@ -12,9 +12,7 @@ export interface AgentReport {
   readonly resources:
     | readonly {
         readonly name: string
-        readonly role: string
-        readonly disk: string
-        readonly isSyncTarget: boolean
+        readonly isPrimary: boolean
         /** No survivor that has a replica of it is connected. */
         readonly isApart: boolean
       }[]
@@ -124,10 +122,6 @@ function killProblem({ report, lastFence }: UnfenceFacts): string | undefined {
 
 function storageProblem(report: AgentReport | undefined): string | undefined {
   if (report?.resources === undefined) return 'its agent does not report the state of its DRBD resources'
-  const primary = report.resources.filter((resource) => resource.role !== 'Secondary')
-  if (primary.length > 0) return `DRBD ${firstNames(primary.map(({ name, role }) => `${name} (${role})`))} not Secondary`
-  const behind = report.resources.filter(({ disk, isSyncTarget }) => disk !== 'UpToDate' && disk !== 'Diskless' && !isSyncTarget)
-  return behind.length === 0
-    ? undefined
-    : `DRBD ${firstNames(behind.map(({ name, disk }) => `${name} (${disk})`))} neither in sync nor resyncing as target`
+  const primary = report.resources.filter(({ isPrimary }) => isPrimary)
+  return primary.length === 0 ? undefined : `DRBD ${firstNames(primary.map(({ name }) => `${name} (Primary)`))} not Secondary`
 }

@@ -78,7 +78,7 @@ export class Unfencing {
     const { membership } = state().durable
     this.#leftovers.review(isCoordinator)
     if (isCoordinator && membership)
-      this.#renewals.review(fencedNodes(membership).filter((node) => agentReport(state(), undefined, node, nowMs())))
+      this.#renewals.review(fencedNodes(membership).filter((node) => agentReport(state(), () => undefined, node, nowMs())))
   }
 
   async #whileUnderWay<Result>(nodes: readonly NodeId[], work: () => Promise<Result>): Promise<Result> {
@@ -99,7 +99,7 @@ export class Unfencing {
       ...call,
       client,
       clock: this.#env,
-      agentReport: (node) => agentReport(state(), this.#ports.reported(node), node, nowMs()),
+      agentReport: (node) => agentReport(state(), (peer) => this.#ports.reported(peer), node, nowMs()),
       renewedBefore: (node) => this.#renewals.before(node),
       chooseEpoch: () => this.#chooseEpoch(nodes, by),
       backoff: configuration.failover,

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { AT_MS, counted, healthy, setup, volume } from '../../../test/support/known.ts'
 import { lostFence } from '../../../test/support/lost-vms.ts'
-import { type Agent, fencing, first, heartbeat } from '../../../test/support/protocol-states.ts'
+import { type Agent, fencing, first, heartbeat, unfencing } from '../../../test/support/protocol-states.ts'
 import { SPOKEN } from '../../consensus/protocol/formats.ts'
 import { nodeId, room as roomOf } from '../../consensus/protocol/ids.ts'
 import { agreedOf, defaultTimings } from '../../consensus/protocol/timings.ts'
@@ -87,6 +87,14 @@ const spoiled: Readonly<Record<string, readonly [level: 'warn' | 'fail', known: 
       storage: { ...healthy().known.storage, alarms: [{ kind: 'path-cut', resource: 'pvc-1', peer: 'b1', text: 'pvc-1 stalls' }] },
     }),
     'pvc-1 stalls',
+  ],
+  VoteDelayed: [
+    'warn',
+    () => {
+      const { known } = healthy(unfencing(fencing(first, 'a1'), 'a1'))
+      return { ...known, storage: { ...known.storage, voteWaitsFor: { silent: [], volumes: ['pvc-1'] } } }
+    },
+    'a1 does not vote until pvc-1 is connected and in sync',
   ],
   NoPermit: ['fail', withState((state) => void (state.epoch.carriedUntilMs = -Infinity)), 'no permit'],
   NotTwoRooms: ['fail', () => healthy({ ...first, members: first.members.filter(({ room }) => room === 'a') }).known, 'found: a'],

@@ -3,7 +3,7 @@
  * What is encoded of it by the shipped code is compared with what each format had (fields.test.ts).
  */
 import { keptStateAsJson } from '../../../src/app/agent/state/store.ts'
-import { type KeptReplicas, replicasAsJson } from '../../../src/domain/drbd/replicas/stored-replicas.ts'
+import { type Basis, type KeptReplicas, replicasAsJson } from '../../../src/domain/drbd/replicas/stored-replicas.ts'
 import type { WireKind, WireMessage } from '../../../src/consensus/wire/message-codec.ts'
 import { bootId, clusterId, epoch, incarnation, nodeId, room } from '../../../src/consensus/protocol/ids.ts'
 import type { Cause, Membership, VoterKey } from '../../../src/consensus/protocol/membership.ts'
@@ -179,10 +179,8 @@ const peers = new Map([['pvc-1', new Set(['b1'])]])
 
 const replicas: Full<KeptReplicas> = {
   memory: ofPeer({
-    wasUpToDate: true,
-    isVouched: true,
+    confirmation: 'confirmed',
     hasPeerFreezeMode: true,
-    hasFollowed: true,
     lostAtMs: 5,
     connectedAtMs: undefined,
     hasPeerNoticed: false,
@@ -192,7 +190,19 @@ const replicas: Full<KeptReplicas> = {
   touched: peers,
   unlocked: peers,
   stated: ofPeer(6),
-  settled: ofPeer(6),
+  verdicts: new Map([
+    [
+      'pvc-1',
+      {
+        kind: 'current',
+        epoch: 6,
+        bases: new Map<string, Basis>([
+          ['b1', 6],
+          ['b2', 'connected'],
+        ]),
+      },
+    ],
+  ]),
   approved: new Map([['pvc-1', { by: 'ada', fences: new Map([['b1', 6]]) }]]),
   acked: new Map([['b1', { fence: 6, atMs: 5 }]]),
   quorum: new Map([['pvc-1', 'majority']]),

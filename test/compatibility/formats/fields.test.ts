@@ -26,7 +26,7 @@ const known = JSON.parse(readFileSync(file, 'utf8')) as Known
 function pathsOf(value: unknown, path: string): readonly string[] {
   if (Array.isArray(value)) return value.flatMap((one) => pathsOf(one, `${path}[]`))
   if (typeof value !== 'object' || value === null) return [path]
-  return Object.entries(value).flatMap(([name, one]) => pathsOf(one, `${path}.${name === 'pvc-1' || name === 'b1' ? '*' : name}`))
+  return Object.entries(value).flatMap(([name, one]) => pathsOf(one, `${path}.${['pvc-1', 'b1', 'b2'].includes(name) ? '*' : name}`))
 }
 
 /** A membership is in many messages, and described once. */

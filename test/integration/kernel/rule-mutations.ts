@@ -142,18 +142,19 @@ export const ruleMutations = [
   }),
   ...caughtBy(NEXT_STEP, 'domain/drbd/replicas/releases.ts#createReleases', { 'suspended.fencing ||': '', 'hasPod ||': '' }),
   ...caughtBy('src/domain/drbd/memory.test', 'domain/drbd/memory.ts#whileAway', {
-    'before.isVouched ||': '',
-    '|| before.hasFollowed === true': '',
+    "isTrusted(before) ? 'unconfirmed' : 'none'": "isTrusted(before) ? 'unconfirmed' : before.confirmation",
+    'lossesAtConnect > (before.losses ?? 0) ||': '',
     'before.losses ?? 0': 'before.losses ?? Infinity',
   }),
   ...caughtBy('src/domain/drbd/memory.test', 'domain/drbd/memory.ts#whileConnected', {
     'known.losses ?? -1': 'known.losses ?? Infinity',
-    '|| known.isInherited === true': '',
+    '&& isCompared': '',
   }),
+  ...caughtBy('src/domain/drbd/memory.test', 'domain/drbd/memory.ts#confirmationAfter', { ': known.confirmation': ": 'confirmed'" }),
   ...caughtBy('src/domain/drbd/runtime/host.test', 'domain/drbd/firewall.ts#createFirewall', { 'restored.length > 0': 'false' }),
   ...caughtBy('src/domain/drbd/runtime/host.test', 'domain/drbd/runtime/host.ts#createHost', { ', ...notUp': '' }),
   ...caughtBy('src/domain/drbd/memory.test', 'domain/drbd/memory.ts#noticedByPeer', { 'hasMissedOne || ': '' }),
-  ...caughtBy('src/domain/drbd/doubt.test', 'domain/drbd/doubt.ts#behindUntilMs', {
+  ...caughtBy('src/domain/drbd/verdict.test', 'domain/drbd/verdict.ts#behindUntilMs', {
     '+ MAX_SHUTDOWN_MS': '+ Infinity',
     'absent.every(isKnownBehind)': 'absent.some(isKnownBehind)',
   }),
@@ -230,7 +231,7 @@ export const ruleMutations = [
   }),
   ...caughtBy(SELF_RESET, 'consensus/protocol/self-reset.ts#SLOW_KILL_MS', { '30_000': '0' }),
   ...caughtBy('src/consensus/protocol/rejoin', 'consensus/protocol/rejoin.ts#returnPolicy', { 'rejoinAfterMs === undefined': 'true' }),
-  ...caughtBy('src/domain/drbd/doubt', 'domain/drbd/doubt.ts#behindUntilMs', {
+  ...caughtBy('src/domain/drbd/verdict.test', 'domain/drbd/verdict.ts#behindUntilMs', {
     'areAllKnown &&': '',
     'absent.every(isKnownBehind)': 'true',
   }),
@@ -251,5 +252,5 @@ export const ruleMutations = [
     'resource.isBalanced &&': 'false &&',
     "FREEZING, protocol: 'C'": 'FREEZING',
   }),
-  ...caughtBy('src/domain/unfence/agent-report', 'domain/unfence/agent-report.ts#agentReport', { '&& isDetached !== true': '' }),
+  ...caughtBy('src/domain/unfence/agent-report', 'domain/unfence/agent-report.ts#hasDisk', { '&& isDetached !== true': '' }),
 ]

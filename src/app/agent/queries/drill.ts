@@ -6,7 +6,7 @@ import { type Advice, firstNames, type Problem } from '../../../consensus/protoc
 import { proofTimesOf } from '../../../consensus/protocol/state.ts'
 import { fenceWithinMs, graceLastsMs, silentAfterMs } from '../../../consensus/protocol/timings.ts'
 import type { Configuration } from '../../../domain/config/schema.ts'
-import { missingReplica, type StorageFacts } from '../../../domain/drbd/replicas/storage-proof.ts'
+import { type StorageFacts, unprotectedReplica } from '../../../domain/drbd/replicas/storage-proof.ts'
 import { findControlPlane, type RoomProblems } from '../../../domain/failover/capacity/control-plane.ts'
 import { controllersInOneRoom } from '../../../domain/failover/capacity/controllers.ts'
 import { type Dependency, dependenciesOn, lastingWebhooks, readWebhooksIfAllowed } from '../../../domain/failover/capacity/dependencies.ts'
@@ -200,8 +200,7 @@ export async function forecastRoom(room: string, cluster: SeenCluster, options: 
     const reason = without && resources.map(missingIn).find((one) => one !== undefined)
     return reason === undefined ? { isOpen: true } : { isOpen: false, reason }
   }
-  const byResource = without && factsByResource(without)
-  const missingIn = (resource: string): string | undefined => byResource && missingReplica(byResource(resource), [resource])
+  const missingIn = (resource: string): string | undefined => without && unprotectedReplica(without, resource)
   const epoch = (membership.epoch + 1) as Epoch
   const { clusterId } = membership
   const snapshot = await rehearsalSnapshot(client, nodes, signal)
@@ -232,24 +231,6 @@ export async function forecastRoom(room: string, cluster: SeenCluster, options: 
     unaskedDrivers: [LONGHORN_DRIVER, ...known.arrays.map(({ driver }) => driver), ...new Set(isNetworkNeeded ? otherDrivers : [])],
     mayReleaseVolumes: hasExclusive && (await mayReleaseVolumes(client, signal)) === true,
     obstacle: problemsOf(room, cluster, options).obstacles[0]?.reason,
-  })
-}
-
-/** The same facts, reduced to one resource. Searching all reports for each of thousands of volumes would stall the agent. */
-function factsByResource(facts: StorageFacts): (resource: string) => StorageFacts {
-  const own = facts.own && Map.groupBy(facts.own, ({ resource }) => resource)
-  const reports = [...facts.reports.complete].map(([node, report]) => ({
-    node,
-    report,
-    entries: Map.groupBy(report.entries, ({ resource }) => resource),
-  }))
-  return (resource) => ({
-    ...facts,
-    own: own && (own.get(resource) ?? []),
-    reports: {
-      ...facts.reports,
-      complete: new Map(reports.map(({ node, report, entries }) => [node, { ...report, entries: entries.get(resource) ?? [] }])),
-    },
   })
 }
 

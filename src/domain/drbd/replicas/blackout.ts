@@ -16,7 +16,9 @@ export function excludesTakeover(membership: Membership, peer: NodeId): boolean 
 
 /** The memory in which a replica that followed a peer is trusted again, once a recovery has fenced that peer. How long the peer ran on is still checked. */
 export function afterRecovery(membership: Membership, memory: ReplicaMemory): ReplicaMemory {
-  const followed = [...memory].filter(([peer, { hasFollowed }]) => hasFollowed === true && isFencedByRecovery(membership, peer as NodeId))
+  const followed = [...memory].filter(
+    ([peer, { confirmation }]) => confirmation === 'followed' && isFencedByRecovery(membership, peer as NodeId),
+  )
   if (followed.length === 0) return memory
-  return new Map([...memory, ...followed.map(([peer, known]) => [peer, { ...known, wasUpToDate: true, isVouched: true }] as const)])
+  return new Map([...memory, ...followed.map(([peer, known]) => [peer, { ...known, confirmation: 'confirmed' }] as const)])
 }

@@ -9,7 +9,7 @@ import { type Membership, nextEpoch } from '../../../consensus/protocol/membersh
 import type { CompleteReport, StorageEntry } from '../../../consensus/wire/storage-report.ts'
 import type { PeerMemory } from '../memory.ts'
 import { isCurrent, keepStatements, statedPeers } from './freeze-statements.ts'
-import { type EpochsOfPeers, type KeptReplicas, parseKeptReplicas, replicasAsJson } from './stored-replicas.ts'
+import { type Basis, type EpochsOfPeers, type KeptReplicas, parseKeptReplicas, replicasAsJson } from './stored-replicas.ts'
 
 const noStatements: EpochsOfPeers = new Map()
 const self = nodeId('a2')
@@ -127,7 +127,19 @@ describe('on disk', () => {
     touched: new Map([['pvc-1', new Set(['b1'])]]),
     unlocked: new Map([['pvc-1', new Set(['b1'])]]),
     stated: learned(noStatements, fence, first),
-    settled: new Map([['pvc-1', new Map([['b1', 1]])]]),
+    verdicts: new Map([
+      [
+        'pvc-1',
+        {
+          kind: 'current',
+          epoch: 1,
+          bases: new Map<string, Basis>([
+            ['b1', 1],
+            ['a2', 'detached'],
+          ]),
+        },
+      ],
+    ]),
     approved: new Map([['pvc-1', { by: 'ada', fences: new Map([['b1', 1]]) }]]),
     acked: new Map([['b1', { fence: 1, atMs: 6_000 }]]),
     quorum: new Map([['pvc-1', 'majority']]),
@@ -149,7 +161,7 @@ describe('on disk', () => {
 
   test('what an earlier version had found good stays so', () => {
     const old = read({ memory: { 'pvc-1': { b1: true, b2: false } }, touched: {}, stated: {} }).memory.get('pvc-1')
-    expect([old?.get('b1')?.isVouched, old?.get('b2')?.isVouched]).toEqual([true, false])
+    expect([old?.get('b1')?.confirmation, old?.get('b2')?.confirmation]).toEqual(['confirmed', 'none'])
   })
 
   test('a statement of an earlier version, without its epoch, is read and does not count', () => {

@@ -1,57 +1,58 @@
-/** b1 and b2 run without a vote after an un-fence; a1 and a2 are the voters whose ends count. */
-import { describe, expect, test } from 'vitest'
+/** b1 and b2 run without a vote after an un-fence; a1 and a2 vote. */
+import { expect, test } from 'vitest'
 import { fencing, first, unfencing } from '../../../../test/support/protocol-states.ts'
 import { storageEntry } from '../../../../test/support/storage-entry.ts'
 import { nodeId } from '../../../consensus/protocol/ids.ts'
 import type { StorageEntry } from '../../../consensus/wire/storage-report.ts'
-import type { DrbdSnapshot } from '../drbdsetup.ts'
 import type { Resource } from '../model.ts'
-import { isInSync } from './in-sync.ts'
+import { catchUp, ReturningReplicas } from './in-sync.ts'
 
 const membership = unfencing(fencing(first, 'b1', 'b2'), 'b1', 'b2')
-const absent: DrbdSnapshot = { kind: 'absent', readAtMs: 0 }
-const volumeOf = (change: object = {}): DrbdSnapshot =>
-  ({
-    kind: 'known',
-    resources: [
-      { name: 'pvc-1', volumes: [{ diskState: 'UpToDate', isClient: false, ...change }], connections: [] } as unknown as Resource,
-    ],
-  }) as unknown as DrbdSnapshot
-const isInSyncBy = (snapshot: DrbdSnapshot, ofA1: readonly StorageEntry[] | 'nothing', ofA2: readonly StorageEntry[] | 'nothing' = []) =>
-  isInSync({
-    snapshot,
-    membership,
-    self: nodeId('b1'),
-    reported: (node) => {
-      const entries = node === 'a1' ? ofA1 : ofA2
-      return entries === 'nothing' ? undefined : entries
-    },
-  })
+const volume = (change: object = {}, name = 'pvc-1') =>
+  ({ name, volumes: [{ diskState: 'UpToDate', isClient: false, ...change }], connections: [{ peer: 'a1' }] }) as unknown as Resource
+const pending = (resources: readonly Resource[], a1: readonly StorageEntry[] | undefined, isBootOver = false) =>
+  catchUp({ resources, membership, self: nodeId('b1'), reported: (node) => (node === 'a1' ? a1 : []), isBootOver })
+const behind = storageEntry('b1', { isPeerUpToDate: false })
+const away = { ...behind, isConnected: false }
 
-describe('a node is in sync', () => {
-  test('when each voter that shares a volume with it has it connected and UpToDate', () => {
-    expect(isInSyncBy(volumeOf(), [storageEntry('b1')])).toBe(true)
-    expect(isInSyncBy(volumeOf(), [storageEntry('b1', { isPeerUpToDate: false })])).toBe(false)
-    expect(isInSyncBy(volumeOf(), [storageEntry('b1', { isConnected: false, isPeerUpToDate: false })])).toBe(false)
-    expect(isInSyncBy(volumeOf({ diskState: 'Inconsistent' }), [storageEntry('b1')])).toBe(false)
-  })
+test('a vote waits for each volume that is not connected and UpToDate at both ends', () => {
+  expect(pending([volume()], [storageEntry('b1')])).toEqual({ silent: [], volumes: [] })
+  expect(pending([volume()], [behind]).volumes).toEqual(['pvc-1'])
+  expect(pending([volume()], [away]).volumes).toEqual(['pvc-1'])
+  expect(pending([volume({ diskState: 'Inconsistent' })], [storageEntry('b1')]).volumes).toEqual(['pvc-1'])
+})
 
-  test('not while its module, the resource or the device is missing that a voter shares with it', () => {
-    const away = [storageEntry('b1', { isConnected: false, isPeerUpToDate: false })]
-    expect(isInSyncBy(absent, away)).toBe(false)
-    expect(isInSyncBy({ ...volumeOf(), resources: [] } as DrbdSnapshot, away)).toBe(false)
-    expect(isInSyncBy({ kind: 'unknown', reason: 'x' }, [])).toBe(false)
-  })
+test('a vote waits for the report of each voter', () => {
+  expect(pending([volume()], undefined).silent).toEqual(['a1'])
+})
 
-  test('not while a voter has not reported anything', () => {
-    expect(isInSyncBy(volumeOf(), 'nothing')).toBe(false)
-    expect(isInSyncBy(volumeOf(), [], 'nothing')).toBe(false)
-  })
+test('a diskless volume only needs its connection', () => {
+  const client = volume({ isClient: true, diskState: 'Diskless' })
+  expect(pending([client], [behind]).volumes).toEqual([])
+  expect(pending([client], [away]).volumes).toEqual(['pvc-1'])
+})
 
-  test('where nobody shares a volume with it, or it has none of the disks', () => {
-    expect(isInSyncBy(absent, [], [storageEntry('a1')])).toBe(true)
-    const client = volumeOf({ isClient: true, diskState: 'Diskless' })
-    expect(isInSyncBy(client, [storageEntry('b1', { isPeerUpToDate: false })])).toBe(true)
-    expect(isInSyncBy(client, [storageEntry('b1', { isConnected: false, isPeerUpToDate: false })])).toBe(false)
-  })
+test('a vote does not wait for a replica whose disk has failed, or that has no current source', () => {
+  expect(pending([volume({ diskState: 'Diskless' })], [behind]).volumes).toEqual([])
+  const stale = { ...behind, verdict: { isCurrent: false, survivesLoss: false, isPeerClient: false } }
+  expect(pending([volume({ diskState: 'Inconsistent' })], [stale]).volumes).toEqual([])
+})
+
+test('a volume that does not come up is given up after the boot grace period, unless all of them are missing', () => {
+  const [other, otherEnd] = [volume({}, 'pvc-2'), storageEntry('b1', { resource: 'pvc-2' })]
+  expect(pending([other], [away, otherEnd]).volumes).toEqual(['pvc-1'])
+  expect(pending([other], [away, otherEnd], true).volumes).toEqual([])
+  expect(pending([], [away], true).volumes).toEqual(['pvc-1'])
+})
+
+test('a replica is trusted once it has been in sync for the settling time, while another still resyncs', () => {
+  const returning = new ReturningReplicas()
+  const trustedAt = (nowMs: number, volumes: readonly string[], silent: readonly string[] = []) => {
+    returning.review([volume(), volume({}, 'pvc-2')], { silent: silent.map(nodeId), volumes }, 6_000, nowMs)
+    return ['pvc-1', 'pvc-2'].filter((name) => returning.isTrusted(name))
+  }
+  expect(trustedAt(0, ['pvc-2'])).toEqual([])
+  expect(trustedAt(5_000, ['pvc-2'], ['a1'])).toEqual([])
+  expect(trustedAt(6_000, ['pvc-2'])).toEqual([])
+  expect(trustedAt(12_000, ['pvc-2'])).toEqual(['pvc-1'])
 })

@@ -1,30 +1,81 @@
-/** Whether this node has caught up: a node that was cut off votes again only then (docs/protocol/freeze-mode.md). Pure. */
+/** What a node without a vote still has to catch up on (docs/protocol/freeze-mode.md, "Return of a vote"). Pure. */
 import type { NodeId } from '../../../consensus/protocol/ids.ts'
-import type { Member, Membership } from '../../../consensus/protocol/membership.ts'
-import type { StorageEntry } from '../../../consensus/wire/storage-report.ts'
-import type { DrbdSnapshot } from '../drbdsetup.ts'
+import type { Membership } from '../../../consensus/protocol/membership.ts'
+import { entriesFor, isCurrentReplica, type StorageEntry } from '../../../consensus/wire/storage-report.ts'
+import { isDetached, isDiskless, type Resource } from '../model.ts'
 
-export interface InSyncFacts {
-  readonly snapshot: DrbdSnapshot
-  readonly membership: Membership | undefined
+export interface CatchUpFacts {
+  readonly resources: readonly Resource[]
+  readonly membership: Membership
   readonly self: NodeId
   /** A node's report in the present epoch, if any. */
   readonly reported: (node: NodeId) => readonly StorageEntry[] | undefined
+  /** LINSTOR has had its time to bring up this node's volumes. */
+  readonly isBootOver: boolean
 }
 
-/** Uses the voters' reports, because after a boot this node may not list all of its resources yet. */
-export function isInSync({ snapshot, membership, self, reported }: InSyncFacts): boolean {
-  if (snapshot.kind === 'unknown' || membership === undefined) return false
-  const resources = snapshot.kind === 'known' ? snapshot.resources : []
-  const isWell = resources.every(({ volumes }) => volumes.every(({ diskState, isClient }) => diskState === 'UpToDate' || isClient))
-  const clients = new Set(resources.filter(({ volumes }) => isClientOfAll(volumes)).map(({ name }) => name))
-  const isGood = (end: StorageEntry): boolean => end.isConnected && (end.isPeerUpToDate || clients.has(end.resource))
-  const voters = membership.members.filter((member) => isAsked(member, self))
-  return isWell && voters.every(({ node }) => reported(node)?.every((end) => end.peer !== self || isGood(end)) === true)
+export interface CatchUp {
+  /** Voters that have not reported. */
+  readonly silent: readonly NodeId[]
+  /** Volumes that are not yet connected and in sync, and can be. */
+  readonly volumes: readonly string[]
 }
 
-const isClientOfAll = (volumes: readonly { readonly isClient: boolean }[]): boolean =>
-  volumes.length > 0 && volumes.every(({ isClient }) => isClient)
+/**
+ * Uses the voters' reports, because after a boot this node may not list all of its resources yet. A volume that cannot catch up is left out,
+ * so that it costs only its own VMs: its disk has failed, no other replica is current, or it alone never came up.
+ */
+export function catchUp({ resources, membership, self, reported, isBootOver }: CatchUpFacts): CatchUp {
+  const others = membership.members.filter(({ node, standing }) => node !== self && standing !== 'fenced')
+  const voters = others.filter(({ standing, isInMaintenance }) => standing === 'voting' && !isInMaintenance).map(({ node }) => node)
+  const own = new Map(resources.map((resource) => [resource.name, resource]))
+  const behind = new Set(
+    resources
+      .filter(({ volumes }) => volumes.some(({ diskState, isClient }) => diskState !== 'UpToDate' && !isClient))
+      .map(({ name }) => name),
+  )
+  for (const voter of voters) {
+    const ends = reported(voter)?.filter(({ peer }) => peer === self) ?? []
+    const isReachable = ends.some(({ isConnected }) => isConnected)
+    for (const { resource, isConnected, isPeerUpToDate } of ends) {
+      const here = own.get(resource)
+      const isInSync = isConnected && (isPeerUpToDate || (here !== undefined && isDiskless(here)))
+      if (!isInSync && !(here === undefined && isBootOver && isReachable)) behind.add(resource)
+    }
+  }
+  const hasSource = (resource: string): boolean => others.some(({ node }) => entriesFor(reported(node), resource).some(isCurrentReplica))
+  const canCatchUp = (name: string): boolean => {
+    const here = own.get(name)
+    return (here === undefined || !isDetached(here)) && hasSource(name)
+  }
+  return { silent: voters.filter((node) => reported(node) === undefined), volumes: [...behind].filter(canCatchUp) }
+}
 
-const isAsked = ({ node, standing, isInMaintenance }: Member, self: NodeId): boolean =>
-  node !== self && standing === 'voting' && !isInMaintenance
+/**
+ * The replicas that a node without a vote may trust again. Just after an un-fence, its DRBD may still show a connection that the peer has cut.
+ * So each volume must have been in sync for `settleMs`, which is the condition for the vote, applied to that volume alone.
+ */
+export class ReturningReplicas {
+  readonly #inSyncSinceMs = new Map<string, number>()
+  readonly #trusted = new Set<string>()
+
+  /** Call at every review while the node has no vote. */
+  review(resources: readonly Resource[], { silent, volumes }: CatchUp, settleMs: number, nowMs: number): void {
+    const behind = new Set(volumes)
+    for (const { name, connections } of resources) {
+      const isInSync = !behind.has(name) && !connections.some(({ peer }) => silent.includes(peer as NodeId))
+      const sinceMs = isInSync ? Math.min(this.#inSyncSinceMs.get(name) ?? nowMs, nowMs) : Infinity
+      this.#inSyncSinceMs.set(name, sinceMs)
+      if (nowMs - sinceMs >= settleMs) this.#trusted.add(name)
+    }
+  }
+
+  clear(): void {
+    this.#inSyncSinceMs.clear()
+    this.#trusted.clear()
+  }
+
+  isTrusted(resource: string): boolean {
+    return this.#trusted.has(resource)
+  }
+}

@@ -1,16 +1,10 @@
 /** Finds the volumes that would lose their last good replica in a maintenance. Pure. */
 import type { NodeId } from '../../../consensus/protocol/ids.ts'
 import type { Membership } from '../../../consensus/protocol/membership.ts'
+import { isCurrentReplica, type StorageEntry } from '../../../consensus/wire/storage-report.ts'
 
 /** The relevant fields of a reported DRBD connection. */
-export interface ReplicaReport {
-  readonly resource: string
-  readonly peer: string
-  readonly isOwnUpToDate: boolean
-  readonly isClient: boolean
-  readonly isConnected: boolean
-  readonly isPeerUpToDate: boolean
-}
+export type ReplicaReport = Pick<StorageEntry, 'resource' | 'peer' | 'isOwnUpToDate' | 'isConnected' | 'isPeerUpToDate' | 'verdict'>
 
 /** @returns the names of the resources, sorted. */
 export function lastReplicas(
@@ -25,15 +19,15 @@ export function lastReplicas(
   )
   const going = new Set<string>(leaving)
   const [kept, lost] = [new Set<string>(), new Set<string>()]
-  const note = (node: string, resource: string): void => {
-    if (staying.has(node)) kept.add(resource)
-    else if (going.has(node)) lost.add(resource)
-  }
   for (const { node } of members)
-    for (const { resource, peer, isOwnUpToDate, isClient, isConnected, isPeerUpToDate } of reported(node) ?? []) {
-      if (isOwnUpToDate && !isClient) note(node, resource)
+    for (const end of reported(node) ?? []) {
+      const { resource, peer } = end
+      const isMirrored = end.isConnected && end.isPeerUpToDate
+      // A replica that may be the newest must not go, and only one that is known to be may replace it.
+      if ((going.has(node) && end.isOwnUpToDate) || (going.has(peer) && isMirrored)) lost.add(resource)
+      if (staying.has(node) && isCurrentReplica(end)) kept.add(resource)
       // Each end also reports the other one, whose own report may be missing.
-      if (isConnected && isPeerUpToDate) note(peer, resource)
+      if (staying.has(peer) && isMirrored && reported(peer as NodeId) === undefined) kept.add(resource)
     }
   return [...lost].filter((resource) => !kept.has(resource)).toSorted()
 }

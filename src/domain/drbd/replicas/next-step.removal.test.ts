@@ -7,7 +7,7 @@ import { remember } from '../memory.ts'
 import type { Connection, Resource } from '../model.ts'
 import { nextStep } from './next-step.ts'
 import { NOTHING_STEADY, steadyAfter } from './steady-connections.ts'
-import { marksAfterRemoval, marksBefore } from './stored-changes.ts'
+import { marksAfterReading, marksBefore } from './stored-changes.ts'
 
 /** a1 is Primary, b1 has the other replica, and b2 has no disk. */
 const secondary = recordedStatus('tie-breaker-1-healthy')
@@ -83,8 +83,8 @@ test('a tie-breaker stays locked, also while the agent has turned quorum off', (
 test('the marks of a diskless peer end when the agent forgets it, and those of a replica do not', () => {
   const without = (peer: string) => new Map([['vm-03', new Map([...(kept.memory.get('vm-03') ?? [])].filter(([one]) => one !== peer))]])
   const none = new Map([['vm-03', new Set()]])
-  expect(marksAfterRemoval(marked, kept.memory)).toBeUndefined()
-  expect(marksAfterRemoval(marked, without('b2'))).toEqual({ touched: none, unlocked: none })
+  expect(marksAfterReading(marked, kept.memory, () => true)).toBeUndefined()
+  expect(marksAfterReading(marked, without('b2'), () => true)).toEqual({ touched: none, unlocked: none })
   const replica = { ...kept, ...marksBefore(kept, { kind: 'unlock', resource: 'vm-03', peer: 'b1', peerNodeId: 1 }) }
-  expect(marksAfterRemoval(replica, without('b1'))).toBeUndefined()
+  expect(marksAfterReading(replica, without('b1'), () => true)).toBeUndefined()
 })

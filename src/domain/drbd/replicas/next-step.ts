@@ -3,17 +3,17 @@ import { fencedNodes, type Membership } from '../../../consensus/protocol/member
 import { isReliable } from '../../../consensus/protocol/running.ts'
 import type { NextStep } from '../commands.ts'
 import { connectionsToBe } from '../connections.ts'
-import { doubtAboutData } from '../doubt.ts'
 import type { KnownDrbd } from '../drbdsetup.ts'
 import { planStayer } from '../leaving.ts'
 import { planLoser } from '../loser.ts'
-import { type Connection, isDiskless, type Resource } from '../model.ts'
+import { type Connection, isConnectedUpToDate, isConsistent, isDiskless, isDisklessPeer, type Resource } from '../model.ts'
 import { planRemoval } from '../removal.ts'
 import type { ShownResource } from '../show.ts'
 import { planRepair, skippedBy } from '../skipped.ts'
 import type { SurvivorView } from '../survivor-view.ts'
-import { planSurvivor } from '../survivor.ts'
+import { doubtAboutData, planPromotion, planSurvivor } from '../survivor.ts'
 import { mayLoseMore, planThawWithoutTieBreaker, planTieBreakerLeaving, planUnlockWithoutTieBreaker } from '../tie-breaker.ts'
+import { judgeReplica } from '../verdict.ts'
 import { leavingNodes } from './reports.ts'
 import { connectionView, isIdle, type PlanFacts, survivorView } from './views.ts'
 
@@ -30,7 +30,9 @@ export function nextStep(facts: PlanFacts, snapshot: KnownDrbd, resource: Resour
 
 /** The connections whose traffic is blocked, so that `drbdadm adjust` cannot bring them back. */
 export const blockedConnections = (facts: PlanFacts, membership: Membership, resource: Resource): readonly Connection[] =>
-  fencedNodes(membership).length === 0 ? [] : connectionsToBe('disconnected', connectionView(facts, membership, resource))
+  fencedNodes(membership).length === 0 && (facts.kept.touched.get(resource.name)?.size ?? 0) === 0
+    ? []
+    : connectionsToBe('disconnected', connectionView(facts, membership, resource))
 
 interface Situation {
   readonly facts: PlanFacts
@@ -70,8 +72,18 @@ function planUnfenced(facts: PlanFacts, membership: Membership, resource: Resour
   const help = helpLeavingPeer(situation)
   if (help !== undefined) return help
   const step: NextStep = isHealthy(facts, membership, resource) ? { kind: 'done', outcome: 'nothing is fenced' } : planAfterLoss(situation)
-  if (step.kind !== 'done' || isTaken) return step
-  return planRemoval({ resource, shown, formerQuorum: facts.kept.quorum.get(resource.name) }) ?? step
+  if (step.kind !== 'done' || (isTaken && resource.role === 'Primary')) return step
+  return planWithoutComparison(situation) ?? planRemoval({ resource, shown, formerQuorum: facts.kept.quorum.get(resource.name) }) ?? step
+}
+
+/** After a boot, or beside a failed disk, DRBD cannot tell whether this replica is the newest, although no takeover is due. */
+function planWithoutComparison({ facts, membership, resource, shown }: Situation): NextStep | undefined {
+  const isComplete = resource.connections.every((one) => isConnectedUpToDate(one) || isDisklessPeer(one))
+  if (isComplete && !isConsistent(resource)) return undefined
+  const view = survivorView(facts, membership, resource, shown)
+  const verdict = judgeReplica(view)
+  if (verdict.kind === 'unknown' && view.detached.size > 0) return verdict.doubt
+  return verdict.kind === 'current' && isConsistent(resource) ? planPromotion(view) : undefined
 }
 
 function planAfterLoss(situation: Situation): NextStep {
@@ -132,6 +144,6 @@ function unlockWithoutTieBreaker(
 /** Fenced peers that have reconnected need no takeover, but their writes may still be missing here. */
 function doubtWithoutLosers(view: SurvivorView): NextStep | undefined {
   const { resource, rejoining, memory } = view
-  const losers = [...rejoining].filter((peer) => memory.has(peer) || resource.connections.some((one) => one.peer === peer))
-  return isDiskless(resource) || losers.length === 0 ? undefined : doubtAboutData(view, losers)
+  const hasLosers = [...rejoining].some((peer) => memory.has(peer) || resource.connections.some((one) => one.peer === peer))
+  return hasLosers && !isDiskless(resource) ? doubtAboutData(view) : undefined
 }

@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest'
 import { agent, fencing, first, lifeOf, unfencing } from '../../../../test/support/protocol-states.ts'
 import { storageEntry } from '../../../../test/support/storage-entry.ts'
 import { remembered } from '../../../../test/support/survivor-views.ts'
-import { nodeId, room } from '../../../consensus/protocol/ids.ts'
+import { nodeId } from '../../../consensus/protocol/ids.ts'
 import type { Membership } from '../../../consensus/protocol/membership.ts'
 import type { State } from '../../../consensus/protocol/state.ts'
 import { NO_REPORTS } from '../../../consensus/wire/storage-report.ts'
@@ -60,17 +60,17 @@ const cut: KeptReplicas = {
 
 describe('what is reported of the own replica', () => {
   const entriesOf = (resource: Resource, membership: Membership | undefined, kept = NO_REPLICAS, isDone = false) =>
-    ownEntries({ snapshot: known(resource), membership, ownRoom: room('a'), kept, awaited: [], isDone: () => isDone })
+    ownEntries({ snapshot: known(resource), membership, self: nodeId('a2'), kept, awaited: [], isDone: () => isDone })
 
   test('is nothing while nobody knows, and an empty report without DRBD', () => {
-    const asked = { membership: first, ownRoom: room('a'), kept: NO_REPLICAS, awaited: [], isDone: () => true }
+    const asked = { membership: first, self: nodeId('a2'), kept: NO_REPLICAS, awaited: [], isDone: () => true }
     expect(ownEntries({ ...asked, snapshot: { kind: 'unknown', reason: 'x' } })).toBeUndefined()
     expect(entriesOf(replica(), undefined)).toBeUndefined()
     expect(ownEntries({ ...asked, snapshot: { kind: 'absent', readAtMs: 0 } })).toEqual([])
   })
 
   test('is not empty while DRBD is not up yet: others would forget what they know of this node', () => {
-    const asked = { membership: first, ownRoom: room('a'), kept: cut, isDone: () => true }
+    const asked = { membership: first, self: nodeId('a2'), kept: cut, isDone: () => true }
     const notUp = { resource: name, peer: 'b1', isOwnUpToDate: false, isConnected: false, isPeerUpToDate: false, isCutByForce: false }
     expect(ownEntries({ ...asked, awaited: [name], snapshot: { kind: 'absent', readAtMs: 0 } })).toMatchObject([notUp])
     const others = { ...known(replica()), resources: [] }
@@ -99,7 +99,7 @@ describe('what is reported of the own replica', () => {
         rrConflict: undefined,
       }))
       const snapshot = { ...known(writer), shown: [{ name, ...options, connections }] }
-      const asked = { membership: fenced, ownRoom: room('a'), kept: NO_REPLICAS, awaited: [], isDone: () => true }
+      const asked = { membership: fenced, self: nodeId('a2'), kept: NO_REPLICAS, awaited: [], isDone: () => true }
       return ownEntries({ ...asked, snapshot })?.map(({ hasFreezeMode }) => hasFreezeMode)
     }
     expect([stated(true), stated(false)]).toEqual([[true], [false]])
@@ -138,7 +138,7 @@ test('the evidence: to whom a connection is up', () => {
 test('a fenced peer whose connection was taken away stands in the report as before: lost, and free only when the plan says so', () => {
   const removed = { ...replica(), connections: [] }
   const entriesOf = (isDone: boolean, membership = fenced) =>
-    ownEntries({ snapshot: known(removed), membership, ownRoom: room('a'), kept: cut, awaited: [], isDone: () => isDone })
+    ownEntries({ snapshot: known(removed), membership, self: nodeId('a2'), kept: cut, awaited: [], isDone: () => isDone })
   expect(entriesOf(false)).toMatchObject([{ peer: 'b1', isConnected: false, isUnlocked: false, isCutByForce: true }])
   expect(entriesOf(true)).toMatchObject([{ peer: 'b1', isUnlocked: true }])
   expect(entriesOf(true, first)).toMatchObject([{ peer: '' }])

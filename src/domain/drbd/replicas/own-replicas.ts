@@ -1,15 +1,17 @@
 /** This node's report about its replicas, and the evidence that they give to the protocol. Pure. */
 import { formatOf } from '../../../consensus/protocol/formats.ts'
-import type { NodeId, Room } from '../../../consensus/protocol/ids.ts'
+import type { NodeId } from '../../../consensus/protocol/ids.ts'
 import { fencedNodes, type Membership, memberOf } from '../../../consensus/protocol/membership.ts'
 import type { State } from '../../../consensus/protocol/state.ts'
 import type { StorageEntry } from '../../../consensus/wire/storage-report.ts'
 import type { DrbdSnapshot, KnownDrbd } from '../drbdsetup.ts'
-import { isFreezing } from '../freeze-mode.ts'
-import { isConnectedUpToDate, isDetached, isDiskless, type Resource } from '../model.ts'
+import { isFreezing, staysFrozen } from '../freeze-mode.ts'
+import { isTrusted } from '../memory.ts'
+import { isConnectedUpToDate, isDetached, isDiskless, isDisklessPeer, type Resource } from '../model.ts'
+import { survivesLossOf } from '../verdict.ts'
 import { skippedBy } from '../skipped.ts'
 import { statedPeers } from './freeze-statements.ts'
-import { judgementOf } from './judgement.ts'
+import { basesOf, FORMAT_WITH_VERDICTS } from './saved-verdicts.ts'
 import type { KeptReplicas } from './stored-replicas.ts'
 
 /** An old reading counts as unknown. */
@@ -21,17 +23,18 @@ export function freshSnapshot(snapshot: DrbdSnapshot, readEveryMs: number, nowMs
 export interface OwnReplicas {
   readonly snapshot: DrbdSnapshot
   readonly membership: Membership | undefined
-  readonly ownRoom: Room
+  readonly self: NodeId
   readonly kept: KeptReplicas
   /** See `awaitedResources`. */
   readonly awaited: readonly string[]
   /** Whether the resource's plan is complete, so that it may be written. */
   readonly isDone: (resource: string) => boolean
+  readonly isCurrent: (resource: Resource) => boolean
 }
 
 /** Resources with a good local replica. Diskless ones are left out, because LINSTOR may have removed them while the node was off. */
 export const replicasIn = (memory: KeptReplicas['memory']): readonly string[] =>
-  [...memory].flatMap(([name, peers]) => ([...peers.values()].some(({ wasUpToDate }) => wasUpToDate) ? [name] : []))
+  [...memory].flatMap(([name, peers]) => ([...peers.values()].some(isTrusted) ? [name] : []))
 
 /** Remembered resources that DRBD has not shown yet. LINSTOR may bring them up minutes after the agent, so they get `bootGraceMs`. */
 export const awaitedResources = (
@@ -65,21 +68,30 @@ const NOT_UP = {
 export const FORMAT_WITH_DISK_FLAGS = 3
 const FORMAT_WITH_LOSSES = 4
 
-function shownEntries({ ownRoom, kept, isDone }: OwnReplicas, snapshot: KnownDrbd, membership: Membership): readonly StorageEntry[] {
+function shownEntries(
+  { self, kept, isDone, isCurrent }: OwnReplicas,
+  snapshot: KnownDrbd,
+  membership: Membership,
+): readonly StorageEntry[] {
   const fenced = new Set<string>(fencedNodes(membership))
   const isLost = (peer: string): boolean => peer !== '' && (fenced.has(peer) || memberOf(membership, peer as NodeId) === undefined)
   const hasDiskFlags = formatOf(membership) >= FORMAT_WITH_DISK_FLAGS
   const hasLosses = formatOf(membership) >= FORMAT_WITH_LOSSES
+  const hasVerdicts = formatOf(membership) >= FORMAT_WITH_VERDICTS
+  const options = new Map(snapshot.shown.map((one) => [one.name, one]))
   return snapshot.resources.flatMap((resource): StorageEntry[] => {
     const { name, connections, role, suspended } = resource
     const isFree = isDone(name)
     const memory = kept.memory.get(name)
-    const shown = snapshot.shown.find((one) => one.name === name)
-    const { isOn } = judgementOf(snapshot, resource, ownRoom, membership)
+    const shown = options.get(name)
+    const mayFreeze = staysFrozen(resource, snapshot.usermodeHelper)
     const isClient = isDiskless(resource)
+    const isNewest = hasVerdicts && isCurrent(resource)
     const isOwnUpToDate = isUpToDate(resource, isFree) && skippedBy(memory).length === 0
     // A diskless node may have attached after the fence. It needs no statement, because a frozen writer waits for every replica.
     const isKnownFrozen = (peer: string): boolean => isClient || statedPeers(kept.stated, membership, name).has(peer)
+    // A complete takeover, here or on the source of this replica, has shown that the peer is frozen or has stopped.
+    const isSettled = (peer: string): boolean => basesOf(kept.verdicts.get(name), membership, self).settled.has(peer)
     // A Primary that was thawed keeps writing without the peers that it had lost.
     const isWriting = role === 'Primary' && !suspended.fencing
     // A peer stays lost when LINSTOR deletes its connection.
@@ -101,12 +113,20 @@ function shownEntries({ ownRoom, kept, isDone }: OwnReplicas, snapshot: KnownDrb
         isFrozen: suspended.fencing || kept.frozen.has(name),
         isConnected,
         isPeerUpToDate: isConnected && isConnectedUpToDate(connection) && !isPeerSkipped,
-        hasFreezeMode: isOn && connection !== undefined && isFreezing(shown, connection) && (isConnected || !isWriting),
+        hasFreezeMode: mayFreeze && connection !== undefined && isFreezing(shown, connection) && (isConnected || !isWriting),
         isUnlocked: isFree && isLost(peer),
-        isCutByForce: isClosed && fenced.has(peer) && kept.touched.get(name)?.has(peer) === true && isKnownFrozen(peer),
+        isCutByForce:
+          isClosed && fenced.has(peer) && ((kept.touched.get(name)?.has(peer) === true && isKnownFrozen(peer)) || isSettled(peer)),
         ...(hasDiskFlags && isPeerSkipped && { isPeerSkipped }),
         ...(hasDiskFlags && isDetached(resource) && { isDetached: true }),
         ...(hasLosses && isConnected && { losses: connection.losses ?? 0 }),
+        ...(hasVerdicts && {
+          verdict: {
+            isCurrent: isNewest,
+            survivesLoss: survivesLossOf(resource, memory, peer),
+            isPeerClient: memory?.get(peer)?.isClient !== false && (connection === undefined || isDisklessPeer(connection)),
+          },
+        }),
       }
     })
   })

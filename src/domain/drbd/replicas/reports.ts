@@ -2,7 +2,13 @@
 import type { NodeId } from '../../../consensus/protocol/ids.ts'
 import { type Member, type Membership, memberOf } from '../../../consensus/protocol/membership.ts'
 import type { State } from '../../../consensus/protocol/state.ts'
-import { type CompleteReport, reportOf, type StorageEntry, type StorageReports } from '../../../consensus/wire/storage-report.ts'
+import {
+  type CompleteReport,
+  entriesFor,
+  reportOf,
+  type StorageEntry,
+  type StorageReports,
+} from '../../../consensus/wire/storage-report.ts'
 import type { Reading } from '../memory.ts'
 
 /** Older reports are ignored. */
@@ -25,7 +31,7 @@ export function reportedBehindAtMs(reports: StorageReports, { members }: Members
   for (const { node, incarnation, standing } of members) {
     const report = reports.complete.get(node)
     if (standing !== 'fenced' || report?.incarnation !== incarnation) continue
-    const end = report.entries.find((entry) => entry.resource === resource)
+    const [end] = entriesFor(report.entries, resource)
     if (end && !end.isOwnUpToDate && !end.isPrimary) times.set(node, report.receivedAtMs)
   }
   return times
@@ -58,7 +64,7 @@ export function leavingNodes({ durable, process, timings }: State, nowMs: number
   return new Set<string>(membership?.members.filter(isLeaving).map(({ node }) => node) ?? [])
 }
 
-type StatementsOfPeers = Pick<Reading, 'statementOf' | 'hasGivenUp'>
+type StatementsOfPeers = Pick<Reading, 'statementOf' | 'lostBy' | 'hasGivenUp'>
 
 export const NO_STATEMENTS = (): StatementsOfPeers => ({ statementOf: () => undefined, hasGivenUp: () => false })
 
@@ -74,13 +80,6 @@ export function peerStatements(
     const isPresent = report !== undefined && report.incarnation === memberOf(membership, peer as NodeId)?.incarnation
     return isPresent && nowMs - report.receivedAtMs <= REPORT_AGE_MS ? report : undefined
   }
-  /** Indexed by peer and resource, because there may be thousands of volumes. */
-  const ends = new Map<string, ReadonlyMap<string, StorageEntry>>()
-  const endsOf = (peer: string, { entries }: CompleteReport): ReadonlyMap<string, StorageEntry> => {
-    const known = ends.get(peer) ?? new Map(entries.filter((entry) => entry.peer === self).map((entry) => [entry.resource, entry]))
-    ends.set(peer, known)
-    return known
-  }
   // A node that does not vote yet may not show its replicas, which is harmless if it is diskless. A fenced node may have used a volume
   // after its last report, unless it knew of its fence by then.
   const isBelieved = (peer: string, isClient: boolean, { epoch }: CompleteReport): boolean => {
@@ -90,7 +89,7 @@ export function peerStatements(
   return (resource) => ({
     statementOf: (peer) => {
       const report = reportBy(peer)
-      const end = report && endsOf(peer, report).get(resource)
+      const end = entriesFor(report?.entries, resource).find((entry) => entry.peer === self)
       return (
         report &&
         end && {
@@ -103,9 +102,13 @@ export function peerStatements(
         }
       )
     },
+    lostBy: (peer) =>
+      entriesFor(reportBy(peer)?.entries, resource)
+        .filter((end) => end.verdict?.isPeerClient === false && !end.isConnected && end.peer !== self)
+        .flatMap((end) => (memberOf(membership, end.peer as NodeId)?.standing === 'fenced' ? [end.peer] : [])),
     hasGivenUp: (peer, isClient) => {
       const report = reportBy(peer)
-      return report !== undefined && isBelieved(peer, isClient, report) && report.entries.every((entry) => entry.resource !== resource)
+      return report !== undefined && isBelieved(peer, isClient, report) && entriesFor(report.entries, resource).length === 0
     },
   })
 }

@@ -4,7 +4,7 @@ import { fencing, first, lifeOf } from '../../../../test/support/protocol-states
 import { storageEntry } from '../../../../test/support/storage-entry.ts'
 import { nodeId } from '../../../consensus/protocol/ids.ts'
 import { NO_REPORTS, pagesOf, type StorageEntry, type StorageReports, withPage } from '../../../consensus/wire/storage-report.ts'
-import { dataGate, frozenVolumes, goodReplicas, type StorageFacts, storageProof } from './storage-proof.ts'
+import { dataGate, frozenVolumes, goodReplicas, type StorageFacts, storageProof, unprotectedReplica } from './storage-proof.ts'
 
 const membership = fencing(first, 'b1', 'b2')
 
@@ -113,9 +113,12 @@ describe('the storage proof', () => {
     expect(storageProof({ ...known, isStopped: (node) => node === 'b1' }, ['pvc-1']).isProved).toBe(false)
   })
 
-  test('waits for every survivor to know its own ends, this one among them', () => {
-    expect(proof([end('b1')], { a2: undefined })).toMatch(/^a2 has not yet reported its replicas/)
-    expect(proof(undefined, { a2: [end('b1', tieBreaker)] })).toMatch(/^a1 has not yet reported its replicas/)
+  test('waits for the report of every survivor that may have the volume, and of no other', () => {
+    expect(proof([end('b1'), storageEntry('a2')], { a2: undefined })).toMatch(/^a2 has not yet reported its replicas/)
+    expect(proof(undefined, { a2: [end('b1'), storageEntry('a1')] })).toMatch(/^a1 has not yet reported its replicas/)
+    // Only the lost node knew of that peer.
+    expect(proof([end('b1')], { a2: undefined, b1: [storageEntry('a2')] })).toMatch(/^a2 has not yet reported its replicas/)
+    expect(proof([end('b1')], { a2: undefined })).toBe('held')
   })
 
   test('holds for no volume, and for none that no survivor has', () => {
@@ -147,5 +150,24 @@ describe('a fence is not over', () => {
     expect(frozenVolumes(facts([{ ...frozen, isFrozen: false }]), lost)).toEqual([])
     expect(frozenVolumes(facts([{ ...frozen, isPrimary: false }]), lost)).toEqual([])
     expect(frozenVolumes(facts([frozen], { a2: undefined }), [])).toEqual([])
+  })
+})
+
+describe('reports with a verdict', () => {
+  const verdict = (change: object = {}) => ({ verdict: { isCurrent: true, survivesLoss: true, isPeerClient: false, ...change } })
+
+  test('open the data gate only for a current replica whose takeover is complete', () => {
+    const good = (entry: StorageEntry) => [...goodReplicas(facts([entry]), 'pvc-1')]
+    expect(good(end('b1', verdict()))).toEqual(['a1'])
+    expect(good(end('b1', verdict({ isCurrent: false })))).toEqual([])
+    expect(good(end('b1', { ...verdict(), isUnlocked: false }))).toEqual([])
+  })
+
+  test('predict that an unconfirmed replica would not take over', () => {
+    const reason = (...entries: readonly StorageEntry[]) => unprotectedReplica(facts(entries), 'pvc-1')
+    expect(reason(storageEntry('b1', verdict()))).toBeUndefined()
+    expect(reason(storageEntry('b1', verdict({ survivesLoss: false })))).toBe('b1 has not confirmed the replica of pvc-1 on a1')
+    expect(reason(storageEntry('b1', verdict({ isCurrent: false })))).toBe('the replica of pvc-1 on a1 may be stale')
+    expect(reason(storageEntry('b1', verdict({ survivesLoss: false, isPeerClient: true })))).toBeUndefined()
   })
 })

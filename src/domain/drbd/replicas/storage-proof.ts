@@ -3,7 +3,7 @@ import type { NodeId } from '../../../consensus/protocol/ids.ts'
 import { fencedNodes, type Membership, memberOf } from '../../../consensus/protocol/membership.ts'
 import type { YesOrNo } from '../../../consensus/protocol/reasons.ts'
 import type { NotesByNode } from '../../../consensus/wire/statements.ts'
-import { reportOf, type StorageEntry, type StorageReports } from '../../../consensus/wire/storage-report.ts'
+import { entriesFor, reportOf, type StorageEntry, type StorageReports } from '../../../consensus/wire/storage-report.ts'
 
 export interface StorageFacts {
   readonly membership: Membership
@@ -46,13 +46,14 @@ function survey({ membership, self, own, reports, nowMs, maxAgeMs }: StorageFact
  */
 export function storageProof(facts: StorageFacts, resources: readonly string[]): StorageAnswer {
   if (resources.length === 0) return { isProved: false, reason: 'it has no DRBD volume' }
-  const { entriesOf, silent } = survey(facts)
+  const { entriesOf, silent: all } = survey(facts)
+  const silent = all.filter((node) => resources.some((resource) => mayHave(facts, node, resource)))
   if (silent.length > 0)
     return { isProved: false, reason: `${silent.join(', ')} has not yet reported its replicas in epoch ${facts.membership.epoch}` }
   const fenced = new Set<string>(fencedNodes(facts.membership))
   for (const resource of resources) {
     const lost = [...entriesOf].flatMap(([node, entries]) =>
-      entries.filter((entry) => entry.resource === resource && fenced.has(entry.peer)).map((entry) => ({ node, entry })),
+      entriesFor(entries, resource).flatMap((entry) => (fenced.has(entry.peer) ? [{ node, entry }] : [])),
     )
     if (lost.every(({ entry }) => entry.isClient))
       return { isProved: false, reason: `no survivor has a replica of ${resource} that was connected to the lost side` }
@@ -66,15 +67,19 @@ export function storageProof(facts: StorageFacts, resources: readonly string[]):
   return { isProved: true }
 }
 
-/**
- * Whether a survivor has the newest data of these resources and may write them (P4). A connection to another survivor removes no doubt
- * about a fenced peer.
- */
+/** Whether any report, of any epoch, places the resource on this node. Every node that has it is a peer of each replica. */
+const mayHave = ({ own, reports }: StorageFacts, node: NodeId, resource: string): boolean =>
+  entriesFor(reports.complete.get(node)?.entries, resource).length > 0 ||
+  [own, ...[...reports.complete.values()].map(({ entries }) => entries)].some((entries) =>
+    entriesFor(entries, resource).some(({ peer }) => peer === node),
+  )
+
+/** Whether a survivor has the newest data of these resources and may write them (P4). */
 export function dataGate(facts: StorageFacts, resources: readonly string[]): StorageAnswer {
   for (const resource of resources) {
     const missing = missingReplica(facts, [resource])
     if (missing !== undefined) return { isProved: false, reason: missing }
-    if (replicasOf(facts, resource).good.length === 0)
+    if (goodReplicas(facts, resource).size === 0)
       return { isProved: false, reason: `${resource} is not yet writable on a survivor${notesOn(facts, resource)}` }
   }
   return { isProved: true }
@@ -83,11 +88,30 @@ export function dataGate(facts: StorageFacts, resources: readonly string[]): Sto
 /** A resource of which no survivor has an UpToDate replica, if any. */
 export function missingReplica(facts: StorageFacts, resources: readonly string[]): string | undefined {
   for (const resource of resources) {
-    const { replicas, upToDate } = replicasOf(facts, resource)
+    const replicas = replicasOf(facts, resource)
     if (replicas.length === 0) return `no survivor reports a replica of ${resource}`
-    if (upToDate.length === 0) return `no survivor has an UpToDate replica of ${resource}`
+    if (!replicas.some(isUpToDate)) return `no survivor has an UpToDate replica of ${resource}`
   }
   return undefined
+}
+
+/**
+ * Why the data gate would stay closed, if the nodes that `facts` shows as fenced were lost now. For a forecast: the reports are from before
+ * that fence, so they show what each verdict would rest on.
+ */
+export function unprotectedReplica(facts: StorageFacts, resource: string): string | undefined {
+  const missing = missingReplica(facts, [resource])
+  if (missing !== undefined) return missing
+  const doubts = replicasOf(facts, resource)
+    .filter(isUpToDate)
+    .map(({ node, ends }) => {
+      if (ends.some(({ verdict }) => verdict?.isCurrent === false)) return `the replica of ${resource} on ${node} may be stale`
+      const open = ends.filter(({ peer, isUnlocked }) => isLost(facts, peer) && !isUnlocked)
+      const writers = open.every(({ verdict }) => verdict?.isPeerClient === true) ? [] : open
+      const unconfirmed = writers.find(({ verdict }) => verdict?.survivesLoss === false)
+      return unconfirmed && `${unconfirmed.peer} has not confirmed the replica of ${resource} on ${node}`
+    })
+  return doubts.includes(undefined) ? undefined : doubts[0]
 }
 
 interface Replica {
@@ -96,32 +120,42 @@ interface Replica {
   readonly ends: readonly StorageEntry[]
 }
 
-interface Replicas {
-  readonly replicas: readonly Replica[]
-  readonly upToDate: readonly Replica[]
-  readonly good: readonly Replica[]
-  /** Peers that the survivors continue without. */
-  readonly lost: ReadonlySet<string>
-}
+const isUpToDate = ({ ends }: Replica): boolean => ends.every(({ isOwnUpToDate }) => isOwnUpToDate)
 
-/** A replica is good if it has no doubt about any lost peer that any survivor knows. One that LINSTOR created later is only as new as its source. */
-function replicasOf(facts: StorageFacts, resource: string): Replicas {
-  const { membership } = facts
-  const isLost = (peer: string): boolean => peer !== '' && (memberOf(membership, peer as NodeId)?.standing ?? 'fenced') === 'fenced'
-  const replicas = [...survey(facts).entriesOf]
-    .map(([node, entries]) => ({ node, ends: entries.filter((entry) => entry.resource === resource) }))
+/** Whether the survivors continue without this peer. */
+const isLost = ({ membership }: StorageFacts, peer: string): boolean =>
+  peer !== '' && (memberOf(membership, peer as NodeId)?.standing ?? 'fenced') === 'fenced'
+
+const replicasOf = (facts: StorageFacts, resource: string): readonly Replica[] =>
+  [...survey(facts).entriesOf]
+    .map(([node, entries]) => ({ node, ends: entriesFor(entries, resource) }))
     .filter(({ ends }) => ends.length > 0)
-  const lost = new Set(replicas.flatMap(({ ends }) => ends.map(({ peer }) => peer)).filter(isLost))
-  const upToDate = replicas.filter(({ ends }) => ends.every(({ isOwnUpToDate }) => isOwnUpToDate))
-  const good = upToDate.filter(({ ends }) => [...lost].every((peer) => ends.some((end) => end.peer === peer && end.isUnlocked)))
-  return { replicas, upToDate, good, lost }
+
+/** The unfenced nodes whose replica is current. */
+export const currentReplicas = (facts: StorageFacts, resource: string): ReadonlySet<string> => replicasWhere(facts, resource, () => true)
+
+/** Those among them that have completed their takeover. They open the data gate. */
+export const goodReplicas = (facts: StorageFacts, resource: string): ReadonlySet<string> =>
+  replicasWhere(facts, resource, (end) => end.isOwnUpToDate && (end.isUnlocked || !isLost(facts, end.peer)))
+
+function replicasWhere(facts: StorageFacts, resource: string, holds: (end: StorageEntry) => boolean): ReadonlySet<string> {
+  const replicas = replicasOf(facts, resource)
+  const found = replicas.some(({ ends }) => ends[0]?.verdict !== undefined)
+    ? replicas.filter(({ ends }) => ends.every((end) => end.verdict?.isCurrent === true && holds(end)))
+    : withoutVerdicts(facts, replicas)
+  return new Set<string>(found.map(({ node }) => node))
 }
 
-/** The nodes whose replica may be read: those that open the data gate, and then also those that never met a lost peer, and were made from one of these. */
-export function goodReplicas(facts: StorageFacts, resource: string): ReadonlySet<string> {
-  const { upToDate, good, lost } = replicasOf(facts, resource)
+/**
+ * Reports before format 5 carry no verdict. A replica then counts if it has completed the takeover from every lost peer that any survivor
+ * knows, and beside such a replica also one that never met those peers.
+ */
+function withoutVerdicts(facts: StorageFacts, replicas: readonly Replica[]): readonly Replica[] {
+  const lost = new Set(replicas.flatMap(({ ends }) => ends.map(({ peer }) => peer)).filter((peer) => isLost(facts, peer)))
+  const isTakenOver = ({ ends }: Replica): boolean => [...lost].every((peer) => ends.some((end) => end.peer === peer && end.isUnlocked))
   const isNew = ({ ends }: Replica): boolean => ends.every(({ peer }) => !lost.has(peer))
-  return new Set<string>(good.length === 0 ? [] : upToDate.filter((one) => good.includes(one) || isNew(one)).map(({ node }) => node))
+  const upToDate = replicas.filter(isUpToDate)
+  return upToDate.some(isTakenOver) ? upToDate.filter((one) => isTakenOver(one) || isNew(one)) : []
 }
 
 /** What a resource waits for on the survivors, as a suffix for a message. */
@@ -142,10 +176,10 @@ export function frozenVolumes(facts: StorageFacts, lost: readonly NodeId[]): rea
   const unknown = silent
     .filter((node) => memberOf(membership, node)?.isInMaintenance !== true)
     .map((node) => `${node} has not yet reported whether its volumes are frozen`)
-  const isLost = ({ peer, isConnected }: StorageEntry): boolean => !isConnected && lost.some((node) => node === peer)
+  const isAway = ({ peer, isConnected }: StorageEntry): boolean => !isConnected && lost.some((node) => node === peer)
   const frozen = [...entriesOf].flatMap(([node, entries]) =>
     entries
-      .filter((entry) => entry.isPrimary && entry.isFrozen && isLost(entry))
+      .filter((entry) => entry.isPrimary && entry.isFrozen && isAway(entry))
       .map(
         ({ resource, peer }) =>
           `volume ${resource} on ${node}: its writer has been frozen since ${peer} was lost${notesOn(facts, resource)}`,

@@ -26,13 +26,13 @@ test('whom this node left in order is known until it follows again, or boots', (
 })
 
 test('a disk that fails takes with it all that was known of the replica', () => {
-  const kept = { ...NO_REPLICAS, memory, settled: new Map([['pvc-1', new Map([['b1', 1]])]]) }
+  const kept = { ...NO_REPLICAS, memory, verdicts: new Map([['pvc-1', { kind: 'unknown', bases: new Map([['b1', 1]]) } as const]]) }
   const resourceWith = (diskState: string, connectionState: string, isClient = false) =>
     [
       { name: 'pvc-1', volumes: [{ diskState, isClient }], connections: [{ peer: 'b1', connectionState }] },
     ] as unknown as KnownDrbd['resources']
   const after = withoutLostDisks(kept, resourceWith('Diskless', 'Connecting'))
-  expect([after.memory.get('pvc-1')?.get('b1')?.wasUpToDate, after.settled.size]).toEqual([false, 0])
+  expect([after.memory.get('pvc-1')?.get('b1')?.confirmation, after.verdicts.size]).toEqual(['none', 0])
   // A tie-breaker, a disk that is there, and one that DRBD has not attached yet.
   for (const resources of [
     resourceWith('Diskless', 'Connected', true),

@@ -4,20 +4,24 @@ import type { State } from '../../../consensus/protocol/state.ts'
 import type { DrbdCommand } from '../commands.ts'
 import type { KnownDrbd } from '../drbdsetup.ts'
 import { type FrozenWriter, frozenWriter } from '../frozen-writers.ts'
-import { distrust, isSameMemory, type Reading, remember } from '../memory.ts'
+import { distrust, isSameMemory, isTrusted, type Reading, remember } from '../memory.ts'
 import { isDetached, type Resource } from '../model.ts'
 import { lacksWrites } from '../skipped.ts'
 import type { Approval, KeptReplicas } from './stored-replicas.ts'
 
-/** For a node that kills its workloads for a fence. Its completed takeovers stay valid: see `areOthersThere`. */
+/** For a node that kills its workloads for a fence. Its completed takeovers stay valid: see saved-verdicts.ts. */
 export const distrustAll = (kept: KeptReplicas): KeptReplicas => ({
   ...kept,
   memory: new Map([...kept.memory].map(([name, peers]) => [name, distrust(peers)])),
   approved: new Map(),
 })
 
-/** Whether a reading may restore that trust. A node that consents to its fence still votes, but its peers are about to continue without it. */
-export const mayTrustReplicas = (state: State): boolean => state.epoch.own?.standing === 'voting' && !isKilling(state)
+/**
+ * Whether a reading may restore that trust. A node that consents to its fence still votes, but its peers are about to continue without it.
+ * @param hasCaughtUp see `ReturningReplicas`
+ */
+export const mayTrustReplica = (state: State, hasCaughtUp: boolean): boolean =>
+  (state.epoch.own?.standing === 'voting' || hasCaughtUp) && !isKilling(state)
 
 /** Excludes a resource that is just coming up, which briefly has neither disk nor connection. */
 const hasLostDisk = (resource: Resource): boolean =>
@@ -26,12 +30,12 @@ const hasLostDisk = (resource: Resource): boolean =>
 /** Forgets a replica whose disk failed, because its replacement may be synced from a stale peer. Returns `kept` itself if nothing changes. */
 export function withoutLostDisks(kept: KeptReplicas, resources: readonly Resource[]): KeptReplicas {
   const isKnown = (name: string): boolean =>
-    kept.settled.has(name) || kept.approved.has(name) || [...(kept.memory.get(name)?.values() ?? [])].some(({ wasUpToDate }) => wasUpToDate)
+    kept.verdicts.has(name) || kept.approved.has(name) || [...(kept.memory.get(name)?.values() ?? [])].some(isTrusted)
   const lost = new Set(resources.filter((resource) => hasLostDisk(resource) && isKnown(resource.name)).map(({ name }) => name))
   if (lost.size === 0) return kept
   const left = <T>(map: ReadonlyMap<string, T>): ReadonlyMap<string, T> => new Map([...map].filter(([name]) => !lost.has(name)))
   const memory = new Map([...kept.memory].map(([name, peers]) => [name, lost.has(name) ? distrust(peers) : peers]))
-  return { ...kept, memory, settled: left(kept.settled), approved: left(kept.approved) }
+  return { ...kept, memory, verdicts: left(kept.verdicts), approved: left(kept.approved) }
 }
 
 /** What must be on disk before a command runs, so that the next agent can undo it. */
@@ -67,16 +71,27 @@ export function marksAfter(
   return { touched: withoutPeer(touched, resource, command.peer), unlocked: withoutPeer(unlocked, resource, command.peer) }
 }
 
-/** Drops the marks of diskless peers that were removed deliberately, because they may be added again with a disk. @param memory after a reading */
-export function marksAfterRemoval(kept: KeptReplicas, memory: KeptReplicas['memory']): Partial<KeptReplicas> | undefined {
+/**
+ * Drops the marks of peers that are back, and of diskless peers that were removed deliberately, because those may be added again with a
+ * disk. @param memory after a reading
+ */
+export function marksAfterReading(
+  kept: KeptReplicas,
+  memory: KeptReplicas['memory'],
+  isUnfenced: (peer: string) => boolean,
+): Partial<KeptReplicas> | undefined {
   let { touched, unlocked } = kept
-  for (const [resource, peers] of kept.unlocked)
+  for (const [resource, peers] of kept.touched)
     for (const peer of peers) {
-      if (kept.memory.get(resource)?.get(peer)?.isClient !== true || memory.get(resource)?.has(peer) !== false) continue
+      const known = memory.get(resource)?.get(peer)
+      const isRemoved = kept.memory.get(resource)?.get(peer)?.isClient === true && memory.get(resource)?.has(peer) === false
+      const isUnlocked = unlocked.get(resource)?.has(peer) === true
+      const isBack = known !== undefined && known.lostAtMs === undefined && isUnfenced(peer)
+      if (isUnlocked ? !isRemoved : !isBack) continue
       touched = withoutPeer(touched, resource, peer)
       unlocked = withoutPeer(unlocked, resource, peer)
     }
-  return unlocked === kept.unlocked ? undefined : { touched, unlocked }
+  return touched === kept.touched ? undefined : { touched, unlocked }
 }
 
 function withoutOwnGaps(memory: KeptReplicas['memory'], resource: string): KeptReplicas['memory'] {

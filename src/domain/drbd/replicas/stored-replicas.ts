@@ -2,7 +2,7 @@
 import type { BootId } from '../../../consensus/protocol/ids.ts'
 import { fieldsOf, textField, wholeField } from '../../../lib/disk/state-file.ts'
 import type { FrozenWriter } from '../frozen-writers.ts'
-import type { PeerMemory, ReplicaMemory } from '../memory.ts'
+import { isConfirmed, isTrusted, type PeerMemory, type ReplicaMemory } from '../memory.ts'
 import { gaps } from '../skipped.ts'
 
 /** By resource and peer: the number of an epoch. */
@@ -27,6 +27,14 @@ export interface Approval {
   readonly fences: ReadonlyMap<string, number>
 }
 
+/** Why another replica has nothing newer: it was connected, it was connected without a working disk, or the number of its fence. */
+export type Basis = 'connected' | 'detached' | number
+
+/** See saved-verdicts.ts. `epoch` is the one in which the replica became current. */
+export type SavedVerdict =
+  | { readonly kind: 'current'; readonly epoch: number; readonly bases: ReadonlyMap<string, Basis> }
+  | { readonly kind: 'unknown' | 'behind'; readonly bases: ReadonlyMap<string, Basis> }
+
 export interface KeptReplicas {
   readonly memory: ReadonlyMap<string, ReplicaMemory>
   /** Peers that this agent has disconnected or unlocked, by resource. */
@@ -35,14 +43,13 @@ export interface KeptReplicas {
   readonly unlocked: ReadonlyMap<string, ReadonlySet<string>>
   /** The epoch until which the freeze mode of a fenced peer is known. */
   readonly stated: EpochsOfPeers
-  /** The fence of a peer for which the replica here was found to be the newest. */
-  readonly settled: EpochsOfPeers
+  readonly verdicts: ReadonlyMap<string, SavedVerdict>
   readonly approved: ReadonlyMap<string, Approval>
   /** The last ack of each fenced node before its fence. It is saved because a restarted voter forgets it. */
   readonly acked: ReadonlyMap<string, KeptAck>
   /** DRBD's quorum option by resource, as it was before this agent set it off. */
   readonly quorum: ReadonlyMap<string, string>
-  /** Resources that this agent promoted for a leaving node. */
+  /** Resources that this agent promoted for a leaving node, or to make a Consistent disk UpToDate. */
   readonly taken: ReadonlySet<string>
   /** Peers that this node disconnected for a shutdown in this boot, by resource. */
   readonly left: ReadonlyMap<string, ReadonlySet<string>>
@@ -55,7 +62,7 @@ export const NO_REPLICAS: KeptReplicas = {
   touched: new Map(),
   unlocked: new Map(),
   stated: new Map(),
-  settled: new Map(),
+  verdicts: new Map(),
   approved: new Map(),
   acked: new Map(),
   quorum: new Map(),
@@ -115,8 +122,7 @@ function peerMemoryOf(wasUpToDate: boolean, end: unknown, zeroMs: number | undef
   const fields = end === undefined ? undefined : fieldsOf(end, 'ends')
   const lostAtMs = fields?.['lostAtMs']
   return {
-    wasUpToDate,
-    isVouched: fields === undefined ? wasUpToDate : fields['isVouched'] === true,
+    confirmation: !wasUpToDate ? 'none' : fields === undefined || fields['isVouched'] === true ? 'confirmed' : 'unconfirmed',
     lostAtMs: zeroMs === undefined || lostAtMs === null ? -Infinity : typeof lostAtMs === 'number' ? lostAtMs - zeroMs : undefined,
     connectedAtMs: undefined,
     hasPeerNoticed: false,
@@ -146,7 +152,7 @@ export function parseKeptReplicas(value: unknown, boot: Boot): KeptReplicas {
     // An earlier version relocked every touched peer.
     unlocked: setsOf(fields['unlocked'] ?? fields['touched'], 'unlocked'),
     stated: epochsOfPeers(fields['stated'], 'stated'),
-    settled: epochsOfPeers(fields['settled'], 'settled'),
+    verdicts: verdictsOf(fields['verdicts'], epochsOfPeers(fields['settled'], 'settled')),
     approved: approvalsOf(fields['approved']),
     acked: zeroMs === undefined ? new Map() : acksOf(fields['acked'], zeroMs),
     quorum: quorumOf(fields['quorum']),
@@ -156,6 +162,24 @@ export function parseKeptReplicas(value: unknown, boot: Boot): KeptReplicas {
     left: zeroMs === undefined ? new Map() : setsOf(fields['left'] ?? {}, 'left'),
     frozen: zeroMs === undefined ? new Map() : frozenWritersOf(fields['frozen']),
   }
+}
+
+/**
+ * The fences are stored apart, as `settled`, where versions before format 5 read them. Those versions write no `verdicts`, so a replica that
+ * they have handled starts as `unknown`.
+ */
+function verdictsOf(value: unknown, settled: EpochsOfPeers): ReadonlyMap<string, SavedVerdict> {
+  const stored = fieldsOf(value ?? {}, 'verdicts')
+  return new Map(
+    [...new Set([...Object.keys(stored), ...settled.keys()])].map((resource): readonly [string, SavedVerdict] => {
+      const fields = fieldsOf(stored[resource] ?? {}, `verdicts.${resource}`)
+      const bases = new Map<string, Basis>(settled.get(resource))
+      if (fields['kind'] !== 'current') return [resource, { kind: fields['kind'] === 'behind' ? 'behind' : 'unknown', bases }]
+      for (const [peer, basis] of Object.entries(fieldsOf(fields['peers'], `verdicts.${resource}.peers`)))
+        if (basis === 'connected' || basis === 'detached') bases.set(peer, basis)
+      return [resource, { kind: 'current', epoch: wholeField(fields, 'epoch'), bases }]
+    }),
+  )
 }
 
 const frozenWritersOf = (value: unknown): ReadonlyMap<string, FrozenWriter> =>
@@ -170,30 +194,36 @@ const frozenWritersOf = (value: unknown): ReadonlyMap<string, FrozenWriter> =>
 const objectOf = <T, U>(map: ReadonlyMap<string, T>, convert: (value: T) => U): { readonly [key: string]: U } =>
   Object.fromEntries([...map].map(([key, value]) => [key, convert(value)]))
 
+function peerAsJson(known: PeerMemory, boot: Boot): unknown {
+  const { lostAtMs, hasPeerFreezeMode, isClient, gap, hasDiverged, absentClients } = known
+  return {
+    isVouched: isConfirmed(known),
+    // JSON has no Infinity: it writes null.
+    lostAtMs: lostAtMs === undefined ? undefined : lostAtMs + boot.zeroMs,
+    ...(isClient ? { isClient } : {}),
+    ...(gap && { gap }),
+    ...(hasPeerFreezeMode === true && { hasPeerFreezeMode }),
+    ...(hasDiverged && { hasDiverged }),
+    ...(absentClients && { absentClients }),
+  }
+}
+
 export function replicasAsJson(
-  { memory, touched, unlocked, stated, settled, approved, acked, quorum, taken, left, frozen }: KeptReplicas,
+  { memory, touched, unlocked, stated, verdicts, approved, acked, quorum, taken, left, frozen }: KeptReplicas,
   boot: Boot,
 ): unknown {
   const epochs = (ofResource: ReadonlyMap<string, number>) => Object.fromEntries(ofResource)
+  const basesOfType = ({ bases }: Pick<SavedVerdict, 'bases'>, type: 'number' | 'string') =>
+    Object.fromEntries([...bases].filter(([, basis]) => typeof basis === type))
   return {
     bootId: boot.id,
-    memory: objectOf(memory, (peers) => objectOf(peers, ({ wasUpToDate }) => wasUpToDate)),
-    // JSON has no Infinity: it writes null.
-    ends: objectOf(memory, (peers) =>
-      objectOf(peers, ({ isVouched, lostAtMs, hasPeerFreezeMode, isClient, gap, hasDiverged, absentClients }) => ({
-        isVouched,
-        lostAtMs: lostAtMs === undefined ? undefined : lostAtMs + boot.zeroMs,
-        ...(isClient ? { isClient } : {}),
-        ...(gap && { gap }),
-        ...(hasPeerFreezeMode === true && { hasPeerFreezeMode }),
-        ...(hasDiverged && { hasDiverged }),
-        ...(absentClients && { absentClients }),
-      })),
-    ),
+    memory: objectOf(memory, (peers) => objectOf(peers, isTrusted)),
+    ends: objectOf(memory, (peers) => objectOf(peers, (known) => peerAsJson(known, boot))),
     touched: objectOf(touched, (peers) => [...peers]),
     unlocked: objectOf(unlocked, (peers) => [...peers]),
     stated: objectOf(stated, epochs),
-    settled: objectOf(settled, epochs),
+    settled: objectOf(verdicts, (verdict) => basesOfType(verdict, 'number')),
+    verdicts: objectOf(verdicts, ({ bases, ...verdict }) => ({ ...verdict, peers: basesOfType({ bases }, 'string') })),
     acked: objectOf(acked, ({ fence, atMs }) => ({ fence, atMs: atMs + boot.zeroMs })),
     quorum: Object.fromEntries(quorum),
     taken: [...taken],

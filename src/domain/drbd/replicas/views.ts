@@ -3,24 +3,29 @@ import { hasConsented } from '../../../consensus/protocol/consent.ts'
 import type { NodeId } from '../../../consensus/protocol/ids.ts'
 import { fencedNodes, type Member, memberOf, type Membership } from '../../../consensus/protocol/membership.ts'
 import { nodeProof } from '../../../consensus/protocol/proof.ts'
+import { isKilling } from '../../../consensus/protocol/running.ts'
 import type { State } from '../../../consensus/protocol/state.ts'
-import type { StorageReports } from '../../../consensus/wire/storage-report.ts'
+import { entriesFor, type StorageEntry, type StorageReports } from '../../../consensus/wire/storage-report.ts'
 import type { ConnectionView } from '../connections.ts'
 import { optionsOf } from '../freeze-mode.ts'
 import { isDetached, isDiskless, isDisklessPeer, type Resource } from '../model.ts'
 import type { ShownResource } from '../show.ts'
 import type { SurvivorView } from '../survivor-view.ts'
+import { skippedBy } from '../skipped.ts'
+import { CURRENT, judgeReplica, type Verdict, type VerdictView } from '../verdict.ts'
 import { afterRecovery } from './blackout.ts'
 import type { Connects } from './connects.ts'
 import { statedPeers } from './freeze-statements.ts'
 import { leavingNodes, reportedBehindAtMs, reportedBy } from './reports.ts'
-import { approvedBy, lastAcks, settledPeers } from './settled.ts'
+import { approvedBy, basesOf, currentSources, detachedPeers, isStillCurrent, lastAcks } from './saved-verdicts.ts'
 import type { KeptReplicas } from './stored-replicas.ts'
 
 export interface PlanFacts {
   readonly state: State
   readonly kept: KeptReplicas
   readonly reports: StorageReports
+  /** Unfenced nodes whose replica of a resource is current. */
+  readonly currentReplicas: (resource: string) => ReadonlySet<string>
   /** Unfenced nodes whose replica of a resource opens the data gate. */
   readonly goodReplicas: (resource: string) => ReadonlySet<string>
   /** Whether the `storage` proof of a resource holds. */
@@ -57,6 +62,9 @@ export function connectionView(facts: PlanFacts, membership: Membership, resourc
   const demoted = killed.filter((node) => isIdle(facts, membership, name, node))
   const mayRejoin = (node: NodeId): boolean =>
     (demoted.includes(node) && (isFenced || mayBeRead(facts, membership, resource, node))) || isInGrace(facts, resource, node)
+  const touched = kept.touched.get(name) ?? NOBODY
+  const isUnreadable = (node: NodeId): boolean =>
+    touched.has(node) && !facts.ordered(name).has(node) && isAway(resource, node) && !mayBeRead(facts, membership, resource, node)
   return {
     resource,
     standing: isFenced ? (level === 'kill' && isVerified ? 'killed' : 'fenced') : 'unfenced',
@@ -64,13 +72,17 @@ export function connectionView(facts: PlanFacts, membership: Membership, resourc
     fenced,
     rejoining: new Set(killed.filter(mayRejoin)),
     confirmedSecondary: new Set([...demoted, ...unfenced]),
-    touched: kept.touched.get(name) ?? NOBODY,
+    unreadable: new Set(unfenced.filter(isUnreadable)),
+    touched,
     returning: returningPeers(facts, membership, resource),
     tried: facts.tried(name),
     newest: isFenced ? new Set(unfenced.filter((node) => mayDiscardFor(facts, membership, name, node))) : NOBODY,
     approvedBy: approvedBy(kept.approved.get(name), membership),
   }
 }
+
+const isAway = ({ connections }: Resource, node: string): boolean =>
+  connections.some((one) => one.peer === node && one.connectionState !== 'Connected' && !isDisklessPeer(one))
 
 /** A fenced node that is reachable and has killed its workloads for its present fence. */
 function hasKilled({ state, nowMs }: PlanFacts, { node, standing, lastFence, incarnation }: Member): boolean {
@@ -79,9 +91,20 @@ function hasKilled({ state, nowMs }: PlanFacts, { node, standing, lastFence, inc
   return contact.statement.killedEpoch >= lastFence && nowMs - contact.heardAtMs <= state.timings.detectMs
 }
 
+/** A node's report on one resource in the present epoch. It is empty if the node does not have the resource. */
+export function reportOn(
+  { reports, nowMs }: PlanFacts,
+  membership: Membership,
+  resource: string,
+  node: string,
+): readonly StorageEntry[] | undefined {
+  const entries = reportedBy(reports, membership, node as NodeId, nowMs)
+  return entries && entriesFor(entries, resource)
+}
+
 /** Whether a node reports in the present epoch that it is not Primary. */
-export const isIdle = ({ reports, nowMs }: PlanFacts, membership: Membership, resource: string, node: string): boolean =>
-  reportedBy(reports, membership, node as NodeId, nowMs)?.every((entry) => entry.resource !== resource || !entry.isPrimary) === true
+export const isIdle = (facts: PlanFacts, membership: Membership, resource: string, node: string): boolean =>
+  reportOn(facts, membership, resource, node)?.every(({ isPrimary }) => !isPrimary) === true
 
 /**
  * A new epoch voids all reports. A peer that is shutting down, or that was already reconnected, stays connected meanwhile if DRBD shows it as Secondary:
@@ -92,14 +115,20 @@ const isInGrace = ({ state, ordered, learnedAtMs, nowMs }: PlanFacts, { name, co
   connections.some(({ peer, connectionState, peerRole }) => peer === node && connectionState === 'Connected' && peerRole === 'Secondary') &&
   (ordered(name).has(node) || leavingNodes(state, nowMs).has(node))
 
-/** A node without a disk reads from any peer that calls itself UpToDate. A returning replica must therefore meet a good one first. */
+/** A node without a disk reads from any peer that calls itself UpToDate. A returning replica must therefore be current, or have met one that is. */
 function mayBeRead(facts: PlanFacts, membership: Membership, resource: Resource, node: NodeId): boolean {
   if (!isDiskless(resource) && !isDetached(resource)) return true
-  const ends = reportedBy(facts.reports, membership, node, facts.nowMs)?.filter((entry) => entry.resource === resource.name) ?? []
+  const ends = reportOn(facts, membership, resource.name, node)
+  if (ends === undefined) return false
   const hasMet = (other: string): boolean => ends.some(({ peer, isConnected }) => isConnected && peer === other)
-  if (ends.every(({ isClient }) => isClient) || [...facts.goodReplicas(resource.name)].some(hasMet)) return true
-  // The failed disk may have been the only good replica. DRBD finds the newest of the others once they have all met.
-  return isDetached(resource) && resource.connections.every((one) => one.peer === node || isDisklessPeer(one) || hasMet(one.peer))
+  const current = facts.currentReplicas(resource.name)
+  if (ends.every(({ isClient }) => isClient) || current.has(node) || [...current].some(hasMet)) return true
+  // A writer whose disk has failed accepts only its own generation. DRBD finds the newest of the others once they have all met.
+  return (
+    isDetached(resource) &&
+    resource.role === 'Primary' &&
+    resource.connections.every((one) => one.peer === node || isDisklessPeer(one) || hasMet(one.peer))
+  )
 }
 
 /** DRBD may have closed the connection between two nodes that were fenced together, and neither votes until it is up. */
@@ -126,14 +155,59 @@ const mayDiscardFor = (
     (entry) => entry.resource === resource && entry.peer === state.self.node && entry.isUnlocked && entry.isOwnUpToDate,
   ) === true
 
+function verdictView(facts: PlanFacts, membership: Membership, resource: Resource): VerdictView {
+  const { state, kept } = facts
+  const { name } = resource
+  const memory = afterRecovery(membership, kept.memory.get(name) ?? new Map())
+  const reportOf = (peer: string) => reportOn(facts, membership, name, peer)
+  const detached = detachedPeers({ resource, membership, reportOf })
+  return {
+    resource,
+    memory,
+    detached,
+    hasCurrentSource: detached.size > 0 && currentSources({ resource, memory, membership, reportOf }).length > 0,
+    members: new Set<string>(membership.members.map(({ node }) => node)),
+    fenced: new Set<string>(fencedNodes(membership)),
+    approvedBy: approvedBy(kept.approved.get(name), membership),
+    ...basesOf(kept.verdicts.get(name), membership, state.self.node),
+    statedFreezeMode: statedPeers(kept.stated, membership, name),
+    unlocked: kept.unlocked.get(name) ?? NOBODY,
+    lastAcks: lastAcks(kept.acked, state, membership),
+    reportedBehindAtMs: reportedBehindAtMs(facts.reports, membership, name),
+  }
+}
+
+const FENCED: Verdict = { kind: 'unknown', doubt: { kind: 'wait', reason: 'this node is fenced, or about to be' } }
+
+/** The verdict on this node's replica. */
+export function verdictOf(facts: PlanFacts, membership: Membership, resource: Resource): Verdict {
+  const { state, kept } = facts
+  const { name, volumes, connections } = resource
+  if (isDiskless(resource)) return { kind: 'no-disk' }
+  if (isKilling(state)) return FENCED
+  // The usual case needs no view.
+  const saved = kept.verdicts.get(name)
+  const memory = kept.memory.get(name)
+  const isUnchanged =
+    isStillCurrent(saved, membership, state.self.node) &&
+    volumes.length > 0 &&
+    volumes.every(({ diskState }) => diskState === 'UpToDate') &&
+    memory?.size === connections.length &&
+    skippedBy(memory).length === 0 &&
+    connections.every(({ peer, connectionState }) => connectionState === 'Connected' && !state.epoch.fences.has(peer as NodeId))
+  if (isUnchanged) return CURRENT
+  // A device that this agent only promoted has not been written, so its role says nothing about its data.
+  return judgeReplica(
+    verdictView(facts, membership, kept.taken.has(name) && !facts.isInUse(resource) ? { ...resource, role: 'Secondary' } : resource),
+  )
+}
+
 export function survivorView(facts: PlanFacts, membership: Membership, resource: Resource, shown: ShownResource | undefined): SurvivorView {
   const { state, kept, learnedAtMs, staleReads, nowMs } = facts
   const { name } = resource
-  const view = connectionView(facts, membership, resource)
-  const isClient = isDiskless(resource)
-  const memory = afterRecovery(membership, kept.memory.get(name) ?? new Map())
+  const view = Object.assign(connectionView(facts, membership, resource), verdictView(facts, membership, resource))
   // A diskless node relies on the same proof that allows a VM to start.
-  const statedFreezeMode = isClient && facts.isProvedByStorage(name) ? view.fenced : statedPeers(kept.stated, membership, name)
+  const statedFreezeMode = isDiskless(resource) && facts.isProvedByStorage(name) ? view.fenced : view.statedFreezeMode
   return Object.assign(view, {
     shown,
     statedFreezeMode,
@@ -141,15 +215,10 @@ export function survivorView(facts: PlanFacts, membership: Membership, resource:
     provedStopped: new Set<string>(
       fencedNodes(membership).filter((node) => !statedFreezeMode.has(node) && nodeProof(state, node, nowMs).isProved),
     ),
-    unlocked: kept.unlocked.get(name) ?? NOBODY,
     hasFailed: facts.hasFailed?.(name),
     leaving: leavingNodes(state, nowMs),
-    memory,
-    lastAcks: lastAcks(kept.acked, state, membership),
-    reportedBehindAtMs: reportedBehindAtMs(facts.reports, membership, name),
-    settled: settledPeers(kept.settled.get(name), membership),
     formerQuorum: kept.quorum.get(name),
-    goodReplicas: isClient ? facts.goodReplicas(name) : NOBODY,
+    goodReplicas: isDiskless(resource) || isDetached(resource) ? facts.goodReplicas(name) : NOBODY,
     staleReadsUntilMs:
       staleReads === 'wait' ? learnedAtMs + longestLostReadsMs(resource, shown, view.fenced) - state.timings.detectMs : undefined,
     nowMs,

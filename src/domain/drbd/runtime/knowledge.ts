@@ -20,9 +20,9 @@ import { isCurrent, keepStatements, type StatementFacts, wasFenced } from '../re
 import { judgementOf } from '../replicas/judgement.ts'
 import { awaitedResources, freshSnapshot, replicasIn } from '../replicas/own-replicas.ts'
 import { isNewReport, NO_STATEMENTS, peerStatements, reportedBy } from '../replicas/reports.ts'
-import { afterAcks } from '../replicas/settled.ts'
+import { afterAcks, isStillCurrent } from '../replicas/saved-verdicts.ts'
 import { NOTHING_STEADY, type Steady, steadyAfter } from '../replicas/steady-connections.ts'
-import { afterReading, marksAfterRemoval, mayTrustReplicas, type ReadingOf, withoutLostDisks } from '../replicas/stored-changes.ts'
+import { afterReading, marksAfterReading, mayTrustReplica, type ReadingOf, withoutLostDisks } from '../replicas/stored-changes.ts'
 import type { KeptReplicas } from '../replicas/stored-replicas.ts'
 import type { PlanFacts } from '../replicas/views.ts'
 import { createMemory, type Memory } from './memory.ts'
@@ -44,14 +44,15 @@ export interface Knowledge {
   readonly snapshot: () => DrbdSnapshot
   readonly reports: () => StorageReports
   readonly notes: () => NotesByNode
-  readonly planFacts: () => Omit<PlanFacts, 'goodReplicas' | 'isProvedByStorage' | 'isInUse' | 'tried' | 'ordered'>
+  readonly planFacts: () => Omit<PlanFacts, 'currentReplicas' | 'goodReplicas' | 'isProvedByStorage' | 'isInUse' | 'tried' | 'ordered'>
   /** Returns whether the report changed. */
   readonly takeReport: (received: Received, report: StorageReport) => boolean
   /** Returns whether the notes changed. */
   readonly takeNotes: (received: Received, notes: StorageNotes) => boolean
   /** Persists the freeze statements from before this membership. */
   readonly takeMembership: (membership: Membership, before: Membership | undefined) => void
-  readonly rememberReading: () => void
+  /** @param hasCaughtUp see `ReturningReplicas` */
+  readonly rememberReading: (hasCaughtUp: (resource: string) => boolean) => void
   readonly reported: (node: NodeId) => readonly StorageEntry[] | undefined
   /** Resources that may still come up after a boot. */
   readonly awaited: () => readonly string[]
@@ -118,18 +119,23 @@ export function createKnowledge({ drbd, configuration, nowMs, state, store, kept
       const facts = { ...known, self: state().self.node, resources: remembered }
       void memory.change({ stated: keepStatements(memory.current().stated, now, before, facts) })
     },
-    rememberReading: () => {
+    rememberReading: (hasCaughtUp) => {
       const snapshot = knownOf(drbd.snapshot())
       if (!snapshot) return
       firstReadAtMs = Math.min(firstReadAtMs, snapshot.readAtMs)
-      const { unlocked } = memory.current()
+      const { unlocked, verdicts } = memory.current()
       steady = steadyAfter(steady, snapshot, unlocked)
       const now = membership()
-      const mayTrust = mayTrustReplicas(state())
       const statementsOf = now ? peerStatements(lastReports, now, state().self.node, nowMs()) : NO_STATEMENTS
-      const readingOf: ReadingOf = ({ name }) => ({ mayTrust, unlocked: unlocked.get(name), ...statementsOf(name) })
+      const readingOf: ReadingOf = ({ name }) => ({
+        mayTrust: mayTrustReplica(state(), hasCaughtUp(name)),
+        unlocked: unlocked.get(name),
+        ...statementsOf(name),
+        isCurrent: now && isStillCurrent(verdicts.get(name), now, state().self.node),
+        isNeverFenced: state().epoch.own?.lastFence === 0,
+      })
       const after = afterReading(memory.current().memory, snapshot, seen, readingOf)
-      const marks = marksAfterRemoval(memory.current(), after.memory)
+      const marks = marksAfterReading(memory.current(), after.memory, (peer) => !state().epoch.fences.has(peer as NodeId))
       if (marks) void memory.change(marks)
       memory.remember(after.memory, after.isWriteRequired)
       for (const { name } of snapshot.resources) seen.add(name)

@@ -31,6 +31,8 @@ export interface Plans {
   readonly steps: () => ReadonlyMap<string, NextStep>
   /** Whether nothing is left to do for a resource. */
   readonly isDone: (resource: string) => boolean
+  /** Changes whenever `isDone` may have changed within an epoch. */
+  readonly version: () => number
   readonly hasFailed: (resource: string) => boolean
   readonly isInUse: Releases['isInUse']
   /** Peers that DRBD was told to connect a moment ago. */
@@ -124,12 +126,14 @@ export function createPlans(options: PlansOptions): Plans {
   const failures = createFailures(options)
   const { runOne, isInUse, tried, ordered } = createExecution(options, failures)
   let isEnded = false
+  let version = 0
 
   const planOne = (snapshot: KnownDrbd, resource: Resource): NextStep => {
     const { name } = resource
     const step = nextStep(snapshot, resource)
     const before = steps().get(name)
     steps().set(name, step)
+    if (isFree(before) !== isFree(step)) version += 1
     if (step.kind !== 'run') failures.end(name)
     if (before?.kind !== step.kind) onChange()
     if (step.kind === 'blocked' && before?.kind !== 'blocked')
@@ -160,6 +164,7 @@ export function createPlans(options: PlansOptions): Plans {
       }
     },
     steps,
+    version: () => version,
     isDone: (resource) => isFree(steps().get(resource)),
     hasFailed: (resource) => failures.of(resource) !== undefined,
     isInUse,

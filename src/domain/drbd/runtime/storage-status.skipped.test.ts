@@ -6,7 +6,7 @@ import { readingOf, recordedStatus } from '../../../../test/support/survivor-vie
 import { alarmsOf } from '../alarms.ts'
 import { remember } from '../memory.ts'
 import type { Resource } from '../model.ts'
-import { approve } from '../replicas/settled.ts'
+import { approve } from '../replicas/saved-verdicts.ts'
 import { marksAfter, marksOfApproval } from '../replicas/stored-changes.ts'
 import { type KeptReplicas, NO_REPLICAS } from '../replicas/stored-replicas.ts'
 import { rememberGap, skippedBy } from '../skipped.ts'

@@ -25,7 +25,7 @@ test('a replica is unconfirmed by a peer that has not connected yet', () => {
 test('a confirmation from before a restart of the agent does not count', () => {
   const idle = { ...recordedStatus('tie-breaker-1-healthy'), role: 'Secondary' as const }
   const known = keptAfter(idle).memory.get(idle.name) ?? new Map()
-  const inherited = new Map([...known].map(([peer, one]) => [peer, peer === 'b1' ? { ...one, isInherited: true } : one]))
+  const inherited = new Map([...known].map(([peer, one]) => [peer, peer === 'b1' ? { ...one, confirmation: 'restored' as const } : one]))
   const unconfirmed = (peers: typeof known) =>
     storageStatus(snapshotOf(idle), [], [], [], { ...NO_REPLICAS, memory: new Map([[idle.name, peers]]) }, false).volumes[0]?.unconfirmedBy
   expect([unconfirmed(known), unconfirmed(inherited)]).toEqual([[], ['b1']])

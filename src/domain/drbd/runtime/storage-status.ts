@@ -3,8 +3,9 @@ import type { StorageNote } from '../../../consensus/wire/statements.ts'
 import type { Alarm } from '../alarms.ts'
 import type { DrbdSnapshot } from '../drbdsetup.ts'
 import type { FreezeJudgement } from '../freeze-mode.ts'
-import { isConfirmedBy, type ReplicaMemory } from '../memory.ts'
+import type { ReplicaMemory } from '../memory.ts'
 import { isConnectedUpToDate, isDiskless, isDisklessPeer, type Resource } from '../model.ts'
+import type { CatchUp } from '../replicas/in-sync.ts'
 import type { StorageCut } from '../replicas/storage-cut.ts'
 import type { KeptReplicas } from '../replicas/stored-replicas.ts'
 import { lacksWrites } from '../skipped.ts'
@@ -32,6 +33,8 @@ export interface StorageStatus extends DrbdHostFacts {
   /** Why the DRBD state is unknown. Null if it is known, or if the module is not loaded. */
   readonly problem: string | null
   readonly volumes: readonly VolumeStatus[]
+  /** What this node's vote would wait for. Absent while the DRBD state is unknown. */
+  readonly voteWaitsFor?: CatchUp
   /** What needs an operator now. */
   readonly alarms: readonly Alarm[]
   /** Set while a cut of the storage network freezes writers anywhere in the cluster. */
@@ -76,6 +79,8 @@ export function storageStatus(
 
 /** Includes replicas that have never been connected, about which nothing is remembered. */
 const unconfirmed = ({ connections }: Resource, peers: ReplicaMemory = new Map()): readonly string[] => [
-  ...[...peers].filter(([, known]) => lacksWrites(known) || (known.lostAtMs === undefined && !isConfirmedBy(known))).map(([peer]) => peer),
+  ...[...peers]
+    .filter(([, known]) => lacksWrites(known) || (known.lostAtMs === undefined && known.confirmation !== 'confirmed'))
+    .map(([peer]) => peer),
   ...connections.filter((connection) => !peers.has(connection.peer) && !isDisklessPeer(connection)).map(({ peer }) => peer),
 ]

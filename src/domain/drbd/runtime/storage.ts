@@ -2,22 +2,24 @@
 import type { NodeId } from '../../../consensus/protocol/ids.ts'
 import type { Membership } from '../../../consensus/protocol/membership.ts'
 import { nodeProof } from '../../../consensus/protocol/proof.ts'
+import { isKilling } from '../../../consensus/protocol/running.ts'
 import type { StorageNotes } from '../../../consensus/wire/statements.ts'
 import type { StorageEntry, StorageReport } from '../../../consensus/wire/storage-report.ts'
 import type { Received } from '../../../consensus/wire/transport.ts'
 import { type Alarm, alarmsOf } from '../alarms.ts'
 import { awaitsApproval, type DrbdCommand } from '../commands.ts'
-import type { Drbd, KnownDrbd } from '../drbdsetup.ts'
+import type { Drbd, DrbdSnapshot, KnownDrbd } from '../drbdsetup.ts'
 import type { Resource } from '../model.ts'
 import { mayDiverge } from '../replicas/divergence.ts'
-import { isInSync } from '../replicas/in-sync.ts'
+import { type CatchUp, catchUp, ReturningReplicas } from '../replicas/in-sync.ts'
 import { nextStep } from '../replicas/next-step.ts'
 import { connectedNodes, ownEntries } from '../replicas/own-replicas.ts'
 import { leavingNodes, livingNodes, REPORT_AGE_MS } from '../replicas/reports.ts'
 import { cutOf } from '../replicas/storage-cut.ts'
-import { goodReplicas, type StorageFacts, storageProof } from '../replicas/storage-proof.ts'
+import { nextSavedVerdict } from '../replicas/saved-verdicts.ts'
+import { currentReplicas, goodReplicas, type StorageFacts, storageProof } from '../replicas/storage-proof.ts'
 import { frozenAfterReading } from '../replicas/stored-changes.ts'
-import type { PlanFacts } from '../replicas/views.ts'
+import { type PlanFacts, reportOn, verdictOf } from '../replicas/views.ts'
 import type { DrbdHost } from './host.ts'
 import { createKnowledge, knownOf, type KnowledgeOptions } from './knowledge.ts'
 import { leaveInOrder } from './leave.ts'
@@ -26,7 +28,7 @@ import { createProtectionLog } from './protection.ts'
 import { createRaisedAlarms } from './raised-alarms.ts'
 import { createReporter } from './reporter.ts'
 import { type StorageStatus, storageStatus } from './storage-status.ts'
-import { type ApprovalReply, createTakeovers } from './takeovers.ts'
+import { type ApprovalReply, useReplica } from './approvals.ts'
 
 export interface StorageOptions extends KnowledgeOptions {
   readonly host: DrbdHost
@@ -59,10 +61,9 @@ export interface Storage {
   /** Volumes whose pods must be paused. See frozen-writers.ts. */
   readonly pausedVolumes: () => readonly { readonly resource: string; readonly minors: readonly number[] }[]
   readonly facts: () => StorageFacts | undefined
-  /** This node's own report, or see `reportedBy`. */
+  /** A node's recent report in the present epoch, if any. That includes this node. */
   readonly reported: (node: NodeId) => readonly StorageEntry[] | undefined
   readonly status: () => StorageStatus
-  /** See `Takeovers`. */
   readonly useReplica: (resource: string, by: string) => ApprovalReply
   /** The resources that wait for `use-replica`. */
   readonly awaitingApproval: () => readonly string[]
@@ -81,16 +82,20 @@ export function createStorage(options: StorageOptions): Storage {
   const { drbd, memory } = knowledge
   const { node: self, incarnation } = state().self
   const membership = (): Membership | undefined => state().durable.membership
-  /** This node's report. Undefined while the DRBD state is unknown. */
-  const own = (): readonly StorageEntry[] | undefined =>
-    ownEntries({
-      snapshot: knowledge.snapshot(),
-      membership: membership(),
-      ownRoom: state().self.room,
-      kept: memory.current(),
-      awaited: knowledge.awaited(),
-      isDone: plans.isDone,
-    })
+  let reviews = 0
+  let report: { readonly inputs: readonly unknown[]; readonly entries: readonly StorageEntry[] | undefined } | undefined
+  /** This node's report. Undefined while the DRBD state is unknown. Each plan reads it, so it is built only when an input has changed. */
+  const own = (): readonly StorageEntry[] | undefined => {
+    const [snapshot, now, kept] = [knowledge.snapshot(), membership(), memory.current()]
+    const inputs = [snapshot, now, kept, isKilling(state()), plans.version(), reviews]
+    if (report?.inputs.every((input, index) => input === inputs[index]) !== true) {
+      const given = planFacts()
+      const isCurrent = (resource: Resource): boolean => now !== undefined && verdictOf(given, now, resource).kind === 'current'
+      const entries = ownEntries({ snapshot, membership: now, self, kept, awaited: knowledge.awaited(), isDone: plans.isDone, isCurrent })
+      report = { inputs, entries }
+    }
+    return report.entries
+  }
   const facts = (): StorageFacts | undefined => {
     const now = membership()
     if (!now) return undefined
@@ -106,17 +111,26 @@ export function createStorage(options: StorageOptions): Storage {
       maxAgeMs: REPORT_AGE_MS,
     }
   }
-  const goodNow = (resource: string): ReadonlySet<string> => {
-    const now = facts()
-    return now ? goodReplicas(now, resource) : NOBODY
-  }
+  const replicasBy =
+    (find: typeof goodReplicas) =>
+    (resource: string): ReadonlySet<string> => {
+      const now = facts()
+      return now ? find(now, resource) : NOBODY
+    }
   const isProvedByStorage = (resource: string): boolean => {
     const now = facts()
     return now !== undefined && storageProof(now, [resource]).isProved
   }
   const known = (): KnownDrbd | undefined => knownOf(knowledge.snapshot())
   const isInUse = (resource: Resource): boolean => plans.isInUse(resource, options.hasPod(resource.name), nowMs())
-  const planFacts = (): PlanFacts => ({ ...plans, ...knowledge.planFacts(), goodReplicas: goodNow, isProvedByStorage, isInUse })
+  const planFacts = (): PlanFacts => ({
+    ...plans,
+    ...knowledge.planFacts(),
+    currentReplicas: replicasBy(currentReplicas),
+    goodReplicas: replicasBy(goodReplicas),
+    isProvedByStorage,
+    isInUse,
+  })
   const plans = createPlans({
     ...options,
     drbd,
@@ -126,7 +140,6 @@ export function createStorage(options: StorageOptions): Storage {
     nextStep: (snapshot, resource) => nextStep(planFacts(), snapshot, resource),
   })
   const resources = (): readonly Resource[] => known()?.resources ?? []
-  const takeovers = createTakeovers({ self, membership, resources, memory, isDone: plans.isDone, onDecision: reviewAtOnce, nowMs })
   let plannedAtMs = -Infinity
   const reporter = createReporter({ self, nowMs, send: options.send, onChange })
   const logProtection = createProtectionLog(log)
@@ -160,12 +173,49 @@ export function createStorage(options: StorageOptions): Storage {
     else log.warn({ resources: names }, `pausing the pods of ${names.join(', ')}: a snapshot or another program lifts DRBD's freeze`)
   }
 
+  const returning = new ReturningReplicas()
+  let pending: CatchUp | undefined
+  const reviewReturn = (snapshot: DrbdSnapshot): CatchUp | undefined => {
+    const now = membership()
+    const { epoch, process, timings } = state()
+    const isReturning = epoch.own?.standing === 'observing' && !isKilling(state())
+    if (!isReturning || snapshot.kind === 'unknown') returning.clear()
+    if (snapshot.kind === 'unknown' || !now) return undefined
+    const isBootOver = nowMs() - process.bootedAtMs >= timings.bootGraceMs
+    const found = catchUp({ resources: resources(), membership: now, self, reported: knowledge.reported, isBootOver })
+    if (isReturning) returning.review(resources(), found, timings.settleMs, nowMs())
+    return found
+  }
+
+  const saveVerdicts = (now: Membership): void => {
+    const given = planFacts()
+    const { verdicts, memory: peers } = given.kept
+    const changed = resources().flatMap((resource) => {
+      const { name } = resource
+      const next = nextSavedVerdict(verdicts.get(name), {
+        resource,
+        memory: peers.get(name),
+        membership: now,
+        self,
+        verdict: verdictOf(given, now, resource),
+        isTakenOver: plans.isDone(name),
+        reportOf: (peer) => reportOn(given, now, name, peer),
+      })
+      return next === undefined || next === verdicts.get(name) ? [] : [[name, next] as const]
+    })
+    // The verdict of a deleted volume ends with the memory of its peers.
+    const left = [...verdicts].filter(([name]) => peers.has(name))
+    if (changed.length > 0 || left.length < verdicts.size) void memory.change({ verdicts: new Map([...left, ...changed]) })
+  }
+
   const review = (): void => {
+    reviews += 1
     reviewWriters()
     const snapshot = knowledge.snapshot()
-    const isCaughtUp = isInSync({ snapshot, membership: membership(), self, reported: knowledge.reported })
+    pending = reviewReturn(snapshot)
+    const isCaughtUp = pending?.silent.length === 0 && pending.volumes.length === 0
     options.onEvidence(connectedNodes(snapshot), isCaughtUp, mayDiverge(knowledge, remembered, state()))
-    knowledge.rememberReading()
+    knowledge.rememberReading((resource) => returning.isTrusted(resource))
     if (nowMs() - plannedAtMs >= PLAN_EVERY_MS) {
       plannedAtMs = nowMs()
       if (snapshot.kind === 'known') host.review(snapshot, planFacts())
@@ -178,7 +228,7 @@ export function createStorage(options: StorageOptions): Storage {
       alarmsOf(resource, living, memory.current().memory.get(resource.name), memory.current().frozen.get(resource.name)),
     )
     alarms.review(holding, nowMs())
-    if (now) takeovers.remember(now)
+    if (now) saveVerdicts(now)
     const entries = own()
     if (now && entries) reporter.report(now, entries, plans.notes())
   }
@@ -205,10 +255,12 @@ export function createStorage(options: StorageOptions): Storage {
     pausedVolumes,
     facts,
     reported: (node) => (node === self ? own() : knowledge.reported(node)),
-    useReplica: takeovers.useReplica,
+    useReplica: (resource, by) =>
+      useReplica({ self, membership, resources, memory, onDecision: reviewAtOnce, reported: knowledge.reported, nowMs }, resource, by),
     awaitingApproval: () => [...plans.steps()].flatMap(([resource, step]) => (awaitsApproval(step) ? [resource] : [])),
     status: () => ({
       ...host.facts(),
+      ...(pending && { voteWaitsFor: pending }),
       cut: cutOf(facts()),
       ...storageStatus(drbd.snapshot(), knowledge.judgements(), plans.notes(), alarms.raised(), memory.current(), options.isDryRun),
     }),

@@ -114,6 +114,23 @@ export const storageConditions: readonly ConditionType[] = [
     },
   },
   {
+    id: 'VoteDelayed',
+    summary: 'does not vote until its replicas have caught up',
+    alert: { severity: 'warning', afterMs: 900_000 },
+    findings: ({ storage: { voteWaitsFor }, state: { self, epoch } }) => {
+      if (epoch.own?.standing !== 'observing' || !voteWaitsFor) return []
+      const { silent, volumes } = voteWaitsFor
+      return [
+        ...when(volumes.length > 0, () =>
+          warn(`${self.node} does not vote until ${firstNames(volumes)} is connected and in sync`, 'drbdsetup status, on this node'),
+        ),
+        ...when(silent.length > 0, () =>
+          warn(`${self.node} does not vote until ${firstNames(silent)} reports its replicas`, 'check the agent and DRBD on that node'),
+        ),
+      ]
+    },
+  },
+  {
     id: 'FreezeModeMissing',
     summary: 'has volumes without freeze mode',
     check: { group: 'storage', claim: 'every volume here has freeze mode', detail: (known) => costOfWatchdog(known) },

@@ -39,6 +39,8 @@ function changeMesh(world: World, mesh: Mesh, index: number, how: Exclude<FaultO
       // Never destroy the only copy of some data.
       if (linkedPeers(mesh, side).some(({ disk, head }) => disk === 'UpToDate' && head === side.head)) failDisk(mesh, index)
       return
+    case 'last-disk-fails':
+      return failDisk(mesh, index)
     case 'disk-replaced':
       if (side.disk === 'Diskless') copyAnew(mesh, index, world.timeline.nowMs + FIRST_RESYNC_MS)
       return

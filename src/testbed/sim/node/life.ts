@@ -1,4 +1,5 @@
 /** Starts and crashes of a simulated agent, resets of its node, and the loss of its disk. */
+import { randomFrom } from '../schedule/random.ts'
 import { bootId } from '../../../consensus/protocol/ids.ts'
 import { memberOf } from '../../../consensus/protocol/membership.ts'
 import { hasPermit } from '../../../consensus/protocol/running.ts'
@@ -104,7 +105,9 @@ export function resetNode(world: World, node: SimNode, cause: ResetCause): void 
   if (!node.isPowered) return
   const { boot } = node
   const [low, high] = world.options.rebootMs
-  world.timeline.in(world.random.between(low, high), () => {
+  // A boot has a random sequence of its own. Otherwise any change of the agent would move it by seconds, past a scenario's expectations.
+  const random = randomFrom(Math.imul(world.options.seed, 7_919) + 1_009 * node.index + boot)
+  world.timeline.in(random.between(low, high), () => {
     if (node.isPowered && node.boot === boot && !node.state) startAgent(world, node)
   })
 }

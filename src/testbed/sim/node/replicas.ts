@@ -1,12 +1,20 @@
 /** Runs the shipped DRBD runtime on a simulated node. Only its adapters, its timers and the transport of its reports are simulated. */
 import type { State } from '../../../consensus/protocol/state.ts'
+import { formatOf } from '../../../consensus/protocol/formats.ts'
+import { isDiskless, isDisklessPeer } from '../../../domain/drbd/model.ts'
+import { FORMAT_WITH_VERDICTS } from '../../../domain/drbd/replicas/saved-verdicts.ts'
 import { isFree } from '../../../domain/drbd/commands.ts'
 import type { KnownDrbd } from '../../../domain/drbd/drbdsetup.ts'
-import { isConfirmedBy } from '../../../domain/drbd/memory.ts'
 import { leavingNodes } from '../../../domain/drbd/replicas/reports.ts'
 import type { StorageFacts } from '../../../domain/drbd/replicas/storage-proof.ts'
 import { afterReading } from '../../../domain/drbd/replicas/stored-changes.ts'
-import { type KeptReplicas, NO_REPLICAS, parseKeptReplicas, replicasAsJson } from '../../../domain/drbd/replicas/stored-replicas.ts'
+import {
+  type KeptReplicas,
+  NO_REPLICAS,
+  parseKeptReplicas,
+  replicasAsJson,
+  type SavedVerdict,
+} from '../../../domain/drbd/replicas/stored-replicas.ts'
 import { createStorage, type Storage, type StorageOptions } from '../../../domain/drbd/runtime/storage.ts'
 import { knowsAddress } from '../world/addresses.ts'
 import type { AgentStorage } from '../world/agent-storage.ts'
@@ -82,7 +90,14 @@ function firstReplicas({ world, node, nowMs }: AgentProcess): KeptReplicas {
   const statement = { isConnected: true, isUpToDate: true, receivedAtMs: Infinity }
   const statementOf = (peer: string) => (world.nodeByName.has(peer) ? statement : undefined)
   const confirmed = { mayTrust: true, statementOf, hasGivenUp: () => false }
-  return { ...NO_REPLICAS, memory: afterReading(new Map(), { ...snapshot, readAtMs: -Infinity }, new Set(), () => confirmed).memory }
+  const { memory } = afterReading(new Map(), { ...snapshot, readAtMs: -Infinity }, new Set(), () => confirmed)
+  const verdicts = snapshot.resources
+    .filter((resource) => !isDiskless(resource) && formatOf(world.genesis) >= FORMAT_WITH_VERDICTS)
+    .map(({ name, connections }): readonly [string, SavedVerdict] => {
+      const bases = new Map(connections.filter((one) => !isDisklessPeer(one)).map(({ peer }) => [peer, 'connected'] as const))
+      return [name, { kind: 'current', epoch: 0, bases }]
+    })
+  return { ...NO_REPLICAS, memory, verdicts: new Map(verdicts) }
 }
 
 /** DRBD's events and the periodic review. Most of a run has nothing to plan, and reviewing less often then keeps sweeps fast. */
@@ -163,7 +178,7 @@ export function areConfirmed({ storage }: SimNode): boolean {
     const memory = storage.runtime.kept().memory.get(name)
     return connections.every(({ peer }) => {
       const known = memory?.get(peer)
-      return known !== undefined && isConfirmedBy(known) && known.lostAtMs === undefined
+      return known?.confirmation === 'confirmed' && known.lostAtMs === undefined
     })
   })
 }

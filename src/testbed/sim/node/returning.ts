@@ -36,7 +36,7 @@ export function unfenceIfAllowed(world: World, node: SimNode, fenced: readonly S
   const facts = fenced.map((one) => ({
     ...factsInApi(world, one),
     lastFence: memberOf(membership, one.name)?.lastFence ?? 0,
-    report: agentReport(state, node.storage?.runtime.reported(one.name), one.name, nowMs),
+    report: agentReport(state, (peer) => node.storage?.runtime.reported(peer), one.name, nowMs),
   }))
   const { isAllowed, rejectedBy } = checkUnfence(facts, false)
   for (const { name } of fenced) world.api.unfenceRefusals.set(name, rejectedBy.find((check) => check.node === name)?.reason)

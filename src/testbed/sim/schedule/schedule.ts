@@ -204,7 +204,18 @@ export type Fault =
   | {
       readonly kind: 'storage'
       readonly target: string
-      readonly how: 'disk-fails' | 'disk-replaced' | 'adjust' | 'dont-care' | 'evict' | 'skip' | 'hang' | 'use' | 'delete' | 'snapshot'
+      readonly how:
+        | 'disk-fails'
+        | 'last-disk-fails'
+        | 'disk-replaced'
+        | 'adjust'
+        | 'dont-care'
+        | 'evict'
+        | 'skip'
+        | 'hang'
+        | 'use'
+        | 'delete'
+        | 'snapshot'
       readonly vm?: number | undefined
       readonly forMs?: number | undefined
     }

@@ -105,9 +105,20 @@ function meet(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): void {
       mesh.isRaceDue = false
     }
     if (end.isSkipped || (other.disk === 'Consistent' && isOfDisks)) other.disk = 'UpToDate'
-    if (other.disk === 'Outdated' && side.isPrimary) other.disk = 'UpToDate'
+    if (other.disk === 'Consistent' && isDetached(side) && !waitsForReplica(mesh, other)) other.disk = 'UpToDate'
+    // A diskless writer accepts only a replica of its own generation, which is therefore the newest.
+    if ((other.disk === 'Outdated' || other.disk === 'Consistent') && side.isPrimary) other.disk = 'UpToDate'
   }
 }
+
+const isDetached = ({ part, disk }: MeshSide): boolean => part === 'replica' && disk === 'Diskless'
+
+/** In freeze mode, a disk stays Consistent while another replica is away or has lost its disk. Seen on DRBD 9.3.3. */
+const waitsForReplica = (mesh: Mesh, side: MeshSide): boolean =>
+  side.ends.some((end) => {
+    const peer = meshSideOn(mesh, end.peer)
+    return peer?.part === 'replica' && end.isLocked && !end.isPeerOutdated && (end.connection !== 'Connected' || isDetached(peer))
+  })
 
 /** A diskless writer refuses a replica that is older than its last write. */
 function fits(mesh: Mesh, user: MeshSide, replica: MeshSide): boolean {
@@ -177,6 +188,7 @@ function isNewestOfAll(mesh: Mesh, side: MeshSide): boolean {
   const peers = linkedPeers(mesh, side)
   return (
     peers.length > 0 &&
+    !(side.disk === 'Consistent' && mesh.isFreezeMode && peers.some(isDetached)) &&
     peers.length === side.ends.length &&
     peers.every(({ disk, claim }) => disk === 'Inconsistent' || disk === 'Diskless' || (disk !== 'UpToDate' && contains(side.claim, claim)))
   )

@@ -240,7 +240,9 @@ export function mayOpenMesh(mesh: Mesh, node: number): boolean {
   const side = meshSideOn(mesh, node)
   if (!side?.isUp || side.isAsking || !hasQuorum(mesh, side)) return false
   if (side.ends.some((end) => end.connection !== 'Connected' && end.isLocked && !end.isPeerOutdated)) return false
-  const hasData = side.disk === 'UpToDate' || side.disk === 'Consistent' || (side.disk === 'Diskless' && feedOf(mesh, side) !== undefined)
+  // DRBD promotes a Consistent disk only by giving up a peer that is away.
+  const isPromotable = side.disk === 'Consistent' && side.ends.some(({ connection }) => connection !== 'Connected')
+  const hasData = side.disk === 'UpToDate' || isPromotable || (side.disk === 'Diskless' && feedOf(mesh, side) !== undefined)
   return hasData && (mesh.isMigrating || !isPrimaryInReach(mesh, side))
 }
 

@@ -3,13 +3,12 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { quietView, readingOf, remembered } from '../../../test/support/survivor-views.ts'
-import { doubtAboutData } from './doubt.ts'
-import { type PeerStatement, remember, type ReplicaMemory } from './memory.ts'
+import { isConfirmed, type PeerStatement, remember, type ReplicaMemory } from './memory.ts'
 import type { Connection, Resource } from './model.ts'
 import { parseShow } from './show.ts'
 import { parseStatus } from './status.ts'
 import type { SurvivorView } from './survivor-view.ts'
-import { planSurvivor } from './survivor.ts'
+import { doubtAboutData, planSurvivor } from './survivor.ts'
 
 const printed = (name: string): string => readFileSync(join(import.meta.dirname, 'fixtures', `${name}.txt`), 'utf8')
 function made(name: string): Resource {
@@ -48,7 +47,7 @@ const stepOf = (resource: Resource, change: Partial<SurvivorView> = {}) =>
   planSurvivor({ ...quietView(resource, unlocked(resource)), ...fenced, ...change })
 
 describe('a replica that was not UpToDate when the lost peer was last connected', () => {
-  const memory = remembered(b1, { wasUpToDate: false })
+  const memory = remembered(b1, { confirmation: 'none' })
 
   test.each(['lost-peer', 'lost-peer-removed', 'lost-peer-replaced'])('is in doubt: %s', (name) => {
     expect(stepOf(made(name))).toMatchObject({ kind: 'done' })
@@ -79,7 +78,7 @@ describe('a peer that is away and bears no node’s name', () => {
 
 describe('one end’s report is not the fact', () => {
   test('a replica that the writer’s end did not call UpToDate is in doubt', () => {
-    const step = stepOf(lostPeer, { memory: remembered(b1, { isVouched: false }) })
+    const step = stepOf(lostPeer, { memory: remembered(b1, { confirmation: 'unconfirmed' }) })
     expect(step).toMatchObject({ kind: 'blocked', reason: expect.stringMatching(/^b1 has not confirmed/) })
   })
 
@@ -87,7 +86,7 @@ describe('one end’s report is not the fact', () => {
   const after = (memory: ReplicaMemory, resource: Resource, readAtMs: number, statement: PeerStatement | undefined): ReplicaMemory =>
     remember(memory, readingOf(resource, readAtMs, { statementOf: () => statement }))
   const good = (receivedAtMs: number): PeerStatement => ({ isConnected: true, isUpToDate: true, receivedAtMs })
-  const isVouched = (memory: ReplicaMemory): boolean | undefined => memory.get('b1')?.isVouched
+  const isVouched = (memory: ReplicaMemory): boolean => isConfirmed(memory.get('b1'))
 
   test('its report counts from the connect on: what it reported of the connection before does not', () => {
     const well = after(after(new Map(), connected, 0, undefined), connected, 6_000, good(6_000))
@@ -173,7 +172,7 @@ describe('without freeze mode a fact has a time', () => {
       ]),
       reportedBehindAtMs: new Map([['b1', 25_000]]),
     }
-    expect(doubtAboutData(view, ['b1', 'b2'])?.kind ?? 'done').toBe(kind)
+    expect(doubtAboutData(view)?.kind ?? 'done').toBe(kind)
   })
 
   test('while no voter has stated when it acked the peer last, that is waited for', () => {
@@ -235,7 +234,7 @@ describe('a survivor that restarted while the lost room is away', () => {
 
   test('also of one lost peer of several, which followed again for too short a time to say anything', () => {
     const both = new Set(['b1', 'b2'])
-    const brief = new Map([...remembered(['b1'], { isVouched: false }), ...remembered(['b2'])])
+    const brief = new Map([...remembered(['b1'], { confirmation: 'unconfirmed' }), ...remembered(['b2'])])
     const view = { fenced: both, provedStopped: both, members: new Set([...members, 'b2']), memory: brief }
     const lastAcks = new Map([...both].map((peer) => [peer, { atMs: 0, isWhole: true }]))
     expect(stepOf(lostPeer, { ...view, lastAcks, settled: b1 }).kind).toBe('done')
@@ -254,7 +253,7 @@ describe('a survivor that restarted while the lost room is away', () => {
       replicationState: 'Established' as const,
     }))
     const other: Connection = { ...connection, peer: 'a2', peerNodeId: 2, connectionState: 'Connected', volumes }
-    const user = remembered(b1, { isVouched: false, isClient: true })
+    const user = remembered(b1, { confirmation: 'unconfirmed', isClient: true })
     const view = { memory: new Map([...user, ...remembered(['a2'])]) }
     const beside = (a2: Connection) => stepOf({ ...lostPeer, connections: [a2] }, view)
     expect(beside(other).kind).toBe('done')
