@@ -1,10 +1,11 @@
 /** `roomfence demo`: runs one scenario on the embedded two-room cluster, prints its progress and returns the result as an exit code. */
-import { mkdtempSync, rmSync } from 'node:fs'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { pathToFileURL } from 'node:url'
 import { describeFinding, type Finding } from '../stand-ins/observer/judge.ts'
-import { type Controls, createControls, expectedVms } from './run/controls.ts'
+import { type Controls, createControls, expectedVms, runCommand } from './run/controls.ts'
 import { createEndings, type Endings } from './run/endings.ts'
 import { isAfterParting, PARTED_MOMENT } from './run/excuse.ts'
 import { findScenario, listScenarios, nothingHappens, type DemoScenario } from './run/find-scenario.ts'
@@ -26,6 +27,8 @@ export interface DemoCommand {
   readonly stay?: boolean
   readonly small?: boolean
   readonly keep?: boolean
+  /** Leaves the report of the last incident in a file. */
+  readonly hasReport?: boolean
   readonly watchdog: boolean
   readonly freeze: boolean
   readonly ipv6?: boolean
@@ -50,7 +53,7 @@ export async function demo(command: DemoCommand): Promise<number> {
   }
   const nowhere = (): void => undefined
   const prints = command.verbose === true ? { log: print, story: nowhere } : { log: nowhere, story: print }
-  const { exitCode, lines } = conclusion(await runDemo(command, prints))
+  const { exitCode, lines } = conclusion(await runDemo({ ...command, hasReport: process.stdout.isTTY || command.keep === true }, prints))
   for (const line of lines) print(line)
   return exitCode
 }
@@ -143,9 +146,20 @@ async function runChosen(chosen: DemoScenario, { command, directory, endings, pa
   for (const line of timeline(controls)) log(line)
   const summary = inShort(controls)
   if (summary !== undefined) for (const print of [log, story]) print(`\n${summary}`)
+  if (command.hasReport === true) for (const line of await saveReport(controls)) for (const print of [log, story]) print(line)
   if (command.stay !== true) return { wrongs: controls.wrongs, findings }
   await stay(controls, (line) => [log, story].forEach((print) => print(line)))
   return { wrongs: controls.wrongs, findings: [...findings, ...judge(controls, nothingHappens())] }
+}
+
+/** The report outlasts the run, so that it can be opened afterwards. */
+async function saveReport({ demo: running, progress }: Controls): Promise<readonly string[]> {
+  const node = [...progress.statuses().values()].find(({ permitRemainingSeconds }) => permitRemainingSeconds > 0)?.node
+  const printed = node === undefined ? undefined : await runCommand(running, node, ['explain', '--html'])
+  if (printed?.exitCode !== 0) return []
+  const file = join(mkdtempSync(join(tmpdir(), 'roomfence-demo-')), 'incident.html')
+  writeFileSync(file, printed.lines.join('\n'))
+  return [`\nThe incident as a page: ${pathToFileURL(file).href}`]
 }
 
 function setupOptions(chosen: DemoScenario, command: DemoCommand, directory: string) {
