@@ -57,6 +57,13 @@ export const chartSchema = z.strictObject({
     /^([a-z0-9]([a-z0-9.-]*[a-z0-9])?\/)?[A-Za-z0-9]([A-Za-z0-9._-]{0,61}[A-Za-z0-9])?$/,
     'a label key',
   ),
+  controlPlane: group(
+    {
+      etcd: field(z.array(z.string()), 'The room of each etcd member, or `outside`.', 'a list of texts'),
+      apiServers: field(z.array(z.string()), 'The room of each API server, or `outside`.', 'a list of texts'),
+    },
+    'Where the control plane runs, if the cluster does not show it. It changes reports only.',
+  ),
   apiServers: field(
     z.record(z.string(), z.string().check(z.regex(/^https:\/\/[^/]+$/))),
     'The API server of each room, where each has one of its own. Empty: that of the service account.',

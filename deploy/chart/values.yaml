@@ -15,6 +15,11 @@ roomLabel: topology.kubernetes.io/zone
 # The API server of each room, where each has one of its own (docs/protocol/datastore.md): room-a: https://10.0.1.1:6443
 apiServers: {}
 
+# Where the control plane runs, if the cluster does not show it. Example: [room-a, room-b, outside]
+controlPlane:
+  etcd: []
+  apiServers: []
+
 # Paths on every host.
 host:
   # Empty: detected.

@@ -22,6 +22,10 @@ data:
     cluster:
       namespace: {{ .Release.Namespace }}
       roomLabel: {{ .Values.roomLabel }}
+      {{- if or .Values.controlPlane.etcd .Values.controlPlane.apiServers }}
+      controlPlane:
+        {{- toYaml .Values.controlPlane | nindent 8 }}
+      {{- end }}
       {{- with .Values.apiServers }}
       apiServers:
         {{- toYaml . | nindent 8 }}

@@ -109,7 +109,7 @@ const COMPONENTS = {
 
 function judgeComponent(key: keyof ControlPlane, room: string, { found, stated, rooms }: ControlPlaneFacts): Partial<RoomProblems> {
   const { name, survives, lost, remedy, flag } = COMPONENTS[key]
-  const state = `state where it runs, in cluster.controlPlane.${key} or with check --pre ${flag}: ${GUIDE}`
+  const state = `state where it runs, in the value controlPlane.${key} or with check --pre ${flag}: ${GUIDE}`
   const unknown = (reason: string): Partial<RoomProblems> => ({ unknowns: [{ code: 'ControlPlaneUnknown', reason, next: state }] })
   const statement = stated[key] ?? []
   const misspelled = statement.find((place) => place !== OUTSIDE && !rooms.includes(place))

@@ -14,8 +14,6 @@ const SOFTDOG = '/var/lib/roomfence/softdog'
 /** What these nodes need beyond the page. */
 const config = {
   watchdog: { device: '/host/dev/watchdog1', timeoutFile: `${SOFTDOG}/timeout`, nowayoutFile: `${SOFTDOG}/nowayout`, inGuest: 'allow' },
-  // The control plane runs on the host, outside the virtual nodes.
-  cluster: { controlPlane: { etcd: ['outside'], apiServers: ['outside'] } },
   // The scenarios follow each other immediately, and cordon nodes to place the VMs.
   failover: { unfenceBackoffMs: 0, capacityEveryMs: 10_000 },
   timings: {
@@ -58,7 +56,9 @@ export async function installByPage(lab: Lab): Promise<void> {
       : blockWith(part)
     appendFileSync(join(lab.cluster.keeper.directory, 'logs/install.log'), `$ ${part}\n${await type(`${command} ${more}`)}\n`)
   }
-  writeFileSync(join(folder, 'nodes.json'), JSON.stringify({ config }))
+  // The control plane runs on the host, outside the virtual nodes. Earlier charts do not have that value.
+  const controlPlane = PREVIOUS_CHECKOUT ? undefined : { etcd: ['outside'], apiServers: ['outside'] }
+  writeFileSync(join(folder, 'nodes.json'), JSON.stringify({ config, controlPlane }))
   await step('npm install --global')
   await step('check --pre')
   await step('helm install', '--values nodes.json')
