@@ -43,6 +43,7 @@ export async function requestAndWait({ config, request, waitMs, print }: Request
   const { kind, ...body } = request
   const type = requestTypeOf(request)
   const untilMs = performance.now() + waitMs
+  const beganAtMs = Date.now()
   let shown = ''
   for (;;) {
     const reply = replySchema.parse(await call(socket, { method: 'POST', path: pathOf(kind), body: JSON.stringify(body) }))
@@ -61,7 +62,9 @@ export async function requestAndWait({ config, request, waitMs, print }: Request
       for (const line of [...remarks, `epoch ${status.epoch}: ${result}`]) print(line)
       return 0
     }
-    const line = `${reply.text}${status.lastVeto === null ? '' : ` (last veto, ${status.lastVeto.at}: ${status.lastVeto.text})`}`
+    // A veto from before this request has nothing to do with it.
+    const veto = status.lastVeto && Date.parse(status.lastVeto.at) >= beganAtMs ? status.lastVeto : null
+    const line = `${reply.text}${veto === null ? '' : ` (last veto, ${veto.at}: ${veto.text})`}`
     if (line !== shown) print(line)
     shown = line
     if (performance.now() > untilMs) {
