@@ -1,6 +1,7 @@
 /**
  * Drives the demo through the states that an operator meets. In each, every agent's `status`, `check`, page and metrics must agree with the
- * independent observer, which knows only what the VMs wrote. `SCREENSHOTS=DIR` keeps pictures of the page.
+ * independent observer, which knows only what the VMs wrote. `SCREENSHOTS=DIR` keeps pictures of the page, and `UPDATE_DOCS=1`
+ * rewrites those of the manual.
  */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -17,7 +18,7 @@ import { createEndings } from '../../../src/testbed/demo/run/endings.ts'
 import { A, allWrite, B, bringBack, loseRoom, nodesIn, untilReturned, vmsOn } from '../../../src/testbed/demo/run/outcomes.ts'
 import { startProgress } from '../../../src/testbed/demo/run/progress.ts'
 import { type Demo, setUp } from '../../../src/testbed/demo/run/setup.ts'
-import { createVm, DEMO_NAMESPACE } from '../../../src/testbed/stand-ins/cluster/fixtures.ts'
+import { DEMO_NAMESPACE } from '../../../src/testbed/stand-ins/cluster/fixtures.ts'
 import { type Browser, openBrowser, type Page } from '../../support/browser.ts'
 import { withoutAgent } from '../../support/metrics-page.ts'
 import { scrape, type Scraping } from './scrape.ts'
@@ -41,7 +42,7 @@ beforeAll(async () => {
   const run = [process.execPath, program]
   const site = {
     nodesARoom: 2,
-    vmCount: 8,
+    vmCount: 10,
     hasWitness: true,
     hasWatchdog: true,
     watchdogSeconds: 5,
@@ -86,6 +87,12 @@ async function expectLayout(shown: Page, name: string): Promise<void> {
       expect(await shown.evaluate('document.documentElement.scrollWidth'), `${name} at ${width}`).toBeLessThanOrEqual(width)
       if (screenshots) writeFileSync(join(screenshots, `${name}-${width}-${scheme}.png`), await shown.screenshot(3_000))
     }
+}
+
+async function savePicture(name: string, width: number, height: number): Promise<void> {
+  if (process.env['UPDATE_DOCS'] !== '1') return
+  await page.emulate({ width, scheme: 'light' })
+  writeFileSync(new URL(`../../../docs/images/${name}.png`, import.meta.url), await page.screenshot(height))
 }
 
 interface Expected {
@@ -138,6 +145,13 @@ const HEALTHY: Expected = {
   failing: [],
   panels: { Rooms: rooms('runs (green)', 'runs (green)'), 'May it be lost now?': rooms('yes (green)', 'yes (green)'), ...NONE_STOPPED },
 }
+const FAILED_OVER: Expected = {
+  answer: 'ok',
+  firstLine: /^NOW: room-b is fenced\. VMs: \d+ running/,
+  verdicts: ['no', 'yes'],
+  failing: ['RoomNotSurvivable'],
+  panels: { Rooms: rooms('runs (green)', 'FENCED (red)'), 'May it be lost now?': ['demo room-a: no (orange)'], ...NONE_STOPPED },
+}
 const inA = (): readonly string[] => nodesIn(controls, A)
 const PINNED = 'erp-database-production-frankfurt-01'
 
@@ -145,14 +159,29 @@ test('a healthy site', async () => {
   await expectEverywhere('healthy', { ...HEALTHY, firstLine: /Nothing to do\.$/ })
 })
 
+test('a normal failover never calls an operator, and speaks of no proof', async () => {
+  const texts = new Set<string>()
+  const read = async (): Promise<unknown> => texts.add(statusText((await surfacesOf('a2')).status, false))
+  const timer = setInterval(() => void read().catch(() => {}), 2_000)
+  await loseRoom(controls, B).finally(() => clearInterval(timer))
+  await expectEverywhere('failover', { ...FAILED_OVER, nodes: inA() })
+  if (screenshots) writeFileSync(join(screenshots, 'during-failover.txt'), [...texts].join('\n'))
+  expect([...texts].join()).toContain('Nothing to do.')
+  expect([...texts].join()).not.toMatch(/OPERATOR IS NEEDED|proof/)
+  await savePicture('page-yes', 1_280, 1_000)
+  await controls.powerOn(B)
+  await bringBack(controls, B)
+  await expectEverywhere('after-failover', HEALTHY)
+})
+
 test('a real drill ends with every VM of the room, and with PASSED', async () => {
-  const lost = demo.vms.filter(({ name }) => vmsOn(controls, new Set(nodesIn(controls, B))).has(name))
-  const { lines, exitCode } = await runCommand(demo, 'a2', ['drill', B, '--for-real', '--by', 'ada'], `${B}\nyes\n`)
+  const lost = demo.vms.filter(({ name }) => vmsOn(controls, new Set(inA())).has(name))
+  const { lines, exitCode } = await runCommand(demo, 'b2', ['drill', A, '--for-real', '--by', 'ada'], `${A}\nyes\n`)
   const text = lines.join('\n')
   if (screenshots) writeFileSync(join(screenshots, 'drill.txt'), text)
   expect([exitCode, lines.at(-1)], text).toEqual([0, expect.stringMatching(/^PASSED/)])
   for (const { name } of lost) expect(text).toMatch(new RegExp(`^vms/${name} +(?:runs +\\d+ s|off)`, 'm'))
-  await untilReturned(controls, nodesIn(controls, B))
+  await untilReturned(controls, inA())
   await expectEverywhere('after-drill', HEALTHY)
   for (const node of demo.rooms.nodes.keys())
     expect(
@@ -162,18 +191,18 @@ test('a real drill ends with every VM of the room, and with PASSED', async () =>
 })
 
 test('a maintenance', async () => {
-  await controls.command('a1', ['maintenance', '--node', 'a2'], 'yes\n')
+  await controls.command('a1', ['maintenance', '--node', 'b2'], 'yes\n')
   await expectEverywhere('maintenance', {
     ...HEALTHY,
-    nodes: ['a1', 'b1', 'b2'],
-    firstLine: /^NOW: a2 is in maintenance\./,
-    verdicts: ['yes', 'no'],
+    nodes: ['a1', 'a2', 'b1'],
+    firstLine: /^NOW: b2 is in maintenance\./,
+    verdicts: ['no', 'yes'],
     failing: ['RoomNotSurvivable'],
-    panels: { Rooms: rooms('runs in part (yellow)', 'runs (green)'), ...NONE_STOPPED },
+    panels: { Rooms: rooms('runs (green)', 'runs in part (yellow)'), ...NONE_STOPPED },
   })
-  expect((await surfacesOf('a2')).status.overview.answer).toBe('unknown')
-  await controls.command('a1', ['end-maintenance', '--node', 'a2'])
-  await untilReturned(controls, ['a2'])
+  expect((await surfacesOf('b2')).status.overview.answer).toBe('unknown')
+  await controls.command('a1', ['end-maintenance', '--node', 'b2'])
+  await untilReturned(controls, ['b2'])
   await expectEverywhere('after-maintenance', HEALTHY)
 })
 
@@ -188,6 +217,7 @@ test('a silent room with fencing suspended, and then without the witness', async
     failing: ['PeerSilent', 'RoomNotSurvivable'],
     panels: { Rooms: rooms('runs (green)', 'SILENT (red)'), ...SOME_STOPPED },
   })
+  await savePicture('page-no', 390, 1_150)
   await demo.stopWitness()
   await expectEverywhere('witness-lost', {
     nodes: inA(),
@@ -203,31 +233,25 @@ test('a silent room with fencing suspended, and then without the witness', async
   })
 })
 
-test('a normal failover reports the VMs that restarted, and those that stood still', async () => {
+test('after fencing is resumed, the incident has the whole stall of the surviving VMs', async () => {
   await demo.startWitness()
   await controls.until('a permit', () => (controls.progress.statuses().get('a1')?.permitRemainingSeconds ?? 0) > 0, 30_000)
   await controls.command('a1', ['resume'])
-  await expectEverywhere('failover', {
-    nodes: inA(),
-    answer: 'ok',
-    firstLine: /^NOW: room-b is fenced\. VMs: \d+ running/,
-    verdicts: ['no', 'yes'],
-    failing: ['RoomNotSurvivable'],
-    panels: { Rooms: rooms('runs (green)', 'FENCED (red)'), 'May it be lost now?': ['demo room-a: no (orange)'], ...NONE_STOPPED },
-  })
+  await expectEverywhere('resumed', { ...FAILED_OVER, nodes: inA() })
   for (const node of inA()) {
     const [incident] = (await surfacesOf(node)).status.overview.incidents
-    expect(
-      [incident?.counts.running, incident?.stalls.length].every((count = 0) => count > 0),
-      node,
-    ).toBe(true)
+    expect(Math.max(...(incident?.stalls.map(({ seconds }) => seconds) ?? [])), node).toBeGreaterThan(15)
   }
   await controls.powerOn(B)
   await bringBack(controls, B)
 })
 
 test('a room that is short of capacity', async () => {
-  createVm(demo.store, { name: PINNED, runStrategy: 'Always', replicaNodes: ['b1'] })
+  const spec = { nodeSelector: { 'topology.kubernetes.io/zone': B }, domain: { devices: {}, memory: { guest: '128Mi' } } }
+  demo.store.create('virtualmachines', {
+    metadata: { name: PINNED, namespace: DEMO_NAMESPACE },
+    spec: { runStrategy: 'Always', template: { spec } },
+  })
   await expectEverywhere('short', {
     ...HEALTHY,
     verdicts: ['yes', 'no'],
