@@ -1,16 +1,15 @@
 /** The text output of `roomfence drill`. Pure. */
-import { type Advice, firstNames } from '../../consensus/protocol/reasons.ts'
+import { firstNames } from '../../consensus/protocol/reasons.ts'
 import { fullName } from '../../domain/failover/fence/names.ts'
 import { fitText } from '../../domain/scheduling/capacity.ts'
 import type { Drill } from '../agent/queries/drill.ts'
+import { adviceLines } from '../../report/conditions/columns.ts'
 
 const MAX_NAMES = 20
 
 const named = (names: readonly string[], isWide: boolean): string => firstNames(names, isWide ? Infinity : MAX_NAMES)
 
 const section = (title: string, lines: readonly string[]): readonly string[] => (lines.length === 0 ? [] : ['', title, ...lines])
-const adviceLines = (advice: readonly Advice[]): readonly string[] =>
-  advice.flatMap(({ reason, next }) => [`  - ${reason}`, `    next: ${next}`])
 
 const downtimeText = ({ measured }: Drill): string =>
   measured

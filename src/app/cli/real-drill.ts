@@ -10,7 +10,6 @@ import { askAgent } from './read-agent.ts'
 import { firstNames } from '../../consensus/protocol/reasons.ts'
 import { fullName } from '../../domain/failover/fence/names.ts'
 import type { Incident } from '../../domain/failover/outcome/losses.ts'
-import type { SiteVm } from '../../report/conditions/site.ts'
 
 export interface RealDrill {
   readonly config: string
@@ -134,19 +133,25 @@ type Planned = Pick<Drill, 'nodes' | 'vms'>
 /** The VMs of the room, without those that stay off by their own policy. */
 const expectedVms = ({ vms }: Planned): readonly string[] => vms.filter(({ state }) => state !== 'off').map(fullName)
 
-export function drillProgress({ nodes }: Planned, { members, overview }: Pick<AgentStatus, 'members' | 'overview'>): DrillProgress {
-  const stopped = members.filter(({ node, standing }) => nodes.includes(node) && standing === 'fenced')
-  const incident = overview.incidents.find(({ fences }) =>
-    stopped.every(({ lastFence }) => fences.some(({ epoch }) => epoch === lastFence)),
+export function drillProgress(planned: Planned, { members, overview }: Pick<AgentStatus, 'members' | 'overview'>): DrillProgress {
+  const { nodes } = planned
+  const epochs = members.flatMap(({ node, standing, lastFence }) =>
+    nodes.includes(node) && standing === 'fenced' ? [Number(lastFence)] : [],
   )
-  if (stopped.length < nodes.length || !incident) return { isOver: false, isReady: false }
-  const isElsewhere = ({ state, node }: SiteVm): boolean => state === 'running' && !nodes.includes(node)
+  // A node that fails during the drill has an incident of its own.
+  const incidents = overview.incidents.filter((one) => one.fences.some(({ epoch }) => epochs.includes(epoch)))
+  const fences = incidents.flatMap((one) => one.fences)
+  const incident = incidents.at(-1)
+  const isRead = epochs.every((epoch) => fences.some((fence) => fence.epoch === epoch))
+  if (epochs.length < nodes.length || !incident || !isRead) return { isOver: false, isReady: false }
+  const { vms = [] } = overview.site
+  const expected = new Set(expectedVms(planned))
+  const isStarting = incident.counts.starting > 0 || vms.some((vm) => vm.state === 'starting' && expected.has(fullName(vm)))
+  const isFinished = incident.counts.down > 0 || fences.every(({ phase }) => phase === 'Finished')
   return {
     incident,
-    running: new Set(overview.site.vms?.filter(isElsewhere).map(fullName)),
-    isOver:
-      incident.fences.some(({ phase }) => phase === 'NeedsOperator') ||
-      (incident.counts.starting === 0 && (incident.counts.down > 0 || incident.fences.every(({ phase }) => phase === 'Finished'))),
+    running: new Set(vms.filter(({ state, node }) => state === 'running' && !nodes.includes(node)).map(fullName)),
+    isOver: fences.some(({ phase }) => phase === 'NeedsOperator') || (!isStarting && isFinished),
     isReady: incident.vms.every(({ state, readyAt }) => state !== 'running' || readyAt !== undefined),
   }
 }

@@ -1,8 +1,7 @@
 /** The text of `roomfence status`: the overview, the nodes, and all other conditions. Pure. */
 import { stringify } from 'yaml'
 import { firstNames } from '../../consensus/protocol/reasons.ts'
-import { inColumns } from '../../report/conditions/columns.ts'
-import type { Condition } from '../../report/conditions/condition.ts'
+import { adviceLines, inColumns } from '../../report/conditions/columns.ts'
 import { overviewLines } from '../../report/conditions/overview-text.ts'
 import { durationText } from '../../report/conditions/vm-lines.ts'
 import type { AgentStatus } from '../agent/queries/status.ts'
@@ -34,7 +33,7 @@ export function statusText(status: AgentStatus, isWide: boolean): string {
     ...rollbackLines(status),
     ...(losses.fences.length === 0 ? lastFenceLines(status) : []),
     ...(lastVeto === null ? [] : [`Last veto here, ${lastVeto.at}: ${lastVeto.text}`]),
-    ...(others.length === 0 ? ['Nothing else to report.'] : ['Conditions:', ...conditionLines(others)]),
+    ...(others.length === 0 ? ['Nothing else to report.'] : ['Conditions:', ...adviceLines(others)]),
     ...armingLines(status),
     isWide ? `\n${stringify(rest, { lineWidth: 0 }).trimEnd()}` : 'All fields: roomfence status -o wide',
     '',
@@ -52,13 +51,6 @@ function armingLines({ isDryRun, epoch, conditions }: AgentStatus): readonly str
     '',
   ]
 }
-
-/** Conditions with the same next step are printed together. */
-const conditionLines = (conditions: readonly Condition[]): readonly string[] =>
-  [...Map.groupBy(conditions, ({ next }) => next)].flatMap(([next, group]) => [
-    ...new Set(group.map(({ reason }) => `  - ${reason}`)),
-    `    next: ${next}`,
-  ])
 
 function nodeLines({ node: self, members, peers }: AgentStatus): readonly string[] {
   const rows = members.map(({ node, room, standing, version, lastFence, isInMaintenance }) => {

@@ -1,3 +1,13 @@
+/** The layouts of text that all commands share. Pure. */
+import type { Advice } from '../../consensus/protocol/reasons.ts'
+
+/** Reasons with the same next step are printed together. */
+export const adviceLines = (advice: readonly Advice[]): readonly string[] =>
+  [...Map.groupBy(advice, ({ next }) => next)].flatMap(([next, group]) => [
+    ...new Set(group.map(({ reason }) => `  - ${reason}`)),
+    `    next: ${next}`,
+  ])
+
 /** Columns as `kubectl` prints them. */
 export function inColumns(rows: readonly (readonly string[])[]): readonly string[] {
   const widths = (rows[0] ?? []).map((_, column) => Math.max(...rows.map((row) => row[column]?.length ?? 0)))

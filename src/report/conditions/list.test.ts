@@ -189,7 +189,7 @@ const spoiled: Readonly<Record<string, readonly [level: 'warn' | 'fail', known: 
   VmUnprotected: [
     'warn',
     withKnown({ count: counted({ protection: protectionOf(new Map([['b', [unprotected]]]), '') }) }),
-    '1 VMs would stay down',
+    '1 VM would stay down',
   ],
   NodeUnguarded: ['fail', withKnown({ count: counted({ unguarded: ['x1'] }) }), 'x1'],
   RoomNotSurvivable: ['fail', withKnown({ count: counted({ unplacedPods: { b: 2 } }) }), '2 pods would find no node'],

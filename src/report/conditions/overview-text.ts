@@ -1,14 +1,10 @@
 /** The overview as text, for `roomfence status` and for the published status. Pure. */
-import type { Advice } from '../../consensus/protocol/reasons.ts'
 import { fullName } from '../../domain/failover/fence/names.ts'
 import type { Protection } from '../../domain/failover/outcome/protection.ts'
-import { inColumns } from './columns.ts'
-import type { Overview } from './overview.ts'
+import { adviceLines, inColumns } from './columns.ts'
+import { currentIncidents, type Overview } from './overview.ts'
 import { lossLines } from './room-loss.ts'
 import { incidentLines, protectionLines } from './vm-lines.ts'
-
-export const adviceLines = (advice: readonly Advice[]): readonly string[] =>
-  advice.flatMap(({ reason, next }) => [`  - ${reason}`, `    next: ${next}`])
 
 /** The VMs that do not run, except those that an incident lists. */
 function vmLines({ site, incidents }: Overview, maxRows: number): readonly string[] {
@@ -21,7 +17,7 @@ function vmLines({ site, incidents }: Overview, maxRows: number): readonly strin
 
 /** @param hasAll lists every VM of an incident and of the forecast, and the forecast also during an outage */
 export function overviewLines(overview: Overview, protection: Protection | undefined, maxRows: number, hasAll: boolean): readonly string[] {
-  const { answer, summary, steps, incidents, roomLosses, site } = overview
+  const { answer, summary, steps, roomLosses, site } = overview
   const heading = answer === 'act' ? 'AN OPERATOR IS NEEDED: this does not resolve by itself.' : 'If that does not change:'
   // While a room is lost, what a second loss would do only distracts.
   const isOutage = answer !== 'ok' && site.rooms.some(({ state }) => state === 'silent' || state === 'paused' || state === 'fenced')
@@ -30,7 +26,7 @@ export function overviewLines(overview: Overview, protection: Protection | undef
     ...(steps.length === 0 ? [] : [heading, ...adviceLines(steps)]),
     '',
     ...vmLines(overview, maxRows),
-    ...incidentLines(incidents, maxRows, hasAll),
+    ...incidentLines(currentIncidents(overview), maxRows, hasAll),
     ...(isOutage && !hasAll
       ? ['No room may be lost now. The reasons: roomfence status -o wide']
       : [...lossLines(roomLosses), ...protectionLines(protection, maxRows, hasAll)]),

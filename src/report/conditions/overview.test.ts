@@ -46,7 +46,7 @@ test('without a permit and without an API server, it still counts the paused VMs
     silentMs: roomB(30_000),
     stating: { isAcked: false },
   })
-  expect([answer, vms]).toEqual(['unknown', { web: 'paused', mail: 'paused', db: 'unknown' }])
+  expect([answer, vms]).toEqual(['act', { web: 'paused', mail: 'paused', db: 'unknown' }])
   expect(text).toContain('2 paused, 0 running, as last seen: no API server answers')
 })
 

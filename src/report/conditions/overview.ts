@@ -34,6 +34,14 @@ export interface Overview {
 }
 
 const MAX_LISTED_STALLS = 200
+/** After a room has been silent for this long, a wait that has only just begun is no reason to hope. */
+const OVERDUE_SECONDS = 30
+
+/** The incidents that are not over. If there are none, the newest, unless it would distract from something that happens now. */
+export function currentIncidents({ incidents, answer }: Overview): readonly Incident[] {
+  const current = incidents.filter(({ unfenced, counts }) => !unfenced || counts.down + counts.starting > 0)
+  return current.length > 0 || answer !== 'ok' ? current : incidents.slice(0, 1)
+}
 
 /** Conditions with the same next step are shown together. */
 const byNextStep = (advice: readonly Advice[]): readonly Advice[] =>
@@ -130,13 +138,14 @@ function urgentSteps({ state, losses }: AgentFacts, conditions: readonly Conditi
   // If the other room has taken over, this node's lack of votes needs no action.
   const isFencedElsewhere = standing.some(({ nodes }) => nodes.includes(state.self.node))
   // Volumes stall briefly in every failover.
-  const isExpected = ({ id, wait }: Condition): boolean => (wait === 'votes' && isFencedElsewhere) || (id === 'StorageAlarm' && isMoving)
+  const isExpected = ({ id, wait }: Condition): boolean =>
+    ((wait === 'votes' || id === 'NoPermit') && isFencedElsewhere) || (id === 'StorageAlarm' && isMoving)
   const ofFences = standing.flatMap(({ fence, phase, operator, unplacedPods }): readonly Advice[] => {
     if (operator) return [{ reason: operator.waitingFor, next: operator.next }]
     const reason = `${plural(unplacedPods, 'pod finds', 'pods find')} no node after ${fence}`
     return phase === 'Finished' && unplacedPods > 0 ? [{ reason, next: `add capacity; kubectl get fence ${fence} -o yaml names them` }] : []
   })
-  return byNextStep([...conditions.filter((one) => one.isUrgent && !isExpected(one)), ...ofFences])
+  return byNextStep([...conditions.filter((one) => !isExpected(one)), ...ofFences])
 }
 
 /** Why this agent's view is not enough for an answer. */
@@ -177,7 +186,12 @@ export function overviewOf(known: AgentFacts, conditions: readonly Condition[]):
     site,
     conditions.some(({ id }) => id === 'SilentNotFenced'),
   )
-  const urgent = urgentSteps(known, conditions, moving.length > 0)
+  const isOverdue = site.rooms.some(({ silentSeconds = 0 }) => silentSeconds >= OVERDUE_SECONDS)
+  const urgent = urgentSteps(
+    known,
+    conditions.filter((one) => one.isUrgent || (isOverdue && pending.includes(one))),
+    moving.length > 0,
+  )
   const blind = blindSpot(known, site)
   const { frozen = 0, paused = 0, unknown = 0, down = 0 } = site.counts ?? {}
   const isUnsettled =

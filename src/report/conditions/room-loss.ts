@@ -19,6 +19,8 @@ import type { DatastoreStatus } from '../../domain/datastore/runtime/datastore-s
 import type { StorageStatus } from '../../domain/drbd/runtime/storage-status.ts'
 import type { ClusterCount } from '../../domain/failover/capacity/capacity.ts'
 import { controlPlaneProblems, type RoomProblems, type StatedControlPlane } from '../../domain/failover/capacity/control-plane.ts'
+import { adviceLines } from './columns.ts'
+import { plural } from './vm-lines.ts'
 
 export interface RoomLoss extends RoomProblems {
   readonly room: Room
@@ -308,7 +310,9 @@ function onlyHere({ state, lost, remaining }: Loss, { storage: { volumes }, repo
 
 function unplaced({ room }: Loss, { count }: LossFacts): Advice | undefined {
   const pods = count?.unplacedPods[room] ?? 0
-  return pods === 0 ? undefined : { reason: `${pods} pods would find no node`, next: `roomfence drill ${room} names them and the reasons` }
+  return pods === 0
+    ? undefined
+    : { reason: `${plural(pods, 'pod', 'pods')} would find no node`, next: `roomfence drill ${room} names them and the reasons` }
 }
 
 /** What a room needs to regain its votes. */
@@ -326,7 +330,7 @@ export function lossLines(losses: readonly RoomLoss[]): readonly string[] {
   if (losses.length === 0) return ['No room may be lost yet: roomfence has not begun. Next: roomfence init']
   return losses.flatMap(({ room, isFenced, verdict, obstacles, unknowns }) => [
     `May room ${room} be lost now? ${isFenced ? 'It is fenced already: nothing runs there.' : VERDICT_WORDS[verdict]}`,
-    ...(obstacles.length > 0 ? obstacles : unknowns).flatMap(({ reason, next }) => [`  - ${reason}`, `    next: ${next}`]),
+    ...adviceLines(obstacles.length > 0 ? obstacles : unknowns),
   ])
 }
 

@@ -170,7 +170,9 @@ function siteVms(known: AgentFacts, nodes: readonly SiteNode[]): readonly SiteVm
       ...(reason && state !== 'starting' && { reason: reason.message }),
     })
   }
-  for (const { vms: outcomes } of losses?.incidents.toReversed() ?? []) for (const outcome of outcomes) apply(outcome)
+  // A VM that was off at the end of an incident may have been started since.
+  for (const { vms: outcomes, unfenced } of losses?.incidents.toReversed() ?? [])
+    for (const outcome of outcomes) if (!unfenced || outcome.state !== 'off') apply(outcome)
   const protectionOf = protectionLookup(count?.protection, nodes)
   return [...vms.values()]
     .map((vm) => (vm.state === 'running' ? { ...vm, ...protectionOf(vm) } : vm))

@@ -1,7 +1,7 @@
 /** The words for the VMs' records. `status`, `explain`, the page and the published status share them. Pure. */
 import type { Stall } from '../../domain/failover/fence/fence.ts'
 import { fullName } from '../../domain/failover/fence/names.ts'
-import { currentIncidents, type Incident } from '../../domain/failover/outcome/losses.ts'
+import type { Incident } from '../../domain/failover/outcome/losses.ts'
 import type { Protection, VmForecast } from '../../domain/failover/outcome/protection.ts'
 import type { VmOutcome, VmState } from '../../domain/failover/outcome/vm-outcome.ts'
 import { inColumns } from './columns.ts'
@@ -15,14 +15,14 @@ export function durationText(seconds: number | undefined): string {
   return whole < 7_200 ? `${Math.round(whole / 60)} min` : `${Math.round(whole / 3_600)} h`
 }
 
+export const downtimeText = ({ downSeconds, isLowerBound }: VmOutcome): string =>
+  downSeconds === undefined ? '' : `${isLowerBound ? 'at least ' : ''}${durationText(downSeconds)}`
+
 export const timeText = (time: string): string => `${time.slice(0, 19).replace('T', ' ')} UTC`
 
 const nodeText = ({ node, newNode }: VmOutcome): string => (newNode === undefined ? node : `${node} -> ${newNode}`)
 
-export function countsText({
-  counts: { down, starting, off, running },
-  longestDownSeconds,
-}: Pick<Incident, 'counts' | 'longestDownSeconds'>): string {
+export function countsText({ counts: { down, starting, off, running }, longestDownSeconds, vms }: Incident): string {
   const all = down + starting + off + running
   if (all === 0) return 'No VM is known to have stopped.'
   const parts = [
@@ -31,7 +31,7 @@ export function countsText({
     ...(starting === 0 ? [] : [`${starting} starting`]),
     ...(off === 0 ? [] : [`${off} off by policy or on purpose`]),
   ]
-  return `${parts.join(', ')}.${longestDownSeconds === 0 ? '' : ` Longest downtime: ${durationText(longestDownSeconds)}.`}`
+  return `${parts.join(', ')}.${longestDownSeconds === 0 ? '' : ` Longest downtime: ${vms.some(({ isLowerBound }) => isLowerBound) ? 'at least ' : ''}${durationText(longestDownSeconds)}.`}`
 }
 
 export const plural = (count: number, one: string, many: string): string => `${count} ${count === 1 ? one : many}`
@@ -57,7 +57,7 @@ function vmTable(vms: readonly VmOutcome[], hasTimes: boolean): readonly string[
   const rows = vms.map((vm) => [
     fullName(vm),
     STATE_WORDS[vm.state],
-    durationText(vm.downSeconds),
+    downtimeText(vm) || '-',
     nodeText(vm),
     ...times(vm.lastSeenAt, vm.orderedAt, vm.runningAt, vm.readyAt),
     vm.reason?.message ?? '',
@@ -76,9 +76,9 @@ export function incidentReportLines(incident: Incident): readonly string[] {
   ]
 }
 
-/** The current incidents, and their VMs that stay down or off. @param hasAll also lists those that start or run again */
+/** Each incident, and their VMs that stay down or off. @param hasAll also lists those that start or run again */
 export function incidentLines(incidents: readonly Incident[], maxRows: number, hasAll: boolean): readonly string[] {
-  return currentIncidents(incidents).flatMap((incident) => {
+  return incidents.flatMap((incident) => {
     const { down, starting, off, running } = incident.counts
     const shown = incident.vms.filter(({ state }) => hasAll || state === 'down' || state === 'off').slice(0, maxRows)
     const more = down + off + (hasAll ? starting + running : 0) - shown.length

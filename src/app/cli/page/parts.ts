@@ -2,10 +2,10 @@
 import type { Advice } from '../../../consensus/protocol/reasons.ts'
 import type { Fence } from '../../../domain/failover/fence/fence.ts'
 import { fullName } from '../../../domain/failover/fence/names.ts'
-import { currentIncidents, type Incident } from '../../../domain/failover/outcome/losses.ts'
-import type { Overview } from '../../../report/conditions/overview.ts'
+import type { Incident } from '../../../domain/failover/outcome/losses.ts'
+import { currentIncidents, type Overview } from '../../../report/conditions/overview.ts'
 import type { Site, SiteVm } from '../../../report/conditions/site.ts'
-import { countsText, durationText, PROTECTION_WORDS, stallsText, timeText } from '../../../report/conditions/vm-lines.ts'
+import { countsText, downtimeText, PROTECTION_WORDS, stallsText, timeText } from '../../../report/conditions/vm-lines.ts'
 import { badge, type Html, html, type Look, table, VM_LOOKS } from './elements.ts'
 import { sitePicture } from './site-picture.ts'
 import { incidentTitle, timeline } from './timeline.ts'
@@ -98,7 +98,7 @@ export function partsOf(overview: Overview, source: string): PageParts {
     source: html`As ${node} sees it, ${source}. This page changes nothing.`.text,
     answer: answerPart(overview).text,
     site: sitePicture(overview).text,
-    incident: html`${currentIncidents(incidents).map((incident) => timeline(incident, MAX_LIVE_BARS))}`.text,
+    incident: html`${currentIncidents(overview).map((incident) => timeline(incident, MAX_LIVE_BARS))}`.text,
     later: later.length === 0 ? '' : html`<section class="card warn"><h2>This can wait until morning</h2>${stepList(later)}</section>`.text,
     vms: vmsPart(site).text,
     history: historyPart(incidents).text,
@@ -145,7 +145,7 @@ export function reportParts(incident: Incident, fences: readonly Fence[], overvi
       fullName(vm),
       badge(VM_LOOKS[vm.state]),
       vm.newNode === undefined ? vm.node : `${vm.node} → ${vm.newNode}`,
-      vm.downSeconds === undefined ? '' : durationText(vm.downSeconds),
+      downtimeText(vm),
       ...[vm.lastSeenAt, vm.orderedAt, vm.runningAt, vm.readyAt].map(time),
     ],
   }))

@@ -97,6 +97,7 @@ table { border-collapse: collapse; font-size: .9rem; width: 100% }
 th { background: var(--card); font-weight: 600; position: sticky; top: 0; overflow-wrap: normal }
 th, td { border-bottom: 1px solid var(--line); padding: .35rem .8rem .35rem 0; text-align: left; vertical-align: baseline }
 td { overflow-wrap: break-word } td:first-child { font-weight: 550 } tr { break-inside: avoid }
+#history td:first-child, #history td:last-child, td[data-label=End] { white-space: nowrap }
 
 @media screen and (max-width: 46rem) {
   body { padding: 0 .6rem 1rem } .card { padding: .8rem }

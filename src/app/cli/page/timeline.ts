@@ -3,7 +3,7 @@ import type { Stall } from '../../../domain/failover/fence/fence.ts'
 import { fullName } from '../../../domain/failover/fence/names.ts'
 import type { Incident } from '../../../domain/failover/outcome/losses.ts'
 import type { VmOutcome } from '../../../domain/failover/outcome/vm-outcome.ts'
-import { countsText, durationText, stallsText, timeText } from '../../../report/conditions/vm-lines.ts'
+import { countsText, downtimeText, durationText, stallsText, timeText } from '../../../report/conditions/vm-lines.ts'
 import { type Html, html, type Look, VM_LOOKS } from './elements.ts'
 
 /** Each phase has its own height too, so that a print in grey stays readable. */
@@ -60,8 +60,8 @@ function segmentsOf(vm: VmOutcome, incident: Incident): readonly Segment[] {
 }
 
 function marksOf({ fences, unfenced }: Incident): readonly Mark[] {
-  const marks = fences.flatMap(({ fence, fencedAt, nodes, confirmed }) => [
-    { at: fencedAt, label: 'fence', text: `${fence}: ${nodes.join(', ')} fenced` },
+  const marks = fences.flatMap(({ fence, fencedAt, nodes, reason, confirmed }) => [
+    { at: fencedAt, label: 'fence', text: `${fence}: ${nodes.join(', ')} fenced (${reason})` },
     ...(confirmed ? [{ at: confirmed.at, label: 'confirmed', text: `${confirmed.by} confirmed that the nodes are off` }] : []),
   ])
   const end = unfenced ? [{ at: unfenced.at, label: 'un-fence', text: `un-fenced by ${unfenced.by}` }] : []
@@ -87,7 +87,7 @@ function bars(incident: Incident, maxRows: number): Html {
   }
   const vmRow = (vm: VmOutcome) => {
     const [, symbol, word] = VM_LOOKS[vm.state]
-    const time = vm.downSeconds === undefined ? '' : durationText(vm.downSeconds)
+    const time = downtimeText(vm)
     const result = vm.state === 'running' ? html`${time}` : html`<b>${symbol} ${word}</b> ${time}`
     const why = vm.state === 'down' || vm.state === 'off' ? vm.reason?.message : undefined
     return { name: fullName(vm), segments: segmentsOf(vm, incident), result, why, isDown: vm.state === 'down' }
@@ -133,7 +133,7 @@ export const incidentTitle = ({ subject, cause }: Incident): string => `${subjec
 export function timeline(incident: Incident, maxRows: number): Html {
   const { id, startedAt, cause, vms, stalls } = incident
   const events = [{ at: startedAt, text: cause === 'loss' ? 'last sign of life' : 'the stop began' }, ...marksOf(incident)]
-  return html`<section class="card"><div class="row"><h2>${incidentTitle(incident)}</h2><span class="soft">${id}, ${timeText(startedAt)}</span></div><p>${countsText(
+  return html`<section class="card"><div class="row"><h2>${incident.unfenced ? 'Past incident' : 'Incident'}: ${incidentTitle(incident)}</h2><span class="soft">${id}, ${timeText(startedAt)}</span></div><p>${countsText(
     incident,
   )} ${stallsText(stalls)}</p>${vms.length + stalls.length === 0 ? html`` : bars(incident, maxRows)}<ol class="events">${events.map(
     ({ at, text }) => html`<li><time>${at.slice(11, 19)}</time>${text}</li>`,

@@ -85,3 +85,11 @@ test('a fence has the stalls that overlap it, and the recorded ones take precede
     stall('web', 1, 5),
   ])
 })
+
+test('without a last sign of life in the Fence, the downtime is marked as a lower bound', () => {
+  const fence = lostFence([{ state: 'running' }])
+  const { evidence: _evidence, ...spec } = fence.spec
+  const outcomeOf = (one: Fence) => vmOutcomes({ fence: one, live: liveOf(vmOf(), instanceOf()), nowMs: Date.parse(at(30)) })[0]
+  expect(outcomeOf({ ...fence, spec })).toMatchObject({ downSeconds: 7, isLowerBound: true })
+  expect(outcomeOf(fence)?.isLowerBound).toBeUndefined()
+})

@@ -8,6 +8,7 @@ import { byAttention, countsOf, longestDownSeconds, type VmOutcome, type VmState
 export interface FenceSummary {
   readonly fence: string
   readonly epoch: number
+  readonly reason: string
   readonly rooms: readonly string[]
   readonly nodes: readonly string[]
   readonly phase: FenceStatus['phase']
@@ -60,6 +61,7 @@ export function fenceSummary({ fence, outcomes }: FenceOutcomes): FenceSummary {
   return {
     fence: fenceId(spec.epoch),
     epoch: spec.epoch,
+    reason: spec.reason,
     rooms: spec.rooms,
     nodes: spec.nodes,
     phase: status.phase,
@@ -133,7 +135,10 @@ function incidentOf(fences: readonly FenceSummary[], followed: readonly FenceOut
   // A VM can restart on a node that is fenced a moment later. The later fence has its outcome.
   const vms = [...new Map(followed.flatMap(({ outcomes }) => outcomes).map((vm) => [fullName(vm), vm])).values()].sort(byAttention)
   const lost = new Set(vms.map(fullName))
-  const stalls = followed.flatMap((one) => one.stalls ?? []).filter((stall) => !lost.has(fullName(stall)) && !nodes.includes(stall.node))
+  const startedAt = fences.map((one) => one.startedAt).sort((a, b) => Date.parse(a) - Date.parse(b))[0] ?? ''
+  const isOfIncident = (stall: Stall): boolean =>
+    !lost.has(fullName(stall)) && !nodes.includes(stall.node) && Date.parse(stall.from) + 1_000 * stall.seconds >= Date.parse(startedAt)
+  const stalls = followed.flatMap((one) => one.stalls ?? []).filter(isOfIncident)
   const ends = fences.flatMap(({ unfenced }) => unfenced ?? []).sort((a, b) => compareText(a.at, b.at))
   const unfenced = ends.length === fences.length ? ends.at(-1) : undefined
   const isComplete = followed.length === fences.length
@@ -143,17 +148,11 @@ function incidentOf(fences: readonly FenceSummary[], followed: readonly FenceOut
     fences,
     subject: (rooms.length > 0 ? rooms : nodes).toSorted(compareText).join(', '),
     cause: fences[0]?.cause ?? 'loss',
-    startedAt: fences.map(({ startedAt }) => startedAt).sort((a, b) => Date.parse(a) - Date.parse(b))[0] ?? '',
+    startedAt,
     counts: isComplete ? countsOf(vms) : { down: sum('down'), starting: sum('starting'), off: sum('off'), running: sum('running') },
     longestDownSeconds: Math.max(longestDownSeconds(vms), ...fences.map((one) => one.longestDownSeconds)),
     ...(unfenced && { unfenced }),
     vms,
     stalls: [...new Map(stalls.map((stall) => [`${fullName(stall)} ${stall.from}`, stall])).values()],
   }
-}
-
-/** The incidents that are not over. If there are none, the newest. */
-export function currentIncidents(incidents: readonly Incident[]): readonly Incident[] {
-  const current = incidents.filter(({ unfenced, counts }) => !unfenced || counts.down + counts.starting > 0)
-  return current.length > 0 ? current : incidents.slice(0, 1)
 }

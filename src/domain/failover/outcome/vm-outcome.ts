@@ -28,6 +28,8 @@ export interface VmOutcome {
   readonly stoppedAgainAt?: string
   /** From the last sign of life until it ran, or until now. Absent if it is off, or if the time of its return is unknown. */
   readonly downSeconds?: number
+  /** The Fence has no last sign of life, as with an earlier CRD. The downtime then counts from the fence, and is too short. */
+  readonly isLowerBound?: true
 }
 
 export interface OutcomeInput {
@@ -105,7 +107,8 @@ function outcomeOf(record: RecordedWorkload, input: OutcomeInput, lastOrderMs: n
   const closed = closedAs(record, known, input)
   const judgement = closed ?? judge(record, instance, input, { ...ages, hasReturned })
   const seen = closed === undefined && judgement.state === 'running' ? instance : undefined
-  // The recorded times come first, so that all agents agree. A change that this agent watched is timed by its own clock, like the last sign of life. KubeVirt's times have whole seconds.
+  // The recorded times come first, so that all agents agree. A change that this agent watched is timed by its own clock, like the last
+  // sign of life. KubeVirt's times have whole seconds.
   const runningAt =
     record.outcome?.runningAt ?? known?.runningAt ?? (seen && (before && before.state !== 'running' ? now : seen.runningAt || undefined))
   const readyAt =
@@ -120,6 +123,7 @@ function outcomeOf(record: RecordedWorkload, input: OutcomeInput, lastOrderMs: n
     ...judgement,
     node: record.node,
     lastSeenAt,
+    ...(lastSeenAt === fence.createdAt && { isLowerBound: true }),
     ...(newNode !== undefined && { newNode }),
     ...(orderedAt !== undefined && { orderedAt }),
     ...(runningAt !== undefined && { runningAt }),

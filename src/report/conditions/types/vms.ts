@@ -6,6 +6,7 @@ import type { Losses } from '../../../domain/failover/outcome/losses.ts'
 import type { VmOutcome } from '../../../domain/failover/outcome/vm-outcome.ts'
 import { fail, warn } from '../check-line.ts'
 import type { ConditionFinding, ConditionType } from '../condition.ts'
+import { plural } from '../vm-lines.ts'
 
 const NEXT_STEPS: Partial<Record<VmReason['code'], string>> = {
   AwaitingProof: 'roomfence status names the proof that is missing',
@@ -53,7 +54,7 @@ export const vmConditions: readonly ConditionType[] = [
     alert: 'RoomfenceVmUnprotected',
     findings: ({ count }) =>
       (count?.protection?.rooms ?? []).flatMap(({ room, counts: { unprotected } }) => {
-        const reason = `${unprotected} VMs would stay down if ${room} were lost`
+        const reason = `${plural(unprotected, 'VM', 'VMs')} would stay down if ${room} were lost`
         return unprotected === 0 ? [] : [{ ...warn(reason, `roomfence drill ${room} names them and the reasons`), subject: [room] }]
       }),
   },
