@@ -1,4 +1,4 @@
-/** Builds the two forms of the program: a small bundle for the image, and the complete one for the npm package (docs/develop/decisions/0006-bundle-and-node.md). */
+/** Builds the two forms of the program: a small bundle for the image, and the complete one for the npm package (docs/develop/decisions.md, "Bundles"). */
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'

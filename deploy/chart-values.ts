@@ -298,7 +298,7 @@ export function valuesTable(values: unknown): string {
       const { text: means, allowed } = meaningOf(child) as Meaning
       const standard = (value as Record<string, unknown> | undefined)?.[key]
       if (childrenOf(child).length > 0 && elementOf(child) === undefined) return rows(child, at, standard)
-      const shown = standard === undefined && unwrap(child).isOptional ? 'left out' : `\`${JSON.stringify(standard)}\``
+      const shown = standard === undefined && unwrap(child).isOptional ? 'unset' : `\`${JSON.stringify(standard)}\``
       return [`| \`${at}\` | ${cell(means)} | ${cell(allowed)} | ${cell(shown)} |`]
     })
   return ['| value | meaning | allowed | default |', '|---|---|---|---|', ...rows(chartSchema, '', values)].join('\n')

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Runs before PostgreSQL starts (docs/integrations/datastore-setup.md). A primary starts read-only if the other instance may have taken over.
+# Runs before PostgreSQL starts (docs/integrations/datastore.md). A primary starts read-only if the other instance may have taken over.
 # Usage: hold-datastore.sh DATA_DIRECTORY CONNECTION_STRING_OF_THE_OTHER_INSTANCE [paused]
 # With "paused", a primary always waits for its agent. datastore.mayGiveUpMs requires that.
 [ -e "$1/standby.signal" ] && exit 0

@@ -1,5 +1,5 @@
 # Rendered from deploy/chart/templates/network-fence.yaml (npm run render): do not edit.
-# Only where storages are closed to fenced nodes (docs/integrations/network-fence.md): whoever has these rights can take the storage from any node.
+# Only where storages are closed to fenced nodes (docs/integrations/storage-hooks.md, "Network fence"): whoever has these rights can take the storage from any node.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

@@ -36,9 +36,9 @@ export function witnessServerMetrics(): readonly Metric[] {
 
 function tableOf(metrics: readonly Metric[]): string {
   const rows = metrics.map(
-    ({ name, type, help, labels }) => `| \`${name}\` | ${type} | ${labels.map((label) => `\`${label}\``).join(', ')} | ${help} |`,
+    ({ name, type, help, labels }) => `| \`${name}${labels.length > 0 ? `{${labels.join(',')}}` : ''}\` | ${type} | ${help} |`,
   )
-  return ['| metric | type | labels | meaning |', '|---|---|---|---|', ...rows].join('\n')
+  return ['| metric and labels | type | meaning |', '|---|---|---|', ...rows].join('\n')
 }
 
 const mark = (name: string, edge: 'begin' | 'end'): string => `<!-- ${edge}: ${name} -->`

@@ -29,6 +29,15 @@ const isThere = (heading: string, headings: readonly string[]): boolean =>
 export const linksOf = (page: string): readonly string[] =>
   [...page.matchAll(/\]\(([^)#\s]+)[^)]*\)/g)].map(([, to = '']) => to).filter((to) => !/^[a-z]+:/.test(to))
 
+/** The anchors that GitHub gives to the headings of a page. */
+const anchorsOf = (page: string): readonly string[] =>
+  [...page.matchAll(/^#+ (.+)$/gm)].map(([, heading = '']) =>
+    heading
+      .toLowerCase()
+      .replaceAll(/[^\w -]/g, '')
+      .replaceAll(' ', '-'),
+  )
+
 describe('pages', () => {
   const modules = ['src', 'test', 'deploy'].flatMap(modulesIn).filter((file) => !file.startsWith('test/conventions/'))
   const references = modules.flatMap((file) => headingsNamed(textOf(file)).map((reference) => ({ file, ...reference })))
@@ -69,6 +78,16 @@ describe('pages', () => {
       linksOf(textOf(page))
         .filter((to) => !existsSync(`${root}${posix.join(posix.dirname(page), to)}`))
         .map((to) => `${page}: ${to}`),
+    )
+    expect(broken).toEqual([])
+  })
+
+  test('links to headings lead somewhere', () => {
+    const pages = committedFiles().filter((file) => file.endsWith('.md'))
+    const broken = pages.flatMap((page) =>
+      [...textOf(page).matchAll(/\]\(([\w./-]*)#([^)]+)\)/g)]
+        .filter(([, to = '', anchor = '']) => !anchorsOf(textOf(to === '' ? page : posix.join(posix.dirname(page), to))).includes(anchor))
+        .map(([link]) => `${page}: ${link}`),
     )
     expect(broken).toEqual([])
   })

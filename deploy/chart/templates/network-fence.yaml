@@ -1,6 +1,6 @@
 {{- include "roomfence.prepare" . }}
 {{- if or .Values.plainManifests (dig "networkFence" "classes" dict .Values.config) }}
-# Only where storages are closed to fenced nodes (docs/integrations/network-fence.md): whoever has these rights can take the storage from any node.
+# Only where storages are closed to fenced nodes (docs/integrations/storage-hooks.md, "Network fence"): whoever has these rights can take the storage from any node.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

@@ -66,7 +66,7 @@ export const oneOf = <const T extends readonly [string, ...string[]]>(values: T,
   field(z._default(z.enum(values), defaultValue as never), text, `one of ${values.join(', ')}`)
 
 const HOST = /^(?=.{1,253}$)(?:[A-Za-z0-9](?:[A-Za-z0-9._-]*[A-Za-z0-9])?|[0-9A-Fa-f:.]*:[0-9A-Fa-f:.]*(?:%[A-Za-z0-9]+)?)$/
-const HOST_WORDS = 'an IP address, or a host name: it is looked up in the background'
+const HOST_WORDS = 'an IP address or host name'
 
 export const isHost = (text: string): boolean => HOST.test(text)
 export const host = (text: string) => field(z.string().check(z.regex(HOST)), text, HOST_WORDS)
@@ -88,7 +88,7 @@ export const optionalFile = (text: string) => field(z.exactOptional(z.string().c
 
 /** Kubernetes object names: RFC 1123 subdomain. */
 const NAME = /^[a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?$/
-const NAME_WORDS = 'lower-case letters, digits, "-" and ".", 1 to 253 of them, as Kubernetes names are'
+const NAME_WORDS = '1 to 253 lower-case letters, digits, "-" and "."'
 export const name = (text: string) => field(z.string().check(z.regex(NAME)), text, NAME_WORDS)
 export const nameOr = (defaultName: string, text: string) =>
   field(z._default(z.string().check(z.regex(NAME)), defaultName), text, NAME_WORDS)
@@ -96,8 +96,7 @@ export const isNodeName = (value: string): boolean => NAME.test(value)
 
 /** A heartbeat path's name travels in every packet. */
 const PATH_NAME = /^[a-z0-9](?:[a-z0-9-]{0,30}[a-z0-9])?$/
-export const pathName = (text: string) =>
-  field(z.string().check(z.regex(PATH_NAME)), text, 'lower-case letters, digits and "-", 1 to 32 of them')
+export const pathName = (text: string) => field(z.string().check(z.regex(PATH_NAME)), text, '1 to 32 lower-case letters, digits and "-"')
 
 export const textOr = (pattern: RegExp, defaultText: string, text: string, allowed: string) =>
   field(z._default(z.string().check(z.regex(pattern)), defaultText), text, allowed)

@@ -70,7 +70,7 @@ timings: { permitMs: soon }
 log: { level: loud }
 `
     expect(problems(text)).toEqual([
-      'node: "A1"; lower-case letters, digits, "-" and ".", 1 to 253 of them, as Kubernetes names are',
+      'node: "A1"; 1 to 253 lower-case letters, digits, "-" and "."',
       'paths[0].listenPort: 70000; a port number from 1 to 65535',
       'timings.permitMs: "soon"; a whole number of milliseconds from 100 to 3600000',
       'log.level: "loud"; one of trace, debug, info, warn, error, fatal',

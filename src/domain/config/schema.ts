@@ -31,7 +31,7 @@ import { rollbackWindowMs, timings } from './timings-schema.ts'
 const controlPlaneRooms = (instance: string) =>
   field(
     z._default(z.array(z.string().check(z.minLength(1))), []),
-    `The room of each ${instance}, or \`outside\`. Empty: read from the cluster.`,
+    `The room of each ${instance}, or \`outside\`, for reports only. Empty: read from the cluster.`,
     'a list of strings',
   )
 
@@ -42,12 +42,12 @@ const heartbeatPath = field(
     listenPort: port('UDP port to listen on.'),
     advertiseHost: field(
       z.exactOptional(z.string().check(z.minLength(1), z.maxLength(253))),
-      'Address under which the other nodes reach this one. Default: `listenHost`; needed where that is a wildcard.',
+      'The address that peers use. Default: `listenHost`, unless that is a wildcard.',
       'an IP address or host name',
     ),
     advertisePort: field(
       z.exactOptional(z.int().check(z.minimum(1), z.maximum(65_535))),
-      'Port under which the other nodes reach this one. Default: `listenPort`.',
+      'The port that peers use. Default: `listenPort`.',
       'a port number from 1 to 65535',
     ),
   }),
@@ -103,7 +103,7 @@ const witness = field(
 )
 
 const command = (text: string) =>
-  field(z._default(z.array(z.string().check(z.minLength(1))), []), text, 'a list of strings: the program and its arguments')
+  field(z._default(z.array(z.string().check(z.minLength(1))), []), text, 'a list of the program and its arguments')
 
 const LOCAL_DRIVERS: readonly string[] = [
   'csi.cert-manager.io',
@@ -308,7 +308,7 @@ export const configurationSchema = z.strictObject({
       roomLabel: textOr(LABEL, 'topology.kubernetes.io/zone', 'The node label whose value is the room.', 'a label key'),
       apiServers: field(
         z._default(z.record(z.string(), z.string().check(z.regex(/^https:\/\/[^/]+$/))), {}),
-        'The API server of each room, where each has one of its own. An agent uses that of its room first, and none of a fenced room. Default: that of the kubeconfig or of the service account.',
+        'The API server of each room, if each has its own. An agent prefers its own room, and avoids fenced ones. Default: that of the kubeconfig or service account.',
         'a mapping of room to `https://HOST:PORT`',
       ),
       controlPlane: group(

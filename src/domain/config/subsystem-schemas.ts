@@ -42,23 +42,23 @@ export const watchdog = field(
 
 const instances = field(
   z.record(z.string(), z.string().check(z.regex(/^[A-Za-z_][\w.-]{0,62}$/))),
-  'The two nodes with an instance, one in each room, each with the name by which its instance follows the other one (`application_name`).',
+  'The two nodes with an instance, one in each room, each with its `application_name`.',
   'a mapping of node name to name',
 )
 const onPromotion = field(
   z._default(z.array(z.string().check(z.minLength(1))), []),
-  'Run on the node whose instance was promoted, to end kine there: its connections to the lost room would hang for long. It must be started again by itself.',
-  'a list of strings: the program and its arguments',
+  'Stops kine on the promoted node, where its connections to the lost room would hang. Something else must restart it.',
+  'a list of the program and its arguments',
 )
 const onOld = field(
   z._default(z.array(z.string().check(z.minLength(1))), []),
   'Rebuilds the instance on this node as a standby, while the other one takes writes. It runs for an old primary, and for a standby whose WAL is gone. It may take an hour, and is repeated after a minute if needed. Without it, an operator rebuilds the instance.',
-  'a list of strings: the program and its arguments',
+  'a list of the program and its arguments',
 )
-const lookEveryMs = milliseconds(1000, 'The instance is looked at this often.', 100, 5_000)
+const lookEveryMs = milliseconds(1000, 'The interval between reads of the instance.', 100, 5_000)
 const mayGiveUpMs = milliseconds(
   0,
-  'With asynchronous replication: how much write time may be lost when the standby is promoted without an operator. Above 0 a node without a permit is reset where it cannot close its instance (docs/protocol/datastore.md, "Asynchronous replication").',
+  'With asynchronous replication: how much write time a promotion without an operator may lose. Above 0, a node without a permit is reset if it cannot close its instance.',
   0,
 )
 
@@ -88,8 +88,8 @@ export const datastore = field(
           instances,
           program: field(
             z.array(z.string().check(z.minLength(1))).check(z.minLength(1)),
-            'Called with one word more: `read`, `promote`, `release`, `lock`, `pause`, `close` or `open` (docs/protocol/datastore.md).',
-            'a list of strings: the program and its arguments',
+            'The program of `kind: command` (docs/protocol/datastore.md, "Another datastore").',
+            'a list of the program and its arguments',
           ),
           onPromotion,
           onOld,
@@ -112,7 +112,7 @@ export const networkFence = group(
   {
     classes: field(
       z._default(z.record(z.string(), z.string().check(z.regex(/^[a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?$/))), {}),
-      'CSI drivers whose storage is closed to fenced nodes, each with its NetworkFenceClass of CSI-Addons: docs/integrations/network-fence.md.',
+      'The NetworkFenceClass of each CSI driver whose storage can block fenced nodes.',
       'a mapping of driver name to the name of a NetworkFenceClass',
     ),
   },
@@ -129,16 +129,16 @@ export const storageHooks = group(
   {
     byDriver: field(
       z._default(z.record(z.string(), z.string().check(z.regex(HOOK))), {}),
-      'For each CSI driver, the hook that reports whether a volume has the newest data (docs/integrations/storage-hooks.md).',
+      'For each CSI driver, the hook that reports whether a volume has the newest data.',
       'a mapping of driver name to an https:// address, or to the absolute path of a program',
     ),
     preferredRooms: field(
       z._default(z.record(z.string(), z.string().check(z.regex(ROOM))), {}),
-      'The room of the site that an array with Metro volumes prefers, by CSI driver; `none` for a storage that prefers none. `roomfence check` compares it with the preferred room of `roomfence init`.',
+      'The room that each array with Metro volumes prefers. `roomfence check` compares it with the preferred room.',
       'a mapping of driver name to a room, or to none',
     ),
     caFile: optionalFile('Authority for the certificates of those addresses. Default: those that Node.js has.'),
     timeoutMs: milliseconds(5000, 'The timeout of one call to a hook.', 100, 60_000),
   },
-  'Storage hooks.',
+  'Storage other than DRBD (docs/integrations/storage-hooks.md).',
 )

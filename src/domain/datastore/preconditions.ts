@@ -20,7 +20,7 @@ interface Precondition extends UnmetPrecondition {
   readonly isUnmet: Check
 }
 
-const SETUP = 'docs/integrations/datastore-setup.md'
+const SETUP = 'docs/integrations/datastore.md'
 const USE_SETTINGS = `install deploy/datastore/postgresql.conf: ${SETUP}`
 const MAX_DELAY_MS = 5_000
 const FEWEST_CONNECTIONS = 5

@@ -1,5 +1,5 @@
 /**
- * Whether the pods of some nodes would find a place on the others (docs/verify.md, "Capacity"). The result depends on the order in which
+ * Whether the pods of some nodes would find a place on the others (docs/operations.md, "Capacity"). The result depends on the order in which
  * pods reach the scheduler, so there are three answers. `fits` is proved for every order. `does-not-fit` means that the pod finds no node
  * in the order in which it is given. The rest is `unknown`. Pure.
  */

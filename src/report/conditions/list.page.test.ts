@@ -14,18 +14,17 @@ function alertOf({ alert }: ConditionType): string {
 
 const page = `# Conditions
 
-A condition is something that an agent reports to you. \`roomfence status\`, \`roomfence check\` and the status page print
-its reason and its next step. \`roomfence status -o json\` lists them under \`conditions\`, with \`id\`, \`severity\`, \`subject\`
-and \`since\`. Use the id in scripts: the sentences may change.
+<!-- Generated from src/report/conditions: UPDATE_DOCS=1 npm run test:unit -- src/report/conditions -->
 
-Each condition that holds is a series of the metric \`roomfence_condition\`. "Critical" and "warning" in the last column
-are the alerts \`RoomfenceConditionCritical\` and \`RoomfenceConditionWarning\`.
+A condition is a problem that an agent reports. \`roomfence status\`, \`roomfence check\` and the status page print its
+reason and its next step. Those sentences may change, so use the id in scripts: \`roomfence status -o json\` lists
+\`conditions\` with \`id\`, \`severity\`, \`subject\` and \`since\`. Each is also a series of \`roomfence_condition\`.
 
-This page is generated from \`src/report/conditions\`.
+"Critical" and "warning" below are the alerts \`RoomfenceConditionCritical\` and \`RoomfenceConditionWarning\`.
 
-| id | the node or room ... | line in \`roomfence check\` | alert |
-|---|---|---|---|
-${conditionTypes.map((type) => `| \`${type.id}\` | ${type.summary} | ${type.check?.claim ?? ''} | ${alertOf(type)} |`).join('\n')}
+| id | the node or room ... | alert |
+|---|---|---|
+${conditionTypes.map((type) => `| \`${type.id}\` | ${type.summary} | ${alertOf(type)} |`).join('\n')}
 `
 
 test('docs/reference/conditions.md lists every condition (UPDATE_DOCS=1 writes it)', () => {

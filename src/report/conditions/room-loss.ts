@@ -1,4 +1,4 @@
-/** Evaluates what would happen if each room were lost now (docs/verify.md, "May a room be lost now?"). Pure. */
+/** Evaluates what would happen if each room were lost now (docs/operations.md, "May a room be lost now?"). Pure. */
 import { contactOf, coordinator, isHeard } from '../../consensus/protocol/contact.ts'
 import type { NodeId, Room } from '../../consensus/protocol/ids.ts'
 import {

@@ -1,4 +1,4 @@
-/** Lines of `roomfence check --pre` about Longhorn, which has no fence of its own (docs/integrations/longhorn.md). Pure. */
+/** Lines of `roomfence check --pre` about Longhorn, which has no fence of its own (docs/integrations/storage-hooks.md, "Longhorn"). Pure. */
 import { firstNames } from '../../consensus/protocol/reasons.ts'
 import { type CheckFinding, type CheckLine, fail, warn, when } from '../conditions/check-line.ts'
 
@@ -76,7 +76,7 @@ export const longhornLines: readonly CheckLine<Subject>[] = [
       return when(found.length > 0, () =>
         fail(
           `${found.length} are in one room alone: ${found.slice(0, NAMED).join(', ')}`,
-          'replica-zone-soft-anti-affinity: false, then more replicas; docs/integrations/longhorn.md',
+          'replica-zone-soft-anti-affinity: false, then more replicas; docs/integrations/storage-hooks.md, "Longhorn"',
         ),
       )
     },
@@ -89,7 +89,7 @@ export const longhornLines: readonly CheckLine<Subject>[] = [
       return when(shared.length > 0, () =>
         warn(
           `${firstNames(shared, NAMED)}: about a minute after the loss of its node Longhorn moves the share manager, which may still write`,
-          'where pods need not share it: ReadWriteOnce, or migratable for VMs; docs/integrations/longhorn.md, "Which replica is used"',
+          'where pods need not share it: ReadWriteOnce, or migratable for VMs; docs/integrations/storage-hooks.md, "Which replica is used"',
         ),
       )
     },

@@ -9,7 +9,7 @@ import { until } from '../../support/timing.ts'
 
 const seconds = (ms: number): string => `${(ms / 1_000).toFixed(2)} s`
 
-const PAGE = 'docs/protocol/datastore.md'
+const PAGE = 'docs/integrations/datastore.md'
 
 /** Runs with the default leader election timings, and with the documented shorter ones. */
 export async function benchTakeover(print: (line: string) => void): Promise<void> {

@@ -1,4 +1,4 @@
-/** A room's kine, as docs/integrations/datastore-setup.md sets it up: a unit that systemd starts again whenever it ends, behind an HAProxy that lets clients wait for it. */
+/** A room's kine, as docs/integrations/datastore.md sets it up: a unit that systemd starts again whenever it ends, behind an HAProxy that lets clients wait for it. */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { kineProgram } from '../cluster/build/programs.ts'
@@ -18,7 +18,7 @@ export const kinePidFile = (directory: string, room: string): string => join(dir
 
 /** The endpoint of the page, for the password of this test. */
 function documentedEndpoint(password: string): string {
-  const page = readFileSync(new URL('../../../docs/integrations/datastore-setup.md', import.meta.url), 'utf8')
+  const page = readFileSync(new URL('../../../docs/integrations/datastore.md', import.meta.url), 'utf8')
   return [...page.matchAll(/^ +ENDPOINT\+?="(.*)"$/gm)].map(([, part = '']) => part.replace('$PASSWORD', password)).join('')
 }
 

@@ -1,5 +1,5 @@
 /**
- * What docs/integrations/datastore-setup.md asks of kine: it acknowledges no write that the datastore refused. Versions before 0.17.8 did, whenever the next connection
+ * What docs/integrations/datastore.md asks of kine: it acknowledges no write that the datastore refused. Versions before 0.17.8 did, whenever the next connection
  * found an instance that answers, as after each takeover.
  */
 import { type ClientHttp2Session, connect } from 'node:http2'

@@ -1,4 +1,4 @@
-/** The configuration for kubeadm in docs/integrations/datastore-setup.md, read by a real kubeadm: the API server that it describes writes through kine to PostgreSQL. */
+/** The configuration for kubeadm in docs/integrations/datastore.md, read by a real kubeadm: the API server that it describes writes through kine to PostgreSQL. */
 import { execFile } from 'node:child_process'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -13,7 +13,7 @@ import { until } from '../../support/timing.ts'
 import { createKine, type Kine } from './kine-unit.ts'
 import { createPostgres, type Postgres } from './postgres.ts'
 
-const PAGE = 'docs/integrations/datastore-setup.md'
+const PAGE = 'docs/integrations/datastore.md'
 
 interface StaticPod {
   readonly spec: { readonly containers: readonly { readonly command: readonly string[] }[] }

@@ -155,7 +155,7 @@ interface RoomsServer {
   readonly client: ApiClient
 }
 
-/** As a load balancer asks (docs/integrations/datastore-setup.md): after a blackout nothing can be written yet. */
+/** As a load balancer asks (docs/integrations/datastore.md): after a blackout nothing can be written yet. */
 const READY = '/readyz?exclude=poststarthook/bootstrap-controller'
 
 /** A kine that starts beside a busy one may say an old revision for ever (docs/limits.md): both are started again then, as an operator does it. */

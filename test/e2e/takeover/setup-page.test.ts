@@ -12,9 +12,14 @@ import { until } from '../../support/timing.ts'
 const root = join(import.meta.dirname, '../../..')
 const run = promisify(execFile)
 
-/** The blocks of commands, without YAML. */
-const commandsOf = (page: string): readonly string[] =>
-  allBlocks(page, readFileSync(join(root, page), 'utf8')).flatMap(({ text, notRun }) => (notRun || /^\w+: /.test(text) ? [] : [text]))
+const PAGE = 'docs/integrations/datastore.md'
+
+/** The blocks of commands under a second-level heading, without YAML. */
+function commandsOf(heading: string): readonly string[] {
+  const sections = readFileSync(join(root, PAGE), 'utf8').split(/^## /m)
+  const section = sections.find((text) => text.startsWith(`${heading}\n`)) ?? ''
+  return allBlocks(PAGE, section).flatMap(({ text, notRun }) => (notRun || /^\w+: /.test(text) ? [] : [text]))
+}
 
 async function startHost(keeper: ProcessKeeper, name: string) {
   const args = ['--mount', '--net', '--pid', '--kill-child', join(import.meta.dirname, 'debian-host.sh'), await kineProgram()]
@@ -32,7 +37,7 @@ async function startHost(keeper: ProcessKeeper, name: string) {
 }
 
 test.runIf(spawnSync('unshare', ['--mount', 'true']).status === 0)(
-  'the pages set up two instances, and rebuild the old primary',
+  'the documented commands set up two instances, and rebuild the old primary',
   async () => {
     const keeper = keepProcesses('setup-page')
     onTestFinished(async () => keeper.stop())
@@ -40,7 +45,7 @@ test.runIf(spawnSync('unshare', ['--mount', 'true']).status === 0)(
     await run('nsenter', `--target ${a.pid} --net ip link add rooms type veth peer name rooms netns ${b.pid}`.split(' '))
     for (const [index, host] of [a, b].entries()) await host.type(`ip addr add 10.0.${index + 1}.1/16 dev rooms; ip link set rooms up`)
 
-    const blocks = commandsOf('docs/integrations/datastore-setup.md')
+    const blocks = commandsOf('Set up')
     const hostsOfBlocks = [[a], [b], [a, b], [a], [b], [a, b], [a, b]]
     expect(blocks).toHaveLength(hostsOfBlocks.length + 1)
     for (const [index, hosts] of hostsOfBlocks.entries()) for (const host of hosts) await host.type(blocks[index])
@@ -55,7 +60,7 @@ test.runIf(spawnSync('unshare', ['--mount', 'true']).status === 0)(
     await a.type('systemctl stop postgresql@$VERSION-main')
     expect(await b.asAgent('select pg_promote()')).toBe('t')
     expect(await a.type('systemctl start postgresql@$VERSION-main')).toContain('starting closed')
-    const [rebuild, newest, open] = commandsOf('docs/integrations/datastore.md')
+    const [rebuild, newest, open] = commandsOf('Rebuild an instance')
     expect(await a.type(newest)).toBe(await b.type(newest))
     // Tab completion adds a slash.
     await a.type("sed -i '/^DATA=/s|$|/|' /etc/roomfence-datastore.env")

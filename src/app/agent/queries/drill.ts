@@ -66,7 +66,7 @@ const LONGHORN_DRIVER = 'driver.longhorn.io'
 const priorityAdvice = {
   code: 'PriorityAnnotation',
   reason: `${PRIORITY_ANNOTATION} only orders the restarts. It reserves no space, and pods without volumes move first`,
-  next: 'give expendable pods a PriorityClass with a negative value: docs/verify.md, "Capacity"',
+  next: 'give expendable pods a PriorityClass with a negative value: docs/operations.md, "Capacity"',
 } as const
 
 /** Rejects if the room has no running member, or the cluster cannot be read. */

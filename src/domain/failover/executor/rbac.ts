@@ -51,7 +51,7 @@ export const webhookRules: readonly RbacRule[] = [
   { apiGroups: ['k8s.cni.cncf.io'], resources: ['network-attachment-definitions'], verbs: ['list'] },
 ]
 
-/** Granted only with a network fence (docs/integrations/network-fence.md), because they can cut any node off its storage. */
+/** Granted only with a network fence (docs/integrations/storage-hooks.md, "Network fence"), because they can cut any node off its storage. */
 export const networkFenceRules: readonly RbacRule[] = [
   { apiGroups: ['csiaddons.openshift.io'], resources: ['csiaddonsnodes', 'networkfenceclasses'], verbs: ['list'] },
   { apiGroups: ['csiaddons.openshift.io'], resources: ['networkfences'], verbs: ['list', 'create', 'patch', 'delete'] },

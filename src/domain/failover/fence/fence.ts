@@ -221,7 +221,7 @@ export interface WrittenReply {
 
 export interface FenceStatus {
   readonly confirmation?: WrittenReply & Pick<WrittenConfirmation, 'by' | 'at'>
-  /** See docs/failover.md, "The phases of a Fence". */
+  /** See docs/operations.md, "The phases of a Fence". */
   readonly phase: 'Recorded' | 'Acting' | 'Waiting' | 'NeedsOperator' | 'Finished' | 'Unfenced'
   /** In phase `NeedsOperator`: what is to be done first. */
   readonly operator: OperatorNeed

@@ -1,4 +1,4 @@
-/** What would happen to each VM if its room were lost now (docs/verify.md). Pure. */
+/** What would happen to each VM if its room were lost now (docs/operations.md, "Drill"). Pure. */
 import { compareText, fullName } from '../fence/names.ts'
 import type { Proof } from '../fence/proofs.ts'
 import { MAX_LISTED_VMS } from './losses.ts'

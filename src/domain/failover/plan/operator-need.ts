@@ -1,4 +1,4 @@
-/** What a failover needs from an operator (docs/failover.md, "The phases of a Fence"). Pure. */
+/** What a failover needs from an operator (docs/operations.md, "The phases of a Fence"). Pure. */
 import type { OperatorNeed, RecordedWorkload } from '../fence/fence.ts'
 import { compareText, fullName } from '../fence/names.ts'
 import { writePathOf } from './classify.ts'

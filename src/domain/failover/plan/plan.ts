@@ -181,7 +181,7 @@ function judgePods(pods: readonly ClassifiedPod[], input: PlanInput, overtaken: 
   })
 }
 
-// The order and batch size in which VM pods are deleted (docs/failover.md, "Order and exceptions"). Pure.
+// The order and batch size in which VM pods are deleted (docs/operations.md, "Order and exceptions"). Pure.
 
 const isOfVm = ({ classified: { podClass } }: PodVerdict): boolean => podClass === 'launcher' || podClass === 'migration-target'
 const vmOf = ({ classified, pod }: PodVerdict): string => classified.vmi?.uid ?? pod.uid

@@ -1,5 +1,5 @@
 /**
- * The next step for a VM whose pods are deleted (docs/failover.md, "Virtual machines"). It never stops a VM, and deletes only the failed
+ * The next step for a VM whose pods are deleted (docs/operations.md, "Virtual machines"). It never stops a VM, and deletes only the failed
  * instance of a Once VM. It judges by the instance's uid, phase and node, because printableStatus is unreliable. Pure.
  */
 import type { VirtualMachineInstanceView, VirtualMachineView } from '../../../lib/kubernetes/resources.ts'

@@ -1,4 +1,4 @@
-/** Whether a survivor has the newest data of a Longhorn volume, by the replica modes that were seen while its engines were alive (docs/integrations/longhorn.md). Pure. */
+/** Whether a survivor has the newest data of a Longhorn volume, by the replica modes that were seen while its engines were alive (docs/integrations/storage-hooks.md, "Longhorn"). Pure. */
 import type { DataAnswer } from '../../plugin.ts'
 
 export interface LonghornReplica {

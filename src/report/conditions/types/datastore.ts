@@ -32,7 +32,7 @@ export const datastoreConditions: readonly ConditionType[] = [
       when(instanceNodes.length > 0 && hasHostAgent === false, () =>
         warn(
           'there is no host agent of this version here: an API server whose datastore waits for agents may never start',
-          'install the boot guard on all nodes, and again after an update: docs/distributions.md, "The boot guard"',
+          'install the boot guard on all nodes, and again after an update: docs/install-options.md, "The boot guard"',
         ),
       ),
   },

@@ -20,7 +20,7 @@ export const storageConditions: readonly ConditionType[] = [
       when(unnamedClients.length > 0, () =>
         warn(
           `${unnamedClients.length} storage clients cannot be blocked and need another proof; ${unnamedClients[0] ?? ''}`,
-          'docs/integrations/network-fence.md, "When no address is named"',
+          'docs/integrations/storage-hooks.md, "When no address is named"',
         ),
       ),
   },
