@@ -5,11 +5,10 @@ import { isMajority, type Member, type Membership, nodeVoter, votesOf } from '..
 import { type Advice, firstNames } from '../../consensus/protocol/reasons.ts'
 import { hasPermit } from '../../consensus/protocol/running.ts'
 import type { State } from '../../consensus/protocol/state.ts'
-import { isWitnessInReach } from '../../consensus/protocol/witness-view.ts'
 import type { StorageEntry } from '../../consensus/wire/storage-report.ts'
 import { lastReplicas } from '../../domain/drbd/replicas/last-replicas.ts'
 import { mayBeInQuarantine } from './quarantine.ts'
-import type { LossFacts } from './room-loss.ts'
+import { type LossFacts, witnessState } from './room-loss.ts'
 
 export interface RebootObstacle extends Advice {
   readonly code: 'not-a-member' | 'unknown' | 'node-away' | 'quarantine' | 'witness' | 'replicas' | 'last-replica' | 'datastore'
@@ -92,7 +91,7 @@ function voteObstacles(state: State, membership: Membership, going: Member, nowM
   if (!membership.members.some((member) => member !== going && member.standing === 'voting'))
     return [{ code: 'node-away', reason: `no node but ${going.node} votes`, next: 'end the maintenance of the others first' }]
   const { witness } = membership
-  if (!witness || (witness.isVoting && isWitnessInReach(state, nowMs) && !state.process.witness.isStale)) return []
+  if (!witness || witnessState(state, nowMs) === 'voting') return []
   const voters = new Set(
     membership.members.filter((member) => member !== going).map(({ node, incarnation }) => nodeVoter(node, incarnation)),
   )

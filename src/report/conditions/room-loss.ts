@@ -163,6 +163,14 @@ export const suspension = (now: Membership): Advice | undefined =>
     ? undefined
     : { reason: `fencing is suspended by ${now.fencingPausedBy}`, next: 'roomfence resume --by NAME' }
 
+/** Every report uses this judgement of the witness. Only `voting` means that its vote would count now. */
+export function witnessState(state: State, nowMs: number): 'voting' | 'no-vote' | 'silent' | 'none' {
+  const seat = state.durable.membership?.witness
+  if (!seat) return 'none'
+  if (!isWitnessInReach(state, nowMs)) return 'silent'
+  return seat.isVoting && !state.process.witness.isStale ? 'voting' : 'no-vote'
+}
+
 /** The survivors must form a majority. */
 function votesMissing(loss: Loss, { instanceNodes }: LossFacts): readonly Advice[] {
   const { state, now, nowMs, room, remaining } = loss
@@ -171,8 +179,7 @@ function votesMissing(loss: Loss, { instanceNodes }: LossFacts): readonly Advice
   const present = new Set(
     voters.filter((member) => !absent.some((one) => one.member === member)).map(({ node, incarnation }) => nodeVoter(node, incarnation)),
   )
-  if (now.witness?.isVoting === true && isWitnessInReach(state, nowMs) && !state.process.witness.isStale)
-    present.add(witnessVoter(now.witness.incarnation))
+  if (now.witness && witnessState(state, nowMs) === 'voting') present.add(witnessVoter(now.witness.incarnation))
   if (isMajority(votesOf(now), (voter) => present.has(voter))) return []
   const byReason = Map.groupBy(absent, ({ why }) => why ?? '')
   const found: readonly Advice[] = [
@@ -205,23 +212,22 @@ function whyAbsent(state: State, node: NodeId, nowMs: number): string | undefine
   return statement?.isLeaving === true ? LEAVING : undefined
 }
 
-function witnessMissing({ state, now, nowMs, room }: Loss): readonly Advice[] {
-  const { failure: why, isStale } = state.process.witness
+function witnessMissing({ state, nowMs, room }: Loss): readonly Advice[] {
+  const witness = witnessState(state, nowMs)
+  const why = state.process.witness.failure
   const because = why === undefined ? '' : ` (${why})`
-  if (!now.witness)
+  if (witness === 'none')
     return [
       { reason: 'there is no witness, and the others have too few votes without one', next: `set up a witness, or ${confirmLater(room)}` },
     ]
-  if (!isWitnessInReach(state, nowMs))
+  if (witness === 'silent')
     return [
       {
         reason: `the witness does not answer ${state.self.node}${because}`,
         next: `start the witness or repair the route to it; otherwise, ${confirmLater(room)}`,
       },
     ]
-  return now.witness.isVoting && !isStale
-    ? []
-    : [{ reason: 'the witness answers, and has no vote yet', next: 'wait: it gets its vote back by itself' }]
+  return witness === 'voting' ? [] : [{ reason: 'the witness answers, and has no vote yet', next: 'wait: it gets its vote back by itself' }]
 }
 
 const confirmLater = (room: Room): string => `once ${room} is lost and off: roomfence confirm-dead --room ${room} --by NAME`

@@ -4,12 +4,12 @@ import type { NodeId } from '../../consensus/protocol/ids.ts'
 import type { Member } from '../../consensus/protocol/membership.ts'
 import { hasPermit } from '../../consensus/protocol/running.ts'
 import { fenceWithinMs } from '../../consensus/protocol/timings.ts'
-import { isWitnessInReach } from '../../consensus/protocol/witness-view.ts'
 import { fullName } from '../../domain/failover/fence/names.ts'
 import type { LiveInstance } from '../../domain/failover/outcome/live-vms.ts'
 import type { VmForecast } from '../../domain/failover/outcome/protection.ts'
 import type { VmOutcome } from '../../domain/failover/outcome/vm-outcome.ts'
 import type { AgentFacts } from './agent-facts.ts'
+import { witnessState } from './room-loss.ts'
 import type { Stall } from '../../domain/failover/fence/fence.ts'
 
 /** `paused`: it has no permit, so its workloads are stopped. `resyncing`: it runs, and has no vote until its replicas are in sync. */
@@ -56,7 +56,7 @@ export interface SiteVm {
 export interface Site {
   readonly rooms: readonly SiteRoom[]
   readonly links: readonly SiteLink[]
-  readonly witness: 'voting' | 'no-vote' | 'silent' | 'none'
+  readonly witness: ReturnType<typeof witnessState>
   /** Both are absent if this agent has never read the VMs. Those that need attention come first. */
   readonly vms?: readonly SiteVm[]
   readonly counts?: Readonly<Record<SiteVm['state'], number>>
@@ -198,7 +198,6 @@ function protectionLookup(protection: NonNullable<AgentFacts['count']>['protecti
 export function siteOf(known: AgentFacts): Site {
   const { state, nowMs } = known
   const nodes = siteNodes(known)
-  const seat = state.durable.membership?.witness
   const vms = siteVms(known, nodes)
   const counts = { down: 0, unknown: 0, frozen: 0, paused: 0, starting: 0, running: 0, off: 0 }
   for (const vm of vms ?? []) counts[vm.state] += 1
@@ -207,7 +206,7 @@ export function siteOf(known: AgentFacts): Site {
       .map(([room, ofRoom]) => siteRoom(room, ofRoom))
       .sort((a, b) => (a.room < b.room ? -1 : 1)),
     links: siteLinks(known),
-    witness: seat ? (isWitnessInReach(state, nowMs) ? (seat.isVoting ? 'voting' : 'no-vote') : 'silent') : 'none',
+    witness: witnessState(state, nowMs),
     ...(vms && { vms, counts }),
   }
 }
