@@ -36,15 +36,12 @@ function watchHost({ isDryRun, containment, stateDirectory }: AgentContext['conf
   }
 }
 
-const reportOf = (context: AgentContext, { env, coordinator, capacity, storage }: Subsystems): Report =>
-  new Report({
-    ...context,
-    state: env.state,
+const reportOf = ({ env, coordinator, capacity, storage }: Subsystems): Report =>
+  new Report(env, {
     isCoordinator: coordinator.isActive,
     isExecuting: () => coordinator.failovers.underWay().length > 0,
     counted: capacity.result,
     storage,
-    signal: context.stopping.signal,
   })
 
 const forecasterOf = (
@@ -59,7 +56,7 @@ const forecasterOf = (
 
 export function createFactCollector(context: AgentContext, subsystems: Subsystems, probe: ApiProbe): FactCollector {
   const { configuration, source, network, keyRing, saves, isOnHost } = context
-  const report = reportOf(context, subsystems)
+  const report = reportOf(subsystems)
   const { env, guard, coordinator, storage, capacity, datastore, bmcs } = subsystems
   const paths = configuration.paths.map(({ name }) => name)
   const { byDriver, preferredRooms } = configuration.storageHooks

@@ -64,6 +64,10 @@ test('VMs that were never read are not counted as zero', () => {
   })
 })
 
+test('an agent whose watch has failed does not say that all is well', () => {
+  expect(overviewOf({ shell: { inventory: { ...inventory, isOutdated: true } } }).answer).toBe('unknown')
+})
+
 test('a normal failover says how many VMs restart, and nothing of proofs', () => {
   const losses = lossesAfter(lostFence([{ state: 'waiting', reason: 'no storage proof' }], 'Acting'))
   const { answer, text } = overviewOf({ ...fenced, shell: { losses } })

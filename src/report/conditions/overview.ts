@@ -156,6 +156,7 @@ function blindSpot({ state, lossesProblem, inventory }: AgentFacts, { rooms }: S
   if (nodes.some((one) => one.node === node && isOut(one))) return `${node} is out of service and cannot tell. Ask a node that runs.`
   if (!state.process.isApiReachable) return `${node} reaches no API server, so it cannot tell whether VMs start or stop.`
   if (lossesProblem !== undefined) return `${node} cannot tell what happened to the VMs: ${lossesProblem}.`
+  if (inventory?.isOutdated === true) return `${node} may have missed changes of the VMs, and is reading them again.`
   return inventory ? undefined : `${node} has not read the VMs yet.`
 }
 

@@ -42,7 +42,7 @@ beforeAll(async () => {
   const run = [process.execPath, program]
   const site = {
     nodesARoom: 2,
-    vmCount: 10,
+    vmCount: 8,
     hasWitness: true,
     hasWatchdog: true,
     watchdogSeconds: 5,

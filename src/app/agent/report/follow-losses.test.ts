@@ -1,30 +1,28 @@
 import { expect, onTestFinished, test } from 'vitest'
 import { createFailoverBed, eventually, roomB, unfenceRoomB } from '../../../../test/support/failover-bed.ts'
+import { testEnv } from '../../../../test/support/env.ts'
+import { agent, first } from '../../../../test/support/protocol-states.ts'
 import { readFence } from '../../../domain/failover/fence/fence-object.ts'
+import { paths } from '../../../lib/kubernetes/resources.ts'
 import { createVm, DEMO_NAMESPACE } from '../../../testbed/stand-ins/cluster/fixtures.ts'
-import { createFollowedLosses } from './follow-losses.ts'
+import { IncidentFollower } from './follow-losses.ts'
 import { VmWatch } from './vm-watch.ts'
 
 test('the coordinator follows the VMs through a failover, and another agent reads the same record after the un-fence', async () => {
   const bed = await createFailoverBed()
   const stopping = new AbortController()
   const world = { epoch: 7, standing: 'fenced', isExecuting: true }
-  const instances = new VmWatch({ client: bed.client, nowMs: () => performance.now(), wallMs: Date.now, signal: stopping.signal })
+  const { state } = agent('a1', { durable: { membership: first } })
+  const membership = () => ({ ...first, epoch: world.epoch, members: [{ standing: world.standing, lastFence: 7 }] })
+  const env = testEnv({
+    client: bed.client,
+    signal: stopping.signal,
+    state: () => ({ ...state, durable: { membership: membership() } }) as never,
+  })
+  const instances = new VmWatch(env)
   instances.review()
   const agentOf = (isCoordinator: boolean) =>
-    createFollowedLosses({
-      client: bed.client,
-      nowMs: () => performance.now(),
-      wallMs: Date.now,
-      membership: () => ({ epoch: world.epoch, members: [{ standing: world.standing, lastFence: 7 }] }) as never,
-      isCoordinator: () => isCoordinator,
-      isExecuting: () => world.isExecuting,
-      proofWithinMs: () => 0,
-      instances,
-      stalls: () => [],
-      signal: stopping.signal,
-      log: { debug: () => undefined },
-    })
+    new IncidentFollower(env, { isCoordinator: () => isCoordinator, isExecuting: () => world.isExecuting, instances, stalls: () => [] })
   const coordinator = agentOf(true)
   const timer = setInterval(coordinator.review, 50)
   onTestFinished(async () => {
@@ -63,3 +61,23 @@ test('the coordinator follows the VMs through a failover, and another agent read
     .toMatchObject({ fences: [{ fence: 'fence-7', unfenced: { by: 'operator' } }] })
   expect(other.losses().vms.map(({ downSeconds }) => downSeconds)).toEqual(vms.map(({ downSeconds }) => downSeconds))
 }, 60_000)
+
+test('the watch remembers a VM that failed, and not one that was stopped on purpose', async () => {
+  const bed = await createFailoverBed()
+  const stopping = new AbortController()
+  onTestFinished(async () => {
+    stopping.abort()
+    await bed.close()
+  })
+  const watch = new VmWatch(testEnv({ client: bed.client, signal: stopping.signal }))
+  const isRunning = (name: string): boolean => watch.inventory()?.instances.get(`${DEMO_NAMESPACE}/${name}`)?.phase === 'Running'
+  createVm(bed.store, { name: 'stopped', runStrategy: 'Always', replicaNodes: ['a1'] })
+  createVm(bed.store, { name: 'killed', runStrategy: 'Once', replicaNodes: ['b1'] })
+  watch.review()
+  await eventually('both run', () => isRunning('stopped') && isRunning('killed'))
+  await bed.client.patchMerge(paths.virtualMachine(DEMO_NAMESPACE, 'stopped'), { spec: { runStrategy: 'Halted' } })
+  for (const pod of bed.host('b1').runningPods()) bed.host('b1').kill(pod)
+  bed.cluster.hostChanged('b1')
+  await eventually('both have ended', () => !isRunning('stopped') && !isRunning('killed'))
+  expect(watch.stopped()).toMatchObject([{ name: 'killed', node: 'b1', kind: 'VirtualMachine' }])
+})

@@ -2,7 +2,9 @@
  * Follows the VMs of each fence until they run or are switched off, also after the un-fence. Every agent does this, so that all give the
  * same answer. Only the coordinator writes, and the others read the Fences less often unless an operator asks them. Adapter shell.
  */
-import type { Membership } from '../../../consensus/protocol/membership.ts'
+import { proofTimesOf } from '../../../consensus/protocol/state.ts'
+import { silentAfterMs } from '../../../consensus/protocol/timings.ts'
+import type { Env } from '../../../domain/env.ts'
 import { readFence, readFences, writeFenceReport, writeFenceStatus } from '../../../domain/failover/fence/fence-object.ts'
 import type { Fence, FenceReport, Stall } from '../../../domain/failover/fence/fence.ts'
 import { fenceId, fullName } from '../../../domain/failover/fence/names.ts'
@@ -22,39 +24,17 @@ import {
 } from '../../../domain/failover/outcome/losses.ts'
 import { followSurvivors } from '../../../domain/failover/outcome/survivors.ts'
 import { recordedOutcome, vmOutcomes } from '../../../domain/failover/outcome/vm-outcome.ts'
-import type { KubeClient } from '../../../lib/kubernetes/client.ts'
 import { paths } from '../../../lib/kubernetes/resources.ts'
 import { type Collection, startCollection } from '../../../lib/kubernetes/watch.ts'
-import type { Log } from '../../../lib/observe/log.ts'
-import { sleep } from '../../../lib/time/clock.ts'
 import { createPoll } from '../../../lib/time/poll.ts'
 import type { VmWatch } from './vm-watch.ts'
 
-export interface FollowOptions {
-  readonly client: KubeClient
-  readonly nowMs: () => number
-  readonly wallMs: () => number
-  readonly membership: () => Pick<Membership, 'epoch' | 'members'> | undefined
+export interface IncidentSources {
   readonly isCoordinator: () => boolean
   /** Whether this agent executes a failover, whose writes to the Fence must not be disturbed. */
   readonly isExecuting: () => boolean
-  readonly proofWithinMs: () => number
   readonly instances: Pick<VmWatch, 'inventory' | 'stopped' | 'version'>
   readonly stalls: () => readonly Stall[]
-  readonly signal: AbortSignal
-  readonly log: Pick<Log, 'debug'>
-}
-
-export interface FollowedLosses {
-  /** Called several times a second. */
-  readonly review: () => void
-  readonly losses: () => Losses
-  /** Why the losses may be outdated, or undefined. */
-  readonly problem: () => string | undefined
-  /** Reads more often on an agent that does not coordinate, and waits briefly for a current result. */
-  readonly refresh: () => Promise<void>
-  /** The incidents of these Fences, with all their VMs. */
-  readonly incidentsOf: (fences: readonly Fence[]) => readonly Incident[]
 }
 
 const BUSY_EVERY_MS = 1_000
@@ -70,10 +50,9 @@ const FIRST_RESULT_TIMEOUT_MS = 1_500
 const READ_TIMEOUT_MS = 10_000
 const NOT_READ = 'the VMs have not been read yet'
 
-export const createFollowedLosses = (options: FollowOptions): FollowedLosses => new Follower(options)
-
-class Follower implements FollowedLosses {
-  readonly #options: FollowOptions
+export class IncidentFollower {
+  readonly #env: Env
+  readonly #sources: IncidentSources
   readonly #poll
   /** By epoch. */
   #followed = new Map<number, FenceOutcomes>()
@@ -94,28 +73,34 @@ class Follower implements FollowedLosses {
   /** Stays set until a read after the failover, which may begin and end between two reads. */
   #hasExecuted = false
   #failure: string | undefined
+  #compared: { readonly atMs: number; readonly unwritten: readonly FenceOutcomes[] } = { atMs: Number.NaN, unwritten: [] }
+  readonly #observed = new WeakSet<FenceOutcomes>()
 
-  constructor(options: FollowOptions) {
-    this.#options = options
+  constructor(env: Env, sources: IncidentSources) {
+    this.#env = env
+    this.#sources = sources
     const onError = (error: unknown): void => {
       this.#failure = `the Fences cannot be read: ${error instanceof Error ? error.message : String(error)}`
     }
-    this.#poll = createPoll(async (epoch: number) => this.#read(epoch), { nowMs: options.nowMs, everyMs: BUSY_EVERY_MS, onError })
-    options.signal.addEventListener('abort', () => this.#watch(false))
+    this.#poll = createPoll(async (epoch: number) => this.#read(epoch), { nowMs: env.nowMs, everyMs: BUSY_EVERY_MS, onError })
+    env.signal.addEventListener('abort', () => this.#watch(false))
   }
 
   readonly losses = (): Losses => this.#losses
 
+  /** Why the losses may be outdated, or undefined. */
   readonly problem = (): string | undefined =>
     this.#failure ?? (this.#isActive() && (this.#listedInEpoch === undefined || (this.#vms && !this.#live())) ? NOT_READ : undefined)
 
+  /** The incidents of these Fences, with all their VMs. */
   readonly incidentsOf = (fences: readonly Fence[]): readonly Incident[] => {
     const judged = fences.map((fence) => this.#judged(fence))
     return incidentsOf(judged.map(fenceSummary), judged)
   }
 
+  /** Reads more often on an agent that does not coordinate, and waits briefly for a current result. */
   readonly refresh = async (): Promise<void> => {
-    const { nowMs, signal } = this.#options
+    const { nowMs, signal, sleep } = this.#env
     const wasPassive = this.#isPassive()
     this.#askedAtMs = nowMs()
     const untilMs = nowMs() + (wasPassive && this.#isActive() ? FIRST_RESULT_TIMEOUT_MS : 0)
@@ -125,11 +110,12 @@ class Follower implements FollowedLosses {
     if (this.#isActive()) this.#judge()
   }
 
+  /** Called several times a second. */
   readonly review = (): void => {
-    const { nowMs, membership } = this.#options
-    const epoch = membership()?.epoch
+    const { nowMs, state } = this.#env
+    const epoch = state().durable.membership?.epoch
     if (epoch === undefined || !this.#isActive()) return this.#forget()
-    this.#hasExecuted ||= this.#options.isExecuting()
+    this.#hasExecuted ||= this.#sources.isExecuting()
     if (this.#epoch?.number !== epoch) this.#epoch = { number: epoch, sinceMs: nowMs() }
     const pauseMs = this.#isPassive() ? PASSIVE_EVERY_MS : 0
     const isDue =
@@ -137,19 +123,18 @@ class Follower implements FollowedLosses {
         ? nowMs() - this.#readAtMs >= Math.max(pauseMs, this.#readEveryMs())
         : nowMs() - this.#epoch.sinceMs >= pauseMs
     if (isDue) this.#poll.runIfDue(epoch)
-    this.#isChanged ||= this.#seenVersion !== this.#options.instances.version()
+    this.#isChanged ||= this.#seenVersion !== this.#sources.instances.version()
     const everyMs = this.#isChanged ? JUDGE_EVERY_MS + this.#workloads() / 10 : IDLE_JUDGE_EVERY_MS
     if (nowMs() - this.#judgedAtMs >= everyMs) this.#judge()
   }
 
   #isActive(): boolean {
-    const { membership, signal } = this.#options
-    return membership()?.members.some(({ lastFence }) => lastFence > 0) === true && !signal.aborted
+    const { state, signal } = this.#env
+    return state().durable.membership?.members.some(({ lastFence }) => lastFence > 0) === true && !signal.aborted
   }
 
   #isPassive(): boolean {
-    const { nowMs, isCoordinator } = this.#options
-    return !isCoordinator() && nowMs() - this.#askedAtMs >= ASKED_FOR_MS
+    return !this.#sources.isCoordinator() && this.#env.nowMs() - this.#askedAtMs >= ASKED_FOR_MS
   }
 
   #forget(): void {
@@ -165,7 +150,7 @@ class Follower implements FollowedLosses {
   }
 
   #standingEpochs(): ReadonlySet<number> {
-    const members = this.#options.membership()?.members ?? []
+    const members = this.#env.state().durable.membership?.members ?? []
     return new Set(members.flatMap(({ standing, lastFence }) => (standing === 'fenced' ? [lastFence] : [])))
   }
 
@@ -173,7 +158,7 @@ class Follower implements FollowedLosses {
     const standing = this.#standingEpochs()
     const isChanging = ({ fence: { spec, status } }: FenceOutcomes): boolean =>
       !spec.dryRun && status.phase !== (standing.has(spec.epoch) ? 'Finished' : 'Unfenced')
-    const isAwaited = (this.#hasExecuted || !this.#options.isCoordinator()) && [...standing].some((epoch) => !this.#followed.has(epoch))
+    const isAwaited = (this.#hasExecuted || !this.#sources.isCoordinator()) && [...standing].some((epoch) => !this.#followed.has(epoch))
     const isBusy =
       isAwaited || this.#unwritten().length > 0 || this.#unreported().length > 0 || [...this.#followed.values()].some(isChanging)
     return isBusy ? this.#workloads() * EXTRA_MS_PER_WORKLOAD : CALM_EVERY_MS
@@ -181,9 +166,9 @@ class Follower implements FollowedLosses {
 
   /** Lists all Fences once in each epoch. Otherwise it reads only those that can still change. */
   async #read(epoch: number): Promise<void> {
-    const { client, signal, nowMs } = this.#options
+    const { client, signal, nowMs } = this.#env
     const call = { signal, timeoutMs: READ_TIMEOUT_MS }
-    const wasExecuting = this.#options.isExecuting()
+    const wasExecuting = this.#sources.isExecuting()
     if (epoch === this.#listedInEpoch) {
       const open = [...this.#followed].flatMap(([one, { fence }]) => (fence.status.phase === 'Unfenced' ? [] : [one]))
       for (const one of new Set([...this.#standingEpochs(), ...open])) {
@@ -193,7 +178,7 @@ class Follower implements FollowedLosses {
       }
     } else this.#keep(await readFences(client, call))
     this.#listedInEpoch = epoch
-    this.#hasExecuted = wasExecuting || this.#options.isExecuting()
+    this.#hasExecuted = wasExecuting || this.#sources.isExecuting()
     this.#readAtMs = nowMs()
     this.#failure = undefined
     this.#judge()
@@ -215,26 +200,27 @@ class Follower implements FollowedLosses {
   }
 
   #live() {
-    const instances = this.#options.instances.inventory()?.instances
+    const instances = this.#sources.instances.inventory()?.instances
     return this.#vms?.isFresh() === true && instances ? { vms: this.#vms.items(), instances } : undefined
   }
 
   #judged(fence: Fence): FenceOutcomes {
-    const { wallMs, proofWithinMs, instances, stalls } = this.#options
+    const { instances, stalls } = this.#sources
+    const state = this.#env.state()
+    const watchdogs = [...state.process.contacts.values()].map(({ statement }) => statement?.watchdogMs ?? 0)
+    const proofWithinMs = silentAfterMs(proofTimesOf(state), Math.max(0, ...watchdogs))
     const known = this.#followed.get(fence.spec.epoch)
     const live = this.#live()
     // A judgement of the Fence alone is no observation, so it must not time a VM's return.
     const before = known && this.#observed.has(known) ? new Map(known.outcomes.map((one) => [fullName(one), one])) : undefined
-    const nowMs = wallMs()
+    const nowMs = Date.parse(this.#env.isoTime())
     const survivors = live ? followSurvivors(known?.survivors, fence, live, nowMs) : known?.survivors
     const early = earlyVms(fence, [...(known?.early ?? []), ...instances.stopped()])
-    const outcomes = vmOutcomes({ fence, live, before, survivors, early, nowMs, proofWithinMs: proofWithinMs() })
+    const outcomes = vmOutcomes({ fence, live, before, survivors, early, nowMs, proofWithinMs })
     const result = { fence, survivors, early, stalls: stallsDuring(fence, stalls()), outcomes }
     if (live || before) this.#observed.add(result)
     return result
   }
-
-  readonly #observed = new WeakSet<FenceOutcomes>()
 
   #judge(): void {
     for (const [epoch, { fence }] of this.#followed) this.#followed.set(epoch, this.#judged(fence))
@@ -242,9 +228,9 @@ class Follower implements FollowedLosses {
     this.#watch(followed.some(isOpen))
     // Until KubeVirt's objects are read, an old Fence may name VMs as failed that have long been repaired.
     if (this.#vms === undefined || this.#live()) this.#losses = lossesOf(followed, this.#older)
-    this.#judgedAtMs = this.#options.nowMs()
+    this.#judgedAtMs = this.#env.nowMs()
     this.#isChanged = false
-    this.#seenVersion = this.#options.instances.version()
+    this.#seenVersion = this.#sources.instances.version()
   }
 
   #watch(isNeeded: boolean): void {
@@ -253,7 +239,7 @@ class Follower implements FollowedLosses {
     const onChange = (): void => {
       this.#isChanged = true
     }
-    const { client } = this.#options
+    const { client } = this.#env
     this.#vms = isNeeded
       ? startCollection<LiveVm>({ client, keyOf: fullName, onChange, path: paths.virtualMachines, project: liveVm })
       : undefined
@@ -266,7 +252,7 @@ class Follower implements FollowedLosses {
   }
 
   #unwritten(): readonly FenceOutcomes[] {
-    const { isCoordinator, isExecuting } = this.#options
+    const { isCoordinator, isExecuting } = this.#sources
     if (!isCoordinator() || isExecuting()) return []
     // The comparison is costly for a large fence, and its result changes only with a new judgement.
     if (this.#compared.atMs !== this.#judgedAtMs)
@@ -274,11 +260,9 @@ class Follower implements FollowedLosses {
     return this.#compared.unwritten
   }
 
-  #compared: { readonly atMs: number; readonly unwritten: readonly FenceOutcomes[] } = { atMs: Number.NaN, unwritten: [] }
-
   /** While a failover runs, a write costs its executor a retry. So only a change in the number of VMs that are down is written then. */
   #unreported(): readonly FenceOutcomes[] {
-    const { isCoordinator, isExecuting } = this.#options
+    const { isCoordinator, isExecuting } = this.#sources
     if (!isCoordinator()) return []
     return [...this.#followed.values()].filter((one) => {
       const { spec, status } = one.fence
@@ -289,7 +273,7 @@ class Follower implements FollowedLosses {
   }
 
   async #report(one: FenceOutcomes): Promise<void> {
-    const { client, signal, log } = this.#options
+    const { client, signal, log } = this.#env
     const { epoch } = one.fence.spec
     const report = reportOf(one)
     try {
@@ -301,7 +285,7 @@ class Follower implements FollowedLosses {
   }
 
   async #write(one: FenceOutcomes): Promise<void> {
-    const { client, signal, log } = this.#options
+    const { client, signal, log } = this.#env
     const { epoch } = one.fence.spec
     try {
       const fence = await readFence(client, fenceId(epoch), { signal })

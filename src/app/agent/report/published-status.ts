@@ -44,7 +44,7 @@ const MAX_CONDITIONS = 50
 const MAX_TEXT_LENGTH = 400
 /** Half of a ConfigMap's limit. */
 const MAX_BYTES = 512 * 1_024
-const MAX_LIST_LENGTH = 2_000
+const MAX_LIST_LENGTH = 1_000
 /** A coordinator that works publishes at least twice in this time. */
 export const OUTDATED_MS = 150_000
 

@@ -1,40 +1,28 @@
 /** Collects what the overview needs beyond the protocol's state, and exports and publishes the overview. Adapter shell. */
-import { proofTimesOf, type State } from '../../../consensus/protocol/state.ts'
-import { silentAfterMs } from '../../../consensus/protocol/timings.ts'
-import type { Configuration } from '../../../domain/config/schema.ts'
 import { fullVersion } from '../../../domain/config/version.ts'
 import type { Storage } from '../../../domain/drbd/runtime/storage.ts'
+import type { Env } from '../../../domain/env.ts'
 import type { ClusterCount } from '../../../domain/failover/capacity/capacity.ts'
 import type { Fence, Stall } from '../../../domain/failover/fence/fence.ts'
 import type { Incident } from '../../../domain/failover/outcome/losses.ts'
-import type { KubeClient } from '../../../lib/kubernetes/client.ts'
-import type { Log } from '../../../lib/observe/log.ts'
-import type { Metrics } from '../../../lib/observe/metrics.ts'
-import { nowMs, sleep, wallMs } from '../../../lib/time/clock.ts'
 import { cachedFor } from '../../../lib/time/poll.ts'
 import type { AgentFacts, OtherAgent } from '../../../report/conditions/agent-facts.ts'
 import type { Condition } from '../../../report/conditions/condition.ts'
 import { overviewOf } from '../../../report/conditions/overview.ts'
 import { checkAll } from '../../../report/conditions/report.ts'
 import { followStalls } from '../../../report/conditions/site.ts'
-import { createFollowedLosses, type FollowedLosses } from './follow-losses.ts'
+import { IncidentFollower } from './follow-losses.ts'
 import { showLosses, showMembers, showOverview, showProtection } from './loss-gauges.ts'
 import { createOtherAgents } from './other-agents.ts'
 import { createPublisher, readPublishedCount } from './published-status.ts'
 import { VmWatch } from './vm-watch.ts'
 
-export interface ReportOptions {
-  readonly configuration: Configuration
-  readonly client: KubeClient
-  readonly state: () => State
+export interface ReportSources {
   readonly storage: Pick<Storage, 'status' | 'reported'>
   readonly isCoordinator: () => boolean
   readonly isExecuting: () => boolean
   /** The result of this agent's own count. */
   readonly counted: () => ClusterCount | undefined
-  readonly signal: AbortSignal
-  readonly log: Log
-  readonly metrics: Metrics
 }
 
 /** How often the coordinator's count is read: for an operator, while it is missing, and otherwise. */
@@ -48,9 +36,10 @@ const COUNT_WAIT_MS = 400
 const STALLS_EVERY_MS = 500
 
 export class Report {
-  readonly #options: ReportOptions
+  readonly #env: Env
+  readonly #sources: ReportSources
   readonly #instances: VmWatch
-  readonly #followed: FollowedLosses
+  readonly #followed: IncidentFollower
   readonly #publish
   readonly #readAgents
   readonly #readCount
@@ -58,27 +47,21 @@ export class Report {
   #agents: readonly OtherAgent[] = []
   #stalls: readonly Stall[] = []
   #hasFailed = false
+  #lastFence = Infinity
   #stallsAtMs = -Infinity
   #published: { readonly count: ClusterCount; readonly atMs: number } | undefined
-  #countReadAtMs = nowMs()
+  #countReadAtMs: number
 
-  constructor(options: ReportOptions) {
-    const { state, configuration, isCoordinator } = options
-    const common = { ...options, namespace: configuration.cluster.namespace, nowMs, wallMs }
+  constructor(env: Env, sources: ReportSources) {
+    const { state, configuration, nowMs } = env
+    const { isCoordinator } = sources
+    const common = { ...env, namespace: configuration.cluster.namespace, wallMs: () => Date.parse(env.isoTime()) }
     const isApiReachable = (): boolean => state().process.isApiReachable
-    const proofWithinMs = (): number => {
-      const watchdogs = [...state().process.contacts.values()].map(({ statement }) => statement?.watchdogMs ?? 0)
-      return silentAfterMs(proofTimesOf(state()), Math.max(0, ...watchdogs))
-    }
-    this.#options = options
-    this.#instances = new VmWatch(common)
-    this.#followed = createFollowedLosses({
-      ...common,
-      membership: () => state().durable.membership,
-      proofWithinMs,
-      instances: this.#instances,
-      stalls: () => this.#stalls,
-    })
+    this.#env = env
+    this.#sources = sources
+    this.#countReadAtMs = nowMs()
+    this.#instances = new VmWatch(env)
+    this.#followed = new IncidentFollower(env, { ...sources, instances: this.#instances, stalls: () => this.#stalls })
     this.#publish = createPublisher(common)
     this.#readAgents = createOtherAgents({ ...common, isApiReachable })
     this.#readCount = cachedFor(COUNT_FRESH_MS, nowMs, async () => {
@@ -93,20 +76,26 @@ export class Report {
     try {
       this.#review()
     } catch (error) {
-      if (!this.#hasFailed) this.#options.log.error({ error }, 'cannot follow the VMs; please report this line')
+      if (!this.#hasFailed) this.#env.log.error({ error }, 'cannot follow the VMs; please report this line')
       this.#hasFailed = true
     }
   }
 
   #review(): void {
-    const { state, storage } = this.#options
-    if (!state().durable.membership) return
+    const { state, nowMs, isoTime } = this.#env
+    const { storage } = this.#sources
+    const { membership } = state().durable
+    if (!membership) return
+    const lastFence = Math.max(...membership.members.map((member) => member.lastFence))
+    // The API server of the watch may have been in the fenced room, and the coordinator's times go into the record.
+    if (lastFence > this.#lastFence && this.#sources.isCoordinator()) this.#instances.relist()
+    this.#lastFence = lastFence
     if (state().process.isApiReachable) this.#instances.review()
     if (nowMs() - this.#countReadAtMs >= (this.#count() ? COUNT_EVERY_MS : COUNT_RETRY_MS)) void this.#readCount()
     const inventory = this.#instances.inventory()
     if (inventory && inventory.instances.size > 0 && nowMs() - this.#stallsAtMs >= STALLS_EVERY_MS) {
       const facts = { state: state(), nowMs: nowMs(), inventory, storage: storage.status(), reported: storage.reported }
-      this.#stalls = followStalls(this.#stalls, facts, wallMs())
+      this.#stalls = followStalls(this.#stalls, facts, Date.parse(isoTime()))
       this.#stallsAtMs = nowMs()
     }
     this.#followed.review()
@@ -114,7 +103,7 @@ export class Report {
 
   /** Brings the facts up to date for an operator, within about a second. */
   async refresh(): Promise<void> {
-    const count = Promise.race([this.#readCount(), sleep(COUNT_WAIT_MS)])
+    const count = Promise.race([this.#readCount(), this.#env.sleep(COUNT_WAIT_MS)])
     const [agents] = await Promise.all([this.#readAgents(), this.#followed.refresh(), count])
     this.#agents = agents
   }
@@ -137,7 +126,7 @@ export class Report {
 
   /** Does nothing unless this agent coordinates. */
   publish(known: AgentFacts, conditions: readonly Condition[]): void {
-    const { isCoordinator, counted } = this.#options
+    const { isCoordinator, counted } = this.#sources
     if (!isCoordinator() || !known.state.process.isApiReachable) return
     this.#publish(() => ({
       overview: overviewOf(known, conditions),
@@ -150,7 +139,8 @@ export class Report {
 
   /** Sets the gauges, before a scrape. Only the coordinator exports those that name VMs, fences and members. */
   show(known: AgentFacts): void {
-    const { isCoordinator, counted, metrics } = this.#options
+    const { isCoordinator, counted } = this.#sources
+    const { metrics } = this.#env
     showOverview(metrics, overviewOf(known, []), known.lossesProblem === undefined ? known.losses : undefined)
     showLosses(metrics, isCoordinator() ? known.losses : undefined)
     showProtection(metrics, counted()?.protection)
@@ -158,7 +148,8 @@ export class Report {
   }
 
   #count(): ClusterCount | undefined {
-    const { isCoordinator, counted, state } = this.#options
+    const { isCoordinator, counted } = this.#sources
+    const { state, nowMs } = this.#env
     if (isCoordinator()) return counted()
     const { count, atMs = -Infinity } = this.#published ?? {}
     return count?.epoch === state().durable.membership?.epoch && nowMs() - atMs < COUNT_KEPT_MS ? count : undefined

@@ -2,30 +2,24 @@
  * Every agent's view of the VM instances. It is kept all the time, because after a loss neither the coordinator nor an API server may be
  * left to say which VMs ran where. Adapter shell.
  */
+import type { Env } from '../../../domain/env.ts'
 import type { EarlyVm } from '../../../domain/failover/fence/fence.ts'
 import { fullName } from '../../../domain/failover/fence/names.ts'
 import { type LiveInstance, liveInstance, type VmInventory } from '../../../domain/failover/outcome/live-vms.ts'
-import type { KubeClient } from '../../../lib/kubernetes/client.ts'
 import { paths, persistentVolumeView } from '../../../lib/kubernetes/resources.ts'
 import { resourceOfHandle } from '../../../lib/kubernetes/volumes.ts'
 import { type Collection, startCollection } from '../../../lib/kubernetes/watch.ts'
 import { createPoll } from '../../../lib/time/poll.ts'
-
-export interface VmWatchOptions {
-  readonly client: KubeClient
-  readonly nowMs: () => number
-  readonly wallMs: () => number
-  readonly signal: AbortSignal
-}
 
 /** Long enough for a fence that waits for an operator or for an API server. */
 const STOPPED_KEPT_MS = 3_600_000
 const MAX_STOPPED = 5_000
 const VOLUMES_MIN_INTERVAL_MS = 30_000
 const VOLUMES_PAGE = 250
+const RELIST_MIN_INTERVAL_MS = 5_000
 
 export class VmWatch {
-  readonly #options: VmWatchOptions
+  readonly #env: Env
   readonly #volumes
   #collection: Collection<LiveInstance> | undefined
   /** As the collection has them, but with the times of the changes that this agent saw. */
@@ -34,40 +28,56 @@ export class VmWatch {
   #stopped: EarlyVm[] = []
   #version = 0
   #isVolumeMissing = false
+  /** The watch has failed since the last list. */
+  #isOutdated = false
+  #relistedAtMs = -Infinity
 
-  constructor(options: VmWatchOptions) {
-    this.#options = options
+  constructor(env: Env) {
+    this.#env = env
     // A failed read is repeated, because the volumes are still missing.
     this.#volumes = createPoll(async () => this.#readVolumes(), {
-      nowMs: options.nowMs,
+      nowMs: env.nowMs,
       everyMs: VOLUMES_MIN_INTERVAL_MS,
       onError: () => {},
     })
-    options.signal.addEventListener('abort', () => this.#collection?.stop())
+    env.signal.addEventListener('abort', () => this.#collection?.stop())
   }
 
   /** Call it while an API server answers. */
   review(): void {
-    const { client, signal } = this.#options
+    const { client, signal } = this.#env
     if (signal.aborted) return
     this.#collection ??= startCollection<LiveInstance>({
       client,
       path: paths.virtualMachineInstances,
       project: liveInstance,
       keyOf: fullName,
+      onEnding: (ending) => {
+        this.#isOutdated ||= ending !== 'closed' && ending !== 'absent' && ending !== 'throttled'
+      },
       onChange: ({ item }) => {
+        if (!item) this.#isOutdated = false
         const current = this.#collection?.items() ?? new Map<string, LiveInstance>()
         for (const name of item ? [fullName(item)] : new Set([...this.#instances.keys(), ...current.keys()]))
           this.#update(name, current.get(name), item !== undefined)
         this.#version += 1
       },
     })
+    if (this.#isOutdated && this.#env.nowMs() - this.#relistedAtMs >= RELIST_MIN_INTERVAL_MS) this.relist()
     if (this.#isVolumeMissing) this.#volumes.runIfDue()
+  }
+
+  /** A watch does not notice at once that its API server has lost power. */
+  relist(): void {
+    this.#relistedAtMs = this.#env.nowMs()
+    this.#collection?.relist()
   }
 
   /** Undefined until the first list. */
   inventory(): VmInventory | undefined {
-    return this.#collection?.isFresh() === true ? { instances: this.#instances, resources: this.#resources } : undefined
+    return this.#collection?.isFresh() === true
+      ? { instances: this.#instances, resources: this.#resources, isOutdated: this.#isOutdated }
+      : undefined
   }
 
   /** The instances that this agent saw stop, oldest first. */
@@ -83,13 +93,15 @@ export class VmWatch {
   /** @param isTimely the change has just happened. A list may report one that is much older. */
   #update(key: string, next: LiveInstance | undefined, isTimely: boolean): void {
     const before = this.#instances.get(key)
-    const nowMs = this.#options.wallMs()
-    const at = new Date(nowMs).toISOString()
+    const at = this.#env.isoTime()
     const isSameRun = before?.phase === 'Running' && next?.phase === 'Running' && before.uid === next.uid
-    if (before?.phase === 'Running' && !isSameRun) {
+    // An instance that is deleted while it runs was stopped on purpose.
+    const isDeleted = before?.isTerminating === true || (isTimely && next?.isTerminating !== false)
+    if (before?.phase === 'Running' && !isSameRun && !isDeleted) {
       const { kind, namespace, name, uid, node } = before
       this.#stopped.push({ kind, namespace, name, uid, node, at })
-      while (this.#stopped.length > MAX_STOPPED || Date.parse(this.#stopped[0]?.at ?? at) < nowMs - STOPPED_KEPT_MS) this.#stopped.shift()
+      while (this.#stopped.length > MAX_STOPPED || Date.parse(this.#stopped[0]?.at ?? at) < Date.parse(at) - STOPPED_KEPT_MS)
+        this.#stopped.shift()
     }
     if (!next) return void this.#instances.delete(key)
     // KubeVirt's own times have whole seconds, by another clock.
@@ -100,7 +112,7 @@ export class VmWatch {
   }
 
   async #readVolumes(): Promise<void> {
-    const { client, signal } = this.#options
+    const { client, signal } = this.#env
     const project = (object: unknown): readonly [string, string] | undefined => {
       const { claim, handle } = persistentVolumeView(object)
       return claim && [fullName(claim), resourceOfHandle(handle)]

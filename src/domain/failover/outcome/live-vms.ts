@@ -27,6 +27,7 @@ export interface LiveInstance {
   readonly readyAt: string
   readonly isReady: boolean
   readonly isPausedByUser: boolean
+  readonly isTerminating: boolean
   readonly claims: readonly string[]
   /** The next three fields are KubeVirt's or the scheduler's own messages. */
   readonly ioError: string | undefined
@@ -38,6 +39,8 @@ export interface LiveInstance {
 export interface VmInventory extends Pick<LiveVms, 'instances'> {
   /** The DRBD resource, or other volume handle, by `namespace/claim`. */
   readonly resources: ReadonlyMap<string, string>
+  /** Changes may have been missed. */
+  readonly isOutdated?: boolean
 }
 
 /** By `namespace/name`. */
@@ -73,7 +76,7 @@ export function liveVm(object: unknown): LiveVm {
 }
 
 export function liveInstance(object: unknown): LiveInstance {
-  const { namespace, name, uid, phase, nodeName, postCopyNode, owner, claims } = virtualMachineInstanceView(object)
+  const { namespace, name, uid, phase, nodeName, postCopyNode, owner, claims, isTerminating } = virtualMachineInstanceView(object)
   const ready = conditionOf(object, 'Ready', 'True')
   const paused = conditionOf(object, 'Paused', 'True')
   const unscheduled = conditionOf(object, 'PodScheduled', 'False')
@@ -87,6 +90,7 @@ export function liveInstance(object: unknown): LiveInstance {
     node: nodeName,
     postCopyNode,
     claims,
+    isTerminating,
     isPausedByUser: textAt(paused, 'reason') === 'PausedByUser',
     runningAt: textAt(running, 'phaseTransitionTimestamp'),
     readyAt: textAt(ready, 'lastTransitionTime'),

@@ -93,3 +93,9 @@ test('without a last sign of life in the Fence, the downtime is marked as a lowe
   expect(outcomeOf({ ...fence, spec })).toMatchObject({ downSeconds: 7, isLowerBound: true })
   expect(outcomeOf(fence)?.isLowerBound).toBeUndefined()
 })
+
+test('a VM that its guest shut down just before a maintenance is off, and not down', () => {
+  const input = { fence: fenceOf(1, 'b1', 12), early: [stopped('db', 'b1', 9)], nowMs: Date.parse(at(600)) }
+  expect(vmOutcomes({ ...input, live: liveOf(vmOf('RerunOnFailure')) })).toMatchObject([{ state: 'off' }])
+  expect(vmOutcomes({ ...input, live: liveOf(vmOf('Always')) })).toMatchObject([{ state: 'down' }])
+})

@@ -192,7 +192,7 @@ function errorOf(vm: LiveVm | undefined, instance: LiveInstance | undefined): Vm
 function switchedOff(record: Judged, instance: LiveInstance | undefined, live: LiveVms, hasReturned: boolean) {
   const hasInstance = live.instances.has(`${record.namespace}/${record.replacedBy ?? record.name}`)
   // Until the failover is done with a VM, a missing instance is one that is being replaced.
-  const isLeftAlone = !hasInstance && (hasReturned || record.state === 'failed' || record.state === 'running')
+  const isLeftAlone = !hasInstance && (hasReturned || ['failed', 'running', 'cleared'].includes(record.state))
   if (record.kind === 'VirtualMachineInstance' && instance?.phase === 'Succeeded') return judged('off', 'Stopped', 'it was shut down')
   if (record.kind === 'VirtualMachineInstance')
     return isLeftAlone && (record.set === undefined || record.replacedBy !== undefined)
