@@ -194,6 +194,10 @@ export const ruleMutations = [
     '|| epoch === membership.epoch))': '))',
     'epoch === membership.epoch': 'true',
   }),
+  ...caughtBy('src/domain/drbd/replicas/last-replicas', 'domain/drbd/replicas/last-replicas.ts', {
+    'kept.delete(resource)': 'kept.has(resource)',
+    'isPrimary && !isFrozen': 'isPrimary',
+  }),
   ...caughtBy('src/consensus/protocol/shutdown', 'consensus/protocol/shutdown.ts#awaitedReturns', {
     'isLastVoter || ': '',
     ' || statement?.isLeaving !== false': '',

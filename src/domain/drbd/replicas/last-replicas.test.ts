@@ -23,3 +23,12 @@ it('is reported by the other end where the node that goes reports nothing', () =
 it('does not count on a node that is fenced', () => {
   expect(lastOn(['a1'], { a1: [storageEntry('b1')] }, fencing(first, 'b1'))).toEqual(['pvc-1'])
 })
+
+it.each([
+  [true, []],
+  [false, ['pvc-1']],
+])('counts on a disconnected replica only if the writer is frozen: %s', (isFrozen, last) => {
+  const apart = { isConnected: false, isPeerUpToDate: false }
+  const reports = { a1: [storageEntry('b1', apart)], b1: [storageEntry('a1', { ...apart, isPrimary: true, isFrozen })] }
+  expect(lastOn(['b1'], reports)).toEqual(last)
+})

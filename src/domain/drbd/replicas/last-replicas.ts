@@ -4,7 +4,10 @@ import type { Membership } from '../../../consensus/protocol/membership.ts'
 import { isCurrentReplica, type StorageEntry } from '../../../consensus/wire/storage-report.ts'
 
 /** The relevant fields of a reported DRBD connection. */
-export type ReplicaReport = Pick<StorageEntry, 'resource' | 'peer' | 'isOwnUpToDate' | 'isConnected' | 'isPeerUpToDate' | 'verdict'>
+export type ReplicaReport = Pick<
+  StorageEntry,
+  'resource' | 'peer' | 'isOwnUpToDate' | 'isConnected' | 'isPeerUpToDate' | 'isPrimary' | 'isFrozen' | 'verdict'
+>
 
 /** @returns the names of the resources, sorted. */
 export function lastReplicas(
@@ -29,5 +32,9 @@ export function lastReplicas(
       // Each end also reports the other one, whose own report may be missing.
       if (staying.has(peer) && isMirrored && reported(peer as NodeId) === undefined) kept.add(resource)
     }
+  // A writer that is not frozen continues without the replicas that it has lost, and they cannot know that yet.
+  const writing = leaving.flatMap((node) => reported(node) ?? []).filter(({ isPrimary, isFrozen }) => isPrimary && !isFrozen)
+  for (const [resource, ends] of Map.groupBy(writing, (end) => end.resource))
+    if (!ends.some(({ peer, isConnected, isPeerUpToDate }) => staying.has(peer) && isConnected && isPeerUpToDate)) kept.delete(resource)
   return [...lost].filter((resource) => !kept.has(resource)).toSorted()
 }
