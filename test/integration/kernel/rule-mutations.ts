@@ -213,6 +213,8 @@ export const ruleMutations = [
   }),
   ...caughtBy('src/app/agent/guard/long-grace', 'domain/drbd/replicas/site-mode.ts#isSiteInFreezeMode', {
     'isFenced(connection.peer)': 'false',
+    'written.length > 0 ?': 'false ?',
+    'written : snapshot.resources': 'written : []',
     'entries.length === 0 ? undefined': 'entries.length === 0 ? true',
     'entries.some(({ hasFreezeMode }) => hasFreezeMode)': 'true',
     "snapshot.usermodeHelper?.trim() === 'disabled'": 'true',

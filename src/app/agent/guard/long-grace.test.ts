@@ -41,6 +41,13 @@ function withDatastore(node: string, mayGiveUpMs: number): Partial<LongGraceOpti
   return { configuration: { ...configuration, datastore } }
 }
 
+const withOtherReplica = {
+  snapshot: (): KnownDrbd => ({
+    ...drbdWith('resource-and-stonith'),
+    resources: resources.flatMap((resource) => [resource, { ...resource, name: 'other', role: 'Secondary' }]),
+  }),
+}
+
 const allPeersFenced = () => agent('a1', { durable: { membership: fencing(first, 'b1', 'b2') } }).state
 
 test.each<readonly [string, Partial<LongGraceOptions>, number | undefined]>([
@@ -57,6 +64,7 @@ test.each<readonly [string, Partial<LongGraceOptions>, number | undefined]>([
   ['with a usermode helper', { drbd: { snapshot: () => drbdWith('resource-and-stonith', '/sbin/drbdadm') } }, undefined],
   ['on a node that only has replicas', { drbd: onlyReplicas(drbdWith('resource-and-stonith')) }, 240_000],
   ['on a node that only has replicas without freeze mode', { drbd: onlyReplicas(drbdWith('dont-care')) }, undefined],
+  ['on a node whose VMs freeze, beside a replica without freeze mode', { drbd: withOtherReplica }, 240_000],
   ['on a node without volumes, if the others are in freeze mode', { drbd: noVolumes, reports: reportsWith(true) }, 240_000],
   ['on a node without volumes, if the others are not', { drbd: noVolumes, reports: reportsWith(false) }, undefined],
   ['at a site without DRBD', { drbd: noVolumes }, undefined],

@@ -5,8 +5,8 @@ import { isFreezing } from '../freeze-mode.ts'
 import { isDisklessPeer } from '../model.ts'
 
 /**
- * A node with volumes judges by their settings, which neither an outage nor a resync changes. It leaves out fenced peers, because the agent
- * has lifted the freeze towards them. A node without volumes follows the others.
+ * A node judges by the settings of the volumes that it writes, or else of those that it holds. Neither an outage nor a resync changes
+ * them. It leaves out fenced peers, because the agent has lifted the freeze towards them. A node without volumes follows the others.
  *
  * @returns undefined if that cannot be told now
  */
@@ -21,9 +21,10 @@ export function isSiteInFreezeMode(
     return entries.length === 0 ? undefined : entries.some(({ hasFreezeMode }) => hasFreezeMode)
   }
   const shown = new Map(snapshot.shown.map((one) => [one.name, one]))
+  const written = snapshot.resources.filter(({ role }) => role === 'Primary')
   return (
     snapshot.usermodeHelper?.trim() === 'disabled' &&
-    snapshot.resources.every(({ name, connections }) =>
+    (written.length > 0 ? written : snapshot.resources).every(({ name, connections }) =>
       connections.every((connection) => isFenced(connection.peer) || isDisklessPeer(connection) || isFreezing(shown.get(name), connection)),
     )
   )
