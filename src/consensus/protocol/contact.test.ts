@@ -224,3 +224,14 @@ describe('a single node, with detectHostMs', () => {
     expect([isSuspectedAt(atMs - 100), isSuspectedAt(atMs)]).toEqual([false, true])
   })
 })
+
+it.each([
+  [4, 'a1'],
+  [5, 'a2'],
+])('in format %i, the coordinator is %s while a1 is in quarantine', (format, expected) => {
+  const membership = { ...first, format }
+  const made = agent('b1', { durable: { membership } })
+  made.hear('a1', heartbeat(membership, 1, { isInQuarantine: true }), 100)
+  made.hear('a2', heartbeat(membership), 100)
+  expect(coordinator(made.state, 100)).toBe(expected)
+})

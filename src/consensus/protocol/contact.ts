@@ -1,6 +1,7 @@
 /** Tracks which peers were heard and which are silent (docs/protocol/choosing.md, "Suspicion"). */
 import { hasExited, isAgentless, isRestarting } from './agentless.ts'
 import { isLeaving } from './consent.ts'
+import { formatOf } from './formats.ts'
 import type { NodeId, Room } from './ids.ts'
 import { isMajority, type Member, memberOf, type Membership, nodeVoter, votesOf } from './membership.ts'
 import type { Contact } from './process.ts'
@@ -223,13 +224,18 @@ export function rankOf(state: State, membership: Membership, nowMs: number): num
   return rank
 }
 
+/** Older agents ignore a stated quarantine. If the others did not, each side could leave the work to the other. */
+const QUARANTINE_FORMAT = 5
+
 /**
  * The agent that executes a fence: the first by name that is in contact and reaches the API server. Two at once do no harm. An agent in dry
  * run is chosen only if all are, so that its record never replaces a real failover. `besides` excludes one node, to find the successor.
  */
 export function coordinator(state: State, nowMs: number, besides?: NodeId): NodeId | undefined {
+  const { membership } = state.durable
+  const isQuarantineKnown = membership !== undefined && formatOf(membership) >= QUARANTINE_FORMAT
   let best: { readonly node: NodeId; readonly rank: number } | undefined
-  for (const { node, standing } of state.durable.membership?.members ?? []) {
+  for (const { node, standing } of membership?.members ?? []) {
     const isSelf = node === state.self.node
     if (standing === 'fenced' || node === besides || !isHeard(state, node, nowMs)) continue
     if (isSelf ? isLeaving(state) : hasStatedLeaving(state, node)) continue
@@ -238,7 +244,7 @@ export function coordinator(state: State, nowMs: number, besides?: NodeId): Node
     const isReaching = isSelf ? state.process.isApiReachable : statement?.isApiReachable === true
     // Executing needs a permit. A node in quarantine has none, and the brake may keep a stranded node from being fenced.
     const isUnacked = state.process.majoritySinceMs !== Infinity && nowMs - contactOf(state, node).unackedSinceMs > state.timings.detectMs
-    const isFree = !(isSelf ? isInQuarantine(state) : statement?.isInQuarantine === true)
+    const isFree = !isQuarantineKnown || !(isSelf ? isInQuarantine(state) : statement?.isInQuarantine === true)
     const isReady = isReaching && isFree && standing === 'voting' && (isSelf || !isUnacked)
     // This runs several times a second, and the first member is almost always the answer.
     if (isActing && isReady) return node

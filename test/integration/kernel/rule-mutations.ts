@@ -169,7 +169,10 @@ export const ruleMutations = [
     'Math.min(agoMs, memory.startedAgoMs)': 'agoMs',
     'nowMs - seenAtMs < timings.detectNodeMs': 'false',
   }),
-  ...caughtBy('src/consensus/protocol/contact', 'consensus/protocol/contact.ts#coordinator', { '!isUnacked': 'true' }),
+  ...caughtBy('src/consensus/protocol/contact', 'consensus/protocol/contact.ts#coordinator', {
+    '!isUnacked': 'true',
+    '!isQuarantineKnown || ': '',
+  }),
   ...caughtBy('src/consensus/protocol/contact', 'consensus/protocol/contact.ts#isHostSilent', {
     '!isTogether': 'false',
     'silentForMs(state, node, nowMs) < timings.detectMs': 'false',
