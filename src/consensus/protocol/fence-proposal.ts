@@ -1,4 +1,4 @@
-/** Chooses the fence to propose, and explains why silent nodes are not fenced (docs/protocol/choosing.md, "What a fence waits for"). */
+/** Chooses the fence to propose, and explains why silent nodes are not fenced (docs/runbook.md, "Silent nodes are not fenced"). */
 import { holdsWorkloads, whereOff, withinBrake } from './brake.ts'
 import { isWaitingForRooms, unheardRooms } from './cold-start.ts'
 import { isConsenting } from './consent.ts'

@@ -1,4 +1,4 @@
-/** What agents send to each other and to the witness (docs/protocol/permit.md, docs/protocol/README.md, "A fence, step by step"). Types only. */
+/** What agents send to each other and to the witness (docs/protocol/permit.md, docs/protocol/choosing.md). Types only. */
 import type { FormatRange } from './formats.ts'
 import type { BootId, Epoch, Incarnation, NodeId } from './ids.ts'
 import type { Membership } from './membership.ts'

@@ -1,4 +1,4 @@
-/** What holds back a fence although nodes are silent (docs/protocol/README.md, "A fence, step by step"). */
+/** What holds back a fence although nodes are silent (docs/protocol/choosing.md). */
 import { describe, expect, it } from 'vitest'
 import { agent, ballot, fencing, heartbeat, lifeOf, sent } from '../../../test/support/protocol-states.ts'
 import { forcedEpoch, isDecidedBy } from './forced.ts'

@@ -1,4 +1,4 @@
-/** Chooses the change that this agent proposes for the next epoch (docs/protocol/README.md, "A fence, step by step"). */
+/** Chooses the change that this agent proposes for the next epoch (docs/protocol/choosing.md). */
 import { formatProposal, isTooOld, timesProposal } from './agreement.ts'
 import { isLeaving, isStaying } from './consent.ts'
 import { contactOf, hearsOtherVoter, isHeard, rankOf, type Suspects, suspects } from './contact.ts'

@@ -1,4 +1,4 @@
-/** The protocol's times and their bounds (docs/protocol/README.md, "Times"). All milliseconds of a node's own monotonic clock. */
+/** The protocol's times and their bounds (docs/protocol/membership.md, "Times"). All milliseconds of a node's own monotonic clock. */
 
 export interface Timings {
   /** The interval between heartbeats to each member. */

@@ -1,6 +1,4 @@
 import { createHmac } from 'node:crypto'
-import { readFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { deflateRawSync } from 'node:zlib'
 import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
@@ -367,19 +365,5 @@ describe('a payload that is signed but wrong', () => {
       }),
       { numRuns: 300 },
     )
-  })
-})
-
-describe('docs/develop/wire-format.md', () => {
-  const page = () => readFileSync(join(import.meta.dirname, '../../../docs/develop/wire-format.md'), 'utf8')
-
-  test('has the type byte of every message', () => {
-    for (const [kind, type] of Object.entries(TYPE_OF)) expect(page()).toContain(`| ${type} | \`${kind}\` |`)
-  })
-
-  test('has the same header table as wire.ts', () => {
-    const rows = readFileSync(join(import.meta.dirname, 'packet.ts'), 'utf8').match(/(?<=^ \* )\| .*\|$/gm) ?? []
-    expect(rows.length).toBeGreaterThan(12)
-    for (const row of rows) expect(page()).toContain(row)
   })
 })

@@ -174,7 +174,7 @@ export const maintenanceRequest = defineRequest({
   },
 })
 
-// Suspends or resumes all fencing for silence (docs/protocol/operator.md, "Suspend fencing").
+// Suspends or resumes all fencing for silence (docs/operations.md, "Suspend fencing").
 
 export const suspendRequest = defineRequest({
   kind: 'suspend-fencing',

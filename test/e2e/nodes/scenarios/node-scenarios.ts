@@ -1,4 +1,4 @@
-/** The scenarios of docs/develop/real-nodes.md. */
+/** The scenarios of the tests on real nodes (docs/develop/real-nodes.md). */
 import { LAUNCHER_ROOT } from '../build/images.ts'
 import { PREVIOUS_CHECKOUT } from '../build/previous-release.ts'
 import { HAS_FREEZE_MODE, HAS_TIE_BREAKER, PIRAEUS } from '../piraeus/piraeus-folder.ts'
