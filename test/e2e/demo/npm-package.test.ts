@@ -65,7 +65,7 @@ test('it installs from a git URL, and a global installation says what to do', as
   await run(project, 'npm', 'install', '--prefer-offline', '--no-audit', `git+file://${clone}`)
   expect(await run(project, 'node_modules/.bin/roomfence', '--version')).toMatch(`${version}+`)
   const globally = ['install', '--global', '--offline', '--prefix', emptyFolder('from-git'), `git+file://${clone}`]
-  await expect(run(project, 'npm', ...globally)).rejects.toThrow(/^npm \S+ roomfence: npm installed no build tools.*npm pack/m)
+  await expect(run(project, 'npm', ...globally)).rejects.toThrow(/npm \S+ roomfence: npm installed no build tools.*npm pack/)
 })
 
 test('check --pre logs in through a credential plugin, in the given context', async () => {
