@@ -69,7 +69,8 @@ test('the watch remembers a VM that failed, and not one that was stopped on purp
     stopping.abort()
     await bed.close()
   })
-  const watch = new VmWatch(testEnv({ client: bed.client, signal: stopping.signal }))
+  const { state } = agent('a1', { durable: { membership: first } })
+  const watch = new VmWatch(testEnv({ client: bed.client, signal: stopping.signal, state: () => state }))
   const isRunning = (name: string): boolean => watch.inventory()?.instances.get(`${DEMO_NAMESPACE}/${name}`)?.phase === 'Running'
   createVm(bed.store, { name: 'stopped', runStrategy: 'Always', replicaNodes: ['a1'] })
   createVm(bed.store, { name: 'killed', runStrategy: 'Once', replicaNodes: ['b1'] })

@@ -99,7 +99,8 @@ export class VmWatch {
     const isDeleted = before?.isTerminating === true || (isTimely && next?.isTerminating !== false)
     if (before?.phase === 'Running' && !isSameRun && !isDeleted) {
       const { kind, namespace, name, uid, node } = before
-      this.#stopped.push({ kind, namespace, name, uid, node, at })
+      const member = this.#env.state().durable.membership?.members.find((one) => one.node === node && one.standing === 'fenced')
+      this.#stopped.push({ kind, namespace, name, uid, node, at, fencedIn: member?.lastFence })
       while (this.#stopped.length > MAX_STOPPED || Date.parse(this.#stopped[0]?.at ?? at) < Date.parse(at) - STOPPED_KEPT_MS)
         this.#stopped.shift()
     }

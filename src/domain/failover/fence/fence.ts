@@ -101,6 +101,8 @@ export interface RecordedWorkload {
 export interface EarlyVm extends Pick<RecordedWorkload, 'kind' | 'namespace' | 'name' | 'uid' | 'node' | 'outcome'> {
   /** When it was seen to stop. */
   readonly at: string
+  /** The epoch of its node's fence, if that was in force already. It is not recorded. */
+  readonly fencedIn?: number | undefined
 }
 
 /** A time in which a VM stood still without stopping. */

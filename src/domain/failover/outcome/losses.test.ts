@@ -65,6 +65,10 @@ test('the downtime of a listed VM begins when it stopped, if its node answered f
   expect(vmOutcomes(input)).toMatchObject([{ name: 'db', downSeconds: 5 }])
 })
 
+test('a VM of an earlier fence does not belong to the next one', () => {
+  expect(earlyVms(fenceOf(3, 'b1', 50), [{ ...stopped('db', 'b1', 9), fencedIn: 1 }])).toEqual([])
+})
+
 test('a VM that stopped before a node was lost does not belong to the loss', () => {
   expect(earlyVms(fenceOf(1, 'b1', 12, { isPlanned: false }), [stopped('db', 'b1', 9)])).toEqual([])
 })
