@@ -27,7 +27,10 @@ export function earlyVms(fence: Fence, stopped: readonly EarlyVm[]): readonly Ea
   // Until the executor has written its first list, every VM would seem early.
   if (status.phase === 'Recorded') return []
   const listed = new Set(status.workloads.filter(({ kind }) => kind !== 'Pod').map(fullName))
-  const seen = stopped.filter(({ node, at, fencedIn = spec.epoch }) => spec.nodes.includes(node) && fencedIn === spec.epoch && overlaps(fence, Date.parse(at), Date.parse(at)))
+  const seen = stopped.filter(
+    ({ node, at, fencedIn = spec.epoch }) =>
+      spec.nodes.includes(node) && fencedIn === spec.epoch && overlaps(fence, Date.parse(at), Date.parse(at)),
+  )
   const byName = new Map([...seen.toReversed(), ...(status.report?.earlyVms ?? [])].map((vm) => [fullName(vm), vm]))
   // A listed VM is kept only for its time, if it stopped while its node still answered.
   return [...byName.values()].filter((vm) => !listed.has(fullName(vm)) || Date.parse(vm.at) < Date.parse(lastSeenAtOf(fence, vm.node)))
