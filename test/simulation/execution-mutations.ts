@@ -101,11 +101,8 @@ export const mutationsOfDeeds: readonly Mutation[] = [
   {
     name: 'a fence that the API server forgot with a rollback is not written again',
     edits: [
-      edit(
-        'testbed/sim/node/failover.ts#executeNext',
-        'isExecuted(world, committed)',
-        "world.counts.has('api rollbacks') || isExecuted(world, committed)",
-      ),
+      edit('app/agent/fences/coordinator.ts#Coordinator.noticeApi', 'this.failovers.repeatAll()', ''),
+      edit('app/agent/fences/fenced-nodes.ts#FencedNodes.noticeLostTaint', 'this.#failovers.repeat(lastFence)', ''),
     ],
     caughtBy: 'P5 nothing forgotten',
     firstSeed: 64,

@@ -3,11 +3,10 @@ import { expect, it } from 'vitest'
 import { returnPolicy } from '../../src/consensus/protocol/rejoin.ts'
 import { defaultTimings } from '../../src/consensus/protocol/timings.ts'
 import { parseConfiguration } from '../../src/domain/config/load.ts'
-import { shippedFailover } from '../../src/testbed/sim/node/failover-config.ts'
 import { findScenario } from '../../src/testbed/sim/run/scenarios.ts'
 import { shippedBrakes, shippedRejoin } from '../../src/testbed/sim/schedule/schedule.ts'
 
-const { timings, failover, containment, isDryRun } = parseConfiguration(`
+const { timings, failover, isDryRun } = parseConfiguration(`
 node: a1
 paths: [{ name: node, listenHost: 127.0.0.1, listenPort: 7000 }]
 keys: { file: /etc/roomfence/key }
@@ -16,15 +15,6 @@ keys: { file: /etc/roomfence/key }
 it('the simulator has the brakes of the shipped configuration', () => {
   const shipped: Readonly<Record<string, unknown>> = { ...failover, isDryRun }
   expect(shippedBrakes).toEqual(Object.fromEntries(Object.keys(shippedBrakes).map((brake) => [brake, shipped[brake]])))
-})
-
-it('and its settings of the failover, but for pods that no schedule has', () => {
-  const { controlPods } = failover
-  const { localDrivers } = containment
-  const shipped = new Map<string, unknown>(Object.entries({ ...failover, localDrivers }))
-  expect({ ...shippedFailover, controlPods, localDrivers }).toEqual(
-    Object.fromEntries(Object.keys(shippedFailover).map((name) => [name, shipped.get(name)])),
-  )
 })
 
 it('and its rule of who comes back by itself', () => {

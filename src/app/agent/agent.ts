@@ -17,7 +17,6 @@ import type { FenceEvidence } from '../../domain/failover/fence/fence.ts'
 import { Coordinator, type CoordinatorPorts } from './fences/coordinator.ts'
 import type { Guard, GuardOptions } from './guard/guard.ts'
 import { keepPodsAway } from './guard/own-pods.ts'
-import type { ExitContext } from './lifecycle.ts'
 import { Loop, type LoopPorts } from './loop.ts'
 
 export const REVIEW_MS = 300
@@ -45,12 +44,12 @@ export interface Journal {
 export type StorageEvents = Pick<StorageOptions, 'onEvidence' | 'onChange' | 'onPausedVolumes'>
 
 /** What the agent itself needs of a `Guard`. */
-export type AgentGuard = ExitContext['guard'] & Pick<Guard, 'contain' | 'limitPets' | 'reboot' | 'review' | 'pauseVolumeUsers'>
+export type AgentGuard = Pick<Guard, 'contain' | 'limitPets' | 'reboot' | 'review' | 'pauseVolumeUsers'>
 
 /** What a guard needs of the other parts. */
 export type GuardPeers = Pick<Storage, 'drbd' | 'distrustReplicas' | 'pausedVolumes'> & Pick<GuardOptions, 'reports' | 'elseSecuredUntilMs'>
 
-export interface Ports<G extends AgentGuard> extends ProtocolPorts, Pick<CoordinatorPorts, 'plugins' | 'returnPolicy' | 'powerOn'> {
+export interface Ports<G extends AgentGuard> extends ProtocolPorts, Omit<CoordinatorPorts, 'send' | 'storageFacts' | 'reported'> {
   readonly env: Omit<Env, 'state' | 'feed'>
   readonly first: State
   readonly step: LoopPorts['step']

@@ -163,7 +163,6 @@ function scheduleOf({
       }),
       ...(vms === 0 && { array: { homes: lostHomes } }),
       pingMs: PING_MS,
-      isFailoverQuick: true,
       ...(hasBmcs && { bmcs: { answerMs: [50, 500], executeMs: [100, 2_000], backMs: [MAX_MS, MAX_MS] } }),
     },
     planned: [],

@@ -88,11 +88,18 @@ export class Life {
     )
   }
 
+  #waitOf(fenced: string): string {
+    const { api, nodes, nodeByName } = this.site.world
+    const reply = api.annotations.get(nodeByName.get(fenced)?.index ?? -1)?.['roomfence.io/unfence-answer']
+    const waits = nodes.find(({ agent }) => agent?.coordinator.isActive())?.agent?.coordinator.rejoining.waiting()
+    return reply ?? `it waits for ${waits?.find(({ node }) => node === fenced)?.waitingFor ?? 'a coordinator'}`
+  }
+
   #problems(): readonly string[] {
     const { world, members, writers } = this.site
     const nodes = members.flatMap(({ node, standing }) => {
       if (node === this.deadNode) return []
-      if (standing === 'fenced') return [`${node} is fenced: ${world.api.unfenceRefusals.get(node) ?? 'no check has refused its return'}`]
+      if (standing === 'fenced') return [`${node} is fenced: ${this.#waitOf(node)}`]
       if (standing !== 'voting') return [`${node} has no vote`]
       const host = world.nodeByName.get(node)
       return host?.state && host.guard === 'none' ? [] : [`${node} may not run VMs`]

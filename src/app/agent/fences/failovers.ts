@@ -7,6 +7,7 @@ import { Failover } from '../../../domain/failover/executor/failover.ts'
 import type { FailoverEvent } from '../../../domain/failover/executor/progress.ts'
 import type { CommittedFence, FenceEvidence, FenceStatus, OperatorNeed } from '../../../domain/failover/fence/fence.ts'
 import { fenceId } from '../../../domain/failover/fence/names.ts'
+import type { Proofs } from '../../../domain/failover/fence/proofs.ts'
 import type { Plugin, StorageAnswers, StorageSystem } from '../../../domain/plugin.ts'
 import { gateOf } from '../../../domain/proofs/data-gate.ts'
 import { createProofs } from '../../../domain/proofs/proofs.ts'
@@ -19,6 +20,8 @@ import { committedFence, fenceReason, fencingEpochs } from './committed-fence.ts
 export interface FailoverPorts {
   readonly plugins: readonly Plugin[]
   readonly storageFacts: () => StorageFacts | undefined
+  /** The simulator uses it for an agent of an older version, which knows fewer proofs. */
+  readonly restrictProofs?: (proofs: Proofs) => Proofs
 }
 
 export class Failovers {
@@ -26,7 +29,7 @@ export class Failovers {
   /** The latest status of each fence that this agent executes, by epoch. */
   readonly statuses = new Map<number, FenceStatus>()
   readonly #env: Env
-  readonly #storageFacts: FailoverPorts['storageFacts']
+  readonly #ports: FailoverPorts
   readonly #running = new Map<number, Failover>()
   /** The fences that need no further run. */
   readonly #finished = new Set<number>()
@@ -35,10 +38,10 @@ export class Failovers {
   /** The fences that were learned since this agent started. */
   readonly #learned = new Map<number, { readonly reason: string; readonly evidence: FenceEvidence | undefined; readonly atMs: number }>()
 
-  constructor(env: Env, { plugins, storageFacts }: FailoverPorts) {
+  constructor(env: Env, ports: FailoverPorts) {
     this.#env = env
-    this.#storageFacts = storageFacts
-    this.storages = plugins.flatMap(({ storage }) => storage?.({ ...env, clock: env }) ?? [])
+    this.#ports = ports
+    this.storages = ports.plugins.flatMap(({ storage }) => storage?.({ ...env, clock: env }) ?? [])
     env.signal.addEventListener('abort', () => this.stopExcept(new Set()))
   }
 
@@ -122,7 +125,7 @@ export class Failovers {
   #start(committed: CommittedFence): Failover {
     const { configuration, state, nowMs } = this.#env
     const { drbdDrivers } = configuration.failover
-    const storageFacts = this.#storageFacts
+    const { storageFacts, restrictProofs = (proofs) => proofs } = this.#ports
     const poke = (): void => failover.poke()
     // Only the permit is checked. A second coordinator does no harm, and a pending save must not delay a call.
     const client = guardedWrites(this.#env.client, () => hasPermit(state(), nowMs()))
@@ -134,7 +137,9 @@ export class Failovers {
       committed,
       finished: before?.phase === 'Finished' ? before : undefined,
       client,
-      proofs: createProofs({ state, nowMs, storageFacts, isBlocked: (node, driver) => ask('isBlocked', driver)?.(node, driver) }),
+      proofs: restrictProofs(
+        createProofs({ state, nowMs, storageFacts, isBlocked: (node, driver) => ask('isBlocked', driver)?.(node, driver) }),
+      ),
       dataGate: createDataGate((volumes) => gateOf(storageFacts(), volumes, drbdDrivers), {
         drbdDrivers,
         judgeOf: (driver) => ask('isDataCurrent', driver),
@@ -167,7 +172,8 @@ export class Failovers {
     if (sinceMs !== undefined) histogram.observe((this.#env.nowMs() - sinceMs) / 1000)
   }
 
-  #logProgress(epoch: number, { atMs: _, kind, ...rest }: FailoverEvent): void {
+  #logProgress(epoch: number, event: FailoverEvent): void {
+    const { atMs: _, kind, ...rest } = event
     const { metrics, log } = this.#env
     metrics.failoverEvents.inc({ kind })
     if (kind === 'vm-running') this.#observeDuration(metrics.recoverySeconds, epoch)

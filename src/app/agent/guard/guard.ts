@@ -1,13 +1,18 @@
 /** Combines containment, the watchdog and the self-reset. Adapter shell. */
 import type { ContainmentLevel } from '../../../consensus/protocol/process.ts'
+import { mayKeepHeldMounts } from '../../../consensus/protocol/running.ts'
+import { type Containment, type ContainmentOptions, createContainment } from '../../../domain/containment/containment.ts'
 import { isGuest, watchSleep } from '../../../domain/containment/host.ts'
+import { createVolumeMemory, type KernelFiles } from '../../../domain/containment/open-volumes.ts'
+import type { Drbd } from '../../../domain/drbd/drbdsetup.ts'
 import type { KubeClient } from '../../../lib/kubernetes/client.ts'
 import { paths, podView, type Toleration } from '../../../lib/kubernetes/resources.ts'
-import { type Containing, type ContainingOptions, createContaining } from './containing.ts'
+import { endHold, heldBootFile, isOfThisBoot } from '../../boot-guard/host-facts.ts'
+import { CHECK_INTERVAL_MS, Containing, type GuardEnv } from './containing.ts'
 import { clearShutdownMarker, isHostStopping, untilVolumesReleased, watchStoppedGuests } from './host-shutdown.ts'
 import { type LongGraceOptions, watchLongGrace } from './long-grace.ts'
 import { createResetting, type Resetting } from './reset.ts'
-import { watchServingPods } from './serving-pods.ts'
+import { type ServingPods, watchServingPods } from './serving-pods.ts'
 import { createPetting, type Petting } from './watchdog.ts'
 import { type Sight, watchSight, watchWorkloads } from './workload-facts.ts'
 
@@ -22,10 +27,10 @@ export interface Guard extends Pick<Sight, 'blindness'>, Pick<Resetting, 'reboot
   readonly watchdogFacts: Petting['facts']
   /** The uids of the workloads that have processes. */
   readonly alive: () => Promise<readonly string[]>
-  readonly openVolumes: Containing['openVolumes']
-  readonly pauseVolumeUsers: Containing['pauseVolumeUsers']
+  readonly openVolumes: Containment['openVolumes']
+  readonly pauseVolumeUsers: () => void
   /** Pauses regardless of the protocol's target. */
-  readonly pauseAll: Containing['pauseAll']
+  readonly pauseAll: Containment['pause']
   /** Withdraws the watchdog, which needs a majority. Returns true if none is left armed. */
   readonly leave: (withinMs: number) => Promise<boolean>
   readonly isHostStopping: () => Promise<boolean>
@@ -36,7 +41,11 @@ export interface Guard extends Pick<Sight, 'blindness'>, Pick<Resetting, 'reboot
   readonly stop: () => void
 }
 
-export interface GuardOptions extends ContainingOptions {
+export interface GuardOptions extends GuardEnv {
+  readonly drbd: Drbd
+  readonly distrustReplicas: () => Promise<void>
+  readonly kernelFiles?: KernelFiles
+  readonly pausedVolumes?: ContainmentOptions['pausedVolumes']
   /** Until when the datastore instance is known to be secured; Infinity if there is none. */
   readonly elseSecuredUntilMs: () => number
   /** Undefined if no API server is used. */
@@ -46,7 +55,7 @@ export interface GuardOptions extends ContainingOptions {
   readonly mayReleaseVolumes?: LongGraceOptions['mayReleaseVolumes']
 }
 
-function watchFacts(options: GuardOptions, { openVolumes, isEmpty, areVmsOnDrbd }: Containing, { isBlind }: Sight): () => void {
+function watchFacts(options: GuardOptions, { openVolumes, isEmpty, areVmsOnDrbd }: Containment, { isBlind }: Sight): () => void {
   const { client, configuration } = options
   const longGraceMs = watchLongGrace({
     mayReleaseVolumes: async () => false,
@@ -59,18 +68,42 @@ function watchFacts(options: GuardOptions, { openVolumes, isEmpty, areVmsOnDrbd 
   return watchWorkloads({ ...options, openVolumes, isEmpty, isBlind, longGraceMs })
 }
 
+function containingOf(options: GuardOptions, { isServing }: ServingPods): Containing {
+  const { configuration, nowMs, state, kernelFiles, drbd, pausedVolumes = () => [] } = options
+  const { stateDirectory } = configuration
+  return new Containing(options, {
+    distrustReplicas: options.distrustReplicas,
+    onUnmounting: () => void endHold(stateDirectory),
+    openPods: (events) =>
+      createContainment(configuration.containment, {
+        ...events,
+        pausedVolumes,
+        killWithinMs: configuration.timings.killMs,
+        lookEveryMs: CHECK_INTERVAL_MS,
+        nowMs,
+        isHeldSinceBoot: state().process.isFreshBoot && isOfThisBoot(heldBootFile(stateDirectory)),
+        mayKeepHeldMounts: () => mayKeepHeldMounts(state(), nowMs()),
+        volumeMemory: createVolumeMemory(stateDirectory, state().self.bootId),
+        kernelFiles,
+        isServing,
+        drbd,
+      }),
+  })
+}
+
 export function createGuard(options: GuardOptions): Guard {
   const serving = watchServingPods(options)
-  const containing = createContaining({ ...options, isServing: serving.isServing })
+  const containing = containingOf(options, serving)
+  const { pods } = containing
   const resetting = createResetting(options)
   const sight = watchSight(options.configuration, options.log, options.metrics)
   const petting = createPetting({
     ...options,
-    verifiedAtMs: () => Math.min(containing.verifiedAtMs(), options.elseSecuredUntilMs()),
+    verifiedAtMs: () => Math.min(containing.verifiedAtMs, options.elseSecuredUntilMs()),
     isBlind: () => sight.blindness() !== undefined,
     isGuest,
   })
-  const reviewWorkloads = watchFacts(options, containing, sight)
+  const reviewWorkloads = watchFacts(options, pods, sight)
   const timeSlept = watchSleep(options.nowMs)
   const {
     client,
@@ -102,11 +135,11 @@ export function createGuard(options: GuardOptions): Guard {
     watchdogFacts: petting.facts,
     watchdog: petting.testing,
     blindness: sight.blindness,
-    alive: containing.alive,
-    openVolumes: containing.openVolumes,
-    pauseAll: containing.pauseAll,
-    pauseVolumeUsers: containing.pauseVolumeUsers,
-    leave: async (withinMs) => petting.leave(withinMs, containing.pauseAll),
+    alive: pods.alive,
+    openVolumes: pods.openVolumes,
+    pauseAll: pods.pause,
+    pauseVolumeUsers: () => containing.pauseVolumeUsers(),
+    leave: async (withinMs) => petting.leave(withinMs, pods.pause),
     isHostStopping: async () => host !== undefined && isHostStopping(host),
     untilVolumesReleased: async () => host === undefined || untilVolumesReleased(host),
     restartGuests: async () => guests?.restart(),
@@ -115,7 +148,7 @@ export function createGuard(options: GuardOptions): Guard {
       serving.stop()
       sight.stop()
       petting.stop()
-      containing.stop()
+      pods.stop()
     },
   }
 }

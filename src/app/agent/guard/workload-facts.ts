@@ -4,13 +4,13 @@ import { hasPermit } from '../../../consensus/protocol/running.ts'
 import type { Configuration } from '../../../domain/config/schema.ts'
 import type { OpenVolume } from '../../../domain/containment/open-volumes.ts'
 import { whyBlind } from '../../../domain/containment/pod-visibility.ts'
+import type { Env } from '../../../domain/env.ts'
 import type { KubeClient } from '../../../lib/kubernetes/client.ts'
 import type { Log } from '../../../lib/observe/log.ts'
 import type { Metrics } from '../../../lib/observe/metrics.ts'
-import type { ContainingOptions } from './containing.ts'
 import { deleteHolders, isEmptied, keepPodsAway } from './own-pods.ts'
 
-interface WorkloadFactsOptions extends Pick<ContainingOptions, 'state' | 'feed' | 'nowMs' | 'log'> {
+interface WorkloadFactsOptions extends Pick<Env, 'state' | 'feed' | 'nowMs' | 'log'> {
   readonly client: KubeClient | undefined
   readonly openVolumes: () => readonly OpenVolume[]
   readonly isBlind: () => boolean

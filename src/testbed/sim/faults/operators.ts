@@ -2,10 +2,11 @@
 import { FORCED_STEP } from '../../../consensus/protocol/forced.ts'
 import { memberOf } from '../../../consensus/protocol/membership.ts'
 import { hasPermit } from '../../../consensus/protocol/running.ts'
+import { fenceId, UNFENCE_ANNOTATION } from '../../../domain/failover/fence/names.ts'
 import { localMs } from '../node/process.ts'
-import { unfenceIfAllowed } from '../node/returning.ts'
 import { durableOf } from '../observer/lost.ts'
 import type { FaultOf } from '../schedule/schedule.ts'
+import { noteNodeWritten } from '../world/api.ts'
 import { isLive } from '../world/copies.ts'
 import { isApiServing } from '../world/links.ts'
 import type { SimNode, World } from '../world/world.ts'
@@ -56,19 +57,16 @@ export function actAsOperator(
   }
 }
 
-/** The request stays until its nodes are back. It covers the nodes that are fenced now and not in maintenance. */
+/** Annotates the Nodes, as `roomfence unfence` does. It retries until the API server answers. */
 function requestUnfence(world: World, nodes: readonly SimNode[]): void {
-  const fenceOf = ({ name }: SimNode): number | undefined => {
-    const member = memberOf(world.observer.latest ?? world.genesis, name)
-    return member?.standing === 'fenced' && !member.isInMaintenance ? member.lastFence : undefined
+  const { api, observer, genesis, timeline } = world
+  if (!isApiServing(world)) return timeline.in(UNFENCE_RETRY_MS, () => requestUnfence(world, nodes))
+  for (const { name, index } of nodes) {
+    const member = memberOf(observer.latest ?? genesis, name)
+    if (member?.standing !== 'fenced' || member.isInMaintenance) continue
+    api.annotations.set(index, { ...api.annotations.get(index), [UNFENCE_ANNOTATION]: `${fenceId(member.lastFence)},operator` })
+    noteNodeWritten(world, index)
   }
-  const check = (epoch: number): void => {
-    const fenced = nodes.filter((node) => fenceOf(node) === epoch)
-    if (fenced.length === 0) return
-    for (const node of world.nodes) unfenceIfAllowed(world, node, fenced, 'operator')
-    world.timeline.in(UNFENCE_RETRY_MS, () => check(epoch))
-  }
-  for (const epoch of new Set(nodes.flatMap((node) => fenceOf(node) ?? []))) check(epoch)
 }
 
 function typeConfirmation(world: World, named: readonly SimNode[], at: readonly SimNode[]): void {

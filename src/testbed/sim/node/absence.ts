@@ -3,11 +3,9 @@ import { nodesToRead } from '../../../consensus/protocol/agentless.ts'
 import { watchExit } from '../observer/exits.ts'
 import { isAwake, reachesApi } from '../world/links.ts'
 import type { SimNode, World } from '../world/world.ts'
+import { leaseRenewals } from './api-objects.ts'
 import { localMs } from './process.ts'
 import { setCopy } from './workloads.ts'
-
-/** A kubelet renews its Lease every 10 s with the default timings. */
-const RENEWALS_PER_RESTART = 6
 
 export function recordExit(world: World, node: SimNode): void {
   if (node.guard !== 'none') return
@@ -36,9 +34,8 @@ export function readAbsentPeers(world: World, node: SimNode): void {
   for (const name of nodesToRead(state, localMs(world, node))) {
     const peer = world.nodeByName.get(name)
     if (!peer) continue
-    const renewals = (Math.min(world.timeline.nowMs, peer.unreadySinceMs) * RENEWALS_PER_RESTART) / state.timings.restartMs
     // The Node shows a new boot id only once the kubelet is back.
     if (peer.exitedInBoot !== peer.boot && isAwake(world, peer) && reachesApi(world, peer)) peer.exitedInBoot = undefined
-    world.feed(node, { kind: 'node-read', node: name, hasExited: peer.exitedInBoot !== undefined, renewTime: String(Math.floor(renewals)) })
+    world.feed(node, { kind: 'node-read', node: name, hasExited: peer.exitedInBoot !== undefined, renewTime: leaseRenewals(world, peer) })
   }
 }

@@ -1,84 +1,140 @@
-/** Simulated containment. */
+/** The guard of a simulated agent. */
+import type { AgentGuard, GuardPeers } from '../../../app/agent/agent.ts'
+import { CHECK_INTERVAL_MS, Containing, type ContainmentEvents, type PodContainment } from '../../../app/agent/guard/containing.ts'
 import type { ContainmentLevel } from '../../../consensus/protocol/process.ts'
-import { hasPermit } from '../../../consensus/protocol/running.ts'
+import type { ContainmentResult } from '../../../domain/containment/verification.ts'
+import type { Env } from '../../../domain/env.ts'
 import { noteKillDone } from '../observer/kills.ts'
+import { checkPause } from '../observer/outage.ts'
 import { isLive } from '../world/copies.ts'
 import { closeMesh } from '../world/mesh.ts'
 import { isOpenOn, vmOfResource } from '../world/volumes.ts'
 import type { Copy, SimNode, World } from '../world/world.ts'
-import { localMs, whenAwake } from './process.ts'
+import { type AgentProcess, ignore } from './adapters.ts'
 import { kill, setCopy } from './workloads.ts'
 
-/** Handles one workload at a time and verifies at the end. The agent may stall or crash between any two. */
-export function containNode(world: World, node: SimNode, level: ContainmentLevel): void {
-  const { life, boot, timings } = { ...node, timings: world.options.timings }
-  const plan = ++node.containment
-  node.isReleaseDue = false
-  if (level === 'pause') finishKill(world, node)
-  const isStale = (): boolean => node.boot !== boot || node.life !== life || node.containment !== plan || !node.state
-  const later = (lowMs: number, highMs: number, act: () => void): void =>
-    world.timeline.in(world.random.between(lowMs, highMs), () => {
-      if (!isStale())
-        whenAwake(world, node, () => {
-          if (!isStale()) act()
-        })
-    })
-  // The permit may lapse between two ticks, unseen by the protocol, so a refused resume must be retried.
-  const isRefused = (): boolean => {
-    node.isReleaseDue = level === 'none' && (!node.state || !hasPermit(node.state, localMs(world, node)))
-    return node.isReleaseDue
+/** The shipped `Containing` on simulated pods. */
+export function simulatedGuard(process: AgentProcess, env: Env, { distrustReplicas, pausedVolumes }: GuardPeers): AgentGuard {
+  const { world, node, isAlive } = process
+  const openPods = (events: ContainmentEvents) => new SimulatedPods(process, events, pausedVolumes)
+  const containing = new Containing(env, { openPods, distrustReplicas, onUnmounting: ignore })
+  return {
+    contain: (level) => {
+      if (level === 'pause' && node.guard === 'none') checkPause(world, node)
+      world.timeline.awaitPromises()
+      containing.contain(level)
+    },
+    review: () => {
+      if (!isAlive() || node.stoppedUntilMs > world.timeline.nowMs) return
+      containing.review()
+      containing.pods.verifyIfDue()
+    },
+    reboot: (reason) => {
+      world.note(`${node.name} reboots: ${reason}`)
+      world.count('reboots')
+      world.reset(node, 'agent')
+    },
+    pauseVolumeUsers: () => containing.pauseVolumeUsers(),
+    limitPets: ignore,
   }
-  // A kill is reported only after the distrust of the replicas is saved.
-  const reportKill = (): void =>
-    void node.storage?.runtime.distrustReplicas().then(
-      () => (isStale() ? undefined : world.feed(node, { kind: 'contained', level, isVerified: true })),
-      () => later(150, 250, reportKill),
-    )
-  const next = (done: number): void => {
-    if (level !== 'none' && node.stuckUntilMs > world.timeline.nowMs) return later(150, 250, () => next(done))
-    if (isRefused()) return
-    const copy = world.copies.find(
-      (one) => one.node === node.index && needs(one, level) && (level !== 'none' || !hasPausedVolume(node, one)),
-    )
-    if (!copy || done > world.options.vms) {
-      if (level !== 'kill') return world.feed(node, { kind: 'contained', level, isVerified: true })
-      demoteAll(world, node)
-      noteKillDone(world, node)
-      return reportKill()
-    }
-    if (level === 'kill') kill(world, copy, 'contained')
-    else if (level === 'pause') pauseOne(world, node, copy)
-    // The agent may stall between checking the permit and resuming.
-    else
-      return later(0, 5, () => {
-        setCopy(world, copy, 'running', 'permit')
-        later(0, 10, () => next(done + 1))
-      })
-    later(1, 15, () => next(done + 1))
-  }
-  later(1, Math.min(20, timings.killMs / 50), () => {
-    if (isRefused()) return
-    node.guard = level
-    next(0)
-  })
 }
 
-const hasPausedVolume = ({ storage }: SimNode, { vm }: Copy): boolean =>
-  storage?.runtime.pausedVolumes().some(({ resource }) => vmOfResource(resource) === vm) === true
+const STATES = { none: 'free', pause: 'paused', kill: 'killed' } as const
 
-/** Pauses the copies whose volume another program thaws. The next release resumes them once that is over. */
-export function pauseVolumeUsers(world: World, node: SimNode): void {
-  const { life } = node
-  if (world.options.brakes.isDryRun) return
-  world.timeline.in(world.storageRandom.between(5, 30), () =>
-    whenAwake(world, node, () => {
-      if (node.life !== life) return
-      for (const copy of world.copies.slice())
-        if (copy.node === node.index && copy.state === 'running' && hasPausedVolume(node, copy))
-          setCopy(world, copy, 'paused', 'thawed volume')
-      node.isReleaseDue = true
-    }),
-  )
+/** Handles one workload at a time. The agent may stall or crash between any two. */
+class SimulatedPods implements PodContainment {
+  readonly #process: AgentProcess
+  readonly #events: ContainmentEvents
+  readonly #pausedVolumes: GuardPeers['pausedVolumes']
+  #level: ContainmentLevel = 'none'
+  /** Counts calls, so that superseded work can stop. */
+  #calls = 0
+  #verifyAtMs = Infinity
+  #hasPausedUsers = false
+
+  constructor(process: AgentProcess, events: ContainmentEvents, pausedVolumes: GuardPeers['pausedVolumes']) {
+    this.#process = process
+    this.#events = events
+    this.#pausedVolumes = pausedVolumes
+  }
+
+  readonly state = () => STATES[this.#level]
+  readonly pause = () => this.#contain('pause')
+  readonly kill = () => this.#contain('kill')
+  readonly hasPausedVolumes = () => this.#hasPausedUsers || this.#pausedVolumes().length > 0
+
+  readonly resume: PodContainment['resume'] = async (mayResume) => {
+    const { world, node } = this.#process
+    world.timeline.awaitPromises()
+    const isRunning = this.#level === 'none' && node.guard === 'none' && !this.#next('none')
+    return { isResumed: isRunning || (await this.#apply('none', mayResume)), failed: [], again: undefined }
+  }
+
+  readonly pauseVolumeUsers: PodContainment['pauseVolumeUsers'] = async (mayResume) => {
+    const { world, node, after } = this.#process
+    await after(world.storageRandom.between(5, 30), ignore)
+    this.#hasPausedUsers = this.#pausedVolumes().length > 0 || !mayResume()
+    for (const copy of world.copies.filter((one) => one.node === node.index))
+      if (copy.state === 'running' && this.#hasPausedVolume(copy)) setCopy(world, copy, 'paused', 'thawed volume')
+      else if (copy.state === 'paused' && !this.#hasPausedVolume(copy) && node.guard === 'none' && mayResume())
+        setCopy(world, copy, 'running', 'permit')
+    return []
+  }
+
+  /** The periodic check of a contained node. */
+  verifyIfDue(): void {
+    const { world, nowMs } = this.#process
+    if (nowMs() < this.#verifyAtMs || this.#level === 'none') return
+    this.#verifyAtMs = nowMs() + CHECK_INTERVAL_MS
+    world.timeline.awaitPromises()
+    this.#events.onVerified(STATES[this.#level])
+  }
+
+  async #contain(level: 'pause' | 'kill'): Promise<ContainmentResult> {
+    const { world, node, nowMs } = this.#process
+    if (level === 'pause') finishKill(world, node)
+    const isDone = await this.#apply(level, () => true)
+    if (isDone) this.#verifyAtMs = nowMs() + CHECK_INTERVAL_MS
+    return { isVerified: isDone, isSuperseded: !isDone, unverified: [], atMs: nowMs() }
+  }
+
+  /** @returns false if it was superseded, or not allowed to continue */
+  async #apply(level: ContainmentLevel, mayContinue: () => boolean): Promise<boolean> {
+    const { world, node, after } = this.#process
+    const call = ++this.#calls
+    const isCurrentAfter = async (minMs: number, maxMs: number): Promise<boolean> =>
+      after(world.random.between(minMs, maxMs), ignore).then(() => this.#calls === call)
+    this.#level = level
+    this.#verifyAtMs = Infinity
+    if (!(await isCurrentAfter(1, Math.min(20, world.options.timings.killMs / 50))) || !mayContinue()) return false
+    node.guard = level
+    for (let done = 0; ; done++) {
+      while (level !== 'none' && node.stuckUntilMs > world.timeline.nowMs) if (!(await isCurrentAfter(150, 250))) return false
+      if (!mayContinue()) return false
+      const copy = this.#next(level)
+      if (!copy || done > world.options.vms) break
+      if (level === 'kill') kill(world, copy, 'contained')
+      else if (level === 'pause') pauseOne(world, node, copy)
+      // The agent may stall between checking the permit and resuming.
+      else if (await isCurrentAfter(0, 5)) setCopy(world, copy, 'running', 'permit')
+      else return false
+      if (!(await (level === 'none' ? isCurrentAfter(0, 10) : isCurrentAfter(1, 15)))) return false
+    }
+    if (level === 'kill') {
+      demoteAll(world, node)
+      noteKillDone(world, node)
+    }
+    return true
+  }
+
+  #next(level: ContainmentLevel): Copy | undefined {
+    const { world, node } = this.#process
+    return world.copies.find((one) => one.node === node.index && needs(one, level) && (level !== 'none' || !this.#hasPausedVolume(one)))
+  }
+
+  #hasPausedVolume({ vm }: Copy): boolean {
+    return this.#pausedVolumes().some(({ resource }) => vmOfResource(resource) === vm)
+  }
 }
 
 /** A pause never weakens a kill. If an un-fence interrupts one, the workloads whose devices it has demoted still die. */

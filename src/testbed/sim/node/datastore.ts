@@ -2,14 +2,13 @@
 import type { State } from '../../../consensus/protocol/state.ts'
 import { type Action, type Instance, NotRunning } from '../../../domain/datastore/instance.ts'
 import { type Datastore, type DatastoreOptions, runDatastore } from '../../../domain/datastore/runtime/run-datastore.ts'
-import { mayVote } from '../../../domain/datastore/runtime/voting.ts'
 import type { KeptDatastore } from '../../../domain/datastore/takeover.ts'
 import { giveUpLittle, noteAcknowledged } from '../observer/datastore.ts'
 import { rollBack } from '../world/api.ts'
 import { otherInstance, perform, readingOf, type SimDatastore, type SimInstance } from '../world/datastore.ts'
 import { isFollowed, isInstanceUp } from '../world/links.ts'
 import type { SimNode, World } from '../world/world.ts'
-import { type AgentProcess, ignore, processOf, simulatedLog, simulatedStore } from './adapters.ts'
+import { type AgentProcess, ignore, NO_METRICS, processOf, simulatedLog, simulatedStore } from './adapters.ts'
 import { isDeaf, localMs, whenAwake } from './process.ts'
 
 /** Larger than any process's sequence count, so sequences never repeat across restarts. */
@@ -23,14 +22,11 @@ const lookEveryMs = ({ options }: World): number => Math.min(2 * options.timings
 /** The time until every process of an instance has applied a changed setting. */
 const settledMs = ({ options }: World): number => 10 * options.timings.heartbeatMs
 
-const unread = { inc: ignore, set: ignore }
-const metrics = { datastoreActions: unread, datastoreWaiting: unread, datastorePrimary: unread, datastoreInSync: unread }
-
-export function startDatastoreAgent(world: World, node: SimNode, state: State): void {
+export function startDatastoreAgent(world: World, node: SimNode, state: State): Datastore | undefined {
   const { datastore } = world
   const instance = datastore?.instances.find((one) => one.node === node.index)
   const peer = datastore && instance && world.nodes[otherInstance(datastore, instance).node]
-  if (!datastore || !instance || !peer) return
+  if (!datastore || !instance || !peer) return undefined
   const agent = processOf(world, node)
   const { incarnation, life } = node
   const file = instance.agent?.incarnation === incarnation ? instance.agent.file : { saved: undefined }
@@ -53,9 +49,10 @@ export function startDatastoreAgent(world: World, node: SimNode, state: State): 
     send: (_, statement) => sendStatement(agent, peer, statement),
     firstSequence: life * MAX_LIFE,
     log: simulatedLog(agent),
-    metrics: metrics as unknown as DatastoreOptions['metrics'],
+    metrics: NO_METRICS,
   })
   instance.agent = { runtime, life, file, incarnation }
+  return runtime
 }
 
 /** The runtime of the node's present process. Its caller may start promises. */
@@ -64,11 +61,6 @@ export function datastoreOn({ datastore, timeline }: World, { index, life }: Sim
   if (agent?.life !== life) return undefined
   timeline.awaitPromises()
   return agent.runtime
-}
-
-export function mayVoteOn(world: World, node: SimNode, state: State): boolean {
-  const instanceNodes = world.datastore?.instances.map((instance) => world.nodes[instance.node]?.name ?? '') ?? []
-  return mayVote(datastoreOn(world, node)?.voting, instanceNodes, state, localMs(world, node))
 }
 
 function simulatedInstance({ world, after, sleep }: AgentProcess, datastore: SimDatastore, instance: SimInstance): Instance {
@@ -109,7 +101,10 @@ function sendStatement({ world, node, isAlive }: AgentProcess, peer: SimNode, st
   const receiverLife = peer.life
   world.network.travel(node.index, peer.index, 'datastore', () => {
     if (!peer.state || peer.life !== receiverLife || isDeaf(world, peer)) return
-    whenAwake(world, peer, () => datastoreOn(world, peer)?.onStatement({ ...sender, atMs: localMs(world, peer) }, statement))
+    whenAwake(world, peer, () => {
+      world.timeline.awaitPromises()
+      peer.agent?.receive({ ...sender, atMs: localMs(world, peer), message: statement })
+    })
   })
 }
 

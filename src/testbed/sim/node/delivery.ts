@@ -1,18 +1,20 @@
 /** Delivers messages between agents and to the witness over the simulated network. */
-import type { Message, WitnessRequest } from '../../../consensus/protocol/messages.ts'
+import type { Message, WitnessAnswer, WitnessRequest } from '../../../consensus/protocol/messages.ts'
 import { isBareSign } from '../../../consensus/protocol/slow-saves.ts'
+import type { AgentMessage } from '../../../consensus/wire/transport.ts'
 import { noteRegister } from '../observer/epochs.ts'
 import { knowsAddress } from '../world/addresses.ts'
 import { answerRequest } from '../world/witness.ts'
 import type { SimNode, World } from '../world/world.ts'
 import { inVersionOf } from './array-guard.ts'
-import { isDeaf } from './process.ts'
+import { isDeaf, localMs, whenAwake } from './process.ts'
 import { believedTwin, feedTwin, isTaken } from './twin.ts'
 
 const SETUP_DELAY_MS = 1
 
-export function deliver(world: World, from: SimNode, to: string, given: Message): void {
-  const message = inVersionOf(from, given)
+export function deliver(world: World, from: SimNode, to: string, given: AgentMessage): void {
+  if (given.kind === 'confirmations') return deliverReport(world, from, to, given)
+  const message = inVersionOf(from, given as Message)
   const receiver = world.nodeByName.get(to)
   if (!receiver) return
   const { incarnation, name, life: senderLife } = from
@@ -48,8 +50,27 @@ export function deliver(world: World, from: SimNode, to: string, given: Message)
     if (!knowsAddress(receiver, from)) return
     if (world.believed.size + world.twins.size > 0 && !isTaken(world, receiver, from, String(senderLife))) return
     if (isStatement) receiver.heardOf.set(from.index, { life: senderLife, order })
-    world.feed(receiver, { kind: 'message', from: name, incarnation, message })
+    const { agent } = receiver
+    whenAwake(world, receiver, () => agent?.receive({ from: name, incarnation, life: '', path: 'node', atMs: 0, message }))
   })
+}
+
+/** Delivers a message that is not the protocol's own. */
+export function deliverReport(world: World, from: SimNode, to: string, message: AgentMessage): void {
+  const { incarnation, name, life } = from
+  const receiver = world.nodeByName.get(to)
+  if (!receiver || !knowsAddress(from, receiver) || (world.twins.size > 0 && believedTwin(world, from, to))) return
+  const receiverLife = receiver.life
+  const arrive = (): void => {
+    const isOvertaken = (receiver.heardOf.get(from.index)?.life ?? 0) > life
+    if (!receiver.state || receiver.life !== receiverLife || isDeaf(world, receiver) || isOvertaken || !knowsAddress(receiver, from)) return
+    if (world.believed.size + world.twins.size > 0 && !isTaken(world, receiver, from, String(life))) return
+    whenAwake(world, receiver, () => {
+      const received = { from: name, incarnation, life: String(life), atMs: localMs(world, receiver), path: 'node', message }
+      if (receiver.life === receiverLife) receiver.agent?.receive(received)
+    })
+  }
+  world.network.travel(from.index, receiver.index, 'heartbeat', arrive, world.storageRandom)
 }
 
 /** Uses no random draw and no backlog slot, so that kept schedules replay unchanged. */
@@ -66,7 +87,7 @@ function deliverAside(world: World, from: SimNode, receiver: SimNode, message: M
   })
 }
 
-export function askWitness(world: World, node: SimNode, request: WitnessRequest): void {
+export function askWitness(world: World, node: SimNode, request: WitnessRequest, onAnswer: (answer: WitnessAnswer) => void): void {
   const { life } = node
   const { network, witness, witnessSite } = world
   const serve = (): void => {
@@ -79,7 +100,7 @@ export function askWitness(world: World, node: SimNode, request: WitnessRequest)
     }
     const send = (): void =>
       network.travel(witnessSite, node.index, 'answer', () => {
-        if (node.life === life && !isDeaf(world, node)) world.feed(node, { kind: 'witness', answer })
+        if (node.life === life && !isDeaf(world, node)) onAnswer(answer)
       })
     if (witness.isSlow) world.timeline.in(world.random.between(100, 2_500), send)
     else send()
@@ -90,6 +111,6 @@ export function askWitness(world: World, node: SimNode, request: WitnessRequest)
     else serve()
   })
   world.timeline.in(world.options.timings.witnessReadMs, () => {
-    if (node.life === life) world.feed(node, { kind: 'witness', answer: { kind: 'failed', id: request.id, reason: 'no answer' } })
+    if (node.life === life) onAnswer({ kind: 'failed', id: request.id, reason: 'no answer' })
   })
 }

@@ -7,7 +7,7 @@ import { attachUser, detachUser } from '../world/mesh-changes.ts'
 import { mayOpenMesh, openMesh } from '../world/mesh.ts'
 import { findPlace, leastLoaded } from '../world/volumes.ts'
 import type { SimNode, SimVm, World } from '../world/world.ts'
-import { podUid } from './cluster-view.ts'
+import { podUid } from './api-objects.ts'
 import { kill } from './workloads.ts'
 
 const KUBELET_TURN_MS = 500

@@ -9,9 +9,10 @@ import { checkReset } from '../observer/outage.ts'
 import { addressesOf } from '../world/addresses.ts'
 import { afterPowerLoss, afterProcessCrash, createDisk } from '../world/disk.ts'
 import type { ResetCause, SimNode, World } from '../world/world.ts'
-import { startDatastoreAgent } from './datastore.ts'
+import { processOf } from './adapters.ts'
+import { createAgent } from './agent.ts'
+import { simulatedClient } from './kube-client.ts'
 import { localMs, noteWell } from './process.ts'
-import { startStorage } from './replicas.ts'
 import { startTimers } from './ticking.ts'
 import { petWatchdog } from './watchdog.ts'
 import { killCopiesAtReset } from './workloads.ts'
@@ -26,14 +27,10 @@ export function startAgent(world: World, node: SimNode): void {
   node.hasRest = false
   node.isStarving = false
   node.isPetDue = false
-  node.isCalling = false
-  node.waitingSinceMs.clear()
-  node.looksAgainAtMs = -Infinity
   node.hasConsented = false
   node.heardOf.clear()
   node.introduced.clear()
   node.startedAtMs = timeline.nowMs
-  node.returns = []
   const bootNow = bootId(`${node.name}-boot${node.boot}`)
   if (node.disk.synced?.membership) noteRemembered(world, node.disk.synced.membership)
   node.state = start({
@@ -52,15 +49,15 @@ export function startAgent(world: World, node: SimNode): void {
     bootedAtMs: node.bootedAtMs,
     seed: world.random.integer(1, 1e9),
   })
-  startStorage(world, node, node.state)
-  startDatastoreAgent(world, node, node.state)
+  const client = simulatedClient(processOf(world, node))
+  node.agent = createAgent(world, node, node.state, client)
   noteWell(world, node)
   if (timeline.nowMs > 0) world.note(`${node.name} agent starts (boot ${node.boot}, incarnation ${node.incarnation})`)
   if (node.disk.synced === undefined && node.lives === 1 && world.isGenesisMade)
     world.feed(node, { kind: 'genesis', membership: world.genesis })
   if (options.bmcs) world.feed(node, { kind: 'bmcs', nodes: world.nodes.map(({ name }) => name) })
   world.feed(node, { kind: 'contained', level: node.guard, isVerified: true })
-  startTimers(world, node)
+  startTimers(world, node, client)
 }
 
 export function crashAgent(world: World, node: SimNode, backMs: number): void {
@@ -70,6 +67,7 @@ export function crashAgent(world: World, node: SimNode, backMs: number): void {
   if (node.hasOpenWatchdog && node.watchdogFiresAtMs !== Infinity) petWatchdog(world, node, world.options.watchdogMs ?? 0)
   node.hasOpenWatchdog = false
   node.state = undefined
+  node.agent = undefined
   node.backlog = []
   node.life += 1
   node.wellSinceMs = Infinity
@@ -86,6 +84,7 @@ export function resetNode(world: World, node: SimNode, cause: ResetCause): void 
   checkReset(world, node, cause, node.state !== undefined && hasPermit(node.state, localMs(world, node)))
   killCopiesAtReset(world, node)
   node.state = undefined
+  node.agent = undefined
   node.backlog = []
   node.life += 1
   node.boot += 1

@@ -1,11 +1,12 @@
 /** Runs the shipped DRBD runtime on a simulated node. Only its adapters, its timers and the transport of its reports are simulated. */
-import type { State } from '../../../consensus/protocol/state.ts'
+import type { StorageEvents } from '../../../app/agent/agent.ts'
 import { formatOf } from '../../../consensus/protocol/formats.ts'
-import { isDiskless, isDisklessPeer } from '../../../domain/drbd/model.ts'
-import { FORMAT_WITH_VERDICTS } from '../../../domain/drbd/replicas/saved-verdicts.ts'
+import type { State } from '../../../consensus/protocol/state.ts'
 import { isFree } from '../../../domain/drbd/commands.ts'
 import type { KnownDrbd } from '../../../domain/drbd/drbdsetup.ts'
+import { isDiskless, isDisklessPeer } from '../../../domain/drbd/model.ts'
 import { leavingNodes } from '../../../domain/drbd/replicas/reports.ts'
+import { FORMAT_WITH_VERDICTS } from '../../../domain/drbd/replicas/saved-verdicts.ts'
 import type { StorageFacts } from '../../../domain/drbd/replicas/storage-proof.ts'
 import { afterReading } from '../../../domain/drbd/replicas/stored-changes.ts'
 import {
@@ -15,19 +16,16 @@ import {
   replicasAsJson,
   type SavedVerdict,
 } from '../../../domain/drbd/replicas/stored-replicas.ts'
-import { createStorage, type Storage, type StorageOptions } from '../../../domain/drbd/runtime/storage.ts'
-import { knowsAddress } from '../world/addresses.ts'
+import { createStorage, type Storage } from '../../../domain/drbd/runtime/storage.ts'
 import type { AgentStorage } from '../world/agent-storage.ts'
 import { liveCopy } from '../world/copies.ts'
 import { meshSideOn } from '../world/mesh.ts'
 import { vmOfResource, volumeNamed } from '../world/volumes.ts'
 import type { SimNode, World } from '../world/world.ts'
 import { type AgentProcess, ignore, processOf, simulatedLog, simulatedStore } from './adapters.ts'
-import { pauseVolumeUsers } from './containment.ts'
+import { deliverReport } from './delivery.ts'
 import { type SimulatedDrbd, simulatedDrbd, simulatedHost } from './drbd-adapter.ts'
 import { readDrbd } from './drbd-reading.ts'
-import { isDeaf, localMs, whenAwake } from './process.ts'
-import { believedTwin, isTaken } from './twin.ts'
 
 /** The agent reviews every 300 ms. A late review shortens the time to the next one. */
 const REVIEW_EVERY_MS = [200, 330] as const
@@ -41,7 +39,7 @@ interface Activity {
   reportedAtMs: number
 }
 
-export function startStorage(world: World, node: SimNode, state: State): void {
+export function startStorage(world: World, node: SimNode, state: State, events: StorageEvents): Storage {
   const agent = processOf(world, node)
   const { nowMs } = agent
   // A simulated clock continues across boots.
@@ -53,6 +51,7 @@ export function startStorage(world: World, node: SimNode, state: State): void {
   const file = { saved: kept }
   const activity: Activity = { changedAtMs: nowMs(), reportedAtMs: -Infinity }
   const drbd = simulatedDrbd(agent)
+  let evidence: Parameters<StorageEvents['onEvidence']> = [[], false, true]
   const runtime = createStorage({
     configuration: { readEveryMs: 1_000, staleReads: 'wait' },
     drbd,
@@ -69,18 +68,21 @@ export function startStorage(world: World, node: SimNode, state: State): void {
     },
     onEvidence: (connected, isInSync, mayDiverge) => {
       world.timeline.awaitPromises()
-      storage.evidence = { connected, isInSync, mayDiverge }
+      evidence = [connected, isInSync, mayDiverge]
     },
-    onChange: () => void (activity.changedAtMs = nowMs()),
+    onChange: () => {
+      activity.changedAtMs = nowMs()
+      events.onChange()
+    },
     onFailure: ignore,
     onAlarm: ignore,
-    onPausedVolumes: () => pauseVolumeUsers(world, node),
+    onPausedVolumes: events.onPausedVolumes,
     isDryRun: world.options.brakes.isDryRun,
     log: simulatedLog(agent, 'exitCode'),
   })
   const tend = timersOf(agent, state, { drbd, runtime, activity })
-  const storage: AgentStorage = { runtime, tend, file, boot, evidence: { connected: [], isInSync: false, mayDiverge: true } }
-  node.storage = storage
+  node.storage = { runtime, tend, file, boot, repeatEvidence: () => events.onEvidence(...evidence) }
+  return { ...runtime, review: tend }
 }
 
 /** A run begins in a cluster that has long been healthy, so every replica is already confirmed by its peers. A later disk is empty. */
@@ -132,23 +134,6 @@ function timersOf(
 }
 
 export const storageFacts = ({ storage }: SimNode): StorageFacts | undefined => storage?.runtime.facts()
-
-function deliverReport(world: World, from: SimNode, ...[to, message]: Parameters<StorageOptions['send']>): void {
-  const { incarnation, name, life } = from
-  const receiver = world.nodeByName.get(to)
-  if (!receiver || !knowsAddress(from, receiver) || (world.twins.size > 0 && believedTwin(world, from, to))) return
-  const receiverLife = receiver.life
-  const arrive = (): void => {
-    const isOvertaken = (receiver.heardOf.get(from.index)?.life ?? 0) > life
-    if (!receiver.state || receiver.life !== receiverLife || isDeaf(world, receiver) || isOvertaken || !knowsAddress(receiver, from)) return
-    if (world.believed.size + world.twins.size > 0 && !isTaken(world, receiver, from, String(life))) return
-    whenAwake(world, receiver, () => {
-      const received = { from: name, incarnation, life: String(life), atMs: localMs(world, receiver), path: 'node', message }
-      if (receiver.life === receiverLife) receiver.storage?.runtime.onReport(received, message)
-    })
-  }
-  world.network.travel(from.index, receiver.index, 'heartbeat', arrive, world.storageRandom)
-}
 
 function resourcesOf({ runtime }: AgentStorage): KnownDrbd['resources'] {
   const snapshot = runtime.drbd.snapshot()

@@ -1,25 +1,22 @@
 /** The timers of a virtual agent: its ticks, and its pets of the watchdog. */
+import { REVIEW_MS } from '../../../app/agent/agent.ts'
 import { isMovable, memberOf } from '../../../consensus/protocol/membership.ts'
-import { hasPermit, mayRunUntilMs } from '../../../consensus/protocol/running.ts'
-import { stalledBy } from '../../../domain/drbd/replicas/brake.ts'
+import { mayRunUntilMs } from '../../../consensus/protocol/running.ts'
 import { checkProofs } from '../observer/invariants.ts'
 import { lookUpAddresses } from '../world/addresses.ts'
 import { reachesApi } from '../world/links.ts'
 import type { SimNode, World } from '../world/world.ts'
 import { readAbsentPeers } from './absence.ts'
-import { containNode } from './containment.ts'
-import { datastoreOn, mayVoteOn } from './datastore.ts'
-import { executeFences } from './failover.ts'
+import { datastoreOn } from './datastore.ts'
+import type { SimulatedClient } from './kube-client.ts'
 import { pet, petEveryMs } from './petting.ts'
 import { localMs, whenAwake } from './process.ts'
-import { storageFacts } from './replicas.ts'
-import { letReturn } from './returning.ts'
 
-const STORAGE_READ_MS = 500
+const PROBE_MS = 500
 /** The share by which the time between two firings of a timer varies. */
 const JITTER = 0.03
 
-export function startTimers(world: World, node: SimNode): void {
+export function startTimers(world: World, node: SimNode, client: SimulatedClient): void {
   const { tickMs, watchdogMs } = world.options
   const { life } = node
   const tickFirstInMs = world.random.between(0, tickMs)
@@ -28,7 +25,7 @@ export function startTimers(world: World, node: SimNode): void {
     node,
     tickFirstInMs,
     () => tickMs / node.clock.rate,
-    tickOf(world, node),
+    tickOf(world, node, client),
     () => false,
   )
   const petFirstInMs = world.random.between(0, tickMs)
@@ -63,48 +60,43 @@ function whenDue(world: World, node: SimNode, firstInMs: number, everyMs: () => 
   world.timeline.in(firstInMs, next)
 }
 
-/** What the agent does at each of its ticks. */
-function tickOf(world: World, node: SimNode): () => void {
+/** What happens at each tick of the agent. */
+function tickOf(world: World, node: SimNode, client: SimulatedClient): () => void {
   const { timeline, options } = world
   const { life } = node
-  let storageReadAtMs = -Infinity
+  let probedAtMs = -Infinity
+  let reviewedAtMs = -Infinity
+  let rollbacks = world.api.rollbacks
   return () => {
-    if (node.life !== life || !node.state || !node.storage) return
-    const { storage } = node
-    if (timeline.nowMs - storageReadAtMs >= STORAGE_READ_MS) {
-      storageReadAtMs = timeline.nowMs
-      const stalling = stalledBy(node.state, () => storageFacts(node), localMs(world, node))
+    const { agent, storage } = node
+    if (node.life !== life || !agent || !storage) return
+    if (timeline.nowMs - probedAtMs >= PROBE_MS) {
+      probedAtMs = timeline.nowMs
       lookUpAddresses(world, node)
       followLabel(world, node)
       readAbsentPeers(world, node)
-      world.feed(node, { kind: 'api', isReachable: reachesApi(world, node) })
-      const { evidence } = storage
-      world.feed(node, {
-        kind: 'storage',
-        ...evidence,
-        stalledBy: stalling,
-        isInSync: evidence.isInSync && mayVoteOn(world, node, node.state),
-      })
+      // An API server restarts when its datastore is restored, so one probe fails.
+      world.feed(node, { kind: 'api', isReachable: reachesApi(world, node) && rollbacks === world.api.rollbacks })
+      rollbacks = world.api.rollbacks
+      storage.repeatEvidence()
     }
     if (node.hasDropped) {
       node.hasDropped = false
       world.feed(node, { kind: 'dropped' })
     }
-    world.feed(node, { kind: 'tick' })
+    agent.tick()
     if (node.life !== life) return
     checkProofs(world, node)
     warnOfPermit(world, node)
     storage.tend()
     datastoreOn(world, node)?.review()
-    if (node.life === life) executeFences(world, node)
-    if (node.life === life) letReturn(world, node)
-    if (
-      node.life === life &&
-      node.isReleaseDue &&
-      node.state.process.containment.target === 'none' &&
-      hasPermit(node.state, localMs(world, node))
-    )
-      containNode(world, node, 'none')
+    const isRunning = (): boolean => node.life === life && node.stoppedUntilMs <= timeline.nowMs
+    if (isRunning()) client.updateWatches()
+    if (isRunning() && timeline.nowMs - reviewedAtMs >= REVIEW_MS - options.tickMs / 2) {
+      reviewedAtMs = timeline.nowMs
+      timeline.awaitPromises()
+      agent.review()
+    }
     if (node.life === life && node.isPetDue) pet(world, node, life, options.watchdogMs ?? 0)
   }
 }

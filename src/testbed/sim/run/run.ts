@@ -4,7 +4,7 @@ import { fencedNodes, type Member, memberOf } from '../../../consensus/protocol/
 import { quarantineMs } from '../../../consensus/protocol/timings.ts'
 import { applyFault } from '../faults/faults.ts'
 import { LOST_AMID_CHOICE } from '../faults/services.ts'
-import { wavesMs } from '../node/failover-config.ts'
+import { wavesMs } from '../node/configuration.ts'
 import { areConfirmed } from '../node/replicas.ts'
 import { idleOnArray, watchEarlyResets } from '../observer/array.ts'
 import { isConfirmed } from '../observer/confirmed.ts'

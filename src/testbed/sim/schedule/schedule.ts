@@ -56,8 +56,6 @@ export interface WorldOptions {
   readonly pingMs?: number
   /** The shortest and longest time that a resync takes. Default: 0.3 to 4 s. */
   readonly resyncMs?: readonly [number, number]
-  /** Execute all possible failover steps at each tick, instead of one. */
-  readonly isFailoverQuick?: boolean
   /** The share of DRBD commands that fail, until the repair. */
   readonly commandFailureRate?: number
 }

@@ -1,5 +1,4 @@
 /** The shipped DRBD runtime of one simulated agent process. */
-import type { NodeId } from '../../../consensus/protocol/ids.ts'
 import type { Boot, KeptReplicas } from '../../../domain/drbd/replicas/stored-replicas.ts'
 import type { Storage } from '../../../domain/drbd/runtime/storage.ts'
 import { skippedBy } from '../../../domain/drbd/skipped.ts'
@@ -13,8 +12,8 @@ export interface AgentStorage {
   readonly file: { saved: KeptReplicas }
   /** The boot in which the file was saved. Monotonic times are valid only there. */
   readonly boot: Boot
-  /** The result of the latest review. */
-  evidence: { readonly connected: readonly NodeId[]; readonly isInSync: boolean; readonly mayDiverge: boolean }
+  /** Gives the agent the result of the latest review. A runtime at rest is reviewed too seldom to do that itself. */
+  readonly repeatEvidence: () => void
 }
 
 /** Whether the agent has saved that DRBD skipped its replica. */

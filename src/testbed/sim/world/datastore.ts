@@ -3,14 +3,13 @@ import type { Incarnation } from '../../../consensus/protocol/ids.ts'
 import type { Action, InstanceReading } from '../../../domain/datastore/instance.ts'
 import type { Datastore } from '../../../domain/datastore/runtime/run-datastore.ts'
 import type { KeptDatastore } from '../../../domain/datastore/takeover.ts'
-import type { FenceStatus } from '../../../domain/failover/fence/fence.ts'
 import type { DatastoreWorld } from '../schedule/schedule.ts'
 
 /** The objects that an API server on an outdated instance shows. */
 export interface ApiState {
   readonly placement: readonly (number | undefined)[]
   readonly taints: readonly (readonly [number, number])[]
-  readonly fences: ReadonlyMap<number, FenceStatus>
+  readonly fences: ReadonlyMap<string, object>
 }
 
 /** The shipped datastore runtime of the latest agent process beside an instance. */

@@ -1,12 +1,11 @@
 /** The types of the simulated world. */
+import type { Agent, AgentGuard } from '../../../app/agent/agent.ts'
 import type { Incarnation, NodeId, Room } from '../../../consensus/protocol/ids.ts'
 import type { Membership } from '../../../consensus/protocol/membership.ts'
 import type { ContainmentLevel } from '../../../consensus/protocol/process.ts'
-import type { NodeReturn } from '../../../consensus/protocol/rejoin.ts'
 import type { Input, State } from '../../../consensus/protocol/state.ts'
 import type { Timings } from '../../../consensus/protocol/timings.ts'
-import type { FenceStatus } from '../../../domain/failover/fence/fence.ts'
-import type { Snapshot } from '../../../domain/failover/plan/snapshot.ts'
+import type { Toleration } from '../../../lib/kubernetes/resources.ts'
 import type { Random } from '../schedule/random.ts'
 import type { Moment, Schedule, Strike, WorldOptions } from '../schedule/schedule.ts'
 import type { AgentStorage } from './agent-storage.ts'
@@ -19,8 +18,6 @@ import type { Network } from './network.ts'
 import type { Observations } from './observations.ts'
 import type { Timeline } from './timeline.ts'
 import type { SimWitness } from './witness.ts'
-
-type Tolerations = Snapshot['pods'][number]['tolerations']
 
 export interface SimNode {
   readonly index: number
@@ -52,6 +49,8 @@ export interface SimNode {
   isShuttingDown: boolean
   /** On its own clock; -Infinity: long before the run. */
   bootedAtMs: number
+  /** Both are undefined while no agent runs. */
+  agent: Agent<AgentGuard> | undefined
   state: State | undefined
   /** Stopped (SIGSTOP, swap, a slow hypervisor) until then, true ms. What reaches it meanwhile waits in `backlog`. */
   stoppedUntilMs: number
@@ -80,9 +79,8 @@ export interface SimNode {
   /** True ms; Infinity: not armed. */
   watchdogFiresAtMs: number
   watchdogRate: number
-  /** What the kernel enforces now (frozen cgroups outlive the agent), and how often that was ordered. */
+  /** What the kernel enforces now (frozen cgroups outlive the agent). */
   guard: ContainmentLevel
-  containment: number
   /** Its agent closed the watchdog and ended in good order, and is not back yet. */
   hasConsented: boolean
   /** The boot in which, according to its Node, its agent exited and left the workloads running. */
@@ -96,22 +94,13 @@ export interface SimNode {
   readonly heardOf: Map<number, { readonly life: number; readonly order: number }>
   /** It belongs to the group that received a forcing confirmation. */
   isInformed: boolean
-  /** One of its API writes is in flight. */
-  isCalling: boolean
-  /** The failovers' waiting times by epoch and subject, on the node's clock. */
-  readonly waitingSinceMs: Map<number, ReadonlyMap<string, number>>
-  looksAgainAtMs: number
   /** Since when its kubelet has been unreachable; otherwise Infinity. */
   unreadySinceMs: number
-  /** A resume was incomplete and must be retried. */
-  isReleaseDue: boolean
   /** A task in uninterruptible sleep: no pause and no kill is verified until then. */
   stuckUntilMs: number
   /** Since when its power, agent, disk and timers have been healthy; otherwise Infinity. */
   wellSinceMs: number
   startedAtMs: number
-  /** The agent's view of automatic returns. */
-  returns: readonly NodeReturn[]
   permitWarnedMs: number
   /** Undefined until the first agent starts on this disk. */
   storage: AgentStorage | undefined
@@ -172,16 +161,17 @@ export interface SimApi {
   /** Fenced taint by node index: the epoch. */
   readonly taints: Map<number, number>
   readonly outOfService: Set<number>
-  /** The status of each Fence object, by epoch. */
-  readonly fences: Map<number, FenceStatus>
+  /** The Fence objects, by name. */
+  readonly fences: Map<string, object>
+  /** The last resource version of a Fence. */
+  version: number
+  rollbacks: number
   /** Changed tolerations by pod uid. */
-  readonly tolerations: Map<string, Tolerations>
+  readonly tolerations: Map<string, readonly Toleration[]>
   /** Uids of pods that Kubernetes evicted: they go once their kubelet, or podgc on a node out of service, has ended them. */
   readonly terminating: Set<string>
-  /** The epoch that un-fenced a node last, on its Node object. */
-  readonly unfenced: Map<number, number>
-  /** Why the last check of a node's un-fence failed, by name. */
-  readonly unfenceRefusals: Map<string, string | undefined>
+  /** By node index. */
+  readonly annotations: Map<number, Readonly<Record<string, string>>>
   backup:
     | {
         readonly placement: (number | undefined)[]

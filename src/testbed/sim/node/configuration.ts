@@ -1,0 +1,36 @@
+/** The configuration of a simulated agent: the shipped defaults, with the settings of its world. */
+import { returnPolicy } from '../../../consensus/protocol/rejoin.ts'
+import { type Configuration, configurationSchema } from '../../../domain/config/schema.ts'
+import type { SimNode, World } from '../world/world.ts'
+
+const defaults = configurationSchema.parse({
+  node: 'simulated',
+  paths: [{ name: 'node', listenHost: '127.0.0.1', listenPort: 7000 }],
+  keys: { file: '/simulated' },
+})
+
+/** A gate that waits for about one start. */
+const WAVE_READY_MS = 1_000
+
+/** The longest that the last wave waits for the earlier ones. */
+export const wavesMs = ({ waveSize, vms }: World['options']): number =>
+  waveSize === undefined ? 0 : (Math.ceil(vms / waveSize) - 1) * 2 * WAVE_READY_MS
+
+export const NO_AUTOMATIC_RETURN = returnPolicy({ nodes: 'manual', rooms: 'manual' }, undefined)
+
+export function configurationOf({ options: { waveSize, brakes, rejoin = NO_AUTOMATIC_RETURN } }: World, node: SimNode): Configuration {
+  // Where nodes return sooner, the back-off for a flapping node shrinks in proportion.
+  const scale = rejoin.rejoinAfterMs / NO_AUTOMATIC_RETURN.rejoinAfterMs
+  return {
+    ...defaults,
+    node: node.name,
+    isDryRun: brakes.isDryRun === true,
+    timings: node.timings,
+    failover: {
+      ...defaults.failover,
+      events: false,
+      unfenceBackoffMs: scale * defaults.failover.unfenceBackoffMs,
+      ...(waveSize !== undefined && { waveSize, waveReadinessGate: true, waveReadyMs: WAVE_READY_MS }),
+    },
+  }
+}
