@@ -104,3 +104,12 @@ test('a stall lasts from the first to the last time that the VM is seen frozen',
     { namespace: 'shop', name: 'web', node: 'a1', state: 'frozen', from: '1970-01-01T00:00:01.000Z', seconds: 6 },
   ])
 })
+
+test('a freeze counts from the silence that caused it', () => {
+  const { known } = healthy()
+  const facts = { ...known, nowMs: known.nowMs + 4_000, inventory: inventoryOf({ web: 'a1' }), storage: frozen }
+  facts.state.epoch.carriedUntilMs = Infinity
+  expect(followStalls([], facts, 10_000)).toMatchObject([{ name: 'web', from: '1970-01-01T00:00:06.000Z' }])
+  const ended = followStalls(followStalls([], facts, 10_000), { ...facts, storage: known.storage }, 11_000)
+  expect(followStalls(ended, facts, 12_000), 'a gap within the same silence').toMatchObject([{ seconds: 5, isOpen: true }])
+})

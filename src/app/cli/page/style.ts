@@ -1,4 +1,7 @@
-/** The style sheet of the status page. A state sets `--tone`, and always has a symbol or a word too. */
+/**
+ * The style sheet of the status page. A state sets `--tone`, and always has a symbol or a word too. It is sent as one line, because the
+ * security policy has its hash, which a tool that drops empty lines would break.
+ */
 export const STYLE = `
 :root {
   color-scheme: light dark;
@@ -78,7 +81,7 @@ main > :empty { display: none }
 
 .legend { display: flex; flex-wrap: wrap; gap: .2rem 1rem; list-style: none; font-size: .82rem; color: var(--soft) }
 .legend svg { height: .75rem; margin-right: .3rem; vertical-align: -.08rem; width: 1.1rem }
-.bars { display: grid; font-size: .85rem; max-height: 32rem; overflow-y: auto }
+.bars { display: grid; font-size: .85rem; max-height: 32rem; overflow-y: auto; padding-right: .5rem }
 .bar { align-items: center; display: grid; gap: 0 .8rem; grid-template-columns: 13rem minmax(0, 1fr) 7.5rem; break-inside: avoid }
 .bar > :first-child { overflow: hidden; text-overflow: ellipsis; white-space: nowrap }
 .bar > :last-child { text-align: right; white-space: nowrap }
@@ -116,8 +119,8 @@ td { overflow-wrap: break-word } td:first-child { font-weight: 550 } tr { break-
 }
 @media print {
   * { print-color-adjust: exact }
-  body { background: none; font-size: 11px; padding: 0 } :root { font-size: 12px }
+  body { background: none; font-size: 11px; padding: 0 } :root { color-scheme: light; font-size: 12px }
   .filters { display: none } .scroll, .bars { max-height: none; overflow: visible } th { position: static }
   main { display: block } main > * { margin-bottom: 1rem } .answer, .site { break-inside: avoid }
 }
-`
+`.replaceAll(/\n\s*/g, ' ')

@@ -74,16 +74,12 @@ const rect = ({ phase }: Pick<Segment, 'phase'>, x: string, width: string, title
 }
 
 function bars(incident: Incident, maxRows: number): Html {
-  const stallRow = (stall: Stall) => {
-    const from = secondsIn(incident, stall.from)
-    const segments = [{ phase: 'stalled', from, to: from + stall.seconds }] as const
-    return {
-      name: fullName(stall),
-      segments,
-      result: html`${stall.state} ${durationText(Math.max(1, stall.seconds))}`,
-      why: undefined,
-      isDown: false,
-    }
+  const stallRow = ([name, stalls]: readonly [string, readonly Stall[]]) => {
+    const segments = stalls.map(
+      ({ from, seconds }): Segment => ({ phase: 'stalled', from: secondsIn(incident, from), to: secondsIn(incident, from) + seconds }),
+    )
+    const total = stalls.reduce((sum, { seconds }) => sum + seconds, 0)
+    return { name, segments, result: html`${stalls[0]?.state ?? ''} ${durationText(Math.max(1, total))}`, why: undefined, isDown: false }
   }
   const vmRow = (vm: VmOutcome) => {
     const [, symbol, word] = VM_LOOKS[vm.state]
@@ -92,11 +88,11 @@ function bars(incident: Incident, maxRows: number): Html {
     const why = vm.state === 'down' || vm.state === 'off' ? vm.reason?.message : undefined
     return { name: fullName(vm), segments: segmentsOf(vm, incident), result, why, isDown: vm.state === 'down' }
   }
-  const all = [...incident.vms.map(vmRow), ...incident.stalls.map(stallRow)]
+  const all = [...incident.vms.map(vmRow), ...[...Map.groupBy(incident.stalls, fullName)].map(stallRow)]
   const rows = all.slice(0, maxRows)
-  const longest = (some: typeof rows): number => some.reduce((most, { segments }) => Math.max(most, segments.at(-1)?.to ?? 0), 0)
+  const endOf = (segments: readonly Segment[], isDown: boolean): number => (isDown ? segments.at(-1)?.from : segments.at(-1)?.to) ?? 0
   // A VM that stays down for hours must not shrink the others to nothing. Its bar ends at the edge.
-  const span = Math.max(1, 1.08 * (longest(rows.filter(({ isDown }) => !isDown)) || longest(rows)))
+  const span = rows.reduce((most, { segments, isDown }) => Math.max(most, (isDown ? 1.25 : 1.08) * endOf(segments, isDown)), 1)
   const x = (seconds: number): number => Math.round((1_000 * Math.min(span, Math.max(0, seconds))) / span) / 10
   const step = TICK_SECONDS.find((one) => span / one <= MAX_TICKS) ?? span
   const ticks = Array.from({ length: Math.floor(span / step) + 1 }, (_, index) => index * step)
