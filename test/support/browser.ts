@@ -24,6 +24,7 @@ const FLAGS = [
   '--headless=new',
   '--remote-debugging-port=0',
   '--disable-gpu',
+  '--hide-scrollbars',
   '--disable-quic',
   '--no-first-run',
   '--disable-background-networking',

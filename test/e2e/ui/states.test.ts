@@ -168,7 +168,7 @@ test('a normal failover never calls an operator, and speaks of no proof', async 
   if (screenshots) writeFileSync(join(screenshots, 'during-failover.txt'), [...texts].join('\n'))
   expect([...texts].join()).toContain('Nothing to do.')
   expect([...texts].join()).not.toMatch(/OPERATOR IS NEEDED|proof/)
-  await savePicture('page-yes', 1_280, 1_000)
+  await savePicture('page-yes', 1_280, 890)
   await controls.powerOn(B)
   await bringBack(controls, B)
   await expectEverywhere('after-failover', HEALTHY)
@@ -217,7 +217,6 @@ test('a silent room with fencing suspended, and then without the witness', async
     failing: ['PeerSilent', 'RoomNotSurvivable'],
     panels: { Rooms: rooms('runs (green)', 'SILENT (red)'), ...SOME_STOPPED },
   })
-  await savePicture('page-no', 390, 1_150)
   await demo.stopWitness()
   await expectEverywhere('witness-lost', {
     nodes: inA(),
@@ -270,6 +269,7 @@ test('a VM that stays down', async () => {
     failing: ['VmDown', 'RoomNotSurvivable'],
     panels: { 'VMs not running': ['demo: 1 (red)'] },
   })
+  await savePicture('page-no', 390, 1_500)
   await expect.poll(() => JSON.stringify(demo.store.list('fences')), SOON).toContain('"down":1')
   await page.evaluate('document.getElementById("kind").value = "stopped"; document.getElementById("search").value = "erp down"; filter()')
   expect(
