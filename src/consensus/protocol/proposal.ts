@@ -109,7 +109,8 @@ function nextProposal(state: State, now: Membership, silent: Suspects, nowMs: nu
   // The last voter is leaving. It proposes no fence, but must admit other nodes, or its maintenance would never end.
   if (isLeaving(state)) return maintenanceProposal(state, now, nowMs) ?? joinProposal(state, now, nowMs) ?? votesProposal(state, now, nowMs)
   // The fence of consenting nodes may need a vote that a lost incarnation still holds.
-  const isJoinFirst = silent.nodes.length === 0 && state.epoch.failedAttempts % 2 === 1
+  // That incarnation becomes silent after a while, and the brake may keep it from being fenced.
+  const isJoinFirst = silent.nodes.every((node) => state.process.joins.has(node)) && state.epoch.failedAttempts % 2 === 1
   return (
     suspensionProposal(state, now, nowMs) ??
     (isJoinFirst ? joinProposal(state, now, nowMs) : undefined) ??
