@@ -140,6 +140,7 @@ export const mutations: readonly Mutation[] = [
     name: 'what a dead process paused is not thawed',
     edits: [
       edit('consensus/protocol/running.ts#reviewContainment', "if (state.process.containment.target === 'none') contain(out, 'none')", ''),
+      edit('app/agent/guard/containing.ts#Containing', '#resumeAtMs = -Infinity', '#resumeAtMs = Infinity'),
     ],
     caughtBy: 'P7 no stall',
     firstSeed: undefined,

@@ -1,4 +1,6 @@
 /** Mutations of `mutations.ts` that hostile seeds catch too seldom, each with its own schedule. */
+import { edit } from '../support/mutation.ts'
+import { scheduleOf } from './directed-schedules.ts'
 import type { DirectedMutation } from './mutant.ts'
 import { editsOf } from './mutations.ts'
 import { acceptAfterHigherPromise, backWithoutKill, crashedWhilePaused, fullForAMoment, losingProposal } from './rare-schedules.ts'
@@ -11,4 +13,26 @@ const stories: readonly Omit<DirectedMutation, 'edits'>[] = [
   { name: 'a voter accepts under a lower ballot than it promised', caughtBy: 'P2 single survivor', schedule: acceptAfterHigherPromise },
 ]
 
-export const rareMutations: readonly DirectedMutation[] = stories.map((story) => ({ ...story, edits: editsOf(story.name) }))
+/** The API server is slow, room b is lost, and the coordinator crashes at its second delete. */
+const crashAmidDeletes = (seed: number) =>
+  scheduleOf(seed, {
+    planned: [
+      [3_000, { kind: 'api', how: 'slow' }],
+      [5_000, { kind: 'power-off', target: 'b' }],
+    ],
+    strikes: [['ordering', 2, { kind: 'crash', target: '@self', backMs: 200 }]],
+    untilMs: 60_000,
+    isLeftUnrepaired: true,
+  })
+
+export const rareMutations: readonly DirectedMutation[] = [
+  ...stories.map((story) => ({ ...story, edits: editsOf(story.name) })),
+  {
+    name: 'a pod is deleted without a precondition on its uid',
+    edits: [
+      edit('domain/failover/executor/execute-step.ts#executeStep', 'uid: step.pod.uid, gracePeriodSeconds', "uid: '', gracePeriodSeconds"),
+    ],
+    caughtBy: 'P1 single writer',
+    schedule: crashAmidDeletes,
+  },
+]

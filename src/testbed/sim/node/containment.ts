@@ -104,12 +104,13 @@ class SimulatedPods implements PodContainment {
     const call = ++this.#calls
     const isCurrentAfter = async (minMs: number, maxMs: number): Promise<boolean> =>
       after(world.random.between(minMs, maxMs), ignore).then(() => this.#calls === call)
+    const isStuck = (): boolean => level !== 'none' && node.stuckUntilMs > world.timeline.nowMs
     this.#level = level
     this.#verifyAtMs = Infinity
     if (!(await isCurrentAfter(1, Math.min(20, world.options.timings.killMs / 50))) || !mayContinue()) return false
     node.guard = level
     for (let done = 0; ; done++) {
-      while (level !== 'none' && node.stuckUntilMs > world.timeline.nowMs) if (!(await isCurrentAfter(150, 250))) return false
+      while (isStuck()) if (!(await isCurrentAfter(150, 250))) return false
       if (!mayContinue()) return false
       const copy = this.#next(level)
       if (!copy || done > world.options.vms) break
