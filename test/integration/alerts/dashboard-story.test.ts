@@ -99,9 +99,13 @@ const ofOther = (name: string, value: number, labels: object = {}, instance = 'a
 
 /** A second cluster with the same names. Its node b1 is isolated and has no permit, and no agent has read the VMs or has a verdict. */
 const OTHER_SERIES = [
-  ...[ofOther('epoch', 3), ofOther('permit_remaining_seconds', 4), ofOther('permit_remaining_seconds', -60, {}, 'b1')],
-  ...[ofOther('room_state', 0, { room: 'a' }), ofOther('room_state', 2, { room: 'b' })],
-  ...[ofOther('room_state', 6, { room: 'a' }, 'b1'), ofOther('room_state', 5, { room: 'b' }, 'b1')],
+  ofOther('epoch', 3),
+  ofOther('permit_remaining_seconds', 4),
+  ofOther('permit_remaining_seconds', -60, {}, 'b1'),
+  ofOther('room_state', 0, { room: 'a' }),
+  ofOther('room_state', 2, { room: 'b' }),
+  ofOther('room_state', 6, { room: 'a' }, 'b1'),
+  ofOther('room_state', 5, { room: 'b' }, 'b1'),
   ofOther('fence_vms', 77, { fence: 'fence-3', state: 'running' }),
 ]
 
