@@ -105,7 +105,7 @@ export const mutationsOfDeeds: readonly Mutation[] = [
       edit('app/agent/fences/fenced-nodes.ts#FencedNodes.noticeLostTaint', 'this.#failovers.repeat(lastFence)', ''),
     ],
     caughtBy: 'P5 nothing forgotten',
-    firstSeed: 64,
+    firstSeed: undefined,
   },
   {
     name: 'the watchdog is petted only on a permit that outlasts it',

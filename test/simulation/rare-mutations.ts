@@ -5,12 +5,28 @@ import type { DirectedMutation } from './mutant.ts'
 import { editsOf } from './mutations.ts'
 import { acceptAfterHigherPromise, backWithoutKill, crashedWhilePaused, fullForAMoment, losingProposal } from './rare-schedules.ts'
 
+/** The API server is restored to a backup from before the fence, after the failover has finished. */
+const rollbackAfterFailover = (seed: number) =>
+  scheduleOf(seed, {
+    planned: [
+      [2_000, { kind: 'api', how: 'rollback' }],
+      [5_000, { kind: 'power-off', target: 'b' }],
+      [55_000, { kind: 'api', how: 'rollback' }],
+    ],
+    untilMs: 58_000,
+  })
+
 const stories: readonly Omit<DirectedMutation, 'edits'>[] = [
   { name: 'freeze mode is thawed before the commit', caughtBy: 'P1 single writer', schedule: losingProposal },
   { name: 'a node is un-fenced without having killed', caughtBy: 'P1 single writer', schedule: backWithoutKill },
   { name: 'a failed write is not tried again', caughtBy: 'P3 no self-made outage', schedule: fullForAMoment },
   { name: 'what a dead process paused is not thawed', caughtBy: 'P7 no stall', schedule: crashedWhilePaused },
   { name: 'a voter accepts under a lower ballot than it promised', caughtBy: 'P2 single survivor', schedule: acceptAfterHigherPromise },
+  {
+    name: 'a fence that the API server forgot with a rollback is not written again',
+    caughtBy: 'P5 nothing forgotten',
+    schedule: rollbackAfterFailover,
+  },
 ]
 
 /** The API server is slow, room b is lost, and the coordinator crashes at its second delete. */

@@ -39,7 +39,7 @@ const ARRAY_TOLERATIONS = tolerating(['not-ready', 'unreachable', 'out-of-servic
 const instanceUid = ({ api }: World, vm: number): string => `vmi${vm}-${(api.pods[vm] ?? 0) + (api.placement[vm] === undefined ? 1 : 0)}`
 export const podUid = (world: World, vm: number): string => `pod of ${instanceUid(world, vm)}`
 export const launcherName = (vm: number): string => `launcher-${vmName(vm)}`
-export const arrayPodUid = ({ name, pod }: ArrayVolume): string => `${name}-${pod}`
+const arrayPodUid = ({ name, pod }: ArrayVolume): string => `${name}-${pod}`
 
 const nodeVersion = ({ api }: World, { index, boot, unreadySinceMs }: SimNode): string =>
   `${api.nodeVersions[index] ?? 0} ${boot} ${unreadySinceMs === Infinity}`
