@@ -1,7 +1,7 @@
 /** Keeps `drbdsetup events2` running. Its events trigger a new reading of `status`. Adapter. */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { count } from './counters.ts'
-import { applyEvent, type EventsState, noEvents, parseEvent } from './events2.ts'
+import { ChangeDetector, parseEvent } from './events2.ts'
 import type { Resource } from './model.ts'
 
 export interface FollowerOptions {
@@ -25,7 +25,7 @@ export function followEvents(options: FollowerOptions): () => void {
   let child: ChildProcess | undefined
 
   const start = () => {
-    let state: EventsState = noEvents
+    const detector = new ChangeDetector()
     let rest = ''
     const one = spawn(options.program, ['events2', '--timestamps', '--statistics'], {
       stdio: ['ignore', 'pipe', 'ignore'],
@@ -52,20 +52,19 @@ export function followEvents(options: FollowerOptions): () => void {
       const lines = (rest + chunk).split('\n')
       rest = lines.pop() ?? ''
       try {
-        const before = state
-        let hasCounted = false
+        const wasComplete = detector.isComplete
+        let hasChanged = false
         for (const line of lines) {
           const event = parseEvent(line)
-          state = applyEvent(state, event)
-          if (count(options.counters, event)) hasCounted = true
+          if (detector.apply(event)) hasChanged = true
+          if (count(options.counters, event)) hasChanged = true
         }
         // A line without end would otherwise fill the memory.
         if (rest.length > 64 * 1024) parseEvent(rest)
-        if (!state.isComplete) return
+        if (!detector.isComplete) return
         restartInMs = options.restartAfterMs
-        if (!before.isComplete) options.onProblem(undefined)
-        if (state.hasSkipped || hasCounted || isOtherState(before, state)) options.onChange()
-        state = { ...state, hasSkipped: false }
+        if (!wasComplete) options.onProblem(undefined)
+        if (hasChanged) options.onChange()
       } catch (error) {
         end(error instanceof Error ? error.message : String(error))
       }
@@ -79,14 +78,6 @@ export function followEvents(options: FollowerOptions): () => void {
     child?.kill('SIGKILL')
   }
 }
-
-const isOtherState = (before: EventsState, after: EventsState): boolean =>
-  before.isComplete !== after.isComplete ||
-  before.resources.size !== after.resources.size ||
-  [...after.resources].some(([name, resource]) => {
-    const known = before.resources.get(name)
-    return known !== resource && (known === undefined || withoutStatistics(known) !== withoutStatistics(resource))
-  })
 
 /** A comparable form of the state. Statistics change with every write. */
 export const withoutStatistics = (state: Resource | readonly Resource[]): string =>

@@ -2,14 +2,17 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { applyEvent, noEvents, parseEvent } from './events2.ts'
-import { mergedResources } from './fixtures/merged.ts'
+import { ChangeDetector, parseEvent } from './events2.ts'
 import { DrbdInputError } from './model.ts'
 import { parseShow } from './show.ts'
 import { parseStatus } from './status.ts'
 
 const fixture = (name: string): string => readFileSync(join(import.meta.dirname, 'fixtures', name), 'utf8')
-const merge = (lines: readonly string[]) => lines.reduce((state, line) => applyEvent(state, parseEvent(line)), noEvents)
+function afterCut(): (line: string) => boolean {
+  const detector = new ChangeDetector()
+  for (const line of cutLines) detector.apply(parseEvent(line))
+  return (line) => detector.apply(parseEvent(line))
+}
 const cutLines = fixture('cut.events2-9.22.txt').trimEnd().split('\n')
 const AT = '2026-11-23T06:32:36.365594+00:00'
 
@@ -79,47 +82,20 @@ describe('status', () => {
 })
 
 describe('events2', () => {
-  test('merges an initial dump and changes that carry only what changed', () => {
-    const dump = merge(cutLines.slice(0, cutLines.findIndex((line) => line.endsWith('exists -')) + 1))
-    expect(dump.isComplete).toBe(true)
-    expect(mergedResources(dump)).toEqual(parseStatus(fixture('healthy.status-9.22.txt')))
-    expect(mergedResources(merge(cutLines))[0]?.connections[0]).toMatchObject({
-      connectionState: 'Connecting',
-      peerRole: 'Unknown',
-      volumes: [{ peerDiskState: 'DUnknown', replicationState: 'Off', resyncSuspended: 'no' }],
-    })
+  const name = 'name:pvc-0f1c5a52-7a0e-4b7e-9c53-2f9d1c6a7b01'
+
+  test.each([
+    ['- skipped -2', true],
+    [`change resource ${name} suspended:no-data,quorum`, true],
+    [`destroy device ${name} volume:0`, true],
+    [`change device ${name} volume:0 written:5 upper-pending:1`, false],
+    [`change connection ${name} peer-node-id:1 connection:Connecting`, false],
+  ])('%s is a change: %s', (line, isChange) => {
+    expect(afterCut()(`${AT} ${line}`)).toBe(isChange)
   })
 
-  test('says when lines were skipped, whatever the number', () => {
-    for (const count of ['1', '-2']) expect(merge([...cutLines, `${AT} - skipped ${count}`]).hasSkipped).toBe(true)
-  })
-
-  test('reads several reasons of suspension, and values that hold colons', () => {
-    const name = 'name:pvc-0f1c5a52-7a0e-4b7e-9c53-2f9d1c6a7b01'
-    const state = merge([...cutLines, `${AT} change resource ${name} suspended:no-data,quorum`])
-    expect(mergedResources(state)[0]?.suspended).toEqual({ user: false, noData: true, fencing: false, quorum: true })
-    const path = parseEvent(`${AT} change path ${name} peer-node-id:1 local:ipv4:10.77.0.11:7002 peer:ipv4:10.77.0.22:7002 established:no`)
-    expect(path.fields.get('local')).toBe('ipv4:10.77.0.11:7002')
-  })
-
-  test('drops what belongs to a connection with it, and a device without its minor', () => {
-    const name = 'name:pvc-0f1c5a52-7a0e-4b7e-9c53-2f9d1c6a7b01'
-    const state = merge([
-      ...cutLines,
-      `${AT} destroy connection ${name} peer-node-id:1 conn-name:node-b1`,
-      `${AT} destroy device ${name} volume:0`,
-    ])
-    expect(mergedResources(state)[0]).toMatchObject({ connections: [], volumes: [] })
-    expect(mergedResources(applyEvent(state, parseEvent(`${AT} destroy resource ${name}`)))).toHaveLength(2)
-    const renamed = applyEvent(state, parseEvent(`${AT} rename resource ${name} new_name:other`))
-    expect(mergedResources(renamed).map((resource) => resource.name)).toContain('other')
-  })
-
-  test('that change what was never announced are an error: lines were lost', () => {
-    expect(() => applyEvent(noEvents, parseEvent(`${AT} change resource name:x role:Primary`))).toThrow(/a resource that exists/)
-    expect(() => merge([...cutLines, `${AT} change device name:pvc-0f1c5a52-7a0e-4b7e-9c53-2f9d1c6a7b01 volume:7 disk:UpToDate`])).toThrow(
-      DrbdInputError,
-    )
+  test('rejects a change to an unknown object, because lines were lost', () => {
+    expect(() => afterCut()(`${AT} change device ${name} volume:7 disk:UpToDate`)).toThrow(DrbdInputError)
   })
 })
 
@@ -146,8 +122,8 @@ describe('hostile input', () => {
   test('never makes events2 throw anything but the typed error', () => {
     fc.assert(
       fc.property(fc.array(line, { maxLength: 20 }), (lines) => {
-        let state = merge(cutLines)
-        for (const one of lines) onlyTyped(() => (state = applyEvent(state, parseEvent(one))))
+        const apply = afterCut()
+        for (const one of lines) onlyTyped(() => apply(one))
       }),
       { numRuns: 300 },
     )

@@ -1,10 +1,9 @@
 /** Every recording of real DRBD 9.2.18 (drbd-utils 9.22 and 9.34) goes through the parsers: not one line may be unknown to them. */
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
-import { basename, dirname, join, relative } from 'node:path'
+import { basename, join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { recordingsOf } from '../../../test/support/recordings.ts'
-import { applyEvent, type EventsState, noEvents, parseEvent } from './events2.ts'
-import { mergedResources } from './fixtures/merged.ts'
+import { ChangeDetector, parseEvent } from './events2.ts'
 import type { Resource } from './model.ts'
 import { parseShow } from './show.ts'
 import { parseStatus } from './status.ts'
@@ -55,32 +54,13 @@ describe('the recordings', () => {
     expect(same).toBeGreaterThan(30)
   })
 
-  test('are understood as events, each line, and pass through the state that status gave at the time', () => {
-    let compared = 0
-    const differing: string[] = []
+  test('are understood as events, each line', () => {
     for (const file of eventFiles) {
-      const lines = readFileSync(file, 'utf8').split('\n')
-      let state = noEvents
-      const history: { atMs: number; resources: string }[] = []
-      for (const line of lines.filter((one) => one !== '')) {
-        state = at(`${file}: ${line}`, () => applyLine(state, line))
-        if (state.isComplete) history.push({ atMs: Date.parse(line.split(' ')[0] ?? ''), resources: comparable(mergedResources(state)) })
-      }
-      expect(state.isComplete, file).toBe(true)
-      for (const { snapshot, fromMs, untilMs } of snapshotsBeside(file)) {
-        const before = history.findLastIndex(({ atMs }) => atMs < fromMs)
-        const candidates = history.filter(({ atMs }, index) => index >= before && atMs <= untilMs)
-        // Recorded before events2 was started, or after it was ended.
-        if (before < 0 || candidates.length === 0) continue
-        if (wasRebootedLater(file) && untilMs > (history.at(-1)?.atMs ?? 0)) continue
-        const wanted = comparable(parseStatus(readFileSync(snapshot, 'utf8')))
-        if (!candidates.some(({ resources }) => resources === wanted))
-          differing.push(`${relative(dirname(ofLabs), file)} and ${basename(snapshot)}`)
-        compared += 1
-      }
+      const detector = new ChangeDetector()
+      for (const line of readFileSync(file, 'utf8').split('\n').filter(Boolean))
+        at(`${file}: ${line}`, () => detector.apply(parseEvent(line)))
+      expect(detector.isComplete, file).toBe(true)
     }
-    expect(compared).toBeGreaterThan(200)
-    expect(differing).toEqual(knownGapsOfEvents2)
   })
 
   test('are understood as options', () => {
@@ -101,18 +81,6 @@ describe('the recordings', () => {
   })
 })
 
-/**
- * Where DRBD itself never announced a change: a resource that was brought up while events2 was running became `suspended:quorum`, and a
- * peer on its second attempt a client, without a line. So the merged state only says *when* to read the status, never *what* it is.
- */
-const knownGapsOfEvents2 = ['events2-full-v9.34', 'events2'].flatMap((name) =>
-  ['a1-rebooted-still-cut', 'a1-after-promote-attempts'].map(
-    (snapshot) => `drbd-freeze/11-reboot-of-frozen-loser/${name}.node-a1.after-reboot.txt and ${snapshot}.node-a1.json`,
-  ),
-)
-
-const applyLine = (state: EventsState, line: string): EventsState => applyEvent(state, parseEvent(line))
-
 /** Statistics move between any two readings. */
 const withoutStatistics = (resources: readonly Resource[]) =>
   resources.map((resource) => ({
@@ -123,30 +91,6 @@ const withoutStatistics = (resources: readonly Resource[]) =>
       volumes: connection.volumes.map((volume) => ({ ...volume, outOfSyncKib: undefined })),
     })),
   }))
-
-const comparable = (resources: readonly Resource[]): string => JSON.stringify(withoutStatistics(resources))
-
-/** The status snapshots of the same node in the same scenario, with the time in which each was taken by the scenario's log. */
-function snapshotsBeside(eventsFile: string) {
-  const node = /node-[ab]\d/.exec(basename(eventsFile))?.[0]
-  const log = readFileSync(join(dirname(eventsFile), 'snapshots.txt'), 'utf8').split('\n')
-  const entries = log.filter((line) => /^\d{10}\.\d+ /.test(line)).map((line) => ({ line, atMs: Number(line.split(' ')[0]) * 1000 }))
-  return entries.flatMap(({ line, atMs }, index) => {
-    const name = /snapshot (\S+): rc/.exec(line)?.[1]
-    const snapshot = join(dirname(eventsFile), `${name}.${node}.json`)
-    if (name === undefined || !existsSync(snapshot)) return []
-    // Taken twice under one name: the later one is on disk.
-    if (entries.slice(index + 1).some((later) => later.line.includes(`snapshot ${name}: rc`))) return []
-    // A snapshot is written to the log when it is complete; the guests' clocks are a few ms off.
-    return [{ snapshot, fromMs: entries[index - 1]?.atMs ?? atMs, untilMs: atMs + 200 }]
-  })
-}
-
-/** This recording stops where its node was switched off; another one goes on after the reboot. */
-const wasRebootedLater = (eventsFile: string): boolean => {
-  const node = /node-[ab]\d/.exec(basename(eventsFile))?.[0]
-  return !eventsFile.includes('after-reboot') && existsSync(join(dirname(eventsFile), `events2.${node}.after-reboot.txt`))
-}
 
 function at<T>(where: string, read: () => T): T {
   try {
