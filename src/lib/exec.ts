@@ -22,14 +22,20 @@ export interface ProgramResult {
 
 export type ProgramErrorCode = 'not-found' | 'not-startable' | 'timeout' | 'output-limit' | 'killed'
 
-class ProgramError extends Error {
+export class ProgramError extends Error {
   readonly code: ProgramErrorCode
 
-  constructor(code: ProgramErrorCode, message: string, cause?: unknown) {
-    super(message, { cause })
+  constructor(code: ProgramErrorCode, message: string) {
+    super(message)
     this.name = 'ProgramError'
     this.code = code
   }
+}
+
+export function cannotRun(program: string, errno: string | undefined, whenMissing?: string): ProgramError {
+  const isMissing = errno === 'ENOENT'
+  const next = isMissing ? (whenMissing ?? 'check that it is installed, and that its path is right') : 'check that it is executable'
+  return new ProgramError(isMissing ? 'not-found' : 'not-startable', `cannot run ${program} (${errno}): ${next}`)
 }
 
 /** @throws ProgramError if the program did not exit by itself. */
@@ -63,19 +69,7 @@ export function runProgram(program: string, parameters: readonly string[], limit
         else chunks[stream].push(chunk)
       })
     }
-    child.once('error', (cause: NodeJS.ErrnoException) => {
-      const isMissing = cause.code === 'ENOENT'
-      const next = isMissing
-        ? (limits.whenMissing ?? 'check that it is installed, and that its path is right')
-        : 'check that it is executable'
-      giveUp(
-        new ProgramError(
-          isMissing ? 'not-found' : 'not-startable',
-          `cannot run ${program} (${cause.code ?? cause.message}): ${next}`,
-          cause,
-        ),
-      )
-    })
+    child.once('error', (cause: NodeJS.ErrnoException) => giveUp(cannotRun(program, cause.code ?? cause.message, limits.whenMissing)))
     child.once('close', (exitCode, signal) => {
       clearTimeout(timer)
       if (exitCode === null) reject(new ProgramError('killed', `"${shown}" was ended by ${signal ?? 'a signal'}`))
@@ -86,7 +80,7 @@ export function runProgram(program: string, parameters: readonly string[], limit
 
 const text = (chunks: readonly Buffer[]): string => Buffer.concat(chunks).toString('utf8')
 
-function killGroup(pid: number): void {
+export function killGroup(pid: number): void {
   try {
     process.kill(-pid, 'SIGKILL')
   } catch {
