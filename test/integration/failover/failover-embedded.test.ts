@@ -5,7 +5,7 @@ import type { VirtualMachineInstance } from '../../../src/testbed/stand-ins/clus
 import type { FenceStatus } from '../../../src/domain/failover/fence/fence.ts'
 import type { Taint } from '../../../src/lib/kubernetes/resources.ts'
 import { rbacRules } from '../../../src/domain/failover/executor/rbac.ts'
-import { createFailoverBed, eventually, type FailoverBed, roomB, testConfig } from '../../support/failover-bed.ts'
+import { createFailoverBed, eventually, type FailoverBed, roomB, testClock, testConfig } from '../../support/failover-bed.ts'
 
 let bed: FailoverBed
 afterEach(async () => {
@@ -111,6 +111,24 @@ describe('the executor of a fence', () => {
     expect(taints('b1').some(({ key }) => key === 'roomfence.io/fenced')).toBe(false)
     bed.store.create('customresourcedefinitions', { metadata: { name: definition.metadata.name }, spec: definition['spec'] })
     expect((await failover.done).running).toEqual(['vms/always'])
+  })
+
+  test.each([
+    ['as long as a 429 asks', { status: 429, retryAfterSeconds: 1 }, 1_000],
+    ['briefly after a 503, because other calls succeed', { status: 503 }, 500],
+  ] as const)('waits %s', async (_, answer, maxMs) => {
+    bed = await createFailoverBed()
+    const names = Array.from({ length: 8 }, (__, index) => `vm-${index}`)
+    for (const name of names) vm(name)
+    await runInRoomB(...names)
+    let deletes = 0
+    bed.server.faults.set({ answer, appliesTo: ({ method }) => method === 'DELETE' && ++deletes % 2 === 0 })
+    bed.powerOff('room-b')
+    const clock: typeof testClock = { ...testClock, sleep: async (ms, signal) => testClock.sleep(Math.min(ms, 50), signal) }
+    await bed.start({ clock, config: { ...testConfig, maxConcurrency: 1 } }).done
+    const waitsMs = bed.events.flatMap((event) => (event.kind === 'api-unavailable' ? [event.retryInMs] : []))
+    expect(waitsMs.length).toBeGreaterThan(2)
+    expect(Math.max(...waitsMs)).toBeLessThanOrEqual(maxMs)
   })
 })
 

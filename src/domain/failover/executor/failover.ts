@@ -286,6 +286,7 @@ export class Failover {
   #onStepDone(step: Step, outcome: StepOutcome): void {
     if (step.kind === 'vm' && step.action.kind === 'start') this.#startAsked.add(step.workload.uid)
     for (const key of releasedBy(step, outcome)) this.#released.add(key)
+    this.#backoffMs = FIRST_BACKOFF_MS
     this.#refused.delete(step.key)
     this.#failing.delete(step.key)
     this.#stepEvents.stepDone(step, outcome)
@@ -349,11 +350,12 @@ export class Failover {
     return undefined
   }
 
+  /** A server that names a time is busy and not away, so the wait is just that long. */
   async #backOff(reason: string, askedMs: number | undefined): Promise<void> {
     const { clock, onProgress } = this.#input
-    const retryInMs = Math.max(askedMs ?? 0, this.#backoffMs)
+    const retryInMs = askedMs || this.#backoffMs
     onProgress({ kind: 'api-unavailable', reason, retryInMs, atMs: clock.nowMs() })
-    this.#backoffMs = Math.min(MAX_BACKOFF_MS, this.#backoffMs * 2)
+    if (!askedMs) this.#backoffMs = Math.min(MAX_BACKOFF_MS, this.#backoffMs * 2)
     await clock.sleep(retryInMs, this.#stopping.signal)
   }
 }
