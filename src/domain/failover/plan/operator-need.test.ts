@@ -59,3 +59,11 @@ test('a control pod that tolerates the fence is named as the cause of a stall', 
   const { operator } = afterTenSeconds(exampleInput({ snapshot: { pods: [controller] }, frozenVolumes: () => ['something is stuck'] }))
   expect(operator.waitingFor).toContain('apps/linstor-csi-controller-x was not moved: it tolerates every taint')
 })
+
+test('an agent that is still thawing volumes needs no operator', () => {
+  const input = exampleInput({ frozenVolumes: () => ['one is frozen', 'two is frozen'] })
+  const sinceMs = new Map([...planFailover(input).subjects].map((subject) => [subject, input.nowMs]))
+  const later = { ...input, nowMs: input.nowMs + LATER_MS, sinceMs }
+  expect(planFailover(later).status.phase).toBe('NeedsOperator')
+  expect(planFailover({ ...later, frozenVolumes: () => ['two is frozen'] }).status.operator.next).toBe('')
+})

@@ -105,7 +105,9 @@ function firstNeed(
       next: `remove the cause; see kubectl -n ${refused.namespace} describe vmi ${refused.name}`,
     }
   const [reason] = stuck
-  return reason !== undefined && isOld('stuck') ? needOfStuck(reason, committed.id, verdicts) : undefined
+  // The wait begins anew with each thawed volume, because its agent is then still working.
+  const subject = `stuck ${input.frozenVolumes(committed.nodes).length}`
+  return reason !== undefined && isOld(subject) ? needOfStuck(reason, committed.id, verdicts) : undefined
 }
 
 /** A controller that stays in the lost room is the likely cause of whatever is stuck. */
