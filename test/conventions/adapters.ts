@@ -20,7 +20,6 @@ export const adapters: readonly string[] = [
   'src/domain/containment/watchdog.ts',
   'src/domain/containment/verification.ts',
   'src/domain/drbd/drbdsetup.ts',
-  'src/domain/drbd/execute.ts',
   'src/domain/drbd/follower.ts',
   'src/domain/datastore/postgres.ts',
   'src/lib/exec.ts',

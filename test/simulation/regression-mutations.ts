@@ -112,7 +112,7 @@ export const keptMutations: readonly DirectedMutation[] = [
   },
   {
     name: 'freeze mode is turned off although the record of that could not be saved',
-    edits: [edit('domain/drbd/runtime/memory.ts#createMemory', 'return !lacksRecord(saved, command)', 'return true')],
+    edits: [edit('domain/drbd/runtime/memory.ts#Memory', 'return !lacksRecord(this.#saved, command)', 'return true')],
     caughtBy: 'P4 no stale start',
     ...replayed('hostile 219947'),
   },

@@ -8,10 +8,10 @@ import { type NoteCode, start, type State } from '../../consensus/protocol/state
 import { step } from '../../consensus/protocol/step.ts'
 import { createDatastore } from '../../domain/datastore/runtime/datastore.ts'
 import { instanceNodesOf } from '../../domain/datastore/runtime/voting.ts'
-import { createDrbd } from '../../domain/drbd/drbdsetup.ts'
+import { LocalDrbd } from '../../domain/drbd/drbdsetup.ts'
 import { createHost } from '../../domain/drbd/runtime/host.ts'
-import { createPodVolumes } from '../../domain/drbd/runtime/pod-volumes.ts'
-import { createStorage } from '../../domain/drbd/runtime/storage.ts'
+import { PodVolumes } from '../../domain/drbd/runtime/pod-volumes.ts'
+import { StorageRuntime } from '../../domain/drbd/runtime/storage.ts'
 import { type CapacityCount, createCapacityCount } from '../../domain/failover/capacity/capacity.ts'
 import { createPowerSwitches, type PowerSwitches } from '../../domain/power/switches.ts'
 import { resourceOfHandle } from '../../lib/kubernetes/volumes.ts'
@@ -19,7 +19,7 @@ import { isoTime, nowMs, PROCESS_ZERO_MS, realClock, sleep } from '../../lib/tim
 import { Agent, type Journal, type ProtocolPorts } from './agent.ts'
 import type { AgentContext } from './context.ts'
 import { createGuard, guardOnHost } from './guard/guard.ts'
-import { podsNotBound } from './guard/own-pods.ts'
+import { podPriorities, podsNotBound } from './guard/own-pods.ts'
 import { createVerdicts, type Verdicts } from './journal/explain.ts'
 import { createAlarmEvents, createPowerEvents } from './node-events.ts'
 import { plugins } from './plugins.ts'
@@ -43,6 +43,8 @@ export function createSubsystems(context: AgentContext): Subsystems {
   const paths = configuration.paths.map(({ name }) => name)
   const verdicts = createVerdicts({ state: () => agent.env.state(), heardOnMs: network.heardOnMs, paths, nowMs, isoTime, log })
   const send: ProtocolPorts['send'] = (to, message) => network.transport.send(to, message)
+  const listPriorities = () => podPriorities(client, self.node, signal)
+  const pods = new PodVolumes({ kubeletDirectory: configuration.containment.kubeletDirectory, resourceOfHandle, listPriorities, nowMs })
   const agent: Agent = new Agent({
     env: { ...realClock, configuration, client, signal, log, metrics },
     first,
@@ -78,13 +80,14 @@ export function createSubsystems(context: AgentContext): Subsystems {
     instanceNodes: instanceNodesOf(configuration),
     openDatastore: (env) => createDatastore({ ...env, send, firstSequence: randomInt(2 ** 40) }),
     openStorage: (env, events) =>
-      createStorage({
+      new StorageRuntime({
         ...env,
         ...events,
         configuration: configuration.drbd,
-        drbd: createDrbd(configuration.drbd, { nowMs }),
+        drbd: new LocalDrbd(configuration.drbd, { nowMs }),
         host: createHost({ ...configuration, nowMs }),
-        hasPod: createPodVolumes(configuration.containment.kubeletDirectory, resourceOfHandle),
+        hasPod: (resource) => pods.has(resource),
+        priorities: pods,
         store: opened.replicaStore,
         kept: opened.kept,
         send,

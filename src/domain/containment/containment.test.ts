@@ -269,7 +269,6 @@ describe('a kill with DRBD', () => {
     })
     const drbd: Drbd = {
       snapshot,
-      followerProblem: () => undefined,
       refresh: async () => snapshot(),
       onChange: () => () => undefined,
       execute: async (command) => {

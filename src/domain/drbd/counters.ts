@@ -1,31 +1,42 @@
 /** Counts states that can begin and end between two readings of `drbdsetup status`: lost connections and resyncs. */
 import type { Event } from './events2.ts'
-import type { Resource } from './model.ts'
+import type { Connection, Resource } from './model.ts'
 
-export type Counters = ReadonlyMap<string, number>
+type Counts = Pick<Connection, 'losses' | 'lossesAtConnect' | 'lossesAtFormerConnect' | 'resyncs'>
 
-/** The counter that an event increments, if any. */
-function counterOf({ object, fields }: Event): string | undefined {
-  const name = fields.get('name')
-  const peer = fields.get('peer-node-id')
-  if (object === 'connection' && (fields.get('connection') ?? 'Connected') !== 'Connected') return `loss ${name} ${peer}`
-  if (object === 'peer-device' && fields.get('peer-disk') === 'Inconsistent') return `resync ${name} ${peer}`
-  return object === 'device' && fields.get('disk') === 'Inconsistent' ? `resync ${name}` : undefined
-}
+/** The key of the local disk. The others are the peers' node ids. */
+const OWN_DISK = -1
 
-/** Updates the counters for an event. @returns whether one was incremented. */
-export function count(counters: Map<string, number>, event: Event): boolean {
-  const { object, fields } = event
-  const connection = `${fields.get('name')} ${fields.get('peer-node-id')}`
-  const losses = counters.get(`loss ${connection}`)
-  if (object === 'connection' && fields.get('connection') === 'Connected' && losses !== undefined) {
-    const former = counters.get(`connect ${connection}`)
-    if (former !== undefined && former !== losses) counters.set(`former connect ${connection}`, former)
-    counters.set(`connect ${connection}`, losses)
+export class Counters {
+  readonly #byResource = new Map<string, ReadonlyMap<number, Counts>>()
+
+  /** @returns whether the event is a loss or a resync. */
+  count({ object, fields }: Event): boolean {
+    const name = fields.get('name') ?? ''
+    const key = object === 'device' ? OWN_DISK : Number(fields.get('peer-node-id'))
+    const counts = this.of(name)?.get(key) ?? {}
+    const { losses, lossesAtConnect, resyncs = 0 } = counts
+    const set = (change: Counts): unknown => this.#byResource.set(name, new Map(this.of(name)).set(key, { ...counts, ...change }))
+    const state = object === 'connection' ? fields.get('connection') : undefined
+    const isLoss = state !== undefined && state !== 'Connected'
+    const isResync = fields.get(object === 'device' ? 'disk' : 'peer-disk') === 'Inconsistent'
+    if (isLoss) set({ losses: (losses ?? 0) + 1 })
+    else if (isResync) set({ resyncs: resyncs + 1 })
+    else if (state === 'Connected' && losses !== undefined && losses !== lossesAtConnect)
+      set({ lossesAtConnect: losses, ...(lossesAtConnect !== undefined && { lossesAtFormerConnect: lossesAtConnect }) })
+    return isLoss || isResync
   }
-  const counter = counterOf(event)
-  if (counter !== undefined) counters.set(counter, (counters.get(counter) ?? 0) + 1)
-  return counter !== undefined
+
+  of(resource: string): ReadonlyMap<number, Counts> | undefined {
+    return this.#byResource.get(resource)
+  }
+
+  /** The present counts of one resource, or of all. */
+  copy(resource?: string): Counters {
+    const copy = new Counters()
+    for (const name of resource === undefined ? this.#byResource.keys() : [resource]) copy.#byResource.set(name, this.of(name) ?? new Map())
+    return copy
+  }
 }
 
 /**
@@ -33,19 +44,12 @@ export function count(counters: Map<string, number>, event: Event): boolean {
  * @param after the counters when it ended. A resync may have finished during the reading.
  */
 export function withCounters(resource: Resource, before: Counters, after: Counters): Resource {
-  const own = after.get(`resync ${resource.name}`)
+  const counts = after.of(resource.name)
+  if (counts === undefined) return resource
   const connections = resource.connections.map((connection) => {
-    const losses = before.get(`loss ${resource.name} ${connection.peerNodeId}`)
-    const lossesAtConnect = after.get(`connect ${resource.name} ${connection.peerNodeId}`)
-    const lossesAtFormerConnect = after.get(`former connect ${resource.name} ${connection.peerNodeId}`)
-    const resyncs = after.get(`resync ${resource.name} ${connection.peerNodeId}`)
-    return {
-      ...connection,
-      ...(losses !== undefined && { losses }),
-      ...(lossesAtConnect !== undefined && { lossesAtConnect }),
-      ...(lossesAtFormerConnect !== undefined && { lossesAtFormerConnect }),
-      ...(resyncs !== undefined && { resyncs }),
-    }
+    const { losses: _, ...others } = counts.get(connection.peerNodeId) ?? {}
+    const losses = before.of(resource.name)?.get(connection.peerNodeId)?.losses
+    return { ...connection, ...others, ...(losses !== undefined && { losses }) }
   })
-  return { ...resource, connections, ...(own !== undefined && { resyncs: own }) }
+  return { ...resource, connections, ...counts.get(OWN_DISK) }
 }

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { performance } from 'node:perf_hooks'
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
 import { runProgram } from '../../lib/exec.ts'
-import { createDrbd, type Drbd, type DrbdConfiguration, type KnownDrbd } from './drbdsetup.ts'
+import { LocalDrbd, type Drbd, type DrbdConfiguration, type KnownDrbd } from './drbdsetup.ts'
 
 const fixtures = join(import.meta.dirname, 'fixtures')
 const clock = { nowMs: () => performance.now() }
@@ -61,7 +61,7 @@ const put = (file: string, text: string) => {
 }
 const calls = () => (existsSync(join(folder, 'calls')) ? readFileSync(join(folder, 'calls'), 'utf8').split('\n') : [])
 const drbdWith = (change: Partial<DrbdConfiguration>): Drbd => {
-  const drbd = createDrbd(
+  const drbd = new LocalDrbd(
     {
       program: join(folder, 'drbdsetup'),
       procDrbd: join(folder, 'proc'),
@@ -93,7 +93,7 @@ describe('DRBD on this node', () => {
     let nowMs = 0
     vi.useFakeTimers({ toFake: ['setInterval'] })
     const files = { program: join(folder, 'drbdsetup'), procDrbd: join(folder, 'proc'), usermodeHelperFile: join(folder, 'helper') }
-    const drbd = createDrbd({ ...files, readEveryMs: 600_000 }, { nowMs: () => nowMs })
+    const drbd = new LocalDrbd({ ...files, readEveryMs: 600_000 }, { nowMs: () => nowMs })
     open.push(drbd)
     const readings = () => calls().filter((call) => call.startsWith('status')).length
     /** Whether the tick ran drbdsetup. A confirmation takes effect at once. */

@@ -1,11 +1,10 @@
 /** Reads and controls the local DRBD through drbdsetup. Adapter. */
-import { access, readFile } from 'node:fs/promises'
-import { type ProgramLimits, runProgram } from '../../lib/exec.ts'
+import { accessSync, readFileSync } from 'node:fs'
 import type { DrbdCommand } from './commands.ts'
-import { type Counters, withCounters } from './counters.ts'
-import { type CommandRunner, runCommand } from './execute.ts'
-import { type FollowerOptions, followEvents, withoutStatistics } from './follower.ts'
-import type { Resource } from './model.ts'
+import { withCounters } from './counters.ts'
+import { CommandRunner } from './execute.ts'
+import { EventFollower } from './follower.ts'
+import { named, type Resource, reusing } from './model.ts'
 import { createNamespaces } from './namespaces.ts'
 import { trackNewConnections } from './new-connections.ts'
 import { parseShow, type ShownResource } from './show.ts'
@@ -30,10 +29,13 @@ export interface DrbdConfiguration {
 
 export interface KnownDrbd {
   readonly kind: 'known'
-  /** When the reading began, or when events2 last showed that it still holds. */
+  /** When the last complete reading began, or when events2 last showed that it still holds. */
   readonly readAtMs: number
+  /** When single resources were read after that. See `readAtMsOf`. */
+  readonly rereadAtMs?: ReadonlyMap<string, number> | undefined
+  /** A resource that has not changed stays the same object, and so does the list. */
   readonly resources: readonly Resource[]
-  /** When the reading of `shown` and `usermodeHelper` began. They are read less often than the rest. */
+  /** When the last complete reading of `shown` and `usermodeHelper` began. They are read less often than the rest. */
   readonly shownAtMs: number
   /** Options in force; empty where they could not be read, and then `problems` says why. */
   readonly shown: readonly ShownResource[]
@@ -50,7 +52,7 @@ export type DrbdSnapshot =
   | { readonly kind: 'absent'; readonly readAtMs: number }
   | { readonly kind: 'unknown'; readonly reason: string }
 
-/** The result of a command. Judge it by `snapshot`, which was read afterwards, and not by the exit code. */
+/** The result of a command. Judge it by `snapshot`, in which the resource was read afterwards, and not by the exit code. */
 export interface Executed {
   /** Undefined where drbdsetup did not run or did not end; `message` says why. */
   readonly exitCode: number | undefined
@@ -58,94 +60,225 @@ export interface Executed {
   readonly snapshot: DrbdSnapshot
 }
 
+/** @param only the resources that changed, if no others were read. */
+export type DrbdListener = (snapshot: DrbdSnapshot, only?: readonly string[]) => void
+
 export interface Drbd {
   readonly snapshot: () => DrbdSnapshot
-  /** Why events2 is not running. Changes are then found only by polling. */
-  readonly followerProblem: () => string | undefined
   /** Reads everything now. Never rejects: what fails is in the snapshot. */
   readonly refresh: () => Promise<DrbdSnapshot>
   /** The listener is called when more than statistics changed. Returns a function that removes it. */
-  readonly onChange: (listener: (snapshot: DrbdSnapshot) => void) => () => void
+  readonly onChange: (listener: DrbdListener) => () => void
   /** Run one command at a time per resource, and plan the next from its result. Never rejects. */
   readonly execute: (command: DrbdCommand) => Promise<Executed>
   readonly stop: () => void
 }
 
-/** Starts reading and following at once. */
-export function createDrbd(configuration: DrbdConfiguration, clock: { readonly nowMs: () => number }): Drbd {
-  const { program, procDrbd, readEveryMs } = configuration
-  const limits: ProgramLimits = {
-    timeoutMs: configuration.timeoutMs ?? 5000,
-    outputLimitBytes: 32 * 1024 * 1024,
-    whenMissing: 'check that it is installed, and that drbd.program is its path',
-  }
-  const listeners = new Set<(snapshot: DrbdSnapshot) => void>()
-  let current: DrbdSnapshot = { kind: 'unknown', reason: 'not read yet' }
-  let hasCommanded = false
-  let isReading = false
-  let isStopped = false
+/** Options rarely change, so they are read only after a state change or a command, and at this interval. */
+const SHOWN_EVERY_READINGS = 5
 
-  const runner = { program, limits, namespaces: createNamespaces(configuration.hostProc ?? '/proc', clock.nowMs) }
-  const counters = new Map<string, number>()
-  const markNew = trackNewConnections()
-  const refresh = oneAtATime(async (): Promise<DrbdSnapshot> => {
-    const before = hasCommanded || current.kind !== 'known' ? undefined : current
-    hasCommanded = false
-    isReading = true
-    const snapshot = await read(configuration, limits, clock, { before, counters, markNew })
-    isReading = false
-    if (isStopped) return current
-    const isOther = comparable(snapshot) !== comparable(current)
-    current = snapshot
-    following.whileThere(snapshot.kind)
-    if (isOther) for (const listener of listeners) listener(current)
-    return current
-  })
-  const following = createFollowing({
-    program,
-    onChange: () => void refresh(),
-    counters,
-  })
+/** One complete reading is cheaper than single readings of more resources than this. */
+export const maxSingleReadings = (resources: number): number => Math.min(32, resources / 8)
 
-  void refresh()
-  const timer = setInterval(() => {
-    const confirmed = !isReading && following.isCurrent() ? confirmedAt(clock.nowMs(), current, readEveryMs) : undefined
-    if (confirmed) current = confirmed
-    else void refresh()
-  }, readEveryMs)
-  return {
-    snapshot: () => current,
-    followerProblem: following.problem,
-    refresh,
-    onChange: (listener) => {
-      listeners.add(listener)
-      return () => listeners.delete(listener)
-    },
-    execute: async (command) => {
-      const result = await tryCommand(runner, procDrbd, command, current.kind === 'known' ? current.shown : [])
-      hasCommanded = true
-      return { ...result, snapshot: await refresh() }
-    },
-    stop: () => {
-      isStopped = true
-      clearInterval(timer)
-      following.stop()
-    },
-  }
+/** events2 does not announce what these commands change. */
+const CHANGES_OPTIONS: ReadonlySet<DrbdCommand['kind']> = new Set(['unlock', 'relock', 'quorum-off', 'quorum-back'])
+
+/** What the next reading must cover. A reading in progress may predate a request, so it does not count. */
+class Wanted {
+  isAll = false
+  readonly resources = new Set<string>()
+  /** Those among them whose options may have changed. */
+  readonly options = new Set<string>()
+  resolve: (snapshot: DrbdSnapshot) => void = () => undefined
+  readonly result = new Promise<DrbdSnapshot>((resolve) => (this.resolve = resolve))
 }
 
-async function tryCommand(
-  runner: CommandRunner,
-  procDrbd: string,
-  command: DrbdCommand,
-  shown: readonly ShownResource[],
-): Promise<Omit<Executed, 'snapshot'>> {
-  if (!(await exists(procDrbd))) return { exitCode: undefined, message: `not run: ${procDrbd} is absent, so the DRBD module is not loaded` }
-  try {
-    const { exitCode, stdout, stderr } = await runCommand(runner, command, shown)
+/** Starts reading and following at once. Only one reading runs at a time, so an older answer never replaces a newer one. */
+export class LocalDrbd implements Drbd {
+  readonly #configuration: DrbdConfiguration
+  readonly #nowMs: () => number
+  readonly #runner: CommandRunner
+  readonly #follower: EventFollower
+  readonly #timer: NodeJS.Timeout
+  readonly #listeners = new Set<DrbdListener>()
+  readonly #markNew = trackNewConnections()
+  #current: DrbdSnapshot = { kind: 'unknown', reason: 'not read yet' }
+  #reading: Wanted | undefined
+  #next: Wanted | undefined
+  /** The last complete output of `show`. It is large and nearly always the same, so it is parsed once. */
+  #lastShow: { readonly text: string; readonly shown: readonly ShownResource[] } | undefined
+  #isStopped = false
+
+  constructor(configuration: DrbdConfiguration, { nowMs }: { readonly nowMs: () => number }) {
+    const { program, timeoutMs = 5_000, hostProc = '/proc', readEveryMs } = configuration
+    this.#configuration = configuration
+    this.#nowMs = nowMs
+    this.#runner = new CommandRunner(program, timeoutMs, createNamespaces(hostProc, nowMs))
+    this.#follower = new EventFollower(program, (resources) => void this.#request(resources))
+    this.#timer = setInterval(() => this.#poll(), readEveryMs)
+    void this.refresh()
+  }
+
+  snapshot(): DrbdSnapshot {
+    return this.#current
+  }
+
+  refresh(): Promise<DrbdSnapshot> {
+    return this.#request('all')
+  }
+
+  onChange(listener: DrbdListener): () => void {
+    this.#listeners.add(listener)
+    return () => this.#listeners.delete(listener)
+  }
+
+  async execute(command: DrbdCommand): Promise<Executed> {
+    const result = await this.#run(command).catch((error: unknown) => ({ exitCode: undefined, message: reasonOf(error) }))
+    return { ...result, snapshot: await this.#request([command.resource], CHANGES_OPTIONS.has(command.kind)) }
+  }
+
+  stop(): void {
+    this.#isStopped = true
+    clearInterval(this.#timer)
+    this.#follower.stop()
+    this.#runner.stop()
+  }
+
+  async #run(command: DrbdCommand): Promise<Omit<Executed, 'snapshot'>> {
+    const { procDrbd } = this.#configuration
+    if (!exists(procDrbd)) throw new Error(`not run: ${procDrbd} is absent, so the DRBD module is not loaded`)
+    const shown = this.#current.kind === 'known' ? named(this.#current.shown, command.resource) : undefined
+    const { exitCode, stdout, stderr } = await this.#runner.run(command, shown)
     return { exitCode, message: (stderr || stdout).trim().slice(0, 1000) }
-  } catch (error) {
-    return { exitCode: undefined, message: reasonOf(error) }
+  }
+
+  #poll(): void {
+    // Otherwise slow readings would follow each other without a pause.
+    if (this.#reading?.isAll) return
+    const isSilent = !this.#reading && this.#follower.isCurrent
+    const confirmed = isSilent ? confirmedAt(this.#nowMs(), this.#current, this.#configuration.readEveryMs) : undefined
+    if (confirmed) this.#current = confirmed
+    else void this.refresh()
+  }
+
+  #request(resources: readonly string[] | 'all', withOptions = false): Promise<DrbdSnapshot> {
+    const wanted = (this.#next ??= new Wanted())
+    if (resources === 'all') wanted.isAll = true
+    else
+      for (const name of resources) {
+        wanted.resources.add(name)
+        if (withOptions) wanted.options.add(name)
+      }
+    if (!this.#reading) void this.#readWanted()
+    return wanted.result
+  }
+
+  async #readWanted(): Promise<void> {
+    for (let wanted = this.#next; wanted; wanted = this.#next) {
+      this.#next = undefined
+      this.#reading = wanted
+      const before = this.#current
+      // A single reading fails if its resource is gone, for example. The complete one then shows what happened.
+      const partial = await this.#readSome(wanted, before).catch(() => undefined)
+      wanted.isAll = partial === undefined
+      const snapshot = partial ?? (await this.#readAll(wanted, before))
+      if (!this.#isStopped) this.#publish(snapshot, before, partial && [...wanted.resources])
+      wanted.resolve(this.#current)
+    }
+    this.#reading = undefined
+  }
+
+  #publish(snapshot: DrbdSnapshot, before: DrbdSnapshot, only: readonly string[] | undefined): void {
+    this.#current = snapshot
+    if (snapshot.kind === 'known') this.#follower.start()
+    if (snapshot.kind === 'absent') this.#follower.stop()
+    if (isSameSnapshot(before, snapshot)) return
+    try {
+      for (const listener of this.#listeners) listener(snapshot, only)
+    } catch (error) {
+      // The process handles the error, and the readings continue.
+      void Promise.reject(error)
+    }
+  }
+
+  /** @returns undefined if a complete reading is needed, or cheaper. */
+  async #readSome(wanted: Wanted, before: DrbdSnapshot): Promise<KnownDrbd | undefined> {
+    if (wanted.isAll || before.kind !== 'known' || before.problems.length > 0) return undefined
+    const names = [...wanted.resources]
+    const isKnown = (name: string): boolean => named(before.resources, name) !== undefined && named(before.shown, name) !== undefined
+    if (names.length > maxSingleReadings(before.resources.length) || !names.every(isKnown)) return undefined
+    if (!exists(this.#configuration.procDrbd)) return undefined
+    const readAtMs = this.#nowMs()
+    const options: ShownResource[] = []
+    const read = await Promise.all(
+      names.map(async (name) => {
+        const [resource = missing(name)] = this.#markNew([named(await this.#status(name), name) ?? missing(name)], readAtMs, true)
+        if (wanted.options.has(name) || !isSameState(resource, named(before.resources, name)))
+          options.push(named(this.#parseShow(await this.#runner.ask('show', name)), name) ?? missing(name))
+        return resource
+      }),
+    )
+    const rereadAtMs = new Map(before.rereadAtMs)
+    for (const name of names) rereadAtMs.set(name, readAtMs)
+    return { ...before, rereadAtMs, resources: replacing(before.resources, read), shown: replacing(before.shown, options) }
+  }
+
+  async #readAll(wanted: Wanted, last: DrbdSnapshot): Promise<DrbdSnapshot> {
+    const { procDrbd, readEveryMs } = this.#configuration
+    const before = last.kind === 'known' ? last : undefined
+    const readAtMs = this.#nowMs()
+    if (!exists(procDrbd)) {
+      this.#markNew([], readAtMs)
+      return { kind: 'absent', readAtMs }
+    }
+    let resources: readonly Resource[]
+    try {
+      resources = reusing(before?.resources, this.#markNew(await this.#status(), readAtMs))
+    } catch (error) {
+      return { kind: 'unknown', reason: reasonOf(error) }
+    }
+    const isRecent = before?.problems.length === 0 && readAtMs - before.shownAtMs < SHOWN_EVERY_READINGS * readEveryMs
+    if (isRecent && wanted.options.size === 0 && areSameStates(before.resources, resources))
+      return { ...before, readAtMs, rereadAtMs: undefined, resources }
+    return { kind: 'known', readAtMs, resources, ...(await this.#readOptions(before)) }
+  }
+
+  async #readOptions(before: KnownDrbd | undefined): Promise<Pick<KnownDrbd, 'shownAtMs' | 'shown' | 'usermodeHelper' | 'problems'>> {
+    const shownAtMs = this.#nowMs()
+    const problems: string[] = []
+    let shown: readonly ShownResource[] = []
+    let usermodeHelper: string | undefined
+    try {
+      const text = await this.#runner.ask('show')
+      if (this.#lastShow?.text !== text) this.#lastShow = { text, shown: reusing(before?.shown, this.#parseShow(text)) }
+      shown = reusing(before?.shown, this.#lastShow.shown)
+    } catch (error) {
+      problems.push(reasonOf(error))
+    }
+    try {
+      usermodeHelper = readFileSync(this.#configuration.usermodeHelperFile, 'utf8').trim()
+    } catch (error) {
+      problems.push(reasonOf(error))
+    }
+    return { shownAtMs, shown, usermodeHelper, problems }
+  }
+
+  async #status(name?: string): Promise<readonly Resource[]> {
+    const { counters } = this.#follower
+    const before = counters.copy(name)
+    const resources = parseStatus(await this.#runner.ask('status', name))
+    return resources.map((resource) => this.#withNodeNames(withCounters(resource, before, counters)))
+  }
+
+  #parseShow(text: string): readonly ShownResource[] {
+    return parseShow(text).map((one) => this.#withNodeNames(one))
+  }
+
+  /** DRBD's peer names may differ from the Node names. */
+  #withNodeNames<T extends { readonly connections: readonly { readonly peer: string }[] }>(resource: T): T {
+    const { peerNames = {} } = this.#configuration
+    if (!resource.connections.some(({ peer }) => peer in peerNames)) return resource
+    return { ...resource, connections: resource.connections.map((one) => ({ ...one, peer: peerNames[one.peer] ?? one.peer })) }
   }
 }
 
@@ -162,142 +295,40 @@ function confirmedAt(nowMs: number, snapshot: DrbdSnapshot, readEveryMs: number)
   return isRecent && isHealthy ? { ...snapshot, readAtMs: nowMs } : undefined
 }
 
-/** A reading in progress may predate the request. One more follows it, shared by all callers that arrived meanwhile. */
-function oneAtATime<T>(readNow: () => Promise<T>): () => Promise<T> {
-  let running: Promise<T> | undefined
-  let next: Promise<T> | undefined
-  const refresh = (): Promise<T> => {
-    if (running === undefined) {
-      running = readNow().finally(() => (running = undefined))
-      return running
-    }
-    next ??= running.then(() => {
-      next = undefined
-      return refresh()
-    })
-    return next
-  }
-  return refresh
-}
-
-interface Following {
-  /** Runs events2 while the module is loaded. */
-  readonly whileThere: (kind: DrbdSnapshot['kind']) => void
-  readonly problem: () => string | undefined
-  /** events2 runs, and has announced the whole state. */
-  readonly isCurrent: () => boolean
-  readonly stop: () => void
-}
-
-function createFollowing(options: Pick<FollowerOptions, 'program' | 'onChange' | 'counters'>): Following {
-  let problem: string | undefined
-  let isCurrent = false
-  let stopFollowing: (() => void) | undefined
-  return {
-    whileThere: (kind) => {
-      if (kind === 'absent') {
-        stopFollowing?.()
-        stopFollowing = undefined
-        isCurrent = false
-      } else if (kind === 'known') {
-        stopFollowing ??= followEvents({
-          ...options,
-          restartAfterMs: 200,
-          restartAtMostMs: 10_000,
-          onProblem: (reason) => {
-            problem = reason
-            isCurrent = reason === undefined
-          },
-        })
-      }
-    },
-    problem: () => problem,
-    isCurrent: () => isCurrent,
-    stop: () => stopFollowing?.(),
-  }
-}
-
-interface KnownBefore {
-  readonly before: KnownDrbd | undefined
-  readonly counters: Counters
-  readonly markNew: ReturnType<typeof trackNewConnections>
-}
-
-/** Options rarely change, so they are read only after a state change or a command, and at this interval. */
-const SHOWN_EVERY_READINGS = 5
-
-async function read(
-  configuration: DrbdConfiguration,
-  limits: ProgramLimits,
-  clock: { readonly nowMs: () => number },
-  { before, counters, markNew }: KnownBefore,
-): Promise<DrbdSnapshot> {
-  const { program, procDrbd, usermodeHelperFile, readEveryMs, peerNames = {} } = configuration
-  const renamed = <T extends Named>(resource: T): T => withNodeNames(resource, peerNames)
-  const readAtMs = clock.nowMs()
-  const countersBefore = new Map(counters)
-  if (!(await exists(procDrbd))) {
-    markNew([], readAtMs)
-    return { kind: 'absent', readAtMs }
-  }
-  let resources: readonly Resource[]
-  try {
-    const answer = parseStatus(await ask(program, ['status', '--json', '--verbose', '--statistics'], limits))
-    resources = markNew(
-      answer.map((resource) => renamed(withCounters(resource, countersBefore, counters))),
-      readAtMs,
-    )
-  } catch (error) {
-    return { kind: 'unknown', reason: reasonOf(error) }
-  }
-  const isRecent = before !== undefined && readAtMs - before.shownAtMs < SHOWN_EVERY_READINGS * readEveryMs
-  if (isRecent && before.problems.length === 0 && withoutStatistics(before.resources) === withoutStatistics(resources)) {
-    return { ...before, readAtMs, resources }
-  }
-  const shownAtMs = clock.nowMs()
-  const [shown, helper] = await Promise.allSettled([
-    ask(program, ['show', '--json', '--show-defaults'], limits).then((text) => parseShow(text).map(renamed)),
-    readFile(usermodeHelperFile, 'utf8'),
-  ])
-  return {
-    kind: 'known',
-    readAtMs,
-    resources,
-    shownAtMs,
-    shown: shown.status === 'fulfilled' ? shown.value : [],
-    usermodeHelper: helper.status === 'fulfilled' ? helper.value.trim() : undefined,
-    problems: [shown, helper].flatMap((one) => (one.status === 'rejected' ? [reasonOf(one.reason)] : [])),
-  }
-}
-
-interface Named {
-  readonly connections: readonly { readonly peer: string }[]
-}
-
-/** DRBD's peer names may differ from the Node names. */
-const withNodeNames = <T extends Named>(resource: T, names: Readonly<Record<string, string>>): T => ({
-  ...resource,
-  connections: resource.connections.map((connection) => ({ ...connection, peer: names[connection.peer] ?? connection.peer })),
-})
-
-async function ask(program: string, parameters: readonly string[], limits: ProgramLimits): Promise<string> {
-  const { exitCode, stdout, stderr } = await runProgram(program, parameters, limits)
-  if (exitCode !== 0)
-    throw new Error(`"${[program, ...parameters].join(' ')}" exited with code ${exitCode}: ${stderr.trim().slice(0, 500)}`)
-  return stdout
-}
-
-const comparable = (snapshot: DrbdSnapshot): string => {
-  if (snapshot.kind !== 'known') return JSON.stringify({ ...snapshot, readAtMs: undefined })
-  const { resources, shown, usermodeHelper } = snapshot
-  return withoutStatistics(resources) + JSON.stringify([shown, usermodeHelper])
-}
-
-/** Only a missing file counts as absent. */
-const exists = (path: string): Promise<boolean> =>
-  access(path).then(
-    () => true,
-    (error: NodeJS.ErrnoException) => error.code !== 'ENOENT' && error.code !== 'ENOTDIR',
+/** Replaces some entries of a list. Returns the list itself if they are equal. */
+const replacing = <T extends { readonly name: string }>(list: readonly T[], entries: readonly T[]): readonly T[] =>
+  reusing(
+    list,
+    list.map((one) => named(entries, one.name) ?? one),
   )
+
+/** Resyncs and writes change the statistics all the time. */
+const stateOf = (resource: Resource | undefined): string | undefined =>
+  JSON.stringify(resource, (key, value: unknown) => (key === 'outOfSyncKib' ? undefined : value))
+
+const isSameState = (a: Resource, b: Resource | undefined): boolean => a === b || stateOf(a) === stateOf(b)
+
+const areSameStates = (a: readonly Resource[], b: readonly Resource[]): boolean =>
+  a.length === b.length && a.every((one, index) => isSameState(one, b[index]))
+
+function isSameSnapshot(a: DrbdSnapshot, b: DrbdSnapshot): boolean {
+  if (a.kind === 'unknown') return b.kind === 'unknown' && a.reason === b.reason
+  if (a.kind === 'absent' || b.kind !== 'known') return a.kind === b.kind
+  return a.shown === b.shown && a.usermodeHelper === b.usermodeHelper && areSameStates(a.resources, b.resources)
+}
+
+function missing(name: string): never {
+  throw new Error(`drbdsetup does not list ${name}`)
+}
+
+/** Only a missing file counts as absent. Files of the kernel are read synchronously, because a slow disk can occupy Node's file threads. */
+function exists(path: string): boolean {
+  try {
+    accessSync(path)
+    return true
+  } catch (error) {
+    return !['ENOENT', 'ENOTDIR'].includes((error as NodeJS.ErrnoException).code ?? '')
+  }
+}
 
 const reasonOf = (error: unknown): string => (error instanceof Error ? error.message : String(error))

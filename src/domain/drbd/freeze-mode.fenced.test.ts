@@ -28,6 +28,12 @@ test('an unlocked connection to a fenced peer is not reported as a fault, and is
   expect(judge(false).reasons).not.toEqual([])
 })
 
+test('a volume that allows two Primaries comes with the command that ends it', () => {
+  const shown = shownWith({ 'allow-two-primaries': true })
+  const { warnings } = judgeFreezeMode({ resource, shown, ownRoom: 'a', peerRoom: () => 'b', usermodeHelper: 'disabled' })
+  expect(warnings.join()).toContain(`--unset-allow-two-primaries ${resource.name}`)
+})
+
 test('the transport of a connection is read, because nftables cannot block RDMA', () => {
   expect(['rdma', 'tcp', ''].map((transport) => shownWith({ transport })?.connections[0]?.isRdma)).toEqual([true, undefined, undefined])
 })

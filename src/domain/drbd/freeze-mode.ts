@@ -107,7 +107,10 @@ function warningsOf(shown: ShownResource | undefined, replicas: readonly Connect
     if (pingIntMs !== 1000)
       warnings.push(`ping-int to ${peer} is ${pingIntMs ?? 'not shown'} ms, but should be 1000: a lost room answers reads for that long`)
     if (rrConflict !== 'retry-connect') warnings.push(`rr-conflict to ${peer} is ${rrConflict ?? 'not shown'}, but should be retry-connect`)
-    if (allowTwoPrimaries !== false) warnings.push(`allow-two-primaries to ${peer} is on: a cut during a live migration freezes both sides`)
+    if (allowTwoPrimaries !== false)
+      warnings.push(
+        `allow-two-primaries to ${peer} is on, so DRBD accepts a second writer. Unless the VM is migrating, run: linstor resource-definition drbd-options --unset-allow-two-primaries ${shown?.name}`,
+      )
   }
   return warnings
 }

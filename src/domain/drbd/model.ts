@@ -67,8 +67,6 @@ export interface Volume {
   readonly isClient: boolean
   /** Always true on a resource with `quorum off`: it then means nothing. */
   readonly hasQuorum: boolean
-  /** Requests from above that are not completed; undefined without `--statistics`. */
-  readonly upperPending: number | undefined
 }
 
 export interface PeerVolume {
@@ -177,3 +175,36 @@ export const isDetached = ({ volumes }: Resource): boolean =>
 export const isSkippedPeer = ({ connectionState, volumes }: Connection): boolean =>
   connectionState === 'Connected' &&
   volumes.some(({ peerDiskState, replicationState }) => peerDiskState === 'Outdated' && replicationState === 'Established')
+
+const indexes = new WeakMap<object, ReadonlyMap<string, unknown>>()
+
+/** Finds a resource, or its options. Each list is indexed once, because it may have thousands. */
+export function named<T extends { readonly name: string }>(list: readonly T[], name: string): T | undefined {
+  if (list.length <= 8) return list.find((one) => one.name === name)
+  let index = indexes.get(list)
+  if (!index) indexes.set(list, (index = new Map(list.map((one) => [one.name, one]))))
+  return index.get(name) as T | undefined
+}
+
+/** Compares plain data. A property that is undefined differs from a missing one. */
+export function isSameData(a: unknown, b: unknown): boolean {
+  if (a === b) return true
+  if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null) return false
+  if (Array.isArray(a)) return Array.isArray(b) && a.length === b.length && a.every((one, index) => isSameData(one, b[index]))
+  let keys = 0
+  for (const key in a) {
+    keys += 1
+    if (!(key in b) || !isSameData(a[key as keyof object], b[key as keyof object])) return false
+  }
+  return keys === Object.keys(b).length
+}
+
+/** A new list with the former objects for all entries that have not changed, or the former list itself. Users then compare by identity. */
+export function reusing<T extends { readonly name: string }>(before: readonly T[] | undefined, list: readonly T[]): readonly T[] {
+  if (before === undefined) return list
+  const merged = list.map((one, index) => {
+    const known = before[index]?.name === one.name ? before[index] : named(before, one.name)
+    return known !== undefined && isSameData(known, one) ? known : one
+  })
+  return merged.length === before.length && merged.every((one, index) => one === before[index]) ? before : merged
+}

@@ -9,21 +9,25 @@ import type { Resource } from './model.ts'
 /** After this time the adjust has ended or failed. */
 const ADJUST_TIMEOUT_MS = 10_000
 
+type Marker = (resources: readonly Resource[], nowMs: number, isPartial?: boolean) => readonly Resource[]
+
 /** @returns a function to call with every reading. Without the module, a reading has no resources. */
-export function trackNewConnections(): (resources: readonly Resource[], nowMs: number) => readonly Resource[] {
+export function trackNewConnections(): Marker {
   /** When each connection appeared, if it has been StandAlone ever since. The connections of the first reading count as old. */
-  let known: ReadonlyMap<string, number> | undefined
-  return (resources, nowMs) => {
-    const next = new Map<string, number>()
-    const marked = resources.map((resource) => ({
-      ...resource,
-      connections: resource.connections.map((connection) => {
-        const key = `${resource.name} ${connection.peerNodeId}`
-        const sinceMs = known !== undefined && connection.connectionState === 'StandAlone' ? (known.get(key) ?? nowMs) : -Infinity
-        next.set(key, sinceMs)
+  let known: Map<string, ReadonlyMap<number, number>> | undefined
+  return (resources, nowMs, isPartial = false) => {
+    const next = isPartial && known ? known : new Map<string, ReadonlyMap<number, number>>()
+    const marked = resources.map((resource) => {
+      const times = new Map<number, number>()
+      const connections = resource.connections.map((connection) => {
+        const { connectionState, peerNodeId } = connection
+        const sinceMs = known && connectionState === 'StandAlone' ? (known.get(resource.name)?.get(peerNodeId) ?? nowMs) : -Infinity
+        times.set(peerNodeId, sinceMs)
         return nowMs - sinceMs < ADJUST_TIMEOUT_MS ? { ...connection, isBeingSetUp: true as const } : connection
-      }),
-    }))
+      })
+      next.set(resource.name, times)
+      return { ...resource, connections }
+    })
     known = next
     return marked
   }

@@ -24,7 +24,7 @@ describe('status', () => {
       role: 'Secondary',
       suspended: { user: false, noData: false, fencing: false, quorum: false },
       forceIoFailures: false,
-      volumes: [{ volume: 0, minor: 1000, diskState: 'UpToDate', isClient: false, hasQuorum: true, upperPending: 0 }],
+      volumes: [{ volume: 0, minor: 1000, diskState: 'UpToDate', isClient: false, hasQuorum: true }],
       connections: [
         {
           peer: 'node-b1',

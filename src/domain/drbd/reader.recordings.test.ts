@@ -85,7 +85,6 @@ describe('the recordings', () => {
 const withoutStatistics = (resources: readonly Resource[]) =>
   resources.map((resource) => ({
     ...resource,
-    volumes: resource.volumes.map((volume) => ({ ...volume, upperPending: undefined })),
     connections: resource.connections.map((connection) => ({
       ...connection,
       volumes: connection.volumes.map((volume) => ({ ...volume, outOfSyncKib: undefined })),

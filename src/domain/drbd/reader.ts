@@ -5,23 +5,76 @@ const MAXIMUM_TEXT_LENGTH = 64 * 1024 * 1024
 const MAXIMUM_NUMBER = 0xffff_ffff
 
 /** One object of the JSON, with the path that leads to it. */
-export interface JsonReader {
-  readonly keys: readonly string[]
-  readonly has: (key: string) => boolean
-  readonly is: (key: string, text: string) => boolean
-  readonly text: (key: string) => string
-  readonly boolean: (key: string) => boolean
-  /** An integer from 0 to 2^32-1. */
-  readonly number: (key: string) => number
-  /** A statistic: any finite number, undefined where the key is missing or not a number (drbdsetup may print nan). */
-  readonly statistic: (key: string) => number | undefined
-  readonly oneOf: <const T extends string>(key: string, allowed: readonly T[]) => T
-  readonly object: (key: string) => JsonReader
-  /** Missing reads as empty. */
-  readonly objects: (key: string) => readonly JsonReader[]
-  /** For keys that are always printed. A missing one means truncated output. */
-  readonly allObjects: (key: string) => readonly JsonReader[]
+export class JsonReader {
   readonly path: string
+  readonly #source: DrbdInputSource
+  readonly #fields: Readonly<Record<string, unknown>>
+
+  constructor(source: DrbdInputSource, value: unknown, path: string) {
+    if (typeof value !== 'object' || value === null || Array.isArray(value)) throw new DrbdInputError(source, path, value, 'an object')
+    this.path = path
+    this.#source = source
+    this.#fields = value as Record<string, unknown>
+  }
+
+  keys(): readonly string[] {
+    return Object.keys(this.#fields)
+  }
+
+  has(key: string): boolean {
+    return Object.hasOwn(this.#fields, key)
+  }
+
+  is(key: string, text: string): boolean {
+    return this.#fields[key] === text
+  }
+
+  text(key: string): string {
+    const field = this.#fields[key]
+    return typeof field === 'string' && field !== '' ? field : this.#refuse(key, 'a text')
+  }
+
+  boolean(key: string): boolean {
+    const field = this.#fields[key]
+    return typeof field === 'boolean' ? field : this.#refuse(key, 'true or false')
+  }
+
+  /** An integer from 0 to 2^32-1. */
+  number(key: string): number {
+    const field = this.#fields[key]
+    const isCount = typeof field === 'number' && Number.isInteger(field) && field >= 0 && field <= MAXIMUM_NUMBER
+    return isCount ? field : this.#refuse(key, `a whole number from 0 to ${MAXIMUM_NUMBER}`)
+  }
+
+  /** Undefined if the key is missing or not a finite number. drbdsetup may print nan. */
+  statistic(key: string): number | undefined {
+    const field = this.#fields[key]
+    return typeof field === 'number' && Number.isFinite(field) ? field : undefined
+  }
+
+  oneOf<const T extends string>(key: string, allowed: readonly T[]): T {
+    return allowed[allowed.indexOf(this.#fields[key] as T)] ?? this.#refuse(key, `one of ${allowed.join(', ')}`)
+  }
+
+  object(key: string): JsonReader {
+    return new JsonReader(this.#source, this.#fields[key], `${this.path}.${key}`)
+  }
+
+  /** A missing key reads as empty. */
+  objects(key: string): readonly JsonReader[] {
+    return this.has(key) ? this.allObjects(key) : []
+  }
+
+  /** For keys that are always printed. A missing one means truncated output. */
+  allObjects(key: string): readonly JsonReader[] {
+    const field = this.#fields[key]
+    if (!Array.isArray(field)) return this.#refuse(key, 'an array')
+    return field.map((entry: unknown, index) => new JsonReader(this.#source, entry, `${this.path}.${key}[${index}]`))
+  }
+
+  #refuse(key: string, allowed: string): never {
+    throw new DrbdInputError(this.#source, `${this.path}.${key}`, this.#fields[key], allowed)
+  }
 }
 
 /** The top-level array of `drbdsetup ... --json`, one reader per resource. */
@@ -30,7 +83,7 @@ export function readJsonArray(source: DrbdInputSource, text: string): readonly J
     throw new DrbdInputError(source, 'the output', `${text.length} characters`, `under ${MAXIMUM_TEXT_LENGTH}`)
   const parsed = parse(source, text)
   if (!Array.isArray(parsed)) throw new DrbdInputError(source, 'the output', text, 'a JSON array of resources')
-  return parsed.map((entry: unknown, index) => reader(source, entry, `[${index}]`))
+  return parsed.map((entry: unknown, index) => new JsonReader(source, entry, `[${index}]`))
 }
 
 function parse(source: DrbdInputSource, text: string): unknown {
@@ -41,50 +94,6 @@ function parse(source: DrbdInputSource, text: string): unknown {
     const repaired = text.replace(/(":\s*)-?(?:nan|inf)(?=\s*[,}])/g, '$1null')
     if (repaired !== text) return parse(source, repaired)
     throw new DrbdInputError(source, 'the output', text, 'valid JSON (cut short, or not from drbdsetup)', cause)
-  }
-}
-
-function reader(source: DrbdInputSource, value: unknown, path: string): JsonReader {
-  if (typeof value !== 'object' || value === null || Array.isArray(value)) throw new DrbdInputError(source, path, value, 'an object')
-  const fields = new Map<string, unknown>(Object.entries(value))
-  const refuse = (key: string, allowed: string): never => {
-    throw new DrbdInputError(source, `${path}.${key}`, fields.get(key), allowed)
-  }
-  const text = (key: string): string => {
-    const field = fields.get(key)
-    return typeof field === 'string' && field !== '' ? field : refuse(key, 'a text')
-  }
-  const allObjects = (key: string): readonly JsonReader[] => {
-    const field = fields.get(key)
-    if (!Array.isArray(field)) return refuse(key, 'an array')
-    return field.map((entry: unknown, index) => reader(source, entry, `${path}.${key}[${index}]`))
-  }
-  return {
-    path,
-    keys: Object.keys(value),
-    has: (key) => fields.has(key),
-    is: (key, wanted) => fields.get(key) === wanted,
-    text,
-    boolean: (key) => {
-      const field = fields.get(key)
-      return typeof field === 'boolean' ? field : refuse(key, 'true or false')
-    },
-    number: (key) => {
-      const field = fields.get(key)
-      const isCount = typeof field === 'number' && Number.isInteger(field) && field >= 0 && field <= MAXIMUM_NUMBER
-      return isCount ? field : refuse(key, `a whole number from 0 to ${MAXIMUM_NUMBER}`)
-    },
-    statistic: (key) => {
-      const field = fields.get(key)
-      return typeof field === 'number' && Number.isFinite(field) ? field : undefined
-    },
-    oneOf: (key, allowed) => {
-      const field = fields.get(key)
-      return allowed.find((one) => one === field) ?? refuse(key, `one of ${allowed.join(', ')}`)
-    },
-    object: (key) => reader(source, fields.get(key), `${path}.${key}`),
-    objects: (key) => (fields.has(key) ? allObjects(key) : []),
-    allObjects,
   }
 }
 

@@ -57,7 +57,7 @@ function repaired(text: string): string {
 }
 
 function readPaths(json: JsonReader): readonly Path[] {
-  const single = json.keys.filter((key) => key.startsWith('path ')).map(json.object)
+  const single = json.keys().flatMap((key) => (key.startsWith('path ') ? [json.object(key)] : []))
   return [...single, ...json.objects('paths')].flatMap((path) => {
     const [local, remote] = ['this_host', 'remote_host'].map((key) => readEndpoint(path, key))
     return local && remote ? [{ local, remote }] : []

@@ -50,7 +50,6 @@ const readVolume = (json: JsonReader): Volume => ({
   diskState: json.oneOf('disk-state', diskStates),
   isClient: json.boolean('client'),
   hasQuorum: json.boolean('quorum'),
-  upperPending: json.statistic('upper-pending'),
 })
 
 function readConnection(json: JsonReader): Connection {

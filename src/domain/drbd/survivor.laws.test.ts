@@ -48,7 +48,6 @@ describe('whatever the state, a planner', () => {
     diskState: fc.oneof(fc.constant('UpToDate' as const), fc.constantFrom(...diskStates)),
     isClient: fc.boolean(),
     hasQuorum: fc.boolean(),
-    upperPending: fc.constant(undefined),
   }) satisfies fc.Arbitrary<Volume>
   const connection = (peer: string, peerNodeId: number): fc.Arbitrary<Connection> =>
     fc.record({

@@ -8,7 +8,7 @@ import { loserView, quietView, readingOf } from '../../../test/support/survivor-
 import { drbdsetupProgram } from '../../testbed/stand-ins/storage/drbdsetup.ts'
 import { startKernel } from '../../testbed/stand-ins/storage/kernel.ts'
 import type { DrbdCommand, NextStep } from './commands.ts'
-import { createDrbd, type Drbd, type KnownDrbd } from './drbdsetup.ts'
+import { LocalDrbd, type Drbd, type KnownDrbd } from './drbdsetup.ts'
 import { judgeFreezeMode } from './freeze-mode.ts'
 import { planLoser } from './loser.ts'
 import { type ReplicaMemory, remember } from './memory.ts'
@@ -33,7 +33,7 @@ async function agentOf(end: End) {
   const usermodeHelperFile = join(folder, 'usermode_helper')
   writeFileSync(procDrbd, 'version: 9.2.18\n')
   writeFileSync(usermodeHelperFile, 'disabled\n')
-  const drbd = createDrbd(
+  const drbd = new LocalDrbd(
     { program, procDrbd, usermodeHelperFile, readEveryMs: 600_000, timeoutMs: 30_000 },
     { nowMs: () => performance.now() },
   )

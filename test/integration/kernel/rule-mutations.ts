@@ -129,11 +129,11 @@ export const ruleMutations = [
   ...caughtBy('src/app/agent/guard/watchdog', 'app/agent/guard/watchdog.ts#createPetting', {
     '!watchdog || !mayStateWatchdog(options)': '!watchdog',
   }),
-  ...caughtBy('src/domain/drbd/runtime/host', 'domain/drbd/execute.ts#runLine', { '!isWrongNamespace(refused)': 'true' }),
+  ...caughtBy('src/domain/drbd/runtime/host', 'domain/drbd/execute.ts#CommandRunner', { '!isWrongNamespace(refused)': 'true' }),
   ...caughtBy('src/domain/drbd/runtime/storage-status', 'domain/drbd/runtime/storage-status.ts#storageStatus', {
     "'Primary' || isDiskless(resource)": "'Primary'",
   }),
-  ...caughtBy('src/domain/drbd/runtime/plans', 'domain/drbd/runtime/plans.ts#stepsOfEpoch', { 'plannedIn !== epoch()': 'false' }),
+  ...caughtBy('src/domain/drbd/runtime/plans', 'domain/drbd/runtime/plans.ts#Plans', { 'this.#plannedIn !== epoch': 'false' }),
   ...caughtBy(NEXT_STEP, 'domain/drbd/replicas/views.ts#isInGrace', { 'nowMs - learnedAtMs < GRACE_MS': 'false' }),
   ...caughtBy(NEXT_STEP, 'domain/drbd/tie-breaker.ts#planTieBreakerLeaving', { 'leaving.has(one.peer)': 'false' }),
   ...caughtBy(NEXT_STEP, 'domain/drbd/removal.ts#mayBeRemoved', {

@@ -29,7 +29,6 @@ afterEach(() => {
 const absent = { kind: 'absent', readAtMs: 0 } as const
 const noDrbd: Drbd = {
   snapshot: () => absent,
-  followerProblem: () => undefined,
   refresh: () => Promise.resolve(absent),
   onChange: () => () => undefined,
   execute: () => Promise.resolve({ exitCode: 0, message: '', snapshot: absent }),

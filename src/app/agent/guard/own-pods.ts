@@ -7,12 +7,18 @@ import type { Env } from '../../../domain/env.ts'
 import { taintNode } from '../../../domain/failover/executor/execute-step.ts'
 import { FENCED_TAINT_KEY, OPT_OUT_ANNOTATION } from '../../../domain/failover/fence/names.ts'
 import { fencedTaint } from '../../../domain/failover/fence/taints.ts'
-import { skipReason } from '../../../domain/failover/plan/classify.ts'
+import { priorityOf, skipReason } from '../../../domain/failover/plan/classify.ts'
 import { GRACEFUL_SECONDS } from '../../../domain/failover/plan/held-mounts.ts'
 import type { KubeClient } from '../../../lib/kubernetes/client.ts'
 import { mayServeStorage, nodeView, paths, type PodView, podView } from '../../../lib/kubernetes/resources.ts'
 
 const isOptedOut = ({ annotations }: PodView): boolean => (annotations[OPT_OUT_ANNOTATION] ?? 'false') !== 'false'
+
+/** By uid. KubeVirt copies the annotations of a VM's template to its pod. */
+export async function podPriorities(client: KubeClient, node: string, signal: AbortSignal): Promise<ReadonlyMap<string, number>> {
+  const { items } = await client.list(paths.pods, { project: podView, fieldSelector: `spec.nodeName=${node}`, signal })
+  return new Map(items.map((pod) => [pod.uid, priorityOf(pod, undefined, undefined)]))
+}
 
 /** Undefined until the node has the fenced taint: before that, the scheduler may add pods at any time. */
 async function podsOfTainted(client: KubeClient, node: string, signal: AbortSignal): Promise<readonly PodView[] | undefined> {

@@ -4,6 +4,7 @@ import { memberOf } from '../../../consensus/protocol/membership.ts'
 import type { State } from '../../../consensus/protocol/state.ts'
 import type { DrbdSnapshot } from '../drbdsetup.ts'
 import type { FreezeJudgement } from '../freeze-mode.ts'
+import { named } from '../model.ts'
 
 interface DrbdView {
   readonly snapshot: () => DrbdSnapshot
@@ -15,12 +16,8 @@ export function mayDiverge(knowledge: DrbdView, remembered: readonly string[], {
   const snapshot = knowledge.snapshot()
   if (snapshot.kind === 'unknown') return true
   const resources = snapshot.kind === 'known' ? snapshot.resources : []
-  if (!remembered.every((name) => resources.some((resource) => resource.name === name))) return true
+  if (!remembered.every((name) => named(resources, name))) return true
   const isElsewhere = (peer: string): boolean => !membership || memberOf(membership, peer as NodeId)?.room !== self.room
-  const judgements = knowledge.judgements()
-  return resources.some(
-    ({ name, connections }) =>
-      connections.some(({ peer }) => isElsewhere(peer)) &&
-      !judgements.some(({ resource, isConfigured }) => resource === name && isConfigured),
-  )
+  const configured = new Set(knowledge.judgements().flatMap(({ resource, isConfigured }) => (isConfigured ? [resource] : [])))
+  return resources.some(({ name, connections }) => !configured.has(name) && connections.some(({ peer }) => isElsewhere(peer)))
 }

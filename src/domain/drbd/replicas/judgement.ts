@@ -3,7 +3,7 @@ import type { NodeId, Room } from '../../../consensus/protocol/ids.ts'
 import { type Membership, memberOf } from '../../../consensus/protocol/membership.ts'
 import type { DrbdSnapshot } from '../drbdsetup.ts'
 import { type FreezeJudgement, judgeFreezeMode } from '../freeze-mode.ts'
-import type { Resource } from '../model.ts'
+import { named, type Resource } from '../model.ts'
 
 type KnownSnapshot = Extract<DrbdSnapshot, { readonly kind: 'known' }>
 
@@ -15,7 +15,7 @@ export const judgementOf = (
 ): FreezeJudgement =>
   judgeFreezeMode({
     resource,
-    shown: snapshot.shown.find((shown) => shown.name === resource.name),
+    shown: named(snapshot.shown, resource.name),
     ownRoom,
     peerRoom: (peer) => (membership ? memberOf(membership, peer as NodeId)?.room : undefined),
     isFenced: (peer) => membership !== undefined && memberOf(membership, peer as NodeId)?.standing === 'fenced',

@@ -6,10 +6,11 @@ import { connectionsToBe } from '../connections.ts'
 import type { KnownDrbd } from '../drbdsetup.ts'
 import { planStayer } from '../leaving.ts'
 import { planLoser } from '../loser.ts'
-import { type Connection, isConnectedUpToDate, isConsistent, isDiskless, isDisklessPeer, type Resource } from '../model.ts'
+import { type Connection, isConnectedUpToDate, isConsistent, isDiskless, isDisklessPeer, named, type Resource } from '../model.ts'
 import { planRemoval } from '../removal.ts'
 import type { ShownResource } from '../show.ts'
 import { planRepair, skippedBy } from '../skipped.ts'
+import { readAtMsOf } from '../snapshot.ts'
 import type { SurvivorView } from '../survivor-view.ts'
 import { doubtAboutData, planPromotion, planSurvivor } from '../survivor.ts'
 import { mayLoseMore, planThawWithoutTieBreaker, planTieBreakerLeaving, planUnlockWithoutTieBreaker } from '../tie-breaker.ts'
@@ -65,9 +66,9 @@ const AFTER_A_LOSS: readonly ((takeover: Takeover) => NextStep | undefined)[] = 
 ]
 
 function planUnfenced(facts: PlanFacts, membership: Membership, resource: Resource, snapshot: KnownDrbd): NextStep {
-  const shown = snapshot.shown.find(({ name }) => name === resource.name)
+  const shown = named(snapshot.shown, resource.name)
   const isTaken = facts.kept.taken.has(resource.name) && !facts.isInUse(resource)
-  const situation = { facts, membership, resource, shown, readAtMs: snapshot.readAtMs, isTaken }
+  const situation = { facts, membership, resource, shown, readAtMs: readAtMsOf(snapshot, resource.name), isTaken }
   // A node that shuts down is still connected, so its volumes look healthy.
   const help = helpLeavingPeer(situation)
   if (help !== undefined) return help

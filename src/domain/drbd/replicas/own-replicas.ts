@@ -7,7 +7,7 @@ import type { StorageEntry } from '../../../consensus/wire/storage-report.ts'
 import type { DrbdSnapshot, KnownDrbd } from '../drbdsetup.ts'
 import { isFreezing, staysFrozen } from '../freeze-mode.ts'
 import { isTrusted } from '../memory.ts'
-import { isConnectedUpToDate, isDetached, isDiskless, isDisklessPeer, type Resource } from '../model.ts'
+import { isConnectedUpToDate, isDetached, isDiskless, isDisklessPeer, named, type Resource } from '../model.ts'
 import { survivesLossOf } from '../verdict.ts'
 import { skippedBy } from '../skipped.ts'
 import { statedPeers } from './freeze-statements.ts'
@@ -78,12 +78,11 @@ function shownEntries(
   const hasDiskFlags = formatOf(membership) >= FORMAT_WITH_DISK_FLAGS
   const hasLosses = formatOf(membership) >= FORMAT_WITH_LOSSES
   const hasVerdicts = formatOf(membership) >= FORMAT_WITH_VERDICTS
-  const options = new Map(snapshot.shown.map((one) => [one.name, one]))
   return snapshot.resources.flatMap((resource): StorageEntry[] => {
     const { name, connections, role, suspended } = resource
     const isFree = isDone(name)
     const memory = kept.memory.get(name)
-    const shown = options.get(name)
+    const shown = named(snapshot.shown, name)
     const mayFreeze = staysFrozen(resource, snapshot.usermodeHelper)
     const isClient = isDiskless(resource)
     const isNewest = hasVerdicts && isCurrent(resource)

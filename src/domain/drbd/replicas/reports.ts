@@ -10,6 +10,7 @@ import {
   type StorageReports,
 } from '../../../consensus/wire/storage-report.ts'
 import type { Reading } from '../memory.ts'
+import { isSameData } from '../model.ts'
 
 /** Older reports are ignored. */
 export const REPORT_AGE_MS = 10_000
@@ -41,7 +42,7 @@ export function reportedBehindAtMs(reports: StorageReports, { members }: Members
 export function isNewReport(before: StorageReports, after: StorageReports, node: NodeId): boolean {
   const was = before.complete.get(node)
   const is = after.complete.get(node)
-  return was?.epoch !== is?.epoch || JSON.stringify(was?.entries) !== JSON.stringify(is?.entries)
+  return was?.epoch !== is?.epoch || !isSameData(was?.entries, is?.entries)
 }
 
 /** Unfenced nodes that were heard within two heartbeats. */

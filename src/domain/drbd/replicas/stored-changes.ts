@@ -2,11 +2,11 @@
 import { isKilling } from '../../../consensus/protocol/running.ts'
 import type { State } from '../../../consensus/protocol/state.ts'
 import type { DrbdCommand } from '../commands.ts'
-import type { KnownDrbd } from '../drbdsetup.ts'
 import { type FrozenWriter, frozenWriter } from '../frozen-writers.ts'
 import { distrust, isSameMemory, isTrusted, type Reading, remember } from '../memory.ts'
-import { isDetached, type Resource } from '../model.ts'
+import { isDetached, isSameData, named, type Resource } from '../model.ts'
 import { lacksWrites } from '../skipped.ts'
+import { readAtMsOf, type SnapshotPart } from '../snapshot.ts'
 import type { Approval, KeptReplicas } from './stored-replicas.ts'
 
 /** For a node that kills its workloads for a fence. Its completed takeovers stay valid: see saved-verdicts.ts. */
@@ -120,23 +120,30 @@ const withoutPeer = (peers: Peers, resource: string, peer: string): Peers =>
 /** The frozen writers after one more reading. Returns `kept.frozen` itself if nothing changes. */
 export function frozenAfterReading(
   { frozen, memory }: KeptReplicas,
-  { resources, shown, usermodeHelper }: KnownDrbd,
+  { resources, shown, usermodeHelper, isPart }: SnapshotPart,
   mayContinueWithout: (resource: string, peer: string) => boolean,
 ): KeptReplicas['frozen'] {
-  const next = new Map<string, FrozenWriter>()
+  const changes = new Map<string, FrozenWriter | undefined>()
+  if (!isPart) for (const name of frozen.keys()) if (!named(resources, name)) changes.set(name, undefined)
   for (const resource of resources) {
     const { name, role, connections } = resource
-    if (role !== 'Primary' || (!frozen.has(name) && connections.every(({ connectionState }) => connectionState === 'Connected'))) continue
+    if (!frozen.has(name) && (role !== 'Primary' || connections.every(({ connectionState }) => connectionState === 'Connected'))) continue
     const writer = frozenWriter(frozen.get(name), {
       resource,
-      shown: shown.find((one) => one.name === name),
+      shown: named(shown, name),
       usermodeHelper,
       memory: memory.get(name),
       mayContinueWithout: (peer) => mayContinueWithout(name, peer),
     })
-    if (writer) next.set(name, writer)
+    if (!isSameData(writer, frozen.get(name))) changes.set(name, writer)
   }
-  return JSON.stringify([...next]) === JSON.stringify([...frozen]) ? frozen : next
+  if (changes.size === 0) return frozen
+  const next = new Map(frozen)
+  for (const [name, writer] of changes) {
+    if (writer) next.set(name, writer)
+    else next.delete(name)
+  }
+  return next
 }
 
 export type ReadingOf = (resource: Resource) => Omit<Reading, 'resource' | 'readAtMs'>
@@ -144,18 +151,17 @@ export type ReadingOf = (resource: Resource) => Omit<Reading, 'resource' | 'read
 /** The memory after one more reading. @param seen resources that this process has read before. If one is gone, it was deleted deliberately. */
 export function afterReading(
   memory: KeptReplicas['memory'],
-  snapshot: KnownDrbd,
+  snapshot: SnapshotPart,
   seen: ReadonlySet<string>,
   readingOf: ReadingOf,
 ): { readonly memory: KeptReplicas['memory']; readonly isWriteRequired: boolean } {
-  const isGone = (name: string): boolean => seen.has(name) && !snapshot.resources.some((resource) => resource.name === name)
-  const next = new Map([...memory].filter(([name]) => !isGone(name)))
-  const shownByName = new Map(snapshot.shown.map((one) => [one.name, one]))
+  const next = new Map(memory)
+  if (!snapshot.isPart) for (const name of memory.keys()) if (seen.has(name) && !named(snapshot.resources, name)) next.delete(name)
   let isWriteRequired = next.size !== memory.size
   for (const resource of snapshot.resources) {
     const before = memory.get(resource.name) ?? new Map()
-    const shown = shownByName.get(resource.name)
-    const after = remember(before, { resource, shown, readAtMs: snapshot.readAtMs, ...readingOf(resource) })
+    const shown = named(snapshot.shown, resource.name)
+    const after = remember(before, { resource, shown, readAtMs: readAtMsOf(snapshot, resource.name), ...readingOf(resource) })
     next.set(resource.name, after)
     isWriteRequired ||= !isSameMemory(before, after)
   }

@@ -5,7 +5,7 @@ import { isReliable } from '../../../consensus/protocol/running.ts'
 import type { KnownDrbd } from '../drbdsetup.ts'
 import { createFirewall } from '../firewall.ts'
 import { optionsOf } from '../freeze-mode.ts'
-import type { Connection, Resource } from '../model.ts'
+import { type Connection, named, type Resource } from '../model.ts'
 import { createNamespaces, hasAddress } from '../namespaces.ts'
 import { blockedConnections } from '../replicas/next-step.ts'
 import type { PlanFacts } from '../replicas/views.ts'
@@ -39,15 +39,7 @@ const isRemote = ({ remote: { address } }: Path): boolean => !address.startsWith
 
 const pathsOf = ({ resources, shown }: KnownDrbd, connectionsOf: (resource: Resource) => readonly Connection[]): readonly Path[] =>
   resources
-    .flatMap((resource) =>
-      connectionsOf(resource).flatMap(
-        (connection) =>
-          optionsOf(
-            shown.find(({ name }) => name === resource.name),
-            connection,
-          )?.paths ?? [],
-      ),
-    )
+    .flatMap((resource) => connectionsOf(resource).flatMap((connection) => optionsOf(named(shown, resource.name), connection)?.paths ?? []))
     .filter(isRemote)
 
 const keyOf = ({ local, remote }: Path): string => `${local.address} ${local.port} ${remote.address} ${remote.port}`

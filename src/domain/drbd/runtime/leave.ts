@@ -2,13 +2,13 @@
 import type { Log } from '../../../lib/observe/log.ts'
 import type { Drbd } from '../drbdsetup.ts'
 import { planLeaver } from '../leaving.ts'
-import type { Resource } from '../model.ts'
+import { named, type Resource } from '../model.ts'
 import type { Memory } from './memory.ts'
 
 export interface LeaveOptions {
   readonly drbd: Pick<Drbd, 'execute' | 'refresh'>
   /** Records each disconnect, in case the shutdown is cancelled. */
-  readonly beforeCommand: Memory['beforeCommand']
+  readonly memory: Pick<Memory, 'beforeCommand'>
   /** Read at each attempt, because other nodes may shut down too. */
   readonly staying: () => ReadonlySet<string>
   readonly nowMs: () => number
@@ -24,7 +24,7 @@ const LOOK_EVERY_MS = 100
  * @returns for each resource that was not left in order within `withinMs`, why: its other replicas freeze until this node is fenced.
  */
 export async function leaveInOrder(
-  { drbd, beforeCommand, staying, nowMs, sleep, log }: LeaveOptions,
+  { drbd, memory, staying, nowMs, sleep, log }: LeaveOptions,
   withinMs: number,
 ): Promise<readonly string[]> {
   const untilMs = nowMs() + withinMs
@@ -44,12 +44,12 @@ export async function leaveInOrder(
     const step = planLeaver({ resource, staying: staying() })
     if (step.kind === 'done') return []
     if (step.kind !== 'run') return [{ text: `${name}: ${step.reason}`, mayChange: step.kind === 'wait' }]
-    await beforeCommand(step.command)
+    await memory.beforeCommand(step.command)
     const { exitCode, message, snapshot: after } = await drbd.execute(step.command)
     if (exitCode === 0) log.info({ resource: name, exitCode }, `${name}: disconnect, ${step.why}`)
     else log.error({ resource: name, exitCode }, `${name}: drbdsetup disconnect failed: ${message}`)
     // The deadline may pass before the next round, so the result is judged by the reading that followed the command.
-    const now = after.kind === 'known' ? after.resources.find((one) => one.name === name) : undefined
+    const now = after.kind === 'known' ? named(after.resources, name) : undefined
     if (now && planLeaver({ resource: now, staying: staying() }).kind === 'done') return [{ mayChange: true }]
     return [{ text: `${name}: still connected to ${step.command.peer} (${message})`, mayChange: true }]
   }

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import type { Log } from '../../../lib/observe/log.ts'
 import { NO_REPLICAS } from '../replicas/stored-replicas.ts'
-import { createMemory } from './memory.ts'
+import { Memory } from './memory.ts'
 
 const toPeer = { resource: 'pvc-1', peer: 'b1', peerNodeId: 1 }
 
@@ -15,13 +15,13 @@ test.each([
     if (isFull) throw new Error('no space left on device')
   }
   const log = { error: (fields: unknown) => errors.push(fields) } as unknown as Log
-  const { beforeCommand } = createMemory(NO_REPLICAS, { loaded: { kind: 'empty' }, save, close: save }, log)
-  expect([await beforeCommand(command), await beforeCommand(command)]).toEqual([false, false])
-  expect(await beforeCommand({ kind: 'disconnect-force', ...toPeer })).toBe(true)
+  const memory = new Memory(NO_REPLICAS, { loaded: { kind: 'empty' }, save, close: save }, log)
+  expect([await memory.beforeCommand(command), await memory.beforeCommand(command)]).toEqual([false, false])
+  expect(await memory.beforeCommand({ kind: 'disconnect-force', ...toPeer })).toBe(true)
   expect(errors).toHaveLength(1)
   isFull = false
-  expect(await beforeCommand(command)).toBe(true)
+  expect(await memory.beforeCommand(command)).toBe(true)
   // LINSTOR's adjust undoes the command. Repeating it needs no new record.
   isFull = true
-  expect(await beforeCommand(command)).toBe(true)
+  expect(await memory.beforeCommand(command)).toBe(true)
 })

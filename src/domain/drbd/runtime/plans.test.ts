@@ -4,7 +4,7 @@ import type { Log } from '../../../lib/observe/log.ts'
 import type { NextStep } from '../commands.ts'
 import type { Executed, KnownDrbd } from '../drbdsetup.ts'
 import type { Resource } from '../model.ts'
-import { createPlans } from './plans.ts'
+import { Plans } from './plans.ts'
 
 const thaw: NextStep = { kind: 'run', command: { kind: 'resume-io', resource: 'pvc-1', minor: 1001 }, why: 'frozen for the loss of b1' }
 const resource = { name: 'pvc-1', volumes: [], connections: [] } as unknown as Resource
@@ -22,7 +22,8 @@ function plansWith(answers: readonly number[], isDryRun = false, epoch = () => 0
     isThawed = exitCode === 0
     return { exitCode, message: exitCode === 0 ? '' : LOCK_MESSAGE, snapshot: known }
   }
-  const plans = createPlans({
+  const plans = new Plans({
+    rankOf: () => [0],
     drbd: { execute },
     known: () => known,
     nextStep: () => (isThawed ? { kind: 'done', outcome: 'writing' } : thaw),
@@ -40,14 +41,14 @@ function plansWith(answers: readonly number[], isDryRun = false, epoch = () => 0
 test('a command that fails is an error once, counted each time, and noted until it works', async () => {
   const { plans, errors, failed, executed } = plansWith([20, 20, 0])
   for (const tries of [1, 2]) {
-    plans.runPlan()
+    plans.run()
     await vi.waitFor(() => expect(failed).toHaveLength(tries))
     await new Promise(setImmediate)
   }
   expect(errors).toEqual([`pvc-1: drbdsetup resume-io failed (20): ${LOCK_MESSAGE}; the reason for the command: frozen for the loss of b1`])
   expect(plans.notes()).toEqual([{ resource: 'pvc-1', text: `drbdsetup resume-io failed (20): ${LOCK_MESSAGE}` }])
   expect(plans.isDone('pvc-1')).toBe(false)
-  plans.runPlan()
+  plans.run()
   await vi.waitFor(() => expect(plans.isDone('pvc-1')).toBe(true))
   expect(executed).toHaveLength(3)
   expect(failed).toEqual(['resume-io', 'resume-io'])
@@ -57,7 +58,7 @@ test('a command that fails is an error once, counted each time, and noted until 
 test('a plan that was done is not done in the next epoch, even before that epoch is saved', async () => {
   let epoch = 0
   const { plans } = plansWith([], false, () => epoch)
-  plans.runPlan()
+  plans.run()
   await vi.waitFor(() => expect(plans.isDone('pvc-1')).toBe(true))
   epoch = 1
   expect(plans.isDone('pvc-1')).toBe(false)
@@ -65,7 +66,7 @@ test('a plan that was done is not done in the next epoch, even before that epoch
 
 test('a dry run names the command that is due, and leaves it out', async () => {
   const { plans, executed } = plansWith([], true)
-  plans.runPlan()
+  plans.run()
   await vi.waitFor(() =>
     expect(plans.notes()).toEqual([{ resource: 'pvc-1', text: 'dry run: resume-io is due, and skipped: frozen for the loss of b1' }]),
   )
@@ -76,7 +77,8 @@ function connecting(exitCode: number) {
   let nowMs = 0
   let connects = 0
   const command = { kind: 'connect', resource: 'pvc-1', peer: 'b1', peerNodeId: 1 } as const
-  const plans = createPlans({
+  const plans: Plans = new Plans({
+    rankOf: () => [0],
     drbd: {
       execute: async () => {
         connects += 1
@@ -85,7 +87,9 @@ function connecting(exitCode: number) {
     },
     known: () => known,
     nextStep: () =>
-      plans.tried('pvc-1').has('b1') ? { kind: 'wait', reason: 'kept apart' } : { kind: 'run', command, why: 'b1 may follow' },
+      plans.connects.tried('pvc-1', nowMs).has('b1')
+        ? { kind: 'wait', reason: 'kept apart' }
+        : { kind: 'run', command, why: 'b1 may follow' },
     memory: { beforeCommand: async () => true, afterCommand: async () => undefined },
     onChange: () => undefined,
     onFailure: () => undefined,
@@ -96,7 +100,7 @@ function connecting(exitCode: number) {
   })
   const reviewAt = async (atMs: number): Promise<void> => {
     nowMs = atMs
-    plans.runPlan()
+    plans.run()
     for (let turns = 0; turns < 20; turns++) await new Promise(setImmediate)
   }
   return { plans, reviewAt, connects: () => connects }

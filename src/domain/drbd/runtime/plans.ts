@@ -1,18 +1,21 @@
-/** Runs each resource's plan one command at a time, and reads the state after each. Adapter shell. */
+/** Runs each resource's plan one command at a time, and reads the state after each. Important volumes come first. Adapter shell. */
 import type { StorageNote } from '../../../consensus/wire/statements.ts'
 import type { Log } from '../../../lib/observe/log.ts'
 import { type DrbdCommand, isFree, type NextStep } from '../commands.ts'
 import type { Drbd, Executed, KnownDrbd } from '../drbdsetup.ts'
-import type { Resource } from '../model.ts'
-import { type Connects, createConnects } from '../replicas/connects.ts'
-import { createReleases, type Releases } from '../replicas/releases.ts'
+import { isSameData, named, type Resource } from '../model.ts'
+import { createConnects } from '../replicas/connects.ts'
+import { createReleases } from '../replicas/releases.ts'
 import type { Memory } from './memory.ts'
+import { CommandQueue, compareRanks, type Due, type Rank } from './queue.ts'
 
 export interface PlansOptions {
   readonly drbd: Pick<Drbd, 'execute'>
   /** A recent reading, if there is one. */
   readonly known: () => KnownDrbd | undefined
   readonly nextStep: (snapshot: KnownDrbd, resource: Resource) => NextStep
+  /** `urgent` commands wait for no other. */
+  readonly rankOf: (resource: Resource, command: DrbdCommand) => Rank | 'urgent'
   /** The present epoch. It changes before it is saved and announced. */
   readonly epoch: () => number | undefined
   readonly memory: Pick<Memory, 'beforeCommand' | 'afterCommand'>
@@ -24,162 +27,205 @@ export interface PlansOptions {
   readonly log: Log
 }
 
-export interface Plans {
-  /** Skips resources whose plan is already running. */
-  readonly runPlan: () => void
-  /** The latest step of each resource. */
-  readonly steps: () => ReadonlyMap<string, NextStep>
-  /** Whether nothing is left to do for a resource. */
-  readonly isDone: (resource: string) => boolean
-  /** Changes whenever `isDone` may have changed within an epoch. */
-  readonly version: () => number
-  readonly hasFailed: (resource: string) => boolean
-  readonly isInUse: Releases['isInUse']
-  /** Peers that DRBD was told to connect a moment ago. */
-  readonly tried: (resource: string) => ReadonlySet<string>
-  readonly ordered: Connects['ordered']
-  /** What each resource waits for, or why its command failed. */
-  readonly notes: () => readonly StorageNote[]
-  /** Runs no more commands. */
-  readonly end: () => void
-}
-
 /** A longer plan continues at the next review. */
 const MAX_COMMANDS = 12
 
-interface Failures {
-  readonly add: (command: DrbdCommand, why: string, failure: string, exitCode?: Executed['exitCode']) => void
-  readonly end: (resource: string) => void
+/** The commands of one resource that follow each other without a pause. */
+interface Series {
+  /** Among equals the older series goes first, so one volume is finished before the next is begun. */
+  readonly id: number
+  readonly commands: number
+}
+
+interface Planned extends Due {
+  readonly why: string
+  readonly isUrgent: boolean
+  readonly series: Series
+}
+
+/** A command is planned, its record is saved, it waits for a place, and it is planned once more just before it starts. */
+export class Plans {
+  readonly connects = createConnects()
+  readonly releases = createReleases()
+  /** Changes whenever `isDone` may have changed within an epoch. */
+  version = 0
+  readonly #options: PlansOptions
+  readonly #steps = new Map<string, NextStep>()
   /** Why the last command of a resource failed. */
-  readonly of: (resource: string) => string | undefined
-}
+  readonly #failures = new Map<string, string>()
+  /** Resources whose command is being saved or run. */
+  readonly #busy = new Set<string>()
+  readonly #queue = new CommandQueue<Planned>()
+  #plannedIn: number | undefined
+  #lastSeries = 0
+  #isEnded = false
 
-function createFailures({ onFailure, log }: PlansOptions): Failures {
-  const failures = new Map<string, string>()
-  return {
-    add: ({ kind, resource }, why, failure, exitCode) => {
-      // Commands are retried, so each reason is logged once. The metric counts every attempt.
-      if (failures.get(resource) !== failure)
-        log.error({ resource, command: kind, exitCode }, `${resource}: ${failure}; the reason for the command: ${why}`)
-      failures.set(resource, failure)
-      onFailure(kind)
-    },
-    end: (resource) => void failures.delete(resource),
-    of: (resource) => failures.get(resource),
+  constructor(options: PlansOptions) {
+    this.#options = options
   }
-}
 
-interface Execution extends Pick<Plans, 'isInUse' | 'tried' | 'ordered'> {
-  readonly runOne: (command: DrbdCommand, why: string) => Promise<{ readonly mayGoOn: boolean }>
-}
+  /** Plans these resources, or all, and starts what is due. Skips those that are busy. */
+  run(names: readonly string[] = this.#options.known()?.resources.map(({ name }) => name) ?? []): void {
+    const due = names.flatMap((name) => {
+      if (this.#busy.has(name)) return []
+      const waiting = this.#queue.waiting(name)
+      if (waiting && this.#mayStayQueued(waiting)) return []
+      this.#queue.remove(name)
+      const planned = this.#plan(name, waiting?.series)
+      if (!planned || planned.isUrgent || !isSameData(planned.command, waiting?.command)) return planned ?? []
+      this.#queue.add(planned)
+      return []
+    })
+    for (const planned of due.toSorted((a, b) => compareRanks(a.rank, b.rank))) this.#prepare(planned)
+    this.#startWaiting()
+  }
 
-function createExecution({ drbd, memory, nowMs, log }: PlansOptions, failures: Failures): Execution {
-  const releases = createReleases()
-  const connects = createConnects()
-  const runOne = async (command: DrbdCommand, why: string): Promise<{ readonly mayGoOn: boolean }> => {
-    const name = command.resource
-    if (!(await memory.beforeCommand(command))) {
-      failures.add(command, why, `${command.kind} waits until the agent can save its state; free some space in its state directory`)
-      return { mayGoOn: false }
+  /** The latest step of each resource. A step is valid only in its epoch. Otherwise "nothing is fenced" would count as a completed takeover. */
+  steps(): ReadonlyMap<string, NextStep> {
+    const epoch = this.#options.epoch()
+    if (this.#plannedIn !== epoch) this.#steps.clear()
+    this.#plannedIn = epoch
+    return this.#steps
+  }
+
+  /** Whether nothing is left to do for a resource. */
+  isDone(resource: string): boolean {
+    return isFree(this.steps().get(resource))
+  }
+
+  hasFailed(resource: string): boolean {
+    return this.#failures.has(resource)
+  }
+
+  /** What each resource waits for, or why its command failed. */
+  notes(): readonly StorageNote[] {
+    const notes: StorageNote[] = []
+    for (const [resource, step] of this.steps()) {
+      const text = this.#failures.get(resource) ?? noteOf(step, this.#options.isDryRun)
+      if (text !== undefined) notes.push({ resource, text })
     }
-    const { exitCode, message, snapshot: after } = await drbd.execute(command)
-    if (command.kind === 'release') releases.note(name, exitCode !== 0, nowMs())
-    // Expected if a workload has opened the device.
-    if (command.kind === 'release' && exitCode !== 0) return { mayGoOn: true }
-    if (exitCode !== 0) {
-      failures.add(command, why, `drbdsetup ${command.kind} failed (${exitCode ?? 'no exit code'}): ${message}`, exitCode)
-      return { mayGoOn: false }
+    return notes
+  }
+
+  /** Runs no more commands. */
+  end(): void {
+    this.#isEnded = true
+  }
+
+  /** A waiting command is planned again when it starts. Until then, its step matters only if it lets the volume be written. */
+  #mayStayQueued({ command }: Planned): boolean {
+    const { known, rankOf } = this.#options
+    const step = this.steps().get(command.resource)
+    const resource = named(known()?.resources ?? [], command.resource)
+    return step !== undefined && !isFree(step) && command.kind !== 'resume-io' && !!resource && rankOf(resource, command) !== 'urgent'
+  }
+
+  /** @returns the command that is due, if any. */
+  #plan(name: string, before?: Series): Planned | undefined {
+    const { known, rankOf, isDryRun, log } = this.#options
+    const snapshot = known()
+    const resource = snapshot && named(snapshot.resources, name)
+    if (!snapshot || !resource) return undefined
+    try {
+      const step = this.#nextStep(snapshot, resource)
+      if (step.kind !== 'run' || isDryRun || this.#isEnded) return undefined
+      const { command, why } = step
+      const series = before ?? { id: ++this.#lastSeries, commands: 0 }
+      const rank = rankOf(resource, command)
+      const isUrgent = rank === 'urgent'
+      // Commands that keep failing must not starve the others.
+      return { command, why, series, isUrgent, rank: isUrgent ? [-1] : [Number(this.hasFailed(name)), ...rank, series.id] }
+    } catch (error) {
+      log.error({ error }, `${name}: the plan failed`)
+      return undefined
     }
-    // A failed command does not show that DRBD refuses the peer.
-    connects.note(command, nowMs())
-    failures.end(name)
-    log.info(
-      { resource: name, command: command.kind, exitCode },
-      `${name}: ${command.kind}, ${why}${message === '' ? '' : ` (${message})`}`,
-    )
-    await memory.afterCommand(command)
-    return { mayGoOn: after.kind === 'known' }
   }
-  return {
-    runOne,
-    isInUse: releases.isInUse,
-    tried: (resource) => connects.tried(resource, nowMs()),
-    ordered: connects.ordered,
-  }
-}
 
-/** A step is valid only in the epoch in which it was planned. Otherwise "nothing is fenced" would count as a completed takeover. */
-function stepsOfEpoch({ epoch }: PlansOptions): () => Map<string, NextStep> {
-  const steps = new Map<string, NextStep>()
-  let plannedIn = epoch()
-  return () => {
-    if (plannedIn !== epoch()) steps.clear()
-    plannedIn = epoch()
-    return steps
-  }
-}
-
-export function createPlans(options: PlansOptions): Plans {
-  const { known, nextStep, onChange, isDryRun, log } = options
-  const busy = new Set<string>()
-  const steps = stepsOfEpoch(options)
-  const failures = createFailures(options)
-  const { runOne, isInUse, tried, ordered } = createExecution(options, failures)
-  let isEnded = false
-  let version = 0
-
-  const planOne = (snapshot: KnownDrbd, resource: Resource): NextStep => {
+  #nextStep(snapshot: KnownDrbd, resource: Resource): NextStep {
+    const { nextStep, onChange, log } = this.#options
     const { name } = resource
     const step = nextStep(snapshot, resource)
-    const before = steps().get(name)
-    steps().set(name, step)
-    if (isFree(before) !== isFree(step)) version += 1
-    if (step.kind !== 'run') failures.end(name)
+    const before = this.steps().get(name)
+    this.#steps.set(name, step)
+    if (isFree(before) !== isFree(step)) this.version += 1
+    if (step.kind !== 'run') this.#failures.delete(name)
     if (before?.kind !== step.kind) onChange()
     if (step.kind === 'blocked' && before?.kind !== 'blocked')
       log.warn({ resource: name, nextStep: step.nextStep }, `${name} is blocked: ${step.reason}`)
     return step
   }
 
-  const runPlan = async (name: string): Promise<void> => {
-    for (let commands = 0; commands < MAX_COMMANDS; commands++) {
-      const snapshot = known()
-      const resource = snapshot?.resources.find((one) => one.name === name)
-      if (!snapshot || !resource) return
-      const step = planOne(snapshot, resource)
-      if (step.kind !== 'run' || isDryRun || isEnded) return
-      const { mayGoOn } = await runOne(step.command, step.why)
-      if (!mayGoOn) return
-    }
+  /** A save takes no place in the queue, so all volumes share one write to a slow disk. */
+  #prepare(planned: Planned): void {
+    const { command } = planned
+    this.#whileBusy(command.resource, this.#options.memory.beforeCommand(command), (isSaved) => {
+      if (!isSaved) this.#fail(planned, `${command.kind} waits until the agent can save its state; free some space in its state directory`)
+      else if (planned.isUrgent) this.#start(planned)
+      else this.#queue.add(planned)
+    })
   }
 
-  return {
-    runPlan: () => {
-      for (const { name } of known()?.resources ?? []) {
-        if (busy.has(name)) continue
-        busy.add(name)
-        runPlan(name)
-          .catch((error: unknown) => log.error({ error }, `${name}: the plan failed`))
-          .finally(() => busy.delete(name))
-      }
-    },
-    steps,
-    version: () => version,
-    isDone: (resource) => isFree(steps().get(resource)),
-    hasFailed: (resource) => failures.of(resource) !== undefined,
-    isInUse,
-    tried,
-    ordered,
-    notes: () => [...steps()].flatMap(([resource, step]) => noteOf(resource, step, failures.of(resource), isDryRun)),
-    end: () => {
-      isEnded = true
-    },
+  #startWaiting(): void {
+    const { nowMs } = this.#options
+    for (let planned = this.#queue.next(nowMs()); planned; planned = this.#queue.next(nowMs())) this.#start(planned)
+  }
+
+  #start({ command, series }: Planned): void {
+    const name = command.resource
+    const next = { ...series, commands: series.commands + 1 }
+    const planned = this.#plan(name, next)
+    if (!planned) return
+    if (!isSameData(planned.command, command)) return next.commands < MAX_COMMANDS ? this.#prepare(planned) : undefined
+    this.#queue.started(name, this.#options.nowMs())
+    this.#whileBusy(name, this.#execute(planned), (mayContinue) => {
+      const following = mayContinue && next.commands < MAX_COMMANDS ? this.#plan(name, next) : undefined
+      if (following) this.#prepare(following)
+    })
+  }
+
+  #whileBusy(name: string, work: Promise<boolean>, onDone: (result: boolean) => void): void {
+    this.#busy.add(name)
+    work
+      .finally(() => this.#busy.delete(name))
+      .then((result) => {
+        onDone(result)
+        this.#startWaiting()
+      })
+      .catch((error: unknown) => this.#options.log.error({ error }, `${name}: the plan failed`))
+  }
+
+  /** @returns whether the plan may continue at once. */
+  async #execute(planned: Planned): Promise<boolean> {
+    const { drbd, memory, nowMs, log } = this.#options
+    const { command, why } = planned
+    const { kind, resource } = command
+    const { exitCode, message, snapshot } = await drbd.execute(command).finally(() => this.#queue.ended(resource))
+    if (kind === 'release') this.releases.note(resource, exitCode !== 0, nowMs())
+    // Expected if a workload has opened the device.
+    if (kind === 'release' && exitCode !== 0) return true
+    if (exitCode !== 0) {
+      this.#fail(planned, `drbdsetup ${kind} failed (${exitCode ?? 'no exit code'}): ${message}`, exitCode)
+      return false
+    }
+    // A failed command does not show that DRBD refuses the peer.
+    this.connects.note(command, nowMs())
+    this.#failures.delete(resource)
+    log.info({ resource, command: kind, exitCode }, `${resource}: ${kind}, ${why}${message === '' ? '' : ` (${message})`}`)
+    await memory.afterCommand(command)
+    return snapshot.kind === 'known'
+  }
+
+  /** Commands are retried, so each reason is logged once. The metric counts every attempt. */
+  #fail({ command: { kind, resource }, why }: Planned, failure: string, exitCode?: Executed['exitCode']): void {
+    if (this.#failures.get(resource) !== failure)
+      this.#options.log.error({ resource, command: kind, exitCode }, `${resource}: ${failure}; the reason for the command: ${why}`)
+    this.#failures.set(resource, failure)
+    this.#options.onFailure(kind)
   }
 }
 
-function noteOf(resource: string, step: NextStep, failure: string | undefined, isDryRun: boolean): readonly StorageNote[] {
-  if (failure !== undefined) return [{ resource, text: failure }]
-  if (step.kind === 'run') return isDryRun ? [{ resource, text: `dry run: ${step.command.kind} is due, and skipped: ${step.why}` }] : []
-  if (step.kind === 'wait') return [{ resource, text: step.reason }]
-  return step.kind === 'blocked' ? [{ resource, text: `${step.reason}; next: ${step.nextStep}` }] : []
+function noteOf(step: NextStep, isDryRun: boolean): string | undefined {
+  if (step.kind === 'run') return isDryRun ? `dry run: ${step.command.kind} is due, and skipped: ${step.why}` : undefined
+  if (step.kind === 'wait') return step.reason
+  return step.kind === 'blocked' ? `${step.reason}; next: ${step.nextStep}` : undefined
 }

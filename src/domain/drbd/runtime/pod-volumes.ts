@@ -1,6 +1,7 @@
 /** Which DRBD resources the pods of this node have, read from the kubelet's directory. Adapter. */
 import { readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { MAX_RUNNING } from './queue.ts'
 
 const CSI = 'kubernetes.io~csi'
 
@@ -14,26 +15,70 @@ async function handleIn(folder: string, persistentVolume: string): Promise<strin
   }
 }
 
-/** Answers from the previous reading and starts the next one, so it costs nothing while no question is asked. Knows of no pod before the first reading. */
-export function createPodVolumes(kubeletDirectory: string, resourceOfHandle: (handle: string) => string): (resource: string) => boolean {
-  let resources: ReadonlySet<string> = new Set()
-  let isReading = false
-  const pods = join(kubeletDirectory, 'pods')
-  const list = (...path: readonly string[]): Promise<readonly string[]> => readdir(join(pods, ...path)).catch(() => [])
-  const handlesOf = async (pod: string): Promise<readonly string[]> => {
-    const [mounted, devices] = await Promise.all([list(pod, 'volumes', CSI), list(pod, 'volumeDevices', CSI)])
-    return Promise.all([
-      ...mounted.map((name) => handleIn(join(pods, pod, 'volumes', CSI, name), name)),
-      ...devices.map((name) => handleIn(join(kubeletDirectory, 'plugins/kubernetes.io/csi/volumeDevices', name, 'data'), name)),
-    ])
+export interface PodVolumesOptions {
+  readonly kubeletDirectory: string
+  readonly resourceOfHandle: (handle: string) => string
+  /** The priority of each pod of this node, by uid. */
+  readonly listPriorities: () => Promise<ReadonlyMap<string, number>>
+  readonly nowMs: () => number
+}
+
+const LIST_EVERY_MS = 60_000
+
+export class PodVolumes {
+  readonly #options: PodVolumesOptions
+  /** The uids of each resource's pods. */
+  #pods: ReadonlyMap<string, readonly string[]> = new Map()
+  #reading: Promise<void> | undefined
+  #priorities: ReadonlyMap<string, number> = new Map()
+  #listed = { writers: '', atMs: -Infinity }
+
+  constructor(options: PodVolumesOptions) {
+    this.#options = options
   }
-  const read = async (): Promise<void> => {
-    isReading = true
-    resources = new Set((await Promise.all((await list()).map(handlesOf))).flat().map(resourceOfHandle))
-    isReading = false
+
+  /** Answers from the previous reading and starts the next one, so it costs nothing while no question is asked. */
+  has(resource: string): boolean {
+    void this.#read()
+    return this.#pods.has(resource)
   }
-  return (resource) => {
-    if (!isReading) void read()
-    return resources.has(resource)
+
+  /** The highest priority among the resource's pods, as far as it is known. */
+  priorityOf(resource: string): number {
+    const known = this.#pods.get(resource)?.flatMap((uid) => this.#priorities.get(uid) ?? []) ?? []
+    return known.length === 0 ? 0 : Math.max(...known)
+  }
+
+  /** Asks for priorities in advance, because a failure may take the API server too. A few writers need no order, and cause no request. */
+  learnPriorities(writers: readonly string[]): void {
+    const { listPriorities, nowMs } = this.#options
+    if (writers.length <= MAX_RUNNING || nowMs() - this.#listed.atMs < LIST_EVERY_MS || writers.join() === this.#listed.writers) return
+    this.#listed = { writers: writers.join(), atMs: nowMs() }
+    Promise.all([listPriorities(), this.#read()]).then(
+      ([priorities]) => (this.#priorities = priorities),
+      () => (this.#listed.writers = ''),
+    )
+  }
+
+  #read(): Promise<void> {
+    return (this.#reading ??= this.#readPods().finally(() => (this.#reading = undefined)))
+  }
+
+  /** One file operation at a time. Node has four file threads, and the save before a DRBD command must not wait for one. */
+  async #readPods(): Promise<void> {
+    const { kubeletDirectory, resourceOfHandle } = this.#options
+    const list = (...path: readonly string[]): Promise<readonly string[]> =>
+      readdir(join(kubeletDirectory, 'pods', ...path)).catch(() => [])
+    const pods = new Map<string, readonly string[]>()
+    const add = async (uid: string, name: string, ...folder: readonly string[]): Promise<void> => {
+      const resource = resourceOfHandle(await handleIn(join(kubeletDirectory, ...folder), name))
+      pods.set(resource, [...(pods.get(resource) ?? []), uid])
+    }
+    for (const uid of await list()) {
+      for (const name of await list(uid, 'volumes', CSI)) await add(uid, name, 'pods', uid, 'volumes', CSI, name)
+      for (const name of await list(uid, 'volumeDevices', CSI))
+        await add(uid, name, 'plugins/kubernetes.io/csi/volumeDevices', name, 'data')
+    }
+    this.#pods = pods
   }
 }

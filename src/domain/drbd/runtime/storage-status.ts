@@ -52,12 +52,14 @@ export function storageStatus(
   isDryRun: boolean,
 ): StorageStatus {
   if (snapshot.kind !== 'known') return { problem: snapshot.kind === 'unknown' ? snapshot.reason : null, volumes: [], alarms }
+  const judged = new Map(judgements.map((one) => [one.resource, one]))
+  const noted = new Map(notes.map(({ resource, text }) => [resource, text]))
   return {
     alarms,
     problem: snapshot.problems.length === 0 ? null : snapshot.problems.join('; '),
     volumes: snapshot.resources.map((resource) => {
       const { name, role, suspended, connections } = resource
-      const judgement = judgements.find((one) => one.resource === name)
+      const judgement = judged.get(name)
       return {
         resource: name,
         role,
@@ -71,7 +73,7 @@ export function storageStatus(
           .map(({ peer }) => peer)
           .filter((peer) => memory.get(name)?.get(peer)?.gap !== 'peer'),
         hasSkippedPeer: [...(memory.get(name)?.values() ?? [])].some(({ gap }) => gap === 'peer'),
-        waitsFor: notes.find((one) => one.resource === name)?.text ?? null,
+        waitsFor: noted.get(name) ?? null,
       }
     }),
   }

@@ -2,14 +2,14 @@
 import type { NodeId } from '../../../consensus/protocol/ids.ts'
 import type { Membership } from '../../../consensus/protocol/membership.ts'
 import { nodeProof } from '../../../consensus/protocol/proof.ts'
-import { isKilling } from '../../../consensus/protocol/running.ts'
+import { isKilling, isReliable } from '../../../consensus/protocol/running.ts'
 import type { StorageNotes } from '../../../consensus/wire/statements.ts'
 import type { StorageEntry, StorageReport } from '../../../consensus/wire/storage-report.ts'
 import type { Received } from '../../../consensus/wire/transport.ts'
 import { type Alarm, alarmsOf } from '../alarms.ts'
-import { awaitsApproval, type DrbdCommand } from '../commands.ts'
+import { awaitsApproval, type DrbdCommand, type NextStep } from '../commands.ts'
 import type { Drbd, DrbdSnapshot, KnownDrbd } from '../drbdsetup.ts'
-import type { Resource } from '../model.ts'
+import { named, type Resource } from '../model.ts'
 import { mayDiverge } from '../replicas/divergence.ts'
 import { type CatchUp, catchUp, ReturningReplicas } from '../replicas/in-sync.ts'
 import { nextStep } from '../replicas/next-step.ts'
@@ -19,14 +19,18 @@ import { cutOf } from '../replicas/storage-cut.ts'
 import { nextSavedVerdict } from '../replicas/saved-verdicts.ts'
 import { currentReplicas, goodReplicas, type StorageFacts, storageProof } from '../replicas/storage-proof.ts'
 import { frozenAfterReading } from '../replicas/stored-changes.ts'
+import type { KeptReplicas } from '../replicas/stored-replicas.ts'
 import { type PlanFacts, reportOn, verdictOf } from '../replicas/views.ts'
+import { knownOf, partOf, type SnapshotPart } from '../snapshot.ts'
 import type { DrbdHost } from './host.ts'
-import { createKnowledge, knownOf, type KnowledgeOptions } from './knowledge.ts'
+import { areIdentical, Knowledge, type KnowledgeOptions } from './knowledge.ts'
 import { leaveInOrder } from './leave.ts'
-import { createPlans, type Plans } from './plans.ts'
+import { Plans } from './plans.ts'
+import type { PodVolumes } from './pod-volumes.ts'
 import { createProtectionLog } from './protection.ts'
-import { createRaisedAlarms } from './raised-alarms.ts'
-import { createReporter } from './reporter.ts'
+import { createRaisedAlarms, type RaisedAlarms } from './raised-alarms.ts'
+import { rankOf } from './rank.ts'
+import { Reporter } from './reporter.ts'
 import { type StorageStatus, storageStatus } from './storage-status.ts'
 import { type ApprovalReply, useReplica } from './approvals.ts'
 
@@ -34,6 +38,8 @@ export interface StorageOptions extends KnowledgeOptions {
   readonly host: DrbdHost
   /** Whether a pod on this node has a volume of this DRBD resource. */
   readonly hasPod: (resource: string) => boolean
+  /** Without it, all writers are equally important. */
+  readonly priorities?: Pick<PodVolumes, 'priorityOf' | 'learnPriorities'>
   readonly send: (to: NodeId, message: StorageReport | StorageNotes) => void
   readonly onEvidence: (connected: readonly NodeId[], isInSync: boolean, mayDiverge: boolean) => void
   /** A report or a local replica changed, so a proof may hold now. */
@@ -47,234 +53,383 @@ export interface StorageOptions extends KnowledgeOptions {
   readonly sleep: (ms: number) => Promise<void>
 }
 
-export interface Storage {
-  readonly drbd: Drbd
-  readonly kept: () => KnowledgeOptions['kept']
-  readonly steps: Plans['steps']
-  readonly onReport: (received: Received, message: StorageReport | StorageNotes) => void
-  /** Persists the earlier freeze statements, and reports in the new epoch at once. */
-  readonly onLearned: (membership: Membership, before: Membership | undefined) => void
-  /** Reports changes and advances the plans. Cheap, because it reads nothing. */
-  readonly review: () => void
-  /** Persists that no local replica counts as the newest. If that fails it rejects, and the kill is not reported. */
-  readonly distrustReplicas: () => Promise<void>
-  /** Volumes whose pods must be paused. See frozen-writers.ts. */
-  readonly pausedVolumes: () => readonly { readonly resource: string; readonly minors: readonly number[] }[]
-  readonly facts: () => StorageFacts | undefined
-  /** A node's recent report in the present epoch, if any. That includes this node. */
-  readonly reported: (node: NodeId) => readonly StorageEntry[] | undefined
-  readonly status: () => StorageStatus
-  readonly useReplica: (resource: string, by: string) => ApprovalReply
-  /** The resources that wait for `use-replica`. */
-  readonly awaitingApproval: () => readonly string[]
-  /** See `leaveInOrder`. */
-  readonly leave: (withinMs: number) => Promise<readonly string[]>
-  readonly stop: () => Promise<void>
-}
-
 const PLAN_EVERY_MS = 300
+/** While single resources keep changing, a review of all follows at this interval for each resource, which bounds its share of the CPU. */
+const REVIEW_MS_PER_RESOURCE = 0.5
+/** Longer than any time for which the rules wait on a healthy volume. After it, the same inputs lead to the same results. */
+const AT_REST_AFTER_MS = 12_000
+/** All resources are reviewed this often even at rest. */
+const AT_REST_REVIEW_MS = 10_000
 
 const NOBODY: ReadonlySet<string> = new Set()
 
-export function createStorage(options: StorageOptions): Storage {
-  const { host, nowMs, state, onChange, sleep, log } = options
-  const knowledge = createKnowledge(options)
-  const { drbd, memory } = knowledge
-  const { node: self, incarnation } = state().self
-  const membership = (): Membership | undefined => state().durable.membership
-  let reviews = 0
-  let report: { readonly inputs: readonly unknown[]; readonly entries: readonly StorageEntry[] | undefined } | undefined
-  /** This node's report. Undefined while the DRBD state is unknown. Each plan reads it, so it is built only when an input has changed. */
-  const own = (): readonly StorageEntry[] | undefined => {
-    const [snapshot, now, kept] = [knowledge.snapshot(), membership(), memory.current()]
-    const inputs = [snapshot, now, kept, isKilling(state()), plans.version(), reviews]
-    if (report?.inputs.every((input, index) => input === inputs[index]) !== true) {
-      const given = planFacts()
-      const isCurrent = (resource: Resource): boolean => now !== undefined && verdictOf(given, now, resource).kind === 'current'
-      const entries = ownEntries({ snapshot, membership: now, self, kept, awaited: knowledge.awaited(), isDone: plans.isDone, isCurrent })
-      report = { inputs, entries }
-    }
-    return report.entries
-  }
-  const facts = (): StorageFacts | undefined => {
-    const now = membership()
-    if (!now) return undefined
-    const notes = new Map(knowledge.notes()).set(self, { incarnation, epoch: now.epoch, notes: plans.notes() })
-    return {
-      membership: now,
-      self,
-      own: own(),
-      reports: knowledge.reports(),
-      notes,
-      isStopped: (node) => nodeProof(state(), node, nowMs()).isProved,
-      nowMs: nowMs(),
-      maxAgeMs: REPORT_AGE_MS,
-    }
-  }
-  const replicasBy =
-    (find: typeof goodReplicas) =>
-    (resource: string): ReadonlySet<string> => {
-      const now = facts()
-      return now ? find(now, resource) : NOBODY
-    }
-  const isProvedByStorage = (resource: string): boolean => {
-    const now = facts()
-    return now !== undefined && storageProof(now, [resource]).isProved
-  }
-  const known = (): KnownDrbd | undefined => knownOf(knowledge.snapshot())
-  const isInUse = (resource: Resource): boolean => plans.isInUse(resource, options.hasPod(resource.name), nowMs())
-  const planFacts = (): PlanFacts => ({
-    ...plans,
-    ...knowledge.planFacts(),
-    currentReplicas: replicasBy(currentReplicas),
-    goodReplicas: replicasBy(goodReplicas),
-    isProvedByStorage,
-    isInUse,
-  })
-  const plans = createPlans({
-    ...options,
-    drbd,
-    memory,
-    known,
-    epoch: () => membership()?.epoch,
-    nextStep: (snapshot, resource) => nextStep(planFacts(), snapshot, resource),
-  })
-  const resources = (): readonly Resource[] => known()?.resources ?? []
-  let plannedAtMs = -Infinity
-  const reporter = createReporter({ self, nowMs, send: options.send, onChange })
-  const logProtection = createProtectionLog(log)
-  const alarms = createRaisedAlarms(log, options.onAlarm)
+export type Storage = Pick<StorageRuntime, keyof StorageRuntime>
 
-  const remembered = [...options.kept.memory.keys()]
+/** Its public functions are properties, because callers pass them on. */
+export class StorageRuntime {
+  readonly drbd: Drbd
+  readonly #options: StorageOptions
+  readonly #self: NodeId
+  readonly #knowledge: Knowledge
+  readonly #plans: Plans
+  readonly #reporter: Reporter
+  readonly #alarms: RaisedAlarms
+  readonly #logProtection: ReturnType<typeof createProtectionLog>
+  readonly #returning = new ReturningReplicas()
+  readonly #remembered: readonly string[]
+  #reviews = 0
+  #reviewedAtMs = -Infinity
+  #plannedAtMs = -Infinity
+  #isReviewScheduled = false
+  #paused = ''
+  #pending: CatchUp | undefined
+  #evidence: Parameters<StorageOptions['onEvidence']> = [[], false, true]
+  #report: { readonly inputs: readonly unknown[]; readonly entries: readonly StorageEntry[] | undefined } | undefined
+  #unchanged = { inputs: [] as readonly unknown[], sinceMs: Infinity }
+  /** At the last review of all resources, every peer was connected and nothing was left to do. */
+  #isHealthy = false
 
-  const pausedVolumes: Storage['pausedVolumes'] = () =>
-    [...memory.current().frozen].flatMap(([resource, { isPaused }]) => {
+  constructor(options: StorageOptions) {
+    const { drbd, nowMs, state, send, onChange, log, priorities } = options
+    this.drbd = drbd
+    this.#options = options
+    this.#self = state().self.node
+    this.#knowledge = new Knowledge(options)
+    this.#plans = new Plans({
+      ...options,
+      memory: this.#knowledge.memory,
+      known: () => this.#known(),
+      epoch: () => this.#knowledge.membership()?.epoch,
+      nextStep: (snapshot, resource) => nextStep(this.#planFacts(), snapshot, resource),
+      rankOf: (resource, command) => rankOf(this.#knowledge.planFacts(), resource, command, priorities?.priorityOf(resource.name) ?? 0),
+    })
+    this.#reporter = new Reporter({ self: this.#self, nowMs, send, onChange })
+    this.#alarms = createRaisedAlarms(log, options.onAlarm)
+    this.#logProtection = createProtectionLog(log)
+    this.#remembered = [...options.kept.memory.keys()]
+    drbd.onChange((_, only) => this.#onReading(only))
+  }
+
+  readonly kept = (): KeptReplicas => this.#knowledge.memory.current()
+
+  readonly steps = (): ReadonlyMap<string, NextStep> => this.#plans.steps()
+
+  readonly onReport = (received: Received, message: StorageReport | StorageNotes): void => {
+    const knowledge = this.#knowledge
+    const isNew = message.kind === 'storage-notes' ? knowledge.takeNotes(received, message) : knowledge.takeReport(received, message)
+    if (isNew) this.#options.onChange()
+  }
+
+  /** Persists the earlier freeze statements, and reports in the new epoch at once. */
+  readonly onLearned = (membership: Membership, before: Membership | undefined): void => {
+    this.#knowledge.takeMembership(membership, before)
+    this.#reviewAtOnce()
+  }
+
+  /** Reports changes and advances the plans. It reads nothing, and at rest it looks at no single volume. */
+  readonly review = (): void => {
+    const nowMs = this.#options.nowMs()
+    const isPlanDue = nowMs - this.#plannedAtMs >= PLAN_EVERY_MS
+    if (isPlanDue) this.#plannedAtMs = nowMs
+    const inputs = this.#inputs()
+    if (!areIdentical(inputs, this.#unchanged.inputs)) this.#unchanged = { inputs, sinceMs: nowMs }
+    const isAtRest = this.#isHealthy && this.#reviewedAtMs - this.#unchanged.sinceMs >= AT_REST_AFTER_MS
+    if (!isAtRest || nowMs - this.#reviewedAtMs >= AT_REST_REVIEW_MS) return this.#reviewAll(isPlanDue || isAtRest)
+    this.#options.onEvidence(...this.#evidence)
+    this.#reviewOnly([])
+    this.#sendReport()
+  }
+
+  /** Persists that no local replica counts as the newest. If that fails it rejects, and the kill is not reported. */
+  readonly distrustReplicas = (): Promise<void> => this.#knowledge.memory.distrustAll()
+
+  /** Volumes whose pods must be paused. See frozen-writers.ts. */
+  readonly pausedVolumes = (): readonly { readonly resource: string; readonly minors: readonly number[] }[] =>
+    [...this.kept().frozen].flatMap(([resource, { isPaused }]) => {
       if (!isPaused) return []
-      const volumes = knownOf(drbd.snapshot())?.resources.find(({ name }) => name === resource)?.volumes ?? []
+      const volumes = named(knownOf(this.drbd.snapshot())?.resources ?? [], resource)?.volumes ?? []
       return [{ resource, minors: volumes.map(({ minor }) => minor) }]
     })
-  const mayContinueWithout = (resource: string, peer: string): boolean => {
-    const step = plans.steps().get(resource)
-    if (step?.kind === 'run' && step.command.kind === 'resume-io') return true
-    const members = membership()?.members ?? []
-    const isLost = (node: string): boolean => !members.some((member) => member.node === node && member.standing !== 'fenced')
-    return plans.isDone(resource) && isLost(peer) && !isLost(self)
+
+  readonly facts = (): StorageFacts | undefined => {
+    const membership = this.#knowledge.membership()
+    if (!membership) return undefined
+    const own = { incarnation: this.#options.state().self.incarnation, epoch: membership.epoch, notes: this.#plans.notes() }
+    return this.#factsWith(membership, this.#own(), new Map(this.#knowledge.notes).set(this.#self, own))
   }
-  let paused = ''
-  const reviewWriters = (): void => {
-    const snapshot = knownOf(drbd.snapshot())
-    const frozen = snapshot && frozenAfterReading(memory.current(), snapshot, mayContinueWithout)
-    if (frozen && frozen !== memory.current().frozen) memory.setFrozen(frozen)
-    const names = pausedVolumes().map(({ resource }) => resource)
-    if (paused === names.join()) return
-    paused = names.join()
-    options.onPausedVolumes()
+
+  /** A node's recent report in the present epoch, if any. That includes this node. */
+  readonly reported = (node: NodeId): readonly StorageEntry[] | undefined =>
+    node === this.#self ? this.#own() : this.#knowledge.reported(node)
+
+  readonly status = (): StorageStatus => {
+    const { host, isDryRun } = this.#options
+    const judgements = this.#knowledge.judgements()
+    return {
+      ...host.facts(),
+      ...(this.#pending && { voteWaitsFor: this.#pending }),
+      cut: cutOf(this.facts()),
+      ...storageStatus(this.drbd.snapshot(), judgements, this.#plans.notes(), this.#alarms.raised(), this.kept(), isDryRun),
+    }
+  }
+
+  readonly useReplica = (resource: string, by: string): ApprovalReply =>
+    useReplica(
+      {
+        self: this.#self,
+        membership: () => this.#knowledge.membership(),
+        resources: () => this.#resources(),
+        memory: this.#knowledge.memory,
+        reported: (node) => this.#knowledge.reported(node),
+        onDecision: () => this.#reviewAtOnce(),
+        nowMs: this.#options.nowMs,
+      },
+      resource,
+      by,
+    )
+
+  /** The resources that wait for `use-replica`. */
+  readonly awaitingApproval = (): readonly string[] =>
+    [...this.steps()].flatMap(([resource, step]) => (awaitsApproval(step) ? [resource] : []))
+
+  /** See `leaveInOrder`. */
+  readonly leave = async (withinMs: number): Promise<readonly string[]> => {
+    const { state, nowMs, isDryRun } = this.#options
+    this.#plans.end()
+    const staying = (): ReadonlySet<string> => {
+      const leaving = leavingNodes(state(), nowMs())
+      return new Set([...livingNodes(state(), nowMs())].filter((node) => !leaving.has(node)))
+    }
+    return isDryRun ? [] : leaveInOrder({ ...this.#options, memory: this.#knowledge.memory, staying }, withinMs)
+  }
+
+  readonly stop = async (): Promise<void> => {
+    this.#plans.end()
+    this.#isReviewScheduled = false
+    this.drbd.stop()
+    await this.#options.store.close()
+  }
+
+  #known(): KnownDrbd | undefined {
+    return knownOf(this.#knowledge.snapshot())
+  }
+
+  #resources(): readonly Resource[] {
+    return this.#known()?.resources ?? []
+  }
+
+  /** Everything but time on which the review of healthy volumes depends. */
+  #inputs(): readonly unknown[] {
+    const { state, nowMs } = this.#options
+    const knowledge = this.#knowledge
+    const membership = knowledge.membership()
+    const snapshot = this.#known()
+    return [
+      snapshot?.resources,
+      snapshot?.shown,
+      snapshot?.usermodeHelper,
+      knowledge.memory.writes,
+      this.#plans.version,
+      membership,
+      state().process.broken,
+      isReliable(state()),
+      isKilling(state()),
+      this.#isBootOver(),
+      knowledge.reportChanges,
+      leavingNodes(state(), nowMs()).size,
+      ...(membership?.members.map(({ node }) => knowledge.reported(node) === undefined) ?? []),
+    ]
+  }
+
+  #isBootOver(): boolean {
+    const { process, timings } = this.#options.state()
+    return this.#options.nowMs() - process.bootedAtMs >= timings.bootGraceMs
+  }
+
+  /** @param only the resources that changed, if no others were read. */
+  #onReading(only: readonly string[] | undefined): void {
+    const { nowMs, sleep } = this.#options
+    const waitMs = this.#reviewedAtMs + REVIEW_MS_PER_RESOURCE * this.#resources().length - nowMs()
+    if (!only || waitMs <= 0) return this.#reviewAtOnce()
+    this.#reviewOnly(only)
+    if (this.#isReviewScheduled) return
+    this.#isReviewScheduled = true
+    void sleep(waitMs).then(() => this.#isReviewScheduled && this.#reviewAtOnce())
+  }
+
+  #reviewAtOnce(): void {
+    this.#plannedAtMs = this.#options.nowMs()
+    this.#reviewAll(true)
+  }
+
+  /** What a change of these resources requires at once: the pause of a writer, the memory of the reading, and the next command. */
+  #reviewOnly(names: readonly string[]): void {
+    const snapshot = knownOf(this.drbd.snapshot())
+    if (!snapshot) return
+    const part = partOf(snapshot, names)
+    this.#reviewWriters(part)
+    this.#knowledge.rememberReading(part, (resource) => this.#returning.isTrusted(resource))
+    this.#plans.run(names)
+  }
+
+  #reviewAll(isPlanDue: boolean): void {
+    const { host, nowMs, state } = this.#options
+    const knowledge = this.#knowledge
+    this.#reviews += 1
+    this.#reviewedAtMs = nowMs()
+    this.#isReviewScheduled = false
+    const latest = knownOf(this.drbd.snapshot())
+    this.#reviewWriters(latest)
+    const snapshot = knowledge.snapshot()
+    this.#pending = this.#reviewReturn(snapshot)
+    const isCaughtUp = this.#pending?.silent.length === 0 && this.#pending.volumes.length === 0
+    this.#evidence = [connectedNodes(snapshot), isCaughtUp, mayDiverge(knowledge, this.#remembered, state())]
+    this.#options.onEvidence(...this.#evidence)
+    if (latest) knowledge.rememberReading(latest, (resource) => this.#returning.isTrusted(resource))
+    if (isPlanDue) {
+      if (snapshot.kind === 'known') host.review(snapshot, this.#planFacts())
+      this.#plans.run()
+    }
+    const membership = knowledge.membership()
+    if (membership) this.#logProtection(knowledge.judgements(), nowMs())
+    const living = livingNodes(state(), nowMs())
+    const { memory, frozen, taken } = this.kept()
+    const holding = this.#resources().flatMap((one) => alarmsOf(one, living, memory.get(one.name), frozen.get(one.name)))
+    this.#alarms.review(holding, nowMs())
+    if (membership) this.#saveVerdicts(membership)
+    this.#sendReport()
+    this.#options.priorities?.learnPriorities(this.#resources().flatMap(({ name, role }) => (role === 'Primary' ? [name] : [])))
+    const isSettled = ({ name, connections }: Resource): boolean =>
+      this.steps().get(name)?.kind === 'done' && connections.every(({ connectionState }) => connectionState === 'Connected')
+    const isVoting = state().epoch.own?.standing === 'voting' && state().epoch.fences.size === 0
+    this.#isHealthy = snapshot.kind === 'known' && isVoting && taken.size === 0 && snapshot.resources.every(isSettled)
+  }
+
+  #sendReport(): void {
+    const [membership, entries] = [this.#knowledge.membership(), this.#own()]
+    if (membership && entries) this.#reporter.report(membership, entries, this.#plans.notes())
+  }
+
+  #reviewWriters(snapshot: SnapshotPart | undefined): void {
+    const { log, onPausedVolumes } = this.#options
+    const frozen = snapshot && frozenAfterReading(this.kept(), snapshot, (resource, peer) => this.#mayContinueWithout(resource, peer))
+    if (frozen && frozen !== this.kept().frozen) this.#knowledge.memory.setFrozen(frozen)
+    const names = this.pausedVolumes().map(({ resource }) => resource)
+    if (this.#paused === names.join()) return
+    this.#paused = names.join()
+    onPausedVolumes()
     if (names.length === 0) log.info({}, 'no pod is paused for a thawed volume any more')
     else log.warn({ resources: names }, `pausing the pods of ${names.join(', ')}: a snapshot or another program lifts DRBD's freeze`)
   }
 
-  const returning = new ReturningReplicas()
-  let pending: CatchUp | undefined
-  const reviewReturn = (snapshot: DrbdSnapshot): CatchUp | undefined => {
-    const now = membership()
-    const { epoch, process, timings } = state()
-    const isReturning = epoch.own?.standing === 'observing' && !isKilling(state())
-    if (!isReturning || snapshot.kind === 'unknown') returning.clear()
-    if (snapshot.kind === 'unknown' || !now) return undefined
-    const isBootOver = nowMs() - process.bootedAtMs >= timings.bootGraceMs
-    const found = catchUp({ resources: resources(), membership: now, self, reported: knowledge.reported, isBootOver })
-    if (isReturning) returning.review(resources(), found, timings.settleMs, nowMs())
+  #mayContinueWithout(resource: string, peer: string): boolean {
+    const step = this.steps().get(resource)
+    if (step?.kind === 'run' && step.command.kind === 'resume-io') return true
+    const members = this.#knowledge.membership()?.members ?? []
+    const isLost = (node: string): boolean => !members.some((member) => member.node === node && member.standing !== 'fenced')
+    return this.#plans.isDone(resource) && isLost(peer) && !isLost(this.#self)
+  }
+
+  #reviewReturn(snapshot: DrbdSnapshot): CatchUp | undefined {
+    const { state, nowMs } = this.#options
+    const membership = this.#knowledge.membership()
+    const isReturning = state().epoch.own?.standing === 'observing' && !isKilling(state())
+    if (!isReturning || snapshot.kind === 'unknown') this.#returning.clear()
+    if (snapshot.kind === 'unknown' || !membership) return undefined
+    const resources = this.#resources()
+    const reported = (node: NodeId): readonly StorageEntry[] | undefined => this.#knowledge.reported(node)
+    const found = catchUp({ resources, membership, self: this.#self, reported, isBootOver: this.#isBootOver() })
+    if (isReturning) this.#returning.review(resources, found, state().timings.settleMs, nowMs())
     return found
   }
 
-  const saveVerdicts = (now: Membership): void => {
-    const given = planFacts()
+  #saveVerdicts(membership: Membership): void {
+    const given = this.#planFacts()
     const { verdicts, memory: peers } = given.kept
-    const changed = resources().flatMap((resource) => {
+    const changed = this.#resources().flatMap((resource) => {
       const { name } = resource
       const next = nextSavedVerdict(verdicts.get(name), {
         resource,
         memory: peers.get(name),
-        membership: now,
-        self,
-        verdict: verdictOf(given, now, resource),
-        isTakenOver: plans.isDone(name),
-        reportOf: (peer) => reportOn(given, now, name, peer),
+        membership,
+        self: this.#self,
+        verdict: verdictOf(given, membership, resource),
+        isTakenOver: this.#plans.isDone(name),
+        reportOf: (peer) => reportOn(given, membership, name, peer),
       })
       return next === undefined || next === verdicts.get(name) ? [] : [[name, next] as const]
     })
     // The verdict of a deleted volume ends with the memory of its peers.
     const left = [...verdicts].filter(([name]) => peers.has(name))
-    if (changed.length > 0 || left.length < verdicts.size) void memory.change({ verdicts: new Map([...left, ...changed]) })
+    if (changed.length > 0 || left.length < verdicts.size) void this.#knowledge.memory.change({ verdicts: new Map([...left, ...changed]) })
   }
 
-  const review = (): void => {
-    reviews += 1
-    reviewWriters()
-    const snapshot = knowledge.snapshot()
-    pending = reviewReturn(snapshot)
-    const isCaughtUp = pending?.silent.length === 0 && pending.volumes.length === 0
-    options.onEvidence(connectedNodes(snapshot), isCaughtUp, mayDiverge(knowledge, remembered, state()))
-    knowledge.rememberReading((resource) => returning.isTrusted(resource))
-    if (nowMs() - plannedAtMs >= PLAN_EVERY_MS) {
-      plannedAtMs = nowMs()
-      if (snapshot.kind === 'known') host.review(snapshot, planFacts())
-      plans.runPlan()
+  /** This node's report. Undefined while the DRBD state is unknown. It is built only when an input has changed. */
+  #own(): readonly StorageEntry[] | undefined {
+    const snapshot = this.#knowledge.snapshot()
+    const { resources, shown, usermodeHelper } = knownOf(snapshot) ?? {}
+    const inputs = [
+      snapshot.kind,
+      resources,
+      shown,
+      usermodeHelper,
+      this.#knowledge.membership(),
+      this.kept(),
+      isKilling(this.#options.state()),
+      this.#plans.version,
+      this.#reviews,
+    ]
+    if (!this.#report || !areIdentical(this.#report.inputs, inputs))
+      this.#report = { inputs, entries: this.#entries(snapshot, this.#knowledge.awaited()) }
+    return this.#report.entries
+  }
+
+  #entries(snapshot: DrbdSnapshot, awaited: readonly string[]): readonly StorageEntry[] | undefined {
+    const [given, membership] = [this.#planFacts(), this.#knowledge.membership()]
+    const isCurrent = (resource: Resource): boolean => membership !== undefined && verdictOf(given, membership, resource).kind === 'current'
+    const isDone = (resource: string): boolean => this.#plans.isDone(resource)
+    return ownEntries({ snapshot, membership, self: this.#self, kept: given.kept, awaited, isDone, isCurrent })
+  }
+
+  #factsWith(membership: Membership, own: StorageFacts['own'], notes: StorageFacts['notes']): StorageFacts {
+    const { state, nowMs } = this.#options
+    const isStopped = (node: NodeId): boolean => nodeProof(state(), node, nowMs()).isProved
+    return {
+      membership,
+      self: this.#self,
+      own,
+      reports: this.#knowledge.reports,
+      notes,
+      isStopped,
+      nowMs: nowMs(),
+      maxAgeMs: REPORT_AGE_MS,
     }
-    const now = membership()
-    if (now) logProtection(knowledge.judgements(), nowMs())
-    const living = livingNodes(state(), nowMs())
-    const holding = resources().flatMap((resource) =>
-      alarmsOf(resource, living, memory.current().memory.get(resource.name), memory.current().frozen.get(resource.name)),
-    )
-    alarms.review(holding, nowMs())
-    if (now) saveVerdicts(now)
-    const entries = own()
-    if (now && entries) reporter.report(now, entries, plans.notes())
   }
-  function reviewAtOnce(): void {
-    plannedAtMs = -Infinity
-    review()
-  }
-  drbd.onChange(reviewAtOnce)
 
-  return {
-    drbd,
-    kept: memory.current,
-    steps: plans.steps,
-    onReport: (received, message) => {
-      const isNew = message.kind === 'storage-notes' ? knowledge.takeNotes(received, message) : knowledge.takeReport(received, message)
-      if (isNew) onChange()
-    },
-    onLearned: (now, before) => {
-      knowledge.takeMembership(now, before)
-      reviewAtOnce()
-    },
-    review,
-    distrustReplicas: memory.distrustAll,
-    pausedVolumes,
-    facts,
-    reported: (node) => (node === self ? own() : knowledge.reported(node)),
-    useReplica: (resource, by) =>
-      useReplica({ self, membership, resources, memory, onDecision: reviewAtOnce, reported: knowledge.reported, nowMs }, resource, by),
-    awaitingApproval: () => [...plans.steps()].flatMap(([resource, step]) => (awaitsApproval(step) ? [resource] : [])),
-    status: () => ({
-      ...host.facts(),
-      ...(pending && { voteWaitsFor: pending }),
-      cut: cutOf(facts()),
-      ...storageStatus(drbd.snapshot(), knowledge.judgements(), plans.notes(), alarms.raised(), memory.current(), options.isDryRun),
-    }),
-    leave: async (withinMs) => {
-      plans.end()
-      const staying = (): ReadonlySet<string> => {
-        const leaving = leavingNodes(state(), nowMs())
-        return new Set([...livingNodes(state(), nowMs())].filter((node) => !leaving.has(node)))
+  /** Enough for a question about one local resource. A plan must not rebuild the whole report after each command. */
+  #factsOn(resource: string): StorageFacts | undefined {
+    const [snapshot, membership] = [this.#known(), this.#knowledge.membership()]
+    if (!snapshot || !membership) return this.facts()
+    return this.#factsWith(membership, this.#entries(partOf(snapshot, [resource]), []), this.#knowledge.notes)
+  }
+
+  #planFacts(): PlanFacts {
+    const { hasPod, nowMs } = this.#options
+    const { connects, releases } = this.#plans
+    const ask =
+      <T>(question: (facts: StorageFacts, resource: string) => T, otherwise: T) =>
+      (resource: string): T => {
+        const facts = this.#factsOn(resource)
+        return facts ? question(facts, resource) : otherwise
       }
-      return options.isDryRun ? [] : leaveInOrder({ drbd, beforeCommand: memory.beforeCommand, staying, nowMs, sleep, log }, withinMs)
-    },
-    stop: async () => {
-      drbd.stop()
-      await memory.stop()
-    },
+    return Object.assign(this.#knowledge.planFacts(), {
+      currentReplicas: ask(currentReplicas, NOBODY),
+      goodReplicas: ask(goodReplicas, NOBODY),
+      isProvedByStorage: ask((facts, resource) => storageProof(facts, [resource]).isProved, false),
+      isInUse: (resource: Resource) => releases.isInUse(resource, hasPod(resource.name), nowMs()),
+      tried: (resource: string) => connects.tried(resource, nowMs()),
+      ordered: connects.ordered,
+      hasFailed: (resource: string) => this.#plans.hasFailed(resource),
+    })
   }
 }

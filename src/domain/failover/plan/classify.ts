@@ -220,7 +220,7 @@ function proofNeeded(pod: PodView, podClass: PodClass, { volumes, unknown }: Sha
 }
 
 /** Higher is earlier: the annotation on VM, instance or pod, else the pod's PriorityClass value. */
-function priorityOf(pod: PodView, vmi: VirtualMachineInstanceView | undefined, vm: VirtualMachineView | undefined): number {
+export function priorityOf(pod: PodView, vmi: VirtualMachineInstanceView | undefined, vm: VirtualMachineView | undefined): number {
   for (const object of [vm, vmi, pod]) {
     const text = object?.annotations[PRIORITY_ANNOTATION]
     const value = text === undefined || text.trim() === '' ? Number.NaN : Number(text)

@@ -1,7 +1,7 @@
 /** drbdsetup and the firewall of a simulated node. Commands take time and can fail. */
 import { isReliable } from '../../../consensus/protocol/running.ts'
 import type { DrbdCommand } from '../../../domain/drbd/commands.ts'
-import type { Drbd, DrbdSnapshot, Executed } from '../../../domain/drbd/drbdsetup.ts'
+import { type Drbd, type DrbdListener, type DrbdSnapshot, type Executed, maxSingleReadings } from '../../../domain/drbd/drbdsetup.ts'
 import { blockedConnections } from '../../../domain/drbd/replicas/next-step.ts'
 import type { DrbdHost } from '../../../domain/drbd/runtime/host.ts'
 import { checkWriters } from '../observer/writers.ts'
@@ -27,12 +27,13 @@ const UNREAD: DrbdSnapshot = { kind: 'unknown', reason: 'not read yet' }
 
 export function simulatedDrbd(agent: AgentProcess): SimulatedDrbd {
   const { world, node, nowMs, after, sleep } = agent
-  const listeners = new Set<(snapshot: DrbdSnapshot) => void>()
+  const listeners = new Set<DrbdListener>()
   const earlier = connectsSoFar(world, node)
   let current = UNREAD
+  let notified = UNREAD
   const isHanging = (): boolean => node.stuckReadsUntilMs > world.timeline.nowMs
-  const read = (before = current): DrbdSnapshot => {
-    if (!isHanging()) current = readDrbd(world, node, before, nowMs(), earlier)
+  const read = (areOptionsStale = false): DrbdSnapshot => {
+    if (!isHanging()) current = readDrbd(world, node, current, nowMs(), earlier, areOptionsStale)
     return current
   }
   const execute = async (command: DrbdCommand): Promise<Executed> => {
@@ -41,12 +42,14 @@ export function simulatedDrbd(agent: AgentProcess): SimulatedDrbd {
       await sleep(HANG_POLL_MS)
     }
     const isDone = await after(world.storageRandom.between(...COMMAND_MS), () => runCommand(agent, command))
-    return { exitCode: isDone ? 0 : 1, message: isDone ? '' : 'refused', snapshot: read(UNREAD) }
+    return { exitCode: isDone ? 0 : 1, message: isDone ? '' : 'refused', snapshot: read(true) }
   }
   return {
     read: () => void read(),
     notify: () => {
-      for (const listener of listeners) listener(current)
+      const only = fewChanged(notified, current)
+      notified = current
+      for (const listener of listeners) listener(current, only)
     },
     execute,
     snapshot: () => current,
@@ -55,9 +58,15 @@ export function simulatedDrbd(agent: AgentProcess): SimulatedDrbd {
       listeners.add(listener)
       return () => listeners.delete(listener)
     },
-    followerProblem: () => undefined,
     stop: ignore,
   }
+}
+
+/** The changed resources, if the real adapter would have read only those. */
+function fewChanged(before: DrbdSnapshot, after: DrbdSnapshot): readonly string[] | undefined {
+  if (before.kind !== 'known' || after.kind !== 'known' || before.resources.length !== after.resources.length) return undefined
+  const changed = after.resources.filter((one, index) => one !== before.resources[index] || after.shown[index] !== before.shown[index])
+  return changed.length > 0 && changed.length <= maxSingleReadings(after.resources.length) ? changed.map(({ name }) => name) : undefined
 }
 
 /** @returns whether it succeeded. */

@@ -1,6 +1,6 @@
 /** What drbdsetup shows on a simulated node. */
 import type { KnownDrbd, DrbdSnapshot } from '../../../domain/drbd/drbdsetup.ts'
-import type { Connection, PeerVolume, Resource } from '../../../domain/drbd/model.ts'
+import { type Connection, type PeerVolume, type Resource, reusing } from '../../../domain/drbd/model.ts'
 import type { ShownResource } from '../../../domain/drbd/show.ts'
 import { hasQuorum, linkedPeer, type Mesh, type MeshEnd, type MeshSide, meshSideOn } from '../world/mesh.ts'
 import type { SimNode, World } from '../world/world.ts'
@@ -23,6 +23,7 @@ export function readDrbd(
   before: DrbdSnapshot,
   nowMs: number,
   earlier?: ReadonlyMap<MeshEnd, number>,
+  areOptionsStale = false,
 ): DrbdSnapshot {
   const up = world.volumes.flatMap((mesh) => {
     const side = meshSideOn(mesh, node.index)
@@ -30,16 +31,20 @@ export function readDrbd(
   })
   // The module is loaded with the first resource.
   if (up.length === 0) return { kind: 'absent', readAtMs: nowMs }
-  const isShown = before.kind === 'known' && nowMs - before.shownAtMs < SHOW_EVERY_MS && before.shown.length === up.length
+  const known = before.kind === 'known' ? before : undefined
+  const isShown = known && !areOptionsStale && nowMs - known.shownAtMs < SHOW_EVERY_MS && known.shown.length === up.length
   const options: Pick<KnownDrbd, 'shown' | 'shownAtMs'> = isShown
-    ? before
+    ? known
     : { shownAtMs: nowMs, shown: up.map(({ mesh, side }) => shownOf(world, mesh, side)) }
   return {
     kind: 'known',
     readAtMs: nowMs,
-    resources: up.map(({ mesh, side }) => resourceOf(world, mesh, side, earlier)),
+    resources: reusing(
+      known?.resources,
+      up.map(({ mesh, side }) => resourceOf(world, mesh, side, earlier)),
+    ),
     shownAtMs: options.shownAtMs,
-    shown: options.shown,
+    shown: reusing(known?.shown, options.shown),
     usermodeHelper: world.options.storage?.withHelper?.includes(node.name) === true ? '/sbin/drbdadm' : 'disabled',
     problems: [],
   }
@@ -61,7 +66,7 @@ function resourceOf(world: World, mesh: Mesh, side: MeshSide, earlier: ReadonlyM
     suspended: { user: side.isSuspended, noData: false, fencing: side.isFrozen, quorum: side.isPrimary && !isQuorate },
     forceIoFailures: false,
     resyncs: side.resyncs,
-    volumes: [{ volume: 0, minor: mesh.minor, diskState, isClient, hasQuorum: isQuorate, upperPending: undefined }],
+    volumes: [{ volume: 0, minor: mesh.minor, diskState, isClient, hasQuorum: isQuorate }],
     connections: side.ends.map((end) => connectionOf(world, mesh, side, end, earlier?.get(end))),
   }
 }

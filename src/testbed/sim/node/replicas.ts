@@ -16,7 +16,7 @@ import {
   replicasAsJson,
   type SavedVerdict,
 } from '../../../domain/drbd/replicas/stored-replicas.ts'
-import { createStorage, type Storage } from '../../../domain/drbd/runtime/storage.ts'
+import { type Storage, StorageRuntime } from '../../../domain/drbd/runtime/storage.ts'
 import type { AgentStorage } from '../world/agent-storage.ts'
 import { liveCopy } from '../world/copies.ts'
 import { meshSideOn } from '../world/mesh.ts'
@@ -52,7 +52,7 @@ export function startStorage(world: World, node: SimNode, state: State, events: 
   const activity: Activity = { changedAtMs: nowMs(), reportedAtMs: -Infinity }
   const drbd = simulatedDrbd(agent)
   let evidence: Parameters<StorageEvents['onEvidence']> = [[], false, true]
-  const runtime = createStorage({
+  const runtime: Storage = new StorageRuntime({
     configuration: { readEveryMs: 1_000, staleReads: 'wait' },
     drbd,
     host: simulatedHost(agent),

@@ -7,7 +7,7 @@ import { createOwnPod, OWN_POD_UID } from '../../../../test/support/own-pod.ts'
 import { quietView, readingOf } from '../../../../test/support/survivor-views.ts'
 import { createContainment } from '../../../domain/containment/containment.ts'
 import { openWatchdog } from '../../../domain/containment/watchdog.ts'
-import { createDrbd, type Drbd } from '../../../domain/drbd/drbdsetup.ts'
+import { LocalDrbd, type Drbd } from '../../../domain/drbd/drbdsetup.ts'
 import { judgeFreezeMode } from '../../../domain/drbd/freeze-mode.ts'
 import { type ReplicaMemory, remember } from '../../../domain/drbd/memory.ts'
 import type { SurvivorView } from '../../../domain/drbd/survivor-view.ts'
@@ -26,7 +26,7 @@ const nowMs = (): number => performance.now()
 
 function drbdOf(node: DemoNode): Drbd {
   const { drbdsetup, procDrbd, usermodeHelper } = node.paths
-  const drbd = createDrbd({ program: drbdsetup, procDrbd, usermodeHelperFile: usermodeHelper, readEveryMs: 500 }, { nowMs })
+  const drbd = new LocalDrbd({ program: drbdsetup, procDrbd, usermodeHelperFile: usermodeHelper, readEveryMs: 500 }, { nowMs })
   closers.push(() => drbd.stop())
   return drbd
 }

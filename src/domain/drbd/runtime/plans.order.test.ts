@@ -1,0 +1,105 @@
+import { expect, test } from 'vitest'
+import type { Log } from '../../../lib/observe/log.ts'
+import type { DrbdCommand } from '../commands.ts'
+import type { KnownDrbd } from '../drbdsetup.ts'
+import { Plans, type PlansOptions } from './plans.ts'
+import { HUNG_AFTER_MS, MAX_RUNNING } from './queue.ts'
+
+const names = Array.from({ length: 3 * MAX_RUNNING }, (_, index) => `r${index}`)
+const last = names.at(-1) ?? ''
+const known = { kind: 'known', resources: names.map((name) => ({ name })), shown: [] } as unknown as KnownDrbd
+const settle = () => new Promise(setImmediate)
+
+/** Each volume needs a disconnect and an unlock. A command ends when the test says so. */
+async function takeover(change: Partial<PlansOptions> = {}) {
+  const due = new Map(names.map((name): [string, string[]] => [name, ['disconnect-force', 'unlock']]))
+  const started: string[] = []
+  const running = new Map<string, (exitCode: number) => void>()
+  const clock = { atMs: 0 }
+  const plans = new Plans({
+    drbd: {
+      execute: async ({ kind, resource }) => {
+        started.push(`${kind} ${resource}`)
+        const exitCode = await new Promise<number>((resolve) => running.set(resource, resolve))
+        running.delete(resource)
+        if (exitCode === 0) due.get(resource)?.shift()
+        return { exitCode, message: '', snapshot: known }
+      },
+    },
+    known: () => known,
+    nextStep: (_, { name }) => {
+      const kind = due.get(name)?.[0]
+      return kind ? { kind: 'run', command: { kind, resource: name } as DrbdCommand, why: '' } : { kind: 'done', outcome: '' }
+    },
+    rankOf: () => [0],
+    memory: { beforeCommand: async () => true, afterCommand: async () => undefined },
+    epoch: () => 0,
+    onChange: () => undefined,
+    onFailure: () => undefined,
+    isDryRun: false,
+    nowMs: () => clock.atMs,
+    log: { info: () => undefined, error: () => undefined } as unknown as Log,
+    ...change,
+  })
+  const review = async (): Promise<void> => {
+    plans.run()
+    await settle()
+  }
+  const finish = async (name: string, exitCode = 0): Promise<void> => {
+    running.get(name)?.(exitCode)
+    await settle()
+  }
+  await review()
+  return { plans, due, started, running, clock, review, finish }
+}
+
+test('a few commands run at a time, and the most important volume is finished first', async () => {
+  const { plans, started, running, finish } = await takeover({ rankOf: ({ name }) => [name === last ? 0 : 1] })
+  expect(started).toHaveLength(MAX_RUNNING)
+  expect(started[0]).toBe(`disconnect-force ${last}`)
+  for (const name of [last, 'r0', last]) await finish(name)
+  expect(plans.isDone(last)).toBe(true)
+  expect(started.slice(MAX_RUNNING).filter((one) => one.startsWith('unlock'))).toEqual([`unlock ${last}`, 'unlock r0'])
+  for (const name of running.keys()) await finish(name)
+  expect(names.filter((name) => !plans.isDone(name))).toEqual([])
+})
+
+test('a waiting command is planned again before it starts', async () => {
+  const { due, started, finish } = await takeover()
+  const [dropped = '', changed = ''] = names.slice(MAX_RUNNING)
+  due.set(dropped, []).set(changed, ['connect'])
+  for (const name of names.slice(0, MAX_RUNNING)) await finish(name, 1)
+  expect(started.filter((one) => one.endsWith(` ${dropped}`) || one.endsWith(` ${changed}`))).toEqual([`connect ${changed}`])
+})
+
+test('an urgent command waits for no other, even if it was queued before it became urgent', async () => {
+  let isFenced = false
+  const { started, review } = await takeover({ rankOf: () => (isFenced ? 'urgent' : [0]) })
+  isFenced = true
+  await review()
+  expect(started).toHaveLength(names.length)
+})
+
+test('a hung command gives up its place, and its volume gets no second command', async () => {
+  const { started, clock, review } = await takeover()
+  clock.atMs = HUNG_AFTER_MS
+  await review()
+  expect(started).toEqual(names.slice(0, 2 * MAX_RUNNING).map((name) => `disconnect-force ${name}`))
+})
+
+test('failing commands do not starve less important volumes', async () => {
+  const { started, running, review, finish } = await takeover({ rankOf: ({ name }) => [name === last ? 1 : 0] })
+  for (let round = 0; round < 2; round++)
+    for (const name of Array.from(running.keys())) {
+      await finish(name, 1)
+      await review()
+    }
+  expect(started).toContain(`disconnect-force ${last}`)
+})
+
+test('all volumes wait for the same save, which takes no place in the queue', async () => {
+  let saves = 0
+  const beforeCommand = () => new Promise<boolean>(() => (saves += 1))
+  const { started } = await takeover({ memory: { beforeCommand, afterCommand: async () => undefined } })
+  expect([saves, started.length]).toEqual([names.length, 0])
+})

@@ -1,0 +1,156 @@
+/** The runtime on a node with 200 volumes. */
+import { expect, test } from 'vitest'
+import { snapshotOf } from '../../../../test/support/drbd-node.ts'
+import { agent, fencing, first, lifeOf } from '../../../../test/support/protocol-states.ts'
+import { recordedStatus } from '../../../../test/support/survivor-views.ts'
+import { nodeId } from '../../../consensus/protocol/ids.ts'
+import type { StorageEntry, StorageReport } from '../../../consensus/wire/storage-report.ts'
+import type { Log } from '../../../lib/observe/log.ts'
+import type { DrbdListener, KnownDrbd } from '../drbdsetup.ts'
+import type { Resource } from '../model.ts'
+import { NO_REPLICAS } from '../replicas/stored-replicas.ts'
+import { StorageRuntime } from './storage.ts'
+
+/** a1 and b1 have replicas. */
+const recorded = recordedStatus('tie-breaker-1-healthy')
+const healthy: readonly Resource[] = Array.from({ length: 200 }, (_, index) => ({
+  ...recorded,
+  name: `r${index}`,
+  connections: recorded.connections.slice(0, 1),
+}))
+const lost = (resource: Resource): Resource => ({
+  ...resource,
+  connections: resource.connections.map((one) => ({ ...one, connectionState: 'Connecting' })),
+})
+const ignore = (): void => undefined
+const never = () => new Promise<never>(ignore)
+
+function start({ membership = first, resources = healthy, important = '' } = {}) {
+  const { state } = agent('a1', { durable: { membership }, nowMs: 0 })
+  const shown = resources.flatMap((one) => snapshotOf(one).shown)
+  const node = {
+    nowMs: 0,
+    reviews: 0,
+    snapshot: { ...snapshotOf(recorded), resources, shown } as KnownDrbd,
+    notify: ignore as DrbdListener,
+  }
+  const sent: StorageReport[] = []
+  const commands: string[] = []
+  const timers: (() => void)[] = []
+  const storage = new StorageRuntime({
+    drbd: {
+      snapshot: () => node.snapshot,
+      onChange: (listener) => {
+        node.notify = listener
+        return ignore
+      },
+      execute: ({ resource }) => {
+        commands.push(resource)
+        return never()
+      },
+      refresh: never,
+      stop: ignore,
+    },
+    host: { review: () => void (node.reviews += 1), facts: () => ({}) },
+    configuration: { readEveryMs: 1_000, staleReads: 'allow' },
+    store: { loaded: { kind: 'empty' }, save: async () => undefined, close: never },
+    kept: NO_REPLICAS,
+    state: () => state,
+    nowMs: () => node.nowMs,
+    sleep: () => new Promise((resolve) => timers.push(resolve)),
+    hasPod: () => false,
+    priorities: { priorityOf: (name) => Number(name === important), learnPriorities: ignore },
+    send: (to, message) => void (to === 'b1' && message.kind === 'storage-report' && sent.push(message)),
+    onEvidence: ignore,
+    onChange: ignore,
+    onFailure: ignore,
+    onAlarm: ignore,
+    onPausedVolumes: ignore,
+    isDryRun: false,
+    log: { info: ignore, warn: ignore, error: ignore } as unknown as Log,
+  })
+  const pass = (ms: number): void => {
+    for (const untilMs = node.nowMs + ms; node.nowMs < untilMs; storage.review()) {
+      node.nowMs += 500
+      node.snapshot = { ...node.snapshot, readAtMs: node.nowMs }
+    }
+  }
+  const hear = (entries: readonly StorageEntry[]): void => {
+    const message = { kind: 'storage-report', epoch: first.epoch, sequence: node.nowMs, page: 0, pages: 1, entries } as const
+    storage.onReport({ from: nodeId('b1'), incarnation: lifeOf(nodeId('b1')), life: '1', path: 'node', message, atMs: node.nowMs }, message)
+  }
+  return { storage, node, sent, commands, timers, pass, hear }
+}
+
+const entry = (resource: string, change: Partial<StorageEntry> = {}): StorageEntry => ({
+  resource,
+  peer: 'a1',
+  isOwnUpToDate: true,
+  isConnected: true,
+  isPeerUpToDate: true,
+  hasFreezeMode: true,
+  isClient: false,
+  isPrimary: false,
+  isFrozen: false,
+  isUnlocked: false,
+  isCutByForce: false,
+  ...change,
+})
+
+test('at rest, volumes are reviewed every ten seconds, and reports are still sent every two', () => {
+  const { node, sent, pass } = start()
+  pass(15_000)
+  const before = { reviews: node.reviews, sent: sent.length }
+  pass(10_000)
+  expect([node.reviews - before.reviews, sent.length - before.sent]).toEqual([1, 5])
+})
+
+test("a peer's new report ends the rest at once", () => {
+  const { storage, pass, hear } = start()
+  pass(15_000)
+  hear([entry('r0')])
+  pass(500)
+  expect(storage.status().volumes.slice(0, 2)).toMatchObject([{ unconfirmedBy: [] }, { unconfirmedBy: ['b1'] }])
+})
+
+test('a reading that has become too old ends the rest, so nothing more is reported', () => {
+  const { storage, node, sent, pass } = start()
+  pass(15_000)
+  const before = sent.length
+  node.nowMs += 4_000
+  storage.review()
+  expect([sent.length, storage.facts()?.own]).toEqual([before, undefined])
+})
+
+test('a loss in a single reading is remembered at once with the time of that reading, and a review of all follows', async () => {
+  const { storage, node, sent, timers, pass } = start()
+  pass(1_000)
+  const { reviews } = node
+  node.nowMs += 40
+  node.snapshot = {
+    ...node.snapshot,
+    resources: healthy.map((one, index) => (index === 7 ? lost(one) : one)),
+    rereadAtMs: new Map([['r7', 1_030]]),
+  }
+  node.notify(node.snapshot, ['r7'])
+  expect([node.reviews, storage.kept().memory.size, storage.kept().memory.get('r7')?.get('b1')?.lostAtMs]).toEqual([reviews, 200, 1_030])
+  timers.pop()?.()
+  await new Promise(setImmediate)
+  expect(sent.at(-1)?.entries[7]).toMatchObject({ resource: 'r7', isConnected: false })
+})
+
+test('writers come first by priority, then the volumes that the lost node wrote', async () => {
+  const resources = healthy.map((one): Resource => lost(['r150', 'r151'].includes(one.name) ? { ...one, role: 'Primary' } : one))
+  const { commands, pass, hear } = start({ membership: fencing(first, 'b1'), resources, important: 'r151' })
+  hear([entry('r99', { isPrimary: true })])
+  pass(500)
+  await new Promise(setImmediate)
+  expect(commands.slice(0, 4)).toEqual(['r151', 'r150', 'r99', 'r0'])
+})
+
+test('on a fenced node, the commands of all Primaries start at once', async () => {
+  const { commands, pass } = start({ membership: fencing(first, 'a1'), resources: healthy.map((one) => ({ ...one, role: 'Primary' })) })
+  pass(500)
+  await new Promise(setImmediate)
+  expect(commands).toHaveLength(200)
+})
