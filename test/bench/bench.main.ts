@@ -17,6 +17,7 @@ import { benchFailover } from './failover/bench-failover.ts'
 import { type FailoverBenchOptions, withOptions } from './failover/options.ts'
 import { benchFalseFences, type FalseFencesOptions } from './false-fences/false-fences.ts'
 import { benchNode, type NodeBenchOptions } from './node/bench-node.ts'
+import { benchVolumes, type VolumesBenchOptions } from './node/bench-volumes.ts'
 import { benchOrdinaryDays, type OrdinaryDaysOptions } from './site-life/ordinary-days.ts'
 import { benchSiteLife, type SiteLifeOptions } from './site-life/site-life.ts'
 import { imageFlags } from '../support/image-flags.ts'
@@ -137,6 +138,15 @@ program
   .option('--minutes <number>', 'of watching a fence at most', aNumber(0.1, 60), 5)
   .addOption(flagsOfNode)
   .action(async (options: CoordinatorBenchOptions) => benchCoordinator(options, print))
+
+program
+  .command('volumes')
+  .description('what its DRBD volumes cost one agent, idle and in a takeover')
+  .option('--volumes <numbers>', 'with commas between', (text) => text.split(',').map(wholeNumber(2, 5_000)), [2, 200, 2_000])
+  .option('--seconds <number>', 'of measuring the idle agent', aNumber(1, 3_600), 60)
+  .option('--against <commit>', 'also measure the agent of this commit')
+  .addOption(flagsOfNode)
+  .action(async (options: VolumesBenchOptions) => benchVolumes(options, print))
 
 program
   .command('unfence')

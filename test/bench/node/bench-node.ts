@@ -78,7 +78,7 @@ async function startRivals(): Promise<Rivals> {
   }
 }
 
-async function startServer(names: readonly string[]): Promise<ApiServer> {
+export async function startServer(names: readonly string[]): Promise<ApiServer> {
   const server = await startApiServer({ tokens: { agent: { name: 'agent', groups: ['system:masters'] } } })
   await applyManifests({ url: server.url, caPem: server.caPem, token: 'agent' }, allManifests())
   const filler = 'x'.repeat(POD_BYTES)

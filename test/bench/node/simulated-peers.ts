@@ -3,9 +3,9 @@
  * room is to be lost.
  */
 import { readKey } from '../../../src/consensus/wire/keys.ts'
-import { createTransport, type Received, type Transport } from '../../../src/consensus/wire/transport.ts'
+import { type AgentMessage, createTransport, type Received, type Transport } from '../../../src/consensus/wire/transport.ts'
 import { digestOf, genesis, type GenesisNode, type Membership } from '../../../src/consensus/protocol/membership.ts'
-import { bootId, clusterId, incarnation, nodeId, room } from '../../../src/consensus/protocol/ids.ts'
+import { bootId, clusterId, incarnation, type NodeId, nodeId, room } from '../../../src/consensus/protocol/ids.ts'
 import type { Message } from '../../../src/consensus/protocol/messages.ts'
 import { defaultTimings } from '../../../src/consensus/protocol/timings.ts'
 import { startSurvivors, type Survivors, type SurvivorsOptions } from './simulated-survivors.ts'
@@ -25,6 +25,8 @@ export interface SimulatedPeers {
   bringBackRoom(): void
   /** As a survivor knows it. */
   presentMembership(): Membership
+  /** Sends a peer's message to the agent. */
+  send(from: NodeId, message: AgentMessage): void
   stop(): Promise<void>
 }
 
@@ -111,6 +113,7 @@ export async function simulatePeers(agent: GenesisNode, names: readonly string[]
     },
     bringBackRoom: () => survivors?.bringBack(peers.filter((peer) => peer.room !== agent.room)),
     presentMembership: () => survivors?.membership() ?? membership,
+    send: (from, message) => peers.find(({ node }) => node === from)?.transport.send(agent.node, message),
     stop: async () => {
       clearInterval(beat)
       survivors?.stop()
