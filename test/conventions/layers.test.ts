@@ -36,7 +36,7 @@ test('no module imports from a higher layer', () => {
 test.each([
   ['a higher layer', 'src/lib/exec.ts', `import type { X } from '../domain/plugin.ts'`],
   ['the testbed', 'src/app/agent/agent.ts', `const x = await import('../../testbed/sim/command.ts')`],
-  ['a test', 'src/lib/exec.ts', `export { x } from '../../test/support/known.ts'`],
+  ['a test', 'src/lib/exec.ts', `export { x } from '../support/known.ts'`],
   ['Node in the protocol', 'src/consensus/protocol/step.ts', `import { readFileSync } from 'node:fs'`],
 ])('reports an import of %s', (_, file, text) => {
   expect(forbiddenImports(file, text)).toHaveLength(1)

@@ -13,7 +13,7 @@ export const storageMutations: readonly ScenarioMutation[] = [
   },
   {
     name: 'a diskless peer holds up the un-fence of a replica',
-    edits: [edit('domain/unfence/agent-report.ts#agentReport', '&& mayHaveData(end)', "&& end.peer !== 'b1'")],
+    edits: [edit('domain/unfence/checks.ts#agentReport', '&& mayHaveData(end)', "&& end.peer !== 'b1'")],
     scenario: 'last-replica-reboots',
   },
   {

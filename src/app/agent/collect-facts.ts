@@ -1,20 +1,24 @@
 /** Collects the facts that conditions are evaluated against. Adapter shell. */
+import type { State } from '../../consensus/protocol/state.ts'
 import type { ApiProbe } from '../../consensus/wire/api-probe.ts'
 import { instanceNodesOf } from '../../domain/datastore/runtime/voting.ts'
 import type { Forecaster } from '../../domain/failover/capacity/capacity.ts'
 import { startEventWriter } from '../../domain/failover/executor/events.ts'
+import { nodeView, paths } from '../../lib/kubernetes/resources.ts'
 import { isoTime, nowMs, wallMs } from '../../lib/time/clock.ts'
 import type { AgentFacts } from '../../report/conditions/agent-facts.ts'
+import { type CheckFinding, warn } from '../../report/conditions/check-line.ts'
 import type { Condition } from '../../report/conditions/condition.ts'
 import { conditionTypes } from '../../report/conditions/list.ts'
 import { type RebootAnswer, rebootAnswer } from '../../report/conditions/reboot.ts'
 import { createClockSteps, createTracker, createWitnessWay } from '../../report/conditions/tracker.ts'
 import { arraySites } from '../../report/conditions/types/storage.ts'
-import { type HostSafeguards, readHostFacts } from '../boot-guard/host-facts.ts'
+import { bootGuardMismatch, type HostSafeguards, readHostFacts } from '../boot-guard/host-files.ts'
 import type { AgentContext } from './context.ts'
+import { bootGuardLeftover, mismatches, otherBootId, readRegister, readStored } from './genesis/stored-state.ts'
 import { advanceRotation } from './peers/network.ts'
-import { configuredFacts } from './queries/configured.ts'
 import { forecastRoom } from './queries/drill.ts'
+import { configuredFacts } from './queries/status.ts'
 import { Report } from './report/report.ts'
 import type { Subsystems } from './subsystems.ts'
 
@@ -58,7 +62,7 @@ export function createFactCollector(context: AgentContext, subsystems: Subsystem
   const { configuration, source, network, keyRing, saves, isOnHost } = context
   const report = reportOf(subsystems)
   const { env, guard, coordinator, storage, capacity, datastore, bmcs } = subsystems
-  const paths = configuration.paths.map(({ name }) => name)
+  const pathNames = configuration.paths.map(({ name }) => name)
   const { byDriver, preferredRooms } = configuration.storageHooks
   const instanceNodes = instanceNodesOf(configuration)
   const arrays = arraySites(byDriver, preferredRooms)
@@ -92,7 +96,7 @@ export function createFactCollector(context: AgentContext, subsystems: Subsystem
     unnamedClients: coordinator.failovers.storageProblems(),
     missingPolicies: coordinator.policies.missing(),
     witnessLostWith: witnessWay.lostWith(),
-    paths,
+    paths: pathNames,
     heardOnMs: network.heardOnMs,
     unansweredSinceMs: network.probes.unansweredSinceMs,
     clockRates: network.probes.clockRates,
@@ -141,4 +145,30 @@ export function createConditions(
     report.publish(now, conditions)
     return conditions
   }
+}
+
+// Compares all stored state with this agent's membership, for `roomfence check`.
+
+const API_TIMEOUT_MS = 3_000
+
+export async function storedFindings(
+  { plainClient, witness, configuration }: AgentContext,
+  state: () => State,
+): Promise<readonly CheckFinding[]> {
+  const { namespace } = configuration.cluster
+  const findings: CheckFinding[] = []
+  const guard = bootGuardMismatch(configuration, process.argv[1] ?? '')
+  if (guard !== undefined) findings.push(bootGuardLeftover(configuration.node, guard))
+  const reading = plainClient.get(paths.node(configuration.node), { timeoutMs: API_TIMEOUT_MS }).then(nodeView, () => undefined)
+  const stored = await Promise.all([
+    readStored(plainClient, namespace, { timeoutMs: API_TIMEOUT_MS }).catch((error: unknown) => {
+      findings.push(warn(`the cluster's objects could not be read: ${String(error)}`, 'repeat the check when the API server answers'))
+      return []
+    }),
+    readRegister(witness),
+  ])
+  const own = await reading
+  if (own) findings.push(...otherBootId(own.name, state().self.bootId, own.bootId))
+  const { membership } = state().durable
+  return membership ? [...findings, ...mismatches(stored.flat(), membership, namespace)] : findings
 }

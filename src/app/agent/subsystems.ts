@@ -1,6 +1,8 @@
 /** Builds an `Agent` on the real disk, network and host, and the parts that only observe it. Adapter shell. */
 import { randomInt } from 'node:crypto'
+import pRetry from 'p-retry'
 import { isCopied } from '../../consensus/protocol/contact.ts'
+import type { Epoch, NodeId } from '../../consensus/protocol/ids.ts'
 import { fencedNodes } from '../../consensus/protocol/membership.ts'
 import type { Message } from '../../consensus/protocol/messages.ts'
 import { returnPolicy } from '../../consensus/protocol/rejoin.ts'
@@ -9,11 +11,16 @@ import { step } from '../../consensus/protocol/step.ts'
 import { createDatastore } from '../../domain/datastore/runtime/datastore.ts'
 import { instanceNodesOf } from '../../domain/datastore/runtime/voting.ts'
 import { LocalDrbd } from '../../domain/drbd/drbdsetup.ts'
+import type { Alarm } from '../../domain/drbd/alarms.ts'
 import { createHost } from '../../domain/drbd/runtime/host.ts'
 import { PodVolumes } from '../../domain/drbd/runtime/pod-volumes.ts'
 import { StorageRuntime } from '../../domain/drbd/runtime/storage.ts'
 import { type CapacityCount, createCapacityCount } from '../../domain/failover/capacity/capacity.ts'
+import { type EventWriter, startEventWriter } from '../../domain/failover/executor/events.ts'
+import { fenceId } from '../../domain/failover/fence/names.ts'
 import { createPowerSwitches, type PowerSwitches } from '../../domain/power/switches.ts'
+import { isKubeError, isTransient } from '../../lib/kubernetes/errors.ts'
+import { paths } from '../../lib/kubernetes/resources.ts'
 import { resourceOfHandle } from '../../lib/kubernetes/volumes.ts'
 import { isoTime, nowMs, PROCESS_ZERO_MS, realClock, sleep } from '../../lib/time/clock.ts'
 import { Agent, type Journal, type ProtocolPorts } from './agent.ts'
@@ -21,9 +28,8 @@ import type { AgentContext } from './context.ts'
 import { createGuard, guardOnHost } from './guard/guard.ts'
 import { podPriorities, podsNotBound } from './guard/own-pods.ts'
 import { createVerdicts, type Verdicts } from './journal/explain.ts'
-import { createAlarmEvents, createPowerEvents } from './node-events.ts'
 import { plugins } from './plugins.ts'
-import { mayReleaseVolumes } from './queries/own-rights.ts'
+import { mayReleaseVolumes } from './queries/cluster-reads.ts'
 
 export interface Subsystems extends Pick<Agent, 'env' | 'storage' | 'guard' | 'coordinator' | 'datastore'> {
   readonly agent: Agent
@@ -40,8 +46,8 @@ export function createSubsystems(context: AgentContext): Subsystems {
   const { configuration, client, network, opened, self, saves, witness, recorder, log, metrics } = context
   const { signal } = context.stopping
   const first = firstState(context)
-  const paths = configuration.paths.map(({ name }) => name)
-  const verdicts = createVerdicts({ state: () => agent.env.state(), heardOnMs: network.heardOnMs, paths, nowMs, isoTime, log })
+  const names = configuration.paths.map(({ name }) => name)
+  const verdicts = createVerdicts({ state: () => agent.env.state(), heardOnMs: network.heardOnMs, paths: names, nowMs, isoTime, log })
   const send: ProtocolPorts['send'] = (to, message) => network.transport.send(to, message)
   const listPriorities = () => podPriorities(client, self.node, signal)
   const pods = new PodVolumes({ kubeletDirectory: configuration.containment.kubeletDirectory, resourceOfHandle, listPriorities, nowMs })
@@ -177,3 +183,65 @@ const journalOf = ({ network, recorder, operatorWork, log, metrics }: AgentConte
     return evidence
   },
 })
+
+// Writes storage alarms and power-off orders as Events on their Nodes.
+
+// Writes storage alarms as Node Events, one per kind and peer, because hundreds may occur at once.
+
+const RETRY_AFTER_MS = 10 * 60_000
+
+const reasons: Readonly<Record<Alarm['kind'], string>> = { 'path-cut': 'StoragePathCut', 'replica-skipped': 'ReplicaSkipped' }
+
+function createAlarmEvents({ client, configuration, self, stopping }: AgentContext): (alarm: Alarm) => void {
+  const writer: EventWriter = startEventWriter({
+    client,
+    reporter: self.node,
+    isoTime,
+    signal: stopping.signal,
+    isEnabled: configuration.failover.events,
+  })
+  const writtenAtMs = new Map<string, number>()
+  return ({ kind, peer, text }) => {
+    const key = `${kind} ${peer}`
+    if (nowMs() - (writtenAtMs.get(key) ?? -Infinity) < RETRY_AFTER_MS) return
+    writtenAtMs.set(key, nowMs())
+    // kubectl describe finds events of a Node by its name in place of the uid, as kubelets write them.
+    const subject = { apiVersion: 'v1', kind: 'Node', name: self.node, uid: self.node }
+    writer.write({ subject, type: 'Warning', reason: reasons[kind], action: 'Alarm', note: text })
+  }
+}
+
+// Records a power-off order in the Fence and as a Node Event before it is sent.
+
+/** A majority has already saved the order, so an unavailable API server must not delay it. */
+const WAIT_MS = 1_000
+const FIRST_RETRY_MS = 200
+const MAX_RETRY_MS = 5_000
+/** A fence that Medik8s handles never gets an object. */
+const GIVE_UP_AFTER_MS = 60_000
+
+/** @returns a function that resolves when the order is recorded, or after `WAIT_MS`. */
+export function createPowerEvents({
+  client,
+  configuration,
+  self,
+  stopping: { signal },
+}: Pick<AgentContext, 'client' | 'configuration' | 'self' | 'stopping'>): (node: NodeId, fence: Epoch, text: string) => Promise<void> {
+  const writer = startEventWriter({ client, reporter: self.node, isoTime, signal, isEnabled: configuration.failover.events })
+  const record = async (node: NodeId, fence: Epoch): Promise<void> => {
+    const body = { status: { powerOrders: { [node]: { [self.node]: isoTime() } } } }
+    await pRetry(async () => client.patchMerge(`${paths.fence(fenceId(fence))}/status`, body, { signal, timeoutMs: WAIT_MS }), {
+      retries: Infinity,
+      minTimeout: FIRST_RETRY_MS,
+      maxTimeout: MAX_RETRY_MS,
+      maxRetryTime: GIVE_UP_AFTER_MS,
+      shouldRetry: ({ error }) => isTransient(error) || isKubeError(error, 'not-found'),
+      signal,
+    }).catch(() => undefined)
+  }
+  return async (node, fence, text) => {
+    const subject = { apiVersion: 'v1', kind: 'Node', name: node, uid: node }
+    writer.write({ subject, type: 'Warning', reason: 'SwitchedOff', action: 'SwitchOff', note: text })
+    await Promise.race([record(node, fence), sleep(WAIT_MS)])
+  }
+}

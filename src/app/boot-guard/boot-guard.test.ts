@@ -11,8 +11,7 @@ import { removeCgroups, writableCgroup2 } from '../../../test/support/cgroup2.ts
 import { writeServing } from '../../domain/containment/workloads.ts'
 import { encodeStateFile } from '../../lib/disk/state-file.ts'
 import { type AgentAnswer, type GuardEnd, memberAddresses, releaseHeld, runBootGuard } from './boot-guard.ts'
-import { heldBootFile, isOfThisBoot } from './host-facts.ts'
-import type { BootGuardSettings } from './host-files.ts'
+import { type BootGuardSettings, heldBootFile, isOfThisBoot } from './host-files.ts'
 
 let settings: BootGuardSettings
 let folder = ''

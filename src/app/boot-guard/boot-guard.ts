@@ -10,13 +10,12 @@ import { dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import * as z from 'zod/mini'
 import { cgroupGrip } from '../../domain/containment/cgroup.ts'
-import type { Grip } from '../../domain/containment/pod-control.ts'
 import { processGroupGrip } from '../../domain/containment/process-group.ts'
+import type { Grip } from '../../domain/containment/verification.ts'
 import { foldersOfPods, watchFolders } from '../../domain/containment/watch-folders.ts'
 import { readServing, type Workload, workloadFinder } from '../../domain/containment/workloads.ts'
 import { decodeStateFile } from '../../lib/disk/state-file.ts'
-import { endHold, guardedBootFile, heldBootFile, isOfThisBoot, noteThisBoot } from './host-facts.ts'
-import type { BootGuardSettings } from './host-files.ts'
+import { type BootGuardSettings, endHold, guardedBootFile, heldBootFile, isOfThisBoot, noteThisBoot } from './host-files.ts'
 
 export interface AgentAnswer {
   readonly isDryRun: boolean

@@ -3,8 +3,7 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, readlinkSync, rmSync,
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
-import { readHostFacts } from './host-facts.ts'
-import { type BootGuardSettings, readSettings, SAFE_EXIT_FLAGS } from './host-files.ts'
+import { type BootGuardSettings, readHostFacts, readSettings, SAFE_EXIT_FLAGS } from './host-files.ts'
 import { installBootGuard, UNITS } from './install.ts'
 
 let folder = ''

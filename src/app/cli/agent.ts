@@ -9,7 +9,7 @@ import { ownPodUid } from '../../domain/containment/pod-visibility.ts'
 import { replaceContent } from '../../lib/disk/files.ts'
 import { kubeconfigCredentials } from '../../lib/kubernetes/credentials.ts'
 import { runAgent } from '../agent/run.ts'
-import { NotNeeded } from '../agent/state/take-over.ts'
+import { NotNeeded } from '../agent/state/store.ts'
 import { keepHostAgent } from '../boot-guard/host-agent.ts'
 import { SAFE_EXIT_FLAGS } from '../boot-guard/host-files.ts'
 

@@ -8,7 +8,7 @@ import { kubeconfigCredentials, serviceAccountCredentials } from '../../lib/kube
 import { nodeView, paths } from '../../lib/kubernetes/resources.ts'
 import { defaultPreferredRoom } from '../../report/preflight/preflight-lines.ts'
 import { createKey, initialise } from '../agent/genesis/init.ts'
-import { printLine } from './printable.ts'
+import { printLine } from './options.ts'
 
 export interface InitArguments {
   readonly config: string

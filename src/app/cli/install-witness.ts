@@ -20,8 +20,8 @@ import { InvalidArgumentError } from 'commander'
 import { stringify } from 'yaml'
 import { isHost } from '../../domain/config/fields.ts'
 import { loadWitnessConfiguration } from '../../domain/config/load.ts'
+import type { WitnessConfiguration } from '../../domain/config/subsystem-schemas.ts'
 import { packageFile } from '../../domain/config/version.ts'
-import type { WitnessConfiguration } from '../../domain/config/witness-schema.ts'
 import { createAuthority } from '../../lib/tls.ts'
 
 // The files, user and port of one witness among several on a host (docs/install-options.md, "Several clusters"). Pure.

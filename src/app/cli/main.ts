@@ -9,7 +9,7 @@ import { configOption, createProgram, groupCommands, outputOption, wholeNumber }
 import type { PageOptions } from './page/serve.ts'
 import { addPlannedWork } from './planned/commands.ts'
 import { addPowerTest } from './power-command.ts'
-import { printable, printLine } from './printable.ts'
+import { printable, printLine } from './options.ts'
 import type { AnswerOptions } from './read-agent.ts'
 import { addRequestCommands } from './requests.ts'
 import { addPiraeus, addSetupCommands } from './setup-commands.ts'

@@ -3,8 +3,7 @@ import { stringify } from 'yaml'
 import { agentDirectory } from '../../domain/config/last-valid.ts'
 import { fullVersion } from '../../domain/config/version.ts'
 import { readAgent, USE_OWN_COMMAND } from '../agent/requests/client.ts'
-import type { Output } from './options.ts'
-import { printable } from './printable.ts'
+import { type Output, printable } from './options.ts'
 
 const NOT_ASKED = 2
 const RETRY_MS = 2_000

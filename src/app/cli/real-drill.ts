@@ -1,15 +1,15 @@
 /** `roomfence drill ROOM --for-real`: the room consents to its fence as for maintenance, its VMs restart elsewhere, and it returns. No link is cut. */
 import { createInterface } from 'node:readline'
+import { firstNames } from '../../consensus/protocol/reasons.ts'
+import { fullName } from '../../domain/failover/fence/names.ts'
+import type { Incident } from '../../domain/failover/outcome/losses.ts'
 import { countsText, plural, incidentReportLines } from '../../report/conditions/vm-lines.ts'
 import type { Drill } from '../agent/queries/drill.ts'
 import type { AgentStatus } from '../agent/queries/status.ts'
 import { requestAndWait } from '../agent/requests/client.ts'
 import { drillExitCode, drillPlanText } from './drill.ts'
-import { printLine } from './printable.ts'
+import { printLine } from './options.ts'
 import { askAgent } from './read-agent.ts'
-import { firstNames } from '../../consensus/protocol/reasons.ts'
-import { fullName } from '../../domain/failover/fence/names.ts'
-import type { Incident } from '../../domain/failover/outcome/losses.ts'
 
 export interface RealDrill {
   readonly config: string

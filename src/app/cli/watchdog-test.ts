@@ -3,7 +3,7 @@ import { createInterface } from 'node:readline'
 import { loadConfiguration } from '../../domain/config/load.ts'
 import type { WatchdogTested } from '../../domain/containment/watchdog.ts'
 import { readAgent, requestAndWait } from '../agent/requests/client.ts'
-import { printLine } from './printable.ts'
+import { printLine } from './options.ts'
 
 const POLL_INTERVAL_MS = 500
 

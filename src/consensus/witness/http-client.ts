@@ -6,10 +6,10 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { callbackify } from 'node:util'
 import { readSmallFile, replaceContent } from '../../lib/disk/files.ts'
 import { createConnections, type LastAddress } from '../../lib/http/connections.ts'
-import { type HttpAnswer, request as send } from '../../lib/http/request.ts'
-import { tokenIn } from '../../lib/http/token.ts'
+import { type HttpAnswer, request as send, tokenIn } from '../../lib/http/request.ts'
 import type { Register, WitnessAnswer, WitnessRequest } from '../protocol/messages.ts'
 import {
+  type CreateAnswer,
   etagOf,
   FORMATS_HEADER,
   formatsFrom,
@@ -17,9 +17,10 @@ import {
   parseConflictBody,
   parseReadBody,
   parseSwapBody,
+  type Reader,
   REGISTER_PATH,
-} from './http-wire.ts'
-import type { CreateAnswer, Reader, WitnessClient } from './register.ts'
+  type WitnessClient,
+} from './register.ts'
 
 export interface HttpWitnessOptions {
   /** `https://host:port` */

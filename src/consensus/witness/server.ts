@@ -8,8 +8,8 @@ import { readSmallFile, TooLargeError } from '../../lib/disk/files.ts'
 import { listenOn } from '../../lib/http/listen.ts'
 import { SPOKEN } from '../protocol/formats.ts'
 import { epoch as epochOf, incarnation as incarnationOf, nodeId } from '../protocol/ids.ts'
-import { etagOf, FORMATS_HEADER, formatsText, LARGEST_BODY, parseProposed, REGISTER_PATH, versionOfEtag } from './http-wire.ts'
 import { type KeptRegister, openKeptRegister } from './register-store.ts'
+import { etagOf, FORMATS_HEADER, formatsText, LARGEST_BODY, parseProposed, REGISTER_PATH, versionOfEtag } from './register.ts'
 
 const SILENT: WitnessLog = { info: () => undefined, warn: () => undefined, error: () => undefined }
 

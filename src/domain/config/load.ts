@@ -1,14 +1,14 @@
 /** Loads a configuration from a file and the environment. One error lists all problems. */
 import type * as z from 'zod/mini'
+import { defaultTimings, type Timings } from '../../consensus/protocol/timings.ts'
 import { MIB, readLimited, TooLargeError } from '../../lib/disk/files.ts'
-import { deriveTimings } from './derived-timings.ts'
 import { type Environment, withEnvironment } from './environment.ts'
 import { ConfigurationError, type Problem, shown } from './errors.ts'
 import { meaningOf } from './fields.ts'
-import { brokenRules, warningsAbout } from './rules.ts'
-import { type Configuration, configurationSchema } from './schema.ts'
+import { brokenRules, timingProblems, warningsAbout } from './rules.ts'
+import { type Configuration, type ConfigurationFile, configurationSchema } from './schema.ts'
 import { childrenOf, fieldAt, nearest, pathText, unwrap, valueAt } from './shape.ts'
-import { type WitnessConfiguration, witnessSchema } from './witness-schema.ts'
+import { type WitnessConfiguration, witnessSchema } from './subsystem-schemas.ts'
 import { parseYamlFor } from './yaml-file.ts'
 
 /** Kubernetes has the same limit for a ConfigMap. */
@@ -126,3 +126,21 @@ export const loadConfiguration = (file: string, environment: Environment): Confi
 /** @throws ConfigurationError */
 export const loadWitnessConfiguration = (file: string, environment: Environment): WitnessConfiguration =>
   parseWitnessConfiguration(readConfigurationText(file), environment, file)
+
+// Completes the configured timings with those that follow from them. Pure.
+
+/** The intervals that must fit into a permit or into the detection time. */
+const SCALED = ['heartbeatMs', 'arbitrationDelayMs', 'lingerMs', 'attemptMs', 'witnessReadMs', 'lateMs'] as const
+
+/**
+ * The default intervals apply as long as they fit, so a released configuration keeps its behaviour. Otherwise they shrink by the same factor as
+ * `detectMs` or `permitMs`.
+ */
+function deriveTimings({ timings, rollbackWindowMs, witness, containment }: ConfigurationFile): Timings {
+  const { unmountGraceMs = defaultTimings.unmountGraceMs } = containment
+  const unscaled = { ...defaultTimings, formatRaiseMs: rollbackWindowMs, unmountGraceMs, ...timings }
+  if (timingProblems(unscaled, witness).length === 0) return unscaled
+  const factor = Math.min(1, timings.detectMs / defaultTimings.detectMs, timings.permitMs / defaultTimings.permitMs)
+  const scaled = Object.fromEntries(SCALED.map((name) => [name, Math.floor(defaultTimings[name] * factor)]))
+  return { ...unscaled, ...scaled, ...timings }
+}

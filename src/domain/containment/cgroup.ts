@@ -1,7 +1,7 @@
 /** Pausing and killing pods through cgroup v2: `cgroup.freeze` and `cgroup.kill` (Linux 5.14 or newer). Adapter. */
 import { access, readdir, readFile, writeFile } from 'node:fs/promises'
 import { basename, join } from 'node:path'
-import type { Grip } from './pod-control.ts'
+import type { Grip } from './verification.ts'
 import type { Workload } from './workloads.ts'
 
 // Finds and reads the kubelet's cgroup v2 tree.

@@ -1,10 +1,9 @@
 /** Pauses, resumes and kills workloads, and applies the same to pods that start later. Adapter. */
 import { cgroupGrip } from './cgroup.ts'
-import type { Grip } from './pod-control.ts'
 import type { ContainmentConfiguration } from './pod-visibility.ts'
 import { type Pods, type PodsOptions, podsInGrip } from './pods.ts'
 import { processGroupGrip } from './process-group.ts'
-import { type ContainmentResult, type Unverified, verified } from './verification.ts'
+import { type ContainmentResult, type Grip, type Unverified, verified } from './verification.ts'
 import { foldersOfPods, watchFolders } from './watch-folders.ts'
 
 export interface ContainmentOptions extends PodsOptions {

@@ -1,14 +1,15 @@
 /** One pass over this node's pods, which pauses, kills, resumes or only lists them. Adapter. */
+import { lstat, readFile } from 'node:fs/promises'
+import { basename, dirname, join } from 'node:path'
+import { resourceOfHandle } from '../../lib/kubernetes/volumes.ts'
 import { commandLine } from '../drbd/commands.ts'
 import type { Drbd } from '../drbd/drbdsetup.ts'
 import { planDemotion } from '../drbd/loser.ts'
 import type { Resource } from '../drbd/model.ts'
-import { type KernelFiles, type OpenVolume, openVolumeFinder, type VolumeMemory } from './open-volumes.ts'
-import type { Grip } from './pod-control.ts'
+import { deviceNumber, type KernelFiles, type OpenVolume, openVolumeFinder, parseMounts, type VolumeMemory } from './open-volumes.ts'
 import { type ContainmentConfiguration, whyBlind } from './pod-visibility.ts'
-import { isSlow, type Unverified } from './verification.ts'
-import { type DrbdVolume, usersOf } from './volume-users.ts'
-import { isHotplugPod, isLauncher, type Workload, workloadFinder } from './workloads.ts'
+import { type Grip, isSlow, type Unverified } from './verification.ts'
+import { blockVolumeData, ifPresent, isHotplugPod, isLauncher, namesIn, volumeData, type Workload, workloadFinder } from './workloads.ts'
 
 export interface PodsOptions {
   /** Pods that are left alone, by uid. */
@@ -304,4 +305,45 @@ export function trackKernelWrites(
       unstarted.clear()
     },
   }
+}
+
+// Finds the pods that write to certain DRBD volumes, without touching the volumes, which may be frozen.
+
+export interface DrbdVolume {
+  readonly resource: string
+  readonly minors: readonly number[]
+}
+
+const DRBD_MAJOR = 147
+const HOTPLUG_DISKS = join('volumes', 'kubernetes.io~empty-dir', 'hotplug-disks')
+
+export async function usersOf(
+  volumes: readonly DrbdVolume[],
+  workloads: readonly Workload[],
+  kubeletDirectory: string,
+  mountinfo = '/proc/self/mountinfo',
+): Promise<readonly Workload[]> {
+  if (volumes.length === 0) return []
+  const resources = new Set(volumes.map(({ resource }) => resource))
+  const devices = new Set(volumes.flatMap(({ minors }) => minors.map((minor) => `${DRBD_MAJOR}:${minor}`)))
+  const mounts = parseMounts(await readFile(mountinfo, 'utf8')).filter(({ device }) => devices.has(device))
+
+  const isListed = async (path: string): Promise<boolean> => {
+    const isBlock = basename(dirname(dirname(path))) === 'volumeDevices'
+    const { volumeHandle } = await volumeData(isBlock ? blockVolumeData(kubeletDirectory, basename(path)) : join(path, 'vol_data.json'))
+    return resources.has(resourceOfHandle(volumeHandle ?? basename(path)))
+  }
+  // KubeVirt gives a launcher a hot-plugged disk as a device node, or as a mounted file named *.img.
+  const isHotplugged = async ({ podUid, directory }: Workload): Promise<boolean> => {
+    if (mounts.some(({ path }) => path.includes(join(podUid, HOTPLUG_DISKS)))) return true
+    const names = (await namesIn(join(directory, HOTPLUG_DISKS))).filter((name) => !name.endsWith('.img'))
+    const files = await Promise.all(
+      names.map((name) => ifPresent(lstat(join(directory, HOTPLUG_DISKS, name), { bigint: true }), undefined)),
+    )
+    return files.some((file) => file?.isBlockDevice() === true && devices.has(deviceNumber(file.rdev)))
+  }
+  const areUsers = await Promise.all(
+    workloads.map(async (workload) => (await Promise.all([...workload.volumePaths.map(isListed), isHotplugged(workload)])).includes(true)),
+  )
+  return workloads.filter((_, index) => areUsers[index])
 }

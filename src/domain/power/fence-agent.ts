@@ -7,7 +7,7 @@ import { memberOf } from '../../consensus/protocol/membership.ts'
 import { readSmallFile } from '../../lib/disk/files.ts'
 import { type ProgramResult, runProgram } from '../../lib/exec.ts'
 import { realClock } from '../../lib/time/clock.ts'
-import { createTurns } from '../../lib/time/concurrency.ts'
+import { createTurns } from '../../lib/time/poll.ts'
 import { type FeedConfiguration, feedText, isCredential, NO_POWER, whyRefused } from '../config/power-schema.ts'
 import type { Plugin, PowerContext, PowerState, PowerSwitch, SwitchOutcome } from '../plugin.ts'
 

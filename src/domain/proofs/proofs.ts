@@ -4,8 +4,8 @@ import type { NodeId } from '../../consensus/protocol/ids.ts'
 import { nodeProof, type ProofScope } from '../../consensus/protocol/proof.ts'
 import type { YesOrNo } from '../../consensus/protocol/reasons.ts'
 import type { State } from '../../consensus/protocol/state.ts'
-import { type StorageFacts, storageProof } from '../drbd/replicas/storage-proof.ts'
-import type { ProofAnswer, Proofs } from '../failover/fence/proofs.ts'
+import { dataGate, missingReplica, type StorageFacts, storageProof } from '../drbd/replicas/storage-proof.ts'
+import type { DataGate, ProofAnswer, Proofs } from '../failover/fence/proofs.ts'
 
 export interface ProofSources {
   readonly state: () => State
@@ -81,4 +81,20 @@ function isHeldByBrake(state: State, node: NodeId, nowMs: number): boolean {
 const HELD: ProofAnswer = {
   isProved: false,
   reason: 'more nodes of its room are lost than failover.maxFencedShareOfRoom allows to fail over',
+}
+
+// Whether the survivors have current data for a workload's DRBD volumes (P4). Pure.
+
+/** The gate is open for volumes of other drivers. */
+export function gateOf(
+  facts: StorageFacts | undefined,
+  volumes: Parameters<DataGate>[0],
+  drbdDrivers: readonly string[],
+): ReturnType<DataGate> {
+  const resources = volumes.filter(({ driver }) => drbdDrivers.includes(driver)).map(({ handle }) => handle)
+  if (resources.length === 0 || !facts) return { isOpen: true }
+  const answer = dataGate(facts, resources)
+  return answer.isProved
+    ? { isOpen: true }
+    : { isOpen: false, reason: answer.reason, isPending: missingReplica(facts, resources) === undefined }
 }

@@ -1,6 +1,5 @@
 /** Extends the data gate to the volumes of storage plug-ins. Such a volume is not used until its plug-in calls it usable. Adapter shell. */
-import { createTurns } from '../../lib/time/concurrency.ts'
-import { createPoll, type Poll } from '../../lib/time/poll.ts'
+import { createPoll, createTurns, type Poll } from '../../lib/time/poll.ts'
 import type { DataGate, VolumeName } from '../failover/fence/proofs.ts'
 import type { DataAnswer, StorageAnswers } from '../plugin.ts'
 

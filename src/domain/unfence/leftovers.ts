@@ -9,8 +9,7 @@ import type { Env } from '../env.ts'
 import { excludedIn, fenceId } from '../failover/fence/names.ts'
 import { isAnyClosed, type NetworkFence } from '../failover/fence/network-fence.ts'
 import { fencedEpoch, isOurs } from '../failover/fence/taints.ts'
-import { ownNetworkFences } from './open-storage.ts'
-import { finishUnfence } from './unfence.ts'
+import { finishUnfence, ownNetworkFences } from './unfence.ts'
 
 /** An unknown leftover has no epoch, or one that this agent has not learned yet. */
 export type LeftOver =

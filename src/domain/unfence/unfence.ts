@@ -1,8 +1,9 @@
 /** Un-fences nodes: reads the facts, checks them, gets the epoch chosen, and removes our own marks (docs/protocol/operator.md). */
 import { type ClusterId, type Epoch, nodeId, type NodeId } from '../../consensus/protocol/ids.ts'
 import type { YesOrNo } from '../../consensus/protocol/reasons.ts'
-import type { KubeClient } from '../../lib/kubernetes/client.ts'
+import type { CallOptions, KubeClient } from '../../lib/kubernetes/client.ts'
 import { isKubeError, isTransient, KubeError } from '../../lib/kubernetes/errors.ts'
+import { textAt } from '../../lib/kubernetes/reading.ts'
 import {
   paths,
   type VirtualMachineInstanceView,
@@ -17,11 +18,19 @@ import { refusalReason } from '../failover/executor/rbac.ts'
 import { readFence, writeFenceStatus } from '../failover/fence/fence-object.ts'
 import type { FenceStatus, RecordedUnfence, RecordedWorkload } from '../failover/fence/fence.ts'
 import { fenceId } from '../failover/fence/names.ts'
+import {
+  isOpenAgain,
+  MADE_BY_US,
+  NETWORK_FENCE_CLASSES,
+  NETWORK_FENCES,
+  type NetworkFence,
+  networkFenceOf,
+} from '../failover/fence/network-fence.ts'
+import type { FencedIn } from '../failover/fence/taints.ts'
 import { isFinal, STOPPING_PHASE } from '../failover/plan/vm.ts'
 import { releaseNode, writeReply } from './annotations.ts'
 import { checkUnfence, type FailedCheck } from './checks.ts'
 import { type FactsInput, readFacts } from './facts.ts'
-import { openStorage, type StillClosed, unlessGone } from './open-storage.ts'
 
 /** A driver takes a second or so. */
 const STORAGE_RETRY_MS = 1_000
@@ -272,4 +281,83 @@ async function judgeNow(client: KubeClient, workload: RecordedWorkload, signal: 
   const vm = await client.get(paths.virtualMachine(namespace, name), { signal }).then(virtualMachineView, absent)
   const vmi = await client.get(paths.virtualMachineInstance(namespace, name), { signal }).then(virtualMachineInstanceView, absent)
   return judgeUnstarted(workload, vm, vmi)
+}
+
+// Unblocks un-fenced nodes at their storage. A NetworkFence is deleted only after the driver has confirmed.
+
+/** Empty if CSI-Addons is not installed, or the agents lack the permission. */
+export async function ownNetworkFences(client: KubeClient, call: CallOptions): Promise<readonly NetworkFence[]> {
+  try {
+    const { items } = await client.list(NETWORK_FENCES, { project: networkFenceOf, labelSelector: MADE_BY_US, ...call })
+    return items.filter(({ ofNode }) => ofNode !== undefined)
+  } catch (error) {
+    if (isKubeError(error, 'not-found', 'forbidden')) return []
+    throw error
+  }
+}
+
+export interface StillClosed {
+  readonly reason: string
+  /** It may need an operator. */
+  readonly isStuck: boolean
+}
+
+/** Whether it belongs to this fence, an earlier one, or an earlier installation. */
+const isOver = ({ ofNode }: NetworkFence, { epoch, clusterId }: FencedIn): boolean =>
+  ofNode !== undefined && (ofNode.clusterId !== clusterId || ofNode.epoch <= epoch)
+
+/**
+ * Advances each object by one step, and returns the nodes that are still blocked. Deleting alone would leave them blocked. Rejects with
+ * `KubeError`.
+ */
+export async function openStorage(
+  client: KubeClient,
+  nodes: ReadonlySet<NodeId>,
+  lastFence: FencedIn,
+  call: CallOptions,
+): Promise<ReadonlyMap<string, StillClosed>> {
+  const closed = new Map<string, StillClosed>()
+  const waiting: NetworkFence[] = []
+  for (const fence of await ownNetworkFences(client, call)) {
+    const { name, uid, resourceVersion, wanted, isTerminating, result, message, ofNode } = fence
+    const node = ofNode?.node ?? ''
+    if (isTerminating || !nodes.has(node as NodeId) || !isOver(fence, lastFence)) continue
+    if (isOpenAgain(fence)) {
+      await client.delete(`${NETWORK_FENCES}/${name}`, { uid, ...call }).catch(unlessGone)
+      continue
+    }
+    if (wanted === 'Fenced')
+      await client
+        .patchMerge(`${NETWORK_FENCES}/${name}`, { metadata: { resourceVersion }, spec: { fenceState: 'Unfenced' } }, call)
+        .catch(unlessGone)
+    const hasFailed = result === 'Failed'
+    const reason = `its storage still blocks it: NetworkFence ${name}${hasFailed ? `: ${message}` : ''}`
+    closed.set(node, { reason, isStuck: hasFailed })
+    waiting.push(fence)
+  }
+  for (const [node, reason] of await withoutClass(client, waiting, call)) closed.set(node, { reason, isStuck: true })
+  return closed
+}
+
+/** Without the class, CSI-Addons writes no status and retries for ever. */
+async function withoutClass(
+  client: KubeClient,
+  fences: readonly NetworkFence[],
+  call: CallOptions,
+): Promise<readonly (readonly [string, string])[]> {
+  if (fences.length === 0) return []
+  const project = (object: unknown): string => textAt(object, 'metadata', 'name')
+  // This only improves the message, so errors are ignored.
+  const classes = await client.list(NETWORK_FENCE_CLASSES, { project, ...call }).catch(() => undefined)
+  if (!classes) return []
+  return fences
+    .filter(({ fenceClass }) => !classes.items.includes(fenceClass))
+    .map(({ name, fenceClass, ofNode }) => [
+      ofNode?.node ?? '',
+      `its storage still blocks it, and cannot be unblocked: NetworkFenceClass ${fenceClass} of NetworkFence ${name} is missing. Create it again (kubectl apply -f FILE), or unblock the node manually and run: kubectl delete --wait=false networkfence ${name}`,
+    ])
+}
+
+function unlessGone(error: unknown): void {
+  if (!isKubeError(error, 'not-found')) throw error
 }

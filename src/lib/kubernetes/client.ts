@@ -1,7 +1,7 @@
 /** HTTP calls to the API server: kept-alive TLS, a time-out on every call, typed errors. Decides nothing. */
 import { type Connections, createConnections } from '../http/connections.ts'
 import { firstAnswer, type HttpAnswer, LongAnswerError, request } from '../http/request.ts'
-import { createTurns } from '../time/concurrency.ts'
+import { createTurns } from '../time/poll.ts'
 import type { Credentials } from './credentials.ts'
 import { errorOfAnswer, isKubeError, KubeError } from './errors.ts'
 

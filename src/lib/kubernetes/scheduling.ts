@@ -1,7 +1,6 @@
 /** The fields of nodes, pods and volumes that the scheduler's hard filters read. Pure. */
 import { at, listAt, mapAt, numberAt, textAt } from './reading.ts'
-import { quantity, requestedAmount } from './requests.ts'
-import type { NodeView, Toleration } from './resources.ts'
+import { type NodeView, quantity, requestedAmount, type Toleration } from './resources.ts'
 
 export type Labels = { readonly [key: string]: string }
 

@@ -4,10 +4,10 @@ import type { NodeId } from '../../consensus/protocol/ids.ts'
 import { isMajority, type Member, type Membership, nodeVoter, votesOf } from '../../consensus/protocol/membership.ts'
 import { type Advice, firstNames } from '../../consensus/protocol/reasons.ts'
 import { hasPermit } from '../../consensus/protocol/running.ts'
-import type { State } from '../../consensus/protocol/state.ts'
+import { isInQuarantine, proofTimesOf, type State } from '../../consensus/protocol/state.ts'
+import { quarantineMs } from '../../consensus/protocol/timings.ts'
 import type { StorageEntry } from '../../consensus/wire/storage-report.ts'
 import { lastReplicas } from '../../domain/drbd/replicas/last-replicas.ts'
-import { mayBeInQuarantine } from './quarantine.ts'
 import { type LossFacts, witnessState } from './room-loss.ts'
 
 export interface RebootObstacle extends Advice {
@@ -150,4 +150,20 @@ function datastoreObstacles({ node, standing }: Member, { datastore, instanceNod
       next: 'wait, or repair its replication: docs/integrations/datastore.md',
     },
   ]
+}
+
+// Whether a returned node may still be in quarantine, during which it pauses any VM that is placed on it. Pure.
+
+/** For the first acks, and for the API server to confirm the node's pods. */
+const MARGIN_HEARTBEATS = 10
+
+/**
+ * After a short resync, a node votes before its quarantine is over, and an older agent does not state that. Its un-fence is not later than the
+ * present epoch, so the age of that epoch gives an upper bound.
+ */
+export function mayBeInQuarantine(state: State, { node, standing, lastFence }: Member, nowMs: number): boolean {
+  if (standing === 'fenced' || lastFence === 0) return false
+  if (node === state.self.node) return isInQuarantine(state)
+  if (state.process.contacts.get(node)?.statement?.isInQuarantine === true) return true
+  return nowMs - state.epoch.installedAtMs < quarantineMs(proofTimesOf(state)) + MARGIN_HEARTBEATS * state.timings.heartbeatMs
 }

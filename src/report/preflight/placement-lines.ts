@@ -1,5 +1,5 @@
 /** The placement checks of `roomfence check --pre`, for the pods that a failover or a returning node depends on. Pure. */
-import { CONTROLLERS, controllersInOneRoom } from '../../domain/failover/capacity/controllers.ts'
+import { CONTROLLERS, controllersInOneRoom } from '../../domain/failover/capacity/dependencies.ts'
 import { FENCED_TAINT_KEY, OUT_OF_SERVICE_TAINT_KEY } from '../../domain/failover/fence/names.ts'
 import { type CheckFinding, type CheckLine, fail, warn, when } from '../conditions/check-line.ts'
 import type { NeighbourPod } from './neighbour-lines.ts'

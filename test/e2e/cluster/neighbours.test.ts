@@ -16,7 +16,7 @@ import {
   networkFenceOf,
   newNetworkFence,
 } from '../../../src/domain/failover/fence/network-fence.ts'
-import { openStorage } from '../../../src/domain/unfence/open-storage.ts'
+import { openStorage } from '../../../src/domain/unfence/unfence.ts'
 import { createKubeClient, type KubeClient } from '../../../src/lib/kubernetes/client.ts'
 import { createLog } from '../../../src/lib/observe/log.ts'
 import { nodeId } from '../../../src/consensus/protocol/ids.ts'

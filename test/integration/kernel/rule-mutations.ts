@@ -261,5 +261,5 @@ export const ruleMutations = [
     'resource.isBalanced &&': 'false &&',
     "FREEZING, protocol: 'C'": 'FREEZING',
   }),
-  ...caughtBy('src/domain/unfence/agent-report', 'domain/unfence/agent-report.ts#hasDisk', { '&& isDetached !== true': '' }),
+  ...caughtBy('src/domain/unfence/checks.agent-report', 'domain/unfence/checks.ts#hasDisk', { '&& isDetached !== true': '' }),
 ]

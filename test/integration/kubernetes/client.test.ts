@@ -10,8 +10,7 @@ import { eventually } from '../../support/cluster-testbed.ts'
 import { createKubeClient, guardedWrites, type KubeClient } from '../../../src/lib/kubernetes/client.ts'
 import { CredentialsError, kubeconfigCredentials, serviceAccountCredentials } from '../../../src/lib/kubernetes/credentials.ts'
 import { KubeError } from '../../../src/lib/kubernetes/errors.ts'
-import { nodeView, paths } from '../../../src/lib/kubernetes/resources.ts'
-import { quantity } from '../../../src/lib/kubernetes/requests.ts'
+import { nodeView, paths, quantity } from '../../../src/lib/kubernetes/resources.ts'
 import { type Collection, startCollection, type WatchEnding } from '../../../src/lib/kubernetes/watch.ts'
 
 let folder: string

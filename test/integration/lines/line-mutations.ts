@@ -68,7 +68,7 @@ export const mutations: readonly LineMutation[] = [
     'order-wave-size-and-readiness-gate': ['vmWaves', 'isStarting ? [] : waves.slice(0, 1)', 'waves.slice(0, 1)'],
     'order-waves-in-the-cluster': ['vmWaves', 'if (!config.waveReadinessGate) return waves', 'return waves'],
   }),
-  ...inFile('src/domain/failover/plan/follow-vms.ts', {
+  ...inFile('src/domain/failover/plan/plan.ts', {
     'kubevirt-manual-idle-stays': startingAll('Manual'),
     'kubevirt-halted-stays': startingAll('Halted'),
     'kubevirt-receiver-stays': startingAll('WaitAsReceiver'),

@@ -7,7 +7,7 @@ import { createVolumeMemory, type KernelFiles } from '../../../domain/containmen
 import type { Drbd } from '../../../domain/drbd/drbdsetup.ts'
 import type { KubeClient } from '../../../lib/kubernetes/client.ts'
 import { paths, podView, type Toleration } from '../../../lib/kubernetes/resources.ts'
-import { endHold, heldBootFile, isOfThisBoot } from '../../boot-guard/host-facts.ts'
+import { endHold, heldBootFile, isOfThisBoot } from '../../boot-guard/host-files.ts'
 import { CHECK_INTERVAL_MS, Containing, type GuardEnv } from './containing.ts'
 import { clearShutdownMarker, isHostStopping, untilVolumesReleased, watchStoppedGuests } from './host-shutdown.ts'
 import { type LongGraceOptions, watchLongGrace } from './long-grace.ts'

@@ -8,8 +8,13 @@ import { fenceWithinMs, graceLastsMs, silentAfterMs } from '../../../consensus/p
 import type { Configuration } from '../../../domain/config/schema.ts'
 import { type StorageFacts, unprotectedReplica } from '../../../domain/drbd/replicas/storage-proof.ts'
 import { findControlPlane, type RoomProblems } from '../../../domain/failover/capacity/control-plane.ts'
-import { controllersInOneRoom } from '../../../domain/failover/capacity/controllers.ts'
-import { type Dependency, dependenciesOn, lastingWebhooks, readWebhooksIfAllowed } from '../../../domain/failover/capacity/dependencies.ts'
+import {
+  controllersInOneRoom,
+  dependenciesOn,
+  type Dependency,
+  lastingWebhooks,
+  readWebhooksIfAllowed,
+} from '../../../domain/failover/capacity/dependencies.ts'
 import { type Forecast, forecast, type ForecastInput } from '../../../domain/failover/capacity/forecast.ts'
 import { readCluster, type SeenCluster } from '../../../domain/failover/capacity/read-cluster.ts'
 import { rehearsalSnapshot } from '../../../domain/failover/executor/observation.ts'
@@ -23,7 +28,7 @@ import type { KubeClient } from '../../../lib/kubernetes/client.ts'
 import type { AgentFacts } from '../../../report/conditions/agent-facts.ts'
 import { deadNodeDelay, kubeletDelay, watchdogDelay } from '../../../report/conditions/delays.ts'
 import { roomLosses } from '../../../report/conditions/room-loss.ts'
-import { mayReleaseVolumes } from './own-rights.ts'
+import { mayReleaseVolumes } from './cluster-reads.ts'
 
 export interface Drill {
   readonly room: string

@@ -9,7 +9,7 @@ import { readFence, readFences, writeFenceReport, writeFenceStatus } from '../..
 import type { Fence, FenceReport, Stall } from '../../../domain/failover/fence/fence.ts'
 import { fenceId, fullName } from '../../../domain/failover/fence/names.ts'
 import { earlyVms, MAX_REPORTED, stallsDuring } from '../../../domain/failover/outcome/fence-report.ts'
-import { type LiveVm, liveVm } from '../../../domain/failover/outcome/live-vms.ts'
+import { followSurvivors, type LiveVm, liveVm } from '../../../domain/failover/outcome/live-vms.ts'
 import {
   type FenceOutcomes,
   fenceSummary,
@@ -22,7 +22,6 @@ import {
   MAX_FENCES,
   noLosses,
 } from '../../../domain/failover/outcome/losses.ts'
-import { followSurvivors } from '../../../domain/failover/outcome/survivors.ts'
 import { recordedOutcome, vmOutcomes } from '../../../domain/failover/outcome/vm-outcome.ts'
 import { paths } from '../../../lib/kubernetes/resources.ts'
 import { type Collection, startCollection } from '../../../lib/kubernetes/watch.ts'

@@ -12,12 +12,11 @@ import { at, listAt, numberAt, textAt, texts } from '../../../lib/kubernetes/rea
 import { paths } from '../../../lib/kubernetes/resources.ts'
 import { type Collection, startCollection } from '../../../lib/kubernetes/watch.ts'
 import { createPoll } from '../../../lib/time/poll.ts'
-import { evidenceOfLife } from './checks.ts'
 import { createNodeConfirmations } from './node-confirmations.ts'
 import { createOpenRequests, type OpenRequests, type OpenRequestsOptions } from './open-requests.ts'
 import { missingPolicies } from './policies.ts'
 import { type Circumstances, replyOnFence, replyToRequest, requestOf, type WrittenRequest } from './replies.ts'
-import { replyText, type RequestReply } from './request.ts'
+import { evidenceOfLife, replyText, type RequestReply } from './request.ts'
 
 export interface WrittenOptions extends OpenRequestsOptions {
   readonly isoTime: () => string

@@ -14,10 +14,21 @@ import { seenByWitness } from '../../../consensus/protocol/witness-view.ts'
 import { lastReplicas } from '../../../domain/drbd/replicas/last-replicas.ts'
 import { UNFENCE_ANNOTATION } from '../../../domain/failover/fence/names.ts'
 import { writeUnfenceRequest } from '../../../domain/unfence/annotations.ts'
-import { mayBeInQuarantine } from '../../../report/conditions/quarantine.ts'
+import { mayBeInQuarantine } from '../../../report/conditions/reboot.ts'
 import { unfenceValue } from './annotations.ts'
-import { evidenceOfLife, membersNamed, namedNodes, withoutMajority } from './checks.ts'
-import { accept, authorField, defineRequest, nodeFields, nodeOptions, reject, type RequestFacts } from './request.ts'
+import {
+  accept,
+  authorField,
+  defineRequest,
+  evidenceOfLife,
+  membersNamed,
+  namedNodes,
+  nodeFields,
+  nodeOptions,
+  reject,
+  type RequestFacts,
+  withoutMajority,
+} from './request.ts'
 
 // An operator confirms that nodes are off (docs/protocol/operator.md, "Confirm dead").
 

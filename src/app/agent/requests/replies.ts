@@ -6,9 +6,8 @@ import type { State } from '../../../consensus/protocol/state.ts'
 import type { ReplicaReport } from '../../../domain/drbd/replicas/last-replicas.ts'
 import { type Fence, type WrittenConfirmation } from '../../../domain/failover/fence/fence.ts'
 import { fenceId } from '../../../domain/failover/fence/names.ts'
-import { evidenceOfLife } from './checks.ts'
 import { requestTypeOf, requestTypes } from './list.ts'
-import { type OperatorRequest, reject, type RequestFacts, type RequestReply } from './request.ts'
+import { evidenceOfLife, type OperatorRequest, reject, type RequestFacts, type RequestReply } from './request.ts'
 
 /** Facts from outside the protocol state. */
 export interface Circumstances {

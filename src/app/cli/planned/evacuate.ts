@@ -5,7 +5,7 @@ import { preferredRoom } from '../../../domain/migration/home.ts'
 import { obstaclesOf } from '../../../domain/migration/obstacles.ts'
 import { isStuck, STUCK_TEXT } from '../../../domain/migration/progress.ts'
 import { inColumns } from '../../../report/conditions/columns.ts'
-import type { PlacedVm } from '../../agent/queries/rebalance.ts'
+import type { PlacedVm } from '../../agent/queries/cluster-reads.ts'
 import { type HomeNote, Migrations, noteWarning, setCordon, writeHomeNotes } from './migrate.ts'
 import { type MigrationRun, requireRights, withRetriedReads } from './workstation.ts'
 

@@ -14,7 +14,7 @@ import type { KubeClient } from '../../../lib/kubernetes/client.ts'
 import { isKubeError, isTransient } from '../../../lib/kubernetes/errors.ts'
 import { textAt } from '../../../lib/kubernetes/reading.ts'
 import { paths, unboundPodView } from '../../../lib/kubernetes/resources.ts'
-import { createTurns } from '../../../lib/time/concurrency.ts'
+import { createTurns } from '../../../lib/time/poll.ts'
 import { inColumns } from '../../../report/conditions/columns.ts'
 import { isWorthRetrying, messageOf, type MigrationRun, retry } from './workstation.ts'
 

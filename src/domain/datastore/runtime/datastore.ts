@@ -5,13 +5,12 @@ import { openDurableStore } from '../../../lib/disk/durable-store.ts'
 import { runProgram } from '../../../lib/exec.ts'
 import type { Log } from '../../../lib/observe/log.ts'
 import type { Configuration } from '../../config/schema.ts'
-import { createCommand } from '../command.ts'
-import type { Instance } from '../instance.ts'
+import { createCommand, type Instance } from '../instance.ts'
 import { createPostgres } from '../postgres.ts'
 import { type Datastore, type DatastoreOptions, runDatastore } from './run-datastore.ts'
 import { parseKeptDatastore } from './store.ts'
 
-export type { Datastore, DatastoreOptions }
+export type { Datastore }
 
 interface ConfiguredOptions extends Pick<DatastoreOptions, 'nowMs' | 'state' | 'send' | 'log' | 'metrics' | 'firstSequence'> {
   readonly configuration: Pick<Configuration, 'node' | 'datastore' | 'stateDirectory' | 'isDryRun'>

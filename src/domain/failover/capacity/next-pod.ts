@@ -1,6 +1,6 @@
 /** What the launcher pod of a VM would request after a restart. It can differ from the running pod. Pure. */
 import { at, listAt, textAt } from '../../../lib/kubernetes/reading.ts'
-import { quantity } from '../../../lib/kubernetes/requests.ts'
+import { quantity } from '../../../lib/kubernetes/resources.ts'
 import { type Constraints, type NodeRules, nodeRulesOf } from '../../../lib/kubernetes/scheduling.ts'
 
 /** The parts of an instance's spec, or of a VM's template, that decide whether its pod can start. */

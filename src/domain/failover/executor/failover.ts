@@ -6,7 +6,7 @@ import type { KubeClient } from '../../../lib/kubernetes/client.ts'
 import { isKubeError, isTransient, KubeError } from '../../../lib/kubernetes/errors.ts'
 import type { Clock } from '../../../lib/time/clock.ts'
 import { worstFlapping } from '../../unfence/flapping.ts'
-import { ensureFence, readFence, readPastFences, writeFenceStatus } from '../fence/fence-object.ts'
+import { ensureFence, mergeStatus, readFence, readPastFences, writeFenceStatus } from '../fence/fence-object.ts'
 import {
   type CommittedFence,
   emptyFenceStatus,
@@ -16,7 +16,6 @@ import {
   type RecordedFlapping,
   type RecordedWorkload,
 } from '../fence/fence.ts'
-import { mergeStatus } from '../fence/merge.ts'
 import type { DataGate, FrozenVolumes, Proofs } from '../fence/proofs.ts'
 import type { FailoverConfig } from '../plan/config.ts'
 import { type Plan, planFailover } from '../plan/plan.ts'

@@ -1,6 +1,7 @@
 /** What KubeVirt reports about a VM now, reduced to the fields that say whether it runs. Pure. */
 import { listAt, textAt } from '../../../lib/kubernetes/reading.ts'
 import { virtualMachineInstanceView, virtualMachineView } from '../../../lib/kubernetes/resources.ts'
+import type { Fence } from '../fence/fence.ts'
 
 export interface LiveVm {
   readonly namespace: string
@@ -100,4 +101,28 @@ export function liveInstance(object: unknown): LiveInstance {
     error: messageOf(conditionOf(object, 'Synchronized', 'False')),
     notReadyReason: messageOf(conditionOf(object, 'Ready', 'False')) ?? '',
   }
+}
+
+// The VMs that ran outside the fenced nodes when a fence began. The Fence does not list them, but the loss can stop them too. Pure.
+
+export interface Survivor {
+  readonly namespace: string
+  readonly name: string
+  readonly node: string
+  /** The wall clock when it was first seen not to run. Absent while it runs. */
+  readonly stoppedAtMs?: number
+}
+
+/** @param before the previous result for this fence. Without one, the VMs that run now are taken. */
+export function followSurvivors(before: readonly Survivor[] | undefined, fence: Fence, live: LiveVms, nowMs: number): readonly Survivor[] {
+  const { spec, status } = fence
+  const running =
+    before ??
+    (status.phase === 'Unfenced'
+      ? []
+      : [...live.instances.values()].filter(({ phase, node }) => phase === 'Running' && !spec.nodes.includes(node)))
+  return running.map(({ namespace, name, node, stoppedAtMs = nowMs }: Survivor) => {
+    const instance = live.instances.get(`${namespace}/${name}`)
+    return instance?.phase === 'Running' ? { namespace, name, node: instance.node } : { namespace, name, node, stoppedAtMs }
+  })
 }

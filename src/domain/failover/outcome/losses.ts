@@ -2,7 +2,7 @@
 import type { EarlyVm, Fence, FenceStatus, OperatorNeed, Stall } from '../fence/fence.ts'
 import { fenceId, fullName, compareText } from '../fence/names.ts'
 import { isPlanned, lastSeenAtOf } from './fence-report.ts'
-import type { Survivor } from './survivors.ts'
+import type { Survivor } from './live-vms.ts'
 import { byAttention, countsOf, longestDownSeconds, type VmOutcome, type VmState } from './vm-outcome.ts'
 
 export interface FenceSummary {

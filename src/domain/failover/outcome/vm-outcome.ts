@@ -5,8 +5,7 @@
 import type { EarlyVm, Fence, RecordedOutcome, RecordedWorkload, VmReason } from '../fence/fence.ts'
 import { compareText, fenceId, fullName } from '../fence/names.ts'
 import { lastSeenAtOf } from './fence-report.ts'
-import type { LiveInstance, LiveVm, LiveVms } from './live-vms.ts'
-import type { Survivor } from './survivors.ts'
+import type { LiveInstance, LiveVm, LiveVms, Survivor } from './live-vms.ts'
 
 /** `down` needs an operator. `off` is intended: by the VM's policy, or because an operator stopped or deleted it. */
 export type VmState = 'down' | 'starting' | 'off' | 'running'

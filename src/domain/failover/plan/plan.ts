@@ -2,15 +2,16 @@
  * Plans the next steps of a failover (docs/protocol/execution.md). The plan depends only on the cluster and the Fence, so it
  * is idempotent and any agent can continue it. Pure.
  */
+import type { VirtualMachineInstanceView } from '../../../lib/kubernetes/resources.ts'
 import type { FenceStatus, RecordedWorkload } from '../fence/fence.ts'
-import { fullName } from '../fence/names.ts'
+import { compareText, fullName } from '../fence/names.ts'
 import { isUnfencedSince, unfencedSinceReason } from '../fence/taints.ts'
 import { followAttachments, unreleasedNodes } from './attachments.ts'
 import { type ClassifiedPod, classifyPods } from './classify.ts'
 import type { FailoverConfig } from './config.ts'
-import { type FollowedVms, followVms } from './follow-vms.ts'
 import { leftToKubelet } from './held-mounts.ts'
 import { leaseReleases, mergeLeases } from './leases.ts'
+import { mayRunTwice, runsTwice } from './operator-need.ts'
 import { firstProofsInMs, outOfServiceNodes } from './out-of-service.ts'
 import type { AgeMs, PlanInput } from './plan-input.ts'
 import { nextStatus, nodeRecords, unplacedWorkloads } from './plan-status.ts'
@@ -18,7 +19,8 @@ import { byPriority, decidePod, type PodVerdict } from './pod-verdict.ts'
 import { recordWorkloads } from './record.ts'
 import type { Snapshot } from './snapshot.ts'
 import { stagesOf } from './stages.ts'
-import type { Stage } from './steps.ts'
+import type { Stage, Step } from './steps.ts'
+import { followVm, isFinal } from './vm.ts'
 
 export interface Plan {
   /** In order. A stage marked as a barrier is wholly done before the next begins. */
@@ -223,4 +225,71 @@ function vmWaves(
   const rest = waves.flat().filter((verdict) => begun.has(verdict.classified.vmi?.uid ?? ''))
   if (rest.length > 0) return [rest]
   return isStarting ? [] : waves.slice(0, 1)
+}
+
+// Plans the next step for all VMs whose pods are gone; vm.ts decides for each. Pure.
+
+export interface FollowedVms {
+  readonly workloads: readonly RecordedWorkload[]
+  readonly steps: readonly Step[]
+  /** They cannot be placed now, and why. */
+  readonly unplaced: readonly { readonly workload: string; readonly reason: string }[]
+}
+
+function followVms(input: PlanInput, workloads: readonly RecordedWorkload[], ageMs: AgeMs): FollowedVms {
+  const { snapshot, committed, config } = input
+  const fencedNodes = new Set<string>(committed.nodes)
+  const podOwners = new Set(snapshot.pods.map((pod) => pod.owner?.uid))
+  const replacements = replacementsBySet(snapshot, workloads)
+  const ended = workloads.filter((workload) => workload.kind !== 'Pod' && hasEnded(workload, snapshot)).length
+  const steps: Step[] = []
+  const unplaced: { workload: string; reason: string }[] = []
+  const next = workloads.map((workload): RecordedWorkload => {
+    if (workload.kind === 'Pod' || workload.state !== 'ordered' || podOwners.has(workload.uid)) return workload
+    const name = fullName(workload)
+    const vmi = snapshot.vmis.get(name)
+    const replacement = workload.set === undefined || vmi?.uid === workload.uid ? undefined : replacements.get(workload.set)?.shift()
+    const clearedForMs = ageMs(`cleared ${workload.uid}`)
+    const controllerIdleMs = ageMs(`ended instances ${ended}`)
+    const vm = snapshot.vms.get(name)
+    const followUp = followVm({ record: workload, vm, vmi, replacement, fencedNodes, clearedForMs, controllerIdleMs }, config)
+    if (followUp.isUnplaced === true) unplaced.push({ workload: name, reason: followUp.reason })
+    // If someone else deleted the pod, do not speed up the restart.
+    if (followUp.action?.kind === 'touch-vmi' && workload.proof === '') return { ...workload, reason: followUp.reason }
+    if (followUp.action !== undefined && workload.proof === '') {
+      return {
+        ...workload,
+        state: 'failed',
+        reason: `something else deleted its pod before there was a proof, so nothing more is done for it: ${followUp.reason}`,
+      }
+    }
+    if (followUp.action !== undefined) {
+      steps.push({ kind: 'vm', key: `${followUp.action.kind} ${workload.uid}`, workload, action: followUp.action, why: followUp.reason })
+    }
+    const { state, reason, newNode, replacedBy } = followUp
+    if (state === 'running' && mayRunTwice(input, workload)) return runsTwice(workload, newNode)
+    return { ...workload, state, reason, newNode, ...(replacedBy === undefined ? {} : { replacedBy }) }
+  })
+  return { workloads: next, steps, unplaced }
+}
+
+function hasEnded(workload: RecordedWorkload, { vmis }: Snapshot): boolean {
+  const vmi = vmis.get(fullName(workload))
+  return vmi?.uid !== workload.uid || isFinal(vmi.phase)
+}
+
+/** Per replica set, the new instances that are not yet matched to a lost one, running ones first. */
+function replacementsBySet(
+  { vmis, since }: Snapshot,
+  workloads: readonly RecordedWorkload[],
+): ReadonlyMap<string, VirtualMachineInstanceView[]> {
+  const sets = new Set(workloads.flatMap(({ set }) => (set === undefined ? [] : [set])))
+  if (sets.size === 0) return new Map()
+  const lost = new Set(workloads.map(({ uid }) => uid))
+  const taken = new Set(workloads.flatMap(({ namespace, replacedBy }) => (replacedBy === undefined ? [] : [`${namespace}/${replacedBy}`])))
+  const isFree = (vmi: VirtualMachineInstanceView): boolean =>
+    sets.has(vmi.owner?.uid ?? '') && vmi.createdAt >= since && !lost.has(vmi.uid) && !taken.has(fullName(vmi)) && !isFinal(vmi.phase)
+  const rank = (vmi: VirtualMachineInstanceView): string => `${vmi.phase === 'Running' ? '0' : '1'} ${vmi.name}`
+  const free = [...vmis.values()].filter(isFree).sort((a, b) => compareText(rank(a), rank(b)))
+  return Map.groupBy(free, (vmi) => vmi.owner?.uid ?? '')
 }

@@ -2,8 +2,8 @@
 import { describe, expect, test } from 'vitest'
 import { exampleInput, exampleLauncher, exampleRecord, exampleVm, exampleVmi } from '../../../../test/support/failover-examples.ts'
 import type { PodView, VirtualMachineInstanceView } from '../../../lib/kubernetes/resources.ts'
+import { mergeStatus } from '../fence/fence-object.ts'
 import { emptyFenceStatus, type FenceStatus, type RecordedUnfence } from '../fence/fence.ts'
-import { mergeStatus } from '../fence/merge.ts'
 import { planFailover } from './plan.ts'
 
 const unfence = (node: string): RecordedUnfence => ({ node, by: 'ada', at: '', epoch: 8, overridden: [] })

@@ -1,7 +1,13 @@
 /** Conditions that would keep VMs down after the loss of a room. Pure. */
+import { firstNames } from '../../../consensus/protocol/reasons.ts'
+import type { VmReason } from '../../../domain/failover/fence/fence.ts'
+import { fullName } from '../../../domain/failover/fence/names.ts'
+import type { Losses } from '../../../domain/failover/outcome/losses.ts'
+import type { VmOutcome } from '../../../domain/failover/outcome/vm-outcome.ts'
 import { fail, warn, when } from '../check-line.ts'
-import type { ConditionType } from '../condition.ts'
+import type { ConditionFinding, ConditionType } from '../condition.ts'
 import { roomLosses } from '../room-loss.ts'
+import { plural } from '../vm-lines.ts'
 
 export const roomConditions: readonly ConditionType[] = [
   {
@@ -30,6 +36,60 @@ export const roomConditions: readonly ConditionType[] = [
             ? obstacles.map(({ reason, next }) => fail(`${room} may not be lost now: ${reason}`, next))
             : [...obstacles, ...unknowns].map(({ reason, next }) => warn(`it is unknown whether ${room} may be lost now: ${reason}`, next))
         return found.map((finding) => ({ ...finding, subject: [room] }))
+      }),
+  },
+]
+
+// Conditions of single VMs. Pure.
+
+const NEXT_STEPS: Partial<Record<VmReason['code'], string>> = {
+  AwaitingProof: 'roomfence status names the proof that is missing',
+  Blocked: 'docs/runbook.md, "A workload is blocked"',
+  Unschedulable: 'add a node that suits it, or stop less important workloads',
+  NoVirtualMachine: 'it has no VirtualMachine, so create it again; or: kubectl delete vmi NAME',
+  IOError: 'repair its storage; then virtctl unpause vm NAME',
+}
+
+function nextStep({ namespace, name, reason }: VmOutcome): string {
+  const step =
+    (reason && NEXT_STEPS[reason.code]) ?? 'remove the cause that kubectl describe vm NAME shows; or stop the VM if it is not needed'
+  return step.replace('NAME', `-n ${namespace} ${name}`)
+}
+
+/** One finding for each kind of cause, so that their number stays small. */
+function downFindings({ vms, counts }: Losses): readonly ConditionFinding[] {
+  const down = vms.filter(({ state }) => state === 'down')
+  const groups = [...Map.groupBy(down, ({ reason }) => reason?.code).values()]
+  return groups.flatMap((group, index) => {
+    const [first] = group
+    if (!first) return []
+    const unlisted = index === groups.length - 1 && counts.down > down.length ? `; ${counts.down} VMs are down in all` : ''
+    const names = `${firstNames(group.map(fullName))} ${group.length === 1 ? 'is' : 'are'} down since ${first.fence}`
+    return [{ ...fail(`${names}: ${first.reason?.message ?? ''}${unlisted}`, nextStep(first)), subject: [fullName(first)] }]
+  })
+}
+
+export const vmConditions: readonly ConditionType[] = [
+  {
+    id: 'VmDown',
+    summary: 'ran before a fence and does not run now',
+    check: { group: 'rooms', claim: 'every VM that a fence stopped runs again, or is off on purpose' },
+    isInUse: ({ losses }) => losses !== undefined && losses.fences.length > 0,
+    alert: 'RoomfenceVmDown',
+    isUrgent: true,
+    findings: ({ losses }) => (losses ? downFindings(losses) : []),
+  },
+  {
+    id: 'VmUnprotected',
+    summary: 'has VMs that would stay down if it were lost',
+    check: { group: 'rooms', claim: 'every VM would restart if its room were lost' },
+    // Without a count, RoomNotSurvivable warns.
+    isInUse: ({ count }) => count?.protection !== undefined,
+    alert: 'RoomfenceVmUnprotected',
+    findings: ({ count }) =>
+      (count?.protection?.rooms ?? []).flatMap(({ room, counts: { unprotected } }) => {
+        const reason = `${plural(unprotected, 'VM', 'VMs')} would stay down if ${room} were lost`
+        return unprotected === 0 ? [] : [{ ...warn(reason, `roomfence drill ${room} names them and the reasons`), subject: [room] }]
       }),
   },
 ]

@@ -1,8 +1,9 @@
 /** Conditions of the services that an agent depends on: the witness, the API server and the power switches. Pure. */
 import { isWitnessInReach } from '../../../consensus/protocol/witness-view.ts'
+import type { DatastoreStatus } from '../../../domain/datastore/runtime/run-datastore.ts'
 import type { AgentFacts } from '../agent-facts.ts'
 import { fail, secondsAgo, warn, when } from '../check-line.ts'
-import type { ConditionFinding, ConditionType } from '../condition.ts'
+import { type ConditionFinding, type ConditionType, info } from '../condition.ts'
 
 /** The first releases did not grant it, and a failover works without it. */
 const VOLUME_RELEASE_RIGHT = 'patch nodes/status'
@@ -97,3 +98,105 @@ function witnessFindings({ state, nowMs }: AgentFacts): readonly ConditionFindin
     return [fail(`the witness is unreachable: ${failure}`, 'start the witness, or repair the route to it')]
   return when(!seat.isVoting || isStale, () => warn('the witness has no vote yet', 'wait: it gets its vote back automatically'))
 }
+
+// Conditions of the API server's datastore. Pure.
+
+export const datastoreConditions: readonly ConditionType[] = [
+  {
+    id: 'DatastoreNotReady',
+    summary: 'has a datastore instance that is not ready for a takeover',
+    check: { group: 'storage', claim: 'the datastore is ready for the loss of a room' },
+    isInUse: ({ datastore }) => datastore !== undefined,
+    alert: { severity: 'warning', afterMs: 300_000 },
+    findings: ({ datastore }) => (datastore ? readinessFindings(datastore) : []),
+  },
+  {
+    id: 'DatastoreHoldsVote',
+    summary: 'does not vote until its datastore instance has caught up',
+    findings: ({ datastore, state }) =>
+      when(typeof datastore?.voteWait === 'string', () =>
+        warn(
+          `${state.self.node} does not vote yet: ${datastore?.voteWait ?? ''}`,
+          'docs/protocol/datastore.md, "The vote of a room that is back"; to let it vote as it is: roomfence use-datastore --by NAME',
+        ),
+      ),
+  },
+  {
+    id: 'HostAgentMissing',
+    summary: 'cannot run an agent after a blackout',
+    check: { group: 'storage', claim: 'the datastore can restart after a blackout' },
+    isInUse: ({ datastore, instanceNodes = [] }) => datastore !== undefined || instanceNodes.length > 0,
+    findings: ({ instanceNodes = [], hasHostAgent }) =>
+      when(instanceNodes.length > 0 && hasHostAgent === false, () =>
+        warn(
+          'there is no host agent of this version here: an API server whose datastore waits for agents may never start',
+          'install the boot guard on all nodes, and again after an update: docs/install-options.md, "The boot guard"',
+        ),
+      ),
+  },
+]
+
+function readinessFindings({ problem, waits, isInSync, weakness, unmet = [] }: DatastoreStatus): readonly ConditionFinding[] {
+  if (waits !== null) return [{ ...fail(waits.reason, waits.next), wait: 'datastore' }]
+  if (problem !== null)
+    return [
+      fail(`cannot read the datastore instance on this node: ${problem}`, 'check that it runs, and check datastore in the configuration'),
+    ]
+  return [
+    ...unmet.map(({ node, effect, reason, next }) =>
+      Object.assign((effect === 'risks' ? warn : fail)(`on ${node}, ${reason}`, next), { subject: [node] }),
+    ),
+    ...when(!isInSync, () =>
+      warn(
+        `the datastore's standby may lack writes: ${weakness ?? 'the primary has not confirmed it'}`,
+        'check its replication: docs/integrations/datastore.md',
+      ),
+    ),
+  ]
+}
+
+// Conditions of the agent's configuration file. Pure.
+
+export const configurationConditions: readonly ConditionType[] = [
+  {
+    id: 'ConfigurationInvalid',
+    summary: 'runs on its last valid configuration',
+    check: { group: 'this node', claim: 'the configuration is valid' },
+    alert: { severity: 'warning', afterMs: 0 },
+    findings: ({ configured: { error } }) =>
+      when(error !== undefined, () =>
+        fail(
+          `this agent runs on its last valid configuration: ${error}`,
+          'fix the file, test it with roomfence check --file FILE, and restart the agent',
+        ),
+      ),
+  },
+  {
+    id: 'ConfigurationOutdated',
+    summary: 'has settings that should be changed',
+    findings: ({ configured: { warnings } }) =>
+      warnings
+        .slice(0, 1)
+        .map((first) =>
+          info(`${first}${warnings.length > 1 ? ` (and ${warnings.length - 1} more warnings)` : ''}`, 'roomfence check --file FILE'),
+        ),
+  },
+  {
+    id: 'UnknownRoom',
+    summary: 'has an API server configured for a room that does not exist',
+    check: { group: 'membership', claim: 'the configuration names existing rooms' },
+    isInUse: ({ configured }) => configured.apiServerRooms.length > 0,
+    alert: { severity: 'warning', afterMs: 600_000 },
+    findings: ({ configured, state }) => {
+      const rooms = new Set<string>(state.durable.membership?.members.map(({ room }) => room))
+      return configured.apiServerRooms
+        .filter((room) => rooms.size > 0 && !rooms.has(room))
+        .map((room) =>
+          fail(
+            `apiServers names room "${room}", but the rooms are ${[...rooms].join(', ')}`,
+            'correct the name; in Helm values, put quotes around names such as "01" and "no"',
+          ),
+        )
+    },
+  },
+]

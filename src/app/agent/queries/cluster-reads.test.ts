@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { fenceOfRoomB } from '../../../../test/support/watched.ts'
-import { createFencesRead } from './fences-read.ts'
+import { createFencesRead } from './cluster-reads.ts'
 
 test('many who watch cost one call every two seconds, and what was read last stays while no API server answers', async () => {
   let nowMs = 0

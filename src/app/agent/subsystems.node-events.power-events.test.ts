@@ -3,7 +3,7 @@ import { createFailoverBed, eventually, type FailoverBed } from '../../../test/s
 import { epoch, nodeId } from '../../consensus/protocol/ids.ts'
 import { KubeError } from '../../lib/kubernetes/errors.ts'
 import type { AgentContext } from './context.ts'
-import { createPowerEvents } from './node-events.ts'
+import { createPowerEvents } from './subsystems.ts'
 
 let bed: FailoverBed | undefined
 const stopping = new AbortController()

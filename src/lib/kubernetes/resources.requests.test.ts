@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { quantity, requestsOf } from './requests.ts'
+import { quantity, requestsOf } from './resources.ts'
 
 const asking = (memory: string, more: object = {}) => ({ resources: { requests: { memory, cpu: '100m' } }, ...more })
 const GIBI = 2 ** 30

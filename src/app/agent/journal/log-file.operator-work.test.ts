@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { first } from '../../../../test/support/protocol-states.ts'
 import { nodeId } from '../../../consensus/protocol/ids.ts'
-import { createOperatorWork } from './operator-work.ts'
+import { createOperatorWork } from './log-file.ts'
 
 const [a2, b1, b2] = ['a2', 'b1', 'b2'].map(nodeId) as [ReturnType<typeof nodeId>, ReturnType<typeof nodeId>, ReturnType<typeof nodeId>]
 const maintenance = (isOn: boolean, ...nodes: readonly (typeof a2)[]) => ({ kind: 'maintenance', nodes, isOn, by: 'ada' }) as const

@@ -3,7 +3,7 @@ import { agent, first, heartbeat } from '../../../test/support/protocol-states.t
 import { storageEntry as end } from '../../../test/support/storage-entry.ts'
 import { nodeId } from '../../consensus/protocol/ids.ts'
 import type { StorageEntry } from '../../consensus/wire/storage-report.ts'
-import { agentReport } from './agent-report.ts'
+import { agentReport } from './checks.ts'
 
 const b1 = nodeId('b1')
 

@@ -1,12 +1,12 @@
 /** When the node with an instance votes again, and who waits for it. */
 import { expect, test } from 'vitest'
-import { agent, fencing, first, heartbeat, unfencing } from '../../../test/support/protocol-states.ts'
-import { nodeId } from '../../consensus/protocol/ids.ts'
-import { type Membership, nextEpoch, withMaintenance } from '../../consensus/protocol/membership.ts'
-import type { DatastoreStatement } from '../../consensus/wire/statements.ts'
-import type { InstanceReading } from './instance.ts'
-import { newMemory } from './takeover.ts'
-import { type VoteFacts, voteWait, waitsForInstanceNode } from './vote-wait.ts'
+import { agent, fencing, first, heartbeat, unfencing } from '../../../../test/support/protocol-states.ts'
+import { nodeId } from '../../../consensus/protocol/ids.ts'
+import { type Membership, nextEpoch, withMaintenance } from '../../../consensus/protocol/membership.ts'
+import type { DatastoreStatement } from '../../../consensus/wire/statements.ts'
+import type { InstanceReading } from '../instance.ts'
+import { newMemory } from '../takeover.ts'
+import { type VoteFacts, voteWait, waitsForInstanceNode } from './voting.ts'
 
 const [a1, b1] = [nodeId('a1'), nodeId('b1')]
 const AT_MS = 100_000

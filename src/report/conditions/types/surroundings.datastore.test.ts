@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import type { AgentFacts } from '../agent-facts.ts'
-import { datastoreConditions } from './datastore.ts'
+import { datastoreConditions } from './surroundings.ts'
 
 test('each unmet precondition is a finding about its node, and raises an alert', () => {
   const unmet = [

@@ -3,7 +3,7 @@ import { fencing, first } from '../../../test/support/protocol-states.ts'
 import type { DatastoreStatement } from '../../consensus/wire/statements.ts'
 import type { Inspection, InstanceReading } from './instance.ts'
 import { unmetPreconditions } from './preconditions.ts'
-import { readinessProblems, watchForLostWal } from './readiness.ts'
+import { readinessProblems, watchForLostWal } from './statements.ts'
 import type { TakeoverFacts } from './takeover.ts'
 
 const limits = [200, 8, 10, 0, 64]

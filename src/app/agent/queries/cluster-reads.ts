@@ -1,0 +1,120 @@
+/** The queries that only read the cluster. Adapter shell. */
+import type { State } from '../../../consensus/protocol/state.ts'
+import { type RbacRule, rbacRules, volumeReleaseRule } from '../../../domain/failover/executor/rbac.ts'
+import { readFences } from '../../../domain/failover/fence/fence-object.ts'
+import type { Fence } from '../../../domain/failover/fence/fence.ts'
+import { fullName } from '../../../domain/failover/fence/names.ts'
+import { readInstances, readSite } from '../../../domain/migration/cluster.ts'
+import { type Homecoming, planHomecoming } from '../../../domain/migration/home.ts'
+import type { KubeClient } from '../../../lib/kubernetes/client.ts'
+import { at } from '../../../lib/kubernetes/reading.ts'
+import { realClock } from '../../../lib/time/clock.ts'
+import { cachedFor } from '../../../lib/time/poll.ts'
+import { mayBeInQuarantine } from '../../../report/conditions/reboot.ts'
+
+// Reads the Fences for the status page, newest first.
+
+export interface FencesRead {
+  /** Finished older fences omit their workloads, to keep the answer small. */
+  readonly fences: readonly Fence[]
+  /** Why the list may be stale, or empty. */
+  readonly problem: string
+}
+
+/** All callers share one read. */
+const EVERY_MS = 2_000
+const LIMIT_MS = 3_000
+
+const isOver = ({ status }: Fence): boolean => status.phase === 'Finished' || status.phase === 'Unfenced'
+
+export function createFencesRead({
+  client,
+  nowMs,
+  signal,
+}: {
+  readonly client: KubeClient
+  readonly nowMs: () => number
+  readonly signal: AbortSignal
+}): () => Promise<FencesRead> {
+  let known: readonly Fence[] = []
+  const read = async (): Promise<FencesRead> => {
+    try {
+      const fences = (await readFences(client, { signal, timeoutMs: LIMIT_MS })).toSorted((a, b) => b.spec.epoch - a.spec.epoch)
+      known = fences.map((fence, place) => (place > 0 && isOver(fence) ? { ...fence, status: { ...fence.status, workloads: [] } } : fence))
+      return { fences: known, problem: '' }
+    } catch (error) {
+      return { fences: known, problem: `no API server gives them: ${error instanceof Error ? error.message : String(error)}` }
+    }
+  }
+  return cachedFor(EVERY_MS, nowMs, read)
+}
+
+// Asks the API server which permissions the agents lack.
+
+const REVIEWS = '/apis/authorization.k8s.io/v1/selfsubjectaccessreviews'
+
+/** Undefined if no API server answers. */
+export async function lackingRights(
+  client: KubeClient,
+  signal: AbortSignal,
+  more: readonly RbacRule[] = [],
+): Promise<readonly string[] | undefined> {
+  // Only some installations need the rules for named objects, and those report a refusal where it happens.
+  const required = [...rbacRules, ...more].filter(({ resourceNames }) => resourceNames === undefined)
+  return deniedOf(client, signal, required)
+}
+
+/** Whether a failover can release one volume from a node that stays in service. Undefined if no API server answers. */
+export async function mayReleaseVolumes(client: KubeClient, signal: AbortSignal): Promise<boolean | undefined> {
+  const denied = await deniedOf(client, signal, [volumeReleaseRule])
+  return denied && denied.length === 0
+}
+
+async function deniedOf(client: KubeClient, signal: AbortSignal, rules: readonly RbacRule[]): Promise<readonly string[] | undefined> {
+  const asked = rules.flatMap(({ apiGroups, resources, verbs }) =>
+    apiGroups.flatMap((group) => resources.flatMap((resource) => verbs.map((verb) => ({ group, resource, verb })))),
+  )
+  const isAllowed = async ({ group, resource: path, verb }: (typeof asked)[number]): Promise<boolean> => {
+    const [resource, subresource] = path.split('/')
+    const resourceAttributes = { group, resource, verb, ...(subresource !== undefined && { subresource }) }
+    const review = { apiVersion: 'authorization.k8s.io/v1', kind: 'SelfSubjectAccessReview', spec: { resourceAttributes } }
+    return at(await client.create(REVIEWS, review, { signal }), 'status', 'allowed') === true
+  }
+  try {
+    const answers = await Promise.all(asked.map(isAllowed))
+    return asked.filter((_, index) => answers[index] !== true).map(({ verb, resource }) => `${verb} ${resource}`)
+  } catch {
+    return undefined
+  }
+}
+
+// Where VMs run, for `roomfence rebalance --plan` and for the warning of `roomfence maintenance`. Changes nothing.
+
+/** Rejects with `KubeError`. */
+export async function planReturn(client: KubeClient, state: State, roomLabel: string, signal: AbortSignal): Promise<Homecoming> {
+  const [site, fences] = await Promise.all([readSite(client, roomLabel, { signal }), readFences(client, { signal })])
+  const members = state.durable.membership?.members.map((member) => ({
+    ...member,
+    mayBeInQuarantine: mayBeInQuarantine(state, member, realClock.nowMs()),
+  }))
+  const { vms } = planHomecoming({ site, fences, members: members ?? [] })
+  return { roomLabel, vms }
+}
+
+export interface PlacedVm {
+  readonly vm: string
+  readonly node: string
+  readonly room: string
+}
+
+/** A maintenance works without an API server, and must not wait long for one. */
+const PLACED_TIMEOUT_MS = 3_000
+
+/** The VMs on nodes that are in service. A migrating VM appears on both of its nodes. Rejects with `KubeError`. */
+export async function placedVms(client: KubeClient, state: State, signal: AbortSignal): Promise<readonly PlacedVm[]> {
+  const instances = await readInstances(client, { signal, timeoutMs: PLACED_TIMEOUT_MS })
+  const inService = state.durable.membership?.members.filter(({ standing }) => standing !== 'fenced') ?? []
+  return inService.flatMap(({ node, room }) =>
+    instances.filter((one) => one.node === node || one.nextNode === node).map((one) => ({ vm: fullName(one), node, room })),
+  )
+}
