@@ -132,7 +132,7 @@ export const mutations: readonly LineMutation[] = [
     'order-without-storage-no-wait': ['proofNeeded', "kind: 'none'", "kind: 'node', why: 'to be sure'", '1 pods of late-web run in room-a'],
     'kubevirt-migration-target-lost': [
       'classOf',
-      "vmi !== undefined && vmi.nodeName !== '' && vmi.nodeName !== pod.nodeName ? 'migration-target' : 'launcher'",
+      "vmi !== undefined && vmi.nodeName !== '' && ![vmi.nodeName, vmi.postCopyNode].includes(pod.nodeName) ? 'migration-target' : 'launcher'",
       "'launcher'",
     ],
   }),
