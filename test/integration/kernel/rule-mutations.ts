@@ -251,7 +251,7 @@ export const ruleMutations = [
   ...caughtBy('src/domain/storage/longhorn/judge', 'domain/storage/longhorn/judge.ts#noteModes', { 'dataIds.get(name) ??': '' }),
   ...caughtBy(
     'src/domain/storage/network-fence/closed-storage.proof',
-    'domain/storage/network-fence/volumes-elsewhere.ts#cephNamespaceProblem',
+    'domain/storage/network-fence/closed-storage.ts#cephNamespaceProblem',
     {
       'items.length > 0': 'false',
     },

@@ -5,15 +5,17 @@ import type { Env } from '../../../domain/env.ts'
 import type { ClusterCount } from '../../../domain/failover/capacity/capacity.ts'
 import type { Fence, Stall } from '../../../domain/failover/fence/fence.ts'
 import type { Incident } from '../../../domain/failover/outcome/losses.ts'
+import type { KubeClient } from '../../../lib/kubernetes/client.ts'
+import { nodeView, paths } from '../../../lib/kubernetes/resources.ts'
 import { cachedFor } from '../../../lib/time/poll.ts'
 import type { AgentFacts, OtherAgent } from '../../../report/conditions/agent-facts.ts'
 import type { Condition } from '../../../report/conditions/condition.ts'
 import { overviewOf } from '../../../report/conditions/overview.ts'
 import { checkAll } from '../../../report/conditions/report.ts'
 import { followStalls } from '../../../report/conditions/site.ts'
+import { agentsOn } from '../state/membership-source.ts'
 import { IncidentFollower } from './follow-losses.ts'
 import { showLosses, showMembers, showOverview, showProtection } from './loss-gauges.ts'
-import { createOtherAgents } from './other-agents.ts'
 import { createPublisher, readPublishedCount } from './published-status.ts'
 import { VmWatch } from './vm-watch.ts'
 
@@ -154,4 +156,33 @@ export class Report {
     const { count, atMs = -Infinity } = this.#published ?? {}
     return count?.epoch === state().durable.membership?.epoch && nowMs() - atMs < COUNT_KEPT_MS ? count : undefined
   }
+}
+
+// What `roomfence status` shows of the other agents during an upgrade, from their identities on the Nodes.
+
+interface Options {
+  readonly client: KubeClient
+  readonly isApiReachable: () => boolean
+  readonly nowMs: () => number
+  readonly wallMs: () => number
+  readonly signal: AbortSignal
+}
+
+/** All releases that publish no version were called this. */
+const UNPUBLISHED_VERSION = '0.1.0'
+const FRESH_MS = 5_000
+/** `roomfence status` must not wait long for a slow API server. */
+const READ_TIMEOUT_MS = 1_000
+
+/** @returns a function that gives no agents if the Nodes cannot be read. */
+export function createOtherAgents({ client, isApiReachable, nowMs, wallMs, signal }: Options): () => Promise<readonly OtherAgent[]> {
+  const read = cachedFor(FRESH_MS, nowMs, async () => {
+    const { items } = await client.list(paths.nodes, { project: nodeView, signal, timeoutMs: READ_TIMEOUT_MS })
+    return agentsOn(items).map(({ node, version = UNPUBLISHED_VERSION, raisesFormatAt }) => ({
+      node,
+      version,
+      raisesFormatAtMs: raisesFormatAt === undefined ? undefined : nowMs() + raisesFormatAt * 1_000 - wallMs(),
+    }))
+  })
+  return async () => (isApiReachable() ? read().catch(() => []) : [])
 }

@@ -9,10 +9,12 @@ import { hasPermit } from '../../../consensus/protocol/running.ts'
 import { proofTimesOf, type State } from '../../../consensus/protocol/state.ts'
 import { guardedWrites, type KubeClient } from '../../../lib/kubernetes/client.ts'
 import { isKubeError } from '../../../lib/kubernetes/errors.ts'
+import { mapAt, textAt } from '../../../lib/kubernetes/reading.ts'
+import { paths } from '../../../lib/kubernetes/resources.ts'
 import type { Log } from '../../../lib/observe/log.ts'
 import type { Clock } from '../../../lib/time/clock.ts'
 import { createPoll } from '../../../lib/time/poll.ts'
-import { refusalReason } from '../../failover/executor/rbac.ts'
+import { CEPH_CSI_CONFIGS, refusalReason } from '../../failover/executor/rbac.ts'
 import type { CommittedFence } from '../../failover/fence/fence.ts'
 import {
   addressesOf,
@@ -25,6 +27,7 @@ import {
   type KnownClients,
   latestNamed,
   latestOfOurs,
+  NETWORK_FENCE_CLASSES,
   NETWORK_FENCES,
   type NetworkFence,
   networkFenceName,
@@ -33,13 +36,13 @@ import {
   newNetworkFence,
   noteClients,
   ofEarlierFences,
+  otherStorage,
   takenOver,
   whyNotYet,
   withBeside,
 } from '../../failover/fence/network-fence.ts'
 import type { Plugin } from '../../plugin.ts'
 import { isReader } from '../readers.ts'
-import { volumesElsewhere } from './volumes-elsewhere.ts'
 
 export interface ClosedStorageOptions {
   readonly classes: FenceClasses
@@ -298,5 +301,64 @@ async function restoreBlocks(membership: Membership, { client, log, signal }: Ke
     const node = fence.ofNode?.node
     log.warn({ node, networkFence: fence.name }, `the fenced node ${node} may have been unblocked at the storage: blocking it again`)
     await client.create(NETWORK_FENCES, closingAgain(fence), { signal })
+  }
+}
+
+// Volumes that a network fence does not close, because they are on another storage system than their NetworkFenceClass.
+
+/** @returns by driver, why closing it proves nothing. Rejects with `KubeError`. */
+async function volumesElsewhere(client: KubeClient, classes: FenceClasses): Promise<ReadonlyMap<string, string>> {
+  const { items } = await client.list(NETWORK_FENCE_CLASSES, {
+    project: (object): readonly [string, Readonly<Record<string, string>>] => [
+      textAt(object, 'metadata', 'name'),
+      mapAt(object, 'spec', 'parameters'),
+    ],
+  })
+  const parameters = new Map(items)
+  const reasons = new Map<string, string>()
+  for (const [driver, name] of Object.entries(classes))
+    if (!parameters.has(name)) reasons.set(driver, `there is no NetworkFenceClass ${name}`)
+  await client.list(paths.persistentVolumes, {
+    project: (object) => {
+      const driver = textAt(object, 'spec', 'csi', 'driver')
+      const ofClass = Object.hasOwn(classes, driver) ? parameters.get(classes[driver] ?? '') : undefined
+      const other = ofClass && otherStorage(ofClass, mapAt(object, 'spec', 'csi', 'volumeAttributes'))
+      if (other !== undefined)
+        reasons.set(
+          driver,
+          `NetworkFenceClass ${classes[driver]} does not cover all volumes of ${driver}: ${textAt(object, 'metadata', 'name')} has ${other}`,
+        )
+      return undefined
+    },
+  })
+  const ceph = Object.keys(classes).filter(isCephDriver)
+  const problem = ceph.length > 0 ? await cephNamespaceProblem(client) : undefined
+  if (problem !== undefined) for (const driver of ceph) reasons.set(driver, problem)
+  return reasons
+}
+
+// ceph-csi with `netNamespaceFilePath` writes from another address than the one that it reports for fencing.
+
+const isCephDriver = (driver: string): boolean => driver.endsWith('csi.ceph.com')
+
+/** Rook writes the key with an empty value when it is unused. */
+const SETS_NAMESPACE = /"netNamespaceFilePath"\s*:\s*"[^"]/i
+
+/** @returns why a network fence proves nothing for ceph-csi, if that is so. Rejects with `KubeError`. */
+async function cephNamespaceProblem(client: KubeClient): Promise<string | undefined> {
+  try {
+    for (const name of CEPH_CSI_CONFIGS) {
+      const { items } = await client.list('/api/v1/configmaps', {
+        fieldSelector: `metadata.name=${name}`,
+        project: (map) =>
+          Object.values(mapAt(map, 'data')).some((text) => SETS_NAMESPACE.test(text)) ? textAt(map, 'metadata', 'namespace') : undefined,
+      })
+      if (items.length > 0)
+        return `ConfigMap ${items[0]}/${name} sets netNamespaceFilePath, so nodes may write from addresses that are not blocked`
+    }
+    return undefined
+  } catch (error) {
+    if (isKubeError(error, 'forbidden')) return `cannot read the configuration of ceph-csi: ${refusalReason(error)}`
+    throw error
   }
 }

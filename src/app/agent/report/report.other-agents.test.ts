@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { agent, first } from '../../../../test/support/protocol-states.ts'
 import { introduceAgent } from '../genesis/introduce.ts'
-import { createOtherAgents } from './other-agents.ts'
+import { createOtherAgents } from './report.ts'
 
 const WALL_MS = 1_800_000_000_000
 const clocks = { nowMs: () => 100_000, wallMs: () => WALL_MS }
