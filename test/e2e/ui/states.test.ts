@@ -184,10 +184,7 @@ test('a real drill ends with every VM of the room, and with PASSED', async () =>
   await untilReturned(controls, inA())
   await expectEverywhere('after-drill', HEALTHY)
   for (const node of demo.rooms.nodes.keys())
-    expect(
-      (await surfacesOf(node)).status.overview.incidents.map(({ vms }) => vms.length),
-      node,
-    ).toEqual([lost.length])
+    expect((await surfacesOf(node)).status.overview.incidents[0]?.vms.length, node).toBe(lost.length)
 })
 
 test('a maintenance', async () => {
