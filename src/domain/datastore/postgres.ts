@@ -350,15 +350,15 @@ function listOf(text: string): readonly string[] | undefined {
 }
 
 /** Undefined if the setting is empty or cannot be parsed. */
-function parseStandbyNames(setting: string): Wanted | undefined {
-  const counted = /^\s*(?:(?:FIRST|ANY)\s+)?(\d+)\s*\((.*)\)\s*$/is.exec(setting)
-  const names = listOf(counted?.[2] ?? setting)
+function parseStandbyNames(value: string): Wanted | undefined {
+  const counted = /^\s*(?:(?:FIRST|ANY)\s+)?(\d+)\s*\((.*)\)\s*$/is.exec(value)
+  const names = listOf(counted?.[2] ?? value)
   return names && { count: counted ? Number(counted[1]) : 1, names }
 }
 
 /** PostgreSQL compares these names without regard to case, and `*` is any standby at all. */
-export function isRequired(setting: string, standby: string): boolean {
-  const wanted = parseStandbyNames(setting)
+export function isRequired(value: string, standby: string): boolean {
+  const wanted = parseStandbyNames(value)
   if (!wanted || wanted.names.includes('*')) return false
   const isMeant = (name: string): boolean => name.toLowerCase() === standby.toLowerCase()
   return wanted.names.some(isMeant) && wanted.names.filter((name) => !isMeant(name)).length < wanted.count
