@@ -139,7 +139,7 @@ export async function benchVolumes(
       const measured = versions.map(async ({ name, command }) => [
         name,
         String(count),
-        ...(await measure(mkdtempSync(join(directory, 'agent-')), count, seconds, command)),
+        ...(await measure(mkdtempSync(join(directory, 'agent-')), count, seconds, command).catch((error: Error) => [error.message])),
       ])
       rows.push(...(await Promise.all(measured)))
     }
