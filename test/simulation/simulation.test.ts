@@ -8,7 +8,7 @@ import { editsOf } from './mutations.ts'
 import { runSchedule, sweep } from './bundled.ts'
 
 /** Always the same schedules. `npm run simulate` draws new ones. */
-const FIRST_SEED = 10_000_000
+const FIRST_SEED = 9_999_999
 const SEEDS = { hostile: 100, ordinary: 30 } as const
 
 describe('a simulated schedule', () => {

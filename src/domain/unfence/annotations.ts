@@ -14,7 +14,7 @@ import {
 } from '../failover/fence/names.ts'
 import { type FencedIn, fencedEpoch, isOurs, isUnfencedSince, withoutOurs } from '../failover/fence/taints.ts'
 
-const UNFENCE_ANSWER_ANNOTATION = 'roomfence.io/unfence-answer'
+export const UNFENCE_ANSWER_ANNOTATION = 'roomfence.io/unfence-answer'
 const UNFENCED_ANNOTATION = 'roomfence.io/unfenced'
 
 /** Keeps an existing request, so that a repeated call is not a new request. Returns its reply, if there is one. */

@@ -63,7 +63,8 @@ export async function runLife(seed: number, options: LifeOptions, onLog?: (line:
   const storage = { volumes, hasQuorum: false, upMs: [0, 5_000], isSpread: true } as const
   const { detectHostMs } = options
   const timings = { ...defaultTimings, ...(detectHostMs !== undefined && { detectHostMs }) }
-  const site = new Site({ seed, nodesOfRooms: size, volumes, storage, timings, ...array }, onLog)
+  // Real events are weeks apart, so no node counts as flapping.
+  const site = new Site({ seed, nodesOfRooms: size, volumes, storage, timings, unfenceBackoffMs: 0, ...array }, onLog)
   const life = new Life(site, random)
   const title = `seed ${seed} (${size.join('+')} nodes, ${vms} VMs)`
   for (const { name, home, sides } of site.world.volumes)

@@ -64,7 +64,9 @@ function requestUnfence(world: World, nodes: readonly SimNode[]): void {
   for (const { name, index } of nodes) {
     const member = memberOf(observer.latest ?? genesis, name)
     if (member?.standing !== 'fenced' || member.isInMaintenance) continue
-    api.annotations.set(index, { ...api.annotations.get(index), [UNFENCE_ANNOTATION]: `${fenceId(member.lastFence)},operator` })
+    const request = `${fenceId(member.lastFence)},operator`
+    if (api.annotations.get(index)?.[UNFENCE_ANNOTATION] === request) continue
+    api.annotations.set(index, { ...api.annotations.get(index), [UNFENCE_ANNOTATION]: request })
     noteNodeWritten(world, index)
   }
 }

@@ -1,7 +1,8 @@
 /** Faults of DRBD volumes other than lost links and nodes. */
 import { useReplicas } from '../node/replicas.ts'
 import { checkWriters, isFencedInTruth } from '../observer/writers.ts'
-import type { FaultOf } from '../schedule/schedule.ts'
+import { type FaultOf, hasRecommendedStorage } from '../schedule/schedule.ts'
+import { isWriting, liveCopy } from '../world/copies.ts'
 import { isAwake, reachesApi } from '../world/links.ts'
 import {
   addReplica,
@@ -21,6 +22,8 @@ import type { SimNode, World } from '../world/world.ts'
 import { contains } from '../world/writes.ts'
 
 const FIRST_RESYNC_MS = 5_000
+/** The time in which a healthy agent sees a frozen volume that a snapshot has suspended, and pauses its pod. */
+const SNAPSHOT_PAUSE_MS = 300
 
 export function changeStorage(world: World, node: SimNode, { how, vm, forMs = 0 }: FaultOf<'storage'>): void {
   const { index } = node
@@ -74,9 +77,14 @@ function snapshot(world: World, mesh: Mesh, node: SimNode, forMs: number): void 
   const side = meshSideOn(mesh, node.index)
   if (!side?.isUp) return
   side.isSuspended = true
-  world.timeline.in(forMs, () => {
+  const endMs = world.timeline.nowMs + forMs
+  let wasFrozen = false
+  world.timeline.at(endMs - SNAPSHOT_PAUSE_MS, () => (wasFrozen = side.isFrozen && forMs >= SNAPSHOT_PAUSE_MS))
+  world.timeline.at(endMs, () => {
     if (node.boot !== boot) return
-    runMeshCommand(mesh, side, { kind: 'resume-io', resource: mesh.name, minor: mesh.minor }, world.timeline.nowMs)
+    const couldPause = wasFrozen && Math.max(node.wellSinceMs, node.stuckReadsUntilMs, node.stuckUntilMs) <= endMs - SNAPSHOT_PAUSE_MS
+    if (side.isFrozen && !couldPause && liveCopy(world, mesh.vm, node.index)?.state === 'running') world.observer.thawedUnseen.add(mesh.vm)
+    runMeshCommand(mesh, side, { kind: 'resume-io', resource: mesh.name, minor: mesh.minor }, endMs)
     checkWriters(world, mesh.vm)
   })
 }
@@ -114,11 +122,14 @@ const isBehindUnseen = (mesh: Mesh, side: MeshSide): boolean =>
   !side.isPrimary &&
   linkedPeers(mesh, side).some(({ disk, claim }) => disk === 'UpToDate' && claim !== side.claim && contains(claim, side.claim))
 
+const isLeftFailed = ({ schedule, options, copies, timeline }: World, { vm }: Mesh): boolean =>
+  schedule.isFullSite === true && hasRecommendedStorage(options) && copies.some((copy) => copy.vm === vm && isWriting(copy, timeline.nowMs))
+
 /** Dead disks are replaced, and an operator invalidates what DRBD has skipped, as the runbook says. */
 export function repairStorage(world: World): void {
   for (const node of world.nodes) node.stuckReadsUntilMs = -Infinity
   for (const mesh of world.volumes)
     for (const side of mesh.sides)
-      if (side.part === 'replica' && (side.disk === 'Diskless' || isBehindUnseen(mesh, side)))
+      if (side.part === 'replica' && ((side.disk === 'Diskless' && !isLeftFailed(world, mesh)) || isBehindUnseen(mesh, side)))
         copyAnew(mesh, side.node, world.timeline.nowMs)
 }

@@ -18,7 +18,10 @@ export const wavesMs = ({ waveSize, vms }: World['options']): number =>
 
 export const NO_AUTOMATIC_RETURN = returnPolicy({ nodes: 'manual', rooms: 'manual' }, undefined)
 
-export function configurationOf({ options: { waveSize, brakes, rejoin = NO_AUTOMATIC_RETURN } }: World, node: SimNode): Configuration {
+export function configurationOf(
+  { options: { waveSize, brakes, unfenceBackoffMs, rejoin = NO_AUTOMATIC_RETURN } }: World,
+  node: SimNode,
+): Configuration {
   // Where nodes return sooner, the back-off for a flapping node shrinks in proportion.
   const scale = rejoin.rejoinAfterMs / NO_AUTOMATIC_RETURN.rejoinAfterMs
   return {
@@ -29,7 +32,7 @@ export function configurationOf({ options: { waveSize, brakes, rejoin = NO_AUTOM
     failover: {
       ...defaults.failover,
       events: false,
-      unfenceBackoffMs: scale * defaults.failover.unfenceBackoffMs,
+      unfenceBackoffMs: unfenceBackoffMs ?? scale * defaults.failover.unfenceBackoffMs,
       ...(waveSize !== undefined && { waveSize, waveReadinessGate: true, waveReadyMs: WAVE_READY_MS }),
     },
   }

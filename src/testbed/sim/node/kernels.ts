@@ -2,7 +2,7 @@
 import { recordConfirmations } from '../observer/confirmed.ts'
 import { recordHistory, TURN_MS } from '../observer/history.ts'
 import { checkStalls } from '../observer/stalls.ts'
-import { violate } from '../observer/violations.ts'
+import { violateFor } from '../observer/violations.ts'
 import { checkWriters, isFencedInTruth } from '../observer/writers.ts'
 import { liveCopy } from '../world/copies.ts'
 import { isAwake, storagePasses } from '../world/links.ts'
@@ -24,7 +24,12 @@ export function startKernels(world: World): void {
     isAwake: (node: number) => isAwake(world, world.nodes[node]),
     lost: (volume: Mesh, side: { readonly node: number }) => {
       if (options.isFreezeMode)
-        violate(world, 'lost-write', `${volume.name}: a write that was acknowledged is on ${world.nodes[side.node]?.name} no more`)
+        violateFor(
+          world,
+          volume.vm,
+          'lost-write',
+          `${volume.name}: a write that was acknowledged is on ${world.nodes[side.node]?.name} no more`,
+        )
     },
     erased: (volume: Mesh, side: { readonly node: number }) => {
       const copy = liveCopy(world, volume.vm, side.node)

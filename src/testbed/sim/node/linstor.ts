@@ -2,13 +2,13 @@
 import { formatOf } from '../../../consensus/protocol/formats.ts'
 import { FORMAT_WITH_DISK_FLAGS } from '../../../domain/drbd/replicas/own-replicas.ts'
 import { allow } from '../observer/exceptions.ts'
-import { violate } from '../observer/violations.ts'
+import { violateFor } from '../observer/violations.ts'
 import { isFencedInTruth } from '../observer/writers.ts'
 import { reachesApi } from '../world/links.ts'
 import { adjustMesh, copyAnew, isEvicted, replaceEvicted } from '../world/mesh-changes.ts'
 import { type MeshEvents, turnMesh } from '../world/mesh-kernel.ts'
 import { endTo, feedOf, linkedPeers, type Mesh, type MeshSide } from '../world/mesh.ts'
-import { outOfStep } from '../world/volumes.ts'
+import { disksOf, outOfStep } from '../world/volumes.ts'
 import type { World } from '../world/world.ts'
 import { contains } from '../world/writes.ts'
 
@@ -25,14 +25,19 @@ export function turnMeshes(world: World, known: Omit<MeshEvents, 'isRaceLost' | 
       world.count('split brains')
       if (!mesh.isFreezeMode) return
       if (mesh.hasWrittenAlone) allow(world, 'divergedReplicas')
-      else violate(world, 'lost-write', `${mesh.name}: split brain in freeze mode`)
+      else violateFor(world, mesh.vm, 'lost-write', `${mesh.name}: split brain in freeze mode`)
     },
     givenUp: (mesh, loser, kept) => {
       world.count('replicas that were given up')
       if (contains(kept.head, mesh.binding) || !contains(loser.head, mesh.binding)) return
       if (!mesh.isFreezeMode && mesh.hasWrittenAlone) return allow(world, 'divergedReplicas')
       const [at, by] = [loser, kept].map(({ node }) => world.nodes[node]?.name)
-      violate(world, 'P4 no stale start', `${mesh.name}: ${at} gives up writes that are not on ${by}, and were acknowledged for long`)
+      violateFor(
+        world,
+        mesh.vm,
+        'P4 no stale start',
+        `${mesh.name}: ${at} gives up writes that are not on ${by}, and were acknowledged for long`,
+      )
     },
   }
   for (const mesh of world.volumes) {
@@ -48,6 +53,7 @@ export function turnMeshes(world: World, known: Omit<MeshEvents, 'isRaceLost' | 
     const node = given && world.nodes[given.node]
     if (given?.isUp && node && reachesApi(world, node)) replaceEvicted(mesh, given.node, events.nowMs + events.resyncMs())
   }
+  for (const vm of world.observer.thawedUnseen) if (disksOf(world, vm).every(isOneHistory)) world.observer.thawedUnseen.delete(vm)
 }
 
 /** Every replica has exactly the acknowledged writes again, so an earlier divergence excuses nothing. */

@@ -156,10 +156,10 @@ export function useReplicas(world: World, { state, storage, index }: SimNode, by
 }
 
 /** Every replica here is confirmed by its peers: either of them could take over now. */
-export function areConfirmed({ storage }: SimNode): boolean {
+export function areConfirmed({ storage }: SimNode, except: readonly string[]): boolean {
   if (!storage) return true
   return resourcesOf(storage).every(({ name, role, volumes, connections }) => {
-    if (role === 'Primary' || volumes.every(({ isClient }) => isClient)) return true
+    if (except.includes(name) || role === 'Primary' || volumes.every(({ isClient }) => isClient)) return true
     const memory = storage.runtime.kept().memory.get(name)
     return connections.every(({ peer }) => {
       const known = memory?.get(peer)

@@ -7,6 +7,7 @@ export const exceptions = {
   suspendedHost: ['P1', 'a suspended host outlived its timed proof', 'A suspended host'],
   rolledBack: ['P1', 'a node was rolled back unheard', 'The first two builds of 0.1.0'],
   releasedAgents: ['P1', 'an agent of format 2 believed another', 'The first two builds of 0.1.0'],
+  snapshotThaw: ['P1', 'a snapshot thawed a writer before its agent could pause it', 'A LINSTOR snapshot or clone'],
   witnessChoice: ['P3', 'the witness chose the other side', 'In a link cut, the witness picks one side'],
   newAddresses: ['P3', 'two nodes changed their addresses', 'Two nodes that both changed their address'],
   formerVotes: ['P3', 'a new epoch lacked the previous votes', 'A second fault during a fence'],

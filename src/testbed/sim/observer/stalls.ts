@@ -169,6 +169,8 @@ function mustRestart(world: World, volume: Mesh, host: SimNode | undefined): Ver
 function mustStart(world: World, volume: Mesh, host: SimNode | undefined): Verdict {
   const waiter = host && !liveCopy(world, volume.vm, host.index) && !host.isShuttingDown ? asWaiter(world, host) : undefined
   if (!waiter || !waiter.group.nodes.every((one) => reachesApi(world, one)) || !hasNewestOn(volume, survivorsOf(waiter))) return undefined
+  const sources = [...survivorsOf(waiter)].filter((index) => hasNewestOn(volume, new Set([index])))
+  if (!isCleanLoss(world, volume) && sources.every((index) => lacksConfirmation(world, volume, index))) return 'unconfirmedReplica'
   return excuseOf(waiter, volume) ?? { why: `since it was bound to ${waiter.node.name}, which is well and in a majority` }
 }
 

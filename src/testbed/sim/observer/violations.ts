@@ -22,3 +22,9 @@ export function violate(world: World, property: Property, text: string): void {
   violations.push({ property, text, atMs: world.timeline.nowMs })
   world.note(`VIOLATION ${property}: ${text}`)
 }
+
+/** For P1, P4 and lost writes, where they concern one VM. */
+export function violateFor(world: World, vm: number, property: Property, text: string): void {
+  if (world.observer.thawedUnseen.has(vm)) allow(world, 'snapshotThaw')
+  else violate(world, property, text)
+}

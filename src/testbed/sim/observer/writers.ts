@@ -10,7 +10,7 @@ import { disksOf, readOn } from '../world/volumes.ts'
 import type { Copy, SimNode, World } from '../world/world.ts'
 import { contains } from '../world/writes.ts'
 import { allow, type Exception } from './exceptions.ts'
-import { violate } from './violations.ts'
+import { violate, violateFor } from './violations.ts'
 
 export function isFencedInTruth({ nodes, observer }: World, index: number): boolean {
   const name = nodes[index]?.name
@@ -22,7 +22,12 @@ export function checkWriters(world: World, vm: number): void {
   for (const copy of world.copies) {
     if (copy.vm !== vm || !canWrite(world, copy)) continue
     if (first && first.node !== copy.node)
-      violate(world, 'P1 single writer', `vm${vm} can write on ${world.nodes[first.node]?.name} and on ${world.nodes[copy.node]?.name}`)
+      violateFor(
+        world,
+        vm,
+        'P1 single writer',
+        `vm${vm} can write on ${world.nodes[first.node]?.name} and on ${world.nodes[copy.node]?.name}`,
+      )
     first = copy
   }
 }
@@ -70,8 +75,9 @@ function checkContent(world: World, volume: Mesh, index: number, isOrdered: bool
     allow(world, fault)
     volume.hasWrittenAlone = true
   } else
-    violate(
+    violateFor(
       world,
+      volume.vm,
       'P4 no stale start',
       `${volume.name} starts on ${name} from a replica without a write that was acknowledged (${state}, write ${head?.depth ?? 0} of ${missed?.depth})`,
     )
@@ -92,11 +98,21 @@ export function checkRelease(world: World, node: SimNode, effects: readonly Effe
 export function checkDeclaredStopped(world: World, index: number): void {
   for (const copy of world.copies)
     if (copy.node === index && canWrite(world, copy))
-      violate(world, 'P1 single writer', `${world.nodes[index]?.name} was declared out of service while vm${copy.vm} could write there`)
+      violateFor(
+        world,
+        copy.vm,
+        'P1 single writer',
+        `${world.nodes[index]?.name} was declared out of service while vm${copy.vm} could write there`,
+      )
 }
 
 export function checkNoWriterLeft(world: World, vm: number): void {
   for (const copy of world.copies)
     if (copy.vm === vm && canWrite(world, copy))
-      violate(world, 'P1 single writer', `vm${vm} was ordered elsewhere while its copy on ${world.nodes[copy.node]?.name} could write`)
+      violateFor(
+        world,
+        vm,
+        'P1 single writer',
+        `vm${vm} was ordered elsewhere while its copy on ${world.nodes[copy.node]?.name} could write`,
+      )
 }

@@ -2,6 +2,7 @@
 import { FORCED_STEP } from '../../../consensus/protocol/forced.ts'
 import { fencedNodes, type Member, memberOf } from '../../../consensus/protocol/membership.ts'
 import { quarantineMs } from '../../../consensus/protocol/timings.ts'
+import { UNFENCE_ANSWER_ANNOTATION } from '../../../domain/unfence/annotations.ts'
 import { applyFault } from '../faults/faults.ts'
 import { LOST_AMID_CHOICE } from '../faults/services.ts'
 import { wavesMs } from '../node/configuration.ts'
@@ -14,12 +15,12 @@ import { allow } from '../observer/exceptions.ts'
 import { hasMajority, isRegisterRemembered, isUndecidable } from '../observer/lost.ts'
 import { provedAfterMs } from '../observer/stalls.ts'
 import { violate } from '../observer/violations.ts'
-import type { Fault, Schedule } from '../schedule/schedule.ts'
+import { type Fault, hasRecommendedStorage, type Schedule } from '../schedule/schedule.ts'
 import { waitsForOperator } from '../world/agent-storage.ts'
 import { isWriting } from '../world/copies.ts'
 import { mayOpenMesh, type Mesh } from '../world/mesh.ts'
 import type { Property, Violation } from '../world/observations.ts'
-import { outOfStep, replicaNodesOf } from '../world/volumes.ts'
+import { hasFailedDisk, outOfStep, replicaNodesOf } from '../world/volumes.ts'
 import type { World } from '../world/world.ts'
 import type { Checkpoint } from './expectation.ts'
 import { createWorld } from './make-world.ts'
@@ -160,11 +161,17 @@ function applyAfterRepair(world: World, fault: Fault): void {
   else world.counts.set(counted, before)
 }
 
+/** With the recommended settings, all nodes must return without force, unless a room was declared dead or state was lost (README.md). */
+function mayNeedForce({ schedule, options, disksLost, observer, genesis, counts }: World): boolean {
+  const isRecommended = schedule.isFullSite === true && hasRecommendedStorage(options) && options.hasWitness
+  return !isRecommended || disksLost > 0 || (observer.latest ?? genesis).epoch >= FORCED_STEP || counts.has(LOST_AMID_CHOICE)
+}
+
 /** Repeated often, as by an impatient operator. */
 function applyUnfence(world: World): void {
   applyAfterRepair(world, { kind: 'suspension', isSuspended: false })
   for (const target of new Set(world.nodes.map(({ room }) => room))) {
-    applyAfterRepair(world, { kind: 'unfence', target })
+    applyAfterRepair(world, { kind: 'unfence', target, isChecked: !mayNeedForce(world) })
     applyAfterRepair(world, { kind: 'maintenance', target, isOn: false })
   }
 }
@@ -237,7 +244,10 @@ function notBack(world: World): string | undefined {
     if (state?.epoch.isInstalled !== true) return `${name} does not know epoch ${latest.epoch} to be installed`
   if (latest.fencingPausedBy !== null) return 'fencing is suspended'
   for (const { node, isInMaintenance } of latest.members) if (isInMaintenance) return `${node} is in maintenance`
-  for (const { node, standing } of latest.members) if (standing !== 'voting') return `${node} is ${standing} in epoch ${latest.epoch}`
+  for (const { node, standing } of latest.members) {
+    const refusal = world.api.annotations.get(world.nodeByName.get(node)?.index ?? -1)?.[UNFENCE_ANSWER_ANNOTATION]
+    if (standing !== 'voting') return `${node} is ${standing} in epoch ${latest.epoch}${refusal === undefined ? '' : `: ${refusal}`}`
+  }
   for (const node of world.nodes)
     if (memberOf(latest, node.name)?.incarnation !== node.incarnation) return `${node.name} is not a member in its incarnation`
   // A forced epoch may have forgotten the maintenance in which a node was moved, and `roomfence check` says so.
@@ -255,10 +265,11 @@ function notBack(world: World): string | undefined {
     if (writing.length !== 1) return `vm${vm} writes ${writing.length} times`
   }
   for (const volume of world.volumes) {
-    const reason = outOfStep(volume)
+    const reason = outOfStep(volume, true)
     if (reason !== undefined) return `${volume.name} is not in sync: ${reason}`
   }
-  for (const node of world.nodes) if (!areConfirmed(node)) return `a replica on ${node.name} is not confirmed by its peers`
+  const degraded = world.volumes.filter(hasFailedDisk).map(({ name }) => name)
+  for (const node of world.nodes) if (!areConfirmed(node, degraded)) return `a replica on ${node.name} is not confirmed by its peers`
   return idleOnArray(world) ?? datastoreUnrest(world) ?? unrest(world)
 }
 
@@ -292,7 +303,7 @@ async function loseRoom(world: World, room: string, hasWitness: boolean): Promis
   const fenced = await until(world, fenceMs, `room ${room} is lost`, isFenced, needsOperator ? confirm : undefined)
   if (fenced === undefined || watchdogMs === undefined) return 0
   const orderMs = provedAfterMs(world, watchdogMs) * r + 6_000 + wavesMs(world.options)
-  const survives = (disk: Mesh): boolean => replicaNodesOf(disk).some((node) => world.nodes[node]?.room !== room)
+  const survives = (disk: Mesh): boolean => !hasFailedDisk(disk) && replicaNodesOf(disk).some((node) => world.nodes[node]?.room !== room)
   const moved = await until(world, orderMs, `room ${room} is fenced`, () => {
     if (isExcused()) return undefined
     for (const { vm } of world.vms.filter(({ disks }) => disks.every(survives)))

@@ -1,7 +1,8 @@
 /** What the profiles have in common, and what only some of them draw. */
 import { expect, it } from 'vitest'
 import { generate } from './generate.ts'
-import type { Schedule } from './schedule.ts'
+import type { Schedule, VolumePlan } from './schedule.ts'
+import { isFullSite } from './storage-worlds.ts'
 
 const seeds = Array.from({ length: 700 }, (_, i) => 5_000_000 + i)
 
@@ -12,8 +13,9 @@ const changes = ({ options, planned }: Schedule): boolean =>
   planned.some(({ fault }) => fault.kind === 'move' || fault.kind === 'copy')
 
 it('draws the same hostile schedule as a steady one, but for what changes in it', () => {
-  const hostile = seeds.map((seed) => generate(seed, 'hostile'))
-  const steady = seeds.map((seed) => generate(seed, 'steady'))
+  const plain = Array.from({ length: 5 * seeds.length }, (_, i) => 5_000_000 + i).filter((seed) => !isFullSite(seed))
+  const hostile = plain.map((seed) => generate(seed, 'hostile'))
+  const steady = plain.map((seed) => generate(seed, 'steady'))
   expect(steady.filter(changes)).toEqual([])
   expect(hostile.filter(changes).length).toBeGreaterThan(60)
   const same = hostile.filter((schedule, i) => JSON.stringify(schedule) === JSON.stringify(steady[i]))
@@ -37,4 +39,14 @@ it.each(['hostile', 'ordinary'] as const)('gives at least half of the %s schedul
       ({ isFreezeMode, storage }) => isFreezeMode && !storage?.hasQuorum && storage?.fencing !== 'between-rooms' && !storage?.withHelper,
     )
   expect(recommended.length).toBeGreaterThanOrEqual(seeds.length / 2)
+})
+
+it.each(['hostile', 'ordinary'] as const)('gives most %s schedules a diskless VM, and many the events of a full site', (profile) => {
+  const schedules = seeds.map((seed) => generate(seed, profile))
+  const withVolume = (holds: (volume: VolumePlan) => boolean) =>
+    schedules.filter(({ options }) => options.storage?.volumes.some(holds)).length
+  const withFault = (text: string) => schedules.filter(({ planned }) => JSON.stringify(planned).includes(text)).length
+  expect(withVolume(({ home, replicas }) => !replicas.includes(home))).toBeGreaterThan(seeds.length / 2)
+  const others = [withVolume(({ moreDisks }) => moreDisks !== undefined), ...['"snapshot"', '"rebuild"', '"disk-fails"'].map(withFault)]
+  expect(Math.min(...others)).toBeGreaterThan(seeds.length / 10)
 })

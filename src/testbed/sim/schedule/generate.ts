@@ -22,7 +22,7 @@ import {
   type Strike,
   type WorldOptions,
 } from './schedule.ts'
-import { isRecommended, LAST_WITHOUT, linstorWorldOf, storageFaultsOf, storageWorldOf } from './storage-worlds.ts'
+import { isFullSite, isRecommended, LAST_WITHOUT, linstorWorldOf, siteEventsOf, storageFaultsOf, storageWorldOf } from './storage-worlds.ts'
 import { addOrdinaryTrouble } from './year.ts'
 
 type Drawn = Exclude<Profile, 'array' | 'steady' | 'linstor'>
@@ -111,15 +111,19 @@ function draw(seed: number, profile: Drawn, isSteady: boolean, storageOf = stora
   const isChanging = !isSteady && mayChangeMembers(seed, options)
   if (isChanging) planned.push(...memberChangesOf(seed, nodes, startMs, untilMs))
   planned.push(...storageFaultsOf(seed, nodes, options, startMs, untilMs))
+  const hasSiteEvents = storage !== undefined && isFullSite(seed)
+  if (hasSiteEvents) planned.push(...siteEventsOf(seed, nodes, options, startMs, untilMs))
   if (profile === 'ordinary') planned.push(...absencesOf(seed, [...rooms, ...nodes], startMs, untilMs))
   if (profile === 'ordinary') planned.push(...earlyPortsOf(seed, nodes, planned))
   planned.sort((a, b) => a.atMs - b.atMs)
   const schedule: Schedule = {
-    options,
+    // A schedule packs the fences of years into a minute, so the back-off would only hide what follows.
+    options: hasSiteEvents ? { ...options, unfenceBackoffMs: 0 } : options,
     planned,
     strikes,
     ...(ordinary && { trouble: ordinary.trouble }),
     untilMs: Math.round(untilMs),
+    ...(hasSiteEvents && { isFullSite: true }),
     finale: finaleOf(random, rooms),
     finaleHow: profile === 'hostile' && random.chance(0.6) ? 'cut' : 'power',
   }

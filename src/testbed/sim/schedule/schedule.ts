@@ -35,6 +35,8 @@ export interface WorldOptions {
   readonly brakes: Brakes
   /** Default: no automatic return. */
   readonly rejoin?: ReturnPolicy
+  /** Replaces the back-off for a node that is fenced repeatedly. */
+  readonly unfenceBackoffMs?: number
   /** The format of genesis and of all agents at the start. Default: the current one. */
   readonly newestFormat?: number
   /** Volumes of more than a pair of replicas; absent: each has two, in different rooms. */
@@ -282,6 +284,8 @@ export interface Schedule {
   readonly finale: string | undefined
   /** Default: `power`. */
   readonly finaleHow?: 'power' | 'cut'
+  /** With the recommended settings, the repair then uses no force, and replaces no failed disk that a volume can do without. */
+  readonly isFullSite?: boolean
   /** Skips the repair and the liveness checks. */
   readonly isLeftUnrepaired?: boolean
 }

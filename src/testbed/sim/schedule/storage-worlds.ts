@@ -14,9 +14,55 @@ const randomOf = (seed: number): Random => randomFrom(Math.imul(seed, 49_979_687
 /** These schedules have freeze mode on all connections, and no quorum. With those that draw it anyway, that is over half. */
 export const isRecommended = (seed: number): boolean => seed > LAST_WITHOUT && randomFrom(Math.imul(seed, 179_424_673) + 59).chance(0.45)
 
+/** In these schedules most VMs are diskless, and the everyday events of such a site are among the faults. */
+export const isFullSite = (seed: number): boolean => seed > LAST_WITHOUT && randomFrom(Math.imul(seed, 217_645_177) + 67).chance(0.8)
+
 export function storageWorldOf(seed: number, nodes: readonly string[], options: WorldOptions): StorageWorld | undefined {
-  const drawn = drawStorage(seed, nodes, options)
+  const layout = drawStorage(seed, nodes, options)
+  const drawn = isFullSite(seed)
+    ? withDisklessVms(seed, nodes, layout ?? { volumes: pairsOn(nodes, options.vms), hasQuorum: false, upMs: [0, 1_000] })
+    : layout
   return drawn && isRecommended(seed) ? { ...drawn, hasQuorum: false, fencing: 'everywhere', withHelper: undefined } : drawn
+}
+
+function withDisklessVms(seed: number, nodes: readonly string[], storage: StorageWorld): StorageWorld {
+  const random = randomFrom(Math.imul(seed, 236_887_691) + 71)
+  const volumes = storage.volumes.map((volume): VolumePlan => {
+    const tieBreaker = isRecommended(seed) ? undefined : volume.tieBreaker
+    const free = nodes.filter((node) => !volume.replicas.includes(node) && node !== tieBreaker)
+    const home = free.length > 0 && random.chance(0.7) ? random.pick(free) : volume.home
+    const first = random.pick(nodes)
+    const second = random.pick(nodes.filter((node) => !isSameRoom(node, first)))
+    return { ...volume, home, tieBreaker, ...(!storage.hasQuorum && random.chance(0.2) && { moreDisks: [[first, second]] }) }
+  })
+  return { ...storage, volumes, isSpread: random.chance(0.5) }
+}
+
+/** Snapshots, migrations to any node, failed disks, and nodes whose replicas are rebuilt after their death. */
+export function siteEventsOf(
+  seed: number,
+  nodes: readonly string[],
+  { vms, timings }: WorldOptions,
+  fromMs: number,
+  untilMs: number,
+): readonly Planned[] {
+  const random = randomFrom(Math.imul(seed, 256_203_161) + 73)
+  return Array.from({ length: random.integer(1, 4) }).flatMap((): readonly Planned[] => {
+    const [atMs, target, vm] = [Math.round(random.between(fromMs, untilMs)), random.pick(nodes), random.integer(0, vms - 1)]
+    const forMs = random.integer(200, 2 * timings.permitMs)
+    const rebuiltAtMs = Math.round(atMs + random.between(1.5, 3) * timings.detectNodeMs)
+    return random
+      .pick<readonly Planned[]>([
+        [{ atMs, fault: { kind: 'migrate', vm, to: target } }],
+        nodes.map((node) => ({ atMs, fault: { kind: 'storage', target: node, how: 'snapshot', vm, forMs } })),
+        [{ atMs, fault: { kind: 'storage', target, how: 'disk-fails', vm } }],
+        [
+          { atMs, fault: { kind: 'power-off', target } },
+          { atMs: rebuiltAtMs, fault: { kind: 'rebuild', target, isNodeLost: random.chance(0.5) } },
+        ],
+      ])
+      .filter((planned) => planned.atMs <= untilMs)
+  })
 }
 
 function drawStorage(seed: number, nodes: readonly string[], options: WorldOptions): StorageWorld | undefined {

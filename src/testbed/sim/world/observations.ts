@@ -80,6 +80,8 @@ export interface Observations {
   /** The nodes that an operator has confirmed dead while they had power. */
   readonly wronglyConfirmed: Set<string>
   isMistakeInForce: boolean
+  /** The VMs whose freeze a snapshot lifted before their agent could pause them, until their replicas have one history again. */
+  readonly thawedUnseen: Set<number>
   /** By node index. */
   readonly history: NodeHistory[]
   readonly confirmations: WeakMap<MeshEnd, Confirmation>
@@ -110,6 +112,7 @@ export const createObservations = (): Observations => ({
   violations: [],
   wronglyConfirmed: new Set(),
   isMistakeInForce: false,
+  thawedUnseen: new Set(),
   history: [],
   confirmations: new WeakMap(),
   stalls: new Map(),

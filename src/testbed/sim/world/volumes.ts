@@ -98,11 +98,14 @@ export function giveUp(volume: Mesh, isLost: (node: number) => boolean): boolean
   return true
 }
 
+export const hasFailedDisk = ({ sides }: Mesh): boolean => sides.some(({ part, disk }) => part === 'replica' && disk === 'Diskless')
+
 /** Why its replicas are not in sync; undefined if they are. */
-export function outOfStep(volume: Mesh): string | undefined {
+export function outOfStep(volume: Mesh, mayLackDisks = false): string | undefined {
   for (const side of volume.sides) {
     if (!side.isUp) return 'DRBD is not up everywhere'
-    if (side.part === 'replica' && side.disk !== 'UpToDate') return `node ${side.node} is ${side.disk}`
+    if (side.part === 'replica' && side.disk !== 'UpToDate' && !(mayLackDisks && side.disk === 'Diskless'))
+      return `node ${side.node} is ${side.disk}`
     const end = side.ends.find((one) => one.isSkipped || linkedPeer(volume, side, one) === undefined)
     if (end) return `node ${side.node} is ${end.isSkipped ? 'skipping' : end.connection} to node ${end.peer}`
   }
