@@ -44,7 +44,7 @@ const REPAIR_CHANCE = 0.35
 const CALM_MS = 15_000
 
 /** Each disk has a random node of each room. Three VMs in ten have two disks, and one has three. */
-export function randomVolumes(random: Random, nodes: readonly string[], vms: number): readonly VolumePlan[] {
+function randomVolumes(random: Random, nodes: readonly string[], vms: number): readonly VolumePlan[] {
   const replicas = (): readonly string[] => ['a', 'b'].map((room) => random.pick(inRoom(room, nodes)))
   return Array.from({ length: vms }, (_, vm) => ({
     home: nodes[vm % nodes.length] ?? '',
@@ -53,7 +53,7 @@ export function randomVolumes(random: Random, nodes: readonly string[], vms: num
   }))
 }
 
-export async function runLife(seed: number, options: LifeOptions, onLog?: (line: string) => void): Promise<LifeResult> {
+async function runLife(seed: number, options: LifeOptions, onLog?: (line: string) => void): Promise<LifeResult> {
   const { size, vms } = { ...(SITES[seed % SITES.length] ?? SITES[0]), ...options }
   const random = randomFrom(Math.imul(seed, 32_452_843) + 7)
   const nodes = nodeNames(size)

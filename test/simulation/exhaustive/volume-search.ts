@@ -35,9 +35,9 @@ const WAITS_MS = [3_000, 30_000]
 type Step = readonly [event: string, waitMs: number]
 
 /** @returns the problems, or undefined if the sequence is not possible. */
-export async function runSequence(steps: readonly Step[], onLog?: (line: string) => void): Promise<readonly string[] | undefined> {
+async function runSequence(steps: readonly Step[]): Promise<readonly string[] | undefined> {
   const volumes = [{ home: 'a2', replicas: ['a1', 'b1'] }]
-  const site = new Site({ nodesOfRooms: [2, 2], volumes, isSpread: true, rebootMs: [10_000, 12_000] }, onLog)
+  const site = new Site({ nodesOfRooms: [2, 2], volumes, isSpread: true, rebootMs: [10_000, 12_000] })
   const life = new Life(site, randomFrom(1))
   await site.wait(3_000)
   for (const [name, waitMs] of steps) {

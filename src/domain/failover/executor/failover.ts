@@ -147,17 +147,23 @@ export class Failover {
 
   async #run(): Promise<FailoverResult> {
     try {
-      const result = await this.#loop()
-        .finally(() => this.#executor.end())
-        .catch((error: unknown): FailoverResult => {
-          if (error instanceof SupersededError) return { ...emptyResult, outcome: 'superseded', reason: error.message }
-          throw error
-        })
-        .finally(() => this.#observation.stop())
+      const result = await this.#loopToEnd()
       if (!this.#stopping.signal.aborted) await this.#events.settled()
       return result
     } finally {
       this.stop()
+    }
+  }
+
+  async #loopToEnd(): Promise<FailoverResult> {
+    try {
+      return await this.#loop()
+    } catch (error) {
+      if (error instanceof SupersededError) return { ...emptyResult, outcome: 'superseded', reason: error.message }
+      throw error
+    } finally {
+      await this.#executor.end()
+      this.#observation.stop()
     }
   }
 

@@ -69,7 +69,10 @@ export function createAgent(world: World, node: SimNode, first: State, client: K
         world.count(`note ${code}`)
         if (world.log) world.note(`${node.name} ${code}: ${text}`)
       },
-      onLearned: () => void timeline.awaitPromises(),
+      onLearned: () => {
+        timeline.awaitPromises()
+        return undefined
+      },
     },
     instanceNodes: world.datastore?.instances.map((instance) => world.nodes[instance.node]?.name ?? '') ?? [],
     openDatastore: () => startDatastoreAgent(world, node, first),

@@ -27,7 +27,7 @@ export function configurationOf(
   return {
     ...defaults,
     node: node.name,
-    isDryRun: brakes.isDryRun === true,
+    isDryRun: brakes.isDryRun,
     timings: node.timings,
     failover: {
       ...defaults.failover,
