@@ -48,6 +48,7 @@ const writers: Readonly<Record<string, Readonly<Record<string, readonly string[]
     isLeaving: ['running', 'step'],
     isHostStopping: ['step'],
     majoritySinceMs: ['running'],
+    outnumberedAtMs: ['cut-off'],
     nextAttemptAtMs: ['acceptor', 'learning', 'proposal', 'proposer'],
     proposalKey: ['proposal'],
     proposalSinceMs: ['proposal'],

@@ -8,7 +8,7 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { keptAfter, planFactsOf, snapshotOf } from '../../../../test/support/drbd-node.ts'
 import { fencing, first } from '../../../../test/support/protocol-states.ts'
 import { recordedStatus } from '../../../../test/support/survivor-views.ts'
-import { runCommand } from '../execute.ts'
+import { CommandRunner } from '../execute.ts'
 import { createNamespaces } from '../namespaces.ts'
 import { createHost } from './host.ts'
 
@@ -45,12 +45,15 @@ describe.runIf(mayUnshare)('in a pod network', () => {
       'drbdsetup',
       `[ "$(readlink /proc/self/ns/net)" = '${readlinkSync(namespace)}' ] && exec echo "$@"\necho 'connection assigned to a different network namespace' >&2; exit 10`,
     )
-    const run = (proc: string) =>
-      runCommand(
-        { program, limits: { timeoutMs: 10_000, outputLimitBytes: 1_000 }, namespaces: createNamespaces(proc, () => 0) },
-        { kind: 'disconnect-force', resource: 'vm-03', peer: 'b1', peerNodeId: 1 },
-        snapshot.shown,
+    const run = (proc: string) => {
+      const runner = new CommandRunner(
+        program,
+        10_000,
+        createNamespaces(proc, () => 0),
       )
+      onTestFinished(() => runner.stop())
+      return runner.run({ kind: 'disconnect-force', resource: 'vm-03', peer: 'b1', peerNodeId: 1 }, snapshot.shown[0])
+    }
     expect(await run(hostProc)).toMatchObject({ exitCode: 0, stdout: 'disconnect vm-03 1 --force\n' })
     expect(await run(join(hostProc, 'missing'))).toMatchObject({ exitCode: 10, stderr: expect.stringContaining('drbd.hostProc') })
   })
