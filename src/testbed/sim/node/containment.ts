@@ -74,10 +74,12 @@ class SimulatedPods implements PodContainment {
     const { world, node, after } = this.#process
     await after(world.storageRandom.between(5, 30), ignore)
     this.#hasPausedUsers = this.#pausedVolumes().length > 0 || !mayResume()
-    for (const copy of world.copies.filter((one) => one.node === node.index))
-      if (copy.state === 'running' && this.#hasPausedVolume(copy)) setCopy(world, copy, 'paused', 'thawed volume')
-      else if (copy.state === 'paused' && !this.#hasPausedVolume(copy) && node.guard === 'none' && mayResume())
+    for (const copy of world.copies.filter((one) => one.node === node.index)) {
+      copy.isPausedForVolume = this.#hasPausedVolume(copy)
+      if (copy.state === 'running' && copy.isPausedForVolume) setCopy(world, copy, 'paused', 'thawed volume')
+      else if (copy.state === 'paused' && !copy.isPausedForVolume && node.guard === 'none' && mayResume())
         setCopy(world, copy, 'running', 'permit')
+    }
     return []
   }
 

@@ -199,6 +199,8 @@ function unrest(world: World): string | undefined {
   }
   for (const copy of world.copies) {
     const node = world.nodes[copy.node]
+    // Like a frozen VM, it may wait for a replica that only the operator can bring back. `notBack` requires that it writes after that.
+    if (copy.isPausedForVolume === true) continue
     if (copy.state === 'paused' && node && !isOut(memberOf(latest, node.name))) return `vm${copy.vm} is paused on ${node.name}`
   }
   return undefined
