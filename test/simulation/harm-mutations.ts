@@ -64,10 +64,4 @@ export const harmMutations: readonly ScenarioMutation[] = [
     edits: [edit('consensus/protocol/shutdown.ts#isFenceExpected', 'hearsOtherVoter(state, state.durable.membership, nowMs)', 'false')],
     scenario: 'room-shut-down-node-by-node',
   },
-  {
-    name: 'a node that left its replica Outdated may have written alone',
-    edits: [edit('domain/drbd/verdict.ts#doubtWithoutFreezeMode', 'behindUntilMs(view, peer)', '-Infinity')],
-    scenario: 'room-shut-down-node-by-node',
-    isFreezeMode: true,
-  },
 ]

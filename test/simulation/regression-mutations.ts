@@ -36,12 +36,6 @@ export const keptMutations: readonly DirectedMutation[] = [
     ...replayed('hostile 852021723'),
   },
   {
-    name: 'what was known of a replica outlives its disk',
-    edits: [edit('domain/drbd/replicas/stored-changes.ts#withoutLostDisks', 'lost.size === 0', 'lost.size >= 0')],
-    caughtBy: 'P4 no stale start',
-    schedule: (seed) => anewAs('hostile 805006968 in freeze mode', seed),
-  },
-  {
     name: 'a node without a disk lets a returning replica in before the newest one has met it',
     edits: [edit('domain/drbd/replicas/views.ts#mayBeRead', '!isDiskless(resource) &&', '')],
     caughtBy: 'P4 no stale start',

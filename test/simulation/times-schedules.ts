@@ -61,7 +61,7 @@ export const shorterBeforeUnfence: DirectedSchedule = (seed) =>
       ...rollOut(13_100, SHORT_MS, 'a2'),
       [13_600, { kind: 'install', target: 'a1', timings: { permitMs: SHORT_MS }, backMs: 25 }],
       [15_500, { kind: 'unfence', target: 'b' }, { kind: 'api', how: 'slow' }],
-      [20_700, ...mend('a2', 'api')],
+      [19_000, ...mend('a2', 'api')],
     ],
     strikes: [['decided', 2, ...cut('a2', 'a1', 'b', 'witness')]],
     untilMs: 32_000,

@@ -154,9 +154,15 @@ export const ruleMutations = [
   ...caughtBy('src/domain/drbd/runtime/host.test', 'domain/drbd/firewall.ts#createFirewall', { 'restored.length > 0': 'false' }),
   ...caughtBy('src/domain/drbd/runtime/host.test', 'domain/drbd/runtime/host.ts#createHost', { ', ...notUp': '' }),
   ...caughtBy('src/domain/drbd/memory.test', 'domain/drbd/memory.ts#noticedByPeer', { 'hasMissedOne || ': '' }),
+  ...caughtBy('src/domain/drbd/replicas/stored-changes.test', 'domain/drbd/replicas/stored-changes.ts#withoutLostDisks', {
+    'lost.size === 0': 'true',
+  }),
   ...caughtBy('src/domain/drbd/verdict.test', 'domain/drbd/verdict.ts#behindUntilMs', {
     '+ MAX_SHUTDOWN_MS': '+ Infinity',
     'absent.every(isKnownBehind)': 'absent.some(isKnownBehind)',
+  }),
+  ...caughtBy('src/domain/drbd/verdict.test', 'domain/drbd/verdict.ts#doubtWithoutFreezeMode', {
+    'behindUntilMs(view, peer)': '-Infinity',
   }),
   ...caughtBy('src/domain/drbd/replicas/freeze-statements', 'domain/drbd/replicas/freeze-statements.ts#isOfLastConnection', {
     'isIdentified || ': '',
