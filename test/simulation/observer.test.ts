@@ -37,7 +37,7 @@ test('a VM that is bound to a diskless node and never starts is a stall', async 
 test.each([30_000, undefined])('a VM that has the storage proof may not wait for another one (watchdog: %s ms)', async (watchdogMs) => {
   const site = await siteWithVmOn('b1', watchdogMs)
   // No command can unlock the survivor.
-  for (const end of sideOn(site, 'a1')?.ends ?? []) Object.defineProperty(end, 'isLocked', { get: () => true, set: () => undefined })
+  for (const end of sideOn(site, 'a1')?.ends ?? []) Object.defineProperty(end, 'isLocked', { get: () => true, set: () => {} })
   site.apply({ kind: 'power-off', target: 'b' })
   await site.wait(20_000)
   expect(site.harm([]).violations[0]).toMatch(/^P7 /)

@@ -6,7 +6,6 @@ import { nodeProof } from '../../../src/consensus/protocol/proof.ts'
 import { defaultTimings } from '../../../src/consensus/protocol/timings.ts'
 import { applyFault } from '../../../src/testbed/sim/faults/faults.ts'
 import { localMs } from '../../../src/testbed/sim/node/process.ts'
-import { storageFacts } from '../../../src/testbed/sim/node/replicas.ts'
 import { createWorld } from '../../../src/testbed/sim/run/make-world.ts'
 import { randomFrom } from '../../../src/testbed/sim/schedule/random.ts'
 import { shippedBrakes, shippedRejoin, type VolumePlan } from '../../../src/testbed/sim/schedule/schedule.ts'
@@ -96,7 +95,7 @@ function isProved(world: World, node: SimNode, lost: readonly SimNode[]): boolea
   const { state } = node
   if (!state) return false
   if (lost.every(({ name }) => nodeProof(state, name, localMs(world, node)).isProved)) return true
-  const facts = storageFacts(node)
+  const facts = node.storage?.runtime.facts()
   return (
     facts !== undefined && world.options.isFreezeMode && world.volumes.every(({ vm }) => storageProof(facts, [resourceName(vm)]).isProved)
   )

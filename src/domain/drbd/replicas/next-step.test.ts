@@ -112,6 +112,7 @@ describe('the report', () => {
       kept,
       awaited: [],
       isDone: () => true,
+      isCurrent: () => false,
     })
 
   test('states freeze mode per connection', () => {

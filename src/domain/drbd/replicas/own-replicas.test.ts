@@ -60,17 +60,25 @@ const cut: KeptReplicas = {
 
 describe('what is reported of the own replica', () => {
   const entriesOf = (resource: Resource, membership: Membership | undefined, kept = NO_REPLICAS, isDone = false) =>
-    ownEntries({ snapshot: known(resource), membership, self: nodeId('a2'), kept, awaited: [], isDone: () => isDone })
+    ownEntries({
+      snapshot: known(resource),
+      membership,
+      self: nodeId('a2'),
+      kept,
+      awaited: [],
+      isDone: () => isDone,
+      isCurrent: () => false,
+    })
 
   test('is nothing while nobody knows, and an empty report without DRBD', () => {
-    const asked = { membership: first, self: nodeId('a2'), kept: NO_REPLICAS, awaited: [], isDone: () => true }
+    const asked = { membership: first, self: nodeId('a2'), kept: NO_REPLICAS, awaited: [], isDone: () => true, isCurrent: () => false }
     expect(ownEntries({ ...asked, snapshot: { kind: 'unknown', reason: 'x' } })).toBeUndefined()
     expect(entriesOf(replica(), undefined)).toBeUndefined()
     expect(ownEntries({ ...asked, snapshot: { kind: 'absent', readAtMs: 0 } })).toEqual([])
   })
 
   test('is not empty while DRBD is not up yet: others would forget what they know of this node', () => {
-    const asked = { membership: first, self: nodeId('a2'), kept: cut, isDone: () => true }
+    const asked = { membership: first, self: nodeId('a2'), kept: cut, isDone: () => true, isCurrent: () => false }
     const notUp = { resource: name, peer: 'b1', isOwnUpToDate: false, isConnected: false, isPeerUpToDate: false, isCutByForce: false }
     expect(ownEntries({ ...asked, awaited: [name], snapshot: { kind: 'absent', readAtMs: 0 } })).toMatchObject([notUp])
     const others = { ...known(replica()), resources: [] }
@@ -99,7 +107,7 @@ describe('what is reported of the own replica', () => {
         rrConflict: undefined,
       }))
       const snapshot = { ...known(writer), shown: [{ name, ...options, connections }] }
-      const asked = { membership: fenced, self: nodeId('a2'), kept: NO_REPLICAS, awaited: [], isDone: () => true }
+      const asked = { membership: fenced, self: nodeId('a2'), kept: NO_REPLICAS, awaited: [], isDone: () => true, isCurrent: () => false }
       return ownEntries({ ...asked, snapshot })?.map(({ hasFreezeMode }) => hasFreezeMode)
     }
     expect([stated(true), stated(false)]).toEqual([[true], [false]])
@@ -138,7 +146,15 @@ test('the evidence: to whom a connection is up', () => {
 test('a fenced peer whose connection was taken away stands in the report as before: lost, and free only when the plan says so', () => {
   const removed = { ...replica(), connections: [] }
   const entriesOf = (isDone: boolean, membership = fenced) =>
-    ownEntries({ snapshot: known(removed), membership, self: nodeId('a2'), kept: cut, awaited: [], isDone: () => isDone })
+    ownEntries({
+      snapshot: known(removed),
+      membership,
+      self: nodeId('a2'),
+      kept: cut,
+      awaited: [],
+      isDone: () => isDone,
+      isCurrent: () => false,
+    })
   expect(entriesOf(false)).toMatchObject([{ peer: 'b1', isConnected: false, isUnlocked: false, isCutByForce: true }])
   expect(entriesOf(true)).toMatchObject([{ peer: 'b1', isUnlocked: true }])
   expect(entriesOf(true, first)).toMatchObject([{ peer: '' }])

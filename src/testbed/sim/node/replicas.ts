@@ -7,7 +7,6 @@ import type { KnownDrbd } from '../../../domain/drbd/drbdsetup.ts'
 import { isDiskless, isDisklessPeer } from '../../../domain/drbd/model.ts'
 import { leavingNodes } from '../../../domain/drbd/replicas/reports.ts'
 import { FORMAT_WITH_VERDICTS } from '../../../domain/drbd/replicas/saved-verdicts.ts'
-import type { StorageFacts } from '../../../domain/drbd/replicas/storage-proof.ts'
 import { afterReading } from '../../../domain/drbd/replicas/stored-changes.ts'
 import {
   type KeptReplicas,
@@ -132,8 +131,6 @@ function timersOf(
     drbd.notify()
   }
 }
-
-export const storageFacts = ({ storage }: SimNode): StorageFacts | undefined => storage?.runtime.facts()
 
 function resourcesOf({ runtime }: AgentStorage): KnownDrbd['resources'] {
   const snapshot = runtime.drbd.snapshot()
