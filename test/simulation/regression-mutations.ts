@@ -75,12 +75,6 @@ export const keptMutations: readonly DirectedMutation[] = [
     },
   },
   {
-    name: 'a node that has consented to its fence trusts its replicas again',
-    edits: [edit('domain/drbd/replicas/stored-changes.ts#mayTrustReplica', '&& !isKilling(state)', '')],
-    caughtBy: 'P4 no stale start',
-    ...replayed('array 916021653'),
-  },
-  {
     name: 'a node without a watchdog is believed to have stopped writing when its permit ended',
     edits: [edit('consensus/protocol/last-acked.ts#agentlessUntilMs', 'stopsAtMs(state, node, -Infinity) === Infinity', 'false')],
     caughtBy: 'P4 no stale start',

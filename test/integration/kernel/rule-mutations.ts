@@ -157,6 +157,9 @@ export const ruleMutations = [
   ...caughtBy('src/domain/drbd/replicas/stored-changes.test', 'domain/drbd/replicas/stored-changes.ts#withoutLostDisks', {
     'lost.size === 0': 'true',
   }),
+  ...caughtBy('src/domain/drbd/replicas/stored-changes.test', 'domain/drbd/replicas/stored-changes.ts#mayTrustReplica', {
+    '&& !isKilling(state)': '',
+  }),
   ...caughtBy('src/domain/drbd/verdict.test', 'domain/drbd/verdict.ts#behindUntilMs', {
     '+ MAX_SHUTDOWN_MS': '+ Infinity',
     'absent.every(isKnownBehind)': 'absent.some(isKnownBehind)',

@@ -1,9 +1,10 @@
 /** What a1 remembers of its replicas when LINSTOR takes one away, and when DRBD is not up yet. */
 import { expect, test } from 'vitest'
+import { agent } from '../../../../test/support/protocol-states.ts'
 import { remembered } from '../../../../test/support/survivor-views.ts'
 import { bootId } from '../../../consensus/protocol/ids.ts'
 import type { KnownDrbd } from '../drbdsetup.ts'
-import { afterReading, marksAfter, marksBefore, withoutLostDisks } from './stored-changes.ts'
+import { afterReading, marksAfter, marksBefore, mayTrustReplica, withoutLostDisks } from './stored-changes.ts'
 import { NO_REPLICAS, parseKeptReplicas, replicasAsJson } from './stored-replicas.ts'
 
 const memory = new Map([['pvc-1', remembered(['b1'])]])
@@ -40,4 +41,12 @@ test('a disk that fails takes with it all that was known of the replica', () => 
     resourceWith('Diskless', 'StandAlone'),
   ])
     expect(withoutLostDisks(kept, resources)).toBe(kept)
+})
+
+test('a node that consents to its fence does not trust its replicas, although it still votes', () => {
+  const { state, give } = agent('a1')
+  expect(mayTrustReplica(state, true)).toBe(true)
+  give({ kind: 'leaving', isHostStopping: true }, 1)
+  expect(state.epoch.own?.standing).toBe('voting')
+  expect(mayTrustReplica(state, true)).toBe(false)
 })
