@@ -64,7 +64,8 @@ test('it installs from a git URL, and a global installation says what to do', as
   writeFileSync(join(project, 'package.json'), '{}')
   await run(project, 'npm', 'install', '--prefer-offline', '--no-audit', `git+file://${clone}`)
   expect(await run(project, 'node_modules/.bin/roomfence', '--version')).toMatch(`${version}+`)
-  const globally = ['install', '--global', '--offline', '--prefix', emptyFolder('from-git'), `git+file://${clone}`]
+  // A child of `npm run --silent` inherits its log level.
+  const globally = ['install', '--global', '--offline', '--loglevel=error', '--prefix', emptyFolder('from-git'), `git+file://${clone}`]
   await expect(run(project, 'npm', ...globally)).rejects.toThrow(/npm \S+ roomfence: npm installed no build tools.*npm pack/)
 })
 
