@@ -106,6 +106,7 @@ export class Coordinator {
   /** An API server that returns may have been rolled back, so fences and un-fences are checked again. */
   #noticeApi(): void {
     const { isApiReachable } = this.#env.state().process
+    if (!isApiReachable) this.failovers.onApiUnreachable()
     if (isApiReachable && !this.#wasApiReachable) {
       this.#unfencing.expectLeftovers()
       this.failovers.repeatAll()

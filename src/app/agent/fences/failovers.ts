@@ -1,4 +1,5 @@
 /** Starts and tracks the failovers of this agent. Adapter shell. */
+import { forcedConfirmation } from '../../../consensus/protocol/forced.ts'
 import type { Epoch, NodeId } from '../../../consensus/protocol/ids.ts'
 import { consentedNodes, type Membership } from '../../../consensus/protocol/membership.ts'
 import { lostWithRooms } from '../../../consensus/protocol/rejoin.ts'
@@ -37,6 +38,7 @@ export class Failovers {
   readonly #completed = new Set<number>()
   /** The fences that were learned since this agent started. */
   readonly #learned = new Map<number, { readonly reason: string; readonly evidence: FenceEvidence | undefined; readonly atMs: number }>()
+  #apiUnreachableAtMs = -Infinity
 
   constructor(env: Env, ports: FailoverPorts) {
     this.#env = env
@@ -73,6 +75,11 @@ export class Failovers {
   onLearned(membership: Membership, evidence: FenceEvidence | undefined): void {
     const reason = fenceReason(membership)
     if (reason !== undefined) this.#learned.set(membership.epoch, { reason, evidence, atMs: this.#env.nowMs() })
+  }
+
+  /** Call it at each review while no API server answers. */
+  onApiUnreachable(): void {
+    this.#apiUnreachableAtMs = this.#env.nowMs()
   }
 
   /** Proofs or replicas have changed. */
@@ -127,8 +134,8 @@ export class Failovers {
     const { drbdDrivers } = configuration.failover
     const { storageFacts, restrictProofs = (proofs) => proofs } = this.#ports
     const poke = (): void => failover.poke()
-    // Only the permit is checked. A second coordinator does no harm, and a pending save must not delay a call.
-    const client = guardedWrites(this.#env.client, () => hasPermit(state(), nowMs()))
+    // A second coordinator does no harm, and a pending save must not delay a call. So neither is checked.
+    const client = guardedWrites(this.#env.client, () => hasPermit(state(), nowMs()) && !this.#mayBeOverruled(committed))
     const answers = this.storages.map(({ drivers, forFence }) => ({ drivers, ...forFence(committed, client, poke) }))
     const ask = <Question extends keyof StorageAnswers>(question: Question, driver: string): StorageAnswers[Question] | undefined =>
       answers.find((one) => one.drivers.includes(driver) && one[question] !== undefined)?.[question]
@@ -164,6 +171,14 @@ export class Failovers {
       onStatus: (status) => this.statuses.set(committed.epoch, status),
     })
     return failover
+  }
+
+  /** The network that brings the API server back may also bring back nodes that were wrongly confirmed dead. They get time to object. */
+  #mayBeOverruled({ nodes }: CommittedFence): boolean {
+    const { durable, process, timings } = this.#env.state()
+    const { membership } = durable
+    if (process.isApiReachable && this.#env.nowMs() - this.#apiUnreachableAtMs >= timings.detectMs) return false
+    return membership !== undefined && nodes.some((node) => forcedConfirmation(membership, node) !== undefined)
   }
 
   /** Ignores fences that were learned before this agent started. */
