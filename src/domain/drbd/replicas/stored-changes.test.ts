@@ -44,9 +44,10 @@ test('a disk that fails takes with it all that was known of the replica', () => 
 })
 
 test('a node that consents to its fence does not trust its replicas, although it still votes', () => {
-  const { state, give } = agent('a1')
+  const a1 = agent('a1')
+  const { state } = a1
   expect(mayTrustReplica(state, true)).toBe(true)
-  give({ kind: 'leaving', isHostStopping: true }, 1)
+  a1.give({ kind: 'leaving', isHostStopping: true }, 1)
   expect(state.epoch.own?.standing).toBe('voting')
   expect(mayTrustReplica(state, true)).toBe(false)
 })
