@@ -6,7 +6,7 @@ import { contactOf, isAwaited, isHeard, isSparedByLease, lastLifeMs, signOfLife,
 import { isOutnumbered } from './cut-off.ts'
 import type { NodeId } from './ids.ts'
 import { type Confirmation, type Member, type Membership, nextEpoch, withStanding } from './membership.ts'
-import type { Advice } from './reasons.ts'
+import type { Advice } from '../../lib/problem.ts'
 import { hasMajority } from './running.ts'
 import { patience } from './slow-saves.ts'
 import { isFresh, type State } from './state.ts'

@@ -7,19 +7,6 @@ export type YesOrNo<Is extends string, Yes = unknown, No = unknown> =
   | (Readonly<Record<Is, true>> & Yes)
   | (Readonly<Record<Is, false>> & { readonly reason: string } & No)
 
-// A problem as an operator reads it.
-
-export interface Advice {
-  readonly reason: string
-  /** What to do, with the command if there is one. */
-  readonly next: string
-}
-
-/** Advice with a stable identity. Programs compare the code, and never the sentence. */
-export interface Problem extends Advice {
-  readonly code: string
-}
-
 // Shortens a list of names for a message: the first few, and the number of the rest.
 
 export const firstNames = (names: readonly string[], most = 5): string =>

@@ -1,6 +1,6 @@
 /** The preconditions of a takeover. The readiness check reports all of them, and the takeover waits for those that forbid it. Pure. */
-import type { Advice } from '../../consensus/protocol/reasons.ts'
 import type { DatastoreStatement } from '../../consensus/wire/statements.ts'
+import type { Advice } from '../../lib/problem.ts'
 import { CAUGHT_UP_BYTES, type Inspection, type InstanceReading, STANDBY_LIMITS } from './instance.ts'
 
 export interface UnmetPrecondition extends Advice {

@@ -1,5 +1,5 @@
 /** One line of `roomfence check` and its findings. Pure. */
-import type { Advice } from '../../consensus/protocol/reasons.ts'
+import type { Advice } from '../../lib/problem.ts'
 
 export interface CheckFinding extends Advice {
   /** A warning may delay a later failover. A failure prevents roomfence from working. */

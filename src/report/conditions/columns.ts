@@ -1,5 +1,5 @@
 /** The layouts of text that all commands share. Pure. */
-import type { Advice } from '../../consensus/protocol/reasons.ts'
+import type { Advice } from '../../lib/problem.ts'
 
 /** Reasons with the same next step are printed together. */
 export const adviceLines = (advice: readonly Advice[]): readonly string[] =>

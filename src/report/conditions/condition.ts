@@ -1,5 +1,5 @@
 /** A condition is something that an agent reports to operators. It is defined once, and every surface prints that definition. Pure. */
-import type { Advice } from '../../consensus/protocol/reasons.ts'
+import type { Advice } from '../../lib/problem.ts'
 import type { AgentFacts } from './agent-facts.ts'
 import type { CheckFinding, CheckLine } from './check-line.ts'
 

@@ -1,7 +1,7 @@
 /** What a site's settings add to the downtime of its VMs. `check` and `drill` both print it. Pure. */
-import type { Advice } from '../../consensus/protocol/reasons.ts'
 import { proofTimesOf } from '../../consensus/protocol/state.ts'
 import { hostSilenceMs, silentAfterMs } from '../../consensus/protocol/timings.ts'
+import type { Advice } from '../../lib/problem.ts'
 import type { AgentFacts } from './agent-facts.ts'
 
 const BEST_WATCHDOG_MS = 5_000

@@ -3,13 +3,14 @@
  * its JSON, the page, the metrics and the published ConfigMap only render it. Pure.
  */
 import { nodeProof } from '../../consensus/protocol/proof.ts'
-import { type Advice, firstNames } from '../../consensus/protocol/reasons.ts'
+import { firstNames } from '../../consensus/protocol/reasons.ts'
 import { hasPermit } from '../../consensus/protocol/running.ts'
 import { fenceWithinMs } from '../../consensus/protocol/timings.ts'
 import type { Stall } from '../../domain/failover/fence/fence.ts'
 import { fullName } from '../../domain/failover/fence/names.ts'
 import type { Incident } from '../../domain/failover/outcome/losses.ts'
 import type { Protection } from '../../domain/failover/outcome/protection.ts'
+import type { Advice } from '../../lib/problem.ts'
 import type { AgentFacts } from './agent-facts.ts'
 import { adviceLines, inColumns } from './columns.ts'
 import type { Condition } from './condition.ts'

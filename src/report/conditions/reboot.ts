@@ -2,12 +2,13 @@
 import { contactOf, isHeard } from '../../consensus/protocol/contact.ts'
 import type { NodeId } from '../../consensus/protocol/ids.ts'
 import { isMajority, type Member, type Membership, nodeVoter, votesOf } from '../../consensus/protocol/membership.ts'
-import { type Advice, firstNames } from '../../consensus/protocol/reasons.ts'
+import { firstNames } from '../../consensus/protocol/reasons.ts'
 import { hasPermit } from '../../consensus/protocol/running.ts'
 import { isInQuarantine, proofTimesOf, type State } from '../../consensus/protocol/state.ts'
 import { quarantineMs } from '../../consensus/protocol/timings.ts'
 import type { StorageEntry } from '../../consensus/wire/storage-report.ts'
 import { lastReplicas } from '../../domain/drbd/replicas/last-replicas.ts'
+import type { Advice } from '../../lib/problem.ts'
 import { type LossFacts, witnessState } from './room-loss.ts'
 
 export interface RebootObstacle extends Advice {

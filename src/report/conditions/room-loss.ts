@@ -10,7 +10,7 @@ import {
   votesOf,
   witnessVoter,
 } from '../../consensus/protocol/membership.ts'
-import { type Advice, firstNames, type Problem } from '../../consensus/protocol/reasons.ts'
+import { firstNames } from '../../consensus/protocol/reasons.ts'
 import { hasPermit } from '../../consensus/protocol/running.ts'
 import type { State } from '../../consensus/protocol/state.ts'
 import { isWitnessInReach } from '../../consensus/protocol/witness-view.ts'
@@ -19,6 +19,7 @@ import type { DatastoreStatus } from '../../domain/datastore/runtime/run-datasto
 import type { StorageStatus } from '../../domain/drbd/runtime/storage-status.ts'
 import type { ClusterCount } from '../../domain/failover/capacity/capacity.ts'
 import { controlPlaneProblems, type RoomProblems, type StatedControlPlane } from '../../domain/failover/capacity/control-plane.ts'
+import type { Advice, Problem } from '../../lib/problem.ts'
 import { adviceLines } from './columns.ts'
 import { plural } from './vm-lines.ts'
 

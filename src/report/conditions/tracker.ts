@@ -6,6 +6,7 @@ import type { EventWriter } from '../../domain/failover/executor/events.ts'
 import { OPERATOR_NEEDED } from '../../domain/failover/executor/step-events.ts'
 import type { Log } from '../../lib/observe/log.ts'
 import type { Metrics } from '../../lib/observe/metrics.ts'
+import { problemKey } from '../../lib/problem.ts'
 import type { AgentFacts } from './agent-facts.ts'
 import { type Condition, type ConditionFinding, type ConditionType, findingsOf } from './condition.ts'
 
@@ -40,7 +41,7 @@ export function createTracker(options: TrackerOptions): (known: AgentFacts) => r
     const track = (type: ConditionType, finding: ConditionFinding): Condition => {
       const { level: severity, subject = [known.state.self.node], reason, next, wait } = finding
       // A different request to the operator is a new call. Other conditions keep their age when their text changes.
-      const key = `${type.id} ${subject.join(',')} ${wait === undefined ? severity : next}`
+      const key = `${problemKey({ code: type.id, subject })} ${wait === undefined ? severity : next}`
       const history = before.get(key) ?? { sinceMs: known.nowMs, since: isoTime(), isLogged: false, hasEvent: false }
       histories.set(key, history)
       const ageMs = known.nowMs - history.sinceMs

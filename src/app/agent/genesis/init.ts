@@ -12,6 +12,7 @@ import { isKubeError } from '../../../lib/kubernetes/errors.ts'
 import { textAt } from '../../../lib/kubernetes/reading.ts'
 import { AGENT_ANNOTATION, nodeView, paths } from '../../../lib/kubernetes/resources.ts'
 import { nowMs, sleep } from '../../../lib/time/clock.ts'
+import { formatAdvice } from '../../../lib/problem.ts'
 import { preflight } from '../../../report/preflight/preflight.ts'
 import {
   type AgentIdentity,
@@ -70,7 +71,7 @@ export async function initialise(options: InitOptions): Promise<Pick<RunningClus
   const cluster = running ?? (await createCluster(options, before))
   const stored = (await Promise.all([readStored(client, namespace), readRegister(witness)])).flat()
   const leftovers = [...mismatches(stored, cluster, namespace), ...(await readLeftoverBootGuards(client))]
-  for (const { reason, next } of leftovers) print(`warning: ${reason}; next: ${next}`)
+  for (const leftover of leftovers) print(`warning: ${formatAdvice(leftover)}`)
   return cluster
 }
 
@@ -226,7 +227,7 @@ const FIT = 'every node can do its part'
 /** These problems would otherwise appear only at the first failure. */
 async function requireChecks({ client, roomLabel, accepted, print }: InitOptions, hearings: readonly Hearing[]): Promise<void> {
   const ofCluster = (await preflight(client, roomLabel, false)).flatMap(({ claim, findings }) =>
-    findings.filter(({ level }) => level === 'fail').map(({ reason, next }) => ({ claim, text: `${reason}; next: ${next}` })),
+    findings.filter(({ level }) => level === 'fail').map((finding) => ({ claim, text: formatAdvice(finding) })),
   )
   const ofNodes = hearings.flatMap(({ node, failing = [] }) => failing.map((text) => ({ claim: FIT, text: `${node}: ${text}` })))
   const found = [...ofCluster, ...ofNodes]

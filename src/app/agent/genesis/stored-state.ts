@@ -1,12 +1,13 @@
 /** Compares what is stored outside this node's state directory with the running cluster, for `roomfence init` and `roomfence check`. */
 import type { Epoch } from '../../../consensus/protocol/ids.ts'
-import { type Advice, firstNames } from '../../../consensus/protocol/reasons.ts'
+import { firstNames } from '../../../consensus/protocol/reasons.ts'
 import type { WitnessClient } from '../../../consensus/witness/register.ts'
 import { readFences } from '../../../domain/failover/fence/fence-object.ts'
 import type { CallOptions, KubeClient } from '../../../lib/kubernetes/client.ts'
 import { isKubeError } from '../../../lib/kubernetes/errors.ts'
 import { numberAt, textAt } from '../../../lib/kubernetes/reading.ts'
 import { nodeView, paths } from '../../../lib/kubernetes/resources.ts'
+import type { Advice } from '../../../lib/problem.ts'
 import { agentsOn, GENESIS_NAME, readGenesis } from '../state/membership-source.ts'
 
 export interface StoredItem {

@@ -1,8 +1,8 @@
 /** Renders the overview as the parts of the status page, and an incident as those of a report. Pure. */
-import type { Advice } from '../../../consensus/protocol/reasons.ts'
 import type { Fence } from '../../../domain/failover/fence/fence.ts'
 import { fullName } from '../../../domain/failover/fence/names.ts'
 import type { Incident } from '../../../domain/failover/outcome/losses.ts'
+import type { Advice } from '../../../lib/problem.ts'
 import { currentIncidents, type Overview } from '../../../report/conditions/overview.ts'
 import type { Site, SiteVm } from '../../../report/conditions/site.ts'
 import { countsText, downtimeText, PROTECTION_WORDS, stallsText, timeText } from '../../../report/conditions/vm-lines.ts'

@@ -1,6 +1,7 @@
 /** Whether the Kubernetes control plane survives the loss of a room (docs/install.md, "The control plane"). Pure. */
-import { firstNames, type Problem } from '../../../consensus/protocol/reasons.ts'
+import { firstNames } from '../../../consensus/protocol/reasons.ts'
 import { listAt, mapAt, textAt } from '../../../lib/kubernetes/reading.ts'
+import type { Problem } from '../../../lib/problem.ts'
 
 /** One etcd member or one API server. */
 interface Instance {

@@ -1,8 +1,9 @@
 /** Finds what a failover may need and one room could take with it, by its properties instead of its name. */
-import { type Advice, firstNames } from '../../../consensus/protocol/reasons.ts'
+import { firstNames } from '../../../consensus/protocol/reasons.ts'
 import type { CallOptions, KubeClient } from '../../../lib/kubernetes/client.ts'
 import { isKubeError } from '../../../lib/kubernetes/errors.ts'
 import { readWebhooks, type Webhook } from '../../../lib/kubernetes/webhooks.ts'
+import type { Advice } from '../../../lib/problem.ts'
 import type { Capacity } from '../../scheduling/capacity.ts'
 import { fullName } from '../fence/names.ts'
 import type { SeenPod } from './read-cluster.ts'
