@@ -8,7 +8,8 @@ import type { CommittedFence } from '../../src/domain/failover/fence/fence.ts'
 import type { Proofs } from '../../src/domain/failover/fence/proofs.ts'
 import { unfence, type UnfenceInput } from '../../src/domain/unfence/unfence.ts'
 import { createKubeClient, type KubeClient } from '../../src/lib/kubernetes/client.ts'
-import { realClock } from '../../src/lib/time/clock.ts'
+import { EventRecorder } from '../../src/lib/kubernetes/events.ts'
+import { isoTime, realClock } from '../../src/lib/time/clock.ts'
 import { type ApiServer, startApiServer } from '../../src/testbed/stand-ins/apiserver/server.ts'
 import { createTestbed, eventually, type Testbed } from './cluster-testbed.ts'
 import { defaultFailoverConfig } from './failover-examples.ts'
@@ -114,6 +115,7 @@ export const unfenceRoomB = ({ client }: Pick<FailoverBed, 'client'>, more: Part
       client,
       clock: testClock,
       agentReport: () => ({ killedUnderEpoch: roomB.epoch, resources: [] }),
+      events: new EventRecorder({ client, reporter: 'a1', isoTime, signal: new AbortController().signal, isEnabled: true }),
       chooseEpoch: async () => ({ isChosen: true, epoch: epoch(8), clusterId: roomB.clusterId }),
       freshnessMs: 5_000,
       backoff: defaultFailoverConfig,

@@ -107,6 +107,8 @@ export const exampleVmi = (name: string, more: Partial<VirtualMachineInstanceVie
   isTerminating: false,
   claims: [name],
   unschedulable: undefined,
+  runningAt: '',
+  readyAt: '',
   ...more,
 })
 
@@ -163,7 +165,8 @@ const emptySnapshot: Snapshot = {
         taints: [],
         bootId: `boot-${name}`,
         isReady: true,
-        allocatable: { cpu: '1', memory: '1Gi', pods: '110' },
+        isCordoned: false,
+        volumesInUse: [],
       },
     ]),
   ),

@@ -14,6 +14,8 @@ import { stalledBy } from '../../domain/drbd/replicas/brake.ts'
 import type { Storage, StorageOptions } from '../../domain/drbd/runtime/storage.ts'
 import type { Env } from '../../domain/env.ts'
 import type { FenceEvidence } from '../../domain/failover/fence/fence.ts'
+import { ClusterCache } from '../../lib/kubernetes/cache.ts'
+import { EventRecorder } from '../../lib/kubernetes/events.ts'
 import { Coordinator, type CoordinatorPorts } from './fences/coordinator.ts'
 import type { Guard, GuardOptions } from './guard/guard.ts'
 import { keepPodsAway } from './guard/own-pods.ts'
@@ -50,7 +52,7 @@ export type AgentGuard = Pick<Guard, 'contain' | 'limitPets' | 'reboot' | 'revie
 export type GuardPeers = Pick<Storage, 'drbd' | 'distrustReplicas' | 'pausedVolumes'> & Pick<GuardOptions, 'reports' | 'elseSecuredUntilMs'>
 
 export interface Ports<G extends AgentGuard> extends ProtocolPorts, Omit<CoordinatorPorts, 'send' | 'storageFacts' | 'reported'> {
-  readonly env: Omit<Env, 'state' | 'feed'>
+  readonly env: Omit<Env, 'state' | 'feed' | 'cluster' | 'events'>
   readonly first: State
   readonly step: LoopPorts['step']
   /** Executes the effects of one step in order. The simulator may stall or kill the process between two of them. */
@@ -77,7 +79,8 @@ export class Agent<G extends AgentGuard = Guard> {
     const { eachEffect = (effects, execute) => effects.forEach(execute) } = ports
     const executeOne = (effect: Effect): void => this.#execute(effect)
     const { state, feed } = new Loop(ports.first, { step: ports.step, execute: (effects) => eachEffect(effects, executeOne) })
-    this.env = { ...ports.env, state, feed }
+    const events = new EventRecorder({ ...ports.env, reporter: state().self.node, isEnabled: ports.env.configuration.failover.events })
+    this.env = { ...ports.env, state, feed, events, cluster: new ClusterCache(ports.env.client) }
     this.datastore = ports.openDatastore(this.env)
     this.storage = ports.openStorage(this.env, {
       onEvidence: (...evidence) => this.#onStorageEvidence(...evidence),

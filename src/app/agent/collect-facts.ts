@@ -3,7 +3,6 @@ import type { State } from '../../consensus/protocol/state.ts'
 import type { ApiProbe } from '../../consensus/wire/api-probe.ts'
 import { instanceNodesOf } from '../../domain/datastore/runtime/voting.ts'
 import type { Forecaster } from '../../domain/failover/capacity/capacity.ts'
-import { startEventWriter } from '../../domain/failover/executor/events.ts'
 import { nodeView, paths } from '../../lib/kubernetes/resources.ts'
 import { isoTime, nowMs, wallMs } from '../../lib/time/clock.ts'
 import type { AgentFacts } from '../../report/conditions/agent-facts.ts'
@@ -132,12 +131,11 @@ export function rebootOf({ configuration }: AgentContext, { env, storage, datast
 /** @returns a function that evaluates the conditions, publishes them, and returns those that hold. */
 export function createConditions(
   context: AgentContext,
-  { coordinator }: Subsystems,
+  { env, coordinator }: Subsystems,
   { known, report }: Omit<FactCollector, 'review'>,
 ): () => readonly Condition[] {
-  const { client, configuration, stopping, log, metrics } = context
-  const isEnabled = configuration.failover.events && !configuration.isDryRun
-  const events = startEventWriter({ client, reporter: configuration.node, isoTime, signal: stopping.signal, isEnabled })
+  const { configuration, log, metrics } = context
+  const events = configuration.isDryRun ? { write: () => {} } : env.events
   const track = createTracker({ types: conditionTypes, isoTime, isCoordinator: coordinator.isActive, events, log, metrics })
   return () => {
     const now = known()

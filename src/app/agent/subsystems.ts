@@ -15,14 +15,15 @@ import type { Alarm } from '../../domain/drbd/alarms.ts'
 import { createHost } from '../../domain/drbd/runtime/host.ts'
 import { PodVolumes } from '../../domain/drbd/runtime/pod-volumes.ts'
 import { StorageRuntime } from '../../domain/drbd/runtime/storage.ts'
+import type { Env } from '../../domain/env.ts'
 import { type CapacityCount, createCapacityCount } from '../../domain/failover/capacity/capacity.ts'
-import { type EventWriter, startEventWriter } from '../../domain/failover/executor/events.ts'
 import { fenceId } from '../../domain/failover/fence/names.ts'
 import { createPowerSwitches, type PowerSwitches } from '../../domain/power/switches.ts'
 import { isKubeError, isTransient } from '../../lib/kubernetes/errors.ts'
+import { nodeSubject } from '../../lib/kubernetes/events.ts'
 import { paths } from '../../lib/kubernetes/resources.ts'
 import { resourceOfHandle } from '../../lib/kubernetes/volumes.ts'
-import { isoTime, nowMs, PROCESS_ZERO_MS, realClock, sleep } from '../../lib/time/clock.ts'
+import { PROCESS_ZERO_MS, realClock } from '../../lib/time/clock.ts'
 import { Agent, type Journal, type ProtocolPorts } from './agent.ts'
 import type { AgentContext } from './context.ts'
 import { createGuard, guardOnHost } from './guard/guard.ts'
@@ -45,6 +46,7 @@ const messageOf = (error: unknown): string => (error instanceof Error ? error.me
 export function createSubsystems(context: AgentContext): Subsystems {
   const { configuration, client, network, opened, self, saves, witness, recorder, log, metrics } = context
   const { signal } = context.stopping
+  const { nowMs, isoTime, sleep } = realClock
   const first = firstState(context)
   const names = configuration.paths.map(({ name }) => name)
   const verdicts = createVerdicts({ state: () => agent.env.state(), heardOnMs: network.heardOnMs, paths: names, nowMs, isoTime, log })
@@ -97,7 +99,7 @@ export function createSubsystems(context: AgentContext): Subsystems {
         store: opened.replicaStore,
         kept: opened.kept,
         send,
-        onAlarm: createAlarmEvents(context),
+        onAlarm: createAlarmEvents(env),
         onFailure: (command) => metrics.drbdFailures.inc({ command }),
         isDryRun: configuration.isDryRun,
       }),
@@ -108,7 +110,7 @@ export function createSubsystems(context: AgentContext): Subsystems {
   })
   const { env, storage, guard, coordinator, datastore } = agent
   const { state, feed } = env
-  const bmcs = createPowerSwitches({ ...env, plugins, onOrder: createPowerEvents(context) })
+  const bmcs = createPowerSwitches({ ...env, plugins, onOrder: createPowerEvents(env) })
   const capacity = createCapacityCount({
     client,
     nowMs,
@@ -137,7 +139,7 @@ function firstState({ configuration, self, opened }: AgentContext): State {
     timings,
     brakes: { isDryRun, maxFencedShareOfRoom },
     durable: opened.durable,
-    nowMs: nowMs(),
+    nowMs: realClock.nowMs(),
     bootedAtMs: -PROCESS_ZERO_MS,
     hasWitness: configuration.witness.kind === 'http',
     seed: randomInt(1, 2 ** 31),
@@ -177,7 +179,7 @@ const journalOf = ({ network, recorder, operatorWork, log, metrics }: AgentConte
     const evidence = verdicts.about(membership, before)
     network.setMembers(state().durable.membership)
     recorder.onLearned(membership, before)
-    operatorWork.onLearned(cause, isoTime())
+    operatorWork.onLearned(cause, realClock.isoTime())
     log.warn({ epoch, cause, fenced: fencedNodes(membership), ...evidence }, `epoch ${epoch}: ${cause.kind}`)
     if (cause.kind === 'fence' || cause.kind === 'forced') metrics.fences.inc()
     return evidence
@@ -192,22 +194,13 @@ const RETRY_AFTER_MS = 10 * 60_000
 
 const reasons: Readonly<Record<Alarm['kind'], string>> = { 'path-cut': 'StoragePathCut', 'replica-skipped': 'ReplicaSkipped' }
 
-function createAlarmEvents({ client, configuration, self, stopping }: AgentContext): (alarm: Alarm) => void {
-  const writer: EventWriter = startEventWriter({
-    client,
-    reporter: self.node,
-    isoTime,
-    signal: stopping.signal,
-    isEnabled: configuration.failover.events,
-  })
+function createAlarmEvents({ events, state, nowMs }: Env): (alarm: Alarm) => void {
   const writtenAtMs = new Map<string, number>()
   return ({ kind, peer, text }) => {
     const key = `${kind} ${peer}`
     if (nowMs() - (writtenAtMs.get(key) ?? -Infinity) < RETRY_AFTER_MS) return
     writtenAtMs.set(key, nowMs())
-    // kubectl describe finds events of a Node by its name in place of the uid, as kubelets write them.
-    const subject = { apiVersion: 'v1', kind: 'Node', name: self.node, uid: self.node }
-    writer.write({ subject, type: 'Warning', reason: reasons[kind], action: 'Alarm', note: text })
+    events.write({ subject: nodeSubject(state().self.node), type: 'Warning', reason: reasons[kind], action: 'Alarm', note: text })
   }
 }
 
@@ -221,15 +214,9 @@ const MAX_RETRY_MS = 5_000
 const GIVE_UP_AFTER_MS = 60_000
 
 /** @returns a function that resolves when the order is recorded, or after `WAIT_MS`. */
-export function createPowerEvents({
-  client,
-  configuration,
-  self,
-  stopping: { signal },
-}: Pick<AgentContext, 'client' | 'configuration' | 'self' | 'stopping'>): (node: NodeId, fence: Epoch, text: string) => Promise<void> {
-  const writer = startEventWriter({ client, reporter: self.node, isoTime, signal, isEnabled: configuration.failover.events })
+export function createPowerEvents({ client, configuration, events, isoTime, sleep, signal }: Env) {
   const record = async (node: NodeId, fence: Epoch): Promise<void> => {
-    const body = { status: { powerOrders: { [node]: { [self.node]: isoTime() } } } }
+    const body = { status: { powerOrders: { [node]: { [configuration.node]: isoTime() } } } }
     await pRetry(async () => client.patchMerge(`${paths.fence(fenceId(fence))}/status`, body, { signal, timeoutMs: WAIT_MS }), {
       retries: Infinity,
       minTimeout: FIRST_RETRY_MS,
@@ -239,9 +226,8 @@ export function createPowerEvents({
       signal,
     }).catch(() => undefined)
   }
-  return async (node, fence, text) => {
-    const subject = { apiVersion: 'v1', kind: 'Node', name: node, uid: node }
-    writer.write({ subject, type: 'Warning', reason: 'SwitchedOff', action: 'SwitchOff', note: text })
+  return async (node: NodeId, fence: Epoch, text: string): Promise<void> => {
+    events.write({ subject: nodeSubject(node), type: 'Warning', reason: 'SwitchedOff', action: 'SwitchOff', note: text })
     await Promise.race([record(node, fence), sleep(WAIT_MS)])
   }
 }

@@ -2,10 +2,10 @@
 import type { NodeId } from '../../consensus/protocol/ids.ts'
 import { type NodeReturn, type ReturnPolicy, type ReturnWait, reviewReturns } from '../../consensus/protocol/rejoin.ts'
 import { isKubeError } from '../../lib/kubernetes/errors.ts'
+import { nodeSubject } from '../../lib/kubernetes/events.ts'
 import { nodeView, paths } from '../../lib/kubernetes/resources.ts'
 import { createPoll, type Poll } from '../../lib/time/poll.ts'
 import type { Env } from '../env.ts'
-import { startEventWriter } from '../failover/executor/events.ts'
 import type { RecordedReturn } from '../failover/fence/fence.ts'
 import { fenceId, returnCommand } from '../failover/fence/names.ts'
 import { readUnfenceReplies } from './annotations.ts'
@@ -134,19 +134,17 @@ export class Rejoining {
 
   /** Rejects with `KubeError`. The Events are best effort. */
   async #write(epoch: number, returns: readonly RecordedReturn[], changed: readonly RecordedReturn[]): Promise<void> {
-    const { client, configuration, state, isoTime, signal, log } = this.#env
+    const { client, events, signal, log } = this.#env
     const fence = fenceId(epoch)
     // A fence that is left to another program has no object.
     const hasFence = this.#executed().has(epoch)
     await client.patchMerge(`${paths.fence(fence)}/status`, { status: { returns } }, { signal }).catch((error: unknown) => {
       if (hasFence || !isKubeError(error, 'not-found')) throw error
     })
-    const events = startEventWriter({ client, reporter: state().self.node, isoTime, signal, isEnabled: configuration.failover.events })
     for (const { node, waitingFor: what, command } of changed) {
       const { uid } = nodeView(await client.get(paths.node(node), { signal }))
-      const subject = { apiVersion: 'v1', kind: 'Node', name: node, uid }
       const note = `fenced (${fence}); its return waits for ${what}; now: ${command}`
-      events.write({ subject, type: 'Normal', reason: 'ReturnWaits', action: 'Unfence', note })
+      events.write({ subject: nodeSubject(node, uid), type: 'Normal', reason: 'ReturnWaits', action: 'Unfence', note })
     }
     await events.settled()
     for (const { node, waitingFor: what, command } of changed) log.info({ node, fence, command }, `the return of ${node} waits for ${what}`)

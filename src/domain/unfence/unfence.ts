@@ -3,6 +3,7 @@ import { type ClusterId, type Epoch, nodeId, type NodeId } from '../../consensus
 import type { YesOrNo } from '../../consensus/protocol/reasons.ts'
 import type { CallOptions, KubeClient } from '../../lib/kubernetes/client.ts'
 import { isKubeError, isTransient, KubeError } from '../../lib/kubernetes/errors.ts'
+import { type EventRecorder, nodeSubject } from '../../lib/kubernetes/events.ts'
 import { textAt } from '../../lib/kubernetes/reading.ts'
 import {
   paths,
@@ -12,7 +13,6 @@ import {
   virtualMachineView,
 } from '../../lib/kubernetes/resources.ts'
 import type { Clock } from '../../lib/time/clock.ts'
-import { startEventWriter } from '../failover/executor/events.ts'
 import { isStartUnderWay } from '../failover/executor/execute-step.ts'
 import { refusalReason } from '../failover/executor/rbac.ts'
 import { readFence, writeFenceStatus } from '../failover/fence/fence-object.ts'
@@ -49,8 +49,7 @@ export interface UnfenceInput extends FactsInput {
   readonly chooseEpoch: (nodes: readonly NodeId[]) => Promise<ChosenEpoch>
   /** Whether storages are closed to fenced nodes, and so have to be opened again. */
   readonly isClosingStorage?: boolean
-  /** Whether Kubernetes Events are written. */
-  readonly hasEvents?: boolean
+  readonly events: EventRecorder
   readonly onProgress?: (event: UnfenceEvent) => void
 }
 
@@ -78,7 +77,7 @@ export async function unfence(input: UnfenceInput, signal: AbortSignal): Promise
   const verdict = checkUnfence(facts, input.isForced)
   if (!verdict.isAllowed) {
     onProgress?.({ kind: 'rejected', checks: verdict.rejectedBy, atMs: clock.nowMs() })
-    if (input.isRequested !== false) await writeRejection(input, verdict.rejectedBy, signal)
+    if (input.isRequested !== false) await writeRejection(input, verdict.rejectedBy)
     return { outcome: 'rejected', checks: verdict.rejectedBy }
   }
   if (signal.aborted) return { outcome: 'stopped' }
@@ -188,22 +187,21 @@ async function recordUnfence(client: KubeClient, name: string, entries: readonly
 }
 
 /** Writes the rejection on the Node, and an Event if it changed. */
-async function writeRejection(input: UnfenceInput, checks: readonly FailedCheck[], signal: AbortSignal): Promise<void> {
-  const { client, clock } = input
-  const events = startEventWriter({
-    client,
-    reporter: input.by,
-    isoTime: () => clock.isoTime(),
-    signal,
-    isEnabled: input.hasEvents ?? true,
-  })
+async function writeRejection(input: UnfenceInput, checks: readonly FailedCheck[]): Promise<void> {
+  const { client, events, by } = input
   for (const [node, failed] of Map.groupBy(checks, (check) => check.node)) {
     const reply = failed.map(({ check, reason, nextStep }) => `rejected (${check}): ${reason}; ${nextStep}`).join(' | ')
     try {
-      await writeReply(client, node, reply, ({ uid }) => {
-        const subject = { apiVersion: 'v1', kind: 'Node', name: node, uid }
-        events.write({ subject, type: 'Warning', reason: 'UnfenceRejected', action: 'Unfence', note: reply })
-      })
+      await writeReply(client, node, reply, ({ uid }) =>
+        events.write({
+          subject: nodeSubject(node, uid),
+          type: 'Warning',
+          reason: 'UnfenceRejected',
+          action: 'Unfence',
+          note: reply,
+          reporter: by,
+        }),
+      )
     } catch (error) {
       // The rejection holds even if it cannot be written.
       if (!(error instanceof KubeError)) throw error

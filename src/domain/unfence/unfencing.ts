@@ -104,7 +104,7 @@ export class Unfencing {
       chooseEpoch: () => this.#chooseEpoch(nodes, by),
       backoff: configuration.failover,
       isClosingStorage: isAnyClosed(configuration.networkFence.classes),
-      hasEvents: configuration.failover.events,
+      events: this.#env.events,
       onProgress: (event) => {
         // A rejection is logged as the result.
         if (event.kind !== 'rejected') log.info({ fence, ...event }, `un-fence of ${nodes.join(', ')}: ${event.kind}`)

@@ -65,9 +65,9 @@ export interface NodeView extends Named {
   readonly isUnready?: true
   /** Its kubelet uses a volume of a built-in plug-in, such as iSCSI or FC. Those have no VolumeAttachment. */
   readonly hasInTreeVolumes?: true
-  /** Kept only for fenced nodes (volumes-in-use.ts). */
-  readonly volumesInUse?: readonly string[]
-  readonly allocatable: { readonly cpu: string; readonly memory: string; readonly pods: string }
+  /** Kubernetes does not detach a volume of this list unless the node is out of service. */
+  readonly volumesInUse: readonly string[]
+  readonly isCordoned: boolean
 }
 
 export interface OwnerView {
@@ -131,7 +131,15 @@ export interface PersistentVolumeView extends Named {
   readonly isNodeLocal: boolean
 }
 
+export interface Condition {
+  readonly type: string
+  readonly reason: string
+  /** Shortened to `MAX_MESSAGE_LENGTH`. */
+  readonly message: string
+}
+
 export interface VirtualMachineView extends Namespaced {
+  /** The default is applied. */
   readonly runStrategy: string
   readonly annotations: { readonly [key: string]: string }
   readonly isTerminating: boolean
@@ -140,11 +148,20 @@ export interface VirtualMachineView extends Namespaced {
   readonly stateChanges: readonly string[]
   readonly startFailure: { readonly count: number; readonly vmiUid: string; readonly retryAfter: string } | undefined
   readonly isManualRecoveryNeeded: boolean
+  /** The condition ManualRecoveryRequired, or else Failure. */
+  readonly failure?: Condition | undefined
 }
 
 export interface VirtualMachineInstanceView extends Namespaced {
   /** Why KubeVirt cannot start it, for example a quota or a webhook that refuses its pod. */
-  readonly syncFailure?: string
+  readonly syncFailure?: Condition | undefined
+  /** The condition Paused. Its reason is `PausedByUser` or `PausedIOError`, for example. */
+  readonly pause?: Condition | undefined
+  /** The condition Ready, if it is false. */
+  readonly notReady?: Condition | undefined
+  /** When it entered the phase Running, and when it became ready. Empty if it has not, or if KubeVirt does not report the time. */
+  readonly runningAt: string
+  readonly readyAt: string
   /** It runs, but its readiness probe has not succeeded. */
   readonly isUnready?: true
   /** RFC 3339, whole seconds. */
@@ -158,7 +175,7 @@ export interface VirtualMachineInstanceView extends Namespaced {
   readonly postCopyNode?: string
   /** Includes hot-plugged volumes, memory dumps and utility volumes. */
   readonly claims: readonly string[]
-  /** The reason that its pod finds no node, when KubeVirt says so (`Unschedulable: 0/3 nodes ...`). */
+  /** The scheduler's message, if its pod finds no node. */
   readonly unschedulable: string | undefined
 }
 
@@ -196,23 +213,31 @@ const annotationsOf = (object: unknown): { readonly [key: string]: string } =>
     ),
   )
 
+const MAX_MESSAGE_LENGTH = 500
+
+/** The entry of `status.conditions` with this type and status. */
+const findCondition = (object: unknown, type: string, status: 'True' | 'False'): unknown =>
+  listAt(object, 'status', 'conditions').find((one) => textAt(one, 'type') === type && textAt(one, 'status') === status)
+
+function condition(object: unknown, type: string, status: 'True' | 'False'): Condition | undefined {
+  const found = findCondition(object, type, status)
+  if (found === undefined) return undefined
+  return { type, reason: textAt(found, 'reason'), message: textAt(found, 'message').slice(0, MAX_MESSAGE_LENGTH) }
+}
+
 export function nodeView(object: unknown): NodeView {
-  const ready = listAt(object, 'status', 'conditions').find((condition) => textAt(condition, 'type') === 'Ready')
-  const isInTree = (volume: unknown): boolean => !String(volume).startsWith('kubernetes.io/csi/')
+  const volumesInUse = texts(listAt(object, 'status', 'volumesInUse'))
   return {
     ...named(object),
     labels: mapAt(object, 'metadata', 'labels'),
     annotations: annotationsOf(object),
     taints: listAt(object, 'spec', 'taints') as readonly Taint[],
     bootId: textAt(object, 'status', 'nodeInfo', 'bootID'),
-    isReady: textAt(ready, 'status') === 'True',
-    ...(textAt(ready, 'status') === 'False' && { isUnready: true }),
-    ...(listAt(object, 'status', 'volumesInUse').some(isInTree) && { hasInTreeVolumes: true }),
-    allocatable: {
-      cpu: textAt(object, 'status', 'allocatable', 'cpu'),
-      memory: textAt(object, 'status', 'allocatable', 'memory'),
-      pods: textAt(object, 'status', 'allocatable', 'pods'),
-    },
+    isReady: findCondition(object, 'Ready', 'True') !== undefined,
+    isCordoned: at(object, 'spec', 'unschedulable') === true,
+    volumesInUse,
+    ...(findCondition(object, 'Ready', 'False') !== undefined && { isUnready: true }),
+    ...(volumesInUse.some((volume) => !volume.startsWith('kubernetes.io/csi/')) && { hasInTreeVolumes: true }),
   }
 }
 
@@ -293,10 +318,8 @@ const wasKilled = (object: unknown): boolean =>
 
 /** Of the condition PodScheduled, which KubeVirt copies to its instances: `0/4 nodes are available: ...`. */
 function unschedulable(object: unknown): string | undefined {
-  const scheduled = listAt(object, 'status', 'conditions').find((condition) => textAt(condition, 'type') === 'PodScheduled')
-  return textAt(scheduled, 'status') === 'False' && textAt(scheduled, 'reason') === 'Unschedulable'
-    ? textAt(scheduled, 'message')
-    : undefined
+  const unscheduled = findCondition(object, 'PodScheduled', 'False')
+  return textAt(unscheduled, 'reason') === 'Unschedulable' ? textAt(unscheduled, 'message') : undefined
 }
 
 export const unboundPodView = (object: unknown): UnboundPodView => ({
@@ -328,6 +351,7 @@ export function virtualMachineView(object: unknown): VirtualMachineView {
   const failure = at(object, 'status', 'startFailure')
   const running = at(object, 'spec', 'running')
   const strategy = textAt(object, 'spec', 'runStrategy')
+  const manualRecovery = condition(object, 'ManualRecoveryRequired', 'True')
   return {
     ...namespaced(object),
     runStrategy: strategy === '' ? (running === true ? 'Always' : 'Halted') : strategy,
@@ -343,17 +367,14 @@ export function virtualMachineView(object: unknown): VirtualMachineView {
             vmiUid: textAt(failure, 'lastFailedVMIUID'),
             retryAfter: textAt(failure, 'retryAfterTimestamp'),
           },
-    isManualRecoveryNeeded: listAt(object, 'status', 'conditions').some(
-      (condition) => textAt(condition, 'type') === 'ManualRecoveryRequired' && textAt(condition, 'status') === 'True',
-    ),
+    isManualRecoveryNeeded: manualRecovery !== undefined,
+    failure: manualRecovery ?? condition(object, 'Failure', 'True'),
   }
 }
 
 export function virtualMachineInstanceView(object: unknown): VirtualMachineInstanceView {
-  const failure = listAt(object, 'status', 'conditions').find(
-    (one) => textAt(one, 'type') === 'Synchronized' && textAt(one, 'status') === 'False',
-  )
-  const ready = listAt(object, 'status', 'conditions').find((one) => textAt(one, 'type') === 'Ready')
+  const ready = findCondition(object, 'Ready', 'True')
+  const running = listAt(object, 'status', 'phaseTransitionTimestamps').find((one) => textAt(one, 'phase') === 'Running')
   const migration = at(object, 'status', 'migrationState')
   // A post-copy that failed cannot return to its source.
   const isInPostCopy = textAt(migration, 'mode') === 'PostCopy' && textAt(migration, 'targetNode') !== textAt(object, 'status', 'nodeName')
@@ -376,8 +397,12 @@ export function virtualMachineInstanceView(object: unknown): VirtualMachineInsta
     claims: claims.filter((claim) => claim !== ''),
     unschedulable: unschedulable(object),
     ...(isInPostCopy && { postCopyNode: textAt(migration, 'targetNode') }),
-    ...(textAt(object, 'status', 'phase') === 'Running' && textAt(ready, 'status') !== 'True' && { isUnready: true }),
-    ...(failure !== undefined && { syncFailure: textAt(failure, 'message').slice(0, 500) }),
+    ...(textAt(object, 'status', 'phase') === 'Running' && ready === undefined && { isUnready: true }),
+    syncFailure: condition(object, 'Synchronized', 'False'),
+    pause: condition(object, 'Paused', 'True'),
+    notReady: condition(object, 'Ready', 'False'),
+    runningAt: textAt(running, 'phaseTransitionTimestamp'),
+    readyAt: textAt(ready, 'lastTransitionTime'),
   }
 }
 

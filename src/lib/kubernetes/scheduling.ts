@@ -66,11 +66,10 @@ const CORDON = { key: 'node.kubernetes.io/unschedulable', effect: 'NoSchedule' }
 
 const whole = (resource: string, amount: number): number => Math.ceil(resource === 'cpu' ? Math.round(1e6 * amount) / 1_000 : amount)
 
-export function schedulableNode(object: unknown, { name, labels, taints, isReady }: NodeView): SchedulableNode {
+export function schedulableNode(object: unknown, { name, labels, taints, isReady, isCordoned }: NodeView): SchedulableNode {
   const allocatable = Object.entries(mapAt(object, 'status', 'allocatable')).map(
     ([key, text]) => [key, whole(key, quantity(text))] as const,
   )
-  const isCordoned = at(object, 'spec', 'unschedulable') === true
   // A node that does not say how many pods it takes sets no limit.
   const amounts = { pods: Number.MAX_SAFE_INTEGER, ...Object.fromEntries(allocatable) }
   return { name, labels, isReady, taints: isCordoned ? [...taints, CORDON] : taints, amounts }

@@ -1,6 +1,5 @@
 /** What PersistentVolumes and Nodes report about volumes. Pure. */
-import { listAt, texts } from './reading.ts'
-import { type NodeView, nodeView, type PersistentVolumeView } from './resources.ts'
+import type { PersistentVolumeView } from './resources.ts'
 
 // What a PersistentVolume of linstor-csi says about its DRBD resource, and about the way its pods write to it. Pure.
 
@@ -37,13 +36,6 @@ export function volumeFormOf(handle: string, attributes: readonly string[]): Vol
   return other === undefined ? { kind: 'device', resource } : { kind: 'unknown', resource, unknown: `the attribute ${other}` }
 }
 
-// A Node's `status.volumesInUse`. Kubernetes does not detach a listed volume unless the node is out of service. Pure.
-
-export const nodeWithVolumes = (object: unknown): NodeView => ({
-  ...nodeView(object),
-  volumesInUse: texts(listAt(object, 'status', 'volumesInUse')),
-})
-
-/** How the list names a CSI volume. */
+/** How a Node's `volumesInUse` names a CSI volume. */
 export const inUseName = ({ driver, handle }: Pick<PersistentVolumeView, 'driver' | 'handle'>): string =>
   `kubernetes.io/csi/${driver}^${handle}`

@@ -32,9 +32,6 @@ export interface Collection<T> {
   items(): ReadonlyMap<string, T>
   /** A first list has come in (or the kind is not served here). */
   isFresh(): boolean
-  /** False while the kind is not served here (404). */
-  isServed(): boolean
-  whenFresh: Promise<void>
   /** Stores the result of our own write before the watch delivers it. */
   put(item: T): void
   /** Lists again at once, after a rollback or an outage of the API server. */
@@ -61,18 +58,14 @@ export const startCollection = <T>(options: CollectionOptions<T>): Collection<T>
   isWatching(options.client) ? options.client.watch(options) : new Informer(options)
 
 class Informer<T> implements Collection<T> {
-  readonly whenFresh: Promise<void>
   readonly #options: CollectionOptions<T>
   readonly #stopping = new AbortController()
   #relisting = new AbortController()
   #items = new Map<string, T>()
-  #isServed = true
   #isFresh = false
-  #markFresh = (): void => {}
 
   constructor(options: CollectionOptions<T>) {
     this.#options = options
-    this.whenFresh = new Promise((resolve) => (this.#markFresh = resolve))
     void this.#keepCurrent()
   }
 
@@ -82,10 +75,6 @@ class Informer<T> implements Collection<T> {
 
   isFresh(): boolean {
     return this.#isFresh
-  }
-
-  isServed(): boolean {
-    return this.#isServed
   }
 
   put(item: T): void {
@@ -98,7 +87,6 @@ class Informer<T> implements Collection<T> {
 
   stop(): void {
     this.#stopping.abort()
-    this.#markFresh()
   }
 
   async #keepCurrent(): Promise<void> {
@@ -132,7 +120,7 @@ class Informer<T> implements Collection<T> {
             : new KubeError('bad-answer', String(error), { ...watchOf(path), status: 0, reason: 'Unexpected', cause: error })
         const ending = endingOf(typed)
         onEnding?.(ending, typed)
-        if (ending === 'absent') this.#onListed(undefined)
+        if (ending === 'absent') this.#onListed([])
         if (ending !== 'broken' && ending !== 'throttled') resourceVersion = undefined
         await sleep(ending === 'absent' ? MAX_WAIT_MS : (typed.retryAfterMs ?? (ending === 'expired' ? 0 : retryMs)), interrupted())
         retryMs = this.#relisting.signal.aborted ? FIRST_WAIT_MS : Math.min(MAX_WAIT_MS, retryMs * 2)
@@ -149,13 +137,10 @@ class Informer<T> implements Collection<T> {
     return list.resourceVersion
   }
 
-  /** @param list undefined if the kind is not served here */
-  #onListed(list: readonly T[] | undefined): void {
+  #onListed(list: readonly T[]): void {
     const { keyOf, onChange } = this.#options
-    this.#items = new Map(list?.map((item) => [keyOf(item), item]))
-    this.#isServed = list !== undefined
+    this.#items = new Map(list.map((item) => [keyOf(item), item]))
     this.#isFresh = true
-    this.#markFresh()
     onChange?.({ type: 'listed' })
   }
 

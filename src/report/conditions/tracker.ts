@@ -2,8 +2,8 @@
 import { isHeard } from '../../consensus/protocol/contact.ts'
 import type { State } from '../../consensus/protocol/state.ts'
 import { isWitnessInReach } from '../../consensus/protocol/witness-view.ts'
-import type { EventWriter } from '../../domain/failover/executor/events.ts'
 import { OPERATOR_NEEDED } from '../../domain/failover/executor/step-events.ts'
+import type { EventRecorder } from '../../lib/kubernetes/events.ts'
 import type { Log } from '../../lib/observe/log.ts'
 import type { Metrics } from '../../lib/observe/metrics.ts'
 import { problemKey } from '../../lib/problem.ts'
@@ -15,7 +15,7 @@ export interface TrackerOptions {
   readonly isoTime: () => string
   /** Whether this agent writes the Events about other nodes. */
   readonly isCoordinator: () => boolean
-  readonly events: Pick<EventWriter, 'write'>
+  readonly events: Pick<EventRecorder, 'write'>
   readonly log: Pick<Log, 'warn'>
   readonly metrics: Pick<Metrics, 'condition' | 'conditionAlert' | 'operatorNeeded'>
 }

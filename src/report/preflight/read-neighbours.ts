@@ -4,8 +4,8 @@ import { toleratesFence, toleratesTaint } from '../../domain/failover/fence/tain
 import type { KubeClient } from '../../lib/kubernetes/client.ts'
 import { isKubeError } from '../../lib/kubernetes/errors.ts'
 import { at, listAt, mapAt, numberAt, textAt, texts } from '../../lib/kubernetes/reading.ts'
-import { paths, persistentVolumeView, type Toleration, volumeAttachmentView } from '../../lib/kubernetes/resources.ts'
-import { inUseName, nodeWithVolumes, resourceOfHandle, volumeFormOf } from '../../lib/kubernetes/volumes.ts'
+import { nodeView, paths, persistentVolumeView, type Toleration, volumeAttachmentView } from '../../lib/kubernetes/resources.ts'
+import { inUseName, resourceOfHandle, volumeFormOf } from '../../lib/kubernetes/volumes.ts'
 import type { OddVolume, Stored } from './linstor-lines.ts'
 import type { LonghornSettings } from './longhorn-lines.ts'
 import type { HealthCheck, Medik8sSettings } from './medik8s-lines.ts'
@@ -192,7 +192,7 @@ export async function readVolumes(client: KubeClient): Promise<VolumeFacts> {
     const { items } = await client.list(paths.persistentVolumes, { project: persistentVolumeView })
     const volumes = items.filter(({ driver }) => driver === DRIVER)
     if (volumes.length === 0) return { attachedTwice: new Set() }
-    const nodes = await client.list(paths.nodes, { project: nodeWithVolumes })
+    const nodes = await client.list(paths.nodes, { project: nodeView })
     const attachments = await client.list(paths.volumeAttachments, { project: volumeAttachmentView })
     const attached = new Set(attachments.items.map(({ nodeName, persistentVolume }) => `${nodeName} ${persistentVolume}`))
     const byInUseName = new Map(volumes.map((volume) => [inUseName(volume), volume.name]))
@@ -200,7 +200,7 @@ export async function readVolumes(client: KubeClient): Promise<VolumeFacts> {
       const form = volumeFormOf(handle, attributes)
       return form.kind === 'unknown' ? [{ kind: 'unknown-form', volume: name, unknown: form.unknown }] : []
     })
-    const stale = nodes.items.flatMap(({ name: node, isReady, volumesInUse = [] }) =>
+    const stale = nodes.items.flatMap(({ name: node, isReady, volumesInUse }) =>
       (isReady ? volumesInUse : [])
         .flatMap((name) => byInUseName.get(name) ?? [])
         .filter((volume) => !attached.has(`${node} ${volume}`))

@@ -5,7 +5,7 @@ import { ensureFence, readFence, writeFenceStatus } from '../../../src/domain/fa
 import { emptyFenceStatus } from '../../../src/domain/failover/fence/fence.ts'
 import { toleratesTaint } from '../../../src/domain/failover/fence/taints.ts'
 import { planFailover } from '../../../src/domain/failover/plan/plan.ts'
-import { eventObject } from '../../../src/domain/failover/executor/events.ts'
+import { eventObject } from '../../../src/lib/kubernetes/events.ts'
 import { refusalReason } from '../../../src/domain/failover/executor/rbac.ts'
 import { virtualMachineInstanceView } from '../../../src/lib/kubernetes/resources.ts'
 import { readNeighbours } from '../../../src/report/preflight/read-neighbours.ts'

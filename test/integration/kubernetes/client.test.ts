@@ -5,6 +5,7 @@ import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
+import { ClusterCache } from '../../../src/lib/kubernetes/cache.ts'
 import { type ApiServer, startApiServer } from '../../../src/testbed/stand-ins/apiserver/server.ts'
 import { eventually } from '../../support/cluster-testbed.ts'
 import { createKubeClient, guardedWrites, type KubeClient } from '../../../src/lib/kubernetes/client.ts'
@@ -207,6 +208,46 @@ describe('a call', () => {
   })
 })
 
+describe('the cluster cache', () => {
+  test('keeps one watch open from the first subscriber until the last', async () => {
+    let watches = 0
+    const lines: KubeClient['lines'] = async function* (path, signal) {
+      watches += 1
+      try {
+        yield* client.lines(path, signal)
+      } finally {
+        watches -= 1
+      }
+    }
+    const { nodes } = new ClusterCache({ ...client, lines })
+    expect(watches).toBe(0)
+    const [first, second] = [nodes.subscribe(), nodes.subscribe()]
+    open.push(first, second)
+    await client.create(paths.nodes, node('n1'))
+    await eventually('both see n1', () => first.items().has('n1') && second.items().has('n1') && watches === 1)
+    first.stop()
+    await client.create(paths.nodes, node('n2'))
+    await eventually('the second sees n2', () => second.items().has('n2'))
+    second.stop()
+    await eventually('the watch ends', () => watches === 0)
+  })
+
+  test('gives a new subscriber no data from before its subscription', async () => {
+    const lines: KubeClient['lines'] = (_, signal) => client.lines(`${paths.pods}?watch=true`, signal)
+    // The watch of this cache misses every change to a Node.
+    const { nodes } = new ClusterCache({ ...client, lines })
+    await client.create(paths.nodes, node('old'))
+    const first = nodes.subscribe()
+    await eventually('the first list', () => first.isFresh())
+    await client.create(paths.nodes, node('new'))
+    const second = nodes.subscribe()
+    open.push(first, second)
+    expect([first.items().size, second.items().size, second.isFresh()]).toEqual([1, 0, false])
+    await eventually('the second list', () => second.isFresh())
+    expect([...second.items().keys()]).toEqual(['new', 'old'])
+  })
+})
+
 describe('a collection', () => {
   const endings: WatchEnding[] = []
   const collect = (more: object = {}): Collection<string> => {
@@ -226,7 +267,7 @@ describe('a collection', () => {
   test('follows what is added and deleted, across dropped connections and expired versions', async () => {
     await client.create(paths.nodes, node('n1'))
     const nodes = collect()
-    await nodes.whenFresh
+    await eventually('the first list', () => nodes.isFresh())
     expect([...nodes.items().keys()]).toEqual(['n1'])
     const created = await client.create(paths.nodes, node('n2'))
     await eventually('n2 seen', () => nodes.items().has('n2'))
@@ -245,7 +286,7 @@ describe('a collection', () => {
     await client.create(paths.nodes, node('kept'))
     const snapshot = server.faults.snapshot()
     const collection = collect()
-    await collection.whenFresh
+    await eventually('the first list', () => collection.isFresh())
     await client.create(paths.nodes, node('lost'))
     await eventually('both are known', () => collection.items().size === 2)
     server.faults.rollback(snapshot)
@@ -257,7 +298,7 @@ describe('a collection', () => {
   test('lists anew on request', async () => {
     let lists = 0
     const collection = collect({ onChange: (change: { readonly type: string }) => (lists += change.type === 'listed' ? 1 : 0) })
-    await collection.whenFresh
+    await eventually('the first list', () => collection.isFresh())
     collection.relist()
     await eventually('listed twice', () => lists === 2)
     await client.create(paths.nodes, node('n1'))
@@ -268,11 +309,11 @@ describe('a collection', () => {
 
   test('notices silence, and a kind that is not served', async () => {
     const nodes = collect({ silenceMs: 100 })
-    await nodes.whenFresh
+    await eventually('the first list', () => nodes.isFresh())
     await eventually('silence noticed', () => endings.includes('silent'))
     const missing = collect({ path: '/apis/example.org/v1/things' })
-    await missing.whenFresh
-    expect(missing.isServed()).toBe(false)
+    await eventually('the first list', () => missing.isFresh())
+    expect(missing.items().size).toBe(0)
     expect(endings).toContain('absent')
   })
 

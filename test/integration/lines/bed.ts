@@ -9,6 +9,8 @@ import type { CommittedFence } from '../../../src/domain/failover/fence/fence.ts
 import type { FailoverConfig } from '../../../src/domain/failover/plan/config.ts'
 import { unfence, type UnfenceInput, type UnfenceResult } from '../../../src/domain/unfence/unfence.ts'
 import { createKubeClient, type KubeClient } from '../../../src/lib/kubernetes/client.ts'
+import { EventRecorder } from '../../../src/lib/kubernetes/events.ts'
+import { isoTime } from '../../../src/lib/time/clock.ts'
 import { type ApiClient, apiClient, isApiError } from '../../support/api-client.ts'
 import { allProved, testClock } from '../../support/failover-bed.ts'
 import { defaultFailoverConfig } from '../../support/failover-examples.ts'
@@ -273,6 +275,7 @@ export async function openBed(world: World, namespace: string): Promise<Bed> {
           client,
           clock: testClock,
           agentReport: () => ({ killedUnderEpoch: committed.epoch, resources: [] }),
+          events: new EventRecorder({ client, reporter: 'a1', isoTime, signal: new AbortController().signal, isEnabled: true }),
           chooseEpoch: async () => ({ isChosen: true, epoch: epoch(committed.epoch + 1), clusterId: committed.clusterId }),
           freshnessMs: 10_000,
           backoff: defaultFailoverConfig,

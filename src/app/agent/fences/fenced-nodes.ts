@@ -6,8 +6,8 @@ import { fenceId, UNFENCE_ANNOTATION } from '../../../domain/failover/fence/name
 import { evictingTaints, fencedEpoch, isFenceLost, taintText } from '../../../domain/failover/fence/taints.ts'
 import { writeReply } from '../../../domain/unfence/annotations.ts'
 import type { Unfencing } from '../../../domain/unfence/unfencing.ts'
-import { type NodeView, nodeView, paths } from '../../../lib/kubernetes/resources.ts'
-import { type Collection, startCollection } from '../../../lib/kubernetes/watch.ts'
+import type { Subscription } from '../../../lib/kubernetes/cache.ts'
+import type { NodeView } from '../../../lib/kubernetes/resources.ts'
 import { createPoll, type Poll } from '../../../lib/time/poll.ts'
 import { type NodeUnfence, together, unfenceOnNode } from '../requests/annotations.ts'
 import { NAME_RULE } from '../requests/request.ts'
@@ -24,7 +24,7 @@ export class FencedNodes {
   readonly #poll: Poll<[Membership, ReadonlyMap<string, NodeView>]>
   /** The evicting taints that were last reported for each node. */
   readonly #reportedTaints = new Map<NodeId, string>()
-  #nodes: Collection<NodeView> | undefined
+  #nodes: Subscription<NodeView> | undefined
   #watchedNames = ''
   #expectedUntilMs = -Infinity
 
@@ -62,18 +62,13 @@ export class FencedNodes {
     if (this.#watchedNames === fenced.join()) return
     this.#watchedNames = fenced.join()
     this.#nodes?.stop()
-    const { client, nowMs } = this.#env
-    const project = (object: unknown): NodeView | undefined => {
-      const view = nodeView(object)
-      return fenced.includes(view.name) ? view : undefined
-    }
-    const onChange = (): void => {
-      if (nowMs() > this.#expectedUntilMs) return
+    const { cluster, nowMs } = this.#env
+    const onChange = ({ item }: { readonly item?: NodeView }): void => {
+      if (nowMs() > this.#expectedUntilMs || (item && !fenced.includes(item.name))) return
       this.#poll.makeDue()
       this.#onExpectedChange()
     }
-    this.#nodes =
-      fenced.length === 0 ? undefined : startCollection({ client, path: paths.nodes, project, keyOf: ({ name }) => name, onChange })
+    this.#nodes = fenced.length === 0 ? undefined : cluster.nodes.subscribe({ onChange })
   }
 
   async #check(membership: Membership, views: ReadonlyMap<string, NodeView>): Promise<void> {

@@ -3,9 +3,9 @@ import { join } from 'node:path'
 import type { State } from '../../../consensus/protocol/state.ts'
 import type { Configuration } from '../../../domain/config/schema.ts'
 import { type LastReset, openLastReset, reboot, type Reset } from '../../../domain/containment/reboot.ts'
-import { eventObject } from '../../../domain/failover/executor/events.ts'
 import type { KubeClient } from '../../../lib/kubernetes/client.ts'
 import { isKubeError } from '../../../lib/kubernetes/errors.ts'
+import { eventObject, nodeSubject } from '../../../lib/kubernetes/events.ts'
 import { paths } from '../../../lib/kubernetes/resources.ts'
 import type { Log } from '../../../lib/observe/log.ts'
 import type { Metrics } from '../../../lib/observe/metrics.ts'
@@ -80,8 +80,7 @@ const NAMESPACE = 'default'
 export async function reportReset({ reason, at, bootId }: Reset, options: ReportResetOptions): Promise<void> {
   const { client, node, isoTime, sleep, signal, log } = options
   const note = {
-    // The kubelet also uses the name as uid, so `kubectl describe node` shows this Event.
-    subject: { apiVersion: 'v1', kind: 'Node', name: node, uid: node },
+    subject: nodeSubject(node),
     type: 'Warning',
     reason: 'RoomfenceReset',
     action: 'Reset',

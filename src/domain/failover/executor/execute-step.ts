@@ -2,7 +2,6 @@
 import type { KubeClient } from '../../../lib/kubernetes/client.ts'
 import { isKubeError } from '../../../lib/kubernetes/errors.ts'
 import { type NodeView, nodeView, paths } from '../../../lib/kubernetes/resources.ts'
-import { nodeWithVolumes } from '../../../lib/kubernetes/volumes.ts'
 import type { Clock } from '../../../lib/time/clock.ts'
 import { EXCLUDE_LABEL, EXCLUDED_ANNOTATION, mayExclude, TOUCH_ANNOTATION } from '../fence/names.ts'
 import { fencedEpoch, type FencedIn, hasTaint, isUnfencedSince, outOfServiceTaint, staleUnfencePatch, withTaint } from '../fence/taints.ts'
@@ -214,7 +213,7 @@ async function releaseVolumes(
 ): Promise<StepOutcome> {
   let outcome: StepOutcome = 'replaced'
   for (let attempt = 1; attempt <= TAINT_ATTEMPTS && outcome === 'replaced'; attempt++) {
-    const { resourceVersion, taints, annotations, volumesInUse = [] } = nodeWithVolumes(await client.get(paths.node(name), call))
+    const { resourceVersion, taints, annotations, volumesInUse } = nodeView(await client.get(paths.node(name), call))
     // The resource version makes this atomic: a concurrent un-fence causes a 409.
     if (fencedEpoch(taints) !== fence.epoch || isUnfencedSince(annotations, fence)) return 'replaced'
     const status = { volumesInUse: volumesInUse.filter((volume) => !volumes.includes(volume)) }

@@ -4,6 +4,7 @@
  */
 import type { KubeClient } from '../../../lib/kubernetes/client.ts'
 import { isKubeError, isTransient, KubeError } from '../../../lib/kubernetes/errors.ts'
+import { EventRecorder } from '../../../lib/kubernetes/events.ts'
 import type { Clock } from '../../../lib/time/clock.ts'
 import { worstFlapping } from '../../unfence/flapping.ts'
 import { ensureFence, mergeStatus, readFence, readPastFences, writeFenceStatus } from '../fence/fence-object.ts'
@@ -22,7 +23,6 @@ import { type Plan, planFailover } from '../plan/plan.ts'
 import type { Snapshot } from '../plan/snapshot.ts'
 import type { Step } from '../plan/steps.ts'
 import { createDeadWebhooks, type DeadWebhooks } from './dead-webhooks.ts'
-import { type EventWriter, startEventWriter } from './events.ts'
 import { type CallLimits, releasedBy, type StepOutcome, SupersededError } from './execute-step.ts'
 import { createExecutor, type Executor, isWebhookFailure, type Round } from './execute.ts'
 import { type Observation, startObservation } from './observation.ts'
@@ -72,7 +72,7 @@ export class Failover {
   readonly #call: CallLimits
   readonly #pace: Pace
   readonly #observation: Observation
-  readonly #events: EventWriter
+  readonly #events: EventRecorder
   readonly #stepEvents: StepEvents
   readonly #deadWebhooks: DeadWebhooks
   readonly #executor: Executor
@@ -112,15 +112,15 @@ export class Failover {
       onChange: () => this.#pace.onWatchEvent(),
       onNotSeen: (path, reason) => onProgress({ kind: 'not-seen', path, reason, atMs: clock.nowMs() }),
     })
-    this.#events = startEventWriter({
+    this.#events = new EventRecorder({
       client,
       reporter: committed.carriedOutBy,
       isoTime: clock.isoTime,
       signal,
       isEnabled: config.events && !committed.isDryRun,
-      onDropped: (reason) => onProgress({ kind: 'event-dropped', reason, atMs: clock.nowMs() }),
     })
-    this.#stepEvents = createStepEvents({ committed, clock, onProgress, events: this.#events })
+    const onDropped = (reason: string): void => onProgress({ kind: 'event-dropped', reason, atMs: clock.nowMs() })
+    this.#stepEvents = createStepEvents({ committed, clock, onProgress, events: { write: (note) => this.#events.write(note, onDropped) } })
     this.#deadWebhooks = createDeadWebhooks(client, { signal }, clock.nowMs)
     this.#executor = createExecutor({
       client,

@@ -5,6 +5,7 @@ import { createSharing, listAt, textAt } from '../../../lib/kubernetes/reading.t
 import {
   type LeaseView,
   leaseView,
+  nodeView,
   paths,
   persistentVolumeView,
   type PodView,
@@ -14,7 +15,6 @@ import {
   virtualMachineView,
   volumeAttachmentView,
 } from '../../../lib/kubernetes/resources.ts'
-import { nodeWithVolumes } from '../../../lib/kubernetes/volumes.ts'
 import { type Collection, startCollection, type WatchEnding } from '../../../lib/kubernetes/watch.ts'
 import { sleep } from '../../../lib/time/clock.ts'
 import { emptyFenceStatus, type FenceStatus } from '../fence/fence.ts'
@@ -141,7 +141,7 @@ function collectionsOf(options: ObservationOptions, { seen, notSeen }: Sight) {
   return {
     nodes: collect(
       paths.nodes,
-      only(nodeWithVolumes, (node) => nodes.has(node.name)),
+      only(nodeView, (node) => nodes.has(node.name)),
       (node) => node.name,
     ),
     pods: options.nodes.map((node) => collect(paths.pods, onePod, (pod) => pod.uid, `spec.nodeName=${node}`)),

@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest'
 import { exampleFence, exampleInput } from '../../../../test/support/failover-examples.ts'
+import type { EventRecorder } from '../../../lib/kubernetes/events.ts'
 import type { Clock } from '../../../lib/time/clock.ts'
 import { emptyFenceStatus, type Fence } from '../fence/fence.ts'
 import type { DataGate } from '../fence/proofs.ts'
 import { planFailover } from '../plan/plan.ts'
-import type { EventWriter } from './events.ts'
 import { createStepEvents } from './step-events.ts'
 
 type Gate = ReturnType<DataGate>
@@ -14,7 +14,7 @@ const unlocking: Gate = { isOpen: false, reason: 'not yet unlocked', isPending: 
 function warningsOf(...answers: readonly (readonly [atMs: number, gate: Gate])[]): readonly string[] {
   const reasons: string[] = []
   let nowMs = 0
-  const events = { write: ({ type, reason }) => void (type === 'Warning' && reasons.push(reason)) } as EventWriter
+  const events = { write: ({ type, reason }) => void (type === 'Warning' && reasons.push(reason)) } as Pick<EventRecorder, 'write'>
   const stepEvents = createStepEvents({
     committed: exampleFence,
     clock: { nowMs: () => nowMs } as Clock,

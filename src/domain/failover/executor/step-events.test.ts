@@ -13,7 +13,7 @@ test('VMs whose names differ only in digits are each reported, and a countdown i
     committed: input.committed,
     clock: { nowMs: () => 0, isoTime: () => '', sleep: async () => {} },
     onProgress: (event) => reported.push(event),
-    events: { write: () => {}, settled: async () => {} },
+    events: { write: () => {} },
   })
   for (const reason of ['retry in 10 s', 'retry in 9 s']) {
     const unplaced = ['apps/vm-1', 'apps/vm-2'].map((workload) => ({ workload, reason }))

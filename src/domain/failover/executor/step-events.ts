@@ -1,5 +1,6 @@
 /** Turns plans and steps into progress and Kubernetes Events: each thing reported once, when it changes. */
 import { isTransient, type KubeError } from '../../../lib/kubernetes/errors.ts'
+import type { EventRecorder, EventSubject } from '../../../lib/kubernetes/events.ts'
 import type { Clock } from '../../../lib/time/clock.ts'
 import { flappingNote } from '../../unfence/flapping.ts'
 import type { CommittedFence, Fence, FenceStatus, RecordedWorkload } from '../fence/fence.ts'
@@ -9,7 +10,6 @@ import type { Plan } from '../plan/plan.ts'
 import type { PodVerdict } from '../plan/pod-verdict.ts'
 import type { Snapshot } from '../plan/snapshot.ts'
 import type { Step } from '../plan/steps.ts'
-import type { EventSubject, EventWriter } from './events.ts'
 import type { StepOutcome } from './execute-step.ts'
 import type { FailoverProgress } from './progress.ts'
 import { isDelete } from './refusals.ts'
@@ -30,7 +30,7 @@ interface StepEventsOptions {
   readonly committed: CommittedFence
   readonly clock: Clock
   readonly onProgress: FailoverProgress
-  readonly events: EventWriter
+  readonly events: Pick<EventRecorder, 'write'>
 }
 
 interface StepEventsContext extends StepEventsOptions {

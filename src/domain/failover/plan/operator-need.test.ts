@@ -45,7 +45,17 @@ test('a blocked workload needs an operator, and so does what others hold up', ()
 })
 
 test('a new instance that KubeVirt cannot start needs an operator', () => {
-  const vmis = new Map([['apps/one', exampleVmi('one', { uid: 'new', phase: 'Pending', nodeName: '', syncFailure: 'quota exceeded' })]])
+  const vmis = new Map([
+    [
+      'apps/one',
+      exampleVmi('one', {
+        uid: 'new',
+        phase: 'Pending',
+        nodeName: '',
+        syncFailure: { type: 'Synchronized', reason: 'FailedCreate', message: 'quota exceeded' },
+      }),
+    ],
+  ])
   const snapshot = { pods: [], vmis, recorded: { ...emptyFenceStatus, workloads: [exampleRecord('one')] } }
   expect(afterTenSeconds(exampleInput({ vms: ['one'], snapshot })).operator.next).toContain('describe vmi one')
 })

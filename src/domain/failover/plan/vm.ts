@@ -145,7 +145,7 @@ function followNewInstance(vmi: VirtualMachineInstanceView, vm: VirtualMachineVi
   if (vmi.phase === 'Succeeded') return settled('stopped', 'its new instance was shut down')
   if (vmi.phase === 'Failed' && (vm.runStrategy === 'Manual' || vm.runStrategy === 'Once'))
     return settled('failed', 'its new instance failed')
-  if (vmi.syncFailure !== undefined) return { ...wait(`KubeVirt cannot start it: ${vmi.syncFailure}`), isUnplaced: true }
+  if (vmi.syncFailure !== undefined) return { ...wait(`KubeVirt cannot start it: ${vmi.syncFailure.message}`), isUnplaced: true }
   return wait(`its new instance is ${vmi.phase === '' ? 'Pending' : vmi.phase}`)
 }
 

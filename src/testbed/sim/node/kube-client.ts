@@ -135,7 +135,6 @@ function deletePod(world: World, by: SimNode, target: Target, uid: string): Answ
 
 /** Without a connection, a watch keeps what it saw last. */
 class SimulatedWatch<T> implements Collection<T> {
-  readonly whenFresh = Promise.resolve()
   readonly #options: CollectionOptions<T>
   readonly #kind: string
   readonly #open: Set<unknown>
@@ -151,7 +150,6 @@ class SimulatedWatch<T> implements Collection<T> {
 
   readonly items = () => this.#items
   readonly isFresh = () => this.#isFresh
-  readonly isServed = () => true
   readonly put = (item: T) => void this.#items.set(this.#options.keyOf(item), item)
   readonly relist = () => (this.#version = undefined)
   readonly stop = () => void this.#open.delete(this)

@@ -1,12 +1,12 @@
 import { afterEach, expect, test, vi } from 'vitest'
+import { testEnv } from '../../../test/support/env.ts'
 import { createFailoverBed, eventually, type FailoverBed } from '../../../test/support/failover-bed.ts'
 import { epoch, nodeId } from '../../consensus/protocol/ids.ts'
+import type { KubeClient } from '../../lib/kubernetes/client.ts'
 import { KubeError } from '../../lib/kubernetes/errors.ts'
-import type { AgentContext } from './context.ts'
 import { createPowerEvents } from './subsystems.ts'
 
 let bed: FailoverBed | undefined
-const stopping = new AbortController()
 afterEach(async () => {
   vi.useRealTimers()
   await bed?.close()
@@ -16,32 +16,32 @@ afterEach(async () => {
 const ordersIn = (name: string): unknown =>
   (bed?.store.get('fences', undefined, name)?.['status'] as { readonly powerOrders?: unknown } | undefined)?.powerOrders
 
-test('an order is in the Fence before it is sent, and follows as soon as there is one', async () => {
+test('records a power-off order in the Fence before it is sent, or as soon as the Fence exists', async () => {
   const { client, store } = await createFailoverBed().then((made) => (bed = made))
-  const writerOf = (node: string) => {
-    const configuration = { failover: { events: false } }
-    return createPowerEvents({ client, configuration, self: { node: nodeId(node) }, stopping } as unknown as AgentContext)
-  }
+  const writerOf = (node: string) => createPowerEvents(testEnv({ client, configuration: { node } }))
   const createFence = (id: number) =>
     store.create('fences', { metadata: { name: `fence-${id}` }, spec: { epoch: id, clusterId: 'test', nodes: ['b1'] } })
   createFence(7)
   for (const agent of ['a1', 'a2']) await writerOf(agent)(nodeId('b1'), epoch(7), 'the BMC of b1 is asked')
   expect(ordersIn('fence-7')).toEqual({ b1: { a1: expect.any(String) as string, a2: expect.any(String) as string } })
-  // Nobody waits for an API server that is away.
+  // The order does not wait for the Fence.
   await writerOf('a1')(nodeId('b1'), epoch(8), 'the BMC of b1 is asked')
   createFence(8)
   await eventually('it is written later', () => ordersIn('fence-8'))
 })
 
-test('an API server without that Fence is asked more and more seldom', async () => {
+test('backs off while the Fence does not exist', async () => {
   vi.useFakeTimers()
   let asked = 0
   const patchMerge = async (): Promise<never> => {
     asked += 1
     throw new KubeError('not-found', 'no such Fence', { method: 'PATCH', path: '', status: 404, reason: 'NotFound' })
   }
-  const context = { client: { patchMerge }, configuration: { failover: { events: false } }, self: { node: nodeId('a1') }, stopping }
-  const written = createPowerEvents(context as unknown as AgentContext)(nodeId('b1'), epoch(7), 'the BMC of b1 is asked')
+  const written = createPowerEvents(testEnv({ client: { patchMerge } as unknown as KubeClient }))(
+    nodeId('b1'),
+    epoch(7),
+    'the BMC of b1 is asked',
+  )
   await vi.advanceTimersByTimeAsync(120_000)
   await written
   expect(asked).toBeGreaterThan(5)
