@@ -60,7 +60,7 @@ function addDemo(program: Command): void {
                       planned-maintenance
     volumes           storage-path-cut, diskless-vms, diskless-relay-dies, survivor-restarts, use-replica
     updates           update-and-back, back-too-late, times-changed, other-addresses
-    mishaps           key-rotation, blind-node, old-fence, fenced-twice
+    admin errors      key-rotation, blind-node, old-fence, fenced-twice
 
   Exit code:
     0  all went well

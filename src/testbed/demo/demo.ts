@@ -5,11 +5,11 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
 import { describeFinding, type Finding } from '../stand-ins/observer/judge.ts'
+import { breakRule } from './run/break-rule.ts'
 import { type Controls, createControls, expectedVms, runCommand } from './run/controls.ts'
 import { createEndings, type Endings } from './run/endings.ts'
 import { isAfterParting, PARTED_MOMENT } from './run/excuse.ts'
 import { findScenario, listScenarios, nothingHappens, type DemoScenario } from './run/find-scenario.ts'
-import { meddle } from './run/meddle.ts'
 import { createPace, measure, type Pace } from './run/pace.ts'
 import { type Prints, startProgress } from './run/progress.ts'
 import { conclusion, type DemoResult } from './run/result.ts'
@@ -137,9 +137,9 @@ async function runChosen(chosen: DemoScenario, { command, directory, endings, pa
   const controls = createControls(running, progress)
   await warmUp(controls)
   if (controls.wrongs.length === 0) {
-    const stopMeddling = meddle(controls, command.break)
+    const stopBreaking = breakRule(controls, command.break)
     await (command.break ? Promise.race([chosen.run(controls), untilFound(controls)]) : chosen.run(controls))
-    stopMeddling()
+    stopBreaking()
     await sleep(1_000)
   }
   const findings = judge(controls, chosen)
@@ -191,7 +191,7 @@ function setupOptions(chosen: DemoScenario, command: DemoCommand, directory: str
 /** The observer's findings, without those that the documented limits allow. */
 function judge(controls: Controls, chosen: DemoScenario): readonly Finding['type'][] {
   const { observer } = controls.demo.rooms
-  const all = observer.judge({ healthyNodes: new Set(chosen.untouched(controls.demo)) })
+  const all = observer.judge({ healthyNodes: new Set(chosen.untouched?.(controls.demo)) })
   const partedAtMs = controls.moments.get(PARTED_MOMENT)
   const isExcused = (finding: Finding): boolean =>
     !controls.demo.options.freeze && partedAtMs !== undefined && isAfterParting(finding, observer.events(), partedAtMs)

@@ -11,7 +11,7 @@ const vmNumber = z.int().check(z.minimum(0))
 const duration = z.number().check(z.positive())
 const moment = z.number().check(z.minimum(0))
 const share = z.number().check(z.minimum(0), z.maximum(1))
-const between = (lowest: number, highest: number) => z.int().check(z.minimum(lowest), z.maximum(highest))
+const between = (min: number, max: number) => z.int().check(z.minimum(min), z.maximum(max))
 /** The first release also accepted null for all paths. */
 const onPath = z.optional(
   z.pipe(
@@ -19,7 +19,7 @@ const onPath = z.optional(
     z.transform((path) => path ?? undefined),
   ),
 )
-/** The newest that a program speaks. */
+/** The newest format that an agent supports. */
 const format = between(SPOKEN.least, SPOKEN.most)
 const fault = z.discriminatedUnion('kind', [
   z.strictObject({
@@ -108,23 +108,30 @@ const expectation = z.strictObject({
   down: z._default(z.array(target), []),
   /** No VM was stopped, moved or restarted. */
   sameCopies: z._default(z.boolean(), false),
-  /** Whether the witness has its vote; not looked at when absent. */
+  /** Whether the witness has its vote. Not checked if absent. */
   witnessVotes: z.optional(z.boolean()),
-  /** Exactly these run without a vote; not looked at when absent. */
+  /** Exactly these nodes run without a vote. Not checked if absent. */
   observing: z.optional(z.array(target)),
 })
 
 /** The demo multiplies a scenario's times by this, because its timings are shorter than the defaults. */
-const USUAL_SCALE = 0.4
+const DEFAULT_SCALE = 0.4
+const demoOptions = z.strictObject({
+  scale: z._default(z.number().check(z.positive(), z.maximum(1)), DEFAULT_SCALE),
+  watchdogSeconds: z.optional(between(1, 60)),
+  /** The demo's help names it. It runs in freeze mode by default, and `--small` leaves out the third node of each room. */
+  isFeatured: z._default(z.boolean(), false),
+  /** The longest stall of a VM on a node that the scenario does not affect. It is not scaled. */
+  maxStallMs: z.optional(duration),
+  /** Every fenced node consents: no VM waits for the timed proof, and no node is reset. */
+  isByConsent: z._default(z.boolean(), false),
+})
 const demo = z.union([
   z.pipe(
     z.literal('yes'),
-    z.transform(() => ({ scale: USUAL_SCALE, watchdogSeconds: undefined })),
+    z.transform(() => demoOptions.parse({})),
   ),
-  z.strictObject({
-    scale: z._default(z.number().check(z.positive(), z.maximum(1)), USUAL_SCALE),
-    watchdogSeconds: z.optional(between(1, 60)),
-  }),
+  demoOptions,
   z.pipe(
     z.string().check(z.regex(/^no, because \S/)),
     z.transform((text) => text.replace('no, because ', '')),
@@ -221,6 +228,7 @@ function placesIn(rooms: readonly number[]): readonly string[] {
 }
 
 export type ScenarioFault = z.output<typeof fault>
+export type DemoOptions = z.output<typeof demoOptions>
 export type Expectation = z.output<typeof expectation>
 export interface ScenarioFile extends z.output<typeof file> {
   readonly name: string

@@ -1,19 +1,19 @@
 /** The demo's remaining scenarios, and rules that are broken on purpose. */
 import { networkInterfaces } from 'node:os'
 import { describe, expect, test } from 'vitest'
-import { mishaps } from '../../../src/testbed/demo/run/mishaps.ts'
-import { scenarios } from '../../../src/testbed/demo/run/scenarios.ts'
+import { adminErrors } from '../../../src/testbed/demo/run/admin-errors.ts'
+import { featuredScenarios } from '../../../src/testbed/demo/run/find-scenario.ts'
 import { runScenario } from './run-scenario.ts'
 
 const elsewhere = new Set(['room-power', 'room-shut-down'])
 
 describe('the demo, with the real agents as processes', { tags: 'extended' }, () => {
-  for (const scenario of Object.keys(scenarios).filter((name) => !elsewhere.has(name)))
+  for (const scenario of [...featuredScenarios().keys()].filter((name) => !elsewhere.has(name)))
     test(`ends well: ${scenario}`, async () => {
       expect((await runScenario({ scenario, small: true })).wrongs).toEqual([])
     })
 
-  for (const scenario of Object.keys(mishaps))
+  for (const scenario of Object.keys(adminErrors))
     test(`ends well without freeze mode: ${scenario}`, async () => {
       expect((await runScenario({ scenario, freeze: false, small: true })).wrongs).toEqual([])
     })

@@ -28,6 +28,7 @@ export interface Controls {
   readonly rejected: (node: string, words: readonly string[], reason: string) => Promise<void>
   /** Nodes that a majority's newest epoch fences. */
   readonly fenced: () => ReadonlySet<string>
+  readonly withStanding: (standing: 'fenced' | 'observing' | 'voting') => ReadonlySet<string>
   readonly epoch: () => number
   readonly wrong: (text: string) => void
   /** VMs that write now: a record of each was acknowledged within the last second. */
@@ -152,7 +153,8 @@ export function createControls(demo: Demo, progress: Progress): Controls {
       if (exitCode !== 1 || !lines.some((line) => line.includes(reason)))
         controls.wrong(`roomfence ${words.join(' ')} on ${node} was not rejected with "${reason}": exit code ${exitCode}`)
     },
-    fenced: () => new Set((newest()?.members ?? []).filter(({ standing }) => standing === 'fenced').map(({ node }) => node)),
+    fenced: () => controls.withStanding('fenced'),
+    withStanding: (wanted) => new Set((newest()?.members ?? []).filter(({ standing }) => standing === wanted).map(({ node }) => node)),
     epoch: () => newest()?.epoch ?? -1,
     wrong: (text) => {
       wrongs.push(text)

@@ -1,20 +1,21 @@
 /** Runs a scenario file with real processes, and reports an unexpected fence at once. */
 import { rmSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { ScenarioFile } from '../../scenario/file.ts'
+import type { DemoOptions, ScenarioFile } from '../../scenario/file.ts'
 import { API_SITE } from '../../stand-ins/nodes/rooms.ts'
+import { standstills } from '../../stand-ins/observer/standstill.ts'
 import { monotonicMs } from '../../stand-ins/storage/replica.ts'
 import { moveNode, PATHS, setPermit, WITNESS_SITE } from './agent-configurations.ts'
 import { type Controls, type Scenario, switchHosts } from './controls.ts'
 import { PARTED_MOMENT } from './excuse.ts'
-import { safeToUnfence } from './outcomes.ts'
+import { hasFenceTaint, safeToUnfence, vmsOn } from './outcomes.ts'
 import { installVersion } from './program.ts'
 import { stretch } from './setup-options.ts'
-import { type Act, commandLine, type NodeExpectation, type TimedAct, translate } from './translate.ts'
+import { type Act, commandLine, demoOptionsOf, type NodeExpectation, type TimedAct, translate, untouchedIn } from './translate.ts'
 
 /** How much later than in the simulator an expectation may be met, since forty processes share the machine. Later steps wait for it. */
-const PATIENCE_MS = 60_000
-/** It must hold for so long. */
+const EXPECTATION_TIMEOUT_MS = 60_000
+/** How long an expectation must hold. */
 const STEADY_MS = 1_000
 
 export function runnable(file: ScenarioFile): Scenario {
@@ -22,7 +23,42 @@ export function runnable(file: ScenarioFile): Scenario {
   // The forwarders cannot follow a node that changes its address.
   const isDirect = acts.some(({ act }) => act.kind === 'renumber')
   const hasVersionBefore = file.newestFormat === 1
-  return { description: file.title, layout: file.layout, isDirect, hasVersionBefore, run: (controls) => perform(controls, acts) }
+  const untouched = untouchedIn(file)
+  const run = async (controls: Controls): Promise<void> => {
+    const finishChecks = startChecks(controls, demoOptionsOf(file), untouched)
+    await perform(controls, acts)
+    finishChecks()
+  }
+  return { description: file.title, layout: file.layout, isDirect, hasVersionBefore, untouched: () => untouched, run }
+}
+
+/** Starts the checks that span a whole run. @returns a function that finishes them */
+export function startChecks(
+  controls: Controls,
+  { maxStallMs, isByConsent }: Pick<DemoOptions, 'maxStallMs' | 'isByConsent'>,
+  untouched: readonly string[],
+): () => void {
+  const { rooms, options } = controls.demo
+  const writing = controls.writing()
+  const vms = [...vmsOn(controls, new Set(untouched))].filter((vm) => writing.has(vm))
+  const fromMs = monotonicMs()
+  const listeners = (isByConsent ? rooms.nodesOf() : []).map((node) =>
+    node.onEvent((event) => {
+      if (event.type === 'down' && event.cause !== 'power') controls.wrong(`${node.name} was reset: ${event.cause}`)
+    }),
+  )
+  return () => {
+    for (const stop of listeners) stop()
+    const waited = controls.progress.logged().filter(({ line }) => line['event'] === 'vm-ordered' && line['proof'] === 'timed')
+    if (isByConsent && waited.length > 0)
+      controls.wrong(`${waited.length} VMs waited for the timed proof, although their nodes had consented`)
+    if (maxStallMs === undefined) return
+    const stalls = standstills(rooms.observer.events(), { vms, fromMs, toMs: monotonicMs() })
+    const maxMs = Math.max(0, ...stalls.map(({ ms }) => ms))
+    controls.show(`${vms.length} VMs on other nodes kept writing; the longest stall was ${Math.round(maxMs)} ms`)
+    for (const { vm, ms } of stalls)
+      if (ms > stretch(options, maxStallMs)) controls.wrong(`${vm} stalled for ${Math.round(ms)} ms, although its node was not affected`)
+  }
 }
 
 async function perform(controls: Controls, acts: readonly TimedAct[]): Promise<void> {
@@ -40,7 +76,7 @@ async function perform(controls: Controls, acts: readonly TimedAct[]): Promise<v
   const { options } = controls.demo
   for (const { text, ...step } of acts) {
     const atMs = stretch(options, step.atMs)
-    const act = 'forMs' in step.act ? { ...step.act, forMs: stretch(options, step.act.forMs) } : step.act
+    const act = 'forMs' in step.act && step.act.forMs !== undefined ? { ...step.act, forMs: stretch(options, step.act.forMs) } : step.act
     const waitMs = zeroMs + atMs - monotonicMs()
     if (waitMs > 0) await sleep(waitMs)
     if (act.kind !== 'expect') {
@@ -76,7 +112,7 @@ const homesOf = ({ demo }: Controls): ReadonlyMap<string, string> =>
   new Map([...demo.rooms.observer.progress().values()].map(({ vm, node }) => [vm, node]))
 
 async function isSteady(controls: Controls, text: string, unmet: () => readonly string[]): Promise<boolean> {
-  const untilMs = monotonicMs() + stretch(controls.demo.options, PATIENCE_MS)
+  const untilMs = monotonicMs() + stretch(controls.demo.options, EXPECTATION_TIMEOUT_MS)
   for (let sinceMs: number | undefined; ; ) {
     const wrong = unmet()
     const nowMs = monotonicMs()
@@ -86,18 +122,22 @@ async function isSteady(controls: Controls, text: string, unmet: () => readonly 
       return true
     }
     if (nowMs > untilMs) {
-      controls.wrong(`waited ${PATIENCE_MS / 1000} s in vain for: ${text}: ${wrong.join('; ')}`)
+      controls.wrong(`waited ${EXPECTATION_TIMEOUT_MS / 1000} s in vain for: ${text}: ${wrong.join('; ')}`)
       return false
     }
     await controls.sleep(100)
   }
 }
 
-/** Only nodes that an expectation names may be fenced. */
+/** Only nodes that an expectation names may be fenced. Also records the un-fence for the timeline. */
 async function watchFences(controls: Controls, mayBeFenced: ReadonlySet<string>, ended: AbortSignal): Promise<void> {
   const reported = new Set<string>()
+  let wasFenced = false
   while (!ended.aborted) {
-    for (const node of controls.fenced())
+    const fenced = controls.fenced()
+    if (fenced.size === 0 && wasFenced) controls.moments.set('un-fenced', monotonicMs())
+    wasFenced = fenced.size > 0
+    for (const node of fenced)
       if (!mayBeFenced.has(node) && !reported.has(node)) {
         reported.add(node)
         controls.wrong(`${node} is fenced, which must not happen here`)
@@ -108,7 +148,7 @@ async function watchFences(controls: Controls, mayBeFenced: ReadonlySet<string>,
 
 function unmetNow(
   controls: Controls,
-  { fenced, run, down, sameCopies, witnessVotes }: NodeExpectation,
+  { fenced, run, down, sameCopies, witnessVotes, observing }: NodeExpectation,
   start: Start,
   lost: Lost,
 ): readonly string[] {
@@ -130,6 +170,11 @@ function unmetNow(
   if (witnessVotes !== undefined) {
     const votes = [...controls.progress.statuses().values()].some(({ witness }) => witness.seat?.isVoting === true)
     if (votes !== witnessVotes) wrong.push(`the witness ${votes ? 'votes' : 'has no vote'}`)
+  }
+  if (observing !== undefined) {
+    const withoutVote = [...controls.withStanding('observing')].toSorted()
+    if (withoutVote.join() !== observing.toSorted().join()) wrong.push(`without a vote are ${withoutVote.join(', ') || 'none'}`)
+    for (const node of controls.withStanding('voting')) if (hasFenceTaint(controls, node)) wrong.push(`${node} is still tainted`)
   }
   return wrong
 }
@@ -193,7 +238,8 @@ async function execute(controls: Controls, act: Exclude<Act, { kind: 'expect' }>
       return undefined
     case 'shutdown': {
       await switchHosts(controls.demo, act.nodes, 'shutDown')
-      const back = setTimeout(() => void each(act.nodes, (node) => rooms.nodes.get(node)?.powerOn()), act.forMs)
+      if (act.forMs === undefined) return undefined
+      const back = setTimeout(() => void switchHosts(controls.demo, act.nodes, 'powerOn'), act.forMs)
       ended.addEventListener('abort', () => clearTimeout(back))
       return undefined
     }

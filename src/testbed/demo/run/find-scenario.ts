@@ -1,11 +1,10 @@
-/** Finds a scenario among the demo's own and the simulator's files. */
+/** Finds a scenario among the scripted ones and the files. */
 import { InvalidArgumentError } from 'commander'
-import { readScenario, scenarioNames } from '../../scenario/file.ts'
+import { readScenario, type ScenarioFile, scenarioNames } from '../../scenario/file.ts'
 import type { Scenario } from './controls.ts'
 import { runnable } from './file-scenario.ts'
 import { scenarios } from './scenarios.ts'
-import type { Demo } from './setup.ts'
-import { untouchedIn } from './translate.ts'
+import { demoOptionsOf } from './translate.ts'
 
 export interface DemoScenario extends Scenario {
   readonly nodesARoom: number
@@ -15,10 +14,9 @@ export interface DemoScenario extends Scenario {
   readonly hasFreezeMode: boolean
   readonly rejoinAfterMs: number
   readonly hasShortRareTimers: boolean
-  readonly untouched: (demo: Demo) => readonly string[]
 }
 
-/** A node that was fenced alone comes back after so long; in a scenario file after the shipped time, in the file's scale. */
+/** The wait of a node that was fenced alone. A scenario file scales the shipped time instead. */
 const REJOIN_AFTER_MS = 4_000
 const SHIPPED_REJOIN_AFTER_MS = 60_000
 const NODES_A_ROOM = 3
@@ -43,7 +41,6 @@ export const nothingHappens = (isSmall = false): DemoScenario => ({
   ...ordinary,
   nodesARoom: isSmall ? FEWER_NODES : NODES_A_ROOM,
   description: 'two rooms, and you decide what happens to them',
-  untouched: () => [],
   run: async () => undefined,
 })
 
@@ -51,34 +48,48 @@ export const nothingHappens = (isSmall = false): DemoScenario => ({
 export function findScenario(name: string, isSmall = false): DemoScenario {
   const own = scenarios[name]
   const nodesARoom = isSmall ? FEWER_NODES : NODES_A_ROOM
-  if (own) return { ...ordinary, ...own, nodesARoom, hasShortRareTimers: !MAIN_JOB.has(name), untouched: own.untouched ?? (() => []) }
+  if (own) return { ...ordinary, ...own, nodesARoom, hasShortRareTimers: !MAIN_JOB.has(name) }
   const files = scenarioNames()
   if (!files.includes(name)) {
     const missing =
       files.length === 0 ? ' (there is no folder test/scenarios beside src: those of the simulator need a checkout of the repository)' : ''
     throw new InvalidArgumentError(`--scenario: saw "${name}"; allowed: ${[...Object.keys(scenarios), ...files].join(', ')}${missing}`)
   }
-  const file = readScenario(name)
+  const whole = readScenario(name)
+  const { isFeatured, scale, watchdogSeconds } = demoOptionsOf(whole)
+  const file = isFeatured ? { ...whole, rooms: [nodesARoom, nodesARoom] } : whole
   return {
     ...runnable(file),
+    ...(isFeatured && { leastVms: file.vms }),
     nodesARoom: file.rooms[0] ?? NODES_A_ROOM,
     hasShortRareTimers: true,
     hasWitness: file.witness,
     hasWatchdog: file.watchdogMs !== null,
-    watchdogSeconds: typeof file.demo === 'string' ? undefined : file.demo.watchdogSeconds,
-    hasFreezeMode: file.freezeMode?.isOn === true,
-    rejoinAfterMs: typeof file.demo === 'string' ? REJOIN_AFTER_MS : SHIPPED_REJOIN_AFTER_MS * file.demo.scale,
-    untouched: () => untouchedIn(file),
+    watchdogSeconds,
+    hasFreezeMode: file.freezeMode?.isOn ?? isFeatured,
+    rejoinAfterMs: SHIPPED_REJOIN_AFTER_MS * scale,
   }
 }
 
-/** Lists the demo's scenarios and the simulator's files. */
+const isFeaturedFile = ({ demo }: ScenarioFile): boolean => typeof demo !== 'string' && demo.isFeatured
+
+/** The scenarios that the demo's help names, with their descriptions. */
+export const featuredScenarios = (): ReadonlyMap<string, string> =>
+  new Map([
+    ...Object.entries(scenarios).map(([name, { description }]) => [name, description] as const),
+    ...scenarioNames()
+      .map(readScenario)
+      .filter(isFeaturedFile)
+      .map(({ name, title }) => [name, title] as const),
+  ])
+
+/** Lists the featured scenarios, and then the other files. */
 export function listScenarios(): readonly string[] {
-  const own = Object.entries(scenarios).map(([name, { description }]) => `${name.padEnd(36)} ${description}`)
-  const files = scenarioNames().map((name) => {
-    const { title, demo: inDemo } = readScenario(name)
-    return `${name.padEnd(36)} ${title}${typeof inDemo === 'string' ? ` (simulator only: ${inDemo})` : ''}`
-  })
+  const own = [...featuredScenarios()].map(([name, description]) => `${name.padEnd(36)} ${description}`)
+  const files = scenarioNames()
+    .map(readScenario)
+    .filter((file) => !isFeaturedFile(file))
+    .map(({ name, title, demo }) => `${name.padEnd(36)} ${title}${typeof demo === 'string' ? ` (simulator only: ${demo})` : ''}`)
   return [
     'of the demo:',
     ...own,

@@ -69,19 +69,16 @@ export async function bringBack(controls: Controls, room: string): Promise<void>
   await untilReturned(controls, nodes)
 }
 
+export function hasFenceTaint({ demo }: Controls, name: string): boolean {
+  const node = demo.store.get('nodes', undefined, name) as { spec?: { taints?: readonly { key: string }[] } } | undefined
+  return node?.spec?.taints?.some(({ key }) => key === 'roomfence.io/fenced' || key === 'node.kubernetes.io/out-of-service') === true
+}
+
 /** Waits until the nodes are un-fenced, untainted and voting. */
 export async function untilReturned(controls: Controls, nodes: readonly string[]): Promise<void> {
-  const { demo } = controls
   await controls.until(`${nodes.join(', ')} to be un-fenced`, () => nodes.every((node) => !controls.fenced().has(node)), COMES_BACK_MS)
   controls.moments.set('un-fenced', monotonicMs())
-  const taints = (name: string): readonly { key: string }[] =>
-    (demo.store.get('nodes', undefined, name) as { spec?: { taints?: readonly { key: string }[] } } | undefined)?.spec?.taints ?? []
-  await controls.until(
-    'our taints to be gone',
-    () =>
-      nodes.every((name) => taints(name).every(({ key }) => key !== 'roomfence.io/fenced' && key !== 'node.kubernetes.io/out-of-service')),
-    COMES_BACK_MS,
-  )
+  await controls.until('our taints to be gone', () => nodes.every((node) => !hasFenceTaint(controls, node)), COMES_BACK_MS)
   const isVoting = (): boolean =>
     [...controls.progress.statuses().values()].some((status) =>
       nodes.every((name) => status.members.some(({ node, standing }) => node === name && standing === 'voting')),

@@ -18,7 +18,8 @@ export interface AgentStatus {
   readonly cause: { readonly kind: string } | null
   readonly witness: { readonly seat: { readonly isVoting: boolean } | null }
   readonly api: { readonly isReachable: boolean | null }
-  readonly proofs: readonly { readonly node: string; readonly isHeld: boolean; readonly text?: string; readonly reason?: string }[]
+  readonly proofs: readonly { readonly node: string; readonly isProved: boolean; readonly readyInSeconds: number | null }[]
+  readonly returns: readonly { readonly node: string; readonly step: string }[]
   readonly failovers: readonly string[]
   readonly formats: { readonly inUse: number; readonly newest: number; readonly waitsFor: readonly string[] } | null
   readonly times: { readonly inForce: { readonly permitMs: number } } | null

@@ -1,41 +1,23 @@
-/** The demo's scenarios: what happens, and what must come of it. */
+/**
+ * The demo's scripted scenarios. They run commands, check an agent's output, or allow several outcomes. All other scenarios are files in
+ * `test/scenarios`.
+ */
 import { API_SITE } from '../../stand-ins/nodes/rooms.ts'
 import { monotonicMs } from '../../stand-ins/storage/replica.ts'
-import { WITNESS_SITE } from './agent-configurations.ts'
+import { adminErrors } from './admin-errors.ts'
 import { compareLoss } from './compare.ts'
 import { controlPlaneLost } from './control-plane-lost.ts'
-import { returningVms, type Controls, type Scenario, switchHosts } from './controls.ts'
+import { returningVms, type Controls, type Scenario } from './controls.ts'
 import { PARTED_MOMENT } from './excuse.ts'
-import { mishaps } from './mishaps.ts'
-import { ordinaryYear } from './ordinary-year.ts'
-import {
-  A,
-  allWrite,
-  B,
-  bringBack,
-  COMES_BACK_MS,
-  everyNode,
-  nodesIn,
-  roomA,
-  sameCopies,
-  untilBack,
-  untilFenced,
-  untilReturned,
-  vmsOn,
-} from './outcomes.ts'
-import { plannedMaintenance } from './planned-maintenance.ts'
+import { A, allWrite, B, bringBack, COMES_BACK_MS, nodesIn, roomA, untilBack, untilFenced, vmsOn } from './outcomes.ts'
+import { plannedMaintenance, roomDrill } from './planned-work.ts'
 import { storageScenarios } from './storage-scenarios.ts'
 import { updates } from './updates.ts'
-
-/** A panic, the firmware and the boot: longer than a single node may be silent. */
-const PANIC_MS = 9_500
 
 /** Without a watchdog and without freeze mode nothing proves that a silent room has stopped: the fence waits, and says for what. */
 async function waitsForAnotherProof(controls: Controls): Promise<void> {
   const wasLogged = (): boolean =>
-    controls.progress
-      .logged()
-      .some(({ line }) => line['event'] === 'waiting-for-proof' && String(line['reason']).includes('no working watchdog'))
+    controls.progress.logged().some(({ line }) => line['event'] === 'waiting-for-proof' && line['readyInMs'] === undefined)
   await controls.until('the fence to say that it waits for another proof', wasLogged, COMES_BACK_MS)
   const isCalling = (): boolean => controls.progress.logged().some(({ line }) => line['event'] === 'operator-needed')
   await controls.until('the fence to call an operator', isCalling, COMES_BACK_MS)
@@ -45,49 +27,11 @@ async function waitsForAnotherProof(controls: Controls): Promise<void> {
   if (ordered.length > 0) controls.wrong(`${ordered.length} VMs were ordered elsewhere without a proof`)
 }
 
-/** Nothing may happen: no fence, no pause, the same copies of the same VMs. */
-async function untouched(controls: Controls, forMs: number, what: string): Promise<void> {
-  const before = controls.instances()
-  const untilMs = monotonicMs() + forMs
-  while (monotonicMs() < untilMs) {
-    await controls.sleep(200)
-    if (controls.fenced().size > 0) return controls.wrong(`${[...controls.fenced()].join(', ')} fenced although only ${what}`)
-  }
-  const contained = [...controls.progress.statuses().values()]
-    .filter(({ containment }) => containment.target !== 'none')
-    .map(({ node }) => node)
-  if (contained.length > 0) controls.wrong(`${contained.join(', ')} contained although only ${what}`)
-  sameCopies(controls, before, what)
-}
-
 /** After a cut, all fenced nodes must return and all VMs must run. */
 async function settle(controls: Controls, before: ReadonlySet<string>): Promise<void> {
   await controls.sleep(3_000)
   for (const room of [A, B]) if (nodesIn(controls, room).some((node) => controls.fenced().has(node))) await bringBack(controls, room)
   await allWrite(controls, returningVms(controls, before), COMES_BACK_MS)
-}
-
-/** The first node of room B alone; without a time it stays away until its VMs are back. Nobody un-fences it. */
-async function loseOneNode(controls: Controls, how: string, awayMs: number | undefined): Promise<void> {
-  const [first] = controls.demo.rooms.nodesOf(B)
-  if (!first) return
-  const running = controls.writing()
-  const nodes = new Set([first.name])
-  const lost = vmsOn(controls, nodes)
-  controls.show(`*** ${first.name} ${how}`)
-  controls.moments.set('power loss', monotonicMs())
-  await switchHosts(controls.demo, [first.name], 'powerOff')
-  const boot = async (): Promise<void> => {
-    controls.show(`*** ${first.name} boots`)
-    await switchHosts(controls.demo, [first.name], 'powerOn')
-  }
-  const booting = awayMs === undefined ? undefined : controls.sleep(awayMs).then(boot)
-  if (!(await untilFenced(controls, [first.name]))) return
-  if (controls.fenced().size !== 1) controls.wrong(`more than ${first.name} is fenced: ${[...controls.fenced()].join(', ')}`)
-  await untilBack(controls, lost, nodes)
-  await (booting ?? boot())
-  await untilReturned(controls, [first.name])
-  await allWrite(controls, returningVms(controls, running), COMES_BACK_MS)
 }
 
 export const scenarios: Readonly<Record<string, Scenario>> = {
@@ -147,49 +91,6 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
       await settle(controls, running)
     },
   },
-  'link-and-witness-lost': {
-    description: 'link and witness are lost together: nobody has a majority, everything pauses; then everything resumes where it stood',
-    untouched: everyNode,
-    run: async (controls) => {
-      const running = controls.writing()
-      const before = controls.instances()
-      controls.show('*** the link between the rooms and the witness are lost at the same moment')
-      controls.demo.network.cut(A, B)
-      for (const room of [A, B]) controls.demo.network.cut(room, WITNESS_SITE)
-      await controls.until('every VM to stand still', () => controls.writing().size === 0, COMES_BACK_MS)
-      await controls.sleep(4_000)
-      if (controls.writing().size > 0) controls.wrong(`${[...controls.writing()].join(', ')} writes although nobody holds a majority`)
-      if (controls.fenced().size > 0) controls.wrong('a room was fenced without a majority')
-      controls.show('*** link and witness are back')
-      controls.demo.network.healAll()
-      await allWrite(controls, running, COMES_BACK_MS)
-      sameCopies(controls, before, 'everything was paused')
-    },
-  },
-  'api-outage': {
-    description: 'the API server is out of reach of all nodes: nothing is fenced, nothing pauses',
-    untouched: everyNode,
-    run: async (controls) => {
-      controls.show('*** no node reaches the API server')
-      for (const room of [A, B]) controls.demo.network.cut(room, API_SITE)
-      await untouched(controls, 10_000, 'the API server was away')
-      controls.show('*** the API server is back')
-      controls.demo.network.healAll()
-      await untouched(controls, 3_000, 'the API server came back')
-    },
-  },
-  'single-node': {
-    description:
-      'one node of a healthy room loses its power: it alone is fenced, its VMs come back on the node with the other replica; it returns by itself',
-    untouched: roomA,
-    run: async (controls) => loseOneNode(controls, 'loses its power', undefined),
-  },
-  'node-panic': {
-    description:
-      'the kernel of one node panics, and its boot takes long: it is fenced, its VMs come back elsewhere, and nobody has to un-fence it',
-    untouched: roomA,
-    run: async (controls) => loseOneNode(controls, 'panics', PANIC_MS),
-  },
   flapping: {
     description: 'the link between the rooms fails and recovers repeatedly',
     run: async (controls) => {
@@ -207,8 +108,8 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
     },
   },
   'planned-maintenance': plannedMaintenance,
-  ...ordinaryYear,
+  'room-drill': roomDrill,
   ...storageScenarios,
   ...updates,
-  ...mishaps,
+  ...adminErrors,
 }

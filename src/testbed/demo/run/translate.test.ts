@@ -83,6 +83,11 @@ describe('a scenario file, run by real processes', () => {
     )
   })
 
+  test('skips the steps of nodes that a small run leaves out', () => {
+    const acts = translate({ ...readScenario('blackout'), rooms: [2, 2] })
+    expect(acts.flatMap(({ act }) => (act.kind === 'power-on' ? [act.nodes] : []))).toEqual([['a1'], ['b1'], ['a2'], ['b2']])
+  })
+
   test('refuses rooms of another shape', () => {
     expect(() => translate(scenario(around('').replace('[2, 2]', '[2, 3]')))).toThrow('rooms of 2 and 3 nodes')
     expect(() => translate(scenario(around('').replace('[2, 2]', '[2, 2, 1]')))).toThrow('saw 3 rooms')

@@ -1,5 +1,5 @@
 /** Translates a scenario file into actions on the demo's links, nodes and servers. Times are multiplied by the file's scale. */
-import { type Expectation, nodesOf, type ScenarioFault, type ScenarioFile } from '../../scenario/file.ts'
+import { type DemoOptions, type Expectation, nodesOf, type ScenarioFault, type ScenarioFile } from '../../scenario/file.ts'
 import { API_SITE } from '../../stand-ins/nodes/rooms.ts'
 import { PATHS, WITNESS_SITE } from './agent-configurations.ts'
 import type { Version } from './program.ts'
@@ -39,8 +39,8 @@ export type Act =
     }
   /** Deletes the state directory of a node that is off. */
   | { readonly kind: 'lose-state'; readonly nodes: readonly string[] }
-  /** The host is shut down in order, and has its power back so long after that. */
-  | { readonly kind: 'shutdown'; readonly nodes: readonly string[]; readonly forMs: number }
+  /** An orderly shutdown. With `forMs`, the host boots after that time. */
+  | { readonly kind: 'shutdown'; readonly nodes: readonly string[]; readonly forMs?: number }
   | { readonly kind: 'witness'; readonly isUp: boolean }
   | { readonly kind: 'api'; readonly isUp: boolean }
   | { readonly kind: 'expect'; readonly expectation: NodeExpectation }
@@ -52,6 +52,7 @@ export interface NodeExpectation {
   readonly down: readonly string[]
   readonly sameCopies: boolean
   readonly witnessVotes: boolean | undefined
+  readonly observing: readonly string[] | undefined
 }
 
 export interface TimedAct {
@@ -69,16 +70,23 @@ function siteOf(place: string): string {
 }
 
 /** @throws if real processes cannot run the scenario. */
-export function translate(file: ScenarioFile): readonly TimedAct[] {
+export function demoOptionsOf(file: ScenarioFile): DemoOptions {
   if (typeof file.demo === 'string')
     throw new Error(
       `${file.name}: real processes cannot run this: ${file.demo}; the simulator does: npm run simulate -- --scenario ${file.name}`,
     )
+  return file.demo
+}
+
+/** @throws if real processes cannot run the scenario. */
+export function translate(file: ScenarioFile): readonly TimedAct[] {
+  const { scale } = demoOptionsOf(file)
   if (file.rooms.length !== 2) throw new Error(`${file.name}: saw ${file.rooms.length} rooms; the demo has two`)
   const [first, second] = file.rooms
   if (first !== second) throw new Error(`${file.name}: saw rooms of ${first} and ${second} nodes; the demo's rooms are of one size`)
-  const { scale } = file.demo
-  const steps = file.steps.flatMap(({ atMs, fault }) =>
+  // `--small` leaves nodes out.
+  const present = file.steps.filter(({ fault }) => !('target' in fault) || nodesOf(file, [fault.target]).length > 0)
+  const steps = present.flatMap(({ atMs, fault }) =>
     actsOf(file, fault, scale).map(({ afterMs, act }): TimedAct => ({ atMs: atMs * scale + afterMs, act, text: describe(act) })),
   )
   const expectations = file.expect.map((one): TimedAct => {
@@ -89,12 +97,13 @@ export function translate(file: ScenarioFile): readonly TimedAct[] {
   return [...steps, ...expectations].toSorted((a, b) => a.atMs - b.atMs)
 }
 
-const nodeExpectation = (file: ScenarioFile, { fenced, run, down, sameCopies, witnessVotes }: Expectation): NodeExpectation => ({
+const nodeExpectation = (file: ScenarioFile, { fenced, run, down, sameCopies, witnessVotes, observing }: Expectation): NodeExpectation => ({
   fenced: nodesOf(file, fenced),
   run: nodesOf(file, run),
   down: nodesOf(file, down),
   sameCopies,
   witnessVotes,
+  observing: observing && nodesOf(file, observing),
 })
 
 const notRunnable = (file: ScenarioFile, fault: ScenarioFault): Error =>
@@ -147,8 +156,13 @@ function actsOf(file: ScenarioFile, fault: ScenarioFault, scale: number): readon
     case 'crash':
     case 'leave':
     case 'renumber':
-    case 'shutdown':
       return now({ kind: fault.kind, nodes: nodesOf(file, [fault.target]), forMs: fault.backMs * scale })
+    case 'shutdown':
+      return now({
+        kind: 'shutdown',
+        nodes: nodesOf(file, [fault.target]),
+        ...(fault.backMs < file.untilMs && { forMs: fault.backMs * scale }),
+      })
     case 'install':
       return now(installOf(file, fault, scale))
     case 'raise-format':
@@ -219,17 +233,18 @@ export const commandLine = ({ command, nodes }: Extract<Act, { readonly kind: 'c
 
 function describeOnNodes(act: OnNodes): string {
   if (act.kind === 'command') return `an operator: ${commandLine(act)}`
-  const forHowLong = 'forMs' in act ? ` for ${(act.forMs / 1000).toFixed(1)} s` : ''
+  const forHowLong = 'forMs' in act && act.forMs !== undefined ? ` for ${(act.forMs / 1000).toFixed(1)} s` : ''
   return `${happens[act.kind]}${forHowLong}: ${act.nodes.join(', ')}`
 }
 
-function describeExpectation({ fenced, run, down, sameCopies, witnessVotes }: NodeExpectation): string {
+function describeExpectation({ fenced, run, down, sameCopies, witnessVotes, observing }: NodeExpectation): string {
   return [
     `fenced: ${fenced.length > 0 ? fenced.join(', ') : 'nobody'}`,
-    run.length > 0 ? `all VMs run on ${run.join(', ')}` : 'no VM writes',
+    run.length > 0 ? `all VMs run on ${run.filter((node) => !fenced.includes(node)).join(', ')}` : 'no VM writes',
     ...(down.length > 0 ? [`but those of ${down.join(', ')}, which do not run`] : []),
     ...(sameCopies ? ['none was ended or started again'] : []),
     ...(witnessVotes === undefined ? [] : [`the witness ${witnessVotes ? 'votes' : 'has no vote'}`]),
+    ...(observing === undefined ? [] : [observing.length > 0 ? `no vote: ${observing.join(', ')}` : 'every unfenced node votes']),
   ].join('; ')
 }
 

@@ -1,8 +1,8 @@
-/** Another version of roomfence node by node, and back again; and a node that comes back under another address. */
+/** Scenarios of rolling upgrades, rollbacks and changes of the configuration. */
 import { SPOKEN } from '../../../consensus/protocol/formats.ts'
-import { moveNode, setPermit } from './agent-configurations.ts'
+import { setPermit } from './agent-configurations.ts'
 import type { Controls, Scenario } from './controls.ts'
-import { A, allWrite, B, COMES_BACK_MS, everyNode, loseRoom, nodesIn, sameCopies, vmsOn } from './outcomes.ts'
+import { allWrite, B, COMES_BACK_MS, everyNode, nodesIn, sameCopies, vmsOn } from './outcomes.ts'
 import { installVersion, type Version } from './program.ts'
 
 const SPEAKS: Readonly<Record<Version, number>> = { before: 1, present: SPOKEN.most }
@@ -76,22 +76,6 @@ async function goBackTooLate(controls: Controls): Promise<void> {
   if (controls.fenced().size > 0) controls.wrong('a node was fenced although it lives')
 }
 
-async function move(controls: Controls): Promise<void> {
-  const before = controls.instances()
-  const nodes = nodesIn(controls, B)
-  const running = controls.writing()
-  for (const node of nodes) {
-    controls.show(`*** ${node} comes back under other addresses`)
-    const epoch = controls.epoch()
-    await moveNode(controls.demo, node)
-    await controls.demo.rooms.nodes.get(node)?.endAgent('SIGTERM', AWAY_MS)
-    await controls.until(`an epoch with the addresses of ${node}`, () => controls.epoch() > epoch, COMES_BACK_MS)
-  }
-  await allWrite(controls, running, COMES_BACK_MS)
-  sameCopies(controls, before, 'nodes got other addresses')
-  await loseRoom(controls, A)
-}
-
 /** Rolls out a longer permit, one agent at a time. The agreed value changes once, when all have it. */
 async function changeTimes(controls: Controls): Promise<void> {
   const before = controls.instances()
@@ -131,12 +115,5 @@ export const updates: Readonly<Record<string, Scenario>> = {
       'a configuration with a longer permit is rolled out node by node: nothing changes before all have it, and nobody stands still',
     untouched: everyNode,
     run: changeTimes,
-  },
-  'other-addresses': {
-    description:
-      'the nodes of room B come back under other addresses, one after the other; then room A is lost, and its VMs write in room B',
-    leastVms: 9,
-    isDirect: true,
-    run: move,
   },
 }

@@ -8,7 +8,7 @@ import type { BrokenRule } from './setup-options.ts'
 const PASSES = 8
 
 /** @returns a function that stops it */
-export function meddle(controls: Controls, broken: BrokenRule | undefined): () => void {
+export function breakRule(controls: Controls, broken: BrokenRule | undefined): () => void {
   const { demo } = controls
   const [, loser] = demo.roomNames
   // The losing room learns nothing, so only its permit could stop it.

@@ -1,4 +1,4 @@
-/** The scenario `planned-maintenance`: a room is evacuated, put into maintenance and refilled, and no VM restarts. */
+/** Scenarios of planned work that an operator's commands drive: the maintenance of a room, and a drill. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { join } from 'node:path'
@@ -7,13 +7,16 @@ import { MIGRATION_ANNOTATION, MIGRATION_FAILURE } from '../../stand-ins/cluster
 import { amend, readAll, type VirtualMachineInstance } from '../../stand-ins/cluster/objects.ts'
 import { standstills } from '../../stand-ins/observer/standstill.ts'
 import { monotonicMs } from '../../stand-ins/storage/replica.ts'
-import { type Controls, runCommand, type Scenario } from './controls.ts'
-import { A, allWrite, B, COMES_BACK_MS, nodesIn, untilFenced, vmsOn } from './outcomes.ts'
+import { type Controls, returningVms, runCommand, type Scenario } from './controls.ts'
+import { startChecks } from './file-scenario.ts'
+import { A, allWrite, B, COMES_BACK_MS, nodesIn, roomA, untilBack, untilFenced, untilReturned, vmsOn } from './outcomes.ts'
 import { stretch } from './setup-options.ts'
 import { KUBECONFIG } from './setup.ts'
 
 /** The stand-in's handover starts a process, which can take seconds on a busy machine. */
 const MAX_STALL_MS = 8_000
+/** A consent freezes no writer, so this only allows for a busy machine. */
+const DRILL_MAX_STALL_MS = 4_000
 const EVACUATE = ['evacuate', '--room', B]
 
 const withKubeconfig = ({ demo }: Controls, words: readonly string[]) => [
@@ -102,4 +105,34 @@ async function maintainRoomB(controls: Controls): Promise<void> {
 export const plannedMaintenance: Scenario = {
   description: 'room B is evacuated despite obstacles, put into maintenance, returned and rebalanced: no VM restarts',
   run: maintainRoomB,
+}
+
+/** A drill: a room consents to its fence. */
+async function drillRoomB(controls: Controls): Promise<void> {
+  const running = controls.writing()
+  const nodes = nodesIn(controls, B)
+  const [asked = ''] = nodesIn(controls, A)
+  const lost = vmsOn(controls, new Set(nodes))
+  const finishChecks = startChecks(controls, { maxStallMs: DRILL_MAX_STALL_MS, isByConsent: true }, nodesIn(controls, A))
+  controls.show('*** an operator drills the loss of room B')
+  await controls.rejected(asked, ['drill', B, '--for-real'], 'Nothing was changed')
+  await controls.command(asked, ['drill', B, '--for-real'], `${B}\nyes\n`)
+  await untilBack(controls, lost, new Set(nodes))
+  await untilReturned(controls, nodes)
+  await allWrite(controls, returningVms(controls, running), COMES_BACK_MS)
+  finishChecks()
+  const { lines } = await runCommand(controls.demo, asked, ['rebalance', '--plan'])
+  for (const line of lines) controls.show(line)
+  // KubeVirt restarted the VMs that stopped before the fence, so no Fence records their home.
+  const ordered = controls.progress.logged().filter(({ line }) => line['event'] === 'vm-ordered')
+  const moved = new Set(ordered.map(({ line }) => String(line['vm']).split('/').at(-1)))
+  const away = returningVms(controls, lost).filter((vm) => moved.has(vm))
+  if (!away.every((vm) => lines.some((line) => line.includes(`/${vm} `))))
+    controls.wrong(`the way home is not planned for ${away.join(', ')}`)
+}
+
+export const roomDrill: Scenario = {
+  description: 'an operator drills the loss of room B: it consents, its VMs run in room A, and it comes back by itself',
+  untouched: roomA,
+  run: drillRoomB,
 }

@@ -69,8 +69,12 @@ async function blindNode(controls: Controls): Promise<void> {
   const lost = vmsOn(controls, new Set(['b1']))
   controls.show('*** b1 loses its power')
   await switchHosts(controls.demo, ['b1'], 'powerOff')
-  const isAsked = (): boolean => conditionOn(controls, 'a1', 'ProofPending')?.next.includes('confirm-dead --node b1') === true
-  await controls.until('a1 to ask for a confirmation, because b1 stated no watchdog', isAsked, COMES_BACK_MS)
+  const hasNoProof = (): boolean =>
+    controls.progress
+      .statuses()
+      .get('a1')
+      ?.proofs.some(({ node, isProved, readyInSeconds }) => node === 'b1' && !isProved && readyInSeconds === null) === true
+  await controls.until('a1 to report that b1 gives no timed proof', hasNoProof, COMES_BACK_MS)
   await controls.command('a1', ['confirm-dead', '--node', 'b1'])
   await untilBack(controls, lost, new Set(['b1']))
 }
@@ -91,17 +95,18 @@ async function fencedTwice(controls: Controls): Promise<void> {
   await controls.powerOn(B)
   await safeToUnfence(controls, nodes)
   controls.unfence(nodes)
-  const advised = (): readonly string[] =>
-    (controls.progress.statuses().get('a1')?.conditions ?? []).flatMap(
-      ({ next }) => /^wait: .*roomfence (unfence .* --force)$/.exec(next)?.[1] ?? [],
-    )
-  const isAdvised = (): boolean => nodes.every((node) => advised().join().includes(node))
-  await controls.until('status to explain the back-off', isAdvised, COMES_BACK_MS)
-  for (const line of advised()) await controls.command('a1', line.replace(' --by NAME', '').split(' '))
+  const isWaiting = (node: string): boolean =>
+    controls.progress
+      .statuses()
+      .get('a1')
+      ?.returns.some((one) => one.node === node && one.step === 'wait') === true
+  await controls.until('status to report the back-off', () => nodes.every(isWaiting), COMES_BACK_MS)
+  controls.show(`status on a1: ${conditionOn(controls, 'a1', 'AwaitingUnfence')?.next}`)
+  await controls.command('a1', ['unfence', '--node', nodes.join(','), '--force'])
   await untilReturned(controls, nodes)
 }
 
-export const mishaps: Readonly<Record<string, Scenario>> = {
+export const adminErrors: Readonly<Record<string, Scenario>> = {
   'key-rotation': {
     description: 'a new heartbeat key reaches one room long before the other: nothing is fenced',
     untouched: everyNode,
