@@ -19,7 +19,7 @@ const listening = (options: AgentOptions = {}) => {
 }
 
 describe('a voter', () => {
-  it('promises to a ballot and refuses a lower one, naming what it promised', () => {
+  it('promises a ballot, and rejects a lower one with the promised ballot', () => {
     const made = listening()
     expect(
       sent(made.hear('a1', { kind: 'prepare', ballot: ballot(5), proposal: fence, isFinishing: false }, LATER), 'promise'),
@@ -29,7 +29,7 @@ describe('a voter', () => {
     expect(sent(made.hear('b1', { kind: 'accept', ballot: ballot(4), membership: noOp }, LATER), 'accepted')).toEqual([])
   })
 
-  it('sends the accepted value with its ballot to whoever prepares after it', () => {
+  it('reports its accepted value and ballot to a later proposer', () => {
     const made = listening()
     made.hear('a1', { kind: 'accept', ballot: ballot(3), membership: fence }, LATER)
     const [promise] = sent(made.hear('a1', { kind: 'prepare', ballot: ballot(7), proposal: noOp, isFinishing: true }, LATER), 'promise')
@@ -46,7 +46,7 @@ describe('a voter', () => {
     expect(made.state.process.nextAttemptAtMs > LATER).toBe(isWaiting)
   })
 
-  it('sends nothing before its disk has it', () => {
+  it('sends nothing before its state is saved', () => {
     const made = listening()
     made.isDiskStuck = true
     const effects = made.hear('a1', { kind: 'prepare', ballot: ballot(5), proposal: fence, isFinishing: false }, LATER)
@@ -55,13 +55,13 @@ describe('a voter', () => {
     expect(sent(after, 'promise')).toHaveLength(1)
   })
 
-  it('keeps its promise and its accepted value over a restart', () => {
+  it('keeps its promise and accepted value across a restart', () => {
     const made = agent('a2', { durable: { promised: ballot(5), accepted: { ballot: ballot(5), membership: fence }, round: 5 } })
     expect(sent(made.hear('b1', { kind: 'prepare', ballot: ballot(4), proposal: noOp, isFinishing: true }, 10), 'refusal')).toHaveLength(1)
     expect(isDoorOpen(made.state, nodeId('b1'))).toBe(false)
   })
 
-  it('refuses a fence of a node that it heard, and names it', () => {
+  it('vetoes the fence of a node that it heard, and names the node', () => {
     const made = listening()
     made.hear('b1', heartbeat(first), LATER)
     const [refusal] = sent(
@@ -71,7 +71,7 @@ describe('a voter', () => {
     expect(refusal).toMatchObject({ reason: { code: 'veto', text: 'a2 heard b1 500 ms ago' } })
   })
 
-  it('outbids what it refused by a veto: its proposer has promised that to itself', () => {
+  it('proposes with a higher round than a ballot that it vetoed', () => {
     const made = listening()
     made.hear('b1', heartbeat(first), LATER)
     made.hear('a1', { kind: 'prepare', ballot: ballot(5), proposal: fence, isFinishing: false }, LATER + 500)
@@ -79,7 +79,7 @@ describe('a voter', () => {
     expect(made.state.epoch.attempt?.ballot.round).toBe(6)
   })
 
-  it('refuses a fence of who has a DRBD connection that is up', () => {
+  it('vetoes the fence of a node with a live DRBD connection', () => {
     const made = listening()
     made.give({ kind: 'storage', connected: [nodeId('b2')], isInSync: true }, LATER)
     const [refusal] = sent(
@@ -91,7 +91,7 @@ describe('a voter', () => {
 })
 
 describe('a voter', () => {
-  it('that has just started or slept agrees to no fence', () => {
+  it('vetoes every fence just after it starts or stalls', () => {
     const young = agent('a2')
     expect(
       sent(young.hear('a1', { kind: 'prepare', ballot: ballot(5), proposal: fence, isFinishing: false }, 500), 'refusal'),
@@ -109,7 +109,7 @@ describe('a voter', () => {
     expect(made.state.durable.accepted).toBeUndefined()
   })
 
-  it('acks nobody whom it accepted to fence, and acks again when that value was replaced', () => {
+  it('stops acking a node after it accepts its fence, and resumes if that value is replaced', () => {
     const made = listening()
     made.hear('a1', { kind: 'accept', ballot: ballot(3), membership: fence }, LATER)
     expect(sent(made.hear('b1', heartbeat(first), LATER), 'ack')).toEqual([])
@@ -118,20 +118,20 @@ describe('a voter', () => {
     expect(sent(made.hear('b1', heartbeat(noOp, 2), LATER), 'ack')).toHaveLength(1)
   })
 
-  it('in dry run votes for nothing', () => {
+  it('does not vote in dry run', () => {
     const made = listening({ isDryRun: true })
     expect(sent(made.hear('a1', { kind: 'prepare', ballot: ballot(5), proposal: fence, isFinishing: true }, LATER), 'promise')).toEqual([])
     expect(sent(made.hear('a1', { kind: 'accept', ballot: ballot(5), membership: fence }, LATER), 'accepted')).toEqual([])
   })
 
-  it('leaves the next attempt to whom it promised', () => {
+  it('delays its own attempt after it promises to another proposer', () => {
     const made = listening()
     made.hear('a1', { kind: 'prepare', ballot: ballot(5), proposal: fence, isFinishing: false }, LATER)
     expect(made.state.process.nextAttemptAtMs).toBe(LATER + made.state.timings.attemptMs)
   })
 })
 
-describe('what a voter states of a fenced node', () => {
+describe('a voter’s statement about a fenced node', () => {
   const out = nextEpoch(first, { witness: { incarnation: 'w0', isVoting: false }, cause: { kind: 'vote-shift', witness: 'out' } })
   const fencedAfter = (between: Membership, statedIn: readonly Membership[], isMissed = false) => {
     const made = agent('a2', { durable: { membership: first } })
@@ -143,13 +143,13 @@ describe('what a voter states of a fenced node', () => {
     return doorStatements(made.state, 9_000).map(({ watchdogMs, isOfFormerVotes }) => [watchdogMs, isOfFormerVotes])
   }
 
-  it('vouches for its watchdog by what the node stated under the votes that fenced it, and marks what it stated under the votes before', () => {
+  it('reports the watchdog stated under the votes of the fence, and marks one stated under the previous votes', () => {
     expect(fencedAfter(out, [first])).toEqual([[5_000, true]])
     expect(fencedAfter(out, [out])).toEqual([[5_000, false]])
     expect(fencedAfter(noOp, [first])).toEqual([[5_000, false]])
   })
 
-  it('vouches for none that was stated two changes of votes ago: a majority of others may have let it close that', () => {
+  it('omits a watchdog that was stated two vote changes ago', () => {
     const votesBack = nextEpoch(out, { witness: { incarnation: 'w0', isVoting: true }, cause: { kind: 'vote-shift', witness: 'in' } })
     const made = agent('a2', { durable: { membership: first } })
     made.hear('b1', heartbeat(first, 1, { watchdogMs: 5_000 }), 1_000)
@@ -157,7 +157,7 @@ describe('what a voter states of a fenced node', () => {
     expect(doorStatements(made.state, 9_000).map(({ watchdogMs }) => watchdogMs)).toEqual([undefined])
   })
 
-  it('does not vouch by what was stated before an epoch that it missed: it does not know whose votes counted then', () => {
+  it('omits a watchdog that was stated before an epoch that the voter missed', () => {
     const votesBack = nextEpoch(out, { witness: { incarnation: 'w0', isVoting: true }, cause: { kind: 'vote-shift', witness: 'in' } })
     const later = nextEpoch(votesBack, { cause: { kind: 'no-op' } })
     const made = agent('a2', { durable: { membership: first } })
@@ -168,7 +168,7 @@ describe('what a voter states of a fenced node', () => {
     expect(fencedAfter(noOp, [first], true)).toEqual([[undefined, false]])
   })
 
-  it('counts back from a forced epoch as far as that is ahead', () => {
+  it('reports the watchdog that was stated in the epoch before a forced fence', () => {
     const made = agent('a2', { durable: { membership: first } })
     made.hear('b1', heartbeat(first, 1, { watchdogMs: 5_000 }), 1_000)
     made.hear('a1', { kind: 'learn', membership: forcedEpoch(first, [nodeId('b1')], 'ada') }, 1_300)
@@ -177,7 +177,7 @@ describe('what a voter states of a fenced node', () => {
 })
 
 describe('ballots', () => {
-  it('are totally ordered: by round, then by who made them', () => {
+  it('are totally ordered by round, then by proposer', () => {
     const any = fc.tuple(fc.integer({ min: 0, max: 3 }), fc.constantFrom('a1', 'a2', 'b1')).map(([round, node]) => ballot(round, node))
     fc.assert(
       fc.property(any, any, any, (a, b, c) => {

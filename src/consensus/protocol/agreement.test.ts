@@ -28,7 +28,7 @@ const proposed = ({ effects }: Agent): readonly string[] =>
   sent(effects, 'prepare').flatMap((message) => (message.kind === 'prepare' ? [message.proposal.cause.kind] : []))
 
 describe('a newer format', () => {
-  test('is proposed when an operator asks for it and all speak it', () => {
+  test('is proposed on an operator’s request if all nodes support it', () => {
     const made = agent('a1')
     runUntil(made, 1_000, 5_000)
     expect(proposed(made)).toEqual([])
@@ -37,7 +37,7 @@ describe('a newer format', () => {
     expect(proposed(made)).toContain('format')
   })
 
-  test('is proposed by itself once all have spoken it for long', () => {
+  test('is proposed automatically after all nodes have supported it for formatRaiseMs', () => {
     const made = agent('a1')
     Object.assign(made.state, { timings: { ...defaultTimings, formatRaiseMs: 10_000 } })
     runUntil(made, 1_000, 9_000)
@@ -47,13 +47,13 @@ describe('a newer format', () => {
   })
 
   test.each([
-    ['a program that says another', (made: Agent, atMs: number) => void made.hear('b2', speaking(1), atMs)],
+    ['a node that supports only an older format', (made: Agent, atMs: number) => void made.hear('b2', speaking(1), atMs)],
     // An earlier one says nothing: what the program before it said is forgotten.
     [
-      'a program that has not said it for long',
+      'a node that has not announced its formats recently',
       (made: Agent) => void Object.assign(made.state.process.contacts.get(b2) ?? {}, { setupAtMs: -1e6 }),
     ],
-  ])('is vetoed for %s, with its name', (_what, change) => {
+  ])('is vetoed for %s, and the veto names it', (_what, change) => {
     const made = agent('a1')
     runUntil(made, 1_000, 5_000)
     const next = { ...first, epoch: first.epoch + 1, format: SPOKEN.most } as typeof first
@@ -62,13 +62,13 @@ describe('a newer format', () => {
     expect(vetoOf(made.state, first, next, 5_200)).toBe(`format ${SPOKEN.most} is not spoken by b2`)
   })
 
-  test('is never followed by an earlier one', () => {
+  test('is never replaced by an older format', () => {
     const made = agent('a1')
     expect(vetoOf(made.state, { ...first, format: 2 }, first, 5_100)).toBe('format 2 is in use, and no earlier one is used again')
   })
 })
 
-test('each agent says what it speaks with its first heartbeat, and now and then after that', () => {
+test('is announced with the first heartbeat, and periodically after that', () => {
   const made = agent('a1')
   for (let atMs = 1_000; atMs <= 9_000; atMs += 500) made.give({ kind: 'tick' }, atMs)
   expect(sent(made.effects, 'setup').length / others.length).toBe(3)

@@ -91,6 +91,6 @@ function search(past: readonly Past[], nowMs: number, steps: number): string | u
   return undefined
 }
 
-test('no history of changed times makes a proof or the end of a quarantine come too early', () => {
+test('no sequence of timing changes makes a proof or the end of a quarantine come too early', () => {
   expect(search([{ membership: start, atMs: 0, isUnfence: false }], 0, 4)).toBeUndefined()
 })

@@ -22,14 +22,14 @@ function booted(untilMs: number, speaking: Readonly<Record<string, number>> = {}
 }
 const suspected = (made: Agent, nowMs: number) => suspects(made.state, first, nowMs)
 
-describe('whoever was not heard since this node booted', () => {
-  it('is not suspected before the grace is over, and then is', () => {
+describe('a peer that was not heard since this node booted', () => {
+  it('is suspected only after the boot grace period', () => {
     const made = booted(GRACE_MS, { a2: Infinity })
     expect(suspected(made, GRACE_MS - 1)).toEqual({ nodes: [], rooms: [] })
     expect(suspected(made, GRACE_MS)).toEqual({ nodes: ['b1', 'b2'], rooms: ['b'] })
   })
 
-  it('gives the rest of its room, once that was heard, the time of a single node', () => {
+  it('is suspected with its room after detectNodeMs if another node of that room was heard', () => {
     const made = booted(60_000, { a2: Infinity, b1: 30_000 })
     expect(suspected(made, 49_999)).toEqual({ nodes: [], rooms: [] })
     expect(suspected(made, 50_000)).toEqual({ nodes: ['b1', 'b2'], rooms: ['b'] })
@@ -49,7 +49,7 @@ describe('whoever was not heard since this node booted', () => {
 })
 
 describe('the first permit of a boot', () => {
-  it('waits for every voting room, and names those that it waits for', () => {
+  it('waits for every voting room, and names the missing rooms', () => {
     const made = booted(30_000, { a2: Infinity })
     expect([hasMajority(made.state, 30_000), hasPermit(made.state, 30_000)]).toEqual([true, false])
     expect(waitingFences(made.state, first, 30_000)).toMatchObject([
@@ -59,14 +59,14 @@ describe('the first permit of a boot', () => {
     expect(hasPermit(made.state, 30_100)).toBe(true)
   })
 
-  it('waits no longer than it takes to fence a room after the grace, nor where somebody in contact knows of the others', () => {
+  it('stops waiting after the grace period plus a fence, or if a peer has heard the other rooms', () => {
     const made = booted(5_000, { a2: Infinity })
     expect(isWaitingForRooms(made.state, GRACE_MS)).toBe(true)
     expect(isWaitingForRooms(made.state, GRACE_MS + fenceWithinMs(defaultTimings))).toBe(false)
     expect(isInformed(booted(5_000, { a2: Infinity }, true).state, 5_000)).toBe(true)
   })
 
-  it('waits for nothing where no replica could be written beside another', () => {
+  it('does not wait if no replica can diverge', () => {
     const made = booted(5_000, { a2: Infinity })
     made.give({ kind: 'storage', connected: [], isInSync: true, mayDiverge: false }, 5_100)
     expect(hasPermit(made.state, 5_100)).toBe(true)

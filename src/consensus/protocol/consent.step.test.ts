@@ -28,8 +28,8 @@ function stopping(): Agent {
 
 const killed = { kind: 'contained', level: 'kill', isVerified: true } as const
 
-describe('a node whose host stops', () => {
-  it('kills while it still has its permit, and consents when that is verified', () => {
+describe('a node whose host shuts down', () => {
+  it('kills its workloads while it has a permit, and consents when the kill is verified', () => {
     const made = stopping()
     expect(made.state.process.containment.target).toBe('kill')
     expect([hasPermit(made.state, 3_000), mayPet(made.state, 3_000)]).toEqual([true, true])
@@ -44,7 +44,7 @@ describe('a node whose host stops', () => {
     expect(mayPetUntilMs(made.state, 3_100, 3_050)).toBe(3_050 + made.state.timings.killMs)
   })
 
-  it('has no permit in that epoch any more, whoever acks it, also after a restart', () => {
+  it('gets no permit in that epoch after it consents, even with acks or after a restart', () => {
     const made = agent('b1', { durable: { killedEpoch: 1 } })
     ackedBy(made, ['a1', 'a2', 'b2'], 500)
     expect([hasPermit(made.state, 500), made.state.process.containment.target]).toEqual([false, 'kill'])
@@ -64,7 +64,7 @@ describe('a node whose host stops', () => {
     expect([hasPermit(made.state, 1_200), made.state.process.containment.target]).toEqual([true, 'none'])
   })
 
-  it('accepts its own fence, only as the epoch that it killed for and only if that names its consent', () => {
+  it('accepts its own fence only for the epoch of its kill, and only if the fence records its consent', () => {
     const made = stopping()
     const accepts = (membership: Membership): boolean =>
       sent(made.hear('a1', { kind: 'accept', ballot: ballot(5), membership }, 3_200), 'accepted').length > 0
@@ -88,8 +88,8 @@ describe('a node whose host stops', () => {
   })
 })
 
-describe('a node that has consented beside a voter that stays', () => {
-  it('keeps its watchdog until it knows its fence', () => {
+describe('a node that consented while another voter stays', () => {
+  it('keeps its watchdog armed until it learns its fence', () => {
     const made = stopping()
     made.hear('a1', heartbeat(first), 1_200)
     made.give(killed, 1_300)
@@ -101,7 +101,7 @@ describe('a node that has consented beside a voter that stays', () => {
   })
 })
 
-describe('those who hear that a node consents', () => {
+describe('the peers of a node that consents', () => {
   const listening = (): Agent => {
     const made = agent('a1', { durable: { installedEpoch: 0 }, nowMs: 9_000 })
     ackedBy(made, ['a2', 'b1', 'b2'], 9_600)
@@ -109,7 +109,7 @@ describe('those who hear that a node consents', () => {
     return made
   }
 
-  it('propose its fence at once, though they hear it and DRBD is connected; suspended fencing and brakes do not count', () => {
+  it('propose its fence at once, despite signs of life, suspended fencing and brakes', () => {
     const made = listening()
     made.hear('b1', heartbeat(first, 1, { killedEpoch: 1, isLeaving: true }), 10_050)
     made.give({ kind: 'tick' }, 10_100)
@@ -120,7 +120,7 @@ describe('those who hear that a node consents', () => {
     expect(vetoOf(made.state, suspended, fenceOfB1([], suspended), 10_100)).toMatch(/suspended by ada/)
   })
 
-  it('have its proof in the epoch, also when they never heard it', () => {
+  it('find its proof in the epoch, even if they never heard it', () => {
     const fence = fenceOfB1(['b1'])
     const made = agent('a1', { durable: { membership: fence } })
     expect([...consentedNodes(fence)]).toEqual(['b1'])
@@ -130,7 +130,7 @@ describe('those who hear that a node consents', () => {
     expect(nodeProof(agent('a1', { durable: { membership: fenceOfB1([], back) } }).state, b1, 10).isProved).toBe(false)
   })
 
-  it('choose an epoch that changes nothing for one that stays after all', () => {
+  it('choose a no-op epoch if it cancels its shutdown', () => {
     const made = listening()
     made.hear('b1', heartbeat(first, 1, { killedEpoch: 1 }), 10_050)
     made.give({ kind: 'tick' }, 10_100)

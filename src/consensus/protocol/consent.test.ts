@@ -121,7 +121,7 @@ const isFencedByConsent = ({ chosen }: World): boolean => chosen.includes('conse
 const runsAgain = ({ leaver }: World): boolean => leaver.hasConsented && leaver.isRunning
 
 describe('consent', () => {
-  it('never lets a workload run twice, is never forgotten, and can be taken back', () => {
+  it('never lets a workload run twice, is never lost, and can be withdrawn', () => {
     for (const isMissed of [false, true]) {
       const worlds = explore(rule, isMissed)
       expect(worlds.length).toBeGreaterThan(1_000)
@@ -137,16 +137,16 @@ describe('consent', () => {
     },
   )
 
-  it('without the names in the epoch a survivor that was restarted waits for ever', () => {
+  it('a restarted survivor waits forever if the epoch does not record the consent', () => {
     const rules = { ...rule, isNamed: false }
     expect(explore(rules).some(isForgotten(rules))).toBe(true)
   })
 
-  it('a preferred room without a witness can only leave because it accepts its own fence', () => {
+  it('a preferred room without a witness can leave only if it accepts its own fence', () => {
     expect(explore({ ...rule, mayAcceptOwnFence: false }, true).some(isFencedByConsent)).toBe(false)
   })
 
-  it('without an epoch that changes nothing, who consented never runs again', () => {
+  it('a node that consented never runs again without a no-op epoch', () => {
     expect(explore({ ...rule, mayStay: false }).some(runsAgain)).toBe(false)
   })
 })

@@ -21,7 +21,7 @@ const states = (made: Agent, from: string, change: Partial<Statement>, nowMs: nu
 const suspected = (made: Agent, nowMs: number, membership = first) => suspects(made.state, membership, nowMs).nodes
 
 describe('a room', () => {
-  it('that fell silent in an outage of this node has detectNodeMs from the return of the majority', () => {
+  it('that went silent during this node’s outage gets detectNodeMs after the majority returns', () => {
     const made = listening('a1', 30_000, { a2: 4_000, b1: 4_000, b2: 4_000 })
     expect(suspected(made, 30_000), 'without a majority, status still names it').toContain('b1')
     made.state.epoch.carriedUntilMs = Infinity
@@ -31,32 +31,32 @@ describe('a room', () => {
     expect(suspected(made, 50_100)).toContain('b1')
   })
 
-  it('is suspect when none of its nodes has shown life for detectMs, and not a moment earlier', () => {
+  it('is suspected exactly when all of its nodes have been silent for detectMs', () => {
     const made = listening('a1', 9_000, { a2: 9_000, b1: 5_000, b2: 6_000 })
     expect(suspected(made, 8_999)).toEqual([])
     expect(suspected(made, 9_000)).toEqual(['b1', 'b2'])
   })
 
-  it('lives as long as one of its nodes has a DRBD connection that is up', () => {
+  it('is not suspected while one of its nodes has a live DRBD connection', () => {
     const made = listening('a1', 9_000, { a2: 9_000, b1: 5_000, b2: 5_000 })
     made.give({ kind: 'storage', connected: [nodeId('b2')], isInSync: true }, 8_000)
     expect(suspected(made, 9_000)).toEqual([])
     expect(suspected(made, 11_000)).toEqual(['b1', 'b2'])
   })
 
-  it('is not suspected by its own nodes, though all the others of it are silent', () => {
+  it('is not suspected by its own node, even if all its other nodes are silent', () => {
     const made = listening('a1', 9_000, { b1: 9_000, b2: 9_000 })
     expect(suspected(made, 9_000)).toEqual([])
   })
 
-  it('is not suspect for a while when all its agents stated that they end, and then as any other', () => {
+  it('is suspected only after a delay if all its agents announced their exit', () => {
     const made = listening('a1', 5_000, { a2: 5_000, b1: 5_000, b2: 5_000 })
     for (const from of ['b1', 'b2']) states(made, from, { isLeaving: true, isRestarting: true }, 5_000)
     expect(suspected(made, 9_000)).toEqual([])
     expect(suspected(made, 5_000 + made.state.timings.restartMs)).toEqual(expect.arrayContaining(['b1', 'b2']))
   })
 
-  it('that went with its hosts is suspect as any other, though it had no time to consent', () => {
+  it('is suspected as usual if its hosts shut down before they could consent', () => {
     const made = listening('a1', 5_000, { a2: 5_000, b1: 5_000, b2: 5_000 })
     for (const from of ['b1', 'b2']) states(made, from, { isLeaving: true }, 5_000)
     expect(suspected(made, 9_000)).toEqual(['b1', 'b2'])
@@ -64,13 +64,13 @@ describe('a room', () => {
 })
 
 describe('a single node', () => {
-  it('is suspect after the longer time only, for its agent may just be restarting', () => {
+  it('is suspected only after detectNodeMs, because its agent may be restarting', () => {
     const made = listening('a1', 26_000, { a2: 26_000, b1: 26_000, b2: 5_000 })
     expect(suspected(made, 24_999)).toEqual([])
     expect(suspected(made, 25_000)).toEqual(['b2'])
   })
 
-  it('is not suspect when it stated that it leaves, nor when it is fenced already', () => {
+  it('is not suspected if it announced its exit or is already fenced', () => {
     const made = listening('a1', 26_000, { a2: 26_000, b1: 26_000, b2: 5_000 })
     expect(suspected(made, 26_000, fencing(first, 'b2'))).toEqual([])
     contactOf(made.state, nodeId('b2')).statement = { ...(heartbeat(first) as { statement: Statement }).statement, isRestarting: true }
@@ -90,18 +90,18 @@ describe('silence while this node drops packets', () => {
     return made
   }
 
-  it('counts half: what was dropped may have been theirs', () => {
+  it('counts half, because the dropped packets may have been the peer’s', () => {
     const made = deaf(5_000)
     expect(suspected(made, 10_999)).toEqual([])
     expect(suspected(made, 11_000)).toEqual(['b1', 'b2'])
   })
 
-  it('counts whole where the others are heard as always', () => {
+  it('counts in full if the other peers are heard normally', () => {
     expect(suspected(deaf(12_000), 8_000)).toEqual(['b1', 'b2'])
   })
 })
 
-it('time in which an agent was itself late, or had just started, is nobody else’s silence', () => {
+it('time in which this agent stalled or had not started does not count as a peer’s silence', () => {
   expect(suspected(listening('a1', 2_900), 2_900)).toEqual([])
   const made = listening('a1', 5_000, { a2: 5_000, b1: 5_000, b2: 5_000 })
   made.give({ kind: 'tick' }, 60_000)
@@ -109,7 +109,7 @@ it('time in which an agent was itself late, or had just started, is nobody else�
   expect(suspected(made, 62_900)).toEqual([])
 })
 
-it('the turn of an agent is its place by name among the unfenced that it hears, without those that leave', () => {
+it('an agent’s rank is its position by name among the unfenced peers that it hears and that are not leaving', () => {
   const made = listening('b2', 5_000, { a1: 5_000, a2: 1_000, b1: 5_000 })
   expect(rankOf(made.state, first, 5_000)).toBe(2)
   states(made, 'a1', { isLeaving: true }, 5_000)
@@ -118,7 +118,7 @@ it('the turn of an agent is its place by name among the unfenced that it hears, 
 })
 
 describe('the coordinator', () => {
-  it('has a vote where anyone who reaches an API server has one: a node that is un-fenced may have no permit yet', () => {
+  it('is a voter if any voter reaches an API server', () => {
     const fence = fencing(first, 'a1')
     const made = agent('b1', { durable: { membership: unfencing(fence, 'a1') } })
     made.give({ kind: 'api', isReachable: true }, 1_000)
@@ -137,7 +137,7 @@ describe('the coordinator', () => {
     expect(coordinator(made.state, 5_000)).toBe('b1')
   })
 
-  it('is not in dry run unless all are: the record of one that touches nothing must not stand for the deed', () => {
+  it('is an agent in dry run only if all agents are', () => {
     const made = listening('b1', 5_000, { a1: 5_000, a2: 5_000 })
     states(made, 'a1', { isDryRun: true }, 5_000)
     expect(coordinator(made.state, 5_000)).toBe('a2')
@@ -150,7 +150,7 @@ describe('the coordinator', () => {
     expect(coordinator(dry.state, 1_300)).toBe('a2')
   })
 
-  it('is not a node that has had no majority for a while, because that one could not act', () => {
+  it('is not a node that has lacked a majority for a while', () => {
     const made = agent('a2')
     made.give({ kind: 'api', isReachable: true }, 0)
     const coordinatorAt = (nowMs: number) => {
@@ -163,7 +163,7 @@ describe('the coordinator', () => {
     expect(coordinatorAt(5_000)).toBe('a1')
   })
 
-  it('is the first in contact where nobody reaches one, and never one that is not heard', () => {
+  it('is the first node in contact if none reaches an API server, and never a silent node', () => {
     const made = listening('b1', 9_000, { a1: 2_000, a2: 9_000 })
     states(made, 'a2', { isApiReachable: false }, 9_000)
     made.give({ kind: 'api', isReachable: false }, 9_000)
@@ -171,7 +171,7 @@ describe('the coordinator', () => {
   })
 })
 
-describe('a node that is heard, and states that no majority acks it', () => {
+describe('a node that is heard but reports that it has no majority', () => {
   const { strandedMs } = defaultTimings
   /** b1 states it from 1 s on, in each of its heartbeats; a1 has the acks of the others from `ackedFromMs` on. */
   const stranded = (untilMs: number, ackedFromMs = 0): readonly string[] => {
@@ -186,12 +186,12 @@ describe('a node that is heard, and states that no majority acks it', () => {
     return suspected(made, untilMs)
   }
 
-  it('is suspected like a silent one after strandedMs', () => {
+  it('is suspected like a silent node after strandedMs', () => {
     expect(stranded(strandedMs)).toEqual([])
     expect(stranded(strandedMs + 1_000)).toEqual(['b1'])
   })
 
-  it('is not, as long as who hears it was not acked either', () => {
+  it('is not suspected while the observing node has no majority either', () => {
     expect(stranded(strandedMs + 20_000, 25_000)).toEqual([])
   })
 })
@@ -211,7 +211,7 @@ describe('a single node, with detectHostMs', () => {
     ['its DRBD connection had ended earlier', { storageAtMs: 1_000 }, 25_000],
     ['it had no DRBD connection to this node', {}, 25_000],
     ['the agreed permit is longer', { storageAtMs: 6_500, timings: { permitMs: 10_000 } }, 15_000],
-    ['this agent was late', { storageAtMs: 6_500, process: { awakeSinceMs: 7_000 } }, 13_000],
+    ['this agent stalled', { storageAtMs: 6_500, process: { awakeSinceMs: 7_000 } }, 13_000],
     ['this node dropped packets', { storageAtMs: 6_500, process: { droppedAtMs: 6_400 } }, 12_400],
   ])('is suspected on time if %s', (_, { storageAtMs = -Infinity, timings, process }, atMs) => {
     const isSuspectedAt = (nowMs: number): boolean => {

@@ -18,12 +18,12 @@ interface View {
 it.each<readonly [string, View, boolean]>([
   ['the witness hears all the others', { agoMs: { a1: 500, a2: 500, b1: 500 } }, true],
   ['they have missed a few reads since b2 lost them', { agoMs: { a1: 4_000, a2: 4_000, b1: 4_000 } }, true],
-  ['the witness has just started, and was not asked yet', { agoMs: {}, startedAgoMs: 500 }, true],
+  ['the witness has just started and was not read yet', { agoMs: {}, startedAgoMs: 500 }, true],
   ['the witness lost them at the same time', { agoMs: { a1: 10_000, a2: 10_000, b1: 10_000 } }, false],
   ['the witness hears only one node of its weight', { agoMs: { b1: 500 } }, false],
-  ['the rest of its room is dead, so that this is a link cut', { agoMs: { a1: 500, a2: 500 } }, false],
+  ['the rest of its room is dead, which makes it a link cut', { agoMs: { a1: 500, a2: 500 } }, false],
   ['it hears the other room', { heard: ['a1', 'a2'], agoMs: { b1: 500 } }, false],
-])('whether b2 is outnumbered if %s', (_, { heard = [], agoMs, startedAgoMs = NOW_MS }, expected) => {
+])('decides whether b2 is outnumbered if %s', (_, { heard = [], agoMs, startedAgoMs = NOW_MS }, expected) => {
   const made = agent('b2')
   for (const { node } of first.members) contactOf(made.state, node).heardAtMs = NOW_MS - 10_000
   for (const node of heard) made.hear(node, heartbeat(first, 1), NOW_MS)
@@ -38,10 +38,10 @@ it.each<readonly [string, View, boolean]>([
 })
 
 it.each([
-  ['its room mate was last heard before the attempt', { heardAtMs: NOW_MS - 1_000 }, true],
-  ['it was heard since', { heardAtMs: NOW_MS }, false],
-  ['its disk is slow, so that it sends only bare signs', { heardAtMs: NOW_MS - 1_000, aliveAtMs: NOW_MS }, false],
-])('whether b2 holds back a fence of room a if %s', (_, contact, expected) => {
+  ['its room peer was last heard before the attempt', { heardAtMs: NOW_MS - 1_000 }, true],
+  ['its room peer was heard during the attempt', { heardAtMs: NOW_MS }, false],
+  ['its room peer has a slow disk and sends only signs of life', { heardAtMs: NOW_MS - 1_000, aliveAtMs: NOW_MS }, false],
+])('decides whether b2 delays a fence of room a if %s', (_, contact, expected) => {
   const { state } = agent('b2')
   Object.assign(contactOf(state, nodeId('b1')), contact)
   const acks = first.members.map(({ node, incarnation }) => ({ node, incarnation, epoch: first.epoch, agoMs: 500 }))

@@ -7,24 +7,24 @@ import { hasPermit } from './running.ts'
 const later = (change: object): Membership => ({ ...nextEpoch(first, { cause: { kind: 'no-op' } }), ...change })
 const beyond = later({ format: SPOKEN.most + 1 })
 
-describe('a program understands', () => {
+describe('an agent understands', () => {
   test.each<readonly [string, object, boolean]>([
-    ['the formats that it speaks', { format: SPOKEN.most }, true],
-    ['no later format', { format: SPOKEN.most + 1 }, false],
-    ['no cause that it does not know', { cause: { kind: 'moved-to-the-moon' } }, false],
-    ['no cause that only has the name of something else', { cause: { kind: 'toString' } }, false],
-    ['no standing that it does not know', { members: first.members.map((member) => ({ ...member, standing: 'removed' })) }, false],
+    ['the formats that it supports', { format: SPOKEN.most }, true],
+    ['no newer format', { format: SPOKEN.most + 1 }, false],
+    ['no unknown cause', { cause: { kind: 'moved-to-the-moon' } }, false],
+    ['no cause that is named like a built-in property', { cause: { kind: 'toString' } }, false],
+    ['no unknown standing', { members: first.members.map((member) => ({ ...member, standing: 'removed' })) }, false],
   ])('%s', (_what, change, is) => {
     expect(isUnderstood(later(change), SPOKEN)).toBe(is)
   })
 
-  test('nothing of a format that it has given up', () => {
+  test('no format that it no longer supports', () => {
     expect(isUnderstood(first, { least: 2, most: 3 })).toBe(false)
   })
 })
 
-describe('who does not understand an epoch', () => {
-  test('learns it, contains itself, and says why', () => {
+describe('an agent that does not understand an epoch', () => {
+  test('learns it, contains its workloads, and logs the reason', () => {
     const known = agent('a1', { durable: { membership: beyond } })
     ackedBy(known, ['a2', 'b1', 'b2'], 100)
     expect(hasPermit(known.state, 200)).toBe(false)
@@ -37,7 +37,7 @@ describe('who does not understand an epoch', () => {
     expect(out).toContainEqual(expect.objectContaining({ kind: 'note', code: 'not-understood' }))
   })
 
-  test('acks, promises and accepts nothing in it', () => {
+  test('sends no acks, promises or accepts in it', () => {
     const made = agent('a1', { durable: { membership: beyond } })
     expect(sent(made.hear('b1', heartbeat(beyond), 100), 'ack')).toEqual([])
     const next = nextEpoch(beyond, { cause: { kind: 'no-op' } })
@@ -45,13 +45,13 @@ describe('who does not understand an epoch', () => {
     expect(made.hear('b1', { kind: 'accept', ballot: ballot(1, 'b1'), membership: next }, 100)).toEqual([])
   })
 
-  test('does not vote for it either', () => {
+  test('does not vote for it', () => {
     const made = agent('a1')
     expect(made.hear('b1', { kind: 'accept', ballot: ballot(1, 'b1'), membership: beyond }, 100)).toEqual([])
     expect(sent(made.hear('b1', { kind: 'accept', ballot: ballot(1, 'b1'), membership: later({}) }, 100), 'accepted')).toHaveLength(1)
   })
 
-  test('kills for its own fence all the same, and says so', () => {
+  test('still kills its workloads for its own fence, and reports the kill', () => {
     const own = { ...fencing(first, 'a1'), format: SPOKEN.most + 1 }
     const made = agent('a1')
     expect(made.hear('b1', { kind: 'learn', membership: own }, 300)).toContainEqual({ kind: 'contain', level: 'kill' })
@@ -60,7 +60,7 @@ describe('who does not understand an epoch', () => {
   })
 })
 
-test('the digest has fields that this program does not know, wherever they are', () => {
+test('the digest covers unknown fields at every level', () => {
   const known = digestOf(first)
   const withField = (change: object): string => digestOf({ ...first, ...change })
   const digests = [

@@ -19,33 +19,33 @@ const brokenBy = (change: (state: State) => void, effects: readonly Effect[] = [
   return brokenInvariant(before, state, tick, effects, NOW)?.invariant
 }
 
-describe('an invariant', () => {
-  test('is not broken by a step that changes nothing', () => {
+describe('the invariants', () => {
+  test('hold for a step that changes nothing', () => {
     expect(brokenBy(() => {})).toBeUndefined()
   })
 
-  test('of the counters: none goes back', () => {
+  test('detect a counter that decreases', () => {
     expect(brokenBy((state) => (state.durable = { ...state.durable, killedEpoch: state.durable.killedEpoch - 1 }))).toBe('counter')
     expect(brokenBy((state) => (state.durable = { ...state.durable, round: state.durable.round - 1 }))).toBe('counter')
   })
 
-  test('of the membership: an epoch is never lower than the one before', () => {
+  test('detect an epoch that is lower than the previous one', () => {
     const lower = { ...first, epoch: (first.epoch - 1) as Epoch }
     expect(brokenBy((state) => (state.durable = { ...state.durable, membership: lower }))).toBe('membership')
     expect(brokenBy((state) => (state.durable = { ...state.durable, membership: undefined }))).toBe('membership')
   })
 
-  test('of the grants: only who votes grants, for one permit', () => {
+  test('detect a grant from a non-voter, or for more than one permit period', () => {
     const stranger = nodeVoter('x9' as NodeId, 'x9-1' as Incarnation)
     expect(brokenBy((state) => state.epoch.grants.set(stranger, NOW + 1))).toBe('grant')
   })
 
-  test('of what is sent: nothing leaves before the state that it speaks of is written', () => {
+  test('detect a message that is sent before its state is saved', () => {
     const send: Effect = { kind: 'send', to: 'a2' as NodeId, message: { kind: 'want', epoch: first.epoch } }
     expect(brokenBy((state) => (state.disk.version += 1), [send])).toBe('unwritten')
   })
 
-  test('of containment: nothing runs without a permit', () => {
+  test('detect workloads that run without a permit', () => {
     const withoutPermit = (state: State): void => {
       state.epoch.grants.clear()
       state.epoch.carriedUntilMs = -Infinity
@@ -56,7 +56,7 @@ describe('an invariant', () => {
   })
 })
 
-test('an agent that broke one keeps its pause, and neither runs, acks, votes nor proposes', () => {
+test('after a violation, an agent stays paused and does not ack, vote or propose', () => {
   const state = made()
   state.process.broken = { invariant: 'grant', text: 'for the test' }
   expect(hasPermit(state, NOW)).toBe(false)

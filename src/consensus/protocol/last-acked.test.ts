@@ -24,7 +24,7 @@ function after(made: Agent, agoMs: Readonly<Record<string, number>>, witnessAtMs
 }
 const survivorOf = (...fenced: readonly string[]): Agent => agent('a1', { durable: { membership: fencing(first, ...fenced) }, nowMs: NOW })
 
-test('who was fenced alone had a permit for as long as those who acked it were a majority, wherever they are', () => {
+test('the last ack of a node that was fenced alone is the last one from a majority across all rooms', () => {
   expect(after(survivorOf('b1'), {})).toEqual({ atMs: NOW, isWhole: false })
   // Its own room heard it to the end, and the witness may have, too.
   expect(after(survivorOf('b1'), { a1: 60_000, a2: 60_000 })).toMatchObject({ isWhole: false })
@@ -33,24 +33,24 @@ test('who was fenced alone had a permit for as long as those who acked it were a
   expect(after(survivorOf('b1'), { a1: 60_000, a2: 60_000, b2: 20_000 }, 90_000)).toEqual({ atMs: 90_000, isWhole: true })
 })
 
-test('a room that was cut off wrote for as long as the witness acked it', () => {
+test('the last ack of an isolated room includes the witness’s ack', () => {
   const room = ['b1', 'b2'] as const
   expect(after(survivorOf(...room), { a1: 60_000, a2: 60_000 })).toEqual({ atMs: NOW, isWhole: false })
   expect(after(survivorOf(...room), { a1: 60_000, a2: 60_000 }, 41_000)).toEqual({ atMs: 41_000, isWhole: true })
   expect(after(survivorOf(...room), { a1: 60_000, a2: 60_000 }, 95_000)).toEqual({ atMs: 95_000, isWhole: true })
 })
 
-test('a voter that restarted since, and only knows that it was before its start, is not needed', () => {
+test('the last ack does not depend on a voter that has restarted', () => {
   expect(after(survivorOf('b1', 'b2'), { a1: 60_000, a2: 1_000 }, 41_000)).toEqual({ atMs: 41_000, isWhole: true })
 })
 
-test('who forced an epoch vouches that nothing was written since the cut', () => {
+test('a forced epoch implies that nothing was written after the cut', () => {
   const { state } = agent('a1', { durable: { membership: forcedEpoch(first, [b1, nodeId('b2')], 'ada') }, nowMs: NOW })
   expect(lastAck(state, b1)).toMatchObject({ isWhole: true })
   expect(lastAck(state, b1)?.atMs).toBeLessThan(0)
 })
 
-test('a node without an agent may write after its fence, until it is off or the exit is over', () => {
+test('a node without an agent may write after its fence, until it is off or its agent returns', () => {
   const made = survivorOf('b1')
   const { state } = made
   const membership = fencing(first, 'b1')
@@ -85,7 +85,7 @@ test.each([
   expect(agentlessUntilMs(made.state, membership, b1)).toBe(untilMs)
 })
 
-test('nobody else is asked about', () => {
+test('a node that is not fenced has no last ack', () => {
   expect(lastAck(survivorOf('b1').state, nodeId('a2'))).toBeUndefined()
 })
 

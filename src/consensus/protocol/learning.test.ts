@@ -6,7 +6,7 @@ import { type Membership, nextEpoch, nodeVoter, withStanding } from './membershi
 const GENESIS_MS = 10_000
 const fence = fencing(first, 'b1', 'b2')
 
-it('an agent that waited for genesis has listened to nobody before: it accuses, and lets others accuse, a silence after that at the earliest', () => {
+it('an agent that waited for genesis counts silence only from genesis, for proposals and vetoes', () => {
   const made = agent('a2', { isDiskEmpty: true })
   const tickTo = (fromMs: number, toMs: number) => {
     for (let nowMs = fromMs; nowMs <= toMs; nowMs += 100) made.give({ kind: 'tick' }, nowMs)
@@ -24,7 +24,7 @@ it('an agent that waited for genesis has listened to nobody before: it accuses, 
   expect(sent(asked(GENESIS_MS + 3_100, 2), 'promise')).toHaveLength(1)
 })
 
-it('an un-fenced node votes again only when it was in sync for a while since: before that it may not know that it was cut off', () => {
+it('an un-fenced node votes again only after it has been in sync for a while since the un-fence', () => {
   const back = unfencing(fence, 'b1', 'b2')
   const nodes = ['b1', 'b2'].map(nodeId)
   const votes = nextEpoch(back, { members: withStanding(back, nodes, 'voting'), cause: { kind: 'votes-back', nodes } })
@@ -47,7 +47,7 @@ it('an un-fenced node votes again only when it was in sync for a while since: be
   expect(sent(asked(15_600, 2), 'promise')).toHaveLength(1)
 })
 
-it('of two memberships with one number a later one of either side ends the conflict', () => {
+it('a later epoch ends the conflict between two memberships with the same number', () => {
   const other = fencing(first, 'a1', 'a2')
   const made = agent('b1', { durable: { membership: other } })
   made.hear('a1', { kind: 'learn', membership: fence }, 100)
@@ -61,8 +61,8 @@ it('of two memberships with one number a later one of either side ends the confl
 const noOp = nextEpoch(first, { cause: { kind: 'no-op' } })
 const learned = (membership: Membership) => ({ kind: 'learn', membership }) as const
 
-describe('an epoch that is learned', () => {
-  it('takes the promises, accepted values, acks and doors of the one before with it', () => {
+describe('a learned epoch', () => {
+  it('discards the previous epoch’s promises, accepted values, acks and doors', () => {
     const made = agent('a2', { durable: { promised: ballot(5), accepted: { ballot: ballot(5), membership: fence }, round: 5 } })
     made.state.epoch.grants.set(nodeVoter(nodeId('a1'), lifeOf(nodeId('a1'))), 9_000)
     made.hear('a1', learned(noOp), 100)
@@ -71,7 +71,7 @@ describe('an epoch that is learned', () => {
     expect(sent(made.hear('b1', heartbeat(noOp), 200), 'ack')).toHaveLength(1)
   })
 
-  it('is on disk before it is sent to anybody', () => {
+  it('is saved before it is sent', () => {
     const made = agent('a2')
     made.isDiskStuck = true
     const effects = [...made.hear('a1', learned(noOp), 100), ...made.give({ kind: 'tick' }, 200)]
@@ -80,7 +80,7 @@ describe('an epoch that is learned', () => {
     expect(after.some(({ kind }) => kind === 'learned')).toBe(true)
   })
 
-  it('is never followed by a lower one, nor by one of another cluster', () => {
+  it('is never replaced by a lower epoch or one of another cluster', () => {
     const made = agent('a2', { durable: { membership: noOp } })
     made.hear('a1', learned(first), 100)
     made.hear('a1', learned({ ...fencing(noOp, 'b1'), clusterId: clusterId('other') }), 200)
@@ -88,7 +88,7 @@ describe('an epoch that is learned', () => {
     expect(made.state.epoch.hasConflict).toBe(false)
   })
 
-  it('carries a permit for no longer than permitMs', () => {
+  it('carries a permit over for at most permitMs', () => {
     const made = agent('a2')
     made.state.epoch.carriedUntilMs = 90_000
     made.hear('a1', learned(noOp), 10_000)
@@ -98,7 +98,7 @@ describe('an epoch that is learned', () => {
     expect(made.state.epoch.carriedUntilMs).toBe(11_000)
   })
 
-  it('is asked for where a heartbeat names it, and taught where one names an earlier one, not too often', () => {
+  it('is requested from a peer that is ahead, and sent to a peer that is behind at a limited rate', () => {
     const made = agent('a2', { durable: { membership: noOp } })
     expect(sent(made.hear('a1', heartbeat(fencing(noOp, 'b1')), 1_000), 'want')).toEqual([{ kind: 'want', epoch: noOp.epoch }])
     expect(sent(made.hear('b1', heartbeat(first), 1_000), 'learn')).toHaveLength(1)
@@ -116,20 +116,20 @@ describe('an epoch is known to be installed', () => {
     return made.state.epoch.isInstalled
   }
 
-  it('when majorities of the votes before it and of its own have stated that they learned it', () => {
+  it('when majorities of both the previous and the new votes have learned it', () => {
     expect(after(noOp, 'a1')).toBe(false)
     expect(after(noOp, 'a1', 'b1')).toBe(false)
     expect(after(noOp, 'a1', 'b1', 'b2')).toBe(true)
   })
 
-  it('not by its own votes alone: who voted before it may not have heard of it', () => {
+  it('only with the previous votes, not by the new votes alone', () => {
     expect(after(fence, 'a1')).toBe(false)
     const without = nextEpoch(first, { witness: { incarnation: 'w0', isVoting: false }, cause: { kind: 'vote-shift', witness: 'out' } })
     expect(after(without, 'a1')).toBe(false)
     expect(after(without, 'a1', 'b1', 'b2')).toBe(true)
   })
 
-  it('with the witness, where its register has it', () => {
+  it('with the witness’s vote if the register holds it', () => {
     const made = agent('a2', { durable: { membership: fence } })
     made.hear('a1', heartbeat(fence), 100)
     made.state.process.witness.register = { incarnation: 'w0', version: 4, membership: fence, accepted: null }
@@ -137,7 +137,7 @@ describe('an epoch is known to be installed', () => {
     expect(made.state.epoch.isInstalled).toBe(true)
   })
 
-  it('for good: those who stated it may have lost their disks since, and could not state it again', () => {
+  it('permanently, even if voters later lose their disks', () => {
     const made = agent('a2', { durable: { membership: fence } })
     made.hear('a1', heartbeat(fence), 100)
     made.state.process.witness.register = { incarnation: 'w0', version: 4, membership: fence, accepted: null }
@@ -147,7 +147,7 @@ describe('an epoch is known to be installed', () => {
     expect(again(nextEpoch(fence, { cause: { kind: 'no-op' } }))).toMatchObject({ isInstalled: false, installedAtMs: Infinity })
   })
 
-  it('not before this node has it on its own disk', () => {
+  it('only after this node has saved it', () => {
     const made = agent('a2')
     made.isDiskStuck = true
     made.hear('a1', learned(noOp), 50)

@@ -23,14 +23,14 @@ function restarted(change: (durable: Durable) => Durable = (durable) => durable)
   return agent('a1', { durable: change(made.state.durable), nowMs: 6_000 })
 }
 
-it('outlive a restart with the fence, as far as there were any', () => {
+it('the watchdogs of fenced nodes survive a voter’s restart', () => {
   expect(stated(restarted(), 6_100)).toEqual([
     ['b1', 5_000],
     ['b2', undefined],
   ])
 })
 
-it('say nothing of the next fence of the same node', () => {
+it('a saved watchdog does not apply to the node’s next fence', () => {
   const made = restarted()
   const again = fencing(unfencing(fence, 'b1', 'b2'), 'b1', 'b2')
   made.hear('a2', { kind: 'learn', membership: again }, 7_000)
@@ -40,7 +40,7 @@ it('say nothing of the next fence of the same node', () => {
   ])
 })
 
-it('give way to what the node says since', () => {
+it('a newer statement of the node overrides its saved watchdog', () => {
   const made = restarted()
   made.hear('b1', heartbeat(first, 1, { watchdogMs: undefined }), 6_050)
   expect(stated(made, 6_100)).toEqual([

@@ -33,13 +33,13 @@ const anyMembership = fc
   .map(([sizes, w]) => made(sizes, w))
 
 describe('votes', () => {
-  it('are equal for every room, however many nodes it has', () => {
+  it('are equal for every room, whatever its size', () => {
     const votes = votesOf(made([1, 5], true))
     expect(votes.get(nodeVoter(nodeId('a1'), incarnation('a1-1')))).toBe(6000)
     expect([...votes].filter(([voter]) => voter.startsWith('b')).reduce((sum, [, weight]) => sum + weight, 0)).toBe(6000)
   })
 
-  it('of two rooms with a witness are a majority with either room and the witness, and with neither room alone', () => {
+  it('make either of two rooms a majority with the witness, and neither room alone', () => {
     const votes = votesOf(first)
     const startsWith = (name: string) => (voter: string) => voter.startsWith(name)
     for (const name of ['a', 'b']) {
@@ -48,20 +48,20 @@ describe('votes', () => {
     }
   })
 
-  it('without a witness make the preferred room a majority alone, and the other one never', () => {
+  it('make only the preferred room a majority alone if there is no witness', () => {
     const votes = votesOf(made([3, 3], false))
     expect(isMajority(votes, (voter) => voter.startsWith('a'))).toBe(true)
     expect(isMajority(votes, (voter) => voter.startsWith('b'))).toBe(false)
   })
 
-  it('with one room left make the witness a tie-break that is never missed', () => {
+  it('make the witness an optional tie-breaker if one room is left', () => {
     const votes = votesOf(fencing(first, 'b1', 'b2'))
     expect(isMajority(votes, (voter) => voter.startsWith('a'))).toBe(true)
     expect(isMajority(votes, (voter) => voter.startsWith('a1') || voter.startsWith('witness'))).toBe(true)
     expect(isMajority(votes, (voter) => voter.startsWith('a2'))).toBe(false)
   })
 
-  it('never make two groups without a common voter both majorities', () => {
+  it('never give a majority to two disjoint groups', () => {
     fc.assert(
       fc.property(anyMembership, fc.infiniteStream(fc.boolean()), (membership, sides) => {
         const votes = votesOf(membership)
@@ -71,7 +71,7 @@ describe('votes', () => {
     )
   })
 
-  it('always have a majority when everybody is there, and one side of each cut has it, but for one that halves both of two rooms without a witness', () => {
+  it('give a majority to all voters and to one side of every cut, unless it halves both rooms without a witness', () => {
     fc.assert(
       fc.property(anyMembership, fc.infiniteStream(fc.boolean()), (membership, sides) => {
         // 3030 + 3000 on either side: the preferred room's hundredth is shared like the rest of its vote.
@@ -86,7 +86,7 @@ describe('votes', () => {
 })
 
 describe('the next epoch', () => {
-  it('is one higher, carries the votes before it, and notes who was fenced when', () => {
+  it('has the next number, and records the previous votes and each node’s last fence', () => {
     const next = fencing(first, 'b1', 'b2')
     expect(next.epoch).toBe(1)
     expect(next.votesBefore).toEqual([...votesOf(first)])
@@ -95,21 +95,21 @@ describe('the next epoch', () => {
     expect(newlyFenced(first, next)).toEqual(['b1', 'b2'])
   })
 
-  it('of an un-fence lets run without a vote, and keeps the memory of the fence', () => {
+  it('of an un-fence lets the node run without a vote, and keeps its last fence', () => {
     const back = unfencing(fencing(first, 'b1', 'b2'), 'b1', 'b2')
     expect(memberOf(back, nodeId('b1'))).toMatchObject({ standing: 'observing', lastFence: 1 })
     expect([...votesOf(back).keys()].some((voter) => voter.startsWith('b'))).toBe(false)
     expect(back.fenceVotes).toEqual([])
   })
 
-  it('has one digest whatever the order of its members, and another for another content', () => {
+  it('has a digest that depends on its content but not on the order of members', () => {
     const reversed = nextEpoch(first, { members: first.members.toReversed(), cause: { kind: 'no-op' } })
     const straight = nextEpoch(first, { cause: { kind: 'no-op' } })
     expect(digestOf(reversed)).toBe(digestOf(straight))
     expect(digestOf(fencing(first, 'b1'))).not.toBe(digestOf(fencing(first, 'b2')))
   })
 
-  it('names each voter in the life that has the vote', () => {
+  it('identifies each voter by its incarnation', () => {
     expect(new Set(votesOf(first).keys())).toEqual(new Set([...names.map((node) => nodeVoter(node, lifeOf(node))), witnessVoter('w0')]))
   })
 })

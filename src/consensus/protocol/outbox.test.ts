@@ -14,14 +14,14 @@ function writing() {
   return { state, out, sent }
 }
 
-describe('what a step gives out', () => {
-  it('is sent at once where nothing waits for the disk', () => {
+describe('the outbox', () => {
+  it('sends at once if no save is pending', () => {
     const { state, out, sent } = writing()
     send(state, out, b1, want(1))
     expect(sent()).toEqual([1])
   })
 
-  it('waits for the write of the state that it speaks of, and keeps its order', () => {
+  it('holds messages until their state is saved, and keeps their order', () => {
     const { state, out, sent } = writing()
     changeDurable(state, out, { round: 1 })
     send(state, out, b1, want(1))
@@ -34,21 +34,21 @@ describe('what a step gives out', () => {
     expect(sent()).toEqual([1, 2])
   })
 
-  it('does not wait where it contains', () => {
+  it('does not delay containment', () => {
     const { state, out } = writing()
     changeDurable(state, out, { round: 1 })
     contain(out, 'pause')
     expect(out.map(({ kind }) => kind)).toEqual(['persist', 'contain'])
   })
 
-  it('hands the disk another object at each change, so that a write under way stays what it was', () => {
+  it('saves a new object for each change, so that a running write is not modified', () => {
     const { state, out } = writing()
     changeDurable(state, out, { round: 1 })
     changeDurable(state, out, { round: 2 })
     expect(out.map((effect) => effect.kind === 'persist' && effect.durable.round)).toEqual([1, 2])
   })
 
-  it('is not sent after an older write that comes late, nor does that one clear the failure of a newer one', () => {
+  it('sends nothing and keeps a newer failure when an older write completes late', () => {
     const { state, out, sent } = writing()
     changeDurable(state, out, { round: 1 })
     changeDurable(state, out, { round: 2 })
@@ -59,7 +59,7 @@ describe('what a step gives out', () => {
     expect(state.disk.failure).toBe('no space left on device')
   })
 
-  it('comes after all when a failed write is tried again', () => {
+  it('sends held messages after a failed write is retried', () => {
     const made = agent('a1')
     made.isDiskStuck = true
     made.give({ kind: 'tick' }, 100)

@@ -11,15 +11,15 @@ function waitOf(options: AgentOptions): ReturnType<typeof permitWait> {
   return permitWait(made.state, NOW_MS)
 }
 
-describe('why a node has no permit', () => {
-  it('is no question where it has one, nor before genesis', () => {
+describe('the reason for a missing permit', () => {
+  it('is undefined with a permit and before genesis', () => {
     expect(waitOf({ isDiskEmpty: true })).toBeUndefined()
     const made = agent('a1')
     ackedBy(made, ['a2', 'b1', 'b2'], NOW_MS)
     expect(permitWait(made.state, NOW_MS)).toBeUndefined()
   })
 
-  it('names who does not ack, and the command for those that are off for good', () => {
+  it('names the voters that do not ack, and the command to confirm them dead', () => {
     const made = agent('a1')
     ackedBy(made, ['a2'], NOW_MS)
     expect(permitWait(made.state, NOW_MS)).toMatchObject({
@@ -31,7 +31,7 @@ describe('why a node has no permit', () => {
     expect(permitWait(made.state, NOW_MS + 1)?.next ?? '').not.toContain('--room')
   })
 
-  it('is a fence, a kill that is due, or a quarantine', () => {
+  it('can be a fence, a pending kill or a quarantine', () => {
     const fence = fencing(first, 'a1')
     const returned = unfencing(fence, 'a1')
     expect(waitOf({ durable: { membership: fence } })?.next).toContain('roomfence unfence --node a1 --by NAME')
@@ -40,7 +40,7 @@ describe('why a node has no permit', () => {
     expect(waitOf({ durable: { membership: returned, killedEpoch: 1 } })?.reason).toContain('quarantine')
   })
 
-  it('names a witness that missed an epoch, until enough nodes are here to write it there', () => {
+  it('names a witness that missed an epoch, until enough nodes are present to update it', () => {
     const made = agent('a1', { durable: { membership: fencing(first, 'b1') } })
     made.give({ kind: 'tick' }, NOW_MS)
     made.state.process.witness.register = { incarnation: 'w0', version: 1, membership: first, accepted: null }

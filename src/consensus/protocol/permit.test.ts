@@ -11,7 +11,7 @@ const votes = new Map([
 ])
 
 describe('a permit', () => {
-  it('needs a majority of weights, not of heads', () => {
+  it('needs a majority by weight, not by count', () => {
     expect(permitUntilMs(votes, new Map([[voter('w'), 9]]))).toBe(-Infinity)
     expect(
       permitUntilMs(
@@ -24,7 +24,7 @@ describe('a permit', () => {
     ).toBe(5)
   })
 
-  it('lasts until the first grant ends without which there is no majority', () => {
+  it('ends when the remaining grants are no longer a majority', () => {
     const weights = fc.array(fc.tuple(fc.integer({ min: 1, max: 9 }), fc.option(fc.integer({ min: 0, max: 100 }), { nil: undefined })), {
       minLength: 1,
       maxLength: 6,
@@ -39,7 +39,7 @@ describe('a permit', () => {
     )
   })
 
-  it('counts an ack from when its heartbeat was sent, and a late one never shortens it', () => {
+  it('counts an ack from the send time of its heartbeat, and is never shortened by a late ack', () => {
     const granted = { grants: new Map<VoterKey, number>(), grantedUntilMs: undefined }
     addGrant(granted, voter('a'), 1_000, 5_000)
     addGrant(granted, voter('a'), 500, 5_000)

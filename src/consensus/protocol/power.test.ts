@@ -42,8 +42,8 @@ const proves = (made: ReturnType<typeof agent>, atMs: number): boolean => {
   return proof.isProved && proof.kind === 'power'
 }
 
-describe('what a BMC says proves that a node stopped', () => {
-  it('when it says Off twice, both times asked after the fence was installed', () => {
+describe('the power proof', () => {
+  it('holds after two Off answers to requests sent after the fence was installed', () => {
     const made = survivor()
     const { installedAtMs } = made.state.epoch
     expect(made.state.epoch.isInstalled).toBe(true)
@@ -53,14 +53,14 @@ describe('what a BMC says proves that a node stopped', () => {
     expect(proves(made, installedAtMs + 2_300 + made.state.timings.ioResidueMs)).toBe(true)
   })
 
-  it('not when it was asked before that, however late the answer', () => {
+  it('ignores a request that was sent before the fence was installed', () => {
     const made = survivor()
     const { installedAtMs } = made.state.epoch
     for (const lateMs of [100, 3_000, 9_000]) see(made, true, installedAtMs - 1, installedAtMs + lateMs)
     expect(proves(made, LONG_MS)).toBe(false)
   })
 
-  it('not when both sights are of one moment: it restarts', () => {
+  it('needs a gap between the two answers, because a rebooting node is briefly off', () => {
     const made = survivor()
     const { installedAtMs } = made.state.epoch
     see(made, true, installedAtMs, installedAtMs + 3_000)
@@ -69,7 +69,7 @@ describe('what a BMC says proves that a node stopped', () => {
     expect(proves(made, LONG_MS)).toBe(false)
   })
 
-  it('not when it said something else in between', () => {
+  it('starts over if the BMC reports another state in between', () => {
     const made = survivor()
     const { installedAtMs } = made.state.epoch
     see(made, true, installedAtMs, installedAtMs + 100)
@@ -78,7 +78,7 @@ describe('what a BMC says proves that a node stopped', () => {
     expect(proves(made, LONG_MS)).toBe(false)
   })
 
-  it('not while the node is heard, whoever saw it: that is another machine, or a BMC that has just begun', () => {
+  it('does not hold while the node is heard, whichever agent saw it off', () => {
     const made = survivor()
     const { installedAtMs } = made.state.epoch
     for (let passedMs = 0; passedMs <= 10_000; passedMs += 1_000) {
@@ -91,7 +91,7 @@ describe('what a BMC says proves that a node stopped', () => {
     expect(proves(made, LONG_MS)).toBe(false)
   })
 
-  it('not after it reported a live node as Off, also across an agent restart, until it has reported On', () => {
+  it('ignores a BMC that reported a live node as Off until it reports On, even across a restart', () => {
     const before = agent('a1')
     see(before, true, 0, 100)
     before.hear('b1', heartbeat(first), 1_000)
@@ -105,7 +105,7 @@ describe('what a BMC says proves that a node stopped', () => {
     expect(proves(made, LONG_MS)).toBe(true)
   })
 
-  it('also when another agent saw it, of the same fence only', () => {
+  it('accepts another agent’s reading only for the same fence', () => {
     const made = survivor()
     made.hear('a2', { kind: 'power', orders: [], off: [{ node: b1, fence: first.epoch }] }, 2_000)
     expect(proves(made, LONG_MS)).toBe(false)
@@ -114,10 +114,10 @@ describe('what a BMC says proves that a node stopped', () => {
   })
 })
 
-describe('an order to switch a node off', () => {
+describe('a power-off order', () => {
   const orders = (made: ReturnType<typeof agent>) => made.effects.filter(({ kind }) => kind === 'switch-off')
 
-  it('goes out when a majority knows of it, once', () => {
+  it('is sent once, after a majority knows of it', () => {
     const made = survivor()
     made.give({ kind: 'tick' }, 1_100)
     expect(made.state.durable.powerOrders).toEqual([order('a1')])
@@ -131,7 +131,7 @@ describe('an order to switch a node off', () => {
     expect(orders(made)).toEqual([{ kind: 'switch-off', node: b1, number: 1 }])
   })
 
-  it('is made by the coordinator and one more, and by nobody without a BMC in the configuration or in dry run', () => {
+  it('is issued by the coordinator and one backup, but not without a configured BMC or in dry run', () => {
     const made = ['a1', 'a2', 'b2'].map((node) => survivor(node))
     const [without, dry] = [survivor(), survivor('a1', {}, true)]
     without.give({ kind: 'bmcs', nodes: [] }, 1_050)
@@ -140,7 +140,7 @@ describe('an order to switch a node off', () => {
     expect(all.map(({ state }) => state.durable.powerOrders.length)).toEqual([1, 1, 0, 0, 0])
   })
 
-  it('holds the un-fence of its node until it is over, wherever it is known', () => {
+  it('blocks the node’s un-fence on every voter that knows of it, until it ends', () => {
     const made = survivor('b2')
     made.hear('a1', power([order('a1')]), 1_100)
     const back = unfencing(fence, 'b1')
@@ -151,21 +151,21 @@ describe('an order to switch a node off', () => {
     expect(openOrder(made.state, back)).toBeUndefined()
   })
 
-  it('is not kept by a voter that has accepted the un-fence, so it never goes out', () => {
+  it('is not recorded by a voter that has accepted the un-fence', () => {
     const back = unfencing(fence, 'b1')
     const made = survivor('b2', { accepted: { ballot: ballot(5, 'a2'), membership: back } })
     made.hear('a1', power([order('a1')]), 1_100)
     expect(made.state.durable.powerOrders).toEqual([])
   })
 
-  it('outlives a restart, and binds before the configuration is read', () => {
+  it('survives a restart, and applies before the configuration is read', () => {
     const made = agent('a2', { durable: { membership: fence, powerOrders: [order('a1')] } })
     expect(openOrder(made.state, unfencing(fence, 'b1'))).toBeDefined()
     made.give({ kind: 'bmcs', nodes: [] }, 0)
     expect(openOrder(made.state, unfencing(fence, 'b1'))).toBeUndefined()
   })
 
-  it('of an agent that is gone is over when the BMC has nothing left to do, asked late enough', () => {
+  it('of a lost agent ends when a sufficiently late query finds the BMC idle', () => {
     const made = survivor('a1', { powerOrders: [order('a2')] })
     made.give({ kind: 'power-clear', node: b1, sentAtMs: 1_000 }, 1_100)
     expect(made.state.durable.powerOrders).toContainEqual(order('a2'))
@@ -173,7 +173,7 @@ describe('an order to switch a node off', () => {
     expect(made.state.durable.powerOrders).toContainEqual(order('a2', { isOver: true }))
   })
 
-  it('goes out within a permit of being made, or not at all: later others may take it for over', () => {
+  it('is sent within one permit period or not at all', () => {
     const made = survivor()
     made.give({ kind: 'tick' }, 1_100)
     const lateMs = 1_200 + made.state.timings.permitMs
@@ -184,7 +184,7 @@ describe('an order to switch a node off', () => {
     expect(made.state.durable.powerOrders).toEqual([order('a1', { isOver: true })])
   })
 
-  it('has a number of its own: a late answer to one of an earlier fence does not end it', () => {
+  it('is not ended by a late answer to an order of an earlier fence', () => {
     const made = survivor()
     made.give({ kind: 'tick' }, 1_100)
     const again = fencing(unfencing(fence, 'b1'), 'b1')
@@ -198,7 +198,7 @@ describe('an order to switch a node off', () => {
     expect(open()).toHaveLength(1)
   })
 
-  it('is not made before its maker has listened: the node may be back, and have killed', () => {
+  it('is not issued before the agent has listened for detectMs', () => {
     const made = survivor()
     made.state.process.awakeSinceMs = 0
     made.give({ kind: 'tick' }, 1_100)
@@ -207,7 +207,7 @@ describe('an order to switch a node off', () => {
     expect(made.state.durable.powerOrders).toEqual([order('a1')])
   })
 
-  it('nor in the first seconds of its maker: others may have seen the node off, and it boots now', () => {
+  it('is not issued in the first seconds after the agent starts', () => {
     const made = survivor('a1', {}, false, 0)
     const ticks = (untilMs: number) => {
       for (let atMs = made.state.process.lastTickMs + 500; atMs <= untilMs; atMs += 500) ackedBy(made, ['a2', 'b2'], atMs)
@@ -218,14 +218,14 @@ describe('an order to switch a node off', () => {
     expect(made.state.durable.powerOrders).toEqual([order('a1')])
   })
 
-  it('is forgotten with its fence', () => {
+  it('is discarded when its fence ends', () => {
     const made = survivor('a2', { powerOrders: [order('a1', { isOver: true })] })
     made.hear('a1', { kind: 'learn', membership: unfencing(fence, 'b1') }, 1_100)
     expect(made.state.durable.powerOrders).toEqual([])
   })
 })
 
-it('a node that is seen on again keeps its proof: what runs there now has no permit', () => {
+it('a node keeps its power proof after it is switched on again', () => {
   const made = survivor()
   made.hear('a2', power([], true), 2_000)
   see(made, false, 3_000, 3_100)

@@ -15,7 +15,7 @@ it.each([
   ['no open volumes', [0, 0, 0], [25, 25]],
   ['a grace period that only one voter heard', [0, 20_000, 0], [49, 49]],
   ['an earlier version', [undefined, undefined, undefined], [25, undefined]],
-])('the seconds until the timed proof of a node with %s, after all voters restarted', (_, graces, seconds) => {
+])('the timed proof of a node with %s takes the expected time after all voters restart', (_, graces, seconds) => {
   const survivor = agent('a1', { durable: { membership: fence } })
   fenceOf(survivor.state, b1).witnessDoorAtMs = 0
   for (const [index, name] of ['a1', 'a2', 'b2'].entries()) {
@@ -40,7 +40,7 @@ it.each([
 it.each([
   [2, false],
   [3, true],
-])('a consent in format %s covers the kernel (%s), and never after the node took its kill back or was rolled back', (format, isCovered) => {
+])('a consent in format %s covers the kernel (%s), but never after a withdrawn kill or a rollback', (format, isCovered) => {
   const consented = nextEpoch({ ...first, format }, { members: withStanding(first, [b1], 'fenced'), consented: [b1], cause: fence.cause })
   const membership = nextEpoch(consented, { format: 3, cause: { kind: 'format', by: 'ada' } })
   const survivor = agent('a1', { durable: { membership } })

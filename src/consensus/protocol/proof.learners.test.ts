@@ -23,7 +23,7 @@ const readyAtMs = (made: ReturnType<typeof agent>, nowMs: number): number | unde
   return proof.isProved ? -Infinity : proof.readyAtMs
 }
 
-describe('a watchdog that was stated before an epoch that changed votes', () => {
+describe('a watchdog that was stated before the votes changed', () => {
   const proved = (between: Membership, isOfFormerVotes: boolean, isWitnessClosed: boolean): boolean => {
     const made = agent('a1', { nowMs: 1_000 })
     const lost = fencing(between, 'b2')
@@ -34,18 +34,18 @@ describe('a watchdog that was stated before an epoch that changed votes', () => 
     return nodeProof(made.state, b2, 60_000).isProved
   }
 
-  it('still proves the fence of a room that died node by node', () => {
+  it('still gives a proof for a room that failed node by node', () => {
     expect(proved(fencing(first, 'b1'), true, true)).toBe(true)
     expect(proved(fencing(first, 'b1'), true, false)).toBe(false)
   })
 
-  it('proves nothing where those who state it were no majority of the votes before: the others may have let it close', () => {
+  it('gives no proof unless a majority of the previous votes reports it', () => {
     expect(proved(witnessOut, false, false)).toBe(true)
     expect(proved(witnessOut, true, false)).toBe(false)
   })
 })
 
-test('a proof for which too few voters are left names what an operator can do', () => {
+test('a proof that lacks voters names the operator’s next step', () => {
   const reasonOf = (self: string, node: string, memberships: readonly Membership[]): string => {
     const made = agent(self, { nowMs: 1_000 })
     for (const membership of memberships) made.hear(self === 'a1' ? 'a2' : 'b2', { kind: 'learn', membership }, 1_100)
@@ -57,8 +57,8 @@ test('a proof for which too few voters are left names what an operator can do', 
   expect(reasonOf('b1', 'a1', [witnessOut, fencing(witnessOut, 'a1', 'a2')])).toMatch(/kubectl patch fence/)
 })
 
-describe('who only learned of a fence', () => {
-  it('counts from the earliest moment at which a voter knew the epoch before to be installed, shortened by both clocks', () => {
+describe('an agent that learned a fence from a peer', () => {
+  it('counts from the earliest time at which a voter knew the previous epoch was installed, corrected for drift', () => {
     const made = agent('a1', { nowMs: 100_000 })
     made.hear('a2', { kind: 'learn', membership: fence }, 103_000)
     doorsOfRegister(made, 10_000)
@@ -71,7 +71,7 @@ describe('who only learned of a fence', () => {
     expect(readyAtMs(made, 103_200)).toBeCloseTo(103_200 - 20_000 * ((1 - r) / (1 + r)) + silentAfterMs(made.state.timings, 5_000), 6)
   })
 
-  it('sends the others no earlier moment than it knows itself', () => {
+  it('reports no earlier time than the one that it knows', () => {
     const made = agent('a2', { nowMs: 100_000 })
     made.hear('a1', { kind: 'learn', membership: fence }, 103_000)
     const [answer] = made
@@ -83,7 +83,7 @@ describe('who only learned of a fence', () => {
     ])
   })
 
-  it('and slept through the un-fence after it, has no proof of the next fence from what it knew of this one', () => {
+  it('does not reuse its evidence for the next fence if it missed the un-fence', () => {
     const made = agent('a1', { nowMs: 1_000 })
     made.hear('a2', { kind: 'learn', membership: fence }, 1_100)
     doorsOfRegister(made, 1_100)

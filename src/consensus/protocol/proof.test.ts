@@ -48,13 +48,13 @@ describe('a timed proof', () => {
     expect(readyAtMs(made)).toBeCloseTo(NOW + silentAfterMs(made.state.timings, 30_000), 6)
   })
 
-  it('waits from the latest ack among the earliest doors that are a majority, on the slowest clock', () => {
+  it('counts from the latest ack among the earliest majority of doors, on the slowest clock', () => {
     const made = judging({ a1: { agoMs: 9_000 }, a2: { agoMs: 4_000 } }, 60_000)
     const { clockRateError: r } = made.state.timings
     expect(readyAtMs(made)).toBeCloseTo(NOW - 9_000 * ((1 - r) / (1 + r)) + silentAfterMs(made.state.timings, WATCHDOG), 6)
   })
 
-  it('is never ready earlier for an ack that was later, a door that closed later, or a longer watchdog', () => {
+  it('is never ready earlier after a later ack, a later door or a longer watchdog', () => {
     const agoMs = fc.integer({ min: 0, max: 60_000 })
     const lessMs = fc.integer({ min: 0, max: 60_000 })
     fc.assert(
@@ -71,7 +71,7 @@ describe('a timed proof', () => {
     )
   })
 
-  it('counts from no moment before the one in which the epoch before was known to be installed', () => {
+  it('never counts from before the previous epoch was known to be installed', () => {
     const made = judging({})
     fenceOf(made.state, b1).floorMs = 90_000
     for (const node of ['a1', 'a2'])
@@ -84,7 +84,7 @@ describe('a timed proof', () => {
     expect(readyAtMs(made)).toBe(90_000 + silentAfterMs(made.state.timings, WATCHDOG))
   })
 
-  it('believes what a voter stated first: a later answer makes no ack later, and no watchdog whole again', () => {
+  it('keeps a voter’s earliest ack and its withdrawn watchdog despite later answers', () => {
     const made = judging({ a1: { agoMs: 9_000 }, a2: { agoMs: 9_000 } })
     const before = readyAtMs(made)
     addDoors(
@@ -109,13 +109,13 @@ describe('a timed proof', () => {
     expect(fenceOf(made.state, b1).doors.get(voter('a2'))?.watchdogMs).toBeUndefined()
   })
 
-  it('is not to be had where no majority knows of a watchdog, and names what else would do', () => {
+  it('is unavailable if no majority knows of a watchdog, and names the other proofs', () => {
     const made = judging({ a1: { agoMs: 9_000, watchdogMs: 'none' }, a2: { agoMs: 9_000, watchdogMs: 'none' } })
     expect(nodeProof(made.state, b1, NOW)).toMatchObject({ isProved: false, readyAtMs: undefined })
     expect(nodeProof(made.state, b1, NOW)).toMatchObject({ reason: expect.stringContaining('kubectl patch fence fence-1') })
   })
 
-  it('wants more answers until a majority of the votes of that fence has answered', () => {
+  it('keeps asking until a majority of the fence’s votes has answered', () => {
     expect(wantsDoors(judging({ a1: { agoMs: 1 } }, 'open').state)).toBe(true)
     expect(readyAtMs(judging({ a1: { agoMs: 1 }, a2: { agoMs: 1 } }, 'open'))).toBeUndefined()
     expect(wantsDoors(judging({ a1: { agoMs: 1 }, a2: { agoMs: 1 } }, 0).state)).toBe(false)
@@ -130,19 +130,19 @@ describe("a node's own statement", () => {
     return nodeProof(made.state, b1, NOW)
   }
 
-  it('of its kill under this fence or a later one is a proof, from its present incarnation alone', () => {
+  it('of a kill for this or a later fence is a proof, but only from its current incarnation', () => {
     expect(proofAfterKill(fence.epoch)).toMatchObject({ isProved: true, kind: 'killed' })
     expect(proofAfterKill(fence.epoch + 3)).toMatchObject({ isProved: true, kind: 'killed' })
     expect(proofAfterKill(fence.epoch - 1)).toMatchObject({ isProved: false })
     expect(proofAfterKill(fence.epoch, incarnation('b1-2'))).toMatchObject({ isProved: false })
   })
 
-  it('of another boot is none', () => {
+  it('of a new boot id is not a proof', () => {
     expect(proofAfterKill(-1, lifeOf(b1), 'boot2')).toMatchObject({ isProved: false })
   })
 })
 
-it('an operator confirmation is kept with the fence: it outlives every agent, and ends with the fence', () => {
+it('an operator’s confirmation survives agent restarts, and ends with the fence', () => {
   const made = agent('a1', { durable: { membership: fence } })
   made.give({ kind: 'confirm-dead', nodes: [b1], by: 'ada' }, NOW)
   const restarted = agent('a1', { durable: made.state.durable })
@@ -151,7 +151,7 @@ it('an operator confirmation is kept with the fence: it outlives every agent, an
   expect(restarted.state.durable.confirmedDeaths).toEqual([])
 })
 
-it('nothing proves a node that is not fenced, not even an operator', () => {
+it('an unfenced node has no proof, even with an operator’s confirmation', () => {
   const made = agent('a1')
   made.give({ kind: 'confirm-dead', nodes: [b1], by: 'ada' }, NOW)
   expect(nodeProof(made.state, b1, NOW)).toMatchObject({ isProved: false, reason: 'b1 is not in a committed fence' })

@@ -44,15 +44,15 @@ const vetoOn = (silent: readonly string[], proposal: ReturnType<typeof fencing>)
   return refusal?.kind === 'refusal' && refusal.reason.code === 'veto' ? refusal.reason.text : undefined
 }
 
-describe('single nodes of a room that lives', () => {
-  it('are fenced one by one up to the share of their room, and no further', () => {
+describe('single nodes of a live room', () => {
+  it('are fenced only up to the room’s maximum share', () => {
     expect(vetoOn(['b1', 'b2'], fencing(wide, 'b1', 'b2'))).toBeUndefined()
     expect(vetoOn(['b1', 'b2', 'b3'], fencing(wide, 'b1', 'b2', 'b3'))).toBe(
       '3 of 5 nodes of room b, which lives, would be fenced one by one, and failover.maxFencedShareOfRoom is 0.5; if they are off: roomfence confirm-dead --node b1,b2,b3 --by NAME',
     )
   })
 
-  it('are not proposed beyond it, which is logged', () => {
+  it('are not proposed beyond that share, and the reason is logged', () => {
     const { notes } = listening('a1', ['a2', 'b4', 'b5'])
     expect(proposed(notes)).toContainEqual(['b1', 'b2'])
     expect(logged(notes)).toContain(
@@ -60,13 +60,13 @@ describe('single nodes of a room that lives', () => {
     )
   })
 
-  it('hold up no fence of a room that is lost whole, nor a forced one', () => {
+  it('do not delay the fence of a whole room or a forced fence', () => {
     expect(vetoOn(['b1', 'b2', 'b3', 'b4', 'b5'], fencing(wide, 'b1', 'b2', 'b3', 'b4', 'b5'))).toBeUndefined()
     expect(vetoOn(['b1', 'b2', 'b3'], forcedEpoch(wide, ['b1', 'b2', 'b3'].map(nodeId), 'ada'))).toBeUndefined()
   })
 })
 
-describe('an operator who confirms that a node is dead', () => {
+describe('an operator’s confirmation of a dead node', () => {
   const afterTwo = fencing(wide, 'b1', 'b2')
   const survivors = ['a2', 'b4', 'b5']
   const confirming = (membership: typeof wide, speaking: readonly string[], nodes: readonly string[]) => {
@@ -79,7 +79,7 @@ describe('an operator who confirms that a node is dead', () => {
     return { made, prepared: sent(effects, 'prepare').flatMap((one) => (one.kind === 'prepare' ? [one.proposal] : [])) }
   }
 
-  it('lifts the brake for that one, by an ordinary epoch, and the confirmation is the proof', () => {
+  it('lifts the brake for that node in an ordinary epoch, and serves as its proof', () => {
     expect(proposed(listening('a1', survivors, afterTwo).notes)).toEqual([])
     const [proposal] = confirming(afterTwo, survivors, ['b3']).prepared
     expect(proposal).toMatchObject({ epoch: 2, cause: { kind: 'fence', nodes: ['b3'], reason: 'b3 dead, as ada confirmed' } })
@@ -93,7 +93,7 @@ describe('an operator who confirms that a node is dead', () => {
     expect(nodeProof(restarted.state, nodeId('b1'), 4_000)).toMatchObject({ isProved: false })
   })
 
-  it('counts while fencing is suspended, which is about silence', () => {
+  it('applies while fencing is suspended', () => {
     const now = nextEpoch(wide, { fencingPausedBy: 'bob', cause: { kind: 'pause-fencing', by: 'bob' } })
     const others = names.filter((name) => name !== 'a1' && name !== 'b1')
     expect(proposed(listening('a1', others, now).notes)).toEqual([])
@@ -103,32 +103,32 @@ describe('an operator who confirms that a node is dead', () => {
     expect(proposal && vetoOf(voter.state, now, proposal, LATER)).toBeUndefined()
   })
 
-  it('and is wrong about one of several fences none of them', () => {
+  it('fences none of its nodes if one of them is alive', () => {
     expect(confirming(afterTwo, survivors, ['b3', 'b4']).prepared).toEqual([])
   })
 
-  it('of one node of a room that is lost whole holds up none of the others', () => {
+  it('does not delay the other nodes if the whole room is lost', () => {
     const proposal = confirming(wide, ['a2'], ['b1']).prepared.at(-1)
     expect(proposal).toMatchObject({ cause: { nodes: ['b1', 'b2', 'b3', 'b4', 'b5'] } })
     expect(proposal && confirmationIn(proposal, proposal.epoch)).toEqual({ by: 'ada', nodes: ['b1'], hasMajority: true })
   })
 })
 
-describe('a room that is lost whole', () => {
+describe('the fence of a whole room', () => {
   const ofRoomB = ['b1', 'b2', 'b3', 'b4', 'b5']
 
-  it('is limited by votes alone, however large it is', () => {
+  it('is limited only by votes, whatever the room’s size', () => {
     expect(vetoOn(ofRoomB, fencing(wide, ...ofRoomB))).toBeUndefined()
   })
 
-  it('is never the last one: whoever remains to vote is alive itself', () => {
+  it('never includes the last voting room', () => {
     expect(vetoOn(['a1', ...ofRoomB], fencing(wide, ...names))).toBe(
       'a2 is alive and agrees to its own fence only once it has killed for it',
     )
     expect(isDecidedBy(wide, fencing(wide, ...ofRoomB), (voter) => voter.startsWith('b'))).toBe(false)
   })
 
-  it('is not fenced because an API server is away while the nodes are heard', () => {
+  it('is not proposed for an API server outage while the nodes are heard', () => {
     const others = names.filter((name) => name !== 'a1')
     const { made } = listening('a1', others)
     const effects = [...made.give({ kind: 'api', isReachable: false }, LATER)]

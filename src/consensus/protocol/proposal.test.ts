@@ -38,18 +38,18 @@ function proposedBy(node: string, situation: Situation = {}): readonly (readonly
 const causes = (...args: Parameters<typeof proposedBy>) => [...new Set(proposedBy(...args).map(([, { cause }]) => cause.kind))]
 
 describe('an agent proposes a fence', () => {
-  it('of the room that is silent, when it has a permit and knows the epoch to be installed', () => {
+  it('of a silent room if it has a permit and the epoch is installed', () => {
     const [proposal] = proposedBy('a1', { heard: { a2: {} } })
     expect(proposal?.[1]).toMatchObject({ epoch: 1, cause: { kind: 'fence', nodes: ['b1', 'b2'], by: 'a1' } })
     expect(proposedBy('a1', { heard: { a2: {} }, isInstalled: false })).toEqual([])
   })
 
-  it('not without a permit', () => {
+  it('only with a permit', () => {
     expect(proposedBy('a1', { heard: { a2: {} } })).not.toEqual([])
     expect(proposedBy('a1', { heard: { a2: {} }, permitUntilMs: -Infinity })).toEqual([])
   })
 
-  it('in its turn by name: the later in the list wait longer for the earlier that they hear', () => {
+  it('after a delay that grows with its rank by name', () => {
     const [a1] = proposedBy('a1', { heard: { a2: {} } })
     const [a2] = proposedBy('a2', { heard: { a1: {} } })
     const [alone] = proposedBy('a2')
@@ -57,14 +57,14 @@ describe('an agent proposes a fence', () => {
     expect(alone?.[0]).toBe(a1?.[0])
   })
 
-  it('not of anybody whom it heard, and not when it is fenced itself', () => {
+  it('only of nodes that it has not heard, and only if it is not fenced itself', () => {
     expect(causes('a1', { heard: { a2: {}, b1: {}, b2: {} } })).toEqual([])
     expect(causes('b1', { membership: fencing(first, 'b1') })).toEqual([])
   })
 })
 
-describe('an accepted value that lingers', () => {
-  it('is finished by a no-op that whoever accepted it can answer, permit or not', () => {
+describe('an accepted value that is not learned', () => {
+  it('is finished by a no-op proposal, even without a permit', () => {
     const linger = (made: Agent): void => void made.hear('a1', { kind: 'accept', ballot: ballot(3), membership: fence }, 0)
     const heard = { a1: {}, b1: {}, b2: {} }
     const [proposal] = proposedBy('a2', { heard, permitUntilMs: -Infinity, prepare: linger })
@@ -72,7 +72,7 @@ describe('an accepted value that lingers', () => {
     expect(proposal?.[0]).toBeGreaterThan(3_000)
   })
 
-  it('is finished too where only the witness has it', () => {
+  it('is also finished if only the witness holds it', () => {
     const prepare = (made: Agent): void => {
       made.state.process.witness.register = {
         incarnation: 'w0',
@@ -94,14 +94,14 @@ describe('an accepted value that lingers', () => {
 describe('an un-fence', () => {
   const requested = (made: Agent): void => void made.give({ kind: 'unfence', nodes: [nodeId('b1'), nodeId('b2')], by: 'ada' }, 0)
 
-  it('is proposed for those that stated their kill and are heard, and lets them run without a vote', () => {
+  it('is proposed for nodes that are heard and have reported their kill, and gives them no vote', () => {
     const heard = { a2: {}, b1: { killedEpoch: fence.epoch }, b2: { killedEpoch: fence.epoch - 1 } }
     const [proposal] = proposedBy('a1', { membership: fence, heard, prepare: requested })
     expect(proposal?.[1]).toMatchObject({ cause: { kind: 'unfence', nodes: ['b1'], by: 'ada' } })
     expect(proposal && memberOf(proposal[1], nodeId('b1'))?.standing).toBe('observing')
   })
 
-  it('is not kept for later: its checks were of the moment in which it was requested', () => {
+  it('expires, because its checks held only at the time of the request', () => {
     const heard = { a2: {}, b1: { killedEpoch: fence.epoch } }
     const longAgo = (made: Agent): void =>
       void made.state.requests.unfence.set(nodeId('b1'), { nodes: [nodeId('b1')], by: 'ada', requestedAtMs: -60_000 })
@@ -113,22 +113,22 @@ describe('an un-fence', () => {
   })
 })
 
-describe('votes come back', () => {
+describe('votes return', () => {
   const membership = unfencing(fence, 'b1', 'b2')
   const inSync = (made: Agent): void => void made.give({ kind: 'storage', connected: [], isInSync: true }, 0)
 
-  it('when every node of the room that may run has been in sync for settleMs', () => {
+  it('when every unfenced node of the room has been in sync for settleMs', () => {
     const [proposal] = proposedBy('a1', { membership, heard: { a2: {}, b1: {}, b2: {} }, prepare: inSync })
     expect(proposal?.[1]).toMatchObject({ cause: { kind: 'votes-back', nodes: ['b1', 'b2'] } })
     expect(proposal?.[0]).toBeGreaterThanOrEqual(5_500)
   })
 
-  it('not while only half of the room is', () => {
+  it('only when more than half of the room is in sync', () => {
     expect(causes('a1', { membership, heard: { a2: {}, b1: {}, b2: { isInSync: false } }, prepare: inSync })).toEqual([])
     expect(causes('a1', { membership: unfencing(fence, 'b1'), heard: { a2: {}, b1: {} }, prepare: inSync })).toEqual([])
   })
 
-  it('without those in maintenance, who do not count', () => {
+  it('without waiting for nodes in maintenance', () => {
     const alone = nextEpoch(membership, {
       members: withMaintenance(membership, [nodeId('b2')], true),
       cause: { kind: 'maintenance', nodes: [nodeId('b2')], isOn: true, by: 'ada' },
@@ -137,17 +137,17 @@ describe('votes come back', () => {
     expect(proposal?.[1].cause).toEqual({ kind: 'votes-back', nodes: ['b1'] })
   })
 
-  it('one by one where the room has its vote', () => {
+  it('node by node if the room already votes', () => {
     const one = unfencing(fencing(first, 'b2'), 'b2')
     const [proposal] = proposedBy('a1', { membership: one, heard: { a2: {}, b1: {}, b2: {} }, prepare: inSync })
     expect(proposal?.[1].cause).toEqual({ kind: 'votes-back', nodes: ['b2'] })
   })
 })
 
-describe('the vote of the witness', () => {
+describe('the witness’s vote', () => {
   const heard = { a2: {}, b1: {}, b2: {} }
 
-  it('is taken away when it was not read for witnessShiftMs, while every room is heard', () => {
+  it('is removed after witnessShiftMs without a read, if every room is heard', () => {
     const [proposal] = proposedBy('a1', { heard, untilMs: 70_000, permitUntilMs: 90_000 })
     expect(proposal?.[1]).toMatchObject({ cause: { kind: 'vote-shift', witness: 'out' }, witness: { isVoting: false } })
     expect(proposal?.[0]).toBeGreaterThan(60_000)
@@ -156,7 +156,7 @@ describe('the vote of the witness', () => {
   })
 })
 
-describe('a member that says where it is', () => {
+describe('a member that announces its location', () => {
   const moved = { path: 'node', host: '10.0.0.9', port: 9812 }
   const maintained = nextEpoch(fence, { members: withMaintenance(fence, [nodeId('b1')], true), cause: { kind: 'no-op' } })
   const joining = (membership: Membership, room: string, addresses = [moved]) =>
@@ -166,12 +166,12 @@ describe('a member that says where it is', () => {
       prepare: (made) => void made.hear('b1', { kind: 'join', room, addresses }, 50),
     }).map(([, proposal]) => memberOf(proposal, nodeId('b1')))[0]
 
-  it('has its new addresses, and its vote, in the next epoch', () => {
+  it('gets its new addresses in the next epoch, and keeps its vote', () => {
     expect(joining(first, 'b')).toEqual({ ...memberOf(first, nodeId('b1')), addresses: [moved] })
     expect(joining(first, 'b', [])).toBeUndefined()
   })
 
-  it('is in another room only if it was moved in maintenance', () => {
+  it('changes its room only during maintenance', () => {
     expect(joining(maintained, 'a', [])).toEqual({ ...memberOf(maintained, nodeId('b1')), room: 'a' })
     expect(joining(fence, 'a', [])).toBeUndefined()
     expect(joining(first, 'a', [])).toBeUndefined()

@@ -29,7 +29,7 @@ const voters = (...nodes: readonly string[]): ((voter: VoterKey) => boolean) => 
 }
 
 describe('a forced epoch', () => {
-  it('is numbered far ahead, fences who was named, and is chosen by its own votes alone', () => {
+  it('is numbered far ahead, fences the named nodes, and needs only its own votes', () => {
     expect(forced.epoch).toBe(first.epoch + FORCED_STEP)
     expect(forced.members.map(({ standing }) => standing)).toEqual(['fenced', 'fenced', 'voting', 'voting'])
     expect(isDecidedBy(first, forced, voters('b1', 'b2'))).toBe(true)
@@ -37,7 +37,7 @@ describe('a forced epoch', () => {
     expect(isDecidedBy(first, fencing(first, 'a1', 'a2'), voters('b1', 'b2'))).toBe(false)
   })
 
-  it('that was never chosen does not stay in the witness: an ordinary epoch clears it, however far ahead its number is', () => {
+  it('that was never chosen is cleared from the witness by an ordinary epoch', () => {
     const fence = fencing(first, 'a1', 'a2')
     const made = agent('b1', { durable: { membership: fence } })
     const accepted = { ballot: ballot(3, 'b1'), membership: forced }
@@ -50,7 +50,7 @@ describe('a forced epoch', () => {
     expect(swaps[0]).toMatchObject({ membership: { epoch: fence.epoch }, accepted: null })
   })
 
-  it('fences anew who is fenced already: those who are dead now may have un-fenced it', () => {
+  it('fences already fenced nodes again, because the lost nodes may have un-fenced them', () => {
     const before = fencing(first, 'b2')
     const after = forcedEpoch(before, roomA, 'ada')
     expect(memberOf(after, nodeId('b2'))).toMatchObject({ standing: 'fenced', lastFence: after.epoch })
@@ -64,7 +64,7 @@ describe('a forced epoch', () => {
     })
   })
 
-  it('is proposed when an operator confirmed a death and there is no permit, and not before', () => {
+  it('is proposed only after a confirmation and without a permit', () => {
     const made = listening('b1')
     expect(sent(ticking(made, LATER + 100, LATER + 2_000), 'prepare')).toEqual([])
     made.give({ kind: 'confirm-dead', nodes: roomA, by: 'ada' }, LATER + 2_000)
@@ -72,7 +72,7 @@ describe('a forced epoch', () => {
     expect(prepare).toMatchObject({ proposal: { epoch: forced.epoch, cause: { kind: 'forced', nodes: roomA, by: 'ada' } } })
   })
 
-  it('is not proposed for what was confirmed while there was a majority, though that is lost now', () => {
+  it('is not proposed for a confirmation that was given while a majority existed', () => {
     const made = listening('b1')
     made.state.epoch.isInstalled = true
     made.state.epoch.carriedUntilMs = LATER + 500
@@ -86,7 +86,7 @@ describe('a forced epoch', () => {
     )
   })
 
-  it('is not proposed for an old confirmation, nor by a node that has a permit', () => {
+  it('is not proposed for an expired confirmation, or by a node with a permit', () => {
     const old = listening('b1')
     old.state.requests.confirmedDead.set(nodeId('a1'), { by: 'ada', requestedAtMs: LATER - 60_000, mayForce: true, isRecovery: false })
     expect(sent(ticking(old, LATER + 100, LATER + 5_000), 'prepare')).toEqual([])
@@ -100,7 +100,7 @@ describe('a forced epoch', () => {
   })
 })
 
-describe('a room that was lost before too few had learned the last fence', () => {
+describe('a room that was lost before a majority learned the last fence', () => {
   const stuck = () => {
     const made = agent('b1')
     made.state.epoch.carriedUntilMs = LATER + 60_000
@@ -109,7 +109,7 @@ describe('a room that was lost before too few had learned the last fence', () =>
     return made
   }
 
-  it('waits for an operator, and the log says so', () => {
+  it('waits for an operator, and the wait is logged', () => {
     const lines = ticking(stuck(), LATER + 100, LATER + 5_000).flatMap((effect) => (effect.kind === 'note' ? [effect.text] : []))
     expect(lines).toContainEqual(
       expect.stringMatching(
@@ -118,7 +118,7 @@ describe('a room that was lost before too few had learned the last fence', () =>
     )
   })
 
-  it('is fenced by a forced epoch when an operator confirmed that it is dead', () => {
+  it('is fenced by a forced epoch after an operator’s confirmation', () => {
     const made = stuck()
     made.give({ kind: 'confirm-dead', nodes: roomA, by: 'ada' }, LATER)
     const [prepare] = sent(ticking(made, LATER + 100, LATER + 5_000), 'prepare')
@@ -126,8 +126,8 @@ describe('a room that was lost before too few had learned the last fence', () =>
   })
 })
 
-describe('a forced epoch that was proposed', () => {
-  it('is refused by whoever has heard one of the dead, with the evidence', () => {
+describe('a proposed forced epoch', () => {
+  it('is vetoed, with the evidence, by a voter that heard one of the named nodes', () => {
     const made = listening('b2')
     made.hear('a2', heartbeat(first), LATER)
     const [refusal] = sent(
@@ -137,7 +137,7 @@ describe('a forced epoch that was proposed', () => {
     expect(refusal).toMatchObject({ reason: { code: 'veto', text: 'b2 heard a2 200 ms ago' } })
   })
 
-  it('fences nobody whom no operator named', () => {
+  it('fences only the nodes that an operator named', () => {
     const more = nextEpoch(
       first,
       {
@@ -156,7 +156,7 @@ describe('a forced epoch that was proposed', () => {
     })
   })
 
-  it('once accepted is never exchanged for an ordinary one, and is finished by whoever accepted it', () => {
+  it('is never replaced by an ordinary value once accepted, and is finished by a voter that accepted it', () => {
     const made = listening('b2')
     expect(sent(made.hear('b1', { kind: 'accept', ballot: ballot(5, 'b1'), membership: forced }, LATER), 'accepted')).toHaveLength(1)
     const noOp = nextEpoch(first, { cause: { kind: 'no-op' } })
@@ -169,7 +169,7 @@ describe('a forced epoch that was proposed', () => {
     expect(prepare).toMatchObject({ isFinishing: true, proposal: { epoch: forced.epoch } })
   })
 
-  it('proves nothing of a node that shows life again, until that states that it killed', () => {
+  it('is no proof for a node that shows life, until that node reports its kill', () => {
     const made = agent('b1', { durable: { membership: forced } })
     expect(nodeProof(made.state, nodeId('a1'), 100).isProved, 'before it has listened itself').toBe(false)
     expect(nodeProof(made.state, nodeId('a1'), LATER)).toMatchObject({ isProved: true, kind: 'human' })
@@ -191,7 +191,7 @@ describe('a forced epoch that was proposed', () => {
 })
 
 describe('a node that boots', () => {
-  it('listens for as long as a silence takes before anything runs, whatever acks it has', () => {
+  it('listens for detectMs before it runs workloads, even with acks', () => {
     const made = agent('a1', { boot: 'boot2' })
     made.hear('b1', heartbeat(first), 50)
     made.state.epoch.carriedUntilMs = 60_000
@@ -202,7 +202,7 @@ describe('a node that boots', () => {
     expect(made.state.durable.bootId).toBe('boot2')
   })
 
-  it('does so again when its agent dies before its first permit', () => {
+  it('listens again if its agent crashes before the first permit', () => {
     const made = agent('a1', { boot: 'boot2' })
     made.give({ kind: 'tick' }, 100)
     expect(made.state.durable.bootId).toBe('boot1')
@@ -222,7 +222,7 @@ describe('a forced value in the register', () => {
     return [...ticked, ...answered]
   }
 
-  it('is finished by who finds it there, and exchanged for no ordinary one: that one may have been lost for it', () => {
+  it('is finished by the agent that finds it, and is never replaced by an ordinary value', () => {
     const made = listening('b1')
     const effects: Effect[] = []
     for (let nowMs = LATER; nowMs <= LATER + 12_000; nowMs += 500) effects.push(...reading(made, nowMs))

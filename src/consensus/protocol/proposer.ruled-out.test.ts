@@ -65,22 +65,22 @@ function accepted({ voters, register }: Others): readonly string[] {
 
 const other: Accepted = { ballot: ballot(1, 'b1'), membership: fencing(rooms(undefined), 'c1') }
 
-describe('a value that those who answer cannot choose', () => {
-  it('is replaced where enough of them accepted nothing', () => {
+describe('a value that the reachable voters cannot choose', () => {
+  it('is replaced if enough of them accepted nothing', () => {
     expect(accepted({ voters: { a1: null, c1: null } })).toEqual(['no-op'])
   })
 
-  it('stays where it may have been chosen by those who do not answer, or by one more who accepted it', () => {
+  it('is kept if the unreachable voters may have chosen it', () => {
     expect(accepted({ voters: { a1: null } })).toEqual([])
     expect(accepted({ voters: { a1: other, c1: null } })).toEqual([])
   })
 
-  it('is replaced once the witness has answered where that is needed, and not where the register holds one', () => {
+  it('is replaced only after the witness reports no value, if its vote matters', () => {
     expect(accepted({ voters: { a1: null, c1: null }, register: null })).toEqual(['no-op'])
     expect(accepted({ voters: { a1: null, c1: null }, register: { ...other, ballot: ballot(0, 'b1') } })).toEqual([])
   })
 
-  it('is finished where they can', () => {
+  it('is finished if they can choose it after all', () => {
     expect(accepted({ voters: { a1: null, b1: null, c1: null } })).toEqual(['fence'])
   })
 })

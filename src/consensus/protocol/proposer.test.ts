@@ -60,7 +60,7 @@ function proposing(accepted?: Accepted, members: Membership = first, roomMates: 
 }
 
 describe('a proposer that needs the witness', () => {
-  it('asks nobody to accept before its own value is in the register', () => {
+  it('sends no accept before its value is in the register', () => {
     const { accepts, swaps, run } = proposing()
     run(100, 6_000)
     expect(swaps.map((swap) => swap.kind === 'swap' && swap.register.accepted && isFence(swap.register.accepted.membership))[0]).toBe(true)
@@ -68,14 +68,14 @@ describe('a proposer that needs the witness', () => {
     for (const { message, registered } of accepts) expect(registered).toBe(message.membership)
   })
 
-  it('takes over what the register holds under a lower ballot', () => {
+  it('adopts a register value with a lower ballot', () => {
     const other = fencing(first, 'b1')
     const { accepts, run } = proposing({ ballot: ballot(0, 'a2'), membership: other })
     run(100, 6_000)
     expect(accepts[0]?.message.membership).toBe(other)
   })
 
-  it('leaves alone what the register holds under a higher one, and goes on above it', () => {
+  it('leaves a register value with a higher ballot unchanged, and retries with a higher round', () => {
     const other = fencing(first, 'b1')
     const { made, register, swaps, run } = proposing({ ballot: ballot(9, 'a2'), membership: other })
     for (let nowMs = 100; swaps.length === 0 && nowMs < 20_000; nowMs += 100) {
@@ -87,7 +87,7 @@ describe('a proposer that needs the witness', () => {
     expect(swap?.register.accepted?.ballot.round).toBeGreaterThan(9)
   })
 
-  it('comes to its end without an API server, though a rival ends each of its attempts after a second', () => {
+  it('finishes without an API server, even if a rival interrupts each attempt after a second', () => {
     const { made, swaps, run, take } = proposing()
     made.give({ kind: 'api', isReachable: false }, 100)
     for (let nowMs = 100; swaps.length === 0 && nowMs < 30_000; nowMs += 100) {
@@ -113,17 +113,17 @@ describe('a proposer in the room that is not preferred', () => {
     return nowMs
   }
 
-  it('asks the witness later, unless the witness hears nobody of the other one either', () => {
+  it('asks the witness later, unless the witness hears no node of the preferred room', () => {
     expect(chosenAtMs(900) - chosenAtMs(2_500)).toBe(defaultTimings.arbitrationDelayMs)
   })
 
-  it('waits where the witness has just started, and cannot know', () => {
+  it('still waits if the witness has just started', () => {
     expect(chosenAtMs(60_000, 900)).toBe(chosenAtMs(900))
   })
 })
 
 describe('a proposer that has read the register', () => {
-  it('has what it swapped accepted, whatever a promise reports that comes after the swap', () => {
+  it('asks voters to accept the swapped value, and ignores promises that arrive after the swap', () => {
     const { made, register, swaps, accepts, run, take } = proposing()
     register.isSlow = true
     let nowMs = 100
@@ -137,7 +137,7 @@ describe('a proposer that has read the register', () => {
     expect(accepts.map(({ message }) => message.membership)).toEqual([membership])
   })
 
-  it('does not swap again what the register holds where those whom it fences would be needed to accept it', () => {
+  it('does not swap a register value again if it needs accepts from the nodes that it fences', () => {
     const wide = genesis(
       clusterId('test'),
       ['a1', 'a2', 'a3', 'b1', 'b2']
@@ -151,7 +151,7 @@ describe('a proposer that has read the register', () => {
     expect(swaps).toEqual([])
   })
 
-  it('swaps nothing on an answer that is older than what is known of the register: it may have been restored to that very version', () => {
+  it('does not swap after an answer that is older than the last known version', () => {
     const { made, register, swaps, run, take } = proposing()
     let nowMs = 100
     // It has its permit by then, and proposes a moment later.
@@ -167,7 +167,7 @@ describe('a proposer that has read the register', () => {
     expect([swaps, made.state.epoch.attempt]).toEqual([[], undefined])
   })
 
-  it("counts the witness's door from the swap of the fence that was chosen, though it never reads the register again", () => {
+  it('counts the witness’s door from the swap of the chosen fence, without another read', () => {
     const { made, register, swaps, run } = proposing()
     let nowMs = 100
     for (; made.state.durable.membership === first && nowMs < 9_000; nowMs += 100) run(nowMs, nowMs)

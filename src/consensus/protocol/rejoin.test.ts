@@ -30,7 +30,7 @@ function reviewed(
 }
 const survivor = (membership: Membership): Agent => agent('a1', { durable: { membership } })
 
-it('a node that was fenced alone comes back when it has been heard and harmless for rejoinAfterMs', () => {
+it('a node that was fenced alone returns after it has been heard and contained for rejoinAfterMs', () => {
   const made = survivor(alone)
   expect(reviewed(made, 5_000)).toEqual([{ node: 'b1', lastFence: 1, waitsFor: 'agent', sinceMs: 500, wasMaintained: false }])
   const killedAt = (nowMs: number): number => (nowMs < 10_000 ? 0 : 1)
@@ -40,32 +40,32 @@ it('a node that was fenced alone comes back when it has been heard and harmless 
   expect(reviewed(survivor(alone), 90_000, { killedAt })).toMatchObject([{ waitsFor: undefined, sinceMs: 10_000 }])
 })
 
-it('a gap begins its time anew', () => {
+it('a gap in its heartbeats restarts the wait', () => {
   const killedAt = (nowMs: number): number | undefined => (nowMs > 40_000 && nowMs < 45_000 ? undefined : 1)
   expect(reviewed(survivor(alone), 100_000, { killedAt })).toMatchObject([{ waitsFor: 'steady', sinceMs: 45_000 }])
 })
 
-it('a node whose room is lost waits for an operator, also the last one of a room that comes back node by node', () => {
+it('a node of a lost room waits for an operator, even if it is the last one to return', () => {
   const killedAt = (): number => 5
   expect(reviewed(survivor(room), 90_000, { killedAt })).toMatchObject([{ waitsFor: 'operator' }, { waitsFor: 'operator' }])
   expect(reviewed(survivor(fencing(alone, 'b2')), 90_000, { killedAt })).toMatchObject([{ waitsFor: 'operator' }, { waitsFor: 'operator' }])
   expect(reviewed(survivor(unfencing(room, 'b2')), 90_000, { killedAt })).toMatchObject([{ node: 'b1', waitsFor: 'operator' }])
 })
 
-it('each setting holds for its own', () => {
+it('the settings for nodes and rooms apply independently', () => {
   const made = survivor(room)
   expect(reviewReturns(made.state, [], { ...policy, rooms: 'automatic' }, 0)).toMatchObject([{ waitsFor: 'agent' }, { waitsFor: 'agent' }])
   expect(reviewReturns(survivor(alone).state, [], { ...policy, nodes: 'manual' }, 0)).toMatchObject([{ waitsFor: 'operator' }])
 })
 
-it('another fence of the same node begins anew', () => {
+it('a new fence of the same node restarts the wait', () => {
   const before = reviewed(survivor(alone), 90_000, { killedAt: () => 9 })
   expect(before).toMatchObject([{ waitsFor: undefined }])
   const again = survivor(fencing(unfencing(alone, 'b1'), 'b1'))
   expect(reviewed(again, 90_500, { killedAt: () => 9, before, fromMs: 90_000 })).toMatchObject([{ waitsFor: 'steady', sinceMs: 90_500 }])
 })
 
-it('a node that is worked on, or whose agent ends, is not back yet', () => {
+it('a node does not return during maintenance or while its agent exits', () => {
   const members = withMaintenance(alone, [nodeId('b1')], true)
   const worked = survivor({ ...alone, members })
   expect(reviewed(worked, 90_000, { killedAt: () => 9 })).toMatchObject([{ waitsFor: 'maintenance' }])
@@ -74,7 +74,7 @@ it('a node that is worked on, or whose agent ends, is not back yet', () => {
   expect(reviewReturns(made.state, [], policy, 200)).toMatchObject([{ waitsFor: 'agent' }])
 })
 
-it('a node whose maintenance is over comes back as soon as it is heard and harmless, whatever is set', () => {
+it('a node returns after its maintenance as soon as it is heard and contained, whatever the settings', () => {
   const worked = survivor({ ...alone, members: withMaintenance(alone, [nodeId('b1')], true) })
   const before = reviewed(worked, 5_000, { killedAt: () => 1 })
   const ended = survivor(alone)
@@ -84,7 +84,7 @@ it('a node whose maintenance is over comes back as soon as it is heard and harml
   expect(reviewReturns(ended.state, [], policy, 5_300)).toMatchObject([{ waitsFor: 'steady' }])
 })
 
-it('a room that consented comes back by itself, but not before its maintenance is over, nor while it states that it leaves', () => {
+it('a room that consented returns automatically, but not during maintenance or while it is leaving', () => {
   const nodes = [nodeId('b1'), nodeId('b2')]
   const consented = (now: Membership): Membership =>
     nextEpoch(now, {
@@ -119,7 +119,7 @@ it.each([
   expect(reviewReturns(made.state, [], returnPolicy(policy, rejoinAfterMs), 600)).toMatchObject([{ waitsFor }])
 })
 
-it('waits for the version of the others where its own does not know what they use', () => {
+it('a node that does not support the format in use waits for an upgrade', () => {
   const made = survivor({ ...alone, format: 2 })
   const setup = (most: number) => ({ kind: 'setup', formats: { least: 1, most }, times: agreedOf(defaultTimings) }) as const
   made.hear('b1', setup(1), 100)

@@ -39,7 +39,7 @@ const running = (options: AgentOptions = {}): Agent => {
 }
 
 describe('a node', () => {
-  it('may run until permitMs after the heartbeat was sent that a majority acked, and is paused then', () => {
+  it('runs until permitMs after it sent a heartbeat that a majority acked, and then pauses', () => {
     const made = running()
     const untilMs = mayRunUntilMs(made.state)
     expect(untilMs).toBeGreaterThan(4_000)
@@ -48,7 +48,7 @@ describe('a node', () => {
     expect(contained(ticking(made, untilMs, untilMs + 200))).toEqual(['pause'])
   })
 
-  it('does not pet between the end of its permit and a verified pause, and goes on petting after that', () => {
+  it('does not pet between the end of its permit and a verified pause, and resumes afterwards', () => {
     const made = running()
     const untilMs = mayRunUntilMs(made.state)
     expect(mayPet(made.state, untilMs - 1)).toBe(true)
@@ -61,7 +61,7 @@ describe('a node', () => {
     expect(mayPet(made.state, untilMs + 300)).toBe(false)
   })
 
-  it('lets another thread pet until its permit ends, or for killMs after a look that found it contained', () => {
+  it('lets the petting thread run until the permit ends, or for killMs after a verified containment', () => {
     const made = running()
     const { permitMs, killMs } = made.state.timings
     const untilMs = mayRunUntilMs(made.state)
@@ -76,7 +76,7 @@ describe('a node', () => {
     expect(mayPetUntilMs(alone.state, 4_000, -Infinity)).toBe(4_000 + permitMs)
   })
 
-  it('is reset when its pause is not verified within killMs', () => {
+  it('is reset if its pause is not verified within killMs', () => {
     const made = running()
     const untilMs = mayRunUntilMs(made.state)
     const early = ticking(made, untilMs, untilMs + made.state.timings.killMs)
@@ -85,7 +85,7 @@ describe('a node', () => {
     expect(late.some(({ kind }) => kind === 'reboot')).toBe(true)
   })
 
-  it('has time for its pause when it is awake again, and is reset in the end, also when it is always late', () => {
+  it('gets more time for its pause after a stall, but is still reset if it stalls repeatedly', () => {
     const made = running()
     const { killMs, lateMs } = made.state.timings
     const untilMs = mayRunUntilMs(made.state)
@@ -100,7 +100,7 @@ describe('a node', () => {
     expect(resets).toContain(true)
   })
 
-  it('has killMs again to verify a pause that was verified, and is reset after it', () => {
+  it('has killMs to verify a pause again, and is then reset', () => {
     const made = running()
     const { killMs } = made.state.timings
     const untilMs = mayRunUntilMs(made.state)
@@ -114,7 +114,7 @@ describe('a node', () => {
     expect(isReset(ticking(made, lostAtMs + killMs + 100, lostAtMs + killMs + 200))).toBe(true)
   })
 
-  it('that sees two memberships of one number contains itself', () => {
+  it('contains its workloads if it sees two memberships with the same number', () => {
     const made = running()
     made.hear('a1', heartbeat(fencing(first, 'a2'), 9), 4_050)
     expect(made.state.epoch.hasConflict).toBe(false)
@@ -124,8 +124,8 @@ describe('a node', () => {
   })
 })
 
-describe('a node with a fence of its own', () => {
-  it('that learns its fence is killed, whatever acks it has, and states it once that is verified', () => {
+describe('a fenced node', () => {
+  it('kills its workloads when it learns its fence, even with acks, and reports the verified kill', () => {
     const made = running()
     expect(contained(made.hear('a1', { kind: 'learn', membership: fenced }, 4_050))).toEqual(['kill'])
     expect(hasPermit(made.state, 4_050)).toBe(false)
@@ -135,7 +135,7 @@ describe('a node with a fence of its own', () => {
     expect(made.state.durable.killedEpoch).toBe(fenced.epoch)
   })
 
-  it('that slept through its fence and its un-fence kills before it may run again', () => {
+  it('kills its workloads before it runs again if it missed both its fence and its un-fence', () => {
     const made = running()
     expect(contained(made.hear('a1', { kind: 'learn', membership: unfencing(fenced, 'b1', 'b2') }, 4_050))).toEqual(['kill'])
     acked(made, 4_100, 4_500, ['a1', 'a2'])
@@ -146,7 +146,7 @@ describe('a node with a fence of its own', () => {
   })
 })
 
-describe('a node that is un-fenced', () => {
+describe('an un-fenced node', () => {
   const back = unfencing(fenced, 'b1', 'b2')
   const waitMs = quarantineMs(defaultTimings)
   const killed = (options: AgentOptions = {}): Agent => {
@@ -156,7 +156,7 @@ describe('a node that is un-fenced', () => {
     return made
   }
 
-  it('stays in quarantine until whoever does not know of it has no permit any more, and then runs', () => {
+  it('stays in quarantine until every uninformed agent has lost its permit', () => {
     const made = killed()
     acked(made, 200, waitMs + 100, ['a1', 'a2'])
     expect([hasPermit(made.state, waitMs + 100), made.state.process.containment.target]).toEqual([false, 'pause'])
@@ -166,7 +166,7 @@ describe('a node that is un-fenced', () => {
     expect(made.state.durable.freedEpoch).toBe(fenced.epoch)
   })
 
-  it('stays paused after that until the API server says, too, that what is alive here belongs here', () => {
+  it('then stays paused until the API server confirms that its pods are still bound to it', () => {
     const made = killed()
     made.isCutFromApi = true
     made.give({ kind: 'bound', lastFence: fenced.epoch }, 150)
@@ -182,7 +182,7 @@ describe('a node that is un-fenced', () => {
     expect([hasPermit(made.state, waitMs + 3_000), made.state.process.containment.target]).toEqual([true, 'none'])
   })
 
-  it('counts from its first majority of acks: until then others may still be acked in the epoch before', () => {
+  it('counts the quarantine from its first majority of acks', () => {
     const made = killed()
     ticking(made, 200, 10_000)
     acked(made, 10_100, waitMs + 10_000, ['a1', 'a2'])
@@ -191,7 +191,7 @@ describe('a node that is un-fenced', () => {
     expect(hasPermit(made.state, waitMs + 10_400)).toBe(true)
   })
 
-  it('and whose agent is restarted meanwhile stays paused and waits anew', () => {
+  it('stays paused and restarts the quarantine if its agent restarts', () => {
     const made = agent('b1', { durable: { membership: back, killedEpoch: fenced.epoch } })
     acked(made, 100, waitMs, ['a1', 'a2'])
     expect([hasPermit(made.state, waitMs), made.state.process.containment.target]).toEqual([false, 'pause'])
@@ -214,8 +214,8 @@ describe('a node that is un-fenced', () => {
   })
 })
 
-describe('an agent that starts', () => {
-  it('on a running node asks for a permit before it pauses what it finds, and does not pet meanwhile', () => {
+describe('a starting agent', () => {
+  it('asks for a permit before it pauses running workloads, and does not pet meanwhile', () => {
     const made = agent('b1')
     const { restartGraceMs } = made.state.timings
     expect(contained(ticking(made, 100, restartGraceMs - 100))).toEqual([])
@@ -223,7 +223,7 @@ describe('an agent that starts', () => {
     expect(contained(ticking(made, restartGraceMs, restartGraceMs + 100))).toEqual(['pause'])
   })
 
-  it('counts that grace from the genesis that names it, however long it waited for that', () => {
+  it('counts its grace period from its own genesis, however late that comes', () => {
     const made = agent('b1', { isDiskEmpty: true })
     const { restartGraceMs } = made.state.timings
     ticking(made, 100, 10 * restartGraceMs)
@@ -234,14 +234,14 @@ describe('an agent that starts', () => {
 
   it.each([
     ['a later epoch', nextEpoch(first, { cause: { kind: 'no-op' } })],
-    ['the genesis of a state directory before', another(first, 'b1')],
-    ['a genesis without it', { ...first, members: first.members.filter(({ node }) => node !== 'b1') }],
-  ])('with an empty disk and learns %s pauses at once', (_, membership) => {
+    ['the genesis of an earlier state directory', another(first, 'b1')],
+    ['a genesis that omits it', { ...first, members: first.members.filter(({ node }) => node !== 'b1') }],
+  ])('with an empty disk pauses at once if it learns %s', (_, membership) => {
     const made = agent('b1', { isDiskEmpty: true })
     expect(contained(made.hear('a1', { kind: 'learn', membership }, 100))).toEqual(['pause'])
   })
 
-  it('within that grace stays paused after an un-fence: it waits for a permit', () => {
+  it('stays paused after an un-fence during its grace period, until it has a permit', () => {
     const made = agent('b1', { durable: { membership: fenced } })
     ticking(made, 100, 200)
     made.give({ kind: 'contained', level: 'kill', isVerified: true }, 300)
@@ -249,7 +249,7 @@ describe('an agent that starts', () => {
     expect(contained([...effects, ...ticking(made, 500, 600)])).toEqual(['pause'])
   })
 
-  it('after a boot listens for detectMs before anything runs, also with all the acks there are', () => {
+  it('listens for detectMs after a boot before it runs workloads, even with all acks', () => {
     const made = agent('b1', { boot: 'boot2' })
     const { detectMs } = made.state.timings
     acked(made, 100, detectMs - 100)
@@ -259,7 +259,7 @@ describe('an agent that starts', () => {
   })
 })
 
-it('a watchdog may be closed only when a majority acked a heartbeat that withdraws it', () => {
+it('a watchdog may be closed only after a majority has acked its withdrawal', () => {
   const made = running()
   const before = made.state.process.sequence
   made.give({ kind: 'leaving', isHostStopping: false }, 4_100)

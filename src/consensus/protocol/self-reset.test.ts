@@ -42,7 +42,7 @@ describe('a node with open volumes', () => {
     expect(runAlone(withVolumes())).toEqual({ lastPetMs: 24_800, resetMs: 24_900 })
   })
 
-  it('has the same time after its fence, and states no kill', () => {
+  it('has the same grace period after its fence, and reports no kill', () => {
     const made = withVolumes()
     made.hear('a1', { kind: 'learn', membership: fencing(current, 'b1') }, 50)
     expect(runAlone(made).resetMs).toBe(20_000)
@@ -53,7 +53,7 @@ describe('a node with open volumes', () => {
     expect(runAlone(withVolumes({ ...first, format: 2 }))).toEqual(withoutGrace)
   })
 
-  it('has no grace period when something else fails', () => {
+  it('has no grace period if containment fails for another reason', () => {
     expect(runAlone(withVolumes(), false)).toEqual({ lastPetMs: 4_900, resetMs: 10_000 })
   })
 
@@ -66,7 +66,7 @@ describe('a node with open volumes', () => {
     expect(runAlone(made)).toEqual(withoutGrace)
   })
 
-  it('gets time for its first permit after a boot, but pets nothing', () => {
+  it('gets time for its first permit after a boot, but does not pet', () => {
     expect(runAlone(nodeWith({ hasOpenVolumes: true }, { boot: 'boot2' }))).toEqual({ lastPetMs: undefined, resetMs: 20_000 })
   })
 
@@ -105,19 +105,19 @@ describe('a node whose VMs need no timed proof', () => {
     expect(runAlone(withLongGrace(current), true, 600).resetMs).toBe(25_400)
   })
 
-  it('keeps the short one until a majority has acked the long one', () => {
+  it('keeps the short period until a majority has acked the long one', () => {
     const made = withVolumes(latest)
     want(made, 40_000, 50)
     expect(runAlone(made).resetMs).toBe(24_900)
   })
 
-  it('takes the short one at once when it states it again', () => {
+  it('returns to the short period as soon as it states it', () => {
     const made = withLongGrace()
     want(made, undefined, 550)
     expect(runAlone(made, true, 600).resetMs).toBe(25_400)
   })
 
-  it('does not state a shorter one after it has lost its permit', () => {
+  it('does not state a shorter period after it has lost its permit', () => {
     const made = withLongGrace()
     made.give({ kind: 'tick' }, 30_000)
     want(made, undefined, 30_000)
@@ -125,7 +125,7 @@ describe('a node whose VMs need no timed proof', () => {
     expect(statementOf(made.state, 30_100).graceMs).toBe(40_000)
   })
 
-  it('keeps to the short one when it knows that it is fenced', () => {
+  it('uses the short period when it knows that it is fenced', () => {
     const made = withLongGrace()
     made.hear('a1', { kind: 'learn', membership: fencing(latest, 'b1') }, 550)
     expect(runAlone(made, true, 600).resetMs).toBe(20_500)
@@ -183,7 +183,7 @@ describe('a slow kill', () => {
     ['has 30 s while the pods are paused', Infinity, { lastPetMs: 29_900, resetMs: 30_000 }],
     ['ends in a reset once the pause is no longer confirmed', 10_000, { lastPetMs: 11_900, resetMs: 14_000 }],
     ['has only killMs if the pods are not paused', -Infinity, { lastPetMs: 0, resetMs: 2_100 }],
-  ])('%s, and is not stated', (_, pausedUntilMs, outcome) => {
+  ])('%s, and is not reported as done', (_, pausedUntilMs, outcome) => {
     expect(killWhilePaused(pausedUntilMs)).toEqual(outcome)
   })
 })
@@ -238,7 +238,7 @@ describe('a slow check on a fenced node', () => {
   const restarted = (facts: Partial<WorkloadFacts>, killedEpoch = 1): Agent =>
     nodeWith(facts, { durable: { membership: fencing(current, 'b1'), killedEpoch } })
 
-  it('has 20 s after the start of an agent whose predecessor had killed, and nothing pets', () => {
+  it('has 20 s without petting after an agent starts whose predecessor had killed', () => {
     expect(runAlone(restarted({}), false)).toEqual({ lastPetMs: undefined, resetMs: 20_000 })
     expect(runAlone(restarted({}, -1), false).resetMs).toBe(2_200)
   })

@@ -11,7 +11,7 @@ it.each([
   ['the last voter of a room waits', 'b2', {}, ['b1']],
   ['a node with a DRBD connection to it waits', 'a1', { isConnected: true }, ['b1']],
   ['any other node does not wait', 'a1', {}, []],
-  ['nobody waits if it leaves again', 'b2', { isLeaving: true }, []],
+  ['no node waits if b1 is leaving again', 'b2', { isLeaving: true }, []],
 ])(
   'before its shutdown, while b1 is about to vote again, %s',
   (_, self, facts: { isConnected?: boolean; isLeaving?: boolean }, awaited) => {

@@ -178,7 +178,7 @@ function found(): ReadonlyMap<string, readonly string[]> {
   return new Map([...writes].map(([key, files]) => [key, [...files].toSorted()]))
 }
 
-it('is what the table says', () => {
+it('each state field is written only by the files that the table names', () => {
   const expected = Object.entries(writers).flatMap(([owner, fields]) =>
     Object.entries(fields).flatMap(([field, files]) => (files.length === 0 ? [] : [[`${owner}.${field}`, files] as const])),
   )
@@ -195,7 +195,7 @@ it.each([
   ['epoch', 'FenceView', 'fence'],
   ['epoch', 'Attempt', 'attempt'],
   ['state', 'Requests', 'requests'],
-])('in %s.ts, is given for every field of %s that may change', (file, type, owner) => {
+])('in %s.ts, the table covers every mutable field of %s', (file, type, owner) => {
   const [, body = ''] =
     new RegExp(`export interface ${type} \\{\n(.*?)\n\\}`, 's').exec(sources.find(({ name }) => name === file)?.text ?? '') ?? []
   // What is readonly may change only inside: a map or a set, and what is on disk is exchanged as a whole.

@@ -52,7 +52,7 @@ describe('fencing', () => {
     expect(after(able('a1', suspended, peers), { kind: 'suspend-fencing', isSuspended: true, by: 'ada' }, 3_000, peers)).toEqual([])
   })
 
-  it('while it is suspended is vetoed, with who suspended it, but for a forced epoch', () => {
+  it('is vetoed while suspended, with the operator’s name, unless the epoch is forced', () => {
     expect(vetoOn(suspended, fencing(suspended, 'b1', 'b2'))).toBe('fencing is suspended by ada: roomfence resume')
     expect(vetoOn(suspended, forcedEpoch(suspended, [b1, nodeId('b2')], 'ada'))).toBeUndefined()
     expect(vetoOn(first, fencing(first, 'b1', 'b2'))).toBeUndefined()
@@ -60,7 +60,7 @@ describe('fencing', () => {
 })
 
 describe('a node in maintenance', () => {
-  it('kills what it contains, consents to its fence, and does not come back before the maintenance is over', () => {
+  it('kills its workloads, consents to its fence, and does not return before the maintenance ends', () => {
     const made = able('b1', inMaintenance(b1), ['a1', 'a2', 'b2'])
     expect(made.state.process.containment.target).toBe('kill')
     made.give({ kind: 'contained', level: 'kill', isVerified: true }, LATER)
@@ -73,7 +73,7 @@ describe('a node in maintenance', () => {
     expect(vetoOf(voter.state, fenced, back, LATER)).toBe('b1 is in maintenance: roomfence end-maintenance --node b1')
   })
 
-  it('is put there by an epoch, and out of it by another', () => {
+  it('enters and leaves maintenance by an epoch each', () => {
     const peers = ['a2', 'b1', 'b2']
     const [on] = after(able('a1', first, peers), { kind: 'maintenance', nodes: [b1], isOn: true, by: 'ada' }, 3_000, peers)
     expect(on).toMatchObject({ cause: { kind: 'maintenance', nodes: [b1], isOn: true, by: 'ada' } })
@@ -83,12 +83,12 @@ describe('a node in maintenance', () => {
     expect(off && memberOf(off, b1)).toMatchObject({ isInMaintenance: false })
   })
 
-  it('is suspected like any other when it is silent before it has consented', () => {
+  it('is suspected as usual if it goes silent before it consents', () => {
     const alone = able('a1', inMaintenance(b1), ['a2'])
     expect(suspects(alone.state, inMaintenance(b1), LATER)).toEqual({ nodes: ['b1', 'b2'], rooms: ['b'] })
   })
 
-  it('is not the last one that votes', () => {
+  it('cannot be the last voter', () => {
     const everyone = first.members.map(({ node }) => node)
     const withoutWitness: Membership = { ...first, witness: null }
     for (const now of [withoutWitness, first])
@@ -103,7 +103,7 @@ describe('a node in maintenance', () => {
       ).toBe('nobody would be left to vote')
   })
 
-  it('is a request that is acted on for a while only', () => {
+  it('needs a request that has not expired', () => {
     const made = able('a1', first, ['a2', 'b1', 'b2'])
     made.state.requests.maintenance.set(a2, { isOn: true, by: 'ada', requestedAtMs: LATER - 60_000 })
     expect(after(made, { kind: 'tick' }, 3_000, ['a2', 'b1', 'b2'])).toEqual([])

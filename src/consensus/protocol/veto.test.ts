@@ -24,8 +24,8 @@ function voter(now: Membership, heard: Readonly<Record<string, Partial<Statement
 }
 const veto = (made: Agent, now: Membership, next: Membership): string | undefined => vetoOf(made.state, now, next, LATER)
 
-describe('a voter refuses a fence', () => {
-  it('of nodes of which it heard one, or sees a DRBD connection to one, and agrees to one of the silent', () => {
+describe('a voter vetoes a fence', () => {
+  it('if it heard one of the nodes or has a DRBD connection to one, but not if all are silent', () => {
     expect(veto(voter(first), first, fenced)).toBeUndefined()
     expect(veto(voter(first, { b2: {} }), first, fenced)).toBe('a2 heard b2 0 ms ago')
     const made = voter(first)
@@ -33,7 +33,7 @@ describe('a voter refuses a fence', () => {
     expect(veto(made, first, fenced)).toBe('a2 has a DRBD connection to b1 that is up')
   })
 
-  it('of itself, in dry run, or when it has just started', () => {
+  it('of itself, in dry run, or just after it started', () => {
     expect(veto(voter(first), first, fencing(first, 'a2'))).toBe('a2 is alive and agrees to its own fence only once it has killed for it')
     expect(veto(voter(first, {}, true), first, fenced)).toMatch(/dry run/)
     expect(veto(voter(first), first, fencing(first, 'a1', 'b1', 'b2'))).toBeUndefined()
@@ -42,7 +42,7 @@ describe('a voter refuses a fence', () => {
   })
 })
 
-describe('a voter refuses to change votes while a room falls silent', () => {
+describe('a voter vetoes a change of votes while a room goes silent', () => {
   /** a2 heard b1 until `b1Ms` and b2 until `b2Ms`. */
   const falling = (b1Ms: number, b2Ms: number): Agent => {
     const made = agent('a2')
@@ -56,14 +56,14 @@ describe('a voter refuses to change votes while a room falls silent', () => {
   const one = fencing(first, 'b1')
   const at = (made: Agent, next: Membership, nowMs: number) => vetoOf(made.state, first, next, nowMs)
 
-  it('and lets its fence go first, whole', () => {
+  it('so that the whole room is fenced first', () => {
     const made = falling(10_000, 28_500)
     expect(at(made, one, 30_000)).toBe('room b is falling silent: if it is lost, it is fenced first, and whole')
     expect(at(made, fenced, 31_500)).toBeUndefined()
     expect(at(made, nextEpoch(first, { cause: { kind: 'no-op' } }), 30_000)).toBeUndefined()
   })
 
-  it('but not for one or two lost heartbeats, nor for longer than the fence of a room takes', () => {
+  it('but not for one or two lost heartbeats, or for longer than a room’s fence takes', () => {
     expect(at(falling(10_000, 29_000), one, 30_000)).toBeUndefined()
     const made = falling(10_000, 24_000)
     expect(at(made, one, 30_500)).toMatch(/falling silent/)
@@ -71,8 +71,8 @@ describe('a voter refuses to change votes while a room falls silent', () => {
   })
 })
 
-describe('a voter refuses to un-fence a node', () => {
-  it('that it does not hear, that has not stated its kill under this fence, or that would vote at once', () => {
+describe('a voter vetoes the un-fence of a node', () => {
+  it('that it does not hear, that has not reported its kill for this fence, or that would vote at once', () => {
     expect(veto(voter(fenced), fenced, back)).toMatch(/does not hear b1/)
     expect(veto(voter(fenced, { b1: { killedEpoch: fenced.epoch - 1 } }), fenced, back)).toMatch(/has not said that it killed/)
     const able = voter(fenced, { b1: { killedEpoch: fenced.epoch } })
@@ -88,24 +88,24 @@ describe('a voter refuses to un-fence a node', () => {
   })
 })
 
-it('a voter refuses votes for a node that is not in sync', () => {
+it('a voter vetoes the vote of a node that is not in sync', () => {
   const heard = { b1: {}, b2: {} }
   expect(veto(voter(noVotes, heard), noVotes, voting(noVotes, 'b1', 'b2'))).toBeUndefined()
   expect(veto(voter(noVotes, { ...heard, b2: { isInSync: false } }), noVotes, voting(noVotes, 'b1', 'b2'))).toMatch(/b2 is not in sync/)
 })
 
-it('a voter refuses the vote of a room to half of its nodes', () => {
+it('a voter vetoes a room’s vote if only half of its nodes would carry it', () => {
   expect(veto(voter(back, { b1: {} }), back, voting(back, 'b1'))).toBe(
     'room b votes again when more than half of its nodes are back and in sync, not with 1',
   )
 })
 
-describe('a voter refuses to move the vote of the witness', () => {
+describe('a voter vetoes a change of the witness’s vote', () => {
   const seat = { incarnation: 'w0', isVoting: true }
   const out = nextEpoch(first, { witness: { ...seat, isVoting: false }, cause: { kind: 'vote-shift', witness: 'out' } })
   const into = nextEpoch(out, { witness: seat, cause: { kind: 'vote-shift', witness: 'in' } })
 
-  it('out, while it acked this voter not long ago and is no restored one', () => {
+  it('to remove it if the witness acked recently and was not restored', () => {
     const made = voter(first)
     made.state.process.witness.ackedAtMs = LATER - 29_000
     expect(veto(made, first, out)).toBe('the witness acked a2 29000 ms ago')
@@ -116,7 +116,7 @@ describe('a voter refuses to move the vote of the witness', () => {
     expect(veto(made, first, out)).toBeUndefined()
   })
 
-  it('in, while it does not answer this voter', () => {
+  it('to add it if the witness does not answer', () => {
     const made = voter(out)
     expect(veto(made, out, into)).toBe('a2 does not reach the witness')
     const register: Register = { incarnation: 'w0', version: 2, membership: out, accepted: null }
@@ -126,14 +126,14 @@ describe('a voter refuses to move the vote of the witness', () => {
   })
 })
 
-describe('a voter refuses a join', () => {
+describe('a voter vetoes a join', () => {
   const joining = (now: Membership, life: string, standing: 'observing' | 'voting'): Membership => {
     const member = memberOf(now, b1)
     const members = now.members.map((other) => (other === member ? { ...member, incarnation: incarnation(life), standing } : other))
     return nextEpoch(now, { members, cause: { kind: 'join', nodes: [b1] } })
   }
 
-  it('of who is alive in its earlier incarnation, or would vote at once', () => {
+  it('of a node whose earlier incarnation is alive, or that would vote at once', () => {
     expect(veto(voter(back, { b1: {} }), back, joining(back, 'b1-2', 'observing'))).toBe('b1 is alive in incarnation b1-1')
     const made = voter(back)
     made.give({ kind: 'message', from: b1, incarnation: incarnation('b1-2'), message: heartbeat(back) }, LATER - 100)
@@ -145,7 +145,7 @@ describe('a voter refuses a join', () => {
     )
   })
 
-  it('that would un-fence a node by the way', () => {
+  it('that would also un-fence the node', () => {
     const made = voter(fenced)
     made.give(
       { kind: 'message', from: b1, incarnation: incarnation('b1-2'), message: heartbeat(fenced, 1, { killedEpoch: -1 }) },

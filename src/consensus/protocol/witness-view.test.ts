@@ -33,7 +33,7 @@ function reading(node: string, membership: Membership = first) {
 }
 
 describe("the witness's ack", () => {
-  it('is a read that the register counted in this very epoch, and counts from when it was asked', () => {
+  it('is a read that the register counted in the current epoch, and counts from the request', () => {
     const { made, read, grant } = reading('a1')
     read(1_000, register(3))
     expect(grant()).toBe(1_000 + made.state.timings.permitMs)
@@ -41,19 +41,19 @@ describe("the witness's ack", () => {
 
   it.each([
     ['it was not counted', register(3), false],
-    ['it is of another incarnation', register(3, { incarnation: 'w1' }), true],
+    ['it comes from another incarnation', register(3, { incarnation: 'w1' }), true],
     [
-      'the register accepted the fence of the reader',
+      'the register accepted the reader’s fence',
       register(3, { accepted: { ballot: ballot(1, 'b1'), membership: fencing(first, 'a1') } }),
       true,
     ],
-  ])('is none where %s', (_, now, isCounted) => {
+  ])('is ignored if %s', (_, now, isCounted) => {
     const { read, grant } = reading('a1')
     read(1_000, now, isCounted)
     expect(grant()).toBeUndefined()
   })
 
-  it('is none from a register that went back, whoever remembers the newer version', () => {
+  it('is ignored from a rolled-back register, whichever node saw the newer version', () => {
     const alone = reading('a1')
     alone.read(1_000, register(3))
     alone.made.state.epoch.grants.clear()
@@ -66,7 +66,7 @@ describe("the witness's ack", () => {
     expect(informed.grant()).toBeUndefined()
   })
 
-  it('is none, and accuses nobody, from a read that was sent before a newer version was heard of', () => {
+  it('is ignored, without marking the witness stale, if the read was sent before a newer version was known', () => {
     const { made, tick, read, grant } = reading('a1')
     const [asking] = asked(tick(1_000), 'read')
     made.hear('a2', heartbeat(first, 1, { witnessVersion: 5 }), 1_005)
@@ -94,28 +94,28 @@ describe("the witness's door to a fenced node", () => {
   }
   const after = register(3, { membership: fence })
 
-  it('counts from its last ack, on the slowest clock, or from its own start where it knows of none', () => {
+  it('counts from its last ack on the slowest clock, or from its start if it remembers no ack', () => {
     expect(doorMs(after, { ackedAgoMs: 15_000, startedAgoMs: 90_000 })).toBeCloseTo(20_000 - 15_000 * ((1 - r) / (1 + r)), 6)
     expect(doorMs(after, { startedAgoMs: 14_000 })).toBeCloseTo(20_000 - 14_000 * ((1 - r) / (1 + r)), 6)
     expect(doorMs(after, { ackedAgoMs: 8_000, startedAgoMs: 90_000 })).toBe(10_000)
   })
 
-  it('counts from its last ack where it holds the fence as an accepted value only', () => {
+  it('counts from its last ack if it holds the fence only as an accepted value', () => {
     const accepted = { ballot: ballot(1), membership: fence }
     expect(doorMs(register(3, { accepted }), { ackedAgoMs: 15_000, startedAgoMs: 90_000 })).toBeLessThan(10_000)
   })
 
-  it('counts as before where it answered without the fence: it may have acked the node after that', () => {
+  it('is unchanged by an answer without the fence', () => {
     expect(doorMs(register(3), { ackedAgoMs: 15_000, startedAgoMs: 90_000 })).toBe(10_000)
   })
 
-  it('counts as before where another witness answers, which had no vote then', () => {
+  it('is unchanged by an answer from another witness that had no vote', () => {
     expect(doorMs({ ...after, incarnation: 'w1' }, { startedAgoMs: 90_000 })).toBe(10_000)
   })
 })
 
 describe('a register that is behind', () => {
-  it('gets the epoch that was learned, and keeps an accepted value that may still follow it', () => {
+  it('gets the learned epoch, and keeps an accepted value that may still follow it', () => {
     const after = nextEpoch(noOp, { cause: { kind: 'no-op' } })
     const { made, read, tick } = reading('a1', noOp)
     made.hear('a2', heartbeat(noOp), 900)
@@ -124,7 +124,7 @@ describe('a register that is behind', () => {
     expect(swap).toMatchObject({ expectedVersion: 3, register: { membership: noOp, accepted: { membership: after } } })
   })
 
-  it('gets nothing from a node that remembers nothing of it: no member, or before half of the votes of nodes have stated what they have seen', () => {
+  it('is not updated by a non-member, or before half of the node votes have reported their version', () => {
     const { made, read, tick } = reading('a1', noOp)
     read(1_000, register(3), false)
     expect(asked(tick(1_100), 'swap')).toEqual([])
@@ -139,7 +139,7 @@ describe('a register that is behind', () => {
     expect(asked(stranger.tick(1_100), 'swap')).toEqual([])
   })
 
-  it('gets nothing that rests on a read older than what others have seen', () => {
+  it('is not updated from a read that is older than a version that peers have seen', () => {
     const { made, read, tick } = reading('a2', noOp)
     made.hear('a1', heartbeat(noOp), 900)
     read(1_000, register(3), false)
@@ -149,7 +149,7 @@ describe('a register that is behind', () => {
     expect(asked(tick(2_100), 'swap')).toMatchObject([{ expectedVersion: 4 }])
   })
 
-  it('went back when it is of an incarnation before the one that was seen in the seat: it is not born a second time', () => {
+  it('counts as rolled back if its incarnation precedes one that was already seen', () => {
     const out = nextEpoch(first, { witness: { incarnation: 'w0', isVoting: false }, cause: { kind: 'vote-shift', witness: 'out' } })
     const seated = nextEpoch(out, { witness: { incarnation: 'w2', isVoting: true }, cause: { kind: 'vote-shift', witness: 'in' } })
     const unseen = reading('a1', seated)
@@ -164,7 +164,7 @@ describe('a register that is behind', () => {
     expect([3_100, 3_600, 4_100].flatMap((nowMs) => asked(tick(nowMs), 'swap'))).toEqual([])
   })
 
-  it('is believed where it knows a higher epoch, also when it went back', () => {
+  it('is trusted for a higher epoch, even after a rollback', () => {
     const { made, read } = reading('a1')
     read(1_000, register(9))
     read(3_000, register(4, { membership: noOp }), false)
@@ -172,7 +172,7 @@ describe('a register that is behind', () => {
   })
 })
 
-it('the witness is read at once in an epoch that was just learned: its ack may be the one that the permit lacks', () => {
+it('the witness is read at once after a new epoch, because the permit may need its ack', () => {
   const made = agent('a2')
   made.give({ kind: 'tick' }, 10_000)
   const next = nextEpoch(first, { cause: { kind: 'no-op' } })
@@ -181,7 +181,7 @@ it('the witness is read at once in an epoch that was just learned: its ack may b
   expect(requests).toMatchObject([{ kind: 'read', epoch: next.epoch }])
 })
 
-it('half of the nodes may teach the witness, and a third may not', () => {
+it('half of the nodes may update the witness, but a third may not', () => {
   const third = first.members.filter(({ node }) => node.endsWith('2')).map((member) => ({ ...member, node: nodeId(`${member.room}3`) }))
   const six = { ...first, members: [...first.members, ...third] }
   expect(isHalfOfNodes(six, ({ room }) => room === 'a')).toBe(true)

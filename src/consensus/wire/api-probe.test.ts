@@ -11,7 +11,7 @@ describe('the API server’s reachability', () => {
     expect(notProbed(5)).toEqual({ isReachable: undefined, sinceMs: 5, count: 0, failure: '' })
   })
 
-  test('counts outcomes in a row and remembers since when', () => {
+  test('counts consecutive outcomes, and records when they began', () => {
     const outcomes: readonly [string | undefined, number][] = [
       [undefined, 10],
       [undefined, 20],
@@ -23,7 +23,7 @@ describe('the API server’s reachability', () => {
     expect(afterProbe(last, undefined, 50)).toEqual({ isReachable: true, sinceMs: 50, count: 1, failure: '' })
   })
 
-  test('is reported when it changes, and a probe that never answers counts as a failure', async () => {
+  test('is reported when it changes, and a probe that times out counts as a failure', async () => {
     let answer: () => Promise<void> = () => Promise.resolve()
     const changes: (boolean | undefined)[] = []
     const onChange = ({ isReachable }: ApiReachability) => changes.push(isReachable)
@@ -37,7 +37,7 @@ describe('the API server’s reachability', () => {
     await vi.waitFor(() => expect(changes).toEqual([true, false, true]), { timeout: 20_000 })
   })
 
-  test('is not asked for again after it was stopped', async () => {
+  test('is no longer probed after a stop', async () => {
     let calls = 0
     const probe = startApiProbe({
       probe: () => {

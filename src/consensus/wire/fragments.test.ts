@@ -7,8 +7,8 @@ const LIFE = '0000000000000001'
 const payload = Buffer.from(Array.from({ length: 2_500 }, (_, index) => index % 251))
 const pieces = cut(7, 1, payload, 1_000)
 
-describe('a message in pieces', () => {
-  test('is whole with its last piece, in whatever order they come, and as old as its first', () => {
+describe('a fragmented message', () => {
+  test('is complete with its last piece in any order, and has the age of its first piece', () => {
     const joiner = createJoiner()
     const [first, second, third] = pieces
     if (!first || !second || !third) throw new Error('three pieces')
@@ -19,14 +19,14 @@ describe('a message in pieces', () => {
     expect(joiner.add(from, LIFE, second, 40)).toEqual({ payload, sinceMs: 10 })
   })
 
-  test('of a life that has ended is never completed by the next', () => {
+  test('is never completed by pieces from the sender’s next process', () => {
     const joiner = createJoiner()
     const next = '0000000000000002'
     pieces.slice(0, 2).forEach((piece) => joiner.add(from, LIFE, piece, 0))
     expect(pieces.slice(2).map((piece) => joiner.add(from, next, piece, 0))).toEqual([undefined])
   })
 
-  test('takes no memory for ever: the oldest that are not whole are given up', () => {
+  test('is dropped, oldest first, if too many are incomplete', () => {
     const joiner = createJoiner()
     for (let id = 1; id <= 10; id += 1) for (const piece of cut(7, id, payload, 1_000).slice(0, 2)) joiner.add(from, LIFE, piece, 0)
     const ended = (id: number) =>

@@ -25,7 +25,7 @@ function put(name: string, text: string, mode = 0o600): string {
 }
 
 describe('a key file', () => {
-  test('is the same key with or without a line end after it', () => {
+  test('gives the same key with or without a trailing newline', () => {
     expect(readKey(put('a', OLD)).id).toBe(readKey(put('b', `${OLD}\r\n`)).id)
   })
 
@@ -36,7 +36,7 @@ describe('a key file', () => {
     ['too-long', () => '/dev/zero'],
     ['too-plain', () => put('k', 'ab'.repeat(40))],
     ['too-open', () => put('k', OLD, 0o644)],
-  ])('is refused when it is %s, without a part of the key', (code, file) => {
+  ])('is rejected if it is %s, and the error does not reveal the key', (code, file) => {
     const refused = (() => {
       try {
         return readKey(file())
@@ -50,13 +50,13 @@ describe('a key file', () => {
 })
 
 describe('a key ring', () => {
-  test('signs with the present key and believes the one before', () => {
+  test('signs with the current key and accepts the previous one', () => {
     ring = openKeyRing({ file: put('k', NEW), previousFile: put('p', OLD) }, () => undefined)
     expect(ring.current().id).toBe(readKey(put('x', NEW)).id)
     expect(ring.accepted().length).toBe(2)
   })
 
-  test('without a previous key, or with an empty one, believes one alone', () => {
+  test('accepts only the current key if the previous one is missing or empty', () => {
     ring = openKeyRing({ file: put('k', NEW), previousFile: join(folder, 'none') }, () => undefined)
     expect(ring.accepted().length).toBe(1)
     ring.stop()
@@ -86,7 +86,7 @@ describe('a key ring', () => {
     expect(ring.accepted().map(({ id }) => id)).not.toContain(old)
   })
 
-  test('keeps its keys when the files cannot be read, and says so', () => {
+  test('keeps its keys and reports the problem if the files cannot be read', () => {
     const problems: string[] = []
     ring = openKeyRing({ file: put('k', NEW), previousFile: put('p', OLD) }, (problem) => problems.push(problem))
     const before = ring.accepted().map(({ id }) => id)

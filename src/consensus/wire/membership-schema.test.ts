@@ -11,13 +11,13 @@ const member = {
 }
 const membership = genesis(clusterId('cluster'), [member], room('B'), 'w-1')
 
-describe('a membership from outside', () => {
-  test('is taken as it is and not as a copy in another order', () => {
+describe('a received membership', () => {
+  test('is returned unchanged, with its fields in their original order', () => {
     const value: unknown = JSON.parse(JSON.stringify(membership))
     expect(parseMembership(value)).toBe(value)
   })
 
-  test('names the first wrong field', () => {
+  test('is rejected with the name of the first invalid field', () => {
     expect(() => parseMembership({ ...membership, witness: { incarnation: 'w' } })).toThrow('membership: witness.isVoting: invalid_type')
   })
 })

@@ -189,7 +189,7 @@ const refusalOf = (bytes: Buffer, receiver = b1, keys = [key]): PacketRefusal | 
 }
 
 describe('a packet', () => {
-  test.each(Object.keys(messages) as WireKind[])('with a %s comes out as it went in', (kind) => {
+  test.each(Object.keys(messages) as WireKind[])('with a %s survives a round trip', (kind) => {
     fc.assert(
       fc.property(packetOf(messages[kind]), (packet) => {
         expect(decodePacket(bytesOf(packet), b1, [oldKey, key])).toEqual({ isTaken: true, packet })
@@ -198,11 +198,11 @@ describe('a packet', () => {
     )
   })
 
-  test('has a type byte of its own for every message', () => {
+  test('has a distinct type byte for each kind of message', () => {
     expect(new Set(Object.values(TYPE_OF)).size).toBe(Object.keys(messages).length)
   })
 
-  test('keeps the digest of the membership in it', () => {
+  test('preserves the digest of its membership', () => {
     fc.assert(
       fc.property(membership, (value) => {
         const decoded = decodePacket(bytesOf({ ...sample, message: { kind: 'learn', membership: value } }), b1, [key])
@@ -214,7 +214,7 @@ describe('a packet', () => {
     )
   })
 
-  test('with any bit flipped is refused', () => {
+  test('is rejected if any bit is flipped', () => {
     const whole = bytesOf(sample)
     for (let bit = 0; bit < whole.length * 8; bit++) {
       const flipped = Buffer.from(whole)
@@ -223,19 +223,19 @@ describe('a packet', () => {
     }
   })
 
-  test('cut anywhere, or with more after it, is refused', () => {
+  test('is rejected if it is truncated or has trailing bytes', () => {
     const whole = bytesOf(sample)
     for (let length = 0; length < whole.length; length++) expect(refusalOf(whole.subarray(0, length))).not.toBe('taken')
     expect(refusalOf(Buffer.concat([whole, Buffer.alloc(1)]))).toBe('length')
   })
 
-  test('is refused by any other node, and without its key', () => {
+  test('is rejected by any other node, and without its key', () => {
     expect(refusalOf(bytesOf(sample), nodeId('b2'))).toBe('authentication')
     expect(refusalOf(bytesOf(sample), b1, [oldKey])).toBe('key')
     expect(refusalOf(bytesOf(sample), b1, [])).toBe('key')
   })
 
-  test('names why it is refused', () => {
+  test('is rejected with a reason', () => {
     const changed = (at: number, value: number) => {
       const bytes = Buffer.from(bytesOf(sample))
       bytes.writeUInt8(value, at)
@@ -251,7 +251,7 @@ describe('a packet', () => {
     ])
   })
 
-  test('of any bytes at all is a packet or a reason, never an exception', () => {
+  test('decodes from arbitrary bytes without throwing', () => {
     fc.assert(
       fc.property(
         fc.oneof(
@@ -266,7 +266,7 @@ describe('a packet', () => {
     )
   })
 
-  test('too large for a datagram is not made', () => {
+  test('is not encoded if it exceeds a datagram', () => {
     const noisy = Array.from({ length: 2000 }, (_, index) => ({
       node: nodeId(`${index}-${digestOf(clusterOf(1 + (index % 7)))}${'x'.repeat(30)}`),
       ackedAgoMs: index,
@@ -284,13 +284,13 @@ describe('a packet', () => {
     expect(bytesOf({ ...sample, message: { kind: 'learn', membership: clusterOf(1000) } }).length).toBeLessThan(LARGEST_PAYLOAD / 2)
   })
 
-  test('of six nodes fits one frame of Ethernet', () => {
+  test('for six nodes fits into one Ethernet frame', () => {
     const message: WireMessage = { kind: 'prepare', ballot: aBallot, proposal: clusterOf(6), isFinishing: false }
     expect(bytesOf({ ...sample, message }).length).toBeLessThan(1400)
   })
 })
 
-describe('a payload that is signed but wrong', () => {
+describe('a signed but invalid payload', () => {
   /** A packet whose payload was exchanged by someone who has the key. */
   function signed(kind: WireKind, payload: Buffer): Buffer {
     // An ack's payload is replaced through a message that encodes to nothing: header and HMAC are made by the same code as ever.
@@ -311,14 +311,14 @@ describe('a payload that is signed but wrong', () => {
   const json = (value: unknown) => deflateRawSync(typeof value === 'string' ? value : JSON.stringify(value))
   const learn = { kind: 'learn', membership: clusterOf(2) }
 
-  test('is a packet again with the right payload, so that the cases below test what they say', () => {
+  test('is accepted if replaced by a valid one, as a control for the cases below', () => {
     expect(refusalOf(signed('learn', json(learn)))).toBe('taken')
     expect(refusalOf(signed('hello', Buffer.alloc(0)))).toBe('taken')
   })
 
   test.each<[string, WireKind, Buffer]>([
-    ['nothing in it', 'heartbeat', Buffer.alloc(0)],
-    ['JSON that is none', 'learn', json('{')],
+    ['an empty payload', 'heartbeat', Buffer.alloc(0)],
+    ['invalid JSON', 'learn', json('{')],
     ['JSON of another kind', 'learn', json({ ...learn, kind: 'want' })],
     ['__proto__ as a field', 'learn', json(JSON.stringify(learn).replace('{', '{"__proto__":{"isFinishing":true},'))],
     ['a missing field', 'learn', json({ kind: 'learn', membership: { ...learn.membership, fenceVotes: undefined } })],
@@ -328,18 +328,18 @@ describe('a payload that is signed but wrong', () => {
       json({ ...learn, membership: { ...learn.membership, members: learn.membership.members.toReversed() } }),
     ],
     [
-      'a member twice',
+      'a duplicate member',
       'learn',
       json({ ...learn, membership: { ...learn.membership, members: [learn.membership.members[0], learn.membership.members[0]] } }),
     ],
     ['a negative epoch in a membership', 'learn', json({ ...learn, membership: { ...learn.membership, epoch: -1 } })],
     ['JSON that was not deflated', 'learn', Buffer.from(JSON.stringify(learn))],
-    ['a bomb that inflates without end', 'learn', json(`${' '.repeat(3_000_000)}${JSON.stringify(learn)}`)],
-  ])('is refused as such: %s', (_, kind, payload) => {
+    ['a decompression bomb', 'learn', json(`${' '.repeat(3_000_000)}${JSON.stringify(learn)}`)],
+  ])('is rejected: %s', (_, kind, payload) => {
     expect(refusalOf(signed(kind, payload))).toBe('payload')
   })
 
-  test('of any bytes at all is a message or refused', () => {
+  test('of arbitrary bytes is either decoded or rejected', () => {
     fc.assert(
       fc.property(
         fc.constantFrom(...(Object.keys(messages) as WireKind[])),
@@ -354,7 +354,7 @@ describe('a payload that is signed but wrong', () => {
     )
   })
 
-  test('mutated from a real one is a message or refused', () => {
+  test('that is mutated from a real one is either decoded or rejected', () => {
     fc.assert(
       fc.property(anyPacket, fc.nat(), fc.nat(255), (packet, at, value) => {
         const whole = bytesOf(packet)

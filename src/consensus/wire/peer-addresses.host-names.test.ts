@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { afterAll, expect, test, vi } from 'vitest'
 import { createHostNames } from './peer-addresses.ts'
 
-test('a name is looked up in the background, one at a time, and keeps its last address while DNS is away', async () => {
+test('host names are resolved in the background, one at a time, and keep their last address during a DNS outage', async () => {
   let isDnsAway = false
   let underWay = 0
   let most = 0
@@ -33,7 +33,7 @@ test('a name is looked up in the background, one at a time, and keeps its last a
 const folder = mkdtempSync(join(tmpdir(), 'roomfence-names-'))
 afterAll(() => rmSync(folder, { recursive: true }))
 
-test('an agent that starts while DNS is away has the answers of before', async () => {
+test('an agent that starts during a DNS outage uses the saved addresses', async () => {
   const file = join(folder, 'host-names.json')
   const before = createHostNames({ file, find: async () => '10.0.0.1' })
   before.follow(['a1.example'])

@@ -5,13 +5,13 @@ import { clockRate, clockSample } from './probe.ts'
 const sampleAt = (askedAtMs: number, rate: number, life = 'x') =>
   clockSample({ life, askedAtMs, theirMs: 1_000 + (askedAtMs + 4) * rate, atMs: askedAtMs + 10 })
 
-test('two echoes tell how fast the other clock runs, and how wrong that may be', () => {
+test('two echoes give the peer’s clock rate and its error bound', () => {
   const { share = 0, error = 1 } = clockRate(sampleAt(0, 1.2), sampleAt(30_000, 1.2)) ?? {}
   expect(error).toBeCloseTo(10 / 30_000)
   expect(Math.abs(share - 0.2)).toBeLessThan(error)
 })
 
-test('nothing is said of the clock of another life, nor without time between', () => {
+test('no clock rate is computed across a peer’s restart or without elapsed time', () => {
   expect(clockRate(sampleAt(0, 1), sampleAt(30_000, 1, 'y'))).toBeUndefined()
   expect(clockRate(sampleAt(5, 1), sampleAt(5, 1))).toBeUndefined()
 })

@@ -15,7 +15,7 @@ function after(session: Session, ...packets: readonly ReturnType<typeof from>[])
 }
 
 describe('a session', () => {
-  test('takes each counter once, in whatever order they come', () => {
+  test('accepts each counter once, in any order', () => {
     fc.assert(
       fc.property(fc.array(fc.integer({ min: 1, max: 3000 }), { maxLength: 200 }), (counters) => {
         let session = NEW_SESSION
@@ -33,25 +33,25 @@ describe('a session', () => {
     )
   })
 
-  test('takes nothing that does not echo our nonce, and learns nothing from it', () => {
+  test('ignores a packet that does not echo our nonce', () => {
     const session = after(NEW_SESSION, from(1, 5))
     expect(judge(session, from(1, 6, NO_NONCE), own).kind).toBe('unverified')
     expect(judge(session, from(2, 1, nonce(9)), own).kind).toBe('unverified')
     expect(judge(session, from(1, 6), own).kind).toBe('taken')
   })
 
-  test('never goes back to a life that was replaced', () => {
+  test('never returns to a replaced process', () => {
     const session = after(NEW_SESSION, from(1, 5), from(2, 1))
     expect(judge(session, from(1, 6), own).kind).toBe('retired')
     expect(judge(session, from(1, 6, NO_NONCE), own).kind).toBe('retired')
   })
 
-  test('says when a life is new', () => {
+  test('reports a new process', () => {
     expect(judge(NEW_SESSION, from(1, 5), own)).toMatchObject({ isNewLife: true })
     expect(judge(after(NEW_SESSION, from(1, 5)), from(1, 6), own)).toMatchObject({ isNewLife: false })
   })
 
-  test('asks for a nonce of our own before it would have to forget a life', () => {
+  test('asks for a new nonce before it would have to forget a process', () => {
     let session = NEW_SESSION
     for (let life = 1; life <= MAX_RETIRED + 1; life++) {
       const verdict = judge(session, from(life, 1), own)
@@ -61,17 +61,17 @@ describe('a session', () => {
     expect(judge(session, from(MAX_RETIRED + 2, 1), own)).toMatchObject({ kind: 'taken', isNonceUsedUp: true })
   })
 
-  test('takes a packet without a nonce for nobody’s', () => {
+  test('rejects a packet without a sender nonce', () => {
     expect(judge(NEW_SESSION, { senderNonce: NO_NONCE, receiverNonce: own, counter: 1 }, own).kind).toBe('retired')
   })
 })
 
-describe('what a peer states of itself', () => {
+describe('a peer’s statement', () => {
   const states = (counter: number, message: unknown, life = 1) =>
     ({ senderNonce: nonce(life), counter, message }) as Parameters<typeof withStatement>[1]
   const heartbeat = (counter: number, sequence: number, life = 1) => states(counter, { kind: 'heartbeat', sequence }, life)
 
-  test('is not taken back by a heartbeat that was longer on its way, nor by one from before its consent', () => {
+  test('is not overwritten by a delayed heartbeat, or by one from before its consent', () => {
     const first = withStatement(undefined, heartbeat(7, 3))
     expect(withStatement(first, heartbeat(5, 2))).toBeUndefined()
     const latest = withStatement(first, states(9, { kind: 'consent' }))
@@ -79,7 +79,7 @@ describe('what a peer states of itself', () => {
     expect(withStatement(latest, heartbeat(10, 4))).toBeDefined()
   })
 
-  test('comes on every path, and anew in another life', () => {
+  test('is accepted on every path, and again from a new process', () => {
     const latest = withStatement(undefined, heartbeat(7, 3))
     expect(withStatement(latest, heartbeat(6, 3))).toBeDefined()
     expect(withStatement(latest, heartbeat(1, 1, 2))).toBeDefined()

@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test } from 'vitest'
 import { boundAll, createDropCount, droppedIn, plainAddress } from './sockets.ts'
 
-test('what the kernel dropped is counted for the ports of this process, in both tables', () => {
+test('kernel drops are counted for this process’s ports, over IPv4 and IPv6', () => {
   const table = [
     '   sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode ref pointer drops',
     ' 1096: 00000000:2654 00000000:0000 07 00000000:00000000 00:00000000 00000000     0        0 40711 2 0000000000000000 17',
@@ -14,12 +14,12 @@ test('what the kernel dropped is counted for the ports of this process, in both 
   expect(droppedIn('', new Set([1]))).toBe(0)
 })
 
-test('an IPv4 address is written as usual, also by a socket for both families', () => {
+test('an IPv4 address keeps its usual form on a dual-stack socket', () => {
   expect(['::ffff:10.0.0.1', '10.0.0.1', 'fd00::1'].map((address) => plainAddress(address))).toEqual(['10.0.0.1', '10.0.0.1', 'fd00::1'])
 })
 
 test.each(['127.0.0.1', '::'])(
-  'what is dropped of a socket on %s shows by the next look, and what others lose does not',
+  'drops of a socket on %s appear at the next check, and drops of other sockets do not',
   async (listenHost) => {
     const paths = ['full', 'idle'].map((name) => ({ name, listenHost, listenPort: 0 }))
     const sockets = [...(await boundAll(paths)).values()]

@@ -26,7 +26,7 @@ function withReport(
 }
 
 describe('a storage report', () => {
-  test('counts only when all of its pages came, in any order and any number of times', () => {
+  test('counts only when all pages have arrived, in any order and with duplicates', () => {
     fc.assert(
       fc.property(fc.integer({ min: 0, max: 5 * ENTRIES_A_PAGE }), fc.array(fc.nat(), { maxLength: 20 }), (count, order) => {
         const pages = pagesOf(epoch(4), 1, entries(count))
@@ -43,22 +43,22 @@ describe('a storage report', () => {
     )
   })
 
-  test('of no volumes at all is a report', () => {
+  test('is valid without any volumes', () => {
     expect(entriesNow(withReport(NO_REPORTS, 1, []))).toEqual([])
   })
 
-  test('that was taken back does not come again with a late page', () => {
+  test('that was withdrawn is not restored by a late page', () => {
     const withdrawn = withReport(withReport(NO_REPORTS, 1, entries(1)), 2, entries(1, false))
     expect(entriesNow(withReport(withdrawn, 1, entries(1)))?.[0]?.hasFreezeMode).toBe(false)
   })
 
-  test('stays while the next is still coming in', () => {
+  test('stays valid while the next one is incomplete', () => {
     const first = withReport(NO_REPORTS, 1, entries(1))
     const [page] = pagesOf(epoch(4), 2, entries(500, false))
     expect(page && entriesNow(withPage(first, sender, page, 0))?.length).toBe(1)
   })
 
-  test('of an epoch, incarnation or process before is void with the first page of the new one', () => {
+  test('of an earlier epoch, incarnation or process is discarded at the first page of the new one', () => {
     const first = withReport(NO_REPORTS, 9, entries(1))
     const [page] = pagesOf(epoch(5), 10, entries(500))
     expect(page && entriesNow(withPage(first, sender, page, 0))).toBeUndefined()
@@ -67,7 +67,7 @@ describe('a storage report', () => {
     expect(entriesNow(withReport(withReport(NO_REPORTS, 9, [], sender, 5), 10, entries(1)))).toBeUndefined()
   })
 
-  test('is as old as the first of its pages', () => {
+  test('has the age of its first page', () => {
     const pages = pagesOf(epoch(4), 1, entries(ENTRIES_A_PAGE + 1))
     let reports = NO_REPORTS
     pages.forEach((page, index) => {

@@ -36,7 +36,7 @@ function* sequences(choices: number, length: number): Generator<readonly number[
     yield Array.from({ length }, (_, place) => Math.floor(number / choices ** place) % choices)
 }
 
-test('one agent that starts anew again and again is one, also where its packets come up to two seconds late', () => {
+test('an agent that restarts repeatedly is not taken for a copy, even if its packets are two seconds late', () => {
   for (const choices of sequences(6, 6)) {
     const { take, hasFoundTwo } = receiver()
     const packets: { readonly life: number; readonly counter: number; readonly atMs: number }[] = []
@@ -51,7 +51,7 @@ test('one agent that starts anew again and again is one, also where its packets 
   }
 })
 
-test('two that run side by side are found once neither has started anew for a while, however they began', () => {
+test('two agents of one node are detected once neither has restarted for a while', () => {
   const quiet = Array.from({ length: GOES_ON_MS / SECOND_MS + 2 }, () => 0)
   for (const choices of sequences(3, 6)) {
     const { take, hasFoundTwo } = receiver()
@@ -69,7 +69,7 @@ test('two that run side by side are found once neither has started anew for a wh
   }
 })
 
-test('what was sent before a life ended shows nothing, however often it is repeated', () => {
+test('replayed packets of an ended process are not taken for a copy', () => {
   const { take, hasFoundTwo } = receiver()
   for (let counter = 1; counter <= 9; counter++) take(1, counter, counter)
   take(2, 1, 100)

@@ -139,7 +139,7 @@ describe('two agents', () => {
     )
   })
 
-  test('refuse a packet that was led onto another path', async () => {
+  test('reject a packet that was redirected to another path', async () => {
     const paths = ['node', 'storage'].map((name) => ({ name, listenHost: '127.0.0.1', listenPort: 0 }))
     const [a, b] = [await start('a1', { paths }), await start('b1', { paths })]
     const storagePort = b.transport.addresses()[1]?.port ?? 0
@@ -157,7 +157,7 @@ describe('two agents', () => {
     expect(b.received).toEqual([])
   })
 
-  test('stay in contact while the key changes: the one before is still believed', async () => {
+  test('stay in contact during a key rotation', async () => {
     const [a, b] = [await start('a1', { keys: ring(otherKey, key) }), await start('b1', { keys: ring(key, otherKey) })]
     introduce(a, b)
     await talk(a, b, 'b1')
@@ -177,7 +177,7 @@ describe('two agents', () => {
 })
 
 describe('a recorded packet', () => {
-  test('counts once, however often it is sent again', async () => {
+  test('counts once, however often it is replayed', async () => {
     const [a, b] = [await start('a1'), await start('b1')]
     const relay = await recorder(b.transport)
     introduce(a, b, relay.port)
@@ -189,7 +189,7 @@ describe('a recorded packet', () => {
     expect(b.received.length).toBe(count)
   })
 
-  test('of a life that ended is refused in the next', async () => {
+  test('of an ended process is rejected', async () => {
     const [a, b] = [await start('a1'), await start('b1')]
     const relay = await recorder(b.transport)
     introduce(a, b, relay.port)
@@ -205,7 +205,7 @@ describe('a recorded packet', () => {
     expect(b.received.length).toBe(count)
   })
 
-  test('from before the receiver’s restart only teaches the sender’s nonce', async () => {
+  test('from before the receiver’s restart only reveals the sender’s nonce', async () => {
     const [a, b] = [await start('a1'), await start('b1')]
     const relay = await recorder(b.transport)
     introduce(a, b, relay.port)
@@ -220,7 +220,7 @@ describe('a recorded packet', () => {
     expect(again.received).toEqual([])
   })
 
-  test('means nothing to another node', async () => {
+  test('is rejected by another node', async () => {
     const [a, b, c] = [await start('a1'), await start('b1'), await start('c1')]
     const relay = await recorder(c.transport)
     c.transport.setPeers([{ node: a1, addresses: at(portOf(a)) }])
@@ -232,7 +232,7 @@ describe('a recorded packet', () => {
 })
 
 describe('a transport', () => {
-  test('hears a stranger’s join and nothing else of it', async () => {
+  test('accepts only a join from an unknown node', async () => {
     const strangers: string[] = []
     const [a, b] = [await start('a1'), await start('b1', { onStranger: (from, _, join) => strangers.push(`${from} ${join.room}`) })]
     a.transport.setPeers([{ node: b1, addresses: at(portOf(b)) }])
@@ -243,7 +243,7 @@ describe('a transport', () => {
     expect(b.received).toEqual([])
   })
 
-  test('counts what it cannot send, by reason', async () => {
+  test('counts send failures by reason', async () => {
     const a = await start('a1')
     a.transport.send(b1, heartbeat(1))
     a.transport.setPeers([{ node: b1, addresses: [{ path: 'storage', host: '127.0.0.1', port: 9 }] }])
@@ -254,7 +254,7 @@ describe('a transport', () => {
     expect(a.transport.stats().unsent).toEqual({ 'no-peer': 1, 'no-path': 1, 'not-encodable': 1, 'too-large': 1 })
   })
 
-  test('outlives garbage on its port', async () => {
+  test('survives garbage on its port', async () => {
     const [a, b] = [await start('a1'), await start('b1')]
     introduce(a, b)
     const socket = createSocket('udp4')
@@ -267,7 +267,7 @@ describe('a transport', () => {
     await talk(a, b, 'b1')
   })
 
-  test('hears its peers through a flood of strangers with the right key id, and looks at few of them', async () => {
+  test('hears its peers during a flood of unknown senders with a valid key id, and verifies few of those', async () => {
     const [a, b] = [await start('a1'), await start('b1')]
     const relay = await recorder(b.transport)
     introduce(a, b, relay.port)
@@ -292,7 +292,7 @@ describe('a transport', () => {
     await talk(a, b, 'b1')
   })
 
-  test('cuts what is too large for a packet of Ethernet, and the peer puts it together', async () => {
+  test('fragments a message that exceeds an Ethernet frame, and the peer reassembles it', async () => {
     const [a, b] = [await start('a1'), await start('b1')]
     const relay = await recorder(b.transport)
     introduce(a, b, relay.port)
@@ -308,7 +308,7 @@ describe('a transport', () => {
     expect(Math.max(...relay.packets.map(({ length }) => length))).toBeLessThanOrEqual(1_200)
   })
 
-  test('reports a peer that sends from another address than it is known by', async () => {
+  test('reports a peer that sends from an unexpected address', async () => {
     const moved: string[] = []
     let nowMs = 0
     const b = await start('b1', { clock: () => nowMs, onMoved: (from, address, known) => moved.push(`${from} ${address} ${known.join()}`) })
@@ -324,7 +324,7 @@ describe('a transport', () => {
     expect(moved).toEqual(['a1 127.0.0.3 127.0.0.2'])
   })
 
-  test('hears a peer again that says where it is now, unless it was heard a moment ago', async () => {
+  test('follows a peer that announces a new address, unless it was just heard at the old one', async () => {
     let nowMs = 0
     const moved: string[] = []
     const b = await start('b1', {
@@ -366,7 +366,7 @@ describe('a transport', () => {
     expect(a.transport.stats().unsent).toEqual({})
   })
 
-  test('says so when an address is taken, and leaves no socket behind', async () => {
+  test('reports an address that is in use, and leaves no socket open', async () => {
     const a = await start('a1')
     const taken = { name: 'storage', listenHost: '127.0.0.1', listenPort: portOf(a) }
     await expect(start('b1', { paths: [{ name: 'node', listenHost: '127.0.0.1', listenPort: 0 }, taken] })).rejects.toThrow(/EADDRINUSE/)
