@@ -13,7 +13,7 @@ demo: yes
 `
 
 describe('a scenario file', () => {
-  it.each(scenarioNames())('%s says what must hold at the end, and whether real processes run it', (name) => {
+  it.each(scenarioNames())('%s has a final expectation, and states whether the demo can run it', (name) => {
     const { title, expect: expectations, untilMs, demo } = readScenario(name)
     expect(title).not.toBe('')
     expect(expectations.at(-1)?.atMs).toBe(untilMs)
@@ -24,13 +24,13 @@ describe('a scenario file', () => {
     expect(parseScenario(`${GOOD}newestFormat: ${format}\n`, 'test').newestFormat).toBe(format)
   })
 
-  it('names rooms and nodes', () => {
+  it('expands rooms to their nodes', () => {
     expect(nodesOf({ rooms: [2, 1] }, ['a', 'b1'])).toEqual(['a1', 'a2', 'b1'])
     expect(nodesOf({ rooms: [2, 1] }, ['a2', 'witness'])).toEqual(['a2'])
     expect(nodesOf({ rooms: [2, 1] }, [])).toEqual([])
   })
 
-  it('has times that real processes multiply, or a reason why they cannot', () => {
+  it('has a time scale for the demo, or a reason why the demo cannot run it', () => {
     expect(parseScenario(GOOD, 'x').demo).toMatchObject({ scale: 0.4 })
     expect(parseScenario(GOOD.replace('yes', '{ scale: 0.2 }'), 'x').demo).toMatchObject({ scale: 0.2, isFeatured: false })
     expect(parseScenario(GOOD.replace('yes', 'no, because there is no such thing'), 'x').demo).toBe('there is no such thing')
@@ -44,7 +44,7 @@ describe('a scenario file', () => {
     ['fenced: [b], ', '', 'expect[0].fenced'],
     ['demo: yes', 'demo: no', 'demo'],
     ['  - { atMs: 9000,', '  - { atMs: 9000, fenced: [], run: [] }\n  - { atMs: 9000,', 'must be after 9000'],
-  ])('is refused when %j is %j', (from, to, reason) => {
+  ])('is rejected if %j is replaced by %j', (from, to, reason) => {
     expect(GOOD).toContain(from)
     expect(() => parseScenario(GOOD.replace(from, to), 'test/scenarios/x/scenario.yaml')).toThrow(reason)
     expect(() => parseScenario(GOOD.replace(from, to), 'test/scenarios/x/scenario.yaml')).toThrow(/^test\/scenarios\/x\/scenario\.yaml: /)

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { createEndings } from './endings.ts'
 
-test('ends the newest first, once, and at once what is started after the end', async () => {
+test('runs each cleanup once, newest first, and runs a late one at once', async () => {
   const ended: string[] = []
   const endings = createEndings()
   const add = (name: string): void => endings.add(async () => void ended.push(name))

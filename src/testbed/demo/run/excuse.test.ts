@@ -32,12 +32,12 @@ const stale = (foundNumber: number): Finding => ({
   acknowledgedNumber: 3,
 })
 
-test('a record of after the cut may be missing, one of before may not', () => {
+test('only a record that was acknowledged after the cut may be missing', () => {
   expect(isAfterParting(missing(1000), events, PARTED)).toBe(true)
   expect(isAfterParting(missing(999), events, PARTED)).toBe(false)
 })
 
-test('a start may lack what came after the cut, nothing of before', () => {
+test('a restarted VM may lack only records from after the cut', () => {
   expect(isAfterParting(stale(2), events, PARTED)).toBe(true)
   expect(isAfterParting(stale(1), events, PARTED)).toBe(false)
 })

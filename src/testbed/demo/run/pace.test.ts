@@ -7,12 +7,12 @@ const problemOf = (lateness: readonly number[]): string | undefined => {
   return pace.problem()
 }
 
-test('a machine is fast enough while its timers come in time, but for a few', () => {
+test('a machine is fast enough if only a few timers are late', () => {
   expect(problemOf([])).toBeUndefined()
   expect(problemOf([1, 2, 3, 2, 1, 4, 300, 2, 1, 1])).toBeUndefined()
 })
 
-test('it is too slow when one comes very late, or many come late', () => {
+test('a machine is too slow if one timer is very late, or many are late', () => {
   expect(problemOf([...Array.from({ length: 99 }, () => 1), 2_300])).toBe(
     'of timers that were set to 100 ms, 1 % came more than 100 ms too late, the worst after 2.4 s',
   )

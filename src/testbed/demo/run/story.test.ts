@@ -13,7 +13,7 @@ function newStory() {
   return { story, lines }
 }
 
-test('what happens to all nodes of a room within a moment is one line with the name of the room', () => {
+test('simultaneous events on all nodes of a room share one line that names the room', () => {
   const { story, lines } = newStory()
   story.onContained('b2', 'kill', 1_000)
   story.onContained('b1', 'kill', 1_900)
@@ -23,7 +23,7 @@ test('what happens to all nodes of a room within a moment is one line with the n
   expect(lines).toEqual(['   1.0 s  Killed: whatever was left on room-b, which is fenced'])
 })
 
-test('an epoch is shown once, with its reason and who voted for it', () => {
+test('an epoch is shown once, with its reason and its voters', () => {
   const { story, lines } = newStory()
   const cause = { kind: 'fence', nodes: ['b1', 'b2'], by: 'a1', reason: 'silent on every path' }
   story.onLogLine('a1', { epoch: 1, cause, votes: ['a1', 'a2', 'the witness'] }, 100)
@@ -32,7 +32,7 @@ test('an epoch is shown once, with its reason and who voted for it', () => {
   expect(lines).toEqual(['   0.1 s  Fenced: room-b (silent on every path; votes: a1, a2, the witness)'])
 })
 
-test('what a failover waits for is no news unless it lasts', () => {
+test('a failover’s wait is shown only if it lasts', () => {
   const { story, lines } = newStory()
   const blocked = (workload: string) => story.onLogLine('a1', { event: 'blocked', workload, reason: 'no replica' }, 0)
   blocked('vms/vm-1')
@@ -45,7 +45,7 @@ test('what a failover waits for is no news unless it lasts', () => {
   ])
 })
 
-test('how many VMs write is shown once it is steady, and why one stays down for good', () => {
+test('the number of writing VMs is shown once it is steady, with the reason for a VM that stays down', () => {
   const { story, lines } = newStory()
   story.onWriting(new Set(['vm-1', 'vm-2', 'vm-3']), 0)
   story.onWriting(new Set(['vm-1', 'vm-2', 'vm-3']), 2_000)
@@ -56,14 +56,14 @@ test('how many VMs write is shown once it is steady, and why one stays down for 
   expect(lines).toEqual(['   2.6 s  2 of 3 VMs write (vm-3 may run only once)'])
 })
 
-test('what an operator does comes at once, after all that was before', () => {
+test('an operator’s action is shown at once, after all pending lines', () => {
   const { story, lines } = newStory()
   story.onReset('b1', 'watchdog', 900)
   story.show('*** the link is cut', 1_000)
   expect(lines).toEqual(['   0.9 s  Reset: b1 (watchdog)', '   1.0 s  *** the link is cut'])
 })
 
-test('the times never go back, even if an event is noticed late', () => {
+test('times never decrease, even if an event is noticed late', () => {
   const { story, lines } = newStory()
   story.show('*** room-b gets its power back', 5_000)
   story.onContained('b1', 'kill', 4_800)

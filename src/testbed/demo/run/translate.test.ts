@@ -25,7 +25,7 @@ describe('a scenario file, run by real processes', () => {
   })
 
   test.each(files.filter(({ demo }) => typeof demo === 'string').map((file) => [file.name, file] as const))(
-    '%s says why it cannot, and how it can be seen instead',
+    '%s is rejected with a reason and the simulator’s command',
     (name, file) => {
       expect(() => translate(file)).toThrow(
         `real processes cannot run this: ${typeof file.demo === 'string' ? file.demo : ''}; the simulator does: npm run simulate -- --scenario ${name}`,
@@ -33,11 +33,11 @@ describe('a scenario file, run by real processes', () => {
     },
   )
 
-  test('at least as many can run as in version 0.1.0', () => {
+  test('at least as many files can run as in version 0.1.0', () => {
     expect(runnable.length).toBeGreaterThanOrEqual(52)
   })
 
-  test('names rooms, nodes, networks and servers as the demo does', () => {
+  test('uses the demo’s names for rooms, nodes, networks and servers', () => {
     const file = scenario(
       around(
         '{ atMs: 1000, fault: { kind: cut, from: a, to: b2, isOneWay: true, path: 1 } }, { atMs: 2000, fault: { kind: cut, from: b, to: witness } }, { atMs: 3000, fault: { kind: power-off, target: b } }',
@@ -59,7 +59,7 @@ describe('a scenario file, run by real processes', () => {
     expect(untouchedIn(file)).toEqual(['a1', 'a2'])
   })
 
-  test('takes a flapping link apart, and an agent away for as long as the scale says', () => {
+  test('expands a flapping link into cuts and heals, and scales an agent’s downtime', () => {
     const flap = translate(scenario(around('{ atMs: 1000, fault: { kind: flap, from: a, to: b, everyMs: 1000, times: 2 } }')))
     expect(flap.map(({ atMs, act }) => [atMs, act.kind])).toEqual([
       [400, 'cut'],
@@ -77,7 +77,7 @@ describe('a scenario file, run by real processes', () => {
     '{ kind: api, how: rollback }',
     '{ kind: migrate, vm: 0 }',
     '{ kind: disk, target: a1, how: full }',
-  ])('refuses the step %s, which has no counterpart', (fault) => {
+  ])('rejects the unsupported step %s', (fault) => {
     expect(() => translate(scenario(around(`{ atMs: 1, fault: ${fault} }`)))).toThrow(
       /x: real processes cannot run the step .*"demo: no, because/,
     )
@@ -88,7 +88,7 @@ describe('a scenario file, run by real processes', () => {
     expect(acts.flatMap(({ act }) => (act.kind === 'power-on' ? [act.nodes] : []))).toEqual([['a1'], ['b1'], ['a2'], ['b2']])
   })
 
-  test('refuses rooms of another shape', () => {
+  test('rejects unequal rooms, and more than two', () => {
     expect(() => translate(scenario(around('').replace('[2, 2]', '[2, 3]')))).toThrow('rooms of 2 and 3 nodes')
     expect(() => translate(scenario(around('').replace('[2, 2]', '[2, 2, 1]')))).toThrow('saw 3 rooms')
   })

@@ -36,26 +36,23 @@ async function logOf(moment: Moment, fault: Fault, faults: readonly Fault[] = cu
 const secondsOf = (line: string | undefined): number => Number(line?.trim().split(' ')[0])
 
 describe('the adversary', () => {
-  it('strikes when a node knows its epoch to be installed', async () => {
+  it('strikes when a node learns that its epoch is installed', async () => {
     expect((await logOf('installed', stop, []))[0]).toMatch(/strike at installed 1 on (a1|b1)/)
   })
 
-  it('stops an agent between two workloads that it pauses', async () => {
+  it('stops an agent between the pauses of two workloads', async () => {
     const [strike, , ...after] = await logOf('half-paused', stop)
     const next = after.find((line) => line.includes('is paused (no permit)'))
     expect(secondsOf(next) - secondsOf(strike)).toBeGreaterThan(0.59)
   })
 
-  it.each<Moment>(['tainting', 'ordering'])(
-    'at %s delays the call by a stop, and a power loss keeps it from being made',
-    async (moment) => {
-      const made = / a1 (taints|deletes)/
-      const [strike, , ...after] = await logOf(moment, stop)
-      // The call itself takes 5 ms.
-      expect(secondsOf(after.find((line) => made.test(line))) - secondsOf(strike)).toBeCloseTo(0.605, 2)
-      const off = await logOf(moment, { kind: 'power-off', target: '@self' })
-      expect(off.length).toBeGreaterThan(1)
-      expect(off.filter((line) => made.test(line))).toEqual([])
-    },
-  )
+  it.each<Moment>(['tainting', 'ordering'])('at %s delays the call with a stop, and prevents it with a power loss', async (moment) => {
+    const made = / a1 (taints|deletes)/
+    const [strike, , ...after] = await logOf(moment, stop)
+    // The call itself takes 5 ms.
+    expect(secondsOf(after.find((line) => made.test(line))) - secondsOf(strike)).toBeCloseTo(0.605, 2)
+    const off = await logOf(moment, { kind: 'power-off', target: '@self' })
+    expect(off.length).toBeGreaterThan(1)
+    expect(off.filter((line) => made.test(line))).toEqual([])
+  })
 })

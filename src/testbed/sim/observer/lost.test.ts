@@ -44,23 +44,23 @@ async function countsOf(
   return counts
 }
 
-describe('a disk that dies between its promise and the first accepted value', () => {
+describe('a disk that fails between its promise and the first accept', () => {
   const fenceOfNode: readonly Planned[] = [{ atMs: 5_000, fault: { kind: 'power-off', target: 'a2' } }]
   const asItAccepts = (target: string): readonly Strike[] => [{ moment: 'accept', nth: 1, fault: diskDies(target) }]
 
-  it('leaves a value to an operator that those who are left can neither choose nor rule out', async () => {
+  it('needs an operator if the remaining voters can neither choose nor rule out the value', async () => {
     const counts = await countsOf({}, fenceOfNode, asItAccepts('b1'))
     expect(counts.get('exception P6: state was lost while an epoch was being chosen (Lost state directories)')).toBe(1)
   })
 
-  it('leaves nothing to an operator where the others finish it', async () => {
+  it('needs no operator if the other voters finish the value', async () => {
     const counts = await countsOf({}, fenceOfNode, asItAccepts('a3'))
     expect(counts.get('fault disk')).toBe(1)
     expect([...counts.keys()].filter((what) => what.startsWith('exception P6'))).toEqual([])
   })
 })
 
-describe('a disk that died and a register that was restored', () => {
+describe('a failed disk and a restored register', () => {
   const lostWith = (restored: readonly Planned[]): Promise<ReadonlyMap<string, number>> =>
     countsOf(
       { nodesOfRooms: [1, 1], hasWitness: true, vms: 2 },
@@ -76,13 +76,13 @@ describe('a disk that died and a register that was restored', () => {
       [],
     )
 
-  it('are no majority any more, also where nobody was up to notice', async () => {
+  it('leave no majority, even if no node was running to notice', async () => {
     const counts = await lostWith([{ atMs: 13_800, fault: { kind: 'witness', how: 'restore' } }])
     expect(counts.get('witness restores')).toBe(1)
     expect(counts.get('exception P6: a majority of the votes lost its state (Lost state directories)')).toBe(1)
   })
 
-  it('are one while the register is the one that was known', async () => {
+  it('leave a majority while the register is unchanged', async () => {
     expect((await lostWith([])).get('exception P6: a majority of the votes lost its state (Lost state directories)')).toBeUndefined()
   })
 })

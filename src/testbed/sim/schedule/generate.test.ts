@@ -12,7 +12,7 @@ const changes = ({ options, planned }: Schedule): boolean =>
   options.newestFormat !== undefined ||
   planned.some(({ fault }) => fault.kind === 'move' || fault.kind === 'copy')
 
-it('draws the same hostile schedule as a steady one, but for what changes in it', () => {
+it('draws the same schedule for the hostile and steady profiles, except for the changes', () => {
   const plain = Array.from({ length: 5 * seeds.length }, (_, i) => 5_000_000 + i).filter((seed) => !isFullSite(seed))
   const hostile = plain.map((seed) => generate(seed, 'hostile'))
   const steady = plain.map((seed) => generate(seed, 'steady'))

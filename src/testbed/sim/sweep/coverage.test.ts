@@ -14,14 +14,14 @@ const script = (...ranges: ReturnType<typeof range>[]) => ({
 })
 
 describe('coverage of the protocol', () => {
-  it('counts function bodies and the blocks in them, not modules and not other files', () => {
+  it('counts function bodies and their blocks, but not modules or other files', () => {
     const other = { ...script(), url: 'file:///somewhere/src/testbed/sim/world/world.ts' }
     const coverage = coverageOf([script(range(28, 46, 0), range(46, 58, 5)), other])
     expect(coverage).toEqual({ [FILE]: { covered: ['10-59', '46-58'], uncovered: ['28-46'] } })
     expect(countBlocks(coverage)).toEqual({ covered: 2, total: 3 })
   })
 
-  it('takes a block that one run left out as run as often as what is around it', () => {
+  it('gives a block that a run omits the count of its enclosing block', () => {
     const once = coverageOf([script(range(28, 46, 0), range(46, 58, 5))])
     const always = coverageOf([script(range(46, 58, 0))])
     const never = coverageOf([{ ...script(), functions: [{ functionName: 'f', ranges: [range(10, 59, 0)] }] }])
@@ -31,13 +31,13 @@ describe('coverage of the protocol', () => {
     expect(addCoverage({}, once)).toEqual(once)
   })
 
-  it('takes nothing in a block that never ran as run', () => {
+  it('counts nothing inside a block that never ran', () => {
     const never = coverageOf([script(range(28, 46, 0))])
     const inside = coverageOf([script(range(28, 46, 2), range(34, 44, 0))])
     expect(addCoverage(never, inside)).toEqual({ [FILE]: { covered: ['10-59', '28-46'], uncovered: ['34-44'] } })
   })
 
-  it('names each block that never ran by its line and its first words', () => {
+  it('lists each block that never ran with its line and first words', () => {
     const coverage = coverageOf([script(range(28, 46, 0))])
     expect(describeCoverage(coverage, () => TEXT)).toEqual([
       'coverage of protocol branches: 1 of 2 (50.0 %)',

@@ -16,12 +16,12 @@ const coverage = { 'src/consensus/protocol/step.ts': { covered: ['1-9'], uncover
 const first = addToPart(startPart('aaaa', 'hostile', 1000), swept(1000, 200), coverage)
 
 describe('a sweep in parts', () => {
-  it('goes on in the part of its commit', () => {
+  it('continues the part of the same commit', () => {
     expect(resumeParts([first], 'aaaa', 'hostile', undefined, 7)).toEqual({ before: [], current: first })
     expect(resumeParts([first], 'aaaa', 'hostile', 1000, 7)).toEqual({ before: [], current: first })
   })
 
-  it('begins another part for another commit, with seeds that no part has run', () => {
+  it('starts a new part with unused seeds for another commit', () => {
     const { before, current } = resumeParts([first], 'bbbb', 'hostile', undefined, 7)
     expect(before).toEqual([first])
     expect(current).toEqual(startPart('bbbb', 'hostile', 1200))
@@ -30,16 +30,16 @@ describe('a sweep in parts', () => {
     expect(resumeParts([], 'aaaa', 'hostile', undefined, 7).current.total.firstSeed).toBe(7)
   })
 
-  it('is the same after it was written and read', () => {
+  it('survives a round trip through its file', () => {
     expect(readParts(writeParts([first]))).toEqual([first])
   })
 
-  it('names the field of a file that is none of its own', () => {
+  it('rejects an invalid file, and names the field', () => {
     expect(() => readParts('{"commit":"aaaa","total":{}}')).toThrow(/parts/)
     expect(() => readParts(writeParts([first]).replace('"hostile"', '"kind"'))).toThrow(/parts\[0\]\.total\.profile/)
   })
 
-  it('is printed with its figures, one row for each part and one for all', () => {
+  it('is printed with one row for each part and a total', () => {
     const failure = { seed: 1203, property: 'P1 single writer', text: 'vm0 can write on a1 and b1' }
     const second = addToPart(startPart('bbbb', 'hostile', 1200), swept(1200, 1000, [failure]), undefined)
     expect(report([first, second, startPart('cccc', 'hostile', 1)])).toEqual([
@@ -56,7 +56,7 @@ describe('a sweep in parts', () => {
     expect(summarise(first).join('\n')).toContain('branches of src/consensus/protocol: 1 of 2 (50.0 %), counted in 200 of them')
   })
 
-  it('says of how many schedules the branches were counted when not of all', () => {
+  it('prints how many schedules were measured if coverage is partial', () => {
     const half = addToPart(first, swept(1200, 200), undefined)
     expect(half.measuredSeeds).toBe(200)
     expect(report([half]).join('\n')).toContain('1 of 2 (50.0 %), in 200 of them')

@@ -16,7 +16,7 @@ const create = (name: string): ReturnType<typeof call> => call(connection, 'POST
 const names = async (): Promise<unknown[]> =>
   (at((await call(connection, 'GET', CONFIGMAPS)).body, 'items') as unknown[]).map((item) => at(item, 'metadata.name'))
 
-test.each([[429], [503]] as const)('answers %d with a time to come back, and nothing happens', async (status) => {
+test.each([[429], [503]] as const)('answers %d with Retry-After, and changes nothing', async (status) => {
   server.faults.set({ answer: { status, retryAfterSeconds: 2 } })
   const reply = await create('a')
   expect(reply).toMatchObject({
@@ -28,13 +28,13 @@ test.each([[429], [503]] as const)('answers %d with a time to come back, and not
   expect(await names()).toEqual([])
 })
 
-test('a fault concerns the requests it names', async () => {
+test('a fault affects only the matching requests', async () => {
   server.faults.set({ answer: { status: 503 }, appliesTo: ({ method }) => method === 'POST' })
   expect((await create('a')).status).toBe(503)
   expect(await names()).toEqual([])
 })
 
-test('a hanging server accepts and never answers', async () => {
+test('a hanging server accepts connections and never answers', async () => {
   server.faults.set({ isHanging: true })
   const hanging = create('a').then(
     () => 'answered',
@@ -47,7 +47,7 @@ test('a hanging server accepts and never answers', async () => {
   expect(await names()).toEqual([])
 })
 
-test('a refusing server drops its watches and accepts again on the same address', async () => {
+test('a refusing server drops its watches, and later listens on the same address', async () => {
   const stream = await watch(connection, CONFIGMAPS, {})
   await server.faults.refuse()
   await stream.ended
@@ -56,7 +56,7 @@ test('a refusing server drops its watches and accepts again on the same address'
   expect((await create('a')).status).toBe(201)
 })
 
-test('frozen reads and watches show the past while writes go on, and catch up when thawed', async () => {
+test('frozen reads and watches return stale data while writes continue, and catch up when thawed', async () => {
   await create('a')
   server.faults.freeze()
   const stream = await watch(connection, CONFIGMAPS, {})
@@ -71,7 +71,7 @@ test('frozen reads and watches show the past while writes go on, and catch up wh
   expect(await names()).toEqual(['a', 'b'])
 })
 
-test('a rolled back store has its old state and versions, and watchers are dropped', async () => {
+test('a rolled-back store has its old state and versions, and drops its watchers', async () => {
   await create('a')
   const snapshot = server.faults.snapshot()
   const before = await call(connection, 'GET', CONFIGMAPS)
@@ -90,7 +90,7 @@ test('a rolled back store has its old state and versions, and watchers are dropp
   expect(future).toMatchObject({ status: 504, body: { details: { causes: [{ reason: 'ResourceVersionTooLarge' }] } } })
 })
 
-test('a client certificate names its user and groups; one of another authority is Unauthorized', async () => {
+test('a client certificate gives its user and groups, and one from another authority is Unauthorized', async () => {
   const { request } = await import('node:https')
   const { createAuthority } = await import('../../../lib/tls.ts')
   const authority = createAuthority()

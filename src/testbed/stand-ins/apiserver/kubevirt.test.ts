@@ -28,7 +28,7 @@ const requestsOf = (name: string): unknown => at(server.store.get('virtualmachin
 const strategyOf = (name: string): unknown => at(server.store.get('virtualmachines', 'default', name), 'spec.runStrategy')
 
 describe('start, stop and restart of a virtual machine', () => {
-  test('start of a Manual machine whose instance failed is accepted without a body, and queues Stop and Start', async () => {
+  test('start of a Manual VM with a failed instance needs no body, and queues Stop and Start', async () => {
     const { name, uid } = machine('Manual', 'Failed')
     const reply = await send(name, 'start')
     expect([reply.status, reply.body]).toEqual([202, ''])
@@ -40,7 +40,7 @@ describe('start, stop and restart of a virtual machine', () => {
     })
   })
 
-  test('start of a machine without instance queues a Start', async () => {
+  test('start of a VM without an instance queues a Start', async () => {
     const { name } = machine('Manual', undefined)
     expect((await send(name, 'start')).status).toBe(202)
     expect(requestsOf(name)).toEqual([{ action: 'Start' }])
@@ -57,7 +57,7 @@ describe('start, stop and restart of a virtual machine', () => {
     ['Halted', undefined, 'restart', 409, 'RunStategy Halted does not support manual restart requests'],
     ['Manual', undefined, 'restart', 409, 'VM is not running: Halted'],
     ['Always', undefined, 'restart', 409, 'VM is not running: Halted'],
-  ])('of a %s machine whose instance is %s, %s is refused', async (strategy, phase, action, status, why) => {
+  ])('for a %s VM whose instance is %s, %s is rejected', async (strategy, phase, action, status, why) => {
     const { name } = machine(strategy, phase)
     const reply = await send(name, action)
     expect(failure(reply)).toMatchObject({
@@ -68,19 +68,19 @@ describe('start, stop and restart of a virtual machine', () => {
     expect(requestsOf(name)).toBeUndefined()
   })
 
-  test.each([['Always'], ['RerunOnFailure'], ['Manual']])('restart of a running %s machine queues Stop and Start', async (strategy) => {
+  test.each([['Always'], ['RerunOnFailure'], ['Manual']])('restart of a running %s VM queues Stop and Start', async (strategy) => {
     const { name, uid } = machine(strategy, 'Running')
     expect((await send(name, 'restart')).status).toBe(202)
     expect(requestsOf(name)).toEqual([{ action: 'Stop', uid }, { action: 'Start' }])
   })
 
-  test('restart with another grace than 0 is refused', async () => {
+  test('restart with a non-zero grace period is rejected', async () => {
     const { name } = machine('Always', 'Running')
     const reply = await send(name, 'restart', { gracePeriodSeconds: 10 })
     expect(failure(reply)).toMatchObject({ http: 400, message: 'For force restart, only gracePeriod=0 is supported for now' })
   })
 
-  test('start of a Halted machine would turn it to Always; a dry run does not', async () => {
+  test('start of a Halted VM changes it to Always, except in a dry run', async () => {
     const { name } = machine('Halted', undefined)
     expect((await send(name, 'start', { dryRun: ['All'] })).status).toBe(202)
     expect(strategyOf(name)).toBe('Halted')
@@ -88,20 +88,20 @@ describe('start, stop and restart of a virtual machine', () => {
     expect(strategyOf(name)).toBe('Always')
   })
 
-  test('a client that accepts JSON only is not served; one that takes anything else too is', async () => {
+  test('a client that accepts only JSON is rejected, and one that accepts any type is served', async () => {
     const { name } = machine('Manual', 'Failed')
     expect((await send(name, 'start', {}, 'application/json')).status).toBe(406)
     expect(requestsOf(name)).toBeUndefined()
     expect((await send(name, 'start', {}, 'application/json, */*')).status).toBe(202)
   })
 
-  test('a machine that does not exist is 404, another method 405', async () => {
+  test('a missing VM gives 404, and another method gives 405', async () => {
     expect((await send('absent', 'restart')).status).toBe(404)
     const path = '/apis/subresources.kubevirt.io/v1/namespaces/default/virtualmachines/absent/start'
     expect((await call(connection, 'POST', path, { body: {}, accept: '*/*' })).status).toBe(405)
   })
 
-  test('the backoff of a failed start is skipped by removing startFailure, once', async () => {
+  test('removing startFailure skips the start backoff once', async () => {
     const { name } = machine('Always', undefined)
     const vm = server.store.get('virtualmachines', 'default', name)
     server.store.update('virtualmachines', { ...vm, status: { startFailure: { consecutiveFailCount: 1 } } }, 'status')
@@ -112,11 +112,11 @@ describe('start, stop and restart of a virtual machine', () => {
   })
 })
 
-describe('virtual machine instances, as KubeVirt guards them', () => {
+describe('KubeVirt’s admission of instances', () => {
   const patch = (name: string, body: unknown): Promise<Reply> =>
     call(connection, 'PATCH', `/apis/kubevirt.io/v1/namespaces/default/virtualmachineinstances/${name}`, { body, contentType: MERGE_PATCH })
 
-  test('another writer may annotate them; its status is dropped in silence, its spec refused', async () => {
+  test('lets another writer annotate them, silently drops its status, and rejects its spec', async () => {
     const { name } = machine('Always', 'Running')
     const reply = await patch(name, { metadata: { annotations: { a: '1' } }, status: { phase: 'Failed' } })
     expect(reply).toMatchObject({ status: 200, body: { metadata: { annotations: { a: '1' } }, status: { phase: 'Running' } } })

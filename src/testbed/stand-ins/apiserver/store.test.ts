@@ -30,7 +30,7 @@ function take(store: Store, { act, name, value, hasFinalizer }: typeof step exte
   if (act === 'stale') store.update('pods', { ...pod, metadata: { ...pod.metadata, resourceVersion: '1' }, spec: { value } })
 }
 
-test('the changes after any version, applied to the state at that version, give the state now, with strictly growing versions', () => {
+test('replaying the changes since any version gives the current state, with increasing versions', () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 40 }), fc.nat({ max: 40 }), (steps, watchFrom) => {
       const store = createStore(() => 0)
@@ -71,7 +71,7 @@ test('the changes after any version, applied to the state at that version, give 
   )
 })
 
-test('what the store hands out cannot be changed', () => {
+test('objects from the store are immutable', () => {
   const store = createStore()
   const given = { metadata: { name: 'a', labels: { x: '1' } } }
   const stored = store.create('configmaps', given)
@@ -82,7 +82,7 @@ test('what the store hands out cannot be changed', () => {
   }).toThrow(TypeError)
 })
 
-test('a change made by a listener is passed on after all listeners know the one before', () => {
+test('a listener’s own change is delivered after all listeners have seen the previous one', () => {
   const store = createStore()
   const seen: string[] = []
   store.onChange(({ plural, object }) => {
@@ -93,7 +93,7 @@ test('a change made by a listener is passed on after all listeners know the one 
   expect(seen).toEqual(['a', 'of-a'])
 })
 
-test('a rolled back store sends its listeners the differences', () => {
+test('a rolled-back store sends the differences to its listeners', () => {
   const store = createStore()
   store.create('configmaps', { metadata: { name: 'kept' } })
   store.create('configmaps', { metadata: { name: 'lost' } })

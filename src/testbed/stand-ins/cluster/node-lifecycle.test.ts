@@ -37,8 +37,8 @@ const running = (name: string) => () => {
   return pod !== undefined && isReady(pod) && pod.status?.phase === 'Running' && pod
 }
 
-describe('a node that is no longer heard of', () => {
-  test('goes Unknown, is tainted unreachable with both effects, and its pods lose readiness', async () => {
+describe('a node that stops reporting', () => {
+  test('becomes Unknown and is tainted unreachable with both effects, and its pods become unready', async () => {
     createPod('web', { affinity: pinnedTo('b1') })
     await eventually('web runs', running('web'))
     bed.powerOff('room-b')
@@ -51,7 +51,7 @@ describe('a node that is no longer heard of', () => {
     expect(taintsOf('a1')).toEqual([])
   })
 
-  test('loses those taints, and only those, when it comes back', async () => {
+  test('loses only those taints when it returns', async () => {
     bed.powerOff('room-b')
     bed.taint('b1', 'NoSchedule')
     await eventually('b1 is tainted', () => unreachable.every((taint) => taintsOf('b1').includes(taint)))
@@ -61,7 +61,7 @@ describe('a node that is no longer heard of', () => {
     expect(nodeOf('b1')?.status?.nodeInfo?.['bootID']).toBe('b1-boot-2')
   })
 
-  test('has its pods deleted gracefully after their 300 s, and they stay Terminating for ever', async () => {
+  test('has its pods evicted after 300 s, and they stay Terminating', async () => {
     createPod('web', { affinity: pinnedTo('b1') })
     await eventually('web runs', running('web'))
     bed.powerOff('room-b')
@@ -73,7 +73,7 @@ describe('a node that is no longer heard of', () => {
 })
 
 describe('a NoExecute taint', () => {
-  test('deletes by name, late: it kills the replacement of a pod that was force-deleted at once', async () => {
+  test('deletes late and by name, which kills the replacement of a force-deleted pod', async () => {
     // Slower than the others, so that a busy machine makes the replacement in time.
     bed.cluster.stop()
     bed = createTestbed({ timeFactor: 0.1 })
@@ -108,7 +108,7 @@ describe('a NoExecute taint', () => {
     expect(podNamed('db-0')?.metadata.deletionTimestamp).toBeUndefined()
   })
 
-  test('lets a pod stay as long as the shortest of its tolerations that apply', () => {
+  test('evicts a pod after its shortest matching toleration', () => {
     const taint = { key: 'node.kubernetes.io/unreachable', effect: 'NoExecute' } as const
     const podWith = (tolerations: object[]) => ({ spec: { tolerations, containers: [] } }) as unknown as Pod
     expect(allowedStayMs(podWith([]), [taint])).toBe(0)
@@ -119,7 +119,7 @@ describe('a NoExecute taint', () => {
 })
 
 describe('pod garbage collection', () => {
-  test('ends Terminating pods of an out-of-service node only once that is no longer Ready', async () => {
+  test('removes Terminating pods of an out-of-service node only when it is not Ready', async () => {
     createPod('web', { affinity: pinnedTo('b1') })
     await eventually('web runs', running('web'))
     const phases: string[] = []
@@ -133,7 +133,7 @@ describe('pod garbage collection', () => {
     expect(phases).toEqual(['Failed false'])
   })
 
-  test('leaves pods alone that nobody deleted, whatever the taint', async () => {
+  test('ignores pods that were not deleted, whatever the taint', async () => {
     createPod('web', { affinity: pinnedTo('b1') })
     createPod('marker', { affinity: pinnedTo('b1') })
     await eventually('web runs', running('web'))
@@ -145,7 +145,7 @@ describe('pod garbage collection', () => {
     expect(podNamed('web')?.metadata.deletionTimestamp).toBeUndefined()
   })
 
-  test('deletes the pods of a node that is gone, after its quarantine', async () => {
+  test('deletes the pods of a deleted node after a quarantine', async () => {
     createPod('web', { affinity: pinnedTo('b1') })
     await eventually('web runs', running('web'))
     bed.powerOff('room-b')
@@ -170,7 +170,7 @@ describe('a volume', () => {
     expect(bed.host('a1').started).toMatchObject([{ name: 'web', volumes: ['disk'] }])
   })
 
-  test('that one node may have (RWO) is not attached elsewhere while a dead node without out-of-service taint has it', async () => {
+  test('with RWO is not attached elsewhere while it is attached to a dead node without the out-of-service taint', async () => {
     createVolume(bed.store, { name: 'data-db-0', replicaNodes: ['a1', 'b1'], accessMode: 'ReadWriteOnce' })
     createStatefulSet('db', 1, true)
     const first = await eventually('db-0 runs', running('db-0'))
@@ -191,7 +191,7 @@ describe('a volume', () => {
     expect(attachmentsOf('data-db-0').map(({ spec }) => spec.nodeName)).toEqual(['a1'])
   })
 
-  test('is taken from a silent node after six minutes without any taint of ours', async () => {
+  test('is detached from a silent node after six minutes, without any roomfence taint', async () => {
     createVolume(bed.store, { name: 'data-db-0', replicaNodes: ['a1', 'b1'], accessMode: 'ReadWriteOnce' })
     createStatefulSet('db', 1, true)
     const first = await eventually('db-0 runs', running('db-0'))
@@ -202,7 +202,7 @@ describe('a volume', () => {
     expect(isReady(nodeOf('b1') ?? {})).toBe(false)
   })
 
-  test('that many may have (RWX) is attached at once, with nothing in the way of two writers', async () => {
+  test('with RWX is attached at once, which allows two writers', async () => {
     createVolume(bed.store, { name: 'data-db-0', replicaNodes: ['a1', 'b1'] })
     createStatefulSet('db', 1, true)
     const first = await eventually('db-0 runs', running('db-0'))
@@ -215,7 +215,7 @@ describe('a volume', () => {
     expect(bed.host('b1').runningPods()).toContain(first.metadata.uid)
   })
 
-  test('is wanted as long as its pod’s object is there, Terminating or not', async () => {
+  test('stays attached while its pod object exists, even if the pod is Terminating', async () => {
     createVm(bed.store, { name: 'vm', runStrategy: 'Always', replicaNodes: ['a1', 'b1'], preferredRoom: 'room-b' })
     await eventually('vm runs', () => bed.host('b1').runningPods().size === 1)
     bed.powerOff('room-b')
@@ -228,7 +228,7 @@ describe('a volume', () => {
 })
 
 describe('the demo’s objects', () => {
-  test('put every run strategy on volumes with one replica in each room', () => {
+  test('include every run strategy, on volumes with one replica in each room', () => {
     const rooms = { 'room-a': ['a1', 'a2'], 'room-b': ['b1', 'b2'] }
     const vms = demoVms({ rooms })
     expect(new Set(vms.map(({ runStrategy }) => runStrategy))).toEqual(new Set(['Always', 'RerunOnFailure', 'Manual', 'Once', 'Halted']))
@@ -236,7 +236,7 @@ describe('the demo’s objects', () => {
     expect(() => demoVms({ rooms: { 'room-a': ['a1'] } })).toThrow('rooms: seen 1, allowed are exactly 2')
   })
 
-  test('all come up', async () => {
+  test('all become ready', async () => {
     const vms = createDemoObjects(bed.store, { rooms: { 'room-a': ['a1', 'a2'], 'room-b': ['b1', 'b2'] } })
     const isUp = (name: string) => read(bed.store, 'virtualmachines', DEMO_NAMESPACE, name)?.status?.ready === true
     await eventually('all VMs but the halted', () => vms.every(({ name, runStrategy }) => isUp(name) || runStrategy === 'Halted'))

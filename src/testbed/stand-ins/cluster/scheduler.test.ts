@@ -31,7 +31,7 @@ function schedule(store: Store): void {
 }
 
 describe('the scheduler stand-in', () => {
-  test('looks at taints only: a node that is silent but not yet tainted still gets pods', async () => {
+  test('checks only taints, so a silent node without one still gets pods', async () => {
     const store = createStore()
     createNode(store, 'b1', 'room-b')
     createPod(store, 'web')
@@ -39,7 +39,7 @@ describe('the scheduler stand-in', () => {
     expect(await eventually('web is bound', () => nodeOf(store, 'web'))).toBe('b1')
   })
 
-  test('says as kube-scheduler does why no node will do, and binds once one will', async () => {
+  test('reports an unschedulable pod as kube-scheduler does, and binds it once a node fits', async () => {
     const store = createStore()
     createNode(store, 'b1', 'room-b', { taints: [{ key: 'node.kubernetes.io/out-of-service', value: 'roomfence', effect: 'NoSchedule' }] })
     createNode(store, 'b2', 'room-b', { unschedulable: true })
@@ -53,7 +53,7 @@ describe('the scheduler stand-in', () => {
     expect(await eventually('web is bound', () => nodeOf(store, 'web'))).toBe('a1')
   })
 
-  test('keeps a pod to the nodes that hold a replica of its volume', async () => {
+  test('restricts a pod to the nodes with a replica of its volume', async () => {
     const store = createStore()
     for (const [name, room] of [
       ['a1', 'room-a'],
@@ -67,7 +67,7 @@ describe('the scheduler stand-in', () => {
     expect(await eventually('vm is bound', () => nodeOf(store, 'vm'))).toBe('a2')
   })
 
-  test('prefers the preferred room, and takes the other when that is fenced', async () => {
+  test('chooses the preferred room, or the other one if that is fenced', async () => {
     const store = createStore()
     createNode(store, 'a1', 'room-a')
     createNode(store, 'b1', 'room-b')
@@ -82,7 +82,7 @@ describe('the scheduler stand-in', () => {
     expect(await eventually('after is bound', () => nodeOf(store, 'after'))).toBe('a1')
   })
 
-  test('serves the higher PriorityClass first when there is room for one', async () => {
+  test('schedules the higher PriorityClass first if only one pod fits', async () => {
     const store = createStore()
     createNode(store, 'a1', 'room-a')
     store.create('priorityclasses', { metadata: { name: 'critical' }, value: 1_000 })
@@ -96,14 +96,14 @@ describe('the scheduler stand-in', () => {
 })
 
 describe('a quantity', () => {
-  test('is read in every unit that pods here use', () => {
+  test('is parsed in every unit that the demo’s pods use', () => {
     expect(['1500m', '2', '128Mi', '1k', '50M'].map(quantity)).toEqual([1.5, 2, 128 * 2 ** 20, 1_000, 50e6])
     expect(quantity('many')).toBeNaN()
   })
 })
 
 describe('a toleration', () => {
-  test('without key tolerates everything if it says Exists, and nothing otherwise', () => {
+  test('without a key tolerates everything with Exists, and nothing otherwise', () => {
     const effect = fc.constantFrom<Taint['effect']>('NoSchedule', 'NoExecute', 'PreferNoSchedule')
     fc.assert(
       fc.property(fc.string({ minLength: 1 }), fc.string(), effect, (key, value, drawn) => {

@@ -106,7 +106,7 @@ describe('a dead room with out-of-service:NoSchedule and force-deleted launchers
   let bed: Testbed | undefined
   afterEach(() => bed?.cluster.stop())
 
-  test('takes every run strategy through the states that the real controllers took it through', async () => {
+  test('takes every run strategy through the states recorded from the real controllers', async () => {
     bed = createTestbed()
     const lives = await replayed(bed)
     for (const name of Object.keys(strategies)) {

@@ -43,15 +43,15 @@ describe('a run strategy', () => {
     expect(wantedAction(vmOf(strategy), undefined)).toEqual(missing)
   })
 
-  test('RerunOnFailure does not start again an instance that someone else is deleting', () => {
+  test('RerunOnFailure does not restart an instance that another client is deleting', () => {
     expect(wantedAction(vmOf('RerunOnFailure'), vmiOf('Failed', true))).toBeUndefined()
   })
 
-  test('RerunOnFailure starts when the machine came from another strategy', () => {
+  test('RerunOnFailure starts a VM that had another strategy before', () => {
     expect(wantedAction(vmOf('RerunOnFailure', [], 'Halted'), undefined)).toEqual(start)
   })
 
-  test('Manual executes a queued stop and start of the instance that was meant, and of no other', () => {
+  test('Manual applies a queued stop and start only to the named instance', () => {
     const requests: StateChangeRequest[] = [{ action: 'Stop', uid: 'old' }, { action: 'Start' }]
     expect(wantedAction(vmOf('Manual', requests), vmiOf('Failed'))).toEqual(stop)
     expect(openRequests(requests, undefined)).toEqual([{ action: 'Start' }])
@@ -59,14 +59,14 @@ describe('a run strategy', () => {
     expect(wantedAction(vmOf('Manual', [{ action: 'Stop', uid: 'older' }]), vmiOf('Running'))).toBeUndefined()
   })
 
-  test('a queued start outlives the old instance while that is going, and is done by the new one', () => {
+  test('a queued start waits for the terminating instance, and is completed by the new one', () => {
     expect(openRequests([{ action: 'Start' }], vmiOf('Failed', true))).toHaveLength(1)
     expect(openRequests([{ action: 'Start' }], vmiOf('Pending'))).toEqual([])
   })
 })
 
 describe('the start backoff', () => {
-  test('grows with the square of the failures up to 300 s, and half as much again by chance', () => {
+  test('grows with the square of the failures up to 300 s, plus up to 50 percent of jitter', () => {
     expect([1, 2, 3, 10].map((count) => backoffMs(count, 0))).toEqual([10_000, 40_000, 90_000, 300_000])
     expect(backoffMs(1, 1)).toBe(15_000)
   })
@@ -76,13 +76,13 @@ describe('an instance', () => {
   const podIn = (phase: string, isGoing = false) =>
     ({ metadata: isGoing ? { deletionTimestamp: 'now' } : {}, spec: {}, status: { phase } }) as unknown as Pod
 
-  test('stays Running while its pod’s object is there, Terminating or Failed, and fails as soon as that is gone', () => {
+  test('stays Running while its pod object exists, even Terminating or Failed, and fails when the pod is gone', () => {
     expect(nextPhase(vmiOf('Running'), podIn('Running', true))).toBeUndefined()
     expect(nextPhase(vmiOf('Running'), podIn('Failed'))).toBeUndefined()
     expect(nextPhase(vmiOf('Running'), undefined)).toBe('Failed')
   })
 
-  test('that is not yet scheduled fails when its pod is on its way out', () => {
+  test('that is not scheduled yet fails if its pod is terminating', () => {
     expect(nextPhase(vmiOf('Scheduling'), podIn('Pending', true))).toBe('Failed')
     expect(nextPhase(vmiOf('Scheduled'), podIn('Running', true))).toBeUndefined()
   })
@@ -110,7 +110,7 @@ describe('in a cluster', () => {
     for (const pod of launchersOf(name)) if (pod.spec.nodeName?.startsWith('b') === true) bed.forceDelete(pod)
   }
 
-  test('deleting the instance on a dead node hangs; once its pod is gone Once comes back and RerunOnFailure does not until it is started', async () => {
+  test('deleting an instance on a dead node hangs; without its pod, Once restarts and RerunOnFailure needs a start', async () => {
     create('once', 'Once')
     create('rof', 'RerunOnFailure')
     await eventually('both run', () => runsOn('once', 'b1')() && runsOn('rof', 'b1')())
@@ -129,7 +129,7 @@ describe('in a cluster', () => {
     expect(vm('rof')?.status?.stateChangeRequests).toBeUndefined()
   })
 
-  test('a VM still booting when its room died waits in CrashLoopBackOff; removing startFailure starts it at once', async () => {
+  test('a VM that was booting when its room failed waits in CrashLoopBackOff until startFailure is removed', async () => {
     bed.cluster.stop()
     // Slow enough that the backoff of 10 to 15 s cannot end during the test by itself.
     bed = createTestbed({ timeFactor: 0.05 })
@@ -166,7 +166,7 @@ describe('in a cluster', () => {
   }
   const targetPod = () => readAll(bed.store, 'pods').find(({ metadata }) => metadata.labels?.['kubevirt.io/migrationJobUID'] !== undefined)
 
-  test('a migration that loses its source takes the target with it, and the VM starts anew', async () => {
+  test('a migration that loses its source also ends the target, and the VM restarts', async () => {
     create('moving', 'Always')
     const before = await eventually('it runs', runsOn('moving', 'b1'))
     await migrate('moving')
@@ -181,7 +181,7 @@ describe('in a cluster', () => {
     await eventually('the migration’s object is gone', () => readAll(bed.store, 'virtualmachineinstancemigrations').length === 0)
   })
 
-  test('a migration that loses its target fails, and the VM goes on where it was', async () => {
+  test('a migration that loses its target fails, and the VM keeps running on the source', async () => {
     create('moving', 'Always', { preferredRoom: 'room-a' })
     const before = await eventually('it runs', runsOn('moving', 'a1'))
     await migrate('moving')
@@ -193,7 +193,7 @@ describe('in a cluster', () => {
     expect(vmi('moving')?.status?.phase).toBe('Running')
   })
 
-  test('a hotplugged volume’s pod is made again when deleted alone, and goes with its launcher', async () => {
+  test('a hotplug pod is recreated if it is deleted alone, and is removed with its launcher', async () => {
     createVolume(bed.store, { name: 'extra', replicaNodes: ['a1', 'b1'] })
     create('hot', 'Always')
     await eventually('it runs', runsOn('hot', 'b1'))
@@ -213,7 +213,7 @@ describe('in a cluster', () => {
     await eventually('with its volume', () => attachments().length === 1 && attachments()[0]?.spec.nodeName === 'a1')
   })
 
-  test('a guest that is shut down gracefully succeeds: Always comes back, RerunOnFailure stays down', async () => {
+  test('after a graceful guest shutdown, Always restarts and RerunOnFailure stays down', async () => {
     create('always', 'Always')
     create('rof', 'RerunOnFailure')
     const before = await eventually('both run', () => runsOn('rof', 'b1')() && runsOn('always', 'b1')())

@@ -21,7 +21,7 @@ const loseTheNodeOf = (vmi: VirtualMachineInstance): void => {
   for (const pod of bed.podsOf(node)) if (controllerOf(pod)?.uid === vmi.metadata.uid) bed.forceDelete(pod)
 }
 
-test('a replica set makes another instance under another name for one that failed, and deletes that one', async () => {
+test('a replica set replaces a failed instance under a new name, and deletes the old one', async () => {
   bed.store.create('virtualmachineinstancereplicasets', {
     metadata: { name: 'crowd', namespace: DEMO_NAMESPACE },
     spec: { replicas: 2, template: { spec } },
@@ -35,7 +35,7 @@ test('a replica set makes another instance under another name for one that faile
   expect(bed.store.get('virtualmachineinstances', DEMO_NAMESPACE, lost.metadata.name)).toBeUndefined()
 })
 
-test('a pool keeps its VMs, which are numbered', async () => {
+test('a pool keeps its numbered VMs', async () => {
   bed.store.create('virtualmachinepools', {
     metadata: { name: 'farm', namespace: DEMO_NAMESPACE },
     spec: { replicas: 2, virtualMachineTemplate: { spec: { runStrategy: 'Always', template: { spec } } } },

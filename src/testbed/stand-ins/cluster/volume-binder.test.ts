@@ -13,7 +13,7 @@ afterEach(() => bed.cluster.stop())
 const volumeOf = (name: string) => read(bed.store, 'persistentvolumes', undefined, name)
 const phaseOf = (name: string) => volumeOf(name)?.status?.phase
 
-test('a volume is bound to the claim that it names, is released when that is gone, and stays so when another one has its name', async () => {
+test('a volume is bound to its claim, is released when the claim is deleted, and ignores a new claim of that name', async () => {
   const claim = { metadata: { name: 'disk', namespace: DEMO_NAMESPACE }, spec: {} }
   bed.store.create('persistentvolumes', {
     metadata: { name: 'first' },

@@ -18,7 +18,7 @@ const ready = (name: string) => () => isReady(podNamed(name) ?? {}) && podNamed(
 const pods = () => readAll(bed.store, 'pods', DEMO_NAMESPACE)
 
 describe('a StatefulSet', () => {
-  test('starts its pods in order, and none while an object of that name is there', async () => {
+  test('starts its pods in order, and waits while a pod of that name exists', async () => {
     const created: string[] = []
     bed.store.onChange(({ plural, type, object }) => {
       if (plural !== 'pods' || type !== 'ADDED') return
@@ -42,7 +42,7 @@ describe('a StatefulSet', () => {
 })
 
 describe('a Deployment', () => {
-  test('replaces a pod as soon as that is Terminating', async () => {
+  test('replaces a pod as soon as it is Terminating', async () => {
     create('deployments', 'web', { replicas: 1 })
     const first = await eventually('web', () => pods().find(isReady))
     bed.host(first.spec.nodeName ?? '').setPower(false)
@@ -54,7 +54,7 @@ describe('a Deployment', () => {
 })
 
 describe('a DaemonSet', () => {
-  test('has one pod a node, and makes none anew on a node that is out of service', async () => {
+  test('has one pod per node, and creates none on an out-of-service node', async () => {
     create('daemonsets', 'agent', {})
     await eventually('four', () => pods().filter(isReady).length === 4)
     bed.taint('b1', 'NoSchedule')
@@ -71,7 +71,7 @@ describe('a DaemonSet', () => {
 describe('a Job', () => {
   const isTracked = (pod: Pod) => pod.metadata.finalizers?.includes('batch.kubernetes.io/job-tracking') === true
 
-  test('lets go of a force-deleted pod, and starts another', async () => {
+  test('releases a force-deleted pod, and starts another', async () => {
     create('jobs', 'backup', {})
     const first = await eventually('backup', () => pods().find((pod) => isReady(pod) && isTracked(pod)))
     // A live kubelet could end the pod as Succeeded first, which would complete the Job.

@@ -84,7 +84,7 @@ describe('datagrams', () => {
     expect(net.reaches('room-a', 'room-b')).toBe(false)
   })
 
-  test('loss and doubling follow the dice', async () => {
+  test('loss and duplication follow the random generator', async () => {
     let next = 50
     const net = network(() => next)
     const target = await receiver()
@@ -100,7 +100,7 @@ describe('datagrams', () => {
     await until(() => expect(target.got).toContain('once'))
   })
 
-  test('an isolated node is silent while its room goes on', async () => {
+  test('an isolated node is silent while its room stays connected', async () => {
     const net = network()
     const target = await receiver()
     const port = { host: '127.0.0.1', port: target.port }
@@ -119,7 +119,7 @@ describe('datagrams', () => {
 })
 
 describe('streams', () => {
-  test('a cut stalls a connection without closing it, and a heal lets the held bytes through in order', async () => {
+  test('a cut stalls a connection without closing it, and a heal delivers the buffered bytes in order', async () => {
     const net = network()
     const server = await echoServer()
     const there = await net.tcp({ from: 'room-a', to: 'witness', target: { host: '127.0.0.1', port: server.port } })
@@ -138,7 +138,7 @@ describe('streams', () => {
     await until(() => expect(one.got()).toBe('abc'))
   })
 
-  test('the end of a process behind a cut link is learned only after the heal', async () => {
+  test('a process exit behind a cut link is noticed only after the heal', async () => {
     const net = network()
     const server = await echoServer()
     const there = await net.tcp({ from: 'room-a', to: 'room-b', target: { host: '127.0.0.1', port: server.port } })
@@ -154,7 +154,7 @@ describe('streams', () => {
     await until(() => expect(server.ended()).toBe(1))
   })
 
-  test('bytes that a slow link still holds when it is cut wait for the heal, in order', async () => {
+  test('bytes in transit on a slow link wait for the heal, and stay in order', async () => {
     const net = network(() => 0)
     const server = await echoServer()
     const there = await net.tcp({ from: 'room-a', to: 'room-b', target: { host: '127.0.0.1', port: server.port } })
@@ -186,7 +186,7 @@ describe('streams', () => {
   })
 })
 
-test('a run of the demo gets an address of its own with free ports on it', async () => {
+test('each demo run gets its own address with free ports', async () => {
   const host = loopbackAddress()
   expect(host).toMatch(/^127\.\d+\.\d+\.\d+$/)
   expect(host).not.toBe('127.0.0.1')
@@ -195,7 +195,7 @@ test('a run of the demo gets an address of its own with free ports on it', async
 })
 
 describe('one of several networks between two sites', () => {
-  test('is cut without the others, and healed with them', () => {
+  test('is cut independently, and healed with the others', () => {
     const net = network()
     const [a, b] = [
       { site: 'room-a', node: 'a1' },

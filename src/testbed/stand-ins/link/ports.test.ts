@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest'
 import { freeTcpPort, freeUdpPort, loopbackAddress } from './ports.ts'
 
-test('no port is given away twice, though none is open yet', async () => {
+test('no port is allocated twice, even before it is opened', async () => {
   const host = loopbackAddress()
   const ports = await Promise.all(Array.from({ length: 1_000 }, () => freeUdpPort(host)))
   expect(new Set(ports).size).toBe(ports.length)

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { withFrozenPods } from './frozen-pods.ts'
 import type { NodeHost } from './node.ts'
 
-test('a pod that was killed is not started again while its node is contained; a new one is, and each after a boot', async () => {
+test('a killed pod is not restarted while its node is contained, but new pods start, and all do after a boot', async () => {
   const started: string[] = []
   let bootId = 'first'
   let isContained = false

@@ -11,7 +11,7 @@ const pets = (device: string): string =>
   `const fs = require('node:fs'); const device = fs.openSync(${JSON.stringify(device)}, 'w')
   fs.writeSync(device, '.'); setInterval(() => fs.writeSync(device, '.'), 100); console.log('armed')`
 
-test('the watchdog loses its power with the node, and does not fire into the next boot', async () => {
+test('the watchdog loses power with the node, and does not fire during the next boot', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'rf-'))
   onTestFinished(() => rmSync(directory, { recursive: true, force: true }))
   const network = createNetwork()

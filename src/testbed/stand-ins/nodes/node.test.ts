@@ -132,7 +132,7 @@ const armed = (node: DemoNode): Promise<void> => until(() => expect(readFileSync
 const acknowledged = (observer: Observer): number => observer.progress().get('vm-1')?.acknowledgedNumber ?? 0
 
 describe('a node', () => {
-  test('a room that loses its power gives its machine to the other one, with every acknowledged record', async () => {
+  test('a VM moves to the other room after a power loss, with every acknowledged record', async () => {
     const { network, a, b, observer } = await rooms()
     await a.startPod(pod('one'))
     await until(() => expect(acknowledged(observer)).toBeGreaterThan(5))
@@ -166,7 +166,7 @@ describe('a node', () => {
     expect(observer.judge({ survivingNode: () => 'a1' })).toEqual([])
   })
 
-  test('an agent that hangs starves the watchdog, and the whole node is reset: machine, kernel and agent', async () => {
+  test('a hung agent lets the watchdog reset the node with its VM, kernel and agent', async () => {
     const { a, b, observer } = await rooms({
       a: { watchdogTimeoutSeconds: 1, agentCommand: (paths) => pettingAgent(paths.watchdog) },
     })
@@ -192,7 +192,7 @@ describe('a node', () => {
     expect(observer.judge({ survivingNode: () => 'b1' })).toEqual([])
   })
 
-  test('a magic close disarms the watchdog; a node without one is never reset', async () => {
+  test('a magic close disarms the watchdog, and a node without a watchdog is never reset', async () => {
     const { a, b } = await rooms({
       a: { watchdogTimeoutSeconds: 1, agentCommand: (paths) => pettingAgent(paths.watchdog) },
       b: { watchdogTimeoutSeconds: 'none', agentCommand: [process.execPath, '-e', 'setInterval(() => undefined, 1000)'] },
@@ -208,7 +208,7 @@ describe('a node', () => {
     expect(existsSync(b.paths.watchdog)).toBe(false)
   })
 
-  test('a storage kernel that dies takes its node with it', async () => {
+  test('a crash of the storage kernel takes the node down', async () => {
     const { a } = await rooms()
     const firstBoot = a.bootId
     const events: NodeEvent[] = []
@@ -221,7 +221,7 @@ describe('a node', () => {
     expect(a.bootId).not.toBe(firstBoot)
   })
 
-  test('an agent that ends is started again, without a reset', async () => {
+  test('an agent that exits is restarted without a reset', async () => {
     const { a } = await rooms({ a: { agentCommand: [process.execPath, '-e', 'setInterval(() => undefined, 1000)'] } })
     const firstPid = a.agentPid()
     expect(firstPid).toBeDefined()
@@ -230,7 +230,7 @@ describe('a node', () => {
     await until(() => expect(a.agentPid()).toBeDefined())
   })
 
-  test('a stopped machine is paused, goes on when continued, and dies with its node', async () => {
+  test('a stopped VM is paused, resumes when continued, and dies with its node', async () => {
     const { a, observer } = await rooms()
     await a.startPod(pod('one'))
     await until(() => expect(acknowledged(observer)).toBeGreaterThan(3))
@@ -246,7 +246,7 @@ describe('a node', () => {
     expect(processesBelow(a.paths.directory)).toEqual([])
   })
 
-  test('a machine that is killed on its node is reported with its pod directory gone', async () => {
+  test('a VM that is killed on its node is reported, and its pod directory is removed', async () => {
     const { a, observer } = await rooms()
     const events: NodeEvent[] = []
     a.onEvent((event) => events.push(event))
@@ -263,7 +263,7 @@ describe('a node', () => {
     expect(a.runningPods().size).toBe(0)
   })
 
-  test('nothing is left when a supervisor itself is killed, stopped machines included', async () => {
+  test('no process is left if a supervisor is killed, including stopped VMs', async () => {
     const { a, observer } = await rooms()
     await a.startPod(pod('one'))
     await until(() => expect(acknowledged(observer)).toBeGreaterThan(0))
@@ -280,7 +280,7 @@ describe('a node', () => {
   })
 })
 
-test('nothing is left when the demo itself is killed', async () => {
+test('no process is left if the demo is killed', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'rf-'))
   closers.push(() => rmSync(directory, { recursive: true, force: true }))
   const module = (path: string): string => JSON.stringify(new URL(path, import.meta.url).href)
@@ -307,7 +307,7 @@ test('nothing is left when the demo itself is killed', async () => {
 })
 
 describe('drbdsetup as a program', () => {
-  test('events2 prints what exists, then what changes, as in the recordings; without the kernel it ends with 20', async () => {
+  test('events2 prints the state and then changes as recorded, and exits with 20 without the kernel', async () => {
     const { a, b, observer } = await rooms()
     await a.startPod(pod('one'))
     await until(() => expect(acknowledged(observer)).toBeGreaterThan(0))
@@ -340,7 +340,7 @@ describe('drbdsetup as a program', () => {
 })
 
 describe('drbdsetup’s lock file', () => {
-  test('is there after a command that names a minor, for root alone, and after no other', async () => {
+  test('is created, for root only, by commands that name a minor and by no others', async () => {
     const { a } = await rooms()
     for (const words of [['status'], ['net-options', 'pvc-1', '1', '--fencing=resource-and-stonith'], ['secondary', '--force', 'pvc-1']])
       expect((await drbdsetup(a, ...words)).code).toBe(0)
@@ -350,7 +350,7 @@ describe('drbdsetup’s lock file', () => {
     expect(statSync(join(a.paths.locks, 'drbd-147-1000')).mode & 0o777).toBe(0o600)
   })
 
-  test('that cannot be written keeps the command from being executed', async () => {
+  test('blocks the command if it cannot be written', async () => {
     const { a, b, observer } = await rooms()
     await a.startPod(pod('one'))
     await until(() => expect(acknowledged(observer)).toBeGreaterThan(0))
@@ -366,8 +366,8 @@ describe('drbdsetup’s lock file', () => {
   })
 })
 
-describe('the observer over real machines', () => {
-  test('sees two copies that write at once, and the records that a split brain loses', async () => {
+describe('the observer with real VM processes', () => {
+  test('detects two copies that write at once, and the records that a split brain loses', async () => {
     const { network, a, b, observer } = await rooms({ freeze: false })
     await a.startPod(pod('one'))
     await until(() => expect(acknowledged(observer)).toBeGreaterThan(3))
@@ -382,7 +382,7 @@ describe('the observer over real machines', () => {
     expect(found).toContain('acknowledgedRecordMissing')
   })
 
-  test('sees a start from the stale replica of a node that booted alone', async () => {
+  test('detects a start from the stale replica of a node that booted alone', async () => {
     const { a, b, observer } = await rooms({ freeze: false })
     await a.startPod(pod('one'))
     await until(() => expect(acknowledged(observer)).toBeGreaterThan(0))

@@ -59,7 +59,7 @@ async function execute(drbd: Drbd, view: (planned: Pick<SurvivorView, 'resource'
 
 const acknowledged = (made: Rooms): number => made.observer.progress().get('vm-1')?.acknowledgedNumber ?? 0
 
-test('a cut room is taken over and comes back by the agent’s own plans, and nothing acknowledged is lost', async () => {
+test('the agent’s plans take over an isolated room and bring it back without losing an acknowledged write', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'rf-'))
   closers.push(() => rmSync(directory, { recursive: true, force: true }))
   const network = createNetwork()
@@ -140,7 +140,7 @@ test('a cut room is taken over and comes back by the agent’s own plans, and no
   expect(made.observer.judge({ survivingNode: () => 'b1' })).toEqual([])
 })
 
-test('the agent’s watchdog adapter arms, pets and disarms the watchdog of a node; abandoned, it resets the node', async () => {
+test('the watchdog adapter arms, pets and disarms a node’s watchdog, which resets the node if abandoned', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'rf-'))
   closers.push(() => rmSync(directory, { recursive: true, force: true }))
   const network = createNetwork()

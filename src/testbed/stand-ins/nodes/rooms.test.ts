@@ -57,7 +57,7 @@ const everyReplica = (made: Rooms, side: string, words: string): boolean =>
     return node !== undefined && execFileSync(node.paths.drbdsetup, ['status']).toString().includes(words)
   })
 
-test('what a room without power wrote comes back in the other one, machine and stateful pod alike', async () => {
+test('the data of VMs and stateful pods is available in the other room after a power loss', async () => {
   const { network, made } = await rooms(true)
   await until(() => expect(everyReplica(made, 'a', 'connection:Connected')).toBe(true))
   await startBoth(made, 'b')
@@ -84,7 +84,7 @@ test('what a room without power wrote comes back in the other one, machine and s
   expect(made.observer.judge({ healthyNodes: new Set(['a1', 'a2']) })).toEqual([])
 })
 
-test('a room that is cut off without freeze mode and without anybody who stops it writes on beside its successors: the observer says so', async () => {
+test('the observer reports an isolated room that keeps writing without freeze mode or containment', async () => {
   const { network, made } = await rooms(false)
   await until(() => expect(everyReplica(made, 'a', 'connection:Connected')).toBe(true))
   await startBoth(made, 'b')
@@ -100,7 +100,7 @@ test('a room that is cut off without freeze mode and without anybody who stops i
   )
 })
 
-test('a volume on a node that does not exist is refused by its name', async () => {
+test('a volume on an unknown node is rejected with its name', async () => {
   const network = createNetwork()
   closers.push(() => network.close())
   const directory = mkdtempSync(join(tmpdir(), 'rf-'))

@@ -60,11 +60,11 @@ const rightSurvivor = replica(
 const rightLoser = replica('a1', [applied(9, 'x', 1), applied(19, 'x', 2), applied(29, 'x', 3)], ['vm-1 x 1', 'vm-1 x 2', 'vm-1 x 3', ''])
 
 describe('the observer', () => {
-  test('finds nothing in a right failover, not even in the write that hung on the lost disk', () => {
+  test('finds nothing in a correct failover, even with a write that hung on the lost disk', () => {
     expect(judge(history(rightEvents, rightSurvivor, rightLoser))).toEqual([])
   })
 
-  test('sees a copy whose record was acknowledged after its successor had begun to write', () => {
+  test('detects a record that was acknowledged after the successor began to write', () => {
     const late = history([...rightEvents, acknowledged(120, 'x', 'a1', 3)], {
       ...rightSurvivor,
       content: [...rightSurvivor.content, 'vm-1 x 3'],
@@ -78,14 +78,14 @@ describe('the observer', () => {
     ])
   })
 
-  test('sees a record of an old copy that reached a disk after its successor wrote there, acknowledged or not', () => {
+  test('detects an old copy’s record that reached a disk after the successor’s, even if unacknowledged', () => {
     const damaged = { ...rightSurvivor, journal: [...rightSurvivor.journal, applied(130, 'x', 3, 'peer')] }
     expect(judge(history(rightEvents, damaged))).toMatchObject([
       { type: 'writeAfterSuccessor', instance: 'x', successor: 'y', number: 3, node: 'b1' },
     ])
   })
 
-  test('sees an acknowledged record that is missing on the surviving replica, even where another copy used its number again', () => {
+  test('detects an acknowledged record that the surviving replica lacks, even if its number was reused', () => {
     const lost = history(
       [
         opened(0, 'x', 'a1', 0),
@@ -100,7 +100,7 @@ describe('the observer', () => {
     expect(judge(lost)[0]).toMatchObject({ instance: 'x', number: 2, acknowledgedAtMs: 20, survivor: 'b1' })
   })
 
-  test('sees a start from fewer records than were acknowledged before it', () => {
+  test('detects a start with fewer records than were acknowledged', () => {
     const stale = history(
       [opened(0, 'x', 'a1', 0), acknowledged(10, 'x', 'a1', 1), acknowledged(20, 'x', 'a1', 2), opened(100, 'y', 'b1', 1)],
       replica('b1', [], ['vm-1 x 1', 'vm-1 x 2']),
@@ -108,18 +108,18 @@ describe('the observer', () => {
     expect(judge(stale)).toMatchObject([{ type: 'staleStart', instance: 'y', foundNumber: 1, acknowledgedNumber: 2 }])
   })
 
-  test('sees a start from a disk that was outdated, and from one with a gap; Consistent is judged by its records', () => {
+  test('detects a start from an outdated disk or one with a gap, and judges a Consistent disk by its records', () => {
     const survivor = replica('b1', [], [])
     expect(types(history([opened(0, 'x', 'b1', 0, 'Consistent')], survivor))).toEqual([])
     expect(types(history([opened(0, 'x', 'b1', 0, 'Outdated')], survivor))).toEqual(['startFromIncompleteReplica'])
     expect(types(history([opened(0, 'x', 'b1', 5, 'UpToDate', false)], survivor))).toEqual(['startFromIncompleteReplica'])
   })
 
-  test('judges nothing missing while no replica is settled as the surviving one', () => {
+  test('reports no missing records until a surviving replica is known', () => {
     expect(judge({ events: rightEvents, replicas: [], survivors: new Map(), healthyNodes: new Set() })).toEqual([])
   })
 
-  test('sees a copy that ended on a node to which nothing had been done, and none on the nodes that were struck', () => {
+  test('detects a copy that ended on an unaffected node, and ignores affected nodes', () => {
     const killed = { ...history(rightEvents, rightSurvivor), healthyNodes: new Set(['b1', 'b2']) }
     const end = (instance: string, node: string): VmEvent => ({ type: 'ended', atMs: 150, vm: 'vm-1', instance, node })
     expect(judge({ ...killed, events: [...rightEvents, end('x', 'a1')] })).toEqual([])
@@ -128,7 +128,7 @@ describe('the observer', () => {
     ])
   })
 
-  test('describes every finding in words that name the machine', () => {
+  test('names the VM in every finding', () => {
     const wrong = history(
       [...rightEvents, acknowledged(120, 'x', 'a1', 9), opened(200, 'z', 'a2', 1, 'Outdated')],
       replica('b1', [applied(1, 'x', 1), applied(2, 'y', 2), applied(3, 'x', 3)], []),
@@ -139,7 +139,7 @@ describe('the observer', () => {
     for (const finding of findings) expect(describeFinding(finding)).toMatch(/^vm-1: .*(copy|record) /)
   })
 
-  test('a journal is read without the line that a power loss tore', () => {
+  test('skips a journal line that a power loss truncated', () => {
     expect(readJournal('1.5 local vm-1 x 1\n2.5 peer vm-1 x 2\n3 resync 2\n4 local vm')).toEqual([
       { atMs: 1.5, origin: 'local', vm: 'vm-1', instance: 'x', number: 1 },
       { atMs: 2.5, origin: 'peer', vm: 'vm-1', instance: 'x', number: 2 },
@@ -147,7 +147,7 @@ describe('the observer', () => {
     ])
   })
 
-  test('copies one after the other are never a finding; any overlap of two of them always is', () => {
+  test('never reports consecutive copies, and always reports overlapping ones', () => {
     const lengths = fc.array(fc.integer({ min: 1, max: 20 }), { minLength: 2, maxLength: 6 })
     fc.assert(
       fc.property(lengths, fc.boolean(), fc.nat(), (counts, overlaps, pick) => {

@@ -7,7 +7,7 @@ import { runCommand } from './commands.ts'
 
 afterEach(closeAll)
 
-test('it writes to both replicas, freezes when the other room is lost, and after resume-io the lost replica comes back as a target', async () => {
+test('a diskless node writes to both replicas, freezes when the other room is lost, and resyncs it after resume-io', async () => {
   const { network, a, b, diskless } = await pair({ diskless: { room: 'room-a', node: 'a2' } })
   if (!diskless) throw new Error('there is no third node')
   await until(() => expect([diskless.state().connection, diskless.state().third?.connection]).toEqual(['Connected', 'Connected']))
@@ -30,7 +30,7 @@ test('it writes to both replicas, freezes when the other room is lost, and after
   await until(() => expect(b.resource().read()).toBe('one\ntwo\nthree\n'))
 })
 
-test('it goes on by the other replica when its relay dies, after resume-io, and loses no write', async () => {
+test('a diskless node continues on the other replica after resume-io if its relay fails, and loses no write', async () => {
   const { a, b, diskless } = await pair({ diskless: { room: 'room-a', node: 'a2' } })
   if (!diskless) throw new Error('there is no third node')
   await until(() => expect(diskless.state().third?.connection).toBe('Connected'))
@@ -52,7 +52,7 @@ test('it goes on by the other replica when its relay dies, after resume-io, and 
   expect([b.resource().read(), diskless.state().suspendedFencing]).toEqual(['one\ntwo\nthree\n', false])
 })
 
-test('a replica notices that the node without a disk in the other room is silent', async () => {
+test('a replica notices that the diskless node in the other room is silent', async () => {
   const { network, a, b, diskless } = await pair({ diskless: { room: 'room-b', node: 'b2' } })
   if (!diskless) throw new Error('there is no third node')
   await until(() => expect(diskless.state().third?.connection).toBe('Connected'))
@@ -62,7 +62,7 @@ test('a replica notices that the node without a disk in the other room is silent
   await until(() => expect(a.state().third?.connection).not.toBe('Connected'))
 })
 
-test('each node shows who is the Primary and who has no disk, in words that the agent reads', async () => {
+test('each node reports the Primary and the diskless node in a form that the agent parses', async () => {
   const { a, b, diskless } = await pair({ diskless: { room: 'room-a', node: 'a2' } })
   if (!diskless) throw new Error('there is no third node')
   await until(() => expect(diskless.state().third?.connection).toBe('Connected'))

@@ -40,7 +40,7 @@ async function startWriter(at: End, name: string, acknowledged: string[]): Promi
 const isTogether = ({ connection, disk, replication }: ReturnType<End['state']>): boolean =>
   connection === 'Connected' && disk === 'UpToDate' && replication === 'Established'
 
-test.each([1, 2, 3])('a link that flaps loses no acknowledged record and leaves two equal replicas (seed %i)', async (seed) => {
+test.each([1, 2, 3])('a flapping link loses no acknowledged record, and leaves two equal replicas (seed %i)', async (seed) => {
   const { network, a, b } = await pair({ pingIntMs: 40, pingTimeoutMs: 40, connectIntMs: 20, resyncMs: 5 })
   const roll = dice(seed)
   const acknowledged: string[] = []
@@ -65,7 +65,7 @@ test.each([1, 2, 3])('a link that flaps loses no acknowledged record and leaves 
   expect(acknowledged.filter((line) => !present.has(line))).toEqual([])
 })
 
-test.each([4, 5])('sides that take over from each other by the rules lose no acknowledged record (seed %i)', async (seed) => {
+test.each([4, 5])('alternating takeovers that follow the rules lose no acknowledged record (seed %i)', async (seed) => {
   const { network, a, b, reboot } = await pair({ pingIntMs: 40, pingTimeoutMs: 40, connectIntMs: 20, resyncMs: 5 })
   const roll = dice(seed)
   const acknowledged: string[] = []

@@ -4,7 +4,7 @@ import { closeAll, open, pair, until, written } from '../../../../test/support/s
 
 afterEach(closeAll)
 
-test('a Secondary that leaves a Primary is outdated, the Primary writes on, and opens at once after its own power loss', async () => {
+test('a Secondary that leaves is outdated, and the Primary keeps writing and reopens at once after a power loss', async () => {
   const { network, a, b, reboot } = await pair()
   const device = await open(a)
   await written(device, 'one')
@@ -23,7 +23,7 @@ test('a Secondary that leaves a Primary is outdated, the Primary writes on, and 
   expect(b.resource().read()).toBe('one\ntwo\nthree\n')
 })
 
-test('where nobody has it open, who stays is Primary for that moment, and opens at once afterwards', async () => {
+test('if the device is not open, the remaining node is promoted briefly, and can open it at once afterwards', async () => {
   const { a, b } = await pair()
   expect(await a.run('primary', 'pvc-1')).toBe(0)
   expect(await b.run('disconnect', 'pvc-1', '0')).toBe(0)
@@ -35,7 +35,7 @@ test('where nobody has it open, who stays is Primary for that moment, and opens 
   expect((await open(b)).answer).toMatchObject({ error: 'EROFS', reason: expect.stringContaining('(-2)') })
 })
 
-test('without that moment, who stays is locked', async () => {
+test('without that promotion, the remaining node is locked', async () => {
   const { a, b } = await pair()
   expect(await b.run('disconnect', 'pvc-1', '0')).toBe(0)
   await until(() => expect(a.state().connection).not.toBe('Connected'))

@@ -18,7 +18,7 @@ describe('freeze mode', () => {
     await until(() => expect(a.state().role).toBe('Secondary'))
   })
 
-  test('a cut hangs the Primary until the heal, which thaws it and completes its write', async () => {
+  test('a cut freezes the Primary, and the heal thaws it and completes its write', async () => {
     const { network, a, b } = await pair()
     const device = await open(a)
     await written(device, 'one')
@@ -34,7 +34,7 @@ describe('freeze mode', () => {
     expect(a.state()).toMatchObject({ suspendedFencing: false, disk: 'UpToDate', role: 'Primary' })
   })
 
-  test('an idle Primary freezes, too, in the very change in which the connection is lost', async () => {
+  test('an idle Primary also freezes, in the same event that reports the lost connection', async () => {
     const { network, a } = await pair()
     await open(a)
     const seen: string[] = []
@@ -57,7 +57,7 @@ describe('freeze mode', () => {
     expect(seen[start + 1]).toBe('change connection name:pvc-1 peer-node-id:1 conn-name:b1 connection:NetworkFailure role:Unknown')
   })
 
-  test('a Secondary whose peer is unknown cannot be promoted, although it says may_promote, until it is unlocked', async () => {
+  test('a Secondary with an unknown peer cannot be promoted until it is unlocked, despite may_promote', async () => {
     const { network, a, b } = await pair()
     const device = await open(a)
     await written(device, 'one')
@@ -73,7 +73,7 @@ describe('freeze mode', () => {
     await written(winner, 'two')
   })
 
-  test('a forced disconnect of the Secondary keeps it UpToDate and freezes the Primary; a plain one outdates the Secondary and the Primary goes on', async () => {
+  test('a forced disconnect keeps the Secondary UpToDate and freezes the Primary, and a plain one only outdates the Secondary', async () => {
     const forced = await pair()
     const device = await open(forced.a)
     await written(device, 'one')
@@ -90,7 +90,7 @@ describe('freeze mode', () => {
     expect(plain.a.state()).toMatchObject({ suspendedFencing: false, peerDisk: 'Outdated' })
   })
 
-  test('resume-io lets the winner that is the frozen Primary go on, and the peer comes back as its sync target', async () => {
+  test('resume-io thaws a frozen Primary that won, and its peer returns as a sync target', async () => {
     const { network, a, b } = await pair()
     const device = await open(a)
     await written(device, 'one')
@@ -108,7 +108,7 @@ describe('freeze mode', () => {
     expect(b.resource().read()).toBe('one\ntwo\nthree\n')
   })
 
-  test('a loser demoted before the reconnect gets errors, loses nothing acknowledged, and is overwritten by the winner', async () => {
+  test('a loser that is demoted before the reconnect gets I/O errors, loses nothing acknowledged, and is overwritten', async () => {
     const { network, a, b } = await pair()
     const device = await open(a)
     await written(device, 'one')
@@ -133,7 +133,7 @@ describe('freeze mode', () => {
     expect(a.resource().read()).toBe('one\ntwo\nthree\n')
   })
 
-  test('a frozen Primary that meets a winner that wrote is demoted and overwritten; with the default policies both stay alone', async () => {
+  test('a frozen Primary is demoted and overwritten by a winner that wrote, and with default policies both stay StandAlone', async () => {
     for (const policies of ['force', 'default'] as const) {
       const { network, a, b } = await pair(
         policies === 'force' ? {} : { onSuspendedPrimaryOutdated: 'disconnect', rrConflict: 'disconnect' },
@@ -158,7 +158,7 @@ describe('freeze mode', () => {
     }
   })
 
-  test('the hole: a frozen Primary that meets a newer generation without writes acknowledges its hanging write, then loses it', async () => {
+  test('a frozen Primary that meets a newer generation without writes acknowledges its pending write, and then loses it', async () => {
     const { network, a, b } = await pair()
     const device = await open(a)
     await written(device, 'one')
@@ -178,7 +178,7 @@ describe('freeze mode', () => {
     expect(b.resource().read()).toBe('one\ntwo\n')
   })
 
-  test('a node that booted without its peer claims Consistent and stays locked', async () => {
+  test('a node that booted without its peer reports Consistent and stays locked', async () => {
     const { network, a, reboot } = await pair()
     const device = await open(a)
     await written(device, 'one')
@@ -190,7 +190,7 @@ describe('freeze mode', () => {
     await until(() => expect(a.state()).toMatchObject({ disk: 'UpToDate', connection: 'Connected' }))
   })
 
-  test('a survivor that was unlocked when the power went claims UpToDate, once, and is locked all the same', async () => {
+  test('a survivor that lost power while unlocked reports UpToDate once, but is still locked', async () => {
     const { network, a, b, reboot } = await pair()
     network.isolate('b1')
     await until(() => expect(a.state().connection).toBe('Connecting'))
@@ -217,7 +217,7 @@ describe('freeze mode', () => {
 })
 
 describe('without freeze mode', () => {
-  test('a Primary that loses its peer goes on alone, and the peer comes back as its sync target', async () => {
+  test('a Primary that loses its peer continues alone, and the peer returns as a sync target', async () => {
     const { network, a, b } = await pair({ freeze: false })
     const device = await open(a)
     await written(device, 'one')
@@ -230,7 +230,7 @@ describe('without freeze mode', () => {
     await until(() => expect(a.state().outOfSyncWrites).toBe(0))
   })
 
-  test('both sides can be promoted while the link is cut; once both wrote they stay alone', async () => {
+  test('both sides can be promoted during a cut, and stay StandAlone if both wrote', async () => {
     const { network, a, b } = await pair({ freeze: false })
     const left = await open(a)
     await written(left, 'one')
@@ -245,7 +245,7 @@ describe('without freeze mode', () => {
     expect([a.resource().read(), b.resource().read()]).toEqual(['one\nleft\n', 'one\nright\n'])
   })
 
-  test('a node that booted without its peer claims UpToDate although the survivor went on, and learns better when they meet', async () => {
+  test('a stale node that booted alone reports UpToDate until it reconnects to the survivor', async () => {
     const { network, a, b, reboot } = await pair({ freeze: false })
     const device = await open(b)
     network.isolate('a1')
@@ -258,7 +258,7 @@ describe('without freeze mode', () => {
 })
 
 describe('drbdsetup', () => {
-  test('exit codes are those of the recordings', async () => {
+  test('exit codes match the recordings', async () => {
     const { a } = await pair()
     expect(await a.run('status', 'nosuch', '--json')).toBe(10)
     expect(await a.run('status', '--json')).toBe(0)

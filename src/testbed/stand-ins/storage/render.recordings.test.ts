@@ -61,7 +61,7 @@ function keys(value: unknown, path = ''): Set<string> {
 
 const eventKeys = (line: string): string[] => [...line.matchAll(/ ([\w-]+):/g)].map((match) => match[1] ?? '')
 
-describe('the stand-in prints what the recordings have', () => {
+describe('the stand-in’s output matches the recordings', () => {
   const folder = join(recordings, '01-cut-primary-writing-freezes')
 
   test('status --json has exactly the keys that drbd-utils 9.34 prints', async () => {
@@ -112,7 +112,7 @@ describe('the stand-in prints what the recordings have', () => {
 })
 
 describe('the agent reads the stand-in', () => {
-  test('status and show are understood, and show freeze mode in force until it is unlocked', async () => {
+  test('status and show are parsed, and report freeze mode until it is unlocked', async () => {
     const judge = async () => {
       const [resource] = parseStatus(await output('status', '--json', '--verbose', '--statistics'))
       const [shown] = parseShow(await output('show', '--json', '--show-defaults'))

@@ -18,23 +18,23 @@ const writer: HandshakeSide = { ...replica, role: 'Primary', generation: { curre
 const oneMore = { records: 4, digest: 'of four', outOfSyncWrites: 1 }
 
 describe('a handshake', () => {
-  test('holds for a Primary whose data are copied, however many records it wrote meanwhile', () => {
+  test('stays valid for the sync source, however many records it wrote meanwhile', () => {
     expect(holdsHandshake(writer, { ...writer, ...oneMore }, replica, false)).toBe(true)
   })
 
-  test('does not hold when a record was written that nobody would copy', () => {
+  test('is invalid if a record was written that would not be copied', () => {
     const primary: HandshakeSide = { ...replica, role: 'Primary' }
     expect(holdsHandshake(primary, primary, replica, false)).toBe(true)
     expect(holdsHandshake(primary, { ...primary, ...oneMore }, { ...replica, ...oneMore }, false)).toBe(false)
     expect(holdsHandshake(primary, { ...primary, ...oneMore }, replica, false)).toBe(false)
   })
 
-  test('does not hold for the side that is overwritten', () => {
+  test('is invalid for the side that is overwritten', () => {
     expect(holdsHandshake(replica, replica, writer, false)).toBe(true)
     expect(holdsHandshake(replica, { ...replica, ...oneMore }, writer, false)).toBe(false)
   })
 
-  test('does not hold when another side would win', () => {
+  test('is invalid if the other side would now win', () => {
     expect(holdsHandshake(writer, { ...writer, discardMyData: true }, replica, false)).toBe(false)
   })
 })

@@ -23,7 +23,7 @@ const setLink = (isUp: boolean): void => {
 }
 
 describe('a node', () => {
-  test('makes itself known with its room, boot id, capacity and the annotation that attach-detach needs', async () => {
+  test('registers with its room, boot id, capacity and the attach-detach annotation', async () => {
     const node = await eventually('virt-handler’s heartbeat on b1', () => {
       const seen = read(bed.store, 'nodes', undefined, 'b1')
       return seen?.metadata.annotations?.['kubevirt.io/heartbeat'] !== undefined && seen
@@ -43,7 +43,7 @@ describe('a node', () => {
     await eventually('vm runs', runsOn('b1'))
   })
 
-  test('renews its lease while it has power and the API, and not otherwise', async () => {
+  test('renews its Lease only while it has power and reaches the API server', async () => {
     const first = await eventually('a lease', () => lease('b1'))
     await eventually('it is renewed', () => lease('b1') !== first)
     bed.powerOff('room-b')
@@ -55,7 +55,7 @@ describe('a node', () => {
 })
 
 describe('a partitioned node', () => {
-  test('lets its pods run on beside their replacements, and kills them when it learns that they are deleted', async () => {
+  test('keeps its pods running beside their replacements, and kills them when it sees their deletion', async () => {
     await eventually('vm runs', runsOn('b1'))
     const old = podOn('b1')
     setLink(false)
@@ -69,7 +69,7 @@ describe('a partitioned node', () => {
     expect(bed.host('a1').runningPods().size).toBe(1)
   })
 
-  test('gives its pods their readiness back when nothing was done about it', async () => {
+  test('makes its pods ready again if they were not deleted', async () => {
     await eventually('vm runs', runsOn('b1'))
     setLink(false)
     await eventually('the pod is not ready', () => !isReady(podOn('b1') ?? {}))
@@ -81,15 +81,15 @@ describe('a partitioned node', () => {
   })
 })
 
-describe('a launcher whose process ended', () => {
-  test('by a kill fails its instance, and the VM is started again', async () => {
+describe('a launcher whose process has ended', () => {
+  test('fails its instance if it was killed, and the VM restarts', async () => {
     const before = await eventually('vm runs', runsOn('b1'))
     bed.host('b1').kill(podOn('b1')?.metadata.uid ?? '')
     const after = await eventually('vm runs again', () => vmi()?.metadata.uid !== before.metadata.uid && runsOn('b1')())
     expect(after.status?.phase).toBe('Running')
   })
 
-  test('by a power cycle of its node is not taken for running', async () => {
+  test('is not reported as running after a power cycle of its node', async () => {
     const before = await eventually('vm runs', runsOn('b1'))
     const host = bed.host('b1')
     host.setPower(false)
@@ -100,7 +100,7 @@ describe('a launcher whose process ended', () => {
   })
 })
 
-test('a pod that ends again and again is started at once, and then after ten seconds', async () => {
+test('a crashing pod restarts at once, and then after ten seconds', async () => {
   bed.store.create('pods', {
     metadata: { name: 'server', namespace: DEMO_NAMESPACE },
     spec: { nodeName: 'a1', restartPolicy: 'Always', containers: [{ name: 'one', image: 'one' }] },
@@ -116,8 +116,8 @@ test('a pod that ends again and again is started at once, and then after ten sec
   }
 })
 
-describe('a volume that refuses to be opened', () => {
-  test('keeps its pod from starting, says so in an event, and is tried again', async () => {
+describe('a volume that cannot be opened', () => {
+  test('blocks its pod, emits an event, and is retried', async () => {
     await eventually('vm runs', runsOn('b1'))
     bed.host('a1').refuseStarts('drbd vm: open for writing refused: another node is Primary')
     bed.powerOff('room-b')
