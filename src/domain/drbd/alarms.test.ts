@@ -22,14 +22,14 @@ const withPeer = (resource: Resource, change: Partial<Connection>, ofVolumes: Pa
   })),
 })
 
-test('a frozen writer is an alarm while the peer that it lost lives, and none when that peer is silent', () => {
+test('a frozen writer raises an alarm only while its lost peer is alive', () => {
   expect(kinds(frozen, 'node-b1')).toEqual(['path-cut node-b1'])
   expect(kinds(frozen, 'node-a2')).toEqual([])
   expect(kinds({ ...frozen, role: 'Secondary' }, 'node-b1')).toEqual([])
   expect(kinds(withPeer(frozen, {}, { isPeerClient: true }), 'node-b1')).toEqual([])
 })
 
-test('a connected replica that is Outdated at the writer’s end is an alarm, and is never cut off', () => {
+test('a connected replica that the writer sees as Outdated raises an alarm, and is never disconnected', () => {
   const writing = { ...frozen, suspended: { ...frozen.suspended, fencing: false } }
   const skipped = withPeer(writing, { connectionState: 'Connected' }, { peerDiskState: 'Outdated', replicationState: 'Established' })
   expect(kinds(skipped, 'node-b1')).toEqual(['replica-skipped node-b1'])

@@ -28,7 +28,7 @@ async function start({ prelude = '', timeoutMs = 30_000 } = {}) {
   return { folder, volumes, clock, drbd, before, calls, name, other }
 }
 
-test('an event causes a reading of its resource alone, which does not renew the age of the others', async () => {
+test('an event rereads only its resource, and does not refresh the age of the others', async () => {
   const { volumes, clock, drbd, before, calls, name, other } = await start()
   const changes: unknown[] = []
   drbd.onChange((_, only) => changes.push(only))

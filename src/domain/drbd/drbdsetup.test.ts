@@ -77,7 +77,7 @@ const drbdWith = (change: Partial<DrbdConfiguration>): Drbd => {
 const until = (holds: () => void) => vi.waitFor(holds, { timeout: 30_000, interval: 20 })
 
 describe('DRBD on this node', () => {
-  test('is known with the time at which the reading began, its options and the helper', async () => {
+  test('is reported with the start time of the reading, its options and the helper', async () => {
     program()
     const before = clock.nowMs()
     const snapshot = await drbdWith({}).refresh()
@@ -143,7 +143,7 @@ describe('DRBD on this node', () => {
     expect(most).toBeLessThanOrEqual(4)
   })
 
-  test('has peers by the names of their Nodes', async () => {
+  test('names peers by their Nodes', async () => {
     program()
     const snapshot = await drbdWith({ peerNames: { 'node-b1': 'b1' } }).refresh()
     if (snapshot.kind !== 'known') throw new Error(snapshot.kind)
@@ -153,7 +153,7 @@ describe('DRBD on this node', () => {
     expect([...peersOf(snapshot.resources), ...peersOf(snapshot.shown)]).not.toContain('node-b1')
   })
 
-  test('is absent without the module, and then no program is run: it would answer 0 to anything', async () => {
+  test('is absent without the module, and drbdsetup is not run', async () => {
     program()
     const drbd = drbdWith({ procDrbd: join(folder, 'no-such') })
     expect(await drbd.refresh()).toMatchObject({ kind: 'absent' })
@@ -162,7 +162,7 @@ describe('DRBD on this node', () => {
     expect(calls()).toEqual([])
   })
 
-  test('is unknown, not absent, where the module is there but drbdsetup is missing, fails, hangs or talks nonsense', async () => {
+  test('is unknown if the module is loaded but drbdsetup is missing, fails, hangs or prints garbage', async () => {
     expect(await drbdWith({ program: join(folder, 'no-such') }).refresh()).toMatchObject({
       kind: 'unknown',
       reason: expect.stringMatching(/installed/),
@@ -181,7 +181,7 @@ describe('DRBD on this node', () => {
     expect(await drbdWith({}).refresh()).toMatchObject({ kind: 'unknown', reason: expect.stringMatching(/array|JSON/) })
   })
 
-  test('is read again at once when events2 announces a change, skips a line or ends', async () => {
+  test('is read again at once if events2 reports a change, skips a line or exits', async () => {
     program()
     const drbd = drbdWith({})
     const seen: string[] = []
@@ -207,7 +207,7 @@ describe('DRBD on this node', () => {
     await until(() => expect(readFileSync(join(folder, 'events2.pid'), 'utf8')).not.toBe(pid))
   })
 
-  test('names a connection that was down between two readings, though both show it up', async () => {
+  test('reports a connection that was down between two readings that both show it up', async () => {
     program()
     const drbd = drbdWith({})
     const losses = () => {
@@ -223,7 +223,7 @@ describe('DRBD on this node', () => {
     await until(() => expect(JSON.stringify(drbd.snapshot())).toContain('"lossesAtConnect":1'))
   })
 
-  test('a connection that is lost while DRBD is asked has not flapped: what was true of it until then still counts', async () => {
+  test('does not count a connection that is lost during a reading as a flap', async () => {
     const [slow, answer] = [join(folder, 'slow'), join(folder, 'answer')]
     program(
       `if [ "$1" = status ] && [ -e ${slow} ]; then
@@ -258,7 +258,7 @@ fi`,
     expect(seen).not.toContain('Connected 1')
   })
 
-  test('is read again although events2 is silent', async () => {
+  test('is read again even if events2 is silent', async () => {
     program()
     const drbd = drbdWith({ readEveryMs: 50 })
     await drbd.refresh()
@@ -271,7 +271,7 @@ fi`,
     }
   })
 
-  test('answers a command with what was read after it', async () => {
+  test('answers a command with a reading that was taken after it', async () => {
     program(`if [ "$1" = secondary ]; then printf demoted-loser.status-9.22 > ${folder}/state; echo "State change failed" >&2; exit 11; fi`)
     const drbd = drbdWith({})
     put('state', 'frozen-primary.status-9.22')
@@ -285,7 +285,7 @@ fi`,
     expect(calls()).toContain('secondary --force pvc')
   })
 
-  test('is not read without end: a program that floods is ended', async () => {
+  test('kills a program that prints without end', async () => {
     const flood = runProgram('/bin/sh', ['-c', 'while :; do echo xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx; done'], {
       timeoutMs: 30_000,
       outputLimitBytes: 10_000,

@@ -28,7 +28,7 @@ test('an unlocked connection to a fenced peer is not reported as a fault, and is
   expect(judge(false).reasons).not.toEqual([])
 })
 
-test('a volume that allows two Primaries comes with the command that ends it', () => {
+test('a volume that allows two Primaries is reported with the command that fixes it', () => {
   const shown = shownWith({ 'allow-two-primaries': true })
   const { warnings } = judgeFreezeMode({ resource, shown, ownRoom: 'a', peerRoom: () => 'b', usermodeHelper: 'disabled' })
   expect(warnings.join()).toContain(`--unset-allow-two-primaries ${resource.name}`)

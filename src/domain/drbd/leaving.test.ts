@@ -28,7 +28,7 @@ const follows = (end: End, returning: ReadonlySet<string>) =>
 const leaves = (end: End) => planLeaver({ resource: read(end), staying: a1 })
 const stays = (end: End, isTaken: boolean) => planStayer({ resource: read(end), self: 'a1', leaving: b1, isTaken })
 
-test('beside a writer: it writes on without a pause, and is UpToDate alone', async () => {
+test('a replica leaves a writer without a pause, and only the writer stays UpToDate', async () => {
   const { a, b } = await pair()
   const guest = await open(a)
   await written(guest, 'before')
@@ -40,7 +40,7 @@ test('beside a writer: it writes on without a pause, and is UpToDate alone', asy
   expect([a.state().suspendedFencing, a.state().peerDisk, b.state().disk]).toEqual([false, 'Outdated', 'Outdated'])
 })
 
-test('a host that stays after all follows again what it has left, and nothing else', async () => {
+test('a host that cancels its shutdown reconnects only the connections that it closed', async () => {
   const { a, b } = await pair()
   const guest = await open(a)
   await until(() => expect(read(b).connections[0]?.peerRole).toBe('Primary'))
@@ -53,7 +53,7 @@ test('a host that stays after all follows again what it has left, and nothing el
   expect(follows(b, a1)).toBeUndefined()
 })
 
-test('where nobody writes: the node that stays takes the device for a moment, and it can be opened there without an unlock', async () => {
+test('without a writer, the remaining node is promoted briefly, and can then open the device without an unlock', async () => {
   const { a, b } = await pair()
   expect(leaves(b)).toMatchObject({ kind: 'wait' })
   expect(await runs(a, stays(a, false))).toBe('take')
@@ -68,7 +68,7 @@ test('where nobody writes: the node that stays takes the device for a moment, an
   expect([a.state().suspendedFencing, b.state().disk]).toEqual([false, 'Outdated'])
 })
 
-test('the last good replica is not left, and neither is one in use', async () => {
+test('the last current replica does not leave, and neither does one in use', async () => {
   const { a, b } = await pair()
   const resource = read(b)
   const [connection] = resource.connections
@@ -93,7 +93,7 @@ test('the last good replica is not left, and neither is one in use', async () =>
   expect(planStayer({ resource: read(a), self: 'z9', leaving: new Set(['b2']), isTaken: false })).toBeUndefined()
 })
 
-test('does not leave while DRBD skips a replica that stays: it would be the newest that is left', async () => {
+test('a replica does not leave while DRBD skips a remaining replica', async () => {
   const { b } = await pair()
   const resource = read(b)
   const skipped = resource.connections.map((one) => ({
@@ -107,7 +107,7 @@ test('does not leave while DRBD skips a replica that stays: it would be the newe
   })
 })
 
-test('of two replicas that leave together the second one leaves in order, too: the first is Outdated by then', async () => {
+test('if two replicas leave together, the second one also leaves cleanly', async () => {
   const { b } = await pair()
   const resource = read(b)
   const [stayer] = resource.connections

@@ -16,8 +16,8 @@ const withConnections = (resource: Resource, change: Partial<Connection>): Resou
   connections: resource.connections.map((connection) => ({ ...connection, ...change })),
 })
 
-describe('memory', () => {
-  test('keeps what was seen last of a peer that is away, and takes what is seen of one that came back', () => {
+describe('the replica memory', () => {
+  test('keeps the last state of an absent peer, and updates it when the peer returns', () => {
     const healthy = recorded('healthy.status-9.22.txt')
     const good = remember(new Map(), readingOf(healthy, 5))
     expect(good.get('node-b1')).toMatchObject({ confirmation: 'confirmed', connectedAtMs: 5, lostAtMs: undefined })
@@ -62,7 +62,7 @@ describe('memory', () => {
     ])
   })
 
-  test('a new process that finds the connection up needs a confirmation of its own before the loss', () => {
+  test('needs a new confirmation before the loss if a new process finds the connection up', () => {
     const healthy = recorded('healthy.status-9.22.txt')
     const saved = new Map(
       [...remember(new Map(), readingOf(healthy, 5))].map(([peer, known]) => [
@@ -149,7 +149,7 @@ describe('memory', () => {
     expect(isConfirmed(memory.get('node-b1'))).toBe(isVouched)
   })
 
-  test('trusts nothing that was said of a connection that went down and came back between two readings', () => {
+  test('discards all reports about a connection that flapped between two readings', () => {
     const healthy = recorded('healthy.status-9.22.txt')
     const good = remember(new Map(), readingOf(healthy, 5))
     const flapped = withConnections(healthy, { losses: 1 })

@@ -47,7 +47,7 @@ const ran = (view: SurvivorView): string => {
 
 describe('a survivor without quorum', () => {
   test.each(['no-quorum-secondary', 'no-quorum-primary-io-error', 'no-quorum-primary-suspended'])(
-    'is not free to be written until quorum is off: %s',
+    'cannot write until quorum is turned off: %s',
     (name) => {
       const resource = made(name)
       expect(ran(viewOf(resource))).toBe('resource-options pvc-1 --quorum=off')
@@ -60,7 +60,7 @@ describe('a survivor without quorum', () => {
     },
   )
 
-  test('has it off before its I/O is resumed: the other way round the guest gets errors', () => {
+  test('turns quorum off before it resumes I/O, so that the guest gets no errors', () => {
     const resource = made('no-quorum-primary-suspended')
     const frozen = { ...resource, suspended: { ...resource.suspended, fencing: true } }
     expect(ran(viewOf(frozen))).toBe('resource-options pvc-1 --quorum=off')
@@ -72,7 +72,7 @@ describe('a survivor without quorum', () => {
     expect(ran(viewOf(off, { shown: shownAs(off, 'off') }))).toBe('resume-io 1000')
   })
 
-  test('keeps it while a voter is away that is not fenced, and while nobody knows what it was', () => {
+  test('keeps quorum while an unfenced or unknown voter is missing', () => {
     const resource = made('no-quorum-secondary')
     const b1: ReadonlySet<string> = new Set(['b1'])
     expect(planSurvivor(viewOf(resource, { fenced: b1 }))).toMatchObject({
@@ -83,7 +83,7 @@ describe('a survivor without quorum', () => {
   })
 })
 
-test('quorum is put back last, when every voter is connected and UpToDate', () => {
+test('restores quorum last, when every voter is connected and UpToDate', () => {
   const resource = made('no-quorum-secondary')
   const volumes = resource.volumes.map((one) => ({ ...one, hasQuorum: true }))
   const back = (change: Partial<Connection> = {}): Resource => ({
@@ -106,7 +106,7 @@ test('quorum is put back last, when every voter is connected and UpToDate', () =
   expect(ran(quietView(back(), undefined))).toBe('done')
 })
 
-test('that quorum is on is logged before anything is lost', () => {
+test('logs that quorum is on before any loss', () => {
   const resource = made('no-quorum-secondary')
   const { warnings } = judgeFreezeMode({
     resource,

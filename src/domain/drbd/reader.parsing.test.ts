@@ -17,7 +17,7 @@ const cutLines = fixture('cut.events2-9.22.txt').trimEnd().split('\n')
 const AT = '2026-11-23T06:32:36.365594+00:00'
 
 describe('status', () => {
-  test('is the same model from drbd-utils 9.22 and 9.34', () => {
+  test('parses to the same model for drbd-utils 9.22 and 9.34', () => {
     const [first, ...others] = parseStatus(fixture('healthy.status-9.22.txt'))
     expect(first).toEqual({
       name: 'pvc-0f1c5a52-7a0e-4b7e-9c53-2f9d1c6a7b01',
@@ -53,7 +53,7 @@ describe('status', () => {
     expect(parseStatus(fixture('demoted-loser.status-9.22.txt'))[0]).toMatchObject({ role: 'Secondary' })
   })
 
-  test('without one of its lists is no answer: it would read as nothing being there', () => {
+  test('is rejected if one of its lists is missing', () => {
     const [resource] = JSON.parse(fixture('healthy.status-9.22.txt')) as { connections: object[] }[]
     for (const key of ['devices', 'connections'])
       expect(() => parseStatus(JSON.stringify([{ ...resource, [key]: undefined }]))).toThrow(key)
@@ -61,16 +61,16 @@ describe('status', () => {
     expect(() => parseStatus(JSON.stringify([{ ...resource, connections }]))).toThrow('peer_devices')
   })
 
-  test('of no resources is empty, not an error', () => {
+  test('is empty without resources, and not an error', () => {
     expect(parseStatus('[\n]\n')).toEqual([])
   })
 
-  test('takes the nan and inf of printf for no statistic', () => {
+  test('treats nan and inf as missing statistics', () => {
     const text = fixture('healthy.status-9.22.txt').replace('"out-of-sync": 0', '"out-of-sync": nan').replace('100.00', '-nan')
     expect(parseStatus(text)[0]?.connections[0]?.volumes[0]?.outOfSyncKib).toBeUndefined()
   })
 
-  test('that is cut short, or names a state that DRBD does not have, is an error that says where', () => {
+  test('is rejected with a location if it is truncated or has an unknown state', () => {
     const text = fixture('healthy.status-9.22.txt')
     expect(() => parseStatus(text.slice(0, -40))).toThrow(/valid JSON/)
     expect(() => parseStatus(text.replace('"Connected"', '"WFConnection"'))).toThrow(
@@ -119,7 +119,7 @@ describe('hostile input', () => {
     }
   }
 
-  test('never makes events2 throw anything but the typed error', () => {
+  test('makes events2 throw only the typed error', () => {
     fc.assert(
       fc.property(fc.array(line, { maxLength: 20 }), (lines) => {
         const apply = afterCut()
@@ -129,7 +129,7 @@ describe('hostile input', () => {
     )
   })
 
-  test('never makes status or show throw anything but the typed error', () => {
+  test('makes status and show throw only the typed error', () => {
     const texts = [fixture('healthy.status-9.22.txt'), fixture('show-defaults.txt')]
     const damaged = fc
       .tuple(fc.constantFrom(...texts), fc.nat(), fc.nat({ max: 30 }), fc.constantFrom('', 'null', '[]', '{}', '-1', '"', '1e999', 'nan'))

@@ -15,18 +15,18 @@ describe('the recordings', () => {
   const statusFiles = files.filter((file) => file.endsWith('.json') && !basename(file).startsWith('show') && !file.endsWith('latency.json'))
   const eventFiles = files.filter((file) => /events2.*\.txt$/.test(basename(file)))
 
-  test('are all there', () => {
+  test('are all present', () => {
     expect(statusFiles.length).toBeGreaterThan(500)
     expect(eventFiles.length).toBeGreaterThan(100)
   })
 
-  test('are understood as status, each one', () => {
+  test('all parse as status', () => {
     const found = statusFiles.map((file) => at(file, () => parseStatus(readFileSync(file, 'utf8'))))
     expect(found.flat().length).toBeGreaterThan(1000)
     expect(found.flat().some(({ suspended }) => suspended.fencing)).toBe(true)
   })
 
-  test('are understood as status where they were polled once a second', () => {
+  test('parse as status where they were polled once a second', () => {
     const polls = files.filter((file) => basename(file).startsWith('poll-status'))
     let read = 0
     for (const file of polls) {
@@ -40,7 +40,7 @@ describe('the recordings', () => {
     expect(read).toBeGreaterThan(500)
   })
 
-  test('say the same in both versions of drbd-utils wherever they were taken together and nothing moved', () => {
+  test('agree between both versions of drbd-utils if they were taken together in a steady state', () => {
     const pairs = statusFiles.filter((file) => /(?:^|\/)before\.[^/]*(?<!v9\.34)\.json$/.test(file))
     let same = 0
     for (const file of pairs) {
@@ -54,7 +54,7 @@ describe('the recordings', () => {
     expect(same).toBeGreaterThan(30)
   })
 
-  test('are understood as events, each line', () => {
+  test('parse as events, line by line', () => {
     for (const file of eventFiles) {
       const detector = new ChangeDetector()
       for (const line of readFileSync(file, 'utf8').split('\n').filter(Boolean))
@@ -63,7 +63,7 @@ describe('the recordings', () => {
     }
   })
 
-  test('are understood as options', () => {
+  test('parse as options', () => {
     const [shown] = parseShow(readFileSync(join(ofLabs, 'config/show-defaults.node-a2.json'), 'utf8'))
     expect(shown).toMatchObject({ name: expect.stringMatching(/^pvc-5d3b/), onSuspendedPrimaryOutdated: 'force-secondary' })
     expect(shown?.connections).toMatchObject([

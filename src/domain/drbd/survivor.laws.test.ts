@@ -39,7 +39,7 @@ const shownAs = (resource: Resource, fencing: string): ShownResource => ({
   ),
 })
 
-describe('whatever the state, a planner', () => {
+describe('in any state, a planner', () => {
   const peers = ['b1', 'b2', 'a2']
   const nodes = fc.uniqueArray(fc.constantFrom(...peers), { maxLength: 3 }).map((all): ReadonlySet<string> => new Set(all))
   const volume = fc.record({
@@ -170,11 +170,11 @@ describe('whatever the state, a planner', () => {
     expect(drawn).toEqual(['connect', 'disconnect-force', 'quorum-off', 'relock', 'resume-io', 'unlock'])
   }
 
-  test('unlocks and cuts off only towards a peer that is in a committed fence', () => {
+  test('unlocks and disconnects only peers in a committed fence', () => {
     law((command, { fenced }) => (command.kind !== 'unlock' && command.kind !== 'disconnect-force') || fenced.has(command.peer))
   })
 
-  test('resumes I/O only where it is suspended for fencing, on a Primary, with every fenced peer cut off', () => {
+  test('resumes I/O only on a Primary that is suspended for fencing, with every fenced peer disconnected', () => {
     law(
       (command, { resource: { role, suspended, connections }, fenced, rejoining }) =>
         command.kind !== 'resume-io' ||
@@ -185,7 +185,7 @@ describe('whatever the state, a planner', () => {
     )
   })
 
-  test('takes DRBD’s quorum off only where every voter that is missing is fenced, and resumes nothing without one', () => {
+  test('turns DRBD’s quorum off only if every missing voter is fenced, and never resumes without quorum', () => {
     law(
       (command, { resource: { connections, volumes }, fenced }) =>
         (command.kind !== 'quorum-off' ||
@@ -203,7 +203,7 @@ describe('whatever the state, a planner', () => {
     )
   })
 
-  test('never unlocks or resumes without freeze mode stated, or another proof, by every peer that is lost', () => {
+  test('never unlocks or resumes unless every lost peer stated freeze mode or has another proof', () => {
     law(
       (command, { resource: { connections }, fenced, rejoining, statedFreezeMode, provedStopped }) =>
         (command.kind !== 'resume-io' && command.kind !== 'unlock') ||
@@ -211,7 +211,7 @@ describe('whatever the state, a planner', () => {
     )
   })
 
-  test('never connects before the loser is confirmed, nor a peer that is fenced and not coming back', () => {
+  test('never connects before the loser is confirmed, or to a fenced peer that is not returning', () => {
     law(
       (command, { confirmedSecondary, fenced, rejoining, touched, returning }) =>
         command.kind !== 'connect' ||
@@ -234,7 +234,7 @@ describe('whatever the state, a planner', () => {
     )
   })
 
-  test('thaws for a tie-breaker only with every replica connected, and none that it skips', () => {
+  test('thaws after a lost tie-breaker only if every replica is connected and none is skipped', () => {
     fc.assert(
       fc.property(view, ({ resource: drawn, shown, memory }) => {
         const step = planThawWithoutTieBreaker(drawn, shown, memory)

@@ -68,7 +68,7 @@ describe('freeze mode', () => {
     expect(judgeFreezeMode(input)).toEqual({ resource: name, isOn: true, isConfigured: true, reasons: [], warnings: [] })
   })
 
-  test('does not hold with anything else, and says why', () => {
+  test('does not hold with other options, and gives the reason', () => {
     const reasons = (change: Partial<typeof input>, option: Partial<ShownConnection> = {}) => {
       const shown = change.shown ?? input.shown
       const connections = shown.connections.map((connection) => ({ ...connection, ...option }))
@@ -83,7 +83,7 @@ describe('freeze mode', () => {
     expect(judgeFreezeMode({ ...input, shown: undefined, usermodeHelper: undefined }).isOn).toBe(false)
   })
 
-  test('does not hold with a bad disk of one’s own, and does without any, on purpose', () => {
+  test('does not hold with a failed local disk, but holds on a node that is diskless by design', () => {
     const withDisk = (change: Partial<Volume>) => {
       const volumes = healthy.volumes.map((one) => ({ ...one, ...change }))
       return judgeFreezeMode({ ...input, resource: { ...healthy, volumes } }).reasons
@@ -94,7 +94,7 @@ describe('freeze mode', () => {
     expect(judgeFreezeMode({ ...input, resource: { ...healthy, volumes: [] } }).isOn).toBe(false)
   })
 
-  test('asks nothing of a connection within the room or to a diskless peer', () => {
+  test('is not required for a connection within the room or to a diskless peer', () => {
     const [, withTieBreaker] = parseStatus(readFileSync(join(import.meta.dirname, 'fixtures', 'healthy.status-9.22.txt'), 'utf8'))
     const resource = withTieBreaker ?? healthy
     const shown = shownAs(resource, 'resource-and-stonith')
@@ -102,14 +102,14 @@ describe('freeze mode', () => {
     expect(judgeFreezeMode({ ...input, resource, shown: { ...shown, connections } }).reasons).toEqual([])
   })
 
-  test('is not what real DRBD has by default', () => {
+  test('is off in real DRBD’s defaults', () => {
     const [shown] = parseShow(readFileSync(join(import.meta.dirname, 'fixtures', 'show-defaults.txt'), 'utf8'))
     expect(judgeFreezeMode({ ...input, shown }).isOn).toBe(false)
   })
 })
 
 describe('a survivor', () => {
-  test('that is the frozen Primary disconnects by force, then resumes, then is done', () => {
+  test('that is the frozen Primary force-disconnects, then resumes I/O', () => {
     expect(ran(planSurvivor(viewOf(frozenPrimary)))).toBe(`disconnect ${name} 1 --force`)
     const alone = withConnections(frozenPrimary, { connectionState: 'StandAlone' })
     expect(ran(planSurvivor(viewOf(alone)))).toBe('resume-io 1000')
@@ -118,7 +118,7 @@ describe('a survivor', () => {
     expect(thawed.connections.map(({ peer, connectionState }) => [peer, connectionState])).toEqual([['node-b1', 'StandAlone']])
   })
 
-  test('that is Secondary disconnects by force and unlocks, and leaves the promotion to the open', () => {
+  test('that is Secondary force-disconnects and unlocks, and leaves the promotion to the next open', () => {
     expect(ran(planSurvivor(viewOf(survivorSecondary)))).toBe(`disconnect ${name} 0 --force`)
     const alone = withConnections(survivorSecondary, { connectionState: 'StandAlone' })
     expect(planSurvivor(viewOf(alone, { staleReadsUntilMs: 500 }))).toMatchObject({ kind: 'wait', untilMs: 500 })
@@ -126,12 +126,12 @@ describe('a survivor', () => {
     expect(planSurvivor(viewOf(alone, { shown: shownAs(alone, 'dont-care') })).kind).toBe('done')
   })
 
-  test('undoes a reconnect that nobody here ordered', () => {
+  test('undoes a reconnect that it did not order', () => {
     const adjusted = withConnections(survivorSecondary, { connectionState: 'Connecting' })
     expect(ran(planSurvivor(viewOf(adjusted, { shown: shownAs(adjusted, 'dont-care') })))).toBe(`disconnect ${name} 0 --force`)
   })
 
-  test('does not go on from a replica that was not UpToDate before the cut, or of which nobody knows', () => {
+  test('does not continue on a replica that was not UpToDate before the cut, or whose state is unknown', () => {
     const stale = remembered(['node-a1'], { confirmation: 'none' })
     const alone = withConnections(survivorSecondary, { connectionState: 'StandAlone' })
     expect(planSurvivor(viewOf(alone, { memory: stale }))).toMatchObject({
@@ -143,13 +143,13 @@ describe('a survivor', () => {
     expect(planSurvivor(viewOf(dipped)).kind).toBe('wait')
   })
 
-  test('keeps a fenced peer away however doubtful its own data is: let in, a frozen loser would thaw and its acknowledged writes be erased', () => {
+  test('keeps a fenced peer disconnected even if its own data is in doubt', () => {
     const connecting = withConnections(survivorSecondary, { connectionState: 'Connecting' })
     const rebooted = { ...connecting, volumes: connecting.volumes.map((one) => ({ ...one, diskState: 'Consistent' as const })) }
     expect(ran(planSurvivor(viewOf(rebooted, { memory: new Map() })))).toBe(`disconnect ${name} 0 --force`)
   })
 
-  test('waits for another proof where the peer had not stated freeze mode', () => {
+  test('waits for another proof if the peer had not stated freeze mode', () => {
     const alone = withConnections(frozenPrimary, { connectionState: 'StandAlone' })
     expect(planSurvivor(viewOf(alone, { statedFreezeMode: new Set() })).kind).toBe('wait')
     expect(ran(planSurvivor(viewOf(alone, { statedFreezeMode: new Set(), provedStopped: new Set(['node-b1']) })))).toBe('resume-io 1000')
@@ -157,7 +157,7 @@ describe('a survivor', () => {
     expect(ran(planSurvivor(viewOf(alone, { statedFreezeMode: new Set(), settled: new Set(['node-b1']) })))).toBe('resume-io 1000')
   })
 
-  test('does not leave behind a replica that is away without being fenced', () => {
+  test('does not continue without an absent replica that is not fenced', () => {
     const other: Connection = { ...(frozenPrimary.connections[0] as Connection), peer: 'node-b3', peerNodeId: 3 }
     const resource = {
       ...frozenPrimary,
@@ -179,7 +179,7 @@ describe('a survivor', () => {
     expect(planSurvivor(viewOf(connected, { ...back, unlocked: new Set() })).kind).toBe('done')
   })
 
-  test('goes on without a fenced peer that has killed and is not connected yet, and does not keep it away', () => {
+  test('continues without a fenced peer that has killed its workloads, and lets it reconnect', () => {
     const away: Partial<SurvivorView> = { rejoining: new Set(['node-b1']), confirmedSecondary: new Set(['node-b1']), touched: new Set() }
     const connecting = withConnections(frozenPrimary, { connectionState: 'Connecting' })
     expect(ran(planSurvivor(viewOf(connecting, away)))).toBe('resume-io 1000')
@@ -222,13 +222,13 @@ describe('a survivor', () => {
     expect([plan('Connecting', new Set()).kind, plan('StandAlone', peers).kind]).toEqual(['done', 'done'])
   })
 
-  test('leaves alone what an administrator has disconnected', () => {
+  test('leaves a connection alone that an administrator has disconnected', () => {
     const alone = withConnections(survivorSecondary, { connectionState: 'StandAlone' })
     const view = viewOf(alone, { fenced: new Set(), touched: new Set(), confirmedSecondary: new Set(['node-a1']) })
     expect(planSurvivor(view).kind).toBe('done')
   })
 
-  test('that froze for a tie-breaker goes on when every replica is connected', () => {
+  test('that froze for a tie-breaker resumes when every replica is connected', () => {
     const [, resource] = parseStatus(readFileSync(join(import.meta.dirname, 'fixtures', 'healthy.status-9.22.txt'), 'utf8'))
     if (resource === undefined) throw new Error('no second resource')
     const frozen: Resource = { ...resource, role: 'Primary', suspended: { ...resource.suspended, fencing: true } }
@@ -250,7 +250,7 @@ describe('a survivor', () => {
     expect(thawOf(inState('UpToDate'), ['node-z1'])).toBe('nothing')
   })
 
-  test('with the only replica goes on without whoever used it from elsewhere', () => {
+  test('with the only replica continues without its remote client', () => {
     const [only] = frozenPrimary.connections.map((one) => ({ ...one, volumes: one.volumes.map((of) => ({ ...of, isPeerClient: true })) }))
     if (only === undefined) throw new Error('no connection in the recording')
     const alone = { ...frozenPrimary, connections: [{ ...only, connectionState: 'Connecting' as const }] }
@@ -261,7 +261,7 @@ describe('a survivor', () => {
 })
 
 describe('a loser', () => {
-  test('demotes, waits for its openers to be gone, and is done', () => {
+  test('demotes itself, and waits until the device is closed', () => {
     expect(ran(planLoser(loserView(frozenPrimary)))).toBe(`secondary --force ${name}`)
     const demoted = recorded('demoted-loser.status-9.22.txt')
     expect(planLoser(loserView({ ...demoted, forceIoFailures: true })).kind).toBe('wait')
@@ -269,7 +269,7 @@ describe('a loser', () => {
     expect([frozenPrimary.role, demoted.role]).toEqual(['Primary', 'Secondary'])
   })
 
-  test('keeps a peer out that it cut off as a survivor, and that may still be a frozen Primary', () => {
+  test('keeps out a peer that it disconnected as a survivor, and that may still be a frozen Primary', () => {
     const booted = withConnections(recorded('demoted-loser.status-9.22.txt'), { connectionState: 'Connecting' })
     const resource = { ...booted, forceIoFailures: false }
     const cutOff = new Set(['node-b1'])
@@ -278,14 +278,14 @@ describe('a loser', () => {
     expect(planLoser(loserView(closed, new Set(), cutOff)).kind).toBe('done')
   })
 
-  test('follows a survivor only as Secondary and when it may', () => {
+  test('reconnects to a survivor only as Secondary, and only when it is allowed to', () => {
     const alone = withConnections(recorded('demoted-loser.status-9.22.txt'), { connectionState: 'StandAlone' })
     const resource = { ...alone, forceIoFailures: false }
     expect(ran(planLoser(loserView(resource, new Set(['node-b1']))))).toBe(`connect ${name} 1`)
     expect(ran(planLoser(loserView({ ...resource, role: 'Primary' }, new Set(['node-b1']))))).toBe(`secondary --force ${name}`)
   })
 
-  test('gives up what it wrote alone only for a survivor whose replica is the newest, once DRBD has closed the connection', () => {
+  test('discards its diverged writes only for a survivor with the newest replica, after DRBD has closed the connection', () => {
     const closed = {
       ...withConnections(recorded('demoted-loser.status-9.22.txt'), { connectionState: 'StandAlone' }),
       forceIoFailures: false,

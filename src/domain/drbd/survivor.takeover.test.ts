@@ -82,8 +82,8 @@ async function execute(drbd: Drbd, plan: () => Promise<NextStep>): Promise<{ ran
   throw new Error(`no end: ${ran.join(', ')}`)
 }
 
-describe('a room that is cut off', () => {
-  test('while its guest writes: the Secondary takes over, the loser is demoted, follows, and both have every acknowledged write', async () => {
+describe('the takeover of an isolated room', () => {
+  test('with a writer in that room promotes the Secondary, demotes and resyncs the loser, and keeps every acknowledged write', async () => {
     const { network, a, b } = await pair()
     const [loser, winner] = [await agentOf(a), await agentOf(b)]
     expect(await loser.freezeMode('a')).toMatchObject({ isOn: true, reasons: [] })
@@ -121,7 +121,7 @@ describe('a room that is cut off', () => {
     expect(b.resource().read()).toBe('before the cut\nafter the takeover\n')
   })
 
-  test('while the survivor’s guest writes: the frozen Primary is cut off by force, then resumed, and its hanging write completes', async () => {
+  test('with a writer on the survivor force-disconnects and resumes the frozen Primary, and completes its pending write', async () => {
     const { network, a } = await pair()
     const survivor = await agentOf(a)
     const guest = await open(a)
@@ -137,7 +137,7 @@ describe('a room that is cut off', () => {
   })
 })
 
-test('the agent of a returning node lets LINSTOR finish its adjust', async () => {
+test('lets LINSTOR finish its adjust on a returning node', async () => {
   const { b } = await pair()
   const agent = await agentOf(b)
   await b.kernel.close()

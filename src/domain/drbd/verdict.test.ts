@@ -54,21 +54,21 @@ describe('a replica that was not UpToDate when the lost peer was last connected'
     expect(stepOf(made(name), { memory })).toMatchObject({ kind: 'blocked', reason: expect.stringMatching(/may be stale/) })
   })
 
-  test('is used all the same by an operator request', () => {
+  test('is still used on an operator’s request', () => {
     expect(stepOf(lostPeer, { memory, approvedBy: 'ada' }).kind).toBe('done')
   })
 })
 
-describe('a peer that is away and bears no node’s name', () => {
+describe('an absent peer that maps to no node', () => {
   const named = { ...lostPeer, connections: lostPeer.connections.map((one) => ({ ...one, peer: 'b1.example.org' })) }
 
-  test('blocks, also once its connection was taken away', () => {
+  test('blocks the takeover, even after its connection was deleted', () => {
     const memory = remembered(['b1.example.org'])
     for (const resource of [named, { ...named, connections: [] }])
       expect(stepOf(resource, { memory })).toMatchObject({ kind: 'blocked', nextStep: expect.stringMatching(/drbd\.peerNames/) })
   })
 
-  test('is nobody’s business while it is connected, or has no disk', () => {
+  test('is ignored while it is connected, or if it is diskless', () => {
     const connected: Connection[] = named.connections.map((one) => ({ ...one, connectionState: 'Connected' }))
     expect(stepOf({ ...named, connections: connected }, { memory: new Map() }).kind).toBe('done')
     const clients = named.connections.map((one) => ({ ...one, volumes: one.volumes.map((volume) => ({ ...volume, isPeerClient: true })) }))
@@ -76,8 +76,8 @@ describe('a peer that is away and bears no node’s name', () => {
   })
 })
 
-describe('one end’s report is not the fact', () => {
-  test('a replica that the writer’s end did not call UpToDate is in doubt', () => {
+describe('the writer’s report of a replica', () => {
+  test('puts the replica in doubt if it does not say UpToDate', () => {
     const step = stepOf(lostPeer, { memory: remembered(b1, { confirmation: 'unconfirmed' }) })
     expect(step).toMatchObject({ kind: 'blocked', reason: expect.stringMatching(/^b1 has not confirmed/) })
   })
@@ -88,7 +88,7 @@ describe('one end’s report is not the fact', () => {
   const good = (receivedAtMs: number): PeerStatement => ({ isConnected: true, isUpToDate: true, receivedAtMs })
   const isVouched = (memory: ReplicaMemory): boolean => isConfirmed(memory.get('b1'))
 
-  test('its report counts from the connect on: what it reported of the connection before does not', () => {
+  test('counts only for the current connection', () => {
     const well = after(after(new Map(), connected, 0, undefined), connected, 6_000, good(6_000))
     expect(isVouched(well)).toBe(true)
     const cut = after(well, lostPeer, 10_000, good(9_900))
@@ -100,7 +100,7 @@ describe('one end’s report is not the fact', () => {
     expect(isVouched(after(back, connected, 17_000, good(17_000)))).toBe(true)
   })
 
-  test('and counts at once where the peer had reported that it lost the connection', () => {
+  test('counts at once if the peer had reported the loss of the previous connection', () => {
     const well = after(after(new Map(), connected, 0, undefined), connected, 6_000, good(6_000))
     const noticed = after(after(well, lostPeer, 10_000, undefined), lostPeer, 11_000, { ...good(10_500), isConnected: false })
     const back = after(noticed, connected, 12_000, { ...good(12_000), isUpToDate: false })
@@ -109,7 +109,7 @@ describe('one end’s report is not the fact', () => {
     expect(isVouched(after(back, connected, 12_100, { ...good(12_100), isUpToDate: false }))).toBe(false)
   })
 
-  test('a peer is forgotten only when it reports itself that its replica is gone', () => {
+  test('is kept until the peer itself reports that its replica is gone', () => {
     const removed = { ...connected, connections: [] }
     const well = after(new Map(), connected, 0, undefined)
     expect(after(well, removed, 1, undefined).has('b1')).toBe(true)
@@ -117,21 +117,21 @@ describe('one end’s report is not the fact', () => {
   })
 })
 
-describe('without freeze mode a fact has a time', () => {
+describe('the age of a loss without freeze mode', () => {
   const lostAt = (lostAtMs: number, change: Partial<SurvivorView> = {}) =>
     stepOf(lostPeer, { memory: remembered(b1, { lostAtMs }), lastAcks: new Map([['b1', { atMs: 600_000, isWhole: true }]]), ...change })
 
-  test('a peer that was acked for longer than ten seconds after its connection was lost may have written alone', () => {
+  test('a peer that was acked more than ten seconds after its connection was lost may have written alone', () => {
     expect(lostAt(590_000).kind).toBe('done')
     expect(lostAt(589_999)).toMatchObject({ kind: 'blocked', reason: expect.stringMatching(/^b1 ran on for 10 s/) })
     expect(lostAt(-Infinity)).toMatchObject({ kind: 'blocked', reason: expect.stringMatching(/for an unknown time/) })
   })
 
-  test('one in freeze mode did not', () => {
+  test('a peer in freeze mode did not write alone', () => {
     expect(lostAt(0, { statedFreezeMode: b1 }).kind).toBe('done')
   })
 
-  test('nor did one whose replica both ends knew to be Outdated until its last ten seconds', () => {
+  test('a peer did not write alone if both ends knew it to be Outdated until its last ten seconds', () => {
     const connections = lostPeer.connections.map((one) => ({
       ...one,
       volumes: one.volumes.map((volume) => ({ ...volume, peerDiskState: 'Outdated' as const })),
@@ -175,11 +175,11 @@ describe('without freeze mode a fact has a time', () => {
     expect(doubtAboutData(view)?.kind ?? 'done').toBe(kind)
   })
 
-  test('while no voter has stated when it acked the peer last, that is waited for', () => {
+  test('the verdict waits until a voter has reported its last ack to the peer', () => {
     expect(lostAt(590_000, { lastAcks: new Map() })).toMatchObject({ kind: 'wait' })
   })
 
-  test('the writer itself has the newest', () => {
+  test('the writer itself has the newest data', () => {
     expect(
       planSurvivor({
         ...quietView({ ...lostPeer, role: 'Primary' }, undefined),
@@ -190,7 +190,7 @@ describe('without freeze mode a fact has a time', () => {
   })
 })
 
-describe('a lost peer that bears no node’s name, and that an operator has given up', () => {
+describe('a lost peer that maps to no node, and that an operator has given up', () => {
   const renamed = { ...lostPeer, connections: lostPeer.connections.map((one) => ({ ...one, peer: 'storage-b1' })) }
   const view: SurvivorView = { ...quietView(renamed, unlocked(renamed)), ...fenced, memory: remembered(['storage-b1']) }
   const locked = view.shown && {
@@ -198,7 +198,7 @@ describe('a lost peer that bears no node’s name, and that an operator has give
     connections: view.shown.connections.map((one) => ({ ...one, fencing: 'resource-and-stonith' })),
   }
 
-  test('is waited for no more: its volume is unlocked, or its writer thawed', () => {
+  test('no longer blocks the unlock of its volume or the thaw of its writer', () => {
     expect(planSurvivor({ ...view, shown: locked }).kind).toBe('blocked')
     expect(planSurvivor({ ...view, shown: locked, approvedBy: 'ada' })).toMatchObject({ kind: 'run', command: { kind: 'unlock' } })
     const frozen = { ...renamed, role: 'Primary' as const, suspended: { ...renamed.suspended, fencing: true } }
@@ -206,11 +206,11 @@ describe('a lost peer that bears no node’s name, and that an operator has give
   })
 })
 
-describe('a survivor that restarted while the lost room is away', () => {
+describe('a survivor that restarted while the lost room is absent', () => {
   const consistent = { ...lostPeer, volumes: lostPeer.volumes.map((one) => ({ ...one, diskState: 'Consistent' as const })) }
   const memory = remembered(b1, { lostAtMs: -Infinity })
 
-  test('goes on from what it had found out under the same fence', () => {
+  test('continues from its saved result for the same fence', () => {
     expect(stepOf(consistent, { memory, settled: b1 }).kind).toBe('done')
     expect(stepOf(lostPeer, { memory, settled: b1 }).kind).toBe('done')
     expect(stepOf(consistent, { memory })).toMatchObject({
@@ -219,7 +219,7 @@ describe('a survivor that restarted while the lost room is away', () => {
     })
   })
 
-  test('not while another survivor that may have written meanwhile is away', () => {
+  test('waits while another survivor that may have written is absent', () => {
     const other: Connection = { ...(lostPeer.connections[0] as Connection), peer: 'a2', peerNodeId: 2 }
     const two = { ...consistent, connections: [...consistent.connections, other] }
     expect(stepOf(two, { memory, settled: b1 }).kind).toBe('wait')
@@ -227,12 +227,12 @@ describe('a survivor that restarted while the lost room is away', () => {
     expect(stepOf(met, { memory, settled: b1 }).kind).toBe('done')
   })
 
-  test('nor while one is away whose connection LINSTOR has taken away', () => {
+  test('also waits for an absent survivor whose connection LINSTOR has deleted', () => {
     const evicted = new Map([...memory, ...remembered(['a2'])])
     expect(stepOf(consistent, { memory: evicted, settled: b1 }).kind).toBe('wait')
   })
 
-  test('also of one lost peer of several, which followed again for too short a time to say anything', () => {
+  test('keeps its result for a lost peer that reconnected too briefly to report', () => {
     const both = new Set(['b1', 'b2'])
     const brief = new Map([...remembered(['b1'], { confirmation: 'unconfirmed' }), ...remembered(['b2'])])
     const view = { fenced: both, provedStopped: both, members: new Set([...members, 'b2']), memory: brief }
@@ -244,7 +244,7 @@ describe('a survivor that restarted while the lost room is away', () => {
     })
   })
 
-  test('a lost peer that had no disk has written nothing that is on no replica', () => {
+  test('assumes that a lost diskless peer wrote only to replicas', () => {
     const [connection] = lostPeer.connections
     if (!connection) throw new Error('no connection')
     const volumes = connection.volumes.map((one) => ({
@@ -265,14 +265,14 @@ describe('a survivor that restarted while the lost room is away', () => {
     expect(stepOf({ ...lostPeer, connections: [other, { ...other, peer: 'a3' }] }, view).kind).toBe('blocked')
   })
 
-  test('or by an operator request, which opens no disk that is known to be old', () => {
+  test('continues on an operator’s request, but never on a disk that is known to be stale', () => {
     expect(stepOf(consistent, { memory, approvedBy: 'ada' }).kind).toBe('done')
     const old = { ...lostPeer, volumes: lostPeer.volumes.map((one) => ({ ...one, diskState: 'Outdated' as const })) }
     expect(stepOf(old, { memory, approvedBy: 'ada' }).kind).toBe('blocked')
   })
 })
 
-describe('a writer without a disk of its own', () => {
+describe('a diskless writer', () => {
   const diskless = made('diskless-primary')
   const [shown] = parseShow(printed('diskless-primary.show'))
   const view: SurvivorView = { ...quietView(diskless, shown), ...fenced, provedStopped: new Set(), statedFreezeMode: b1 }
@@ -285,7 +285,7 @@ describe('a writer without a disk of its own', () => {
     expect(planSurvivor(view)).toMatchObject({ kind: 'wait', reason: expect.stringMatching(/^diskless here/) })
   })
 
-  test('not without the proof that orders a start elsewhere', () => {
+  test('is not thawed without the proof that allows a start elsewhere', () => {
     expect(planSurvivor({ ...view, goodReplicas: new Set(['a1']), statedFreezeMode: new Set() }).kind).toBe('wait')
   })
 })

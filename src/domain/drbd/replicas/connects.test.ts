@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest'
 import { createConnects } from './connects.ts'
 
-test('a peer is ordered until it is disconnected, and tried for a moment', () => {
+test('a connect counts as ordered until a disconnect, and as attempted only briefly', () => {
   const connects = createConnects()
   const b1 = { resource: 'pvc-1', peer: 'b1', peerNodeId: 1 }
   connects.note({ kind: 'connect', ...b1 }, 0)

@@ -23,13 +23,13 @@ const judged = (isConfigured: boolean) => [{ resource: name, isOn: false, isConf
 const asked = (snapshot: DrbdSnapshot, isOn = false, remembered: readonly string[] = []): boolean =>
   mayDiverge({ snapshot: () => snapshot, judgements: () => judged(isOn) }, remembered, agent('a2').state)
 
-test('a replica with a peer in another room may be written beside it, unless it has freeze mode', () => {
+test('a replica with a peer in another room may diverge, unless it has freeze mode', () => {
   expect(peer).not.toBe('')
   expect(asked(known(), false)).toBe(true)
   expect(asked(known(), true)).toBe(false)
 })
 
-test('a node without replicas has nothing to diverge, and one whose replicas are not up yet, or not known, may have', () => {
+test('a node without replicas cannot diverge, but one with unknown or inactive replicas may', () => {
   expect(asked({ kind: 'absent', readAtMs: 0 }), 'no DRBD here').toBe(false)
   expect(asked(known([]))).toBe(false)
   expect(asked(known([]), false, [name])).toBe(true)

@@ -40,25 +40,25 @@ const noOp = (now: Membership): Membership => nextEpoch(now, { cause: { kind: 'n
 const fence = fencing(first, 'b1', 'b2')
 
 describe('a statement of freeze mode', () => {
-  test('counts for the fence that follows the epoch in which it was made', () => {
+  test('counts for the fence that follows its epoch', () => {
     expect(counted(learned(noStatements, fence, first), fence)).toEqual(['b1', 'b2'])
     expect(counted(learned(noStatements, fence, first), noOp(fence))).toEqual(['b1', 'b2'])
   })
 
-  test('is what the peer reports of the connection to this node, or none', () => {
+  test('comes only from the peer’s report of its connection to this node', () => {
     expect(counted(learned(noStatements, fence, first, { entries: [end('a1'), end('a2', false)] }), fence)).toEqual([])
     expect(counted(learned(noStatements, fence, undefined), fence)).toEqual([])
     const silent = { self, lastReport: () => undefined, memoryOf: () => undefined }
     expect(counted(keepStatements(noStatements, fence, first, silent), fence)).toEqual([])
   })
 
-  test('survives epochs that fence nobody here, whether or not this node knew them', () => {
+  test('survives epochs that fence neither node, even if this node missed them', () => {
     const later = fencing(noOp(first), 'b1')
     expect(counted(learned(noStatements, later, first), later)).toEqual(['b1'])
     expect(counted(learned(noStatements, later, noOp(first), { inEpoch: first.epoch }), later)).toEqual(['b1'])
   })
 
-  test('does not survive a fence of this node: the peer was unlocked towards it', () => {
+  test('does not survive a fence of this node', () => {
     const own = fencing(first, 'a2')
     const back = unfencing(own, 'a2')
     const later = fencing(back, 'b1')
@@ -66,7 +66,7 @@ describe('a statement of freeze mode', () => {
     expect([statedIn(first.epoch), statedIn(own.epoch), statedIn(back.epoch)]).toEqual([[], [], ['b1']])
   })
 
-  test('does not count where this node was still fenced: the peer may have gone on without it, though it followed again', () => {
+  test('does not count if it was made while this node was fenced', () => {
     const out = fencing(first, 'a2')
     const later = noOp(out)
     const lost = fencing(later, 'b1')
@@ -74,7 +74,7 @@ describe('a statement of freeze mode', () => {
     expect([isCurrent(later, lost), isCurrent(lost, lost), isCurrent(first, undefined)]).toEqual([false, true, true])
   })
 
-  test('is of the connection that was lost, and not older than ten seconds then', () => {
+  test('must be about the lost connection, and at most ten seconds old at the loss', () => {
     const count = (memory: Partial<PeerMemory>) => counted(learned(noStatements, fence, first, { memory }), fence)
     expect(count({ lostAtMs: 110_000 })).toEqual(['b1', 'b2'])
     expect(count({ lostAtMs: 110_001 })).toEqual([])
@@ -89,19 +89,19 @@ describe('a statement of freeze mode', () => {
     expect([count(3, 0), count(2, 0), count(3, 3)]).toEqual([['b1', 'b2'], [], []])
   })
 
-  test('may be a minute old if the connection has been steady since, as when the agent hung long before its node was reset', () => {
+  test('may be a minute old if the connection has been steady since', () => {
     const count = (steadySinceMs: number, memory: Partial<PeerMemory> = {}) =>
       counted(learned(noStatements, fence, first, { steadySinceMs, memory: { lostAtMs: 132_000, ...memory } }), fence)
     expect([count(100_000), count(100_001), count(0, { connectedAtMs: 100_001 })]).toEqual([['b1'], [], []])
     expect([count(0, { lostAtMs: 160_000 }), count(0, { lostAtMs: 160_001 })]).toEqual([['b1'], []])
   })
 
-  test('does not count for a peer that was fenced anew while this node knew of one fence only', () => {
+  test('does not count if the peer was fenced twice and this node saw only one fence', () => {
     const again = fencing(unfencing(fence, 'b1'), 'b1')
     expect(counted(learned(learned(noStatements, fence, first), again, fence), again)).toEqual(['b2'])
   })
 
-  test('is gone with the un-fence, and made anew for the next fence', () => {
+  test('is discarded at the un-fence, and renewed for the next fence', () => {
     const back = unfencing(fence, 'b1')
     const kept = learned(learned(noStatements, fence, first), back, fence)
     const again = fencing(back, 'b1')
@@ -109,7 +109,7 @@ describe('a statement of freeze mode', () => {
     expect(counted(learned(kept, again, back), again)).toEqual(['b1', 'b2'])
   })
 
-  test('counts for a forced fence from the epoch that it follows on, whose number is far below', () => {
+  test('counts for a forced fence from the epoch before it, despite the gap in numbers', () => {
     const forced = forcedEpoch(first, [nodeId('b1'), nodeId('b2')], 'ada')
     expect(forced.epoch).toBe(first.epoch + FORCED_STEP)
     expect(counted(learned(noStatements, forced, first), forced)).toEqual(['b1', 'b2'])
@@ -120,7 +120,7 @@ describe('a statement of freeze mode', () => {
   })
 })
 
-describe('on disk', () => {
+describe('the saved state', () => {
   const boot = { id: bootId('boot-1'), zeroMs: 5_000 }
   const kept: KeptReplicas = {
     memory: new Map([['pvc-1', remembered(['b1'], { connectedAtMs: undefined, lostAtMs: 7_000 })]]),
@@ -149,28 +149,28 @@ describe('on disk', () => {
   }
   const read = (value: unknown, by = boot): KeptReplicas => parseKeptReplicas(JSON.parse(JSON.stringify(value)), by)
 
-  test('everything comes back as it was', () => {
+  test('survives a round trip', () => {
     expect(read(replicasAsJson(kept, boot))).toEqual(kept)
   })
 
-  test('a time is that of the boot: another process reads it on its own clock, another boot only that it was before', () => {
+  test('converts times to another process’s clock, and treats those of an earlier boot as past', () => {
     const lostAtMs = (by: typeof boot) => read(replicasAsJson(kept, boot), by).memory.get('pvc-1')?.get('b1')?.lostAtMs
     expect(lostAtMs({ ...boot, zeroMs: 11_000 })).toBe(1_000)
     expect(lostAtMs({ ...boot, id: bootId('boot-2') })).toBe(-Infinity)
   })
 
-  test('what an earlier version had found good stays so', () => {
+  test('keeps the replicas that an earlier version trusted', () => {
     const old = read({ memory: { 'pvc-1': { b1: true, b2: false } }, touched: {}, stated: {} }).memory.get('pvc-1')
     expect([old?.get('b1')?.confirmation, old?.get('b2')?.confirmation]).toEqual(['confirmed', 'none'])
   })
 
-  test('a statement of an earlier version, without its epoch, is read and does not count', () => {
+  test('loads an earlier version’s statement without an epoch, but does not count it', () => {
     const old = read({ memory: {}, touched: { 'pvc-1': ['b1'] }, stated: { 'pvc-1': ['b1'] } })
     expect([...(old.touched.get('pvc-1') ?? [])]).toEqual(['b1'])
     expect(counted(old.stated, fence)).toEqual([])
   })
 
-  test('one that is neither keeps the agent from starting', () => {
+  test('keeps the agent from starting if it is invalid', () => {
     expect(() => read({ memory: {}, touched: {}, stated: { 'pvc-1': { b1: 'yes' } } })).toThrow(/b1 is not a whole number/)
   })
 })

@@ -56,7 +56,7 @@ test('an agent that starts after the loss of the tie-breaker waits a ping timeou
   expect([6_900, 7_000].map((nowMs) => planned({ ...facts, nowMs }, frozen))).toEqual(['wait', 'resume-io 1002'])
 })
 
-describe('fenced peers that are back, and have killed their workloads', () => {
+describe('fenced peers that have returned and killed their workloads', () => {
   function factsWith(back: readonly string[], resource: Resource) {
     const membership = fencing(first, ...back)
     const made = agent('a1', { durable: { membership }, nowMs: 2_000 })
@@ -79,7 +79,7 @@ describe('fenced peers that are back, and have killed their workloads', () => {
     })
   })
 
-  test('see it as free then, too, while an unfenced tie-breaker is away', () => {
+  test('also see it as free while an unfenced tie-breaker is absent', () => {
     const ends = frozen.connections.map((one) => (one.peer === 'b1' ? { ...one, connectionState: 'StandAlone' as const } : one))
     const refused = { ...writer, connections: ends }
     expect(nextStep(factsWith(['b1'], refused), snapshotOf(refused), refused)).toMatchObject({ kind: 'run', isFree: true })

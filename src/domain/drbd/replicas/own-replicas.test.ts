@@ -58,7 +58,7 @@ const cut: KeptReplicas = {
   stated: new Map([[name, new Map([['b1', 0]])]]),
 }
 
-describe('what is reported of the own replica', () => {
+describe('the report of a local replica', () => {
   const entriesOf = (resource: Resource, membership: Membership | undefined, kept = NO_REPLICAS, isDone = false) =>
     ownEntries({
       snapshot: known(resource),
@@ -70,14 +70,14 @@ describe('what is reported of the own replica', () => {
       isCurrent: () => false,
     })
 
-  test('is nothing while nobody knows, and an empty report without DRBD', () => {
+  test('is absent while the state is unknown, and empty without DRBD', () => {
     const asked = { membership: first, self: nodeId('a2'), kept: NO_REPLICAS, awaited: [], isDone: () => true, isCurrent: () => false }
     expect(ownEntries({ ...asked, snapshot: { kind: 'unknown', reason: 'x' } })).toBeUndefined()
     expect(entriesOf(replica(), undefined)).toBeUndefined()
     expect(ownEntries({ ...asked, snapshot: { kind: 'absent', readAtMs: 0 } })).toEqual([])
   })
 
-  test('is not empty while DRBD is not up yet: others would forget what they know of this node', () => {
+  test('is not empty while DRBD is still starting', () => {
     const asked = { membership: first, self: nodeId('a2'), kept: cut, isDone: () => true, isCurrent: () => false }
     const notUp = { resource: name, peer: 'b1', isOwnUpToDate: false, isConnected: false, isPeerUpToDate: false, isCutByForce: false }
     expect(ownEntries({ ...asked, awaited: [name], snapshot: { kind: 'absent', readAtMs: 0 } })).toMatchObject([notUp])
@@ -85,7 +85,7 @@ describe('what is reported of the own replica', () => {
     expect(ownEntries({ ...asked, awaited: [name], snapshot: others })).toMatchObject([notUp])
   })
 
-  test('waits for a resource of before the boot until it was seen, and no longer than for a node that boots', () => {
+  test('waits for a resource of the previous boot until it appears, at most for the boot grace period', () => {
     const { state } = agent('a2')
     const awaited = (seen: readonly string[], nowMs: number) =>
       awaitedResources([name], new Set(seen), { ...state, process: { ...state.process, bootedAtMs: 1_000 } }, nowMs)
@@ -94,7 +94,7 @@ describe('what is reported of the own replica', () => {
     expect(awaited([], 1_000 + state.timings.bootGraceMs)).toEqual([])
   })
 
-  test('freeze mode is not stated to a peer without which the writer here goes on', () => {
+  test('omits freeze mode towards a peer that the local writer does not wait for', () => {
     const options = { onSuspendedPrimaryOutdated: 'force-secondary', quorum: 'off' }
     const toB1 = { peer: 'b1', fencing: 'resource-and-stonith', protocol: 'C', pingIntMs: 1_000, pingTimeoutMs: 500 }
     const stated = (isFrozen: boolean) => {
@@ -113,7 +113,7 @@ describe('what is reported of the own replica', () => {
     expect([stated(true), stated(false)]).toEqual([[true], [false]])
   })
 
-  test('a cut counts where the peer is fenced, had stated freeze mode, and was cut off by this agent', () => {
+  test('counts a cut if the peer is fenced, stated freeze mode, and was disconnected by this agent', () => {
     const alone = replica({ connectionState: 'StandAlone' })
     expect(entriesOf(alone, fenced, cut)).toMatchObject([{ resource: name, peer: 'b1', isOwnUpToDate: true, isCutByForce: true }])
     for (const entries of [
@@ -125,25 +125,25 @@ describe('what is reported of the own replica', () => {
       expect(entries).toMatchObject([{ isCutByForce: false }])
   })
 
-  test('it is free to be written once its plan is over, towards who is fenced', () => {
+  test('marks it writable towards fenced peers once its plan is complete', () => {
     expect(entriesOf(replica(), fenced, cut, true)).toMatchObject([{ isUnlocked: true }])
     expect(entriesOf(replica(), fenced, cut, false)).toMatchObject([{ isUnlocked: false }])
     expect(entriesOf(replica(), first, cut, true)).toMatchObject([{ isUnlocked: false }])
   })
 
-  test('one without a connection is reported all the same', () => {
+  test('includes a replica without connections', () => {
     expect(entriesOf({ ...replica(), connections: [] }, first)).toMatchObject([{ peer: '', isConnected: false }])
   })
 })
 
-test('the evidence: to whom a connection is up', () => {
+test('lists the peers with a live connection', () => {
   expect(connectedNodes({ kind: 'absent', readAtMs: 0 })).toEqual([])
   expect(connectedNodes({ kind: 'unknown', reason: 'x' })).toEqual([])
   expect(connectedNodes(known(replica({ connectionState: 'Connected' })))).toEqual(['b1'])
   expect(connectedNodes(known(replica()))).toEqual([])
 })
 
-test('a fenced peer whose connection was taken away stands in the report as before: lost, and free only when the plan says so', () => {
+test('still lists a fenced peer whose connection was deleted, as lost, and as free only when the plan allows it', () => {
   const removed = { ...replica(), connections: [] }
   const entriesOf = (isDone: boolean, membership = fenced) =>
     ownEntries({
@@ -160,7 +160,7 @@ test('a fenced peer whose connection was taken away stands in the report as befo
   expect(entriesOf(true, first)).toMatchObject([{ peer: '' }])
 })
 
-test('a reading of long ago is as good as none', () => {
+test('ignores a stale reading', () => {
   const snapshot = known(replica(), 1_000)
   expect(freshSnapshot(snapshot, 100, 2_299)).toBe(snapshot)
   expect(freshSnapshot(snapshot, 100, 2_300)).toMatchObject({ kind: 'unknown' })
@@ -193,7 +193,7 @@ describe('the next step', () => {
   }
 
   // DRBD goes on giving up for a peer until it meets that one, and another replica may be the newest by then.
-  test('of a fenced node gives up what it wrote alone only where DRBD has met the survivor a moment ago', () => {
+  test('of a fenced node discards its diverged writes only if DRBD has just reached the survivor', () => {
     const lost = fencing(first, 'a2')
     const b1 = nodeId('b1')
     const entries = [storageEntry('a2', { resource: name, isUnlocked: true, isOwnUpToDate: true })]
@@ -209,19 +209,19 @@ describe('the next step', () => {
     expect(whyOf(new Set())).toContain('may replicate again')
   })
 
-  test('waits until the membership is on disk', () => {
+  test('waits until the membership is saved', () => {
     expect(stepOf(fenced, cut, { disk: { version: 9, persistedVersion: 8, failure: undefined, unsent: [] } })).toMatchObject({
       kind: 'wait',
       reason: 'the current membership is not saved yet',
     })
   })
 
-  test('is done while nobody is fenced, and cuts the fenced peer off first', () => {
+  test('is none without a fence, and first disconnects a fenced peer', () => {
     expect(stepOf(first, NO_REPLICAS)).toEqual({ kind: 'done', outcome: 'nothing is fenced' })
     expect(stepOf(fenced, { ...cut, touched: new Map() })).toMatchObject({ kind: 'run', command: { kind: 'disconnect-force', peer: 'b1' } })
   })
 
-  test('connects again what DRBD has closed between nodes of which one has come back, and nothing else', () => {
+  test('reconnects a connection that DRBD closed only if one of its nodes has returned', () => {
     const closed = { resource: replica({ connectionState: 'StandAlone' }) }
     const back = unfencing(fenced, 'b1')
     expect(stepOf(back, NO_REPLICAS, {}, closed)).toMatchObject({ kind: 'run', command: { kind: 'connect', peer: 'b1' } })
@@ -229,7 +229,7 @@ describe('the next step', () => {
     expect(stepOf(first, NO_REPLICAS, {}, closed)).toEqual({ kind: 'done', outcome: 'nothing is fenced' })
   })
 
-  test('thaws a writer that lost a tie-breaker alone, also beside the fence of others', () => {
+  test('thaws a writer that lost only a tie-breaker, even while other nodes are fenced', () => {
     const [end] = replica({ connectionState: 'Connected' }).connections
     if (end === undefined) throw new Error('no connection in the recording')
     const endTo = (peer: string, change: Partial<Connection>, ofVolume: Partial<PeerVolume>): Connection => ({
@@ -257,7 +257,7 @@ describe('the next step', () => {
     expect(stepOf(isolated, removed, {}, { resource: frozenBeside(endTo('b1', {}, good)) })).toMatchObject({ kind: 'wait' })
   })
 
-  test('lets a volume be opened although a tie-breaker is away, once that one says that it has not opened it', () => {
+  test('lets a volume be opened without its tie-breaker once that reports the device as closed', () => {
     const [end] = replica().connections
     if (end === undefined) throw new Error('no connection in the recording')
     const client = { ...end, peer: 'a1', peerNodeId: 7, connectionState: 'Connecting' as const }

@@ -7,7 +7,7 @@ import { leavingNodes, peerStatements } from './reports.ts'
 
 const AT_MS = 1_000
 
-test('a node in maintenance leaves only when it says so: nobody holds its devices for as long as it stays up', () => {
+test('a node in maintenance counts as leaving only when it announces it', () => {
   const members = withMaintenance(first, [nodeId('b1')], true)
   const asked: Membership = nextEpoch(first, { members, cause: { kind: 'maintenance', nodes: [nodeId('b1')], isOn: true, by: 'ada' } })
   const fenced = nextEpoch(asked, { members: withStanding(asked, [nodeId('b1')], 'fenced'), cause: { kind: 'no-op' } })
@@ -20,7 +20,7 @@ test('a node in maintenance leaves only when it says so: nobody holds its device
   expect(leaving(true)).toEqual(['b1'])
 })
 
-test('who says that it has nothing of a volume is believed once it votes, and before that if it never had a disk', () => {
+test('a node’s report that it lacks a volume is trusted once it votes, or earlier if it never had a disk', () => {
   const b1 = nodeId('b1')
   const observing = nextEpoch(first, { members: withStanding(first, [b1], 'observing'), cause: { kind: 'no-op' } })
   const hasGivenUp = (membership: Membership, isClient: boolean, resource = 'pvc-1', { epoch } = membership): boolean => {

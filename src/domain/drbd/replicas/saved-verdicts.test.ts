@@ -87,7 +87,7 @@ test('a version without verdicts finds the takeover, and what it writes back gai
   expect(converted).toEqual({ kind: 'unknown', bases: new Map([['b1', fence.epoch]]) })
 })
 
-test('an operator may give up a peer that bears no node’s name, for as long as the present fences stand', () => {
+test('an operator may give up a peer that maps to no node, for as long as the current fences last', () => {
   const approval = (membership: typeof first) => approve(replicaWith('storage-b1'), remembered(['storage-b1']), membership, 'ada')
   const answer = approval(fence)
   expect(answer).toMatchObject({ isApproved: true })
@@ -96,7 +96,7 @@ test('an operator may give up a peer that bears no node’s name, for as long as
   expect(approval(first)).toMatchObject({ isApproved: false })
 })
 
-test('the last ack that was kept for an earlier fence does not count for the present one', () => {
+test('the last ack that was saved for an earlier fence does not count for the current one', () => {
   const membership = fencing(unfencing(fence, 'b1'), 'b1')
   const { state } = agent('a1', { durable: { membership }, nowMs: 9_000 })
   const keptFor = (epoch: number) => lastAcks(new Map([['b1', { fence: epoch, atMs: 100 }]]), state, membership).get('b1')

@@ -18,7 +18,7 @@ test.each([
   ['the disk of the peer failed', [well, reading('Connected', 'Diskless'), lost], undefined],
   ['the options could not be read', [well, { ...well, shown: [] }, well], 2_000],
   ['the peer was never connected', [lost, lost], undefined],
-])('since when a connection is steady, if %s', (_, readings, sinceMs) => {
+])('tracks since when a connection is steady if %s', (_, readings, sinceMs) => {
   const steady = readings.reduce(
     (before, one, index) => steadyAfter(before, { ...one, readAtMs: 1_000 * index }, new Map()),
     NOTHING_STEADY,

@@ -33,12 +33,12 @@ describe('the data gate', () => {
   const gate = (own: readonly StorageEntry[] | undefined, others?: Parameters<typeof facts>[1]) =>
     refusal(dataGate(facts(own, others), ['pvc-1']))
 
-  test('is open where a survivor has the newest data, free to be written', () => {
+  test('opens if a survivor has the newest data and may write', () => {
     expect(gate([end('b1')])).toBe('held')
     expect(gate([], { a2: [end('b1')] })).toBe('held')
   })
 
-  test('stays shut for a replica in doubt, whoever else of its own side it is connected to', () => {
+  test('stays closed for a doubtful replica, even if it is connected to other survivors', () => {
     const doubted = end('b1', { isUnlocked: false })
     const reason = 'pvc-1 is not yet writable on a survivor'
     expect(gate([doubted])).toBe(reason)
@@ -49,28 +49,28 @@ describe('the data gate', () => {
     expect(gate([end('b1'), end('b2', { isUnlocked: false })])).toBe(reason)
   })
 
-  test('is opened by one good replica beside one in doubt', () => {
+  test('opens for one current replica beside a doubtful one', () => {
     expect(gate([end('b1', { isUnlocked: false })], { a2: [end('a1'), end('b1')] })).toBe('held')
   })
 
-  test('is not opened by a replica that was made since from one in doubt: it never met the lost peer', () => {
+  test('stays closed for a replica that was created from a doubtful one', () => {
     const doubted = [end('b1', { isUnlocked: false }), end('a2', { isConnected: true, isUnlocked: false })]
     const young = [end('a1', { isConnected: true, isUnlocked: false })]
     expect(gate(doubted, { a2: young })).toBe('pvc-1 is not yet writable on a survivor')
     expect(gate([end('b1'), end('a2', { isConnected: true, isUnlocked: false })], { a2: young })).toBe('held')
   })
 
-  test('stays shut for a lost peer that bears no node’s name, until its replica is free', () => {
+  test('stays closed for a lost peer that maps to no node, until the replica is writable', () => {
     expect(gate([end('b1.example.org', { isUnlocked: false })])).toBe('pvc-1 is not yet writable on a survivor')
   })
 
-  test('is opened by the nodes that a diskless survivor may read and write through', () => {
+  test('opens through the replicas that a diskless survivor can use', () => {
     const facing = facts([end('b1', { isUnlocked: false })], { a2: [end('b1')] })
     expect([...goodReplicas(facing, 'pvc-1')]).toEqual(['a2'])
     expect([...goodReplicas(facing, 'pvc-2')]).toEqual([])
   })
 
-  test('is shut where nobody has a replica that is UpToDate, or any at all, or where a node does not know', () => {
+  test('stays closed without an UpToDate replica, or if a node’s state is unknown', () => {
     expect(gate([end('b1', { isOwnUpToDate: false })], { a2: [end('a1', tieBreaker)] })).toBe(
       'no survivor has an UpToDate replica of pvc-1',
     )
@@ -84,12 +84,12 @@ describe('the storage proof', () => {
   const proof = (own: readonly StorageEntry[] | undefined, others?: Parameters<typeof facts>[1], resources = ['pvc-1']) =>
     refusal(storageProof(facts(own, others), resources))
 
-  test('holds when every survivor has cut every fenced peer by force', () => {
+  test('holds when every survivor has force-disconnected every fenced peer', () => {
     expect(proof([end('b1'), end('b2')])).toBe('held')
     expect(proof([end('b1')], { a2: [end('b1', tieBreaker)] })).toBe('held')
   })
 
-  test('waits for the one connection that is not cut, a diskless one, too', () => {
+  test('waits for the last open connection, even a diskless one', () => {
     expect(proof([end('b1'), end('b2', { isCutByForce: false })])).toMatch(/^a1 has not confirmed that pvc-1 is frozen on b2/)
     expect(proof([end('b1')], { a2: [end('b1', { ...tieBreaker, isCutByForce: false })] })).toMatch(
       /^a2 has not confirmed that pvc-1 is frozen on b1/,
@@ -107,13 +107,13 @@ describe('the storage proof', () => {
     expect(refusal(storageProof(known, ['pvc-1']))).toContain('(a1: b1 was not known to be in freeze mode)')
   })
 
-  test('does not ask that a fenced node be cut off that is known to have stopped: it may follow again', () => {
+  test('does not require the disconnect of a fenced node that is known to have stopped', () => {
     const known = facts([end('b1'), end('b2', { isCutByForce: false, isConnected: true })])
     expect(storageProof({ ...known, isStopped: (node) => node === 'b2' }, ['pvc-1']).isProved).toBe(true)
     expect(storageProof({ ...known, isStopped: (node) => node === 'b1' }, ['pvc-1']).isProved).toBe(false)
   })
 
-  test('waits for the report of every survivor that may have the volume, and of no other', () => {
+  test('waits only for the reports of survivors that may have the volume', () => {
     expect(proof([end('b1'), storageEntry('a2')], { a2: undefined })).toMatch(/^a2 has not yet reported its replicas/)
     expect(proof(undefined, { a2: [end('b1'), storageEntry('a1')] })).toMatch(/^a1 has not yet reported its replicas/)
     // Only the lost node knew of that peer.
@@ -121,19 +121,19 @@ describe('the storage proof', () => {
     expect(proof([end('b1')], { a2: undefined })).toBe('held')
   })
 
-  test('holds for no volume, and for none that no survivor has', () => {
+  test('does not hold without a volume, or for one that no survivor has', () => {
     expect(proof([end('b1')], {}, [])).toBe('it has no DRBD volume')
     expect(proof([end('a2')])).toMatch(/^no survivor has a replica of pvc-1/)
   })
 })
 
-describe('a fence is not over', () => {
+describe('a fence is not finished', () => {
   const lost = [nodeId('b1'), nodeId('b2')]
   const frozen = end('b1', { isPrimary: true, isFrozen: true, isUnlocked: false })
   const noted = (text: string): StorageFacts['notes'] =>
     new Map([[nodeId('a2'), { incarnation: lifeOf(nodeId('a2')), epoch: membership.epoch, notes: [{ resource: 'pvc-1', text }] }]])
 
-  test('while a survivor’s writer stands still for the loss of its nodes, with the reason of that survivor', () => {
+  test('while a survivor’s writer is frozen for its nodes, and gives that survivor’s reason', () => {
     const text = 'drbdsetup resume-io failed (20): open(/var/lock/drbd-147-1001): Read-only file system'
     expect(frozenVolumes(facts([], { a2: [frozen] }, noted(text)), lost)).toEqual([
       `volume pvc-1 on a2: its writer has been frozen since b1 was lost (a2: ${text})`,
@@ -141,11 +141,11 @@ describe('a fence is not over', () => {
     expect(frozenVolumes(facts([frozen]), lost)).toHaveLength(1)
   })
 
-  test('while a survivor does not report how its volumes are', () => {
+  test('while a survivor does not report its volumes', () => {
     expect(frozenVolumes(facts([], { a2: undefined }), lost)).toEqual(['a2 has not yet reported whether its volumes are frozen'])
   })
 
-  test('for others than these', () => {
+  test('only for a frozen Primary that lost one of its nodes', () => {
     expect(frozenVolumes(facts([{ ...frozen, peer: 'a2' }]), lost)).toEqual([])
     expect(frozenVolumes(facts([{ ...frozen, isFrozen: false }]), lost)).toEqual([])
     expect(frozenVolumes(facts([{ ...frozen, isPrimary: false }]), lost)).toEqual([])

@@ -11,12 +11,12 @@ const memory = new Map([['pvc-1', remembered(['b1'])]])
 const nothing = { kind: 'known', readAtMs: 0, shown: [], resources: [] } as unknown as KnownDrbd
 const reading = () => ({ mayTrust: true, statementOf: () => undefined, hasGivenUp: () => false })
 
-test('what is known of a replica outlives that DRBD does not show it yet, and ends when it is taken away', () => {
+test('a replica’s record is kept until DRBD shows it, and is dropped when the replica is removed', () => {
   expect(afterReading(memory, nothing, new Set(), reading)).toEqual({ memory, isWriteRequired: false })
   expect(afterReading(memory, nothing, new Set(['pvc-1']), reading)).toEqual({ memory: new Map(), isWriteRequired: true })
 })
 
-test('whom this node left in order is known until it follows again, or boots', () => {
+test('a clean disconnect from a peer is remembered until this node reconnects or boots', () => {
   const peer = { resource: 'pvc-1', peer: 'b1', peerNodeId: 1 }
   const kept = { ...NO_REPLICAS, ...marksBefore(NO_REPLICAS, { kind: 'disconnect', ...peer }) }
   const boot = { id: bootId('boot-1'), zeroMs: 0 }
@@ -26,7 +26,7 @@ test('whom this node left in order is known until it follows again, or boots', (
   expect(parseKeptReplicas(replicasAsJson(kept, boot), { id: bootId('boot-2'), zeroMs: 0 }).left).toEqual(new Map())
 })
 
-test('a disk that fails takes with it all that was known of the replica', () => {
+test('a disk failure clears the replica’s record', () => {
   const kept = { ...NO_REPLICAS, memory, verdicts: new Map([['pvc-1', { kind: 'unknown', bases: new Map([['b1', 1]]) } as const]]) }
   const resourceWith = (diskState: string, connectionState: string, isClient = false) =>
     [

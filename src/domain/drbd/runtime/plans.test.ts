@@ -38,7 +38,7 @@ function plansWith(answers: readonly number[], isDryRun = false, epoch = () => 0
   return { plans, errors, failed, executed }
 }
 
-test('a command that fails is an error once, counted each time, and noted until it works', async () => {
+test('a failing command is logged as an error once, counted each time, and reported until it succeeds', async () => {
   const { plans, errors, failed, executed } = plansWith([20, 20, 0])
   for (const tries of [1, 2]) {
     plans.run()
@@ -55,7 +55,7 @@ test('a command that fails is an error once, counted each time, and noted until 
   expect(plans.notes()).toEqual([])
 })
 
-test('a plan that was done is not done in the next epoch, even before that epoch is saved', async () => {
+test('a completed plan does not count as completed in the next epoch, even before that epoch is saved', async () => {
   let epoch = 0
   const { plans } = plansWith([], false, () => epoch)
   plans.run()
@@ -64,7 +64,7 @@ test('a plan that was done is not done in the next epoch, even before that epoch
   expect(plans.isDone('pvc-1')).toBe(false)
 })
 
-test('a dry run names the command that is due, and leaves it out', async () => {
+test('a dry run logs the due command without running it', async () => {
   const { plans, executed } = plansWith([], true)
   plans.run()
   await vi.waitFor(() =>
@@ -106,7 +106,7 @@ function connecting(exitCode: number) {
   return { plans, reviewAt, connects: () => connects }
 }
 
-test('a connection that DRBD closes again at once is asked for every five seconds', async () => {
+test('a connection that DRBD closes at once is retried every five seconds', async () => {
   const { plans, reviewAt, connects } = connecting(0)
   for (const [atMs, expected] of [
     [0, 1],
@@ -119,7 +119,7 @@ test('a connection that DRBD closes again at once is asked for every five second
   }
 })
 
-test('a connect that failed is no split brain, for which somebody would give up data', async () => {
+test('a failed connect is not treated as a split brain', async () => {
   const { plans, reviewAt } = connecting(20)
   for (const atMs of [0, 1_000]) {
     await reviewAt(atMs)

@@ -17,7 +17,7 @@ function podVolumes(listPriorities = async (): Promise<ReadonlyMap<string, numbe
   return new PodVolumes({ kubeletDirectory: kubelet, resourceOfHandle: (handle) => handle.replace(/\/\d+$/, ''), listPriorities, nowMs })
 }
 
-test('finds the DRBD resource of a pod by the handle of its volume, whatever the PersistentVolume is called', async () => {
+test('finds a pod’s DRBD resource by its volume handle, whatever the PersistentVolume’s name', async () => {
   const pods = podVolumes()
   await vi.waitFor(() => expect(['files', 'cg-1', 'pv-disk'].map((name) => pods.has(name))).toEqual([true, true, false]), 10_000)
 })

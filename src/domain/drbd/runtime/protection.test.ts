@@ -11,7 +11,7 @@ const judged = (resource: string, ...reasons: readonly string[]): FreezeJudgemen
   warnings: [],
 })
 
-test('why volumes have no freeze mode is logged when it has lasted, once for all that share the reason', () => {
+test('a lasting lack of freeze mode is logged once for all volumes with the same reason', () => {
   const lines: string[] = []
   const write = (_: unknown, text: string) => lines.push(text)
   const log = createProtectionLog({ info: write, warn: write } as unknown as Log)

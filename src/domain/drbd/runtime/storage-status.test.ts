@@ -10,7 +10,7 @@ const resource = { name: 'pvc-1', role: 'Primary', connections: [], suspended: {
 const snapshot = { kind: 'known', resources: [resource], problems: [] } as unknown as DrbdSnapshot
 const inFreezeMode: FreezeJudgement = { resource: 'pvc-1', isConfigured: true, isOn: true, reasons: [], warnings: [] }
 
-test('a dry run warns of each volume that will stand still for a lost peer', () => {
+test('a dry run warns of each volume that would freeze for a lost peer', () => {
   const warnings = (isOn: boolean, isDryRun: boolean) =>
     storageStatus(snapshot, [{ ...inFreezeMode, isOn }], [], [], NO_REPLICAS, isDryRun).volumes.flatMap((volume) => volume.warnings)
   expect(warnings(true, true)).toEqual([expect.stringContaining('dry run: roomfence will not thaw it')])

@@ -97,7 +97,7 @@ const entry = (resource: string, change: Partial<StorageEntry> = {}): StorageEnt
   ...change,
 })
 
-test('at rest, volumes are reviewed every ten seconds, and reports are still sent every two', () => {
+test('when idle, volumes are reviewed every ten seconds, and reports are still sent every two', () => {
   const { node, sent, pass } = start()
   pass(15_000)
   const before = { reviews: node.reviews, sent: sent.length }
@@ -105,7 +105,7 @@ test('at rest, volumes are reviewed every ten seconds, and reports are still sen
   expect([node.reviews - before.reviews, sent.length - before.sent]).toEqual([1, 5])
 })
 
-test("a peer's new report ends the rest at once", () => {
+test('a peer’s new report ends the idle period at once', () => {
   const { storage, pass, hear } = start()
   pass(15_000)
   hear([entry('r0')])
@@ -113,7 +113,7 @@ test("a peer's new report ends the rest at once", () => {
   expect(storage.status().volumes.slice(0, 2)).toMatchObject([{ unconfirmedBy: [] }, { unconfirmedBy: ['b1'] }])
 })
 
-test('a reading that has become too old ends the rest, so nothing more is reported', () => {
+test('a stale reading ends the idle period, and nothing more is reported', () => {
   const { storage, node, sent, pass } = start()
   pass(15_000)
   const before = sent.length
