@@ -34,7 +34,7 @@ it.each([
   { kind: 'maintenance', target: 'b1', isOn: true },
   { kind: 'shutdown', target: 'b1', backMs: 100_000 },
   { kind: 'host', target: 'b1', how: 'soft-reboot', forMs: 3_000 },
-] as const)('a node that leaves in order unmounts without a reset: %o', async (fault) => {
+] as const)('a node that shuts down cleanly unmounts without a reset: %o', async (fault) => {
   const { movedAfterSeconds, ...counts } = await runWithDefaults([10_000, fault])
   expect(counts).toEqual({ resets: 0, mounts: 5 })
   expect(movedAfterSeconds).toBeLessThan(10)

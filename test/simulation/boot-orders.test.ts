@@ -115,20 +115,20 @@ const connected = [links.there, links.late].flatMap((link) =>
 const apart = Object.values(again).flatMap((fails) => boots.map((one) => scheduleOf(one, links.cut, fails, false)))
 
 describe('after a blackout', () => {
-  it('nobody is fenced, in whatever order the nodes boot, and all VMs go on', async () => {
+  it('no node is fenced in any boot order, and all VMs run again', async () => {
     expect(await firstWrong(shipped, connected, [...nobodyIsFenced, allRun])).toBeUndefined()
   }, 120_000)
 
-  it('with the link cut neither room writes before one of them has fenced the other', async () => {
+  it('with the link cut, neither room writes before one has fenced the other', async () => {
     expect(await firstWrong(shipped, apart, [...neverApart, oneGoesOn])).toBeUndefined()
   }, 120_000)
 
-  it('healthy nodes are fenced where whoever was not heard yet is suspected', async () => {
+  it('healthy nodes are fenced if nodes that were not heard yet are suspected', async () => {
     const mutant = await buildMutant([edit('consensus/protocol/contact.ts#isAwaited', '-Infinity', 'Infinity'), ...withoutInvariants])
     expect(await firstWrong(mutant, connected, nobodyIsFenced)).toMatchObject({ unmet: expect.stringContaining('fenced') })
   }, 120_000)
 
-  it('both rooms write where the first permit of a boot waits for nothing', async () => {
+  it('both rooms write if the first permit after a boot does not wait', async () => {
     const mutant = await buildMutant([
       edit('consensus/protocol/cold-start.ts#isWaitingForRooms', 'state.process.mayDiverge', 'nowMs < -1'),
       ...withoutInvariants,

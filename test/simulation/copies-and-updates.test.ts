@@ -45,7 +45,7 @@ const copied = everyOf(everyOf([5_200, 5_700, 6_200], [13_500, 14_500, 16_000]),
   }),
 )
 
-test('of two agents that run as one node neither decides, once both were heard', async () => {
+test('two agents that run as one node are both ignored once both were heard', async () => {
   expect(await firstWrong({ runSchedule }, copied)).toBeUndefined()
   const without = edit('consensus/protocol/step.ts#onMessage', 'if (isCopied(state, from, incarnation)) return', '')
   expect(await firstWrong(await buildMutant([without, ...withoutInvariants]), copied)).toBeDefined()
@@ -84,7 +84,7 @@ const understood = Array.from(
   }),
 )
 
-test('a newer format is used when all speak it, whatever order they are updated in', async () => {
+test('a newer format is used once all nodes support it, in any upgrade order', async () => {
   expect(await firstWrong({ runSchedule }, updated, understood)).toBeUndefined()
   const early = [
     edit(

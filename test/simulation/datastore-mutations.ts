@@ -5,7 +5,7 @@ import type { DirectedMutation } from './mutant.ts'
 
 export const datastoreMutations: readonly DirectedMutation[] = [
   {
-    name: 'an old instance of the datastore stays open, and its room believes it',
+    name: 'an old datastore instance stays open, and its room uses it',
     edits: [
       edit('domain/datastore/takeover.ts#closing', "actAnyway('close', reason)", "{ kind: 'none' }"),
       edit('domain/datastore/takeover.ts#withoutPermit', 'isFollowed || isHeardNow(facts) || isAlone || isStarting', 'true'),
@@ -14,25 +14,25 @@ export const datastoreMutations: readonly DirectedMutation[] = [
     schedule: oldApiServer,
   },
   {
-    name: 'an instance of the datastore serves on without a permit, though nothing is heard of the other one',
+    name: 'a datastore instance keeps serving without a permit while the other one is silent',
     edits: [edit('domain/datastore/takeover.ts#withoutPermit', 'isFollowed || isHeardNow(facts) || isAlone || isStarting', 'true')],
     caughtBy: 'P1 single writer',
     schedule: unheardTakeover,
   },
   {
-    name: 'a secured instance of the datastore serves on without a permit',
+    name: 'a secured datastore instance keeps serving without a permit',
     edits: [edit('domain/datastore/takeover.ts#isAnsweredNow', 'nowMs - answeredAtMs <= IN_TOUCH_MS', 'nowMs >= answeredAtMs')],
     caughtBy: 'P4 no stale start',
     schedule: securedPrimary,
   },
   {
-    name: 'an asynchronous standby goes on before its secured primary has stopped',
+    name: 'an asynchronous standby takes over before its secured primary has stopped',
     edits: [edit('domain/datastore/takeover.ts#takingOver', 'facts.nowMs < facts.otherStopsAtMs', 'facts.nowMs < 0')],
     caughtBy: 'P4 no stale start',
     schedule: securedPrimary,
   },
   {
-    name: 'a standby of the datastore is promoted though its primary did not vouch for it',
+    name: 'a datastore standby is promoted although its primary did not vouch for it',
     edits: [edit('domain/datastore/takeover.ts#isVouchedStandby', 'statement.vouchesFor !== self', 'statement.vouchesFor === 0')],
     caughtBy: 'P4 no stale start',
     schedule: standbyBehind,

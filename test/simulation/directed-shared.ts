@@ -6,13 +6,13 @@ import { longerBeforeLoss, otherConfiguration, shorterBeforeProof, shorterBefore
 
 export const directedShared: readonly DirectedMutation[] = [
   {
-    name: 'each node goes by its own configuration, whatever all agreed on',
+    name: 'each node uses its configured timings instead of the agreed ones',
     edits: [edit('consensus/protocol/timings.ts#timesInForce', '...membership?.times,', '')],
     caughtBy: 'P1 single writer',
     schedule: otherConfiguration,
   },
   {
-    name: 'the proofs count with longer times only later',
+    name: 'proofs adopt longer timings late',
     edits: [
       edit(
         'consensus/protocol/agreement.ts#timesProposal',
@@ -24,19 +24,19 @@ export const directedShared: readonly DirectedMutation[] = [
     schedule: longerBeforeLoss,
   },
   {
-    name: 'the proofs count with shorter times at once',
+    name: 'proofs adopt shorter timings at once',
     edits: [edit('consensus/protocol/agreement.ts#timesProposal', 'largerOf(times, isShortened ? now.times : now.proofTimes)', 'times')],
     caughtBy: 'P1 single writer',
     schedule: shorterUnheard,
   },
   {
-    name: 'the proofs count with shorter times before the longer ones have run out',
+    name: 'proofs adopt shorter timings before the longer ones have expired',
     edits: [edit('consensus/protocol/agreement.ts#hasSettled', 'nowMs - epoch.installedAtMs >', 'nowMs >= 0 *')],
     caughtBy: 'P1 single writer',
     schedule: shorterUnheard,
   },
   {
-    name: 'a proof counts with the times of today, and not of its fence',
+    name: 'a proof uses the current timings instead of those of its fence',
     edits: [
       edit('consensus/protocol/proof.ts#timedProof', 'silentAfterMs(times, watchdogMs)', 'silentAfterMs(proofTimesOf(state), watchdogMs)'),
     ],
@@ -44,19 +44,19 @@ export const directedShared: readonly DirectedMutation[] = [
     schedule: shorterBeforeProof,
   },
   {
-    name: 'the quarantine counts with the times in force',
+    name: 'the quarantine uses the timings in force instead of the proof timings',
     edits: [edit('consensus/protocol/running.ts#reviewQuarantine', 'proofTimesOf(state)', 'state.timings')],
     caughtBy: 'P1 single writer',
     schedule: shorterBeforeUnfence,
   },
   {
-    name: 'of two agents that run as one node the last one is believed',
+    name: 'the last of two agents that run as one node is trusted',
     edits: [edit('consensus/protocol/step.ts#onMessage', 'if (isCopied(state, from, incarnation)) return', '')],
     caughtBy: 'P2 single survivor',
     schedule: copiedState,
   },
   {
-    name: 'a member never has another address',
+    name: 'a member’s address never changes',
     edits: [
       edit(
         'consensus/protocol/proposal.ts#joinProposal',

@@ -8,7 +8,7 @@ import { runSchedule } from './bundled.ts'
 const SEEDS = 40
 
 describe('a directed schedule', () => {
-  it('is there for each mutation once', () => {
+  it('exists exactly once for each mutation', () => {
     const names = directed.map(({ name }) => name)
     expect(new Set(names).size).toBe(names.length)
   })

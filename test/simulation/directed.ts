@@ -65,7 +65,7 @@ export const directed: readonly DirectedMutation[] = [
   ...keptMutations,
   ...rareMutations,
   {
-    name: 'each attempt of those who lost the API server waits anew',
+    name: 'without the API server, each attempt restarts the arbitration delay',
     edits: [
       edit(
         'consensus/protocol/proposer.ts#mustWaitForOthers',
@@ -77,13 +77,13 @@ export const directed: readonly DirectedMutation[] = [
     schedule: lostWithItsApi,
   },
   {
-    name: 'what this node dropped counts as silence of the others',
+    name: 'packets that this node dropped count as its peers’ silence',
     edits: [edit('consensus/protocol/contact.ts#silentForMs', 'state.process.droppedAtMs > sinceMs', 'nowMs < 0')],
     caughtBy: 'P3 no self-made outage',
     schedule: overrunRoom,
   },
   {
-    name: 'who consented to its fence and stays after all runs again in the same epoch',
+    name: 'a node that cancels its consent runs again in the same epoch',
     edits: [
       edit('consensus/protocol/running.ts#mayRunUntilMs', 'isInQuarantine(state) || hasConsented(state) ||', 'isInQuarantine(state) ||'),
       edit(
@@ -97,7 +97,7 @@ export const directed: readonly DirectedMutation[] = [
     schedule: shutdownAborted,
   },
   {
-    name: 'a consent proves a later fence than the one that it was given for',
+    name: 'a consent proves a later fence than its own',
     edits: [
       edit(
         'consensus/protocol/consent.ts#isConsenting',
@@ -117,18 +117,20 @@ export const directed: readonly DirectedMutation[] = [
     caughtBy: 'P1 single writer',
     schedule: shutdownStuck,
   },
-  ...[
-    'what a fenced node remembers of its replicas is not distrusted',
-    'nobody asks what is remembered of a replica from before the cut',
-  ].map((name) => ({ name, edits: editsOf(name), caughtBy: 'P4 no stale start' as const, schedule: unfencedWithoutResync })),
+  ...['a fenced node trusts its replica records', 'a replica’s state from before the cut is ignored'].map((name) => ({
+    name,
+    edits: editsOf(name),
+    caughtBy: 'P4 no stale start' as const,
+    schedule: unfencedWithoutResync,
+  })),
   {
-    name: 'nobody asks for how long a lost room had written alone',
+    name: 'the time in which a lost room wrote alone is ignored',
     edits: [edit('domain/drbd/verdict.ts#MAX_LOST_MS', 'MAX_LOST_MS = 10_000', 'MAX_LOST_MS = Infinity')],
     caughtBy: 'P4 no stale start',
     schedule: aloneForLong,
   },
   {
-    name: 'a node without an agent is taken to have stopped at its last ack',
+    name: 'a node without an agent is assumed to have stopped at its last ack',
     edits: [edit('consensus/protocol/last-acked.ts#agentlessUntilMs', '!hasKilled', 'false')],
     caughtBy: 'P4 no stale start',
     schedule: () => rememberedAs('ordinary 912000499'),
@@ -140,20 +142,20 @@ export const directed: readonly DirectedMutation[] = [
     schedule: (seed) => reordered(rememberedAs('ordinary 912001551'), seed),
   },
   {
-    name: 'the witness is not asked until when it acked a lost room',
+    name: 'the witness’s last ack to a lost room is ignored',
     edits: [edit('consensus/protocol/last-acked.ts#lastAck', 'fence.witnessAckedAtMs ?? Infinity', '-1e9')],
     caughtBy: 'P4 no stale start',
     schedule: () => rememberedAs('ordinary 987041308'),
   },
   {
-    name: 'the witness is taken to have acked nobody whom it acked until the fence',
+    name: 'the witness is assumed not to have acked a room that it acked until the fence',
     edits: [edit('consensus/protocol/witness-view.ts#hearLastAcks', 'certainlyByMs(proofTimesOf(state), agoMs, nowMs)', '-1e9')],
     caughtBy: 'P1 single writer',
     schedule: ackedByWitness,
   },
   {
-    name: 'permits last twice as long as the voters believe',
-    edits: editsOf('permits last twice as long as the voters believe'),
+    name: 'permits last twice as long as the voters assume',
+    edits: editsOf('permits last twice as long as the voters assume'),
     caughtBy: 'P1 single writer',
     schedule: lastPetOfLostRoom,
   },
@@ -182,7 +184,7 @@ export const directed: readonly DirectedMutation[] = [
     schedule: notInstalled,
   },
   {
-    name: 'the proof has no floor: acks of the epoch before count alone',
+    name: 'the timed proof may count from before the previous epoch was installed',
     edits: [
       edit('consensus/protocol/proof.ts#lastAckOf', 'Math.max(fence.floorMs, majority.ackedAtMs)', 'majority.ackedAtMs'),
       ...oldStatementOfWatchdog,
@@ -200,13 +202,13 @@ export const directed: readonly DirectedMutation[] = [
     schedule: statementKept,
   },
   {
-    name: 'a register that went back is believed',
-    edits: editsOf('a register that went back is believed'),
+    name: 'a rolled-back register is trusted',
+    edits: editsOf('a rolled-back register is trusted'),
     caughtBy: 'P2 single survivor',
     schedule: registerWentBack,
   },
   {
-    name: 'the register is taught from what was read of it before others saw it newer',
+    name: 'the register is updated from a reading that is older than a peer’s',
     edits: [
       edit(
         'consensus/protocol/witness-view.ts#teachWitness',
@@ -220,7 +222,7 @@ export const directed: readonly DirectedMutation[] = [
   },
   {
     // Each of these rules covers the other: an un-fence needs a stated kill, and a node that is un-fenced without one kills first.
-    name: 'a node is un-fenced without having killed, and does not kill for a fence that it skipped',
+    name: 'a node is un-fenced without a kill, and does not kill for a fence that it missed',
     edits: [
       ...noKillBeforeUnfence,
       edit(
@@ -233,27 +235,27 @@ export const directed: readonly DirectedMutation[] = [
     schedule: backWithItsPaused,
   },
   {
-    name: 'an un-fenced node does not wait for the permits of those who do not know',
+    name: 'an un-fenced node does not wait for the permits of uninformed agents',
     edits: noWaitAfterUnfence,
     caughtBy: 'P1 single writer',
     schedule: quarantineUnheard,
   },
   {
-    name: 'an un-fenced node does not wait for what is under way to the API server',
+    name: 'an un-fenced node does not wait for API calls in flight',
     edits: [edit('consensus/protocol/timings.ts#quarantineMs', '(permitMs + 2 * apiCallMs)', 'permitMs')],
     caughtBy: 'P1 single writer',
     schedule: quarantineWhileUnderWay,
     seeds: 40,
   },
   {
-    name: 'a voter vouches for a watchdog by what was stated under other votes',
+    name: 'a voter reports a watchdog that was stated under other votes',
     // Room b also gets no vote while a voter sends no storage report.
     edits: [...oldStatementOfWatchdog, edit('domain/drbd/replicas/in-sync.ts#catchUp', 'reported(node) === undefined', 'false')],
     caughtBy: 'P1 single writer',
     schedule: watchdogOfBefore,
   },
   {
-    name: 'who remembers nothing of the witness teaches it',
+    name: 'a node that knows no register version updates the witness',
     edits: [
       edit(
         'consensus/protocol/witness-view.ts#teachWitness',
@@ -266,7 +268,7 @@ export const directed: readonly DirectedMutation[] = [
     seeds: 12,
   },
   {
-    name: 'a witness that was restored once more is written anew as if it had never been born',
+    name: 'a witness that was restored twice is initialized again',
     edits: [
       edit('consensus/protocol/witness-view.ts#teachWitness', '&& !isSeatSeen(state)', ''),
       edit('consensus/protocol/proposer.ts#isOlderThanSeen', 'isSeatSeen(state)', 'register.version < 0'),
@@ -275,7 +277,7 @@ export const directed: readonly DirectedMutation[] = [
     schedule: bornTwice,
   },
   {
-    name: 'that an epoch is installed is forgotten on restart',
+    name: 'a restart forgets that an epoch is installed',
     edits: [
       edit('consensus/protocol/state.ts#epochOnDisk', 'durable.installedEpoch === durable.membership.epoch', 'durable.installedEpoch < -1'),
     ],
@@ -283,14 +285,14 @@ export const directed: readonly DirectedMutation[] = [
     schedule: installedLongAgo,
   },
   {
-    name: 'that wait does not count a stop right before the call',
+    name: 'the quarantine ignores a stall just before an API call',
     edits: [edit('consensus/protocol/timings.ts#quarantineMs', '2 * apiCallMs', 'apiCallMs')],
     caughtBy: 'P1 single writer',
     schedule: quarantineWhileStopped,
     seeds: 40,
   },
   {
-    name: 'an un-fenced node runs what it has, whether it belongs there or not',
+    name: 'an un-fenced node resumes its pods without checking that they are still bound',
     edits: [
       edit(
         'consensus/protocol/running.ts#reviewQuarantine',
@@ -304,8 +306,8 @@ export const directed: readonly DirectedMutation[] = [
   },
   {
     // A pause in the epoch before the fence is no kill under the fence; so the mutant also pauses where it should kill.
-    name: 'a fenced node pauses, and states that it killed',
-    edits: editsOf('a node that learns its fence pauses, and states that it killed'),
+    name: 'a fenced node only pauses, but reports a kill',
+    edits: editsOf('a node that learns its fence only pauses, but reports a kill'),
     caughtBy: 'P1 single writer',
     schedule: backWithItsPaused,
   },
@@ -322,20 +324,20 @@ export const directed: readonly DirectedMutation[] = [
     schedule: bothSwap,
   },
   {
-    name: 'a witness read that was no ack grants',
-    edits: editsOf('a witness read that was no ack grants'),
+    name: 'an uncounted witness read grants a permit',
+    edits: editsOf('an uncounted witness read grants a permit'),
     caughtBy: 'P1 single writer',
     schedule: readsOnAfterSwap,
   },
   {
-    name: 'a heartbeat that was received extends the permit, not only an echo',
-    edits: editsOf('a heartbeat that was received extends the permit, not only an echo'),
+    name: 'a received heartbeat extends the permit like an ack',
+    edits: editsOf('a received heartbeat extends the permit like an ack'),
     caughtBy: 'P1 single writer',
     schedule: deafEars,
   },
   {
-    name: 'an ack counts from its arrival, not from the heartbeat that it echoes: a paused workload goes on with a stale one',
-    edits: editsOf('an ack counts from its arrival, not from the heartbeat that it echoes'),
+    name: 'an ack counts from its arrival, so a paused workload resumes on a stale ack',
+    edits: editsOf('an ack counts from its arrival instead of from its heartbeat'),
     caughtBy: 'P1 single writer',
     schedule: lateAcks,
   },
@@ -361,7 +363,7 @@ export const directed: readonly DirectedMutation[] = [
     seeds: 40,
   },
   {
-    name: 'silence counts while the observer itself was asleep',
+    name: 'silence counts while the observing agent was stalled',
     edits: [
       edit(
         'consensus/protocol/contact.ts#silentForMs',
@@ -377,8 +379,8 @@ export const directed: readonly DirectedMutation[] = [
     seeds: 200,
   },
   {
-    name: 'a voter promises to a lower ballot',
-    edits: editsOf('a voter promises to a lower ballot'),
+    name: 'a voter promises a lower ballot',
+    edits: editsOf('a voter promises a lower ballot'),
     caughtBy: 'P2 single survivor',
     schedule: lowerBallotAfterHigher,
   },
@@ -390,7 +392,7 @@ export const directed: readonly DirectedMutation[] = [
   },
   {
     // Covered by the truth of what a voter says of its last ack; so the mutant dates that to its acceptance.
-    name: 'a voter keeps acking what it accepted to fence, and dates its last ack to before',
+    name: 'a voter keeps acking a node whose fence it accepted, and backdates its last ack',
     edits: [
       edit(
         'consensus/protocol/acceptor.ts#isDoorOpen',

@@ -7,7 +7,7 @@ const nobodyAsksForTheTime = edit('domain/drbd/verdict.ts#MAX_LOST_MS', 'MAX_LOS
 
 export const mutationsOfDeeds: readonly Mutation[] = [
   {
-    name: 'a pause that is verified is followed by a kill',
+    name: 'a verified pause is followed by a kill',
     edits: [
       edit(
         'consensus/protocol/running.ts#reviewContainment',
@@ -70,14 +70,14 @@ export const mutationsOfDeeds: readonly Mutation[] = [
     firstSeed: 203,
   },
   {
-    name: 'what a fenced node remembers of its replicas is not distrusted',
+    name: 'a fenced node trusts its replica records',
     edits: [edit('domain/drbd/memory.ts#distrust', "{ ...known, confirmation: 'none' }", 'known'), nobodyAsksForTheTime],
     caughtBy: 'P4 no stale start',
     firstSeed: undefined,
   },
   {
     // The planner in freeze mode, the data gate of a delete, and the storage proof.
-    name: 'nobody asks what is remembered of a replica from before the cut',
+    name: 'a replica’s state from before the cut is ignored',
     edits: [
       edit('domain/drbd/verdict.ts#doubtAboutFenced', '!isTrusted(known)', 'view.nowMs < 0'),
       nobodyAsksForTheTime,
@@ -93,13 +93,13 @@ export const mutationsOfDeeds: readonly Mutation[] = [
     firstSeed: 193,
   },
   {
-    name: 'a fenced node that comes back on an empty disk is let in',
+    name: 'a fenced node that returns with an empty disk is admitted',
     edits: [edit('consensus/protocol/proposal.ts#joinProposal', "before?.standing === 'fenced' ? 'fenced' : 'observing'", "'observing'")],
     caughtBy: 'P5 nothing forgotten',
     firstSeed: 41,
   },
   {
-    name: 'a fence that the API server forgot with a rollback is not written again',
+    name: 'a fence that an API server rollback erased is not written again',
     edits: [
       edit('app/agent/fences/coordinator.ts#Coordinator.noticeApi', 'this.failovers.repeatAll()', ''),
       edit('app/agent/fences/fenced-nodes.ts#FencedNodes.noticeLostTaint', 'this.#failovers.repeat(lastFence)', ''),

@@ -60,7 +60,7 @@ export const harmMutations: readonly ScenarioMutation[] = [
     scenario: 'next-host-reboots-at-once',
   },
   {
-    name: 'a host goes although its fence is still expected',
+    name: 'a host shuts down although its fence is still expected',
     edits: [edit('consensus/protocol/shutdown.ts#isFenceExpected', 'hearsOtherVoter(state, state.durable.membership, nowMs)', 'false')],
     scenario: 'room-shut-down-node-by-node',
   },

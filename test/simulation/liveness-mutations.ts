@@ -58,19 +58,19 @@ export const livenessMutations: readonly ScenarioMutation[] = [
     isFreezeMode: true,
   },
   {
-    name: 'a slow save gives no sign of life',
+    name: 'a slow save sends no sign of life',
     edits: [edit('consensus/protocol/slow-saves.ts#onBareSign', 'contact.aliveAtMs = nowMs', '')],
     scenario: 'room-with-slow-disks',
     isFreezeMode: true,
   },
   {
-    name: 'a hanging save gives signs of life for ever',
+    name: 'a hung save sends signs of life forever',
     edits: [edit('consensus/protocol/slow-saves.ts#signalSlowSave', 'timings.strandedMs', 'Infinity')],
     scenario: 'room-with-hanging-disks',
     isFreezeMode: true,
   },
   {
-    name: 'every attempt gets the same time',
+    name: 'every attempt has the same timeout',
     edits: [edit('consensus/protocol/slow-saves.ts#MAX_DOUBLINGS', 'MAX_DOUBLINGS = 4', 'MAX_DOUBLINGS = 0')],
     scenario: 'survivors-with-slow-disks',
     isFreezeMode: true,

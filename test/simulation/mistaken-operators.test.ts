@@ -13,7 +13,7 @@ import { runSchedule } from './bundled.ts'
 
 const seeds = Array.from({ length: Number(process.env['MISTAKES'] ?? 8) }, (_, index) => index + 1)
 
-it.each(seeds)('the healthy room keeps its VMs, and the cluster becomes whole again (%i)', async (seed) => {
+it.each(seeds)('the healthy room keeps its VMs, and the cluster recovers (%i)', async (seed) => {
   const random = randomFrom(seed)
   const { schedule } = random.pick(findScenario('false-confirmation'))
   const [isolated, healthy] = random.pick([

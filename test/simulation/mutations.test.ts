@@ -17,11 +17,11 @@ const seedsFrom = (from: number, count: number): readonly number[] => Array.from
 describe('ordinary hostile schedules', () => {
   const found: { readonly name: string; readonly caught: Caught | undefined }[] = []
 
-  it('are judged against mutations that each have their own name', () => {
+  it('are tested against uniquely named mutations', () => {
     expect(new Set(mutations.map(({ name }) => name)).size).toBe(mutations.length)
   })
 
-  it('fail by each property but one that others come before', () => {
+  it('can violate every property except lost-write, which another one precedes', () => {
     const byProperty: Readonly<Record<Property, boolean>> = {
       'P1 single writer': true,
       'P2 single survivor': true,
@@ -40,7 +40,7 @@ describe('ordinary hostile schedules', () => {
     expect([...new Set(mutations.map(({ caughtBy }) => caughtBy))].toSorted()).toEqual(expected.toSorted())
   })
 
-  it('leave only those to directed schedules that have one', () => {
+  it('leave a mutation out only if it has a directed schedule', () => {
     const rare = mutations.filter(({ firstSeed }) => firstSeed === undefined)
     expect(rare.filter(({ edits }) => !directed.some((one) => one.edits === edits)).map(({ name }) => name)).toEqual([])
   })
@@ -59,7 +59,7 @@ describe('ordinary hostile schedules', () => {
     searchSeeds > 0 ? 1_200_000 : 120_000,
   )
 
-  it('hold every property with the shipped code, on the very seeds that catch the mutations', async () => {
+  it('violate no property with the shipped code, on the seeds that catch the mutations', async () => {
     for (const seed of new Set(mutations.flatMap(({ firstSeed }) => firstSeed ?? [])))
       expect((await runSchedule(generate(seed, 'hostile'))).violations, `seed ${seed}`).toEqual([])
   })

@@ -48,7 +48,7 @@ export const mutations: readonly Mutation[] = [
     firstSeed: 34,
   },
   {
-    name: 'one node that is back carries the vote of its room',
+    name: 'a single returned node carries its room’s vote',
     edits: [edit('consensus/protocol/membership.ts#maySpeakForRoom', '2 * voters', 'voters > 0 || 0')],
     caughtBy: 'P3 no self-made outage',
     firstSeed: 1,
@@ -67,7 +67,7 @@ export const mutations: readonly Mutation[] = [
     firstSeed: 1,
   },
   {
-    name: 'the watchdog is not waited for at all',
+    name: 'the timed proof ignores the watchdog',
     edits: [edit('consensus/protocol/timings.ts#silentAfterMs', 'Math.max(killMs, watchdogMs) + 2 * watchdogMs)', 'killMs)')],
     caughtBy: 'P1 single writer',
     firstSeed: 29,
@@ -79,7 +79,7 @@ export const mutations: readonly Mutation[] = [
     firstSeed: 10,
   },
   {
-    name: 'a voter accepts under a lower ballot than it promised',
+    name: 'a voter accepts a lower ballot than it promised',
     edits: [
       edit(
         'consensus/protocol/acceptor.ts#onAccept',
@@ -101,13 +101,13 @@ export const mutations: readonly Mutation[] = [
     firstSeed: 292,
   },
   {
-    name: 'evidence of life is no veto',
+    name: 'a sign of life does not veto a fence',
     edits: [edit('consensus/protocol/veto.ts#fenceVeto', '(life) => life !== undefined', '() => false')],
     caughtBy: 'P3 no self-made outage',
     firstSeed: 51,
   },
   {
-    name: 'a value that was found gives way although it may have been chosen',
+    name: 'a discovered value is replaced although it may have been chosen',
     edits: [
       edit(
         'consensus/protocol/proposer.ts#ruleOut',
@@ -119,7 +119,7 @@ export const mutations: readonly Mutation[] = [
     firstSeed: 249,
   },
   {
-    name: 'what the witness has is overwritten, not adopted',
+    name: 'the witness’s value is overwritten instead of adopted',
     edits: [
       edit(
         'consensus/protocol/proposer.ts#swap',
@@ -131,13 +131,13 @@ export const mutations: readonly Mutation[] = [
     firstSeed: 30,
   },
   {
-    name: 'an agent with a conflict or a fence of its own still thaws: the kill is skipped',
+    name: 'an agent with a conflict or its own fence skips the kill and thaws',
     edits: [edit('consensus/protocol/running.ts#targetLevel', "if (isKilling(state)) return 'kill'", '')],
     caughtBy: 'P6 it ends',
     firstSeed: 1,
   },
   {
-    name: 'what a dead process paused is not thawed',
+    name: 'workloads that a crashed agent paused are not resumed',
     edits: [
       edit('consensus/protocol/running.ts#reviewContainment', "if (state.process.containment.target === 'none') contain(out, 'none')", ''),
       edit('app/agent/guard/containing.ts#Containing', '#resumeAtMs = -Infinity', '#resumeAtMs = Infinity'),
@@ -146,7 +146,7 @@ export const mutations: readonly Mutation[] = [
     firstSeed: undefined,
   },
   {
-    name: 'a failed write is not tried again',
+    name: 'a failed write is not retried',
     edits: [
       edit(
         'consensus/protocol/outbox.ts#retryPersist',
@@ -190,7 +190,7 @@ export const mutations: readonly Mutation[] = [
   },
   {
     // The quarantine would hide this mutation, so it is removed too.
-    name: 'the restart grace frees a contained node',
+    name: 'the restart grace period releases a contained node',
     edits: [
       edit(
         'consensus/protocol/running.ts#targetLevel',
@@ -203,7 +203,7 @@ export const mutations: readonly Mutation[] = [
     firstSeed: 228,
   },
   {
-    name: "the others accept before the witness's swap held",
+    name: 'voters accept before the witness’s swap has succeeded',
     edits: [
       edit(
         'consensus/protocol/proposer.ts#swap',
@@ -238,7 +238,7 @@ export const mutations: readonly Mutation[] = [
     firstSeed: 1172,
   },
   {
-    name: 'a heartbeat that was received extends the permit, not only an echo',
+    name: 'a received heartbeat extends the permit like an ack',
     edits: [
       edit(
         'consensus/protocol/step.ts#onHeartbeat',
@@ -250,7 +250,7 @@ export const mutations: readonly Mutation[] = [
     firstSeed: undefined,
   },
   {
-    name: 'an ack counts from its arrival, not from the heartbeat that it echoes',
+    name: 'an ack counts from its arrival instead of from its heartbeat',
     edits: [
       edit(
         'consensus/protocol/step.ts#onAck',
@@ -262,7 +262,7 @@ export const mutations: readonly Mutation[] = [
     firstSeed: undefined,
   },
   {
-    name: 'a voter promises to a lower ballot',
+    name: 'a voter promises a lower ballot',
     edits: [
       edit(
         'consensus/protocol/acceptor.ts#onPrepare',
@@ -290,7 +290,7 @@ export const mutations: readonly Mutation[] = [
     firstSeed: undefined,
   },
   {
-    name: 'a voter keeps acking what it accepted to fence',
+    name: 'a voter keeps acking a node whose fence it accepted',
     edits: [
       edit(
         'consensus/protocol/acceptor.ts#isDoorOpen',
@@ -314,7 +314,7 @@ export const mutations: readonly Mutation[] = [
     firstSeed: 80,
   },
   {
-    name: 'a node that learns its fence pauses, and states that it killed',
+    name: 'a node that learns its fence only pauses, but reports a kill',
     edits: [
       edit('consensus/protocol/running.ts#targetLevel', "return 'kill'", "return 'pause'"),
       edit('consensus/protocol/running.ts#reviewContainment', "level === 'kill' && isVerified", "level !== 'none' && isVerified"),
@@ -324,7 +324,7 @@ export const mutations: readonly Mutation[] = [
     firstSeed: 10,
   },
   {
-    name: 'a witness read that was no ack grants',
+    name: 'an uncounted witness read grants a permit',
     edits: [
       edit('consensus/protocol/witness-view.ts#onWitness', 'answer.isCounted', 'answer.id > 0'),
       edit(
@@ -337,7 +337,7 @@ export const mutations: readonly Mutation[] = [
     firstSeed: undefined,
   },
   {
-    name: 'a node is un-fenced without having killed',
+    name: 'a node is un-fenced without a kill',
     edits: [
       edit(
         'consensus/protocol/proposal.ts#unfenceProposal',
@@ -350,7 +350,7 @@ export const mutations: readonly Mutation[] = [
     firstSeed: undefined,
   },
   {
-    name: 'a register that went back is believed',
+    name: 'a rolled-back register is trusted',
     edits: [
       edit('consensus/protocol/witness-view.ts#see', 'isOlderThanSeen(state, register)', 'register.version < 0'),
       edit('consensus/protocol/proposer.ts#swap', 'isOlderThanSeen(state, register)', 'register.version < 0'),
@@ -359,19 +359,19 @@ export const mutations: readonly Mutation[] = [
     firstSeed: 42,
   },
   {
-    name: 'permits last twice as long as the voters believe',
+    name: 'permits last twice as long as the voters assume',
     edits: [edit('consensus/protocol/permit.ts#addGrant', 'sentAtMs + permitMs', 'sentAtMs + 2 * permitMs')],
     caughtBy: 'P1 single writer',
     firstSeed: 55,
   },
   {
-    name: 'an invariant sees what is sent before it is written',
+    name: 'a message is sent before it is saved, which an invariant detects',
     edits: [edit('consensus/protocol/outbox.ts#emit', 'state.disk.persistedVersion < state.disk.version', 'state.disk.version < 0')],
     caughtBy: 'invariant',
     firstSeed: 1,
   },
   {
-    name: 'an invariant sees workloads that run in quarantine',
+    name: 'workloads run in quarantine, which an invariant detects',
     edits: [edit('consensus/protocol/running.ts#mayRunUntilMs', 'const isWaiting = isInQuarantine(state) ||', 'const isWaiting =')],
     caughtBy: 'invariant',
     firstSeed: 1,

@@ -18,11 +18,11 @@ async function brokenBy(watchdogMs: number | undefined, isFreezeMode: boolean): 
 }
 
 describe('a room of guests that are paused for longer than their watchdogs', () => {
-  it('goes on writing after the others have taken its VMs for dead', async () => {
+  it('keeps writing after the other room has restarted its VMs', async () => {
     expect(await brokenBy(HOSTILE_WATCHDOG_MS, false)).toContain('P1 single writer')
   })
 
-  it.each([true, false])('is waited for where it states no watchdog (freeze mode: %s)', async (isFreezeMode) => {
+  it.each([true, false])('is waited for if it states no watchdog (freeze mode: %s)', async (isFreezeMode) => {
     expect(await brokenBy(undefined, isFreezeMode)).toEqual([])
   })
 })

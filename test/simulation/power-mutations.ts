@@ -5,7 +5,7 @@ import { answerOfAnotherLife, switchedOffLate } from './power-schedules.ts'
 
 export const powerMutations: readonly DirectedMutation[] = [
   {
-    name: 'an Off that a BMC was asked for before the fence counts',
+    name: 'an Off answer counts although it was requested before the fence',
     edits: [
       edit('consensus/protocol/power.ts#seePower', '!epoch.isInstalled || sentAtMs < epoch.installedAtMs', '!epoch.isInstalled'),
       edit('consensus/protocol/power.ts#seePower', 'sentAtMs - fence.offSeenAtMs', 'nowMs - fence.offSeenAtMs'),
@@ -14,7 +14,7 @@ export const powerMutations: readonly DirectedMutation[] = [
     schedule: answerOfAnotherLife,
   },
   {
-    name: 'an un-fence does not wait for an open order to switch the node off',
+    name: 'an un-fence does not wait for an open power-off order',
     edits: [edit('consensus/protocol/power-orders.ts#openOrder', 'durable.powerOrders.length === 0', 'durable.powerOrders.length >= 0')],
     caughtBy: 'killed unfenced',
     schedule: switchedOffLate,

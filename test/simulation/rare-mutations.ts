@@ -18,12 +18,12 @@ const rollbackAfterFailover = (seed: number) =>
 
 const stories: readonly Omit<DirectedMutation, 'edits'>[] = [
   { name: 'freeze mode is thawed before the commit', caughtBy: 'P1 single writer', schedule: losingProposal },
-  { name: 'a node is un-fenced without having killed', caughtBy: 'P1 single writer', schedule: backWithoutKill },
-  { name: 'a failed write is not tried again', caughtBy: 'P3 no self-made outage', schedule: fullForAMoment },
-  { name: 'what a dead process paused is not thawed', caughtBy: 'P7 no stall', schedule: crashedWhilePaused },
-  { name: 'a voter accepts under a lower ballot than it promised', caughtBy: 'P2 single survivor', schedule: acceptAfterHigherPromise },
+  { name: 'a node is un-fenced without a kill', caughtBy: 'P1 single writer', schedule: backWithoutKill },
+  { name: 'a failed write is not retried', caughtBy: 'P3 no self-made outage', schedule: fullForAMoment },
+  { name: 'workloads that a crashed agent paused are not resumed', caughtBy: 'P7 no stall', schedule: crashedWhilePaused },
+  { name: 'a voter accepts a lower ballot than it promised', caughtBy: 'P2 single survivor', schedule: acceptAfterHigherPromise },
   {
-    name: 'a fence that the API server forgot with a rollback is not written again',
+    name: 'a fence that an API server rollback erased is not written again',
     caughtBy: 'P5 nothing forgotten',
     schedule: rollbackAfterFailover,
   },

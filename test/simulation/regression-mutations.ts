@@ -18,7 +18,7 @@ const replayed = (name: string): Pick<DirectedMutation, 'schedule' | 'seeds'> =>
 
 export const keptMutations: readonly DirectedMutation[] = [
   {
-    name: 'an API server reads what a datastore knew before the fence of its node',
+    name: 'an API server reads a datastore’s state from before its node’s fence',
     edits: [
       edit(
         'domain/datastore/takeover.ts#isLeftBehind',
@@ -30,19 +30,19 @@ export const keptMutations: readonly DirectedMutation[] = [
     schedule: oldPrimaryOfLastRoom,
   },
   {
-    name: 'a proof that was acted upon is asked for again when the agent restarts',
+    name: 'a restarted agent waits again for a proof that it has already used',
     edits: [edit('domain/drbd/survivor.ts#planTakeover', 'provedStopped.has(peer) || view.settled.has(peer)', 'provedStopped.has(peer)')],
     caughtBy: 'P7 no stall',
     ...replayed('hostile 852021723'),
   },
   {
-    name: 'a node without a disk lets a returning replica in before the newest one has met it',
+    name: 'a diskless node connects a returning replica before the newest replica has',
     edits: [edit('domain/drbd/replicas/views.ts#mayBeRead', '!isDiskless(resource) &&', '')],
     caughtBy: 'P4 no stale start',
     schedule: disklessBetweenReplicas,
   },
   {
-    name: 'who was kept from acks by a value that a forced epoch has ended is fenced at once',
+    name: 'a node that an unfinished value kept from acks is fenced right after a forced epoch',
     // This schedule needs the early fence that the wait after an outage prevents.
     edits: [
       edit('consensus/protocol/learning.ts#beginInProcess', "membership.cause.kind === 'forced'", 'nowMs < 0'),
@@ -52,14 +52,14 @@ export const keptMutations: readonly DirectedMutation[] = [
     ...replayed('hostile 849437726'),
   },
   {
-    name: 'a diskless node is believed to have left a volume only once it votes',
+    name: 'a diskless node’s report that it left a volume counts only once it votes',
     edits: [edit('domain/drbd/replicas/reports.ts#peerStatements', 'standing !== undefined', 'standing === undefined')],
     caughtBy: 'P7 no stall',
     schedule: (seed) => anewAs('hostile storage 807404923', seed),
     seeds: 40,
   },
   {
-    name: 'a node without a disk reads from a replica that lacks writes, as long as it has a good one, too',
+    name: 'a diskless node reads from a stale replica as long as it also has a current one',
     edits: [
       edit(
         'domain/drbd/survivor.ts#doubtWithoutDisk',
@@ -75,13 +75,13 @@ export const keptMutations: readonly DirectedMutation[] = [
     },
   },
   {
-    name: 'a node without a watchdog is believed to have stopped writing when its permit ended',
+    name: 'a node without a watchdog is assumed to stop writing when its permit ends',
     edits: [edit('consensus/protocol/last-acked.ts#agentlessUntilMs', 'stopsAtMs(state, node, -Infinity) === Infinity', 'false')],
     caughtBy: 'P4 no stale start',
     ...replayed('array 916022040'),
   },
   {
-    name: 'the witness decides a fence although a room mate has just fallen silent',
+    name: 'the witness decides a fence although a room peer has just gone silent',
     edits: [edit('consensus/protocol/proposer.ts#advancePrepare', 'mayBeOutnumbered(state, now, attempt, nowMs)', 'false')],
     caughtBy: 'P3 no self-made outage',
     ...replayed('hostile 201063'),

@@ -25,7 +25,7 @@ const logOf = async (seed: number): Promise<readonly string[]> =>
 
 const secondsOf = (log: readonly string[], what: RegExp): number => Number.parseFloat(log.find((line) => what.test(line)) ?? 'NaN')
 
-test('none of its nodes votes while the old instance waits to be made anew', async () => {
+test('no node of a returning room votes until its old datastore instance is rebuilt', async () => {
   const waits: number[] = []
   for (let seed = 1; seed <= 12; seed++) {
     const log = await logOf(seed)

@@ -58,7 +58,7 @@ async function rebootAll(world: World, mayGo: (node: SimNode) => boolean): Promi
 }
 
 test.each([1, 2, 3, 4, 5])(
-  'with %i nodes a room, a rolling reboot that waits for check-reboot stalls no other VM for 5 s',
+  'with %i nodes per room, a rolling reboot that waits for check-reboot stalls no other VM for 5 s',
   async (size) => {
     const world = worldOf(size)
     expect(await rebootAll(world, (node) => isAllowed(world, node))).toBeLessThanOrEqual(5_000)
@@ -67,6 +67,6 @@ test.each([1, 2, 3, 4, 5])(
   },
 )
 
-test('the same reboot without the gate stalls a VM on a node that nobody touches', async () => {
+test('the same reboot without the gate stalls a VM on an unaffected node', async () => {
   expect(await rebootAll(worldOf(2), () => true)).toBeGreaterThan(5_000)
 })

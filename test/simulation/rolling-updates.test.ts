@@ -21,13 +21,13 @@ describe.each([
   [3, 4, 2],
   [3, 4, 3],
 ])('from format %i to %i, seed %i', (older, newer, seed) => {
-  it('an update node by node ends in the newer format, and nothing else is chosen for it', async () => {
+  it('a rolling upgrade ends in the newer format, and causes no other epoch', async () => {
     const { violations, chosen } = await run(seed, older, [...update(newer, 'a1', 'a2', 'b1', 'b2'), [20_000, raise]])
     expect(violations).toEqual([])
     expect(chosen).toEqual(['genesis', 'format by operator'])
   })
 
-  it('the newer format waits for the last node, and the version before comes back', async () => {
+  it('the newer format waits for the last node, and a rollback works until then', async () => {
     const { violations, chosen } = await run(seed, older, [
       ...update(newer, 'a1', 'a2', 'b1'),
       [18_000, raise],
@@ -39,7 +39,7 @@ describe.each([
     expect(chosen).toEqual(['genesis'])
   })
 
-  it('a node that is rolled back too late runs nothing, and the others go on without it', async () => {
+  it('a node that is rolled back too late runs nothing, and the others continue without it', async () => {
     const { violations, chosen } = await run(seed, older, [
       ...update(newer, 'a1', 'a2', 'b1', 'b2'),
       [20_000, raise],

@@ -22,7 +22,7 @@ export const scenarioMutations: readonly ScenarioMutation[] = [
     isFreezeMode: true,
   },
   {
-    name: 'a node that states for ever that no majority acks it is alive',
+    name: 'a node that reports no majority forever counts as alive',
     edits: [edit('consensus/protocol/contact.ts#isStranded', "member !== undefined && member.standing !== 'fenced'", 'false')],
     scenario: 'room-heard-but-not-reached',
   },
@@ -42,12 +42,12 @@ export const scenarioMutations: readonly ScenarioMutation[] = [
     isFreezeMode: true,
   },
   {
-    name: 'a host that stops does not consent to its fence',
+    name: 'a host that shuts down does not consent to its fence',
     edits: [edit('consensus/protocol/consent.ts#wantsFence', 'return process.isHostStopping ||', 'return')],
     scenario: 'node-rebooted-in-order',
   },
   {
-    name: 'who was not heard since a boot is taken for dead, and not for booting',
+    name: 'a node that was not heard since a boot counts as dead instead of booting',
     edits: [edit('consensus/protocol/contact.ts#isAwaited', 'nowMs - state.process.bootedAtMs < state.timings.bootGraceMs', 'false')],
     scenario: 'blackout-with-staggered-boots',
   },
@@ -60,12 +60,12 @@ export const scenarioMutations: readonly ScenarioMutation[] = [
     scenario: 'two-of-three-nodes-lost',
   },
   {
-    name: 'votes change while a room falls silent',
+    name: 'votes change while a room goes silent',
     edits: [edit('consensus/protocol/veto.ts#vetoOf', 'stagedVeto(state, now, next, nowMs),', '')],
     scenario: 'room-lost-after-two-nodes',
   },
   {
-    name: 'what a node stated under the votes before the last ones is forgotten',
+    name: 'a statement made under the previous votes is discarded',
     edits: [edit('consensus/protocol/proof.ts#lastAckOf', 'fence.formerVotes && earliestMajority', 'false && earliestMajority')],
     scenario: 'room-lost-after-two-nodes',
   },
@@ -88,7 +88,7 @@ export const scenarioMutations: readonly ScenarioMutation[] = [
     scenario: 'node-off-during-an-update',
   },
   {
-    name: 'a node that was taken out for good counts for the vote of its room',
+    name: 'a permanently removed node counts towards its room’s vote',
     edits: [
       edit('consensus/protocol/membership.ts#maySpeakForRoom', 'member.room === room && !member.isInMaintenance', 'member.room === room'),
     ],
@@ -106,7 +106,7 @@ export const scenarioMutations: readonly ScenarioMutation[] = [
   },
   {
     // A node that does not know the next epoch cannot vote in it, so each rule covers the other.
-    name: 'a newer format is used before all speak it',
+    name: 'a newer format is used before all nodes support it',
     edits: [
       edit(
         'consensus/protocol/agreement.ts#speaks',
@@ -118,13 +118,13 @@ export const scenarioMutations: readonly ScenarioMutation[] = [
     scenario: 'version-rolled-forth-and-back',
   },
   {
-    name: 'who restarts forgets the watchdogs of the lost nodes',
+    name: 'a restarted voter forgets the watchdogs of lost nodes',
     edits: [edit('consensus/protocol/lost-watchdogs.ts#keptWatchdog', 'kept?.watchdogMs', 'undefined')],
     scenario: 'survivors-restart-before-the-proof',
     isFreezeMode: false,
   },
   {
-    name: 'no node comes back by itself',
+    name: 'no node returns automatically',
     edits: [edit('consensus/protocol/rejoin.ts#waitOf', "? 'kill' : 'steady'", "? 'kill' : 'kill'")],
     scenario: 'node-panics-and-returns',
   },

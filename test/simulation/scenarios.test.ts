@@ -20,7 +20,7 @@ describe('scenario', () => {
     expect(log).toBe(readFileSync(expected, 'utf8'))
   })
 
-  it.each(scenarioNames())('%s says what happens, what must happen and where it is from', (name) => {
+  it.each(scenarioNames())('%s describes its failure, its expected outcome and its source', (name) => {
     const page = readFileSync(new URL(`../scenarios/${name}/README.md`, import.meta.url), 'utf8')
     expect(page).toMatch(/\*\*Must happen\*\*: [^]*\*\*Re-enacts\*\*: /)
   })

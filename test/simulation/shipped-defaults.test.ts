@@ -17,16 +17,16 @@ it('the simulator has the brakes of the shipped configuration', () => {
   expect(shippedBrakes).toEqual(Object.fromEntries(Object.keys(shippedBrakes).map((brake) => [brake, shipped[brake]])))
 })
 
-it('and its rule of who comes back by itself', () => {
+it('the simulator has the shipped return policy', () => {
   const { rejoin, rejoinAfterMs } = failover
   expect(shippedRejoin).toEqual(returnPolicy(rejoin, rejoinAfterMs))
 })
 
-it('and its times', () => {
+it('the simulator has the shipped timings', () => {
   expect(defaultTimings).toEqual(timings)
 })
 
-it('and runs every scenario with both', () => {
+it('every scenario runs with the shipped settings', () => {
   const [scenario] = findScenario('preferred-room-lost')
   expect(scenario?.schedule.options).toMatchObject({ brakes: shippedBrakes, rejoin: shippedRejoin, timings: defaultTimings })
 })

@@ -22,7 +22,7 @@ describe('a simulated schedule', () => {
     }
   })
 
-  it('is the same whether its log is kept or not', async () => {
+  it('is the same with and without its log', async () => {
     for (const seed of [7, 8, 9]) {
       const quiet = await runSchedule(generate(seed, 'hostile'))
       const traced = await runSchedule(generate(seed, 'hostile'), true)
@@ -31,7 +31,7 @@ describe('a simulated schedule', () => {
     }
   })
 
-  it('counts the faults that were planned or struck, not what its operator presses after the repair', async () => {
+  it('counts planned and adversarial faults, but not the operator’s actions after the repair', async () => {
     for (let seed = 1; seed <= 20; seed++) {
       const schedule = generate(seed, 'hostile')
       const faults = [...(await runSchedule(schedule)).counts].filter(([what]) => what.startsWith('fault ') && what !== 'fault repair')
@@ -42,7 +42,7 @@ describe('a simulated schedule', () => {
     }
   })
 
-  it('fails small, and says what its reader needs: seed, commit, command, the few faults that it takes, and what happens then', async () => {
+  it('is shrunk when it fails, and reports its seed, commit, command, faults and outcome', async () => {
     const mutant = await buildMutant(editsOf('a node is declared out of service before the proof'))
     const caught = await firstFailure(
       mutant,
@@ -80,7 +80,7 @@ describe('a simulated schedule', () => {
 })
 
 describe('a short sweep', () => {
-  it.each(['hostile', 'ordinary'] as const)('of %s schedules holds every property', async (profile) => {
+  it.each(['hostile', 'ordinary'] as const)('of %s schedules violates no property', async (profile) => {
     const { failures, seeds } = await sweep(profile, FIRST_SEED, SEEDS[profile])
     expect(seeds).toBe(SEEDS[profile])
     const shown = failures.map(

@@ -11,7 +11,7 @@ const slowOf = (seed: number): BmcWorld => ({
   backMs: [500, 2_000],
 })
 
-it('no order of a BMC kills what is not fenced, and no answer of it proves too much', async () => {
+it('with slow BMCs, no power-off hits an unfenced node, and no answer gives a false proof', async () => {
   let orders = 0
   for (let seed = 100; seed < 100 + SEEDS; seed++) {
     const schedule = generate(seed, 'hostile')

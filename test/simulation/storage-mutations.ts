@@ -93,12 +93,12 @@ export const storageMutations: readonly ScenarioMutation[] = [
     scenario: 'older-replica-beside-failed-disk',
   },
   {
-    name: 'a survivor does not cut its replicas off from those who are fenced',
+    name: 'a survivor does not disconnect its replicas from fenced peers',
     edits: [edit('domain/drbd/survivor.ts#planCut', "planConnections('disconnected', view)", 'undefined')],
     scenario: 'diskless-vms-without-watchdog',
   },
   {
-    name: 'a peer that LINSTOR took out of a volume is forgotten',
+    name: 'a peer that LINSTOR removed from a volume is forgotten',
     edits: [
       edit(
         'domain/drbd/survivor.ts#planSurvivor',
@@ -110,7 +110,7 @@ export const storageMutations: readonly ScenarioMutation[] = [
     scenario: 'lost-peer-given-up',
   },
   {
-    name: 'a peer that bears no node’s name is harmless',
+    name: 'a peer that maps to no node counts as harmless',
     edits: [edit('domain/drbd/survivor.ts#planTakeover', 'outsider !== undefined', 'outsider === undefined && view.nowMs < 0')],
     scenario: 'peer-with-another-name',
   },
@@ -120,23 +120,23 @@ export const storageMutations: readonly ScenarioMutation[] = [
     scenario: 'peer-with-another-name-in-freeze-mode',
   },
   {
-    name: 'freeze mode is stated with a disk that has failed',
+    name: 'freeze mode is stated with a failed disk',
     edits: [edit('domain/drbd/freeze-mode.ts#staysFrozen', '&& reasonsOfDisks(resource).length === 0', '')],
     scenario: 'disk-fails-then-rooms-cut',
     isFreezeMode: true,
   },
   {
-    name: 'a replica is believed that calls itself UpToDate',
+    name: 'a replica’s own UpToDate is trusted',
     edits: [edit('domain/drbd/verdict.ts#doubtAboutFenced', '!isConfirmed(known)', 'view.nowMs < 0')],
     scenario: 'replica-skipped-by-drbd',
   },
   {
-    name: 'it does not matter for how long a lost room wrote alone',
+    name: 'the time in which a lost room wrote alone does not matter',
     edits: [edit('domain/drbd/verdict.ts#MAX_LOST_MS', 'MAX_LOST_MS = 10_000', 'MAX_LOST_MS = Infinity')],
     scenario: 'storage-path-cut-then-room-lost',
   },
   {
-    name: 'a fenced node that has killed and follows again has nothing newer',
+    name: 'a fenced node that has killed and reconnected is assumed to have no newer data',
     // Two other rules cover this one while the peer is not connected: it counts as lost, and the volume waits for its connection.
     edits: [
       edit('domain/drbd/replicas/next-step.ts#AFTER_A_LOSS', '({ view }) => doubtWithoutLosers(view),', ''),
@@ -146,44 +146,44 @@ export const storageMutations: readonly ScenarioMutation[] = [
     scenario: 'storage-path-cut-then-maintenance',
   },
   {
-    name: 'a node without a disk never hears which replicas are good',
+    name: 'a diskless node never learns which replicas are current',
     edits: [edit('domain/drbd/replicas/views.ts#survivorView', 'facts.goodReplicas(name)', 'NOBODY')],
     scenario: 'diskless-vms-lose-a-room',
     isFreezeMode: true,
   },
   {
-    name: 'a node that uses a volume only since the fence waits for what the lost peer stated to it',
+    name: 'a node that joined a volume after the fence waits for the lost peer’s statement',
     edits: [edit('domain/drbd/replicas/views.ts#survivorView', 'facts.isProvedByStorage(name)', 'nowMs < 0')],
     scenario: 'diskless-vms-without-watchdog',
   },
   {
-    name: 'a survivor forgets with a restart that its replica is the newest',
+    name: 'a restarted survivor forgets that its replica is the newest',
     edits: [edit('domain/drbd/verdict.ts#isSettled', 'view.settled.has(peer) ||', '')],
     scenario: 'survivor-restarts-alone',
     isFreezeMode: true,
   },
   {
-    name: 'a fenced node takes its replicas for the newest',
+    name: 'a fenced node assumes that its replicas are the newest',
     edits: [edit('domain/drbd/replicas/saved-verdicts.ts#nextSavedVerdict', '|| presentFence(membership, self) !== undefined', '')],
     scenario: 'stale-survivor-restarts',
   },
   {
-    name: "DRBD's own quorum is nobody's business",
+    name: 'DRBD’s own quorum is ignored',
     edits: [edit('domain/drbd/survivor.ts#planTakeover', 'return planWithoutQuorum(view) ?? (', 'return (')],
     scenario: 'tie-breaker-and-quorum-lost',
   },
   {
-    name: 'a node is in sync by its own list of volumes',
+    name: 'a node counts as in sync by its own list of volumes alone',
     edits: [edit('domain/drbd/replicas/in-sync.ts#catchUp', 'behind.add(resource)', 'behind.delete(resource)')],
     scenario: 'drbd-up-long-after-boot',
   },
   {
-    name: 'a host that stops leaves no volume',
+    name: 'a host that shuts down does not leave its volumes',
     edits: [edit('domain/drbd/leaving.ts#planLeaver', 'stayers.length === 0', 'stayers.length >= 0')],
     scenario: 'volumes-left-beside-a-helpless-agent',
   },
   {
-    name: 'a host that stays after all does not follow the volumes that it has left',
+    name: 'a host that cancels its shutdown does not reconnect its volumes',
     edits: [edit('domain/drbd/connections.ts#targetState', '|| view.returning.has(peer)', '')],
     scenario: 'host-stays-after-all',
   },
@@ -194,18 +194,18 @@ export const storageMutations: readonly ScenarioMutation[] = [
     isFreezeMode: true,
   },
   {
-    name: 'the storage proof asks for a cut also from those that have killed',
+    name: 'the storage proof also needs a disconnect from nodes that have killed',
     edits: [edit('domain/drbd/replicas/storage-proof.ts#storageProof', '&& !facts.isStopped(entry.peer as NodeId)', '')],
     scenario: 'node-lost-beside-one-in-maintenance',
   },
   {
-    name: 'the fence of one node keeps writers still for the loss of a tie-breaker',
+    name: 'the fence of one node keeps writers frozen that lost only a tie-breaker',
     edits: [edit('domain/drbd/replicas/next-step.ts#thawWithoutTieBreaker', 'thaw !== undefined', 'false')],
     scenario: 'tie-breaker-path-cut-beside-a-fenced-node',
     isFreezeMode: true,
   },
   {
-    name: 'a fenced node keeps what it wrote alone, and DRBD keeps it apart for that',
+    name: 'a fenced node keeps its diverged writes, so DRBD stays StandAlone',
     edits: [edit('domain/drbd/connections.ts#planConnection', 'view.newest.has(peer)', 'false')],
     scenario: 'written-in-both-rooms',
   },

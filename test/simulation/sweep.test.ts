@@ -28,7 +28,7 @@ const simulate = (...words: string[]): Promise<Ended> =>
 const partsIn = (name: string) => readParts(readFileSync(join(folder, name), 'utf8'))
 
 describe('npm run simulate', () => {
-  it('gives the same result on one core, on two, and in two goes', async () => {
+  it('gives the same result on one core, on two, and when resumed', async () => {
     const inTwoGoes = async (): Promise<void> => {
       await simulate('--seeds', '20', '--seed', '1', '--resume', join(folder, 'goes'))
       await simulate('--seeds', '60', '--workers', '2', '--resume', join(folder, 'goes'))
@@ -65,7 +65,7 @@ describe('npm run simulate', () => {
     [['--profile', 'mild'], "argument 'mild' is invalid. Allowed choices are hostile, "],
     [['--report', '/nonexistent'], '--report /nonexistent: ENOENT'],
     [['--scenario', 'nobody'], '--scenario: saw "nobody"; allowed: '],
-  ])('refuses %j', async (words, reason) => {
+  ])('rejects %j', async (words, reason) => {
     const { status, stderr } = await simulate(...words)
     expect({ status, stderr }).toEqual({ status: 2, stderr: expect.stringContaining(reason) as string })
   })
