@@ -8,8 +8,8 @@ const isAdapter = (file: string): boolean =>
   adapters.some((adapter) => file === adapter || (adapter.endsWith('/') && file.startsWith(adapter)))
 const product = modulesIn('src').filter((file) => !file.endsWith('.test.ts'))
 
-describe('what decides is given the time', () => {
-  test('no module outside the adapters reads a clock, sets a timer, rolls dice or calls the network', async () => {
+describe('decision code gets the time as a parameter', () => {
+  test('no module outside the adapters reads a clock, sets a timer, draws random numbers or uses the network', async () => {
     const wrong: string[] = []
     for (const file of product) {
       if (isAdapter(file)) continue
@@ -19,7 +19,7 @@ describe('what decides is given the time', () => {
     expect(wrong).toEqual([])
   })
 
-  test('every file that is listed as an adapter needs to be', async () => {
+  test('every file on the list of adapters needs its entry', async () => {
     const idle: string[] = []
     for (const adapter of adapters) {
       if (adapter.endsWith('/')) continue
@@ -29,7 +29,7 @@ describe('what decides is given the time', () => {
   })
 })
 
-describe('each of them is seen', () => {
+describe('the check for ambient I/O', () => {
   test.each([
     ['Date.now', 'export const at = () => Date.now()'],
     ['new Date()', 'export const at = new Date()'],
@@ -50,7 +50,7 @@ describe('each of them is seen', () => {
     expect(await ambientUses(text)).toContain(name)
   })
 
-  test('a name of the same letters that is no global is not', async () => {
+  test('ignores a local name that looks like a global', async () => {
     const text = `// Date.now() in a comment
       export const other = 'performance.now() in a text'
       export const later = (setTimeout: (work: () => void) => void, fetch: () => void) => setTimeout(fetch)

@@ -11,13 +11,13 @@ paths: [{ name: node, listenHost: 127.0.0.1, listenPort: 7000 }]
 keys: { file: /etc/roomfence/key }
 `)
 
-describe('a configuration that says nothing', () => {
-  test('has the protocol’s own timings, every one of them', () => {
+describe('an empty configuration', () => {
+  test('has all of the protocol’s default timings', () => {
     const timings: Timings = configuration.timings
     expect(timings).toEqual(defaultTimings)
   })
 
-  test('has the failover’s own settings, every one of them', () => {
+  test('has all of the failover’s default settings', () => {
     const { maxFencedShareOfRoom, capacityEveryMs, singleNodes, rejoin, rejoinAfterMs, ...rest } = configuration.failover
     const failover: FailoverConfig = {
       ...rest,

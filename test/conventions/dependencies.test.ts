@@ -10,7 +10,7 @@ interface Package {
 const namesIn = (page: string): readonly string[] => [...page.matchAll(/^\| `([^`]+)` \| .{4,} \|$/gm)].map(([, name = '']) => name)
 const { dependencies, devDependencies } = JSON.parse(textOf('package.json')) as Package
 
-test('docs/develop/dependencies.md has one line for each', () => {
+test('docs/develop/dependencies.md has one line for each dependency', () => {
   expect(namesIn(textOf('docs/develop/dependencies.md')).toSorted()).toEqual(Object.keys(devDependencies).toSorted())
 })
 
@@ -25,7 +25,7 @@ test('no required package is limited to one platform', () => {
   expect(Object.entries(packages).filter(([, { os, cpu, optional }]) => (os ?? cpu) !== undefined && optional !== true)).toEqual([])
 })
 
-test('a line without a reason is none', () => {
+test('a line without a reason does not count', () => {
   expect(namesIn('| `left-pad` |  |\n| `zod` | one schema for what comes in |')).toEqual(['zod'])
 })
 

@@ -18,27 +18,27 @@ const isText = (file: string): boolean => !/\.(?:png|gz|ico|woff2?)$/.test(file)
 describe('committed files', () => {
   const files = committedFiles()
 
-  test('name no path of the machine that they were written on', () => {
+  test('contain no path of a developer’s machine', () => {
     expect(files.filter(isText).flatMap((file) => linesWith(file, textOf(file), (line) => machinePath.test(line)))).toEqual([])
   })
 
-  test('name no registry: packages come from whatever registry npm is set up with', () => {
+  test('name no package registry', () => {
     const found = ['package-lock.json', 'package.json', '.npmrc'].flatMap((file) => linesWith(file, textOf(file), isRegistryLine))
     expect(found).toEqual([])
   })
 
-  test('have no hook at the top of a module that tests share: only the first test file of a worker would have it', () => {
+  test('have no top-level hook in a shared test module, where only a worker’s first file would get it', () => {
     const shared = modulesIn('test').filter((file) => !file.endsWith('.test.ts'))
     expect(shared.flatMap((file) => linesWith(file, textOf(file), isHookAtTop))).toEqual([])
   })
 
-  test('are what git has, and no installed or built file is among them', () => {
+  test('include no installed or built file', () => {
     expect(files).toContain('package-lock.json')
     expect(files.filter((file) => /(?:^|\/)(?:node_modules|dist|coverage)\//.test(file))).toEqual([])
   })
 })
 
-describe('what is not allowed is seen', () => {
+describe('the checks detect forbidden content', () => {
   test.each([
     [`const folder = '${machinePaths[0]}main'`, true],
     [`cd ${machinePaths[1]}.cache`, true],

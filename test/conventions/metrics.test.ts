@@ -41,7 +41,7 @@ test('docs/reference/metrics.md lists every metric with its type, labels and mea
   expect(process.env['UPDATE_DOCS'] === '1' ? made : page).toBe(made)
 })
 
-test('every metric says what it is, and in the units that Prometheus asks for', () => {
+test('every metric has a description and uses Prometheus’s base units', () => {
   expect(agent.length).toBeGreaterThan(20)
   expect(witness.length).toBeGreaterThan(2)
   for (const { name, type, help } of all) {
@@ -58,12 +58,12 @@ describe.each(dashboards)('$file', (dashboard) => {
     expect(textOf(`deploy/${dashboard.file}`)).toBe(dashboard.text)
   })
 
-  test('asks for no metric and no label that does not exist', () => {
+  test('queries only existing metrics and labels', () => {
     expect(unknownNames(queries.join('\n'), all)).toEqual([])
     expect(unknownLabels(queries, all)).toEqual([])
   })
 
-  test('has panels of its own place, each with a word on what it means', () => {
+  test('has panels that do not overlap, each with a description', () => {
     const panels = dashboard.panels
     expect(new Set(panels.map(({ id }) => id)).size).toBe(panels.length)
     for (const { type, title, description } of panels) if (type !== 'row') expect(description, title).toMatch(/\.$/)
@@ -75,13 +75,13 @@ describe.each(dashboards)('$file', (dashboard) => {
 })
 
 describe('the rules', () => {
-  test('ask for no metric and no label that does not exist', () => {
+  test('query only existing metrics and labels', () => {
     const expressions = rules.map(({ expr }) => expr)
     expect(unknownNames(expressions.join('\n'), all)).toEqual([])
     expect(unknownLabels(expressions, all)).toEqual([])
   })
 
-  test('each say how grave it is and what to do', () => {
+  test('each have a severity and a next step', () => {
     expect(rules.length).toBeGreaterThan(10)
     for (const { alert, labels, annotations } of rules) {
       expect(alert).toMatch(/^Roomfence[A-Z]/)
@@ -92,24 +92,24 @@ describe('the rules', () => {
   })
 })
 
-describe('what is missing is seen', () => {
+describe('the checks detect', () => {
   const some: readonly Metric[] = [
     { name: 'roomfence_epoch', type: 'gauge', help: 'x', labels: [] },
     { name: 'roomfence_wait_seconds', type: 'histogram', help: 'x', labels: ['kind'] },
   ]
-  test('a query of a metric that does not exist, or of a histogram by its bare name', () => {
+  test('a query of an unknown metric, or of a histogram without a suffix', () => {
     expect(unknownNames('roomfence_epochs + roomfence_wait_seconds + roomfence_wait_seconds_sum', some)).toEqual([
       'roomfence_epochs',
       'roomfence_wait_seconds',
     ])
   })
 
-  test('a label that does not exist', () => {
+  test('an unknown label', () => {
     expect(unknownLabels(['sum by (kind, room) (roomfence_epoch{peer="b"})'], some)).toHaveLength(2)
     expect(unknownLabels(['sum by (kind, instance) (roomfence_epoch{job=~"$job", kind!="b"})'], some)).toEqual([])
   })
 
-  test('a page without a metric, or without its marks', () => {
+  test('a page that lacks a metric or its markers', () => {
     const page = withTable('<!-- begin: agent -->\n<!-- end: agent -->', 'agent', some.slice(1))
     expect(withTable(page, 'agent', some)).not.toBe(page)
     expect(() => withTable('# Metrics', 'agent', some)).toThrow('no marks')

@@ -42,13 +42,13 @@ describe('pages', () => {
   const modules = ['src', 'test', 'deploy'].flatMap(modulesIn).filter((file) => !file.startsWith('test/conventions/'))
   const references = modules.flatMap((file) => headingsNamed(textOf(file)).map((reference) => ({ file, ...reference })))
 
-  test('the headings that modules name are there', () => {
+  test('have the headings that modules cite', () => {
     const missing = references.filter(({ page, heading }) => !isThere(heading, headingsOf(textOf(page))))
     expect(missing).toEqual([])
     expect(references.length).toBeGreaterThan(20)
   })
 
-  test('modules name the protocol by its pages', () => {
+  test('of the protocol are each cited by a module', () => {
     const named = new Set(modules.flatMap((file) => textOf(file).match(/\bdocs\/protocol\/[\w-]+\.md\b/g) ?? []))
     const pages = committedFiles().filter((file) => file.startsWith('docs/protocol/'))
     expect(pages.length).toBeGreaterThan(7)
@@ -60,7 +60,7 @@ describe('pages', () => {
     expect(pages.filter((page) => !/^# .+\n\n\*\*Guarantees\*\*: /.test(textOf(page)))).toEqual([])
   })
 
-  test('every page that a committed file names exists, or the index says where it went', () => {
+  test('exist if a committed file names them, or the index maps them to a new page', () => {
     const hasMoved = (page: string): boolean => textOf('docs/README.md').includes(`\`${posix.relative('docs', page)}\``)
     const files = committedFiles().filter((file) => /\.(?:ts|md|yaml|json)$|Dockerfile$/.test(file) && file !== 'package-lock.json')
     const missing = files.flatMap((file) =>
@@ -72,7 +72,7 @@ describe('pages', () => {
     expect(missing).toEqual([])
   })
 
-  test('links between pages lead somewhere', () => {
+  test('have no broken links to other pages', () => {
     const pages = committedFiles().filter((file) => file.endsWith('.md'))
     const broken = pages.flatMap((page) =>
       linksOf(textOf(page))
@@ -82,7 +82,7 @@ describe('pages', () => {
     expect(broken).toEqual([])
   })
 
-  test('links to headings lead somewhere', () => {
+  test('have no broken links to headings', () => {
     const pages = committedFiles().filter((file) => file.endsWith('.md'))
     const broken = pages.flatMap((page) =>
       [...textOf(page).matchAll(/\]\(([\w./-]*)#([^)]+)\)/g)]
@@ -93,8 +93,8 @@ describe('pages', () => {
   })
 })
 
-describe('what is missing is seen', () => {
-  test('a heading that a comment names', () => {
+describe('the checks detect', () => {
+  test('a missing heading that a comment cites', () => {
     const text = `/** What a door is (docs/x/permit.md, "Quarantine", "After a restart"; docs/y.md, "Proof"). Pure. */`
     expect(headingsNamed(text)).toEqual([
       { page: 'docs/x/permit.md', heading: 'Quarantine' },
@@ -105,7 +105,7 @@ describe('what is missing is seen', () => {
     expect(isThere('Proof', ['Proof that it stopped'])).toBe(true)
   })
 
-  test('a link', () => {
+  test('a broken link', () => {
     expect(linksOf('see [this](other.md#part), [that](https://example.com)')).toEqual(['other.md'])
   })
 })

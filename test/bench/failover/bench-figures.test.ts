@@ -12,17 +12,17 @@ const results: readonly RoundResult[] = [
 ]
 
 describe('first, median and last', () => {
-  it('of an even number take the later of the middle two', () => {
+  it('use the later of the two middle values for an even count', () => {
     expect(spread([4, 1, 3, 2])).toEqual({ count: 4, back: 4, firstMs: 1, medianMs: 3, lastMs: 4 })
   })
 
-  it('count what did not come back as the latest', () => {
+  it('count a workload that did not return as the latest', () => {
     expect(spread([undefined, 5, 3])).toEqual({ count: 3, back: 2, firstMs: 3, medianMs: 5, lastMs: undefined })
     expect(spread([undefined, 5, undefined])).toEqual({ count: 3, back: 1, firstMs: 5, medianMs: undefined, lastMs: undefined })
     expect(spread([])).toEqual({ count: 0, back: 0, firstMs: undefined, medianMs: undefined, lastMs: undefined })
   })
 
-  it('are in order, and of what is back', () => {
+  it('are ordered, and cover only the workloads that returned', () => {
     assert(
       property(array(option(nat(), { nil: undefined }), { minLength: 1 }), (times) => {
         const { count, back, firstMs, medianMs, lastMs } = spread(times)
@@ -41,7 +41,7 @@ describe('first, median and last', () => {
 })
 
 describe('the table', () => {
-  it('has a row a round with its own figures, and compares the medians with roomfence', () => {
+  it('has one row per round, and compares the medians with roomfence', () => {
     expect(table(results)).toEqual([
       'VM (3)                ordered: first   median     last  running: first   median       last  of roomfence  back',
       'roomfence                     20.0 s   21.0 s   22.0 s          24.0 s   25.0 s     29.0 s         1.0 x   3/3',
@@ -51,7 +51,7 @@ describe('the table', () => {
     ])
   })
 
-  it('leaves out a kind of workload that there is not, and keeps kinds apart', () => {
+  it('omits absent kinds of workload, and separates the others', () => {
     const web: Recovery = { kind: 'Deployment pod', name: 'web', orderedMs: undefined, runningMs: 4_000 }
     const lines = table([{ round: 'roomfence', watchedMs: 5_000, recoveries: [web] }])
     expect(lines).toHaveLength(3)
@@ -59,13 +59,13 @@ describe('the table', () => {
     expect(lines[1]).toMatch(/^roomfence +> 0\.1 min .* 4\.0 s +1\.0 x +1\/1$/)
   })
 
-  it('gives no ratio where roomfence was not measured', () => {
+  it('gives no ratio if roomfence was not measured', () => {
     expect(ratio(5_000, 9_000, undefined)).toBe('-')
     expect(ratio(undefined, 60_000, 30_000)).toBe('> 2.0 x')
     expect(ratio(60_000, 90_000, 30_000)).toBe('2.0 x')
   })
 
-  it('says in words what is not back', () => {
+  it('names the workloads that did not return', () => {
     expect(remarks(results)).toEqual([
       'taint alone, by hand: 1 of 3 VMs not back after 1.5 min',
       'Kubernetes alone: 3 of 3 VMs not back after 8 min',
@@ -82,20 +82,20 @@ describe('the table', () => {
   })
 })
 
-describe('a run is wrong', () => {
+describe('a run fails', () => {
   const fine = { ranTwice: [], unfinished: undefined }
   const [byRoomfence, byTaint, byKubernetes] = results.map((result) => ({ ...result, ...fine }))
   if (!byRoomfence || !byTaint || !byKubernetes) throw new Error('three rounds')
 
-  it('not because Kubernetes or the taint left something away', () => {
+  it('only for roomfence, not if Kubernetes or the taint leaves a workload down', () => {
     expect(faults([byRoomfence, byTaint, byKubernetes])).toEqual([])
   })
 
-  it('when anything ran twice, in any round', () => {
+  it('if any workload ran twice in any round', () => {
     expect(faults([{ ...byTaint, ranTwice: ['vm x/a'] }])).toEqual(['taint alone, by hand: ran twice: vm x/a'])
   })
 
-  it('when roomfence was not finished, or left one away', () => {
+  it('if roomfence did not finish, or left a workload down', () => {
     expect(faults([{ ...byRoomfence, recoveries: [vm('a', 1_000)], unfinished: 'its fence is Waiting' }])).toEqual([
       'roomfence: its fence is Waiting',
       'roomfence: VM a is not back',
@@ -103,7 +103,7 @@ describe('a run is wrong', () => {
   })
 })
 
-describe('calls of an agent', () => {
+describe('an agent’s API calls', () => {
   const before = kubernetesCalls(
     '# TYPE x counter\nroomfence_kubernetes_calls_total{method="GET",outcome="ok"} 10\nother{method="GET",outcome="ok"} 99\n',
   )
@@ -111,11 +111,11 @@ describe('calls of an agent', () => {
     'roomfence_kubernetes_calls_total{method="GET",outcome="ok"} 12\nroomfence_kubernetes_calls_total{outcome="conflict",method="PATCH"} 30\n',
   )
 
-  it('are those added between two looks, the most first', () => {
+  it('are the difference between two samples, most frequent first', () => {
     expect(callsBetween(before, after)).toBe('32: 30 PATCH conflict, 2 GET ok')
   })
 
-  it('are none when nothing was added', () => {
+  it('are empty if the samples are equal', () => {
     expect(callsBetween(after, after)).toBe('0')
   })
 })

@@ -13,7 +13,7 @@ const steady: Figures = {
 }
 const soaked = (change: (at: number) => Partial<Figures>) => Array.from({ length: 20 }, (_, at) => ({ ...steady, ...change(at) }))
 
-test('an agent that only had its heap to fill is well', () => {
+test('an agent whose heap only grows at first is healthy', () => {
   expect(
     complaints(
       'a1',
@@ -33,7 +33,7 @@ test.each([
   expect(complaints('a1', soaked(change), 20)).toEqual([complaint])
 })
 
-test('an agent without figures is not well', () => {
+test('an agent without samples is unhealthy', () => {
   expect(complaints('a1', [], 20)).toEqual(['a1 gave no metrics'])
   expect(
     complaints(

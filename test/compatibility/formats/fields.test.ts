@@ -58,7 +58,7 @@ function present(): readonly string[] {
   ]
 }
 
-test('no field is there without the format that brought it', () => {
+test('no field appears before the format that introduced it', () => {
   const written = present()
   // A binary message may grow at its end: the bytes of a closed format must stay its beginning.
   const isExtended = (path: string): boolean => path.includes(': ') && written.some((one) => one !== path && one.startsWith(path))
@@ -89,7 +89,7 @@ test.each(releases.filter((release) => existsSync(releasedPath(release, 'fields.
   },
 )
 
-test('a membership of the first format stays so, whatever follows it', () => {
+test('a membership in format 1 keeps that format in later epochs', () => {
   const nodes = ['a1', 'b1'].map((name) => ({
     node: nodeId(name),
     room: room(name.slice(0, 1)),

@@ -314,12 +314,12 @@ describe.skipIf(isClusterSkipped())('admission', () => {
   }
   const named = (cases: readonly Case[]) => cases.map((one) => [`${one[0]} ${one[1]}: ${one[2] ?? 'allowed'}`, one] as const)
 
-  test.each(named(byOthers))('nodes, by others than agents: %s', async (_name, one) => perform(one))
-  test.each(named(onNodes))('nodes, by agents: %s', async (_name, one) => perform(one))
-  test.each(named(onPods))('pods: %s', async (_name, one) => perform(one))
-  test.each(named(onOthers))('others: %s', async (_name, one) => perform(one))
+  test.each(named(byOthers))('of node updates by other users: %s', async (_name, one) => perform(one))
+  test.each(named(onNodes))('of node updates by agents: %s', async (_name, one) => perform(one))
+  test.each(named(onPods))('of pods: %s', async (_name, one) => perform(one))
+  test.each(named(onOthers))('of other objects: %s', async (_name, one) => perform(one))
 
-  test('tolerations: those of a node’s death alone, and on other nodes', async () => {
+  test('lets an agent change only the tolerations for a dead node, and only on other nodes', async () => {
     const admin = setting.writers.admin
     const as = (name: string, change: Parameters<typeof tolerate>[1]) =>
       answerTo('agent a1', async (api) => tolerate(name, change)(api, admin))
@@ -331,7 +331,7 @@ describe.skipIf(isClusterSkipped())('admission', () => {
     )
   })
 
-  test('deletes: by uid, and not of its own node', async () => {
+  test('lets an agent delete only by uid, and not on its own node', async () => {
     const { admin } = setting.writers
     for (const [path, text] of [
       [podPath('web-a'), 'nothing of its own node'],
@@ -348,11 +348,11 @@ describe.skipIf(isClusterSkipped())('admission', () => {
     expect(await answerTo('agent a1', remove(podPath('web-b')))).toContain('by uid alone')
   })
 
-  test('what the agent’s own code writes is allowed, step by step', async () => {
+  test('allows each write of the agent’s own code', async () => {
     expect(await legitimateWrites(setting)).toEqual([])
   })
 
-  test('the agent finds them all, and misses one that only warns', async () => {
+  test('policies are all found by the agent, which reports one that only warns as missing', async () => {
     const { admin } = setting.writers
     const look = async (): Promise<readonly string[]> => missingOnes(setting)
     expect(await look()).toEqual([])
@@ -363,11 +363,11 @@ describe.skipIf(isClusterSkipped())('admission', () => {
     await untilInForce('confirmations')
   })
 
-  test('what an operator confirms is found by the agent’s own code, and gets its reply', async () => {
+  test('lets the agent find an operator’s confirmation and reply to it', async () => {
     expect(await confirmedDeaths(setting)).toEqual(['b1 by ada', 'b2 by ada'])
   })
 
-  test('a refusal says what to do', async () => {
+  test('gives a next step with each denial', async () => {
     expect(await answerTo('ci', confirm('ci'))).toContain('needs the verb confirm on fences.roomfence.io (ClusterRole roomfence-operator)')
     expect(await answerTo('ada', confirm('bob'))).toContain('by is who asks for it, and that is you: ada')
     expect(await answerTo('ada', confirm('ada', 'fence-5'))).toContain('fence-5 is over: its nodes were un-fenced')
@@ -375,7 +375,7 @@ describe.skipIf(isClusterSkipped())('admission', () => {
     expect(await answerTo('ci', ours('b1', 'confirm-dead', 'fence-7,ci'))).toContain('needs the verb confirm')
   })
 
-  test('every expression has the right types', async () => {
+  test('policies pass the type check', async () => {
     interface Policy extends ApiObject {
       readonly status?: {
         readonly observedGeneration?: number

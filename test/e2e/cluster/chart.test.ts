@@ -54,7 +54,7 @@ describe.skipIf(isClusterSkipped())('the chart', () => {
     expect(helm(program, ['lint', '--strict', chartDirectory])).toContain('0 chart(s) failed')
   })
 
-  test('gives the plain manifests to the letter: npm run render', () => {
+  test('renders exactly the plain manifests (npm run render)', () => {
     for (const [file, text] of plainManifests(program)) expect(readFileSync(join(deployFolder, file), 'utf8'), file).toBe(text)
   })
 
@@ -66,7 +66,7 @@ describe.skipIf(isClusterSkipped())('the chart', () => {
     ['config.containment.kubeletDirectory=/x', 'kubeletDirectory'],
     ['tolerations[0].opperator=Exists', 'opperator'],
     ['monitoring.podMonitor.enable=true', 'enable'],
-  ])('refuses %s and names the field', (value, field) => {
+  ])('rejects %s and names the field', (value, field) => {
     expect(() => rendered(program, [value])).toThrow(`'${field}' not allowed`)
   })
 
@@ -75,11 +75,11 @@ describe.skipIf(isClusterSkipped())('the chart', () => {
     ['witness.kind=carrier-pigeon', '/witness/kind'],
     ['config.isDryRun=perhaps', '/config/isDryRun'],
     ['host.kubeletDirectory=var', '/host/kubeletDirectory'],
-  ])('refuses %s and names the place', (value, place) => {
+  ])('rejects %s and names its path', (value, place) => {
     expect(() => rendered(program, [value])).toThrow(place)
   })
 
-  test('takes what an installation by Helm needs besides: no namespace, definitions that stay, init as a hook', () => {
+  test('supports a Helm installation without a namespace object, with retained CRDs and with init as a hook', () => {
     const manifests = manifestsOf('init.preferredRoom=room-a')
     expect(kindsOf(manifests)).not.toContain('Namespace')
     expect(one(manifests, 'CustomResourceDefinition', 'fences.roomfence.io').metadata).toMatchObject({
@@ -98,14 +98,14 @@ describe.skipIf(isClusterSkipped())('the chart', () => {
     expect(kindsOf(manifestsOf('crds.enabled=false'))).not.toContain('CustomResourceDefinition')
   })
 
-  test('has the room label in one place', () => {
+  test('takes the room label from one value', () => {
     const manifests = manifestsOf('roomLabel=example.com/hall')
     expect(configurationOf(manifests).cluster.roomLabel).toBe('example.com/hall')
     expect(JSON.stringify(podOf(manifests).affinity)).toContain('"key":"example.com/hall"')
     expect(JSON.stringify(manifests)).not.toContain('topology.kubernetes.io/zone')
   })
 
-  test('has the paths of the host in one place each', () => {
+  test('takes each host path from one value', () => {
     const manifests = manifestsOf(
       'host.kubeletDirectory=/k/kubelet',
       'host.stateDirectory=/s',
@@ -125,7 +125,7 @@ describe.skipIf(isClusterSkipped())('the chart', () => {
     expect(JSON.stringify(manifests)).not.toContain('roomfence-witness-client')
   })
 
-  test('opens a port for each path and for metrics, and configures what is named', () => {
+  test('opens and configures a port for each path and for metrics', () => {
     const manifests = manifestsOf(
       'config.paths[0].name=node',
       'config.paths[0].listenPort=9812',
@@ -158,7 +158,7 @@ describe.skipIf(isClusterSkipped())('the chart', () => {
     })
   })
 
-  test('hands on what is configured of other systems', () => {
+  test('passes on the settings of other systems', () => {
     const manifests = manifestsOf(
       'apiServers.room-a=https://10.0.1.1:6443',
       'config.watchdog.timeoutSeconds=30',
@@ -182,7 +182,7 @@ describe.skipIf(isClusterSkipped())('the chart', () => {
     expect([hasRights(manifests), hasRights(manifestsOf())]).toEqual([true, false])
   })
 
-  test('can do without a privileged pod, where nothing needs one', () => {
+  test('runs unprivileged if no feature needs privileges', () => {
     const manifests = manifestsOf(
       'isPrivileged=false',
       'config.containment.rebootMethod=none',
@@ -212,7 +212,7 @@ describe.skipIf(isClusterSkipped())('the chart', () => {
     expect(installing?.command.at(-1)).toMatch(/^roomfence boot-guard-install .* --state-directory \/s .* \|\| true$/)
   })
 
-  test('has monitoring and a NetworkPolicy on demand alone', () => {
+  test('renders monitoring and a NetworkPolicy only on request', () => {
     const optional = ['PodMonitor', 'PrometheusRule', 'NetworkPolicy']
     expect(optional.filter((kind) => kindsOf(manifestsOf()).has(kind))).toEqual([])
     const manifests = manifestsOf(
@@ -231,7 +231,7 @@ describe.skipIf(isClusterSkipped())('the chart', () => {
     expect(dashboard.metadata).toMatchObject({ labels: { grafana_dashboard: '1' } })
   })
 
-  test('gives rights to read to viewers, and all rights of an operator to the groups that the values name', () => {
+  test('grants read access to viewers, and operator access to the configured groups', () => {
     const labelsOf = (manifests: readonly Manifest[], name: string): unknown =>
       (one(manifests, 'ClusterRole', name).metadata as { readonly labels?: unknown }).labels
     expect(labelsOf(manifestsOf(), 'roomfence-view')).toMatchObject({ 'rbac.authorization.k8s.io/aggregate-to-view': 'true' })
@@ -241,7 +241,7 @@ describe.skipIf(isClusterSkipped())('the chart', () => {
     expect(labelsOf(chosen, 'roomfence-operator')).toMatchObject({ 'rbac.authorization.k8s.io/aggregate-to-admin': 'true' })
   })
 
-  test('names its namespace everywhere', () => {
+  test('sets its namespace on every object', () => {
     const text = [...rendered(program, ['init.preferredRoom=room-a'], ['--namespace', 'fencing']).values()].join('\n')
     expect(text).not.toMatch(/namespace: roomfence$/m)
     expect(text).not.toContain('system:serviceaccount:roomfence:')

@@ -4,7 +4,7 @@ import { apiContract } from '../../integration/contract/api/contract.ts'
 import { type ControlPlane, startControlPlane } from './control-plane/start.ts'
 import { isClusterSkipped } from './presence.ts'
 
-describe.skipIf(isClusterSkipped())('a real API server keeps the contract', () => {
+describe.skipIf(isClusterSkipped())('a real API server meets the contract', () => {
   let controlPlane: ControlPlane | undefined
   beforeAll(async () => {
     controlPlane = await startControlPlane()

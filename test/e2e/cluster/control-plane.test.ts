@@ -56,7 +56,7 @@ describe.skipIf(isClusterSkipped())('a real control plane with real KubeVirt con
         status.phase === 'Running' && metadata.deletionTimestamp === undefined && spec.nodeName?.startsWith(nodePrefix),
     )
 
-  it('is the selected Kubernetes version with the fake nodes Ready in their rooms', async () => {
+  it('runs the selected Kubernetes version, with the fake nodes Ready in their rooms', async () => {
     expect(await controlPlane.client.get('/version')).toMatchObject({ gitVersion: `v${KUBERNETES_VERSION}` })
     const apiNodes = await controlPlane.client.list<Node>(nodesPath())
     expect(apiNodes.map(({ metadata }) => [metadata.name, metadata.labels?.['topology.kubernetes.io/zone']])).toEqual([
@@ -67,7 +67,7 @@ describe.skipIf(isClusterSkipped())('a real control plane with real KubeVirt con
     ])
   })
 
-  it('refuses a ServiceAccount what no role gives it', async () => {
+  it('denies a ServiceAccount what no role grants', async () => {
     const token = await controlPlane.tokenFor('default', 'default')
     const { url, caPem } = controlPlane
     const client = apiClient({ url, caPem, token })
@@ -75,7 +75,7 @@ describe.skipIf(isClusterSkipped())('a real control plane with real KubeVirt con
     client.close()
   })
 
-  it('brings VMs, StatefulSet and Deployment of a dead room back in the other by taint and forced deletion, and leaves nothing there', async () => {
+  it('moves the VMs, StatefulSet and Deployment of a dead room to the other one by taint and force deletion', async () => {
     const { client } = controlPlane
     await createVm(client, { namespace: NAMESPACE, name: 'always', runStrategy: 'Always', room: 'room-b' })
     await createVm(client, { namespace: NAMESPACE, name: 'other', runStrategy: 'Always', room: 'room-a' })
@@ -161,7 +161,7 @@ describe.skipIf(isClusterSkipped())('a real control plane with real KubeVirt con
     expect((await vmiOf('always')).metadata.uid).toBe(after.metadata.uid)
   })
 
-  it('starts an agent with its node’s power, ends it with it, and notices one that ended by itself', async () => {
+  it('starts and stops an agent with its node’s power, and notices an agent that exits', async () => {
     const agents = await startAgents(controlPlane.keeper, nodes, {
       nodes: ['room-a-n1', 'room-b-n1'],
       configure: ({ bootIdFile }) => ({ command: ['sh', '-c', 'echo "boot $(cat "$0")"; exec sleep infinity', bootIdFile] }),

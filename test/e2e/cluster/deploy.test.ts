@@ -46,7 +46,7 @@ describe.skipIf(isClusterSkipped())('a real API server', () => {
       await ensureNamespace(running().client, namespace)
     })
 
-    test('gives with every option what the server takes, with no field that it does not know', async () => {
+    test('renders objects with every option that pass the server’s strict validation', async () => {
       const manifests = [...rendered(program, everyOption, ['--namespace', namespace]).values()].flatMap((text) =>
         parseAllDocuments(text, { version: '1.1' }).flatMap((document) => (document.toJS() as Manifest | null) ?? []),
       )
@@ -56,7 +56,7 @@ describe.skipIf(isClusterSkipped())('a real API server', () => {
       expect(applied.map(({ manifest }) => manifest.kind)).toContain('NetworkPolicy')
     })
 
-    test('is installed, changed and removed, and its definitions stay', async () => {
+    test('can be installed, upgraded and removed, and keeps its CRDs', async () => {
       const { client } = running()
       const configuration = async (): Promise<string> =>
         (await client.get<{ readonly data: Record<string, string> } & ApiObject>(`/api/v1/namespaces/${namespace}/configmaps/roomfence`))

@@ -123,7 +123,7 @@ describe.skipIf(isClusterSkipped())('roomfence on a real control plane with real
     if (controlPlane !== undefined) expect(markedProcesses(controlPlane.keeper.directory)).toEqual([])
   })
 
-  it('brings everything of a room without power back in the other, and kills nothing twice', async () => {
+  it('restarts all workloads of a room without power in the other room, and kills nothing twice', async () => {
     const { client } = controlPlane
     const runStrategies = { always: 'Always', rerun: 'RerunOnFailure', manual: 'Manual', once: 'Once', halted: 'Halted' } as const
     for (const [name, runStrategy] of Object.entries(runStrategies))
@@ -208,7 +208,7 @@ describe.skipIf(isClusterSkipped())('roomfence on a real control plane with real
     expectHealthy()
   })
 
-  it('takes the room back when an operator asks: nothing runs there before, anything may afterwards', async () => {
+  it('un-fences the room on an operator’s request, and runs nothing there before that', async () => {
     const { client } = controlPlane
     const [first] = await list<Fence>(FENCES_PATH)
     if (first === undefined) throw new Error('there is no fence to undo')
@@ -243,7 +243,7 @@ describe.skipIf(isClusterSkipped())('roomfence on a real control plane with real
     expectHealthy()
   })
 
-  it('is finished by another agent when its executor is killed in the middle', async () => {
+  it('finishes a failover on another agent if its executor is killed', async () => {
     const { client } = controlPlane
     for (const name of ['second', 'third']) {
       await createVm(client, { namespace: NAMESPACE, name, runStrategy: 'Always', room: dead })
@@ -281,7 +281,7 @@ describe.skipIf(isClusterSkipped())('roomfence on a real control plane with real
   })
 
   // Where containment sees nothing, or only what does not run, all of the above may still pass.
-  it('pauses what runs on a node that has lost its majority, and verifies it', async () => {
+  it('pauses the workloads of a node that lost its majority, and verifies the pause', async () => {
     const [other, last] = [`${living}-n1`, `${living}-n2`]
     // Its pods have mounted file systems. For these a node is reset, as no pause stops the page cache.
     await controlPlane.client.remove(`/apis/apps/v1/namespaces/${NAMESPACE}/statefulsets/db`)

@@ -59,7 +59,7 @@ const courses: Readonly<Record<string, Course>> = {
   'only-a-stale-one-left': { mode: 'ERR', failedAt: AT, afterwards: { failedAt: '' }, data: 'stale', reason: `a1 failed at ${AT}` },
 }
 
-describe.skipIf(definitions === undefined)('the custom resources of others', () => {
+describe.skipIf(definitions === undefined)('third-party custom resources', () => {
   let controlPlane: ControlPlane
   let client: KubeClient
 
@@ -121,7 +121,7 @@ describe.skipIf(definitions === undefined)('the custom resources of others', () 
     return createLonghornVolumes({ client, state: () => made.state, nowMs: () => 0, log: createLog('fatal', 'a1') })
   }
 
-  test('Longhorn: what was known when the room was lost decides, also for an agent that was started since', async () => {
+  test('Longhorn: the state at the time of the loss decides, even for an agent that started later', async () => {
     for (const [volume, course] of Object.entries(courses)) await putVolume(volume, course)
     const before = volumesSeenBy(true)
     before.review()
@@ -145,7 +145,7 @@ describe.skipIf(definitions === undefined)('the custom resources of others', () 
       expect(await after.judge(volume), volume).toEqual({ data, reason: expect.stringContaining(reason) as string })
   })
 
-  test('Longhorn: a volume that is left attached to two nodes is found from a workstation, and one with a share manager', async () => {
+  test('Longhorn: a workstation finds a volume that is attached to two nodes, and one with a share manager', async () => {
     await put(
       'volumes',
       'Volume',
@@ -162,7 +162,7 @@ describe.skipIf(definitions === undefined)('the custom resources of others', () 
     expect([longhorn?.shared, longhorn?.careless]).toEqual([['shared'], ['shared']])
   })
 
-  test('CSI-Addons: its API takes what a fence makes and an un-fence changes, and says by which address it knows a node', async () => {
+  test('CSI-Addons: its API accepts the writes of a fence and an un-fence, and reports each node’s address', async () => {
     const DRIVER = 'rbd.csi.example.com'
     const [b1, signal] = [nodeId('b1'), new AbortController().signal]
     const group = '/apis/csiaddons.openshift.io/v1alpha1'

@@ -57,7 +57,7 @@ describe.skipIf(isClusterSkipped())('planned work on a real control plane with r
   const cordoned = async () =>
     (await controlPlane.client.list<Node>(nodesPath())).filter(({ spec }) => 'unschedulable' in spec).map(({ metadata }) => metadata.name)
 
-  it('empties a room and brings its VMs back without a restart', async () => {
+  it('evacuates a room and returns its VMs without a restart', async () => {
     const { client } = controlPlane
     const setCordon = async (node: string, isOn: boolean) => client.patch(nodesPath(node), { spec: { unschedulable: isOn } })
     const vms = {

@@ -15,8 +15,8 @@ console.log(keeper.directory)
 setInterval(() => {}, 1000)
 `
 
-describe('kept processes', () => {
-  it.each(['SIGKILL', 'SIGINT', 'SIGTERM'] as const)('are gone, with their directory, after the test was ended by %s', async (signal) => {
+describe('managed processes', () => {
+  it.each(['SIGKILL', 'SIGINT', 'SIGTERM'] as const)('are removed with their directory after %s ends the test', async (signal) => {
     const test = spawn(process.execPath, ['--input-type=module-typescript', '--eval', starter], { stdio: ['ignore', 'pipe', 'inherit'] })
     const [directory] = (await once(createInterface({ input: test.stdout }), 'line')) as [string]
     await until('its processes are there', 10_000, () => markedProcesses(directory).length >= 3)
@@ -25,7 +25,7 @@ describe('kept processes', () => {
     await until('its directory is gone', 10_000, () => !existsSync(directory))
   })
 
-  it('end as whole groups, also when the first process of the group ended before', async () => {
+  it('end as whole groups, even if the group leader has already exited', async () => {
     const keeper = keepProcesses('group')
     const program = keeper.start({ name: 'parent', command: 'sh', args: ['-c', 'sleep 1000 & exit 3'] })
     expect(await program.ended).toBe('code 3')
@@ -35,7 +35,7 @@ describe('kept processes', () => {
     expect(existsSync(keeper.directory)).toBe(false)
   })
 
-  it('are reported, and killed, when they left their group', async () => {
+  it('are reported and killed if they left their group', async () => {
     const keeper = keepProcesses('escape')
     keeper.start({ name: 'parent', command: 'setsid', args: ['--fork', 'sleep', '1000'] })
     await until('it runs in a session of its own', 10_000, () =>
@@ -45,7 +45,7 @@ describe('kept processes', () => {
     await until('it is gone', 10_000, () => markedProcesses(keeper.directory).length === 0)
   })
 
-  it('cannot be started from a program that is not there', async () => {
+  it('fail to start if the program is missing', async () => {
     const keeper = keepProcesses('absent')
     expect(() => keeper.start({ name: 'absent', command: '/nowhere/program', args: [] })).toThrow('cannot start /nowhere/program')
     await keeper.stop()

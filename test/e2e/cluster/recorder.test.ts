@@ -57,7 +57,7 @@ const hasSeenAll = async (): Promise<void> => {
 }
 
 describe('the recorder', () => {
-  test('reports pods of living nodes that somebody deletes, also gracefully, and not of those of dead ones', async () => {
+  test('reports deleted pods of live nodes, including graceful deletions, but not those of dead nodes', async () => {
     for (const [name, node] of [
       ['lives', 'a1'],
       ['lives-too', 'a1'],
@@ -74,7 +74,7 @@ describe('the recorder', () => {
     expect(recorder.killed().map((reported) => reported.split(' after ')[0])).toEqual(['lives on a1', 'lives-too on a1'])
   })
 
-  test('reports pods that are put on a dead node, and not of a DaemonSet’s or of those that were there', async () => {
+  test('reports pods that are scheduled to a dead node, except DaemonSet pods and existing pods', async () => {
     recorder.start('room-b')
     await createPod('old', 'b1')
     await until('the recorder knows the old pod', 10_000, () => recorder.putOnDeadNodes().includes('old on b1'), 10)
@@ -90,7 +90,7 @@ describe('the recorder', () => {
     expect(recorder.killed()).toEqual([])
   })
 
-  test('reports what runs on two nodes at once, also when it was for a moment only', async () => {
+  test('reports a workload that runs on two nodes, even briefly', async () => {
     recorder.start('room-b')
     expect(recorder.ranTwice()).toEqual([])
     twice = ['vm vms/split']
@@ -99,7 +99,7 @@ describe('the recorder', () => {
     expect(recorder.ranTwice()).toEqual(['vm vms/split'])
   })
 
-  test('reports when each VM was ordered and when another instance of it ran', async () => {
+  test('reports when each VM was ordered and when its new instance ran', async () => {
     const instance = (name: string): object => ({
       apiVersion: 'kubevirt.io/v1',
       kind: 'VirtualMachineInstance',

@@ -5,11 +5,11 @@ import { fileURLToPath } from 'node:url'
 import { describe, expect, test, vi } from 'vitest'
 import { runScenario } from './run-scenario.ts'
 
-test('an orderly shutdown of a room ends well', async () => {
+test('an orderly shutdown of a room succeeds', async () => {
   expect((await runScenario({ scenario: 'room-shut-down', small: true })).wrongs).toEqual([])
 })
 
-test('the observer sees two writers if permits are ignored', async () => {
+test('the observer detects two writers if permits are ignored', async () => {
   expect((await runScenario({ scenario: 'link-cut', break: 'permits', freeze: false, small: true })).findings).toContain('twoWriters')
 })
 
@@ -38,7 +38,7 @@ const leftOf = (temporary: string): readonly string[] =>
   })
 
 describe('the demo as a user runs it', () => {
-  test('stays for kubectl, does what keys say, and leaves nothing behind', async () => {
+  test('keeps running for kubectl, follows key presses, and leaves nothing behind', async () => {
     const { child, until, ended, output, temporary } = startProgram(['--stay'])
     try {
       await until('q  end it')
@@ -57,7 +57,7 @@ describe('the demo as a user runs it', () => {
     }
   })
 
-  test('ends at Ctrl-C while it starts, and leaves nothing behind', async () => {
+  test('exits on Ctrl-C during its start, and leaves nothing behind', async () => {
     const { child, until, ended, output, temporary } = startProgram([])
     try {
       await until('start on this machine')

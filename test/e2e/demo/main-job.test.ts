@@ -2,8 +2,8 @@
 import { describe, expect, test } from 'vitest'
 import { runScenario } from './run-scenario.ts'
 
-describe('a room is lost', () => {
-  test('without power: its VMs write in the other one, and it returns', async () => {
+describe('a room that loses power', () => {
+  test('has its VMs restarted in the other room, and then returns', async () => {
     const { wrongs, lines, story } = await runScenario({})
     expect(wrongs).toEqual([])
     expect(story.length, story.join('\n')).toBeLessThanOrEqual(25)

@@ -39,7 +39,7 @@ beforeAll(async () => {
 }, 120_000)
 afterAll(() => rmSync(folder, { recursive: true }))
 
-test('the tarball is small, needs no other package, and brings the kubectl plugin', async () => {
+test('the tarball is small, has no dependencies, and includes the kubectl plugin', async () => {
   expect(await roomfence('--version')).toMatch(`${version}+`)
   expect(statSync(tarball()).size).toBeLessThan(1_500_000)
   expect(readdirSync(join(folder, 'global/bin'))).toEqual(['kubectl-roomfence', 'roomfence'])
@@ -56,7 +56,7 @@ test('npx runs the main job in an empty folder', async () => {
   expect(await run(emptyFolder('empty'), 'npx', ...npx, 'roomfence', 'demo', '--small')).toContain('No VM ran twice')
 })
 
-test('it installs from a git URL, and a global installation says what to do', async () => {
+test('it installs from a git URL, and a global installation from one fails with advice', async () => {
   const [clone, project] = [emptyFolder('clone'), emptyFolder('project')]
   for (const path of ['package.json', 'package-lock.json', '.npmrc', '.gitignore', 'src', 'deploy', 'test/support/node-24'])
     cpSync(join(root, path), join(clone, path), { recursive: true, verbatimSymlinks: true })

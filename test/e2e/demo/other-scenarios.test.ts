@@ -9,24 +9,24 @@ const elsewhere = new Set(['room-power', 'room-shut-down'])
 
 describe('the demo, with the real agents as processes', { tags: 'extended' }, () => {
   for (const scenario of [...featuredScenarios().keys()].filter((name) => !elsewhere.has(name)))
-    test(`ends well: ${scenario}`, async () => {
+    test(`passes ${scenario}`, async () => {
       expect((await runScenario({ scenario, small: true })).wrongs).toEqual([])
     })
 
   for (const scenario of Object.keys(adminErrors))
-    test(`ends well without freeze mode: ${scenario}`, async () => {
+    test(`passes ${scenario} without freeze mode`, async () => {
       expect((await runScenario({ scenario, freeze: false, small: true })).wrongs).toEqual([])
     })
 
   /** Files that the simulator runs too; src/testbed/demo/run/translate.test.ts translates all that real processes can run. */
   for (const scenario of ['witness-lost', 'one-path-of-two-lost'])
-    test(`ends as its file says: ${scenario}`, async () => {
+    test(`meets the expectations of ${scenario}`, async () => {
       const { wrongs, lines } = await runScenario({ scenario })
       expect(wrongs).toEqual([])
       expect(lines.some((line) => line.includes('as expected: '))).toBe(true)
     })
 
-  test('a file that real processes cannot run says why', async () => {
+  test('rejects a simulator-only file with the reason', async () => {
     await expect(runScenario({ scenario: 'room-lost-during-migration' })).rejects.toThrow(
       /cannot run this: .*npm run simulate -- --scenario/,
     )
@@ -34,7 +34,7 @@ describe('the demo, with the real agents as processes', { tags: 'extended' }, ()
   })
 
   const hasIPv6 = Object.values(networkInterfaces()).some((addresses) => addresses?.some(({ address }) => address === '::1'))
-  test.skipIf(!hasIPv6)('ends well where heartbeats, witness and API server have IPv6 alone', async () => {
+  test.skipIf(!hasIPv6)('passes if heartbeats, witness and API server use only IPv6', async () => {
     expect((await runScenario({ ipv6: true, small: true })).wrongs).toEqual([])
   })
 
@@ -45,27 +45,27 @@ describe('the demo, with the real agents as processes', { tags: 'extended' }, ()
     expect(lines.some((line) => line.includes('(storage proof)'))).toBe(false)
   })
 
-  test('without freeze mode, too, a node that panicked returns by itself, and every VM writes', async () => {
+  test('without freeze mode, a node that panicked still returns by itself, and every VM writes', async () => {
     expect((await runScenario({ scenario: 'node-panic', freeze: false, small: true })).wrongs).toEqual([])
   })
 
-  test('without freeze mode both rooms write after a cut, and the fenced one gives that up and votes again', async () => {
+  test('without freeze mode, both rooms write after a cut, and the fenced one discards its writes and votes again', async () => {
     expect((await runScenario({ scenario: 'link-cut', freeze: false, small: true })).wrongs).toEqual([])
   })
 
-  test('without watchdog and freeze mode the fence waits for another proof and says so', async () => {
+  test('without watchdog and freeze mode, the fence reports that it waits for another proof', async () => {
     const { wrongs, lines } = await runScenario({ freeze: false, watchdog: false, small: true })
     expect(wrongs).toEqual([])
     expect(lines.some((line) => line.includes('no working watchdog'))).toBe(true)
   })
 })
 
-describe('the observer sees a rule that is broken', { tags: 'extended' }, () => {
-  test('a volume unlocked without a committed fence: acknowledged records are missing', async () => {
+describe('the observer detects a broken rule', { tags: 'extended' }, () => {
+  test('an unlock without a committed fence loses acknowledged records', async () => {
     expect((await runScenario({ scenario: 'link-cut', break: 'unlock', small: true })).findings).toContain('acknowledgedRecordMissing')
   })
 
-  test('a force delete without its uid precondition: a replacement is killed', async () => {
+  test('a force delete without its uid precondition kills a replacement', async () => {
     expect((await runScenario({ break: 'uid', small: true })).findings).toContain('killedOnHealthyNode')
   })
 })

@@ -159,7 +159,7 @@ function typeAlertCommands(scene: Scene): void {
     })
 }
 
-describe.skipIf(!existsSync(kubectl))('blocks of commands in the pages', () => {
+describe.skipIf(!existsSync(kubectl))('the command blocks in the docs', () => {
   beforeAll(async () => {
     const directory = mkdtempSync('/tmp/rf-')
     folder = mkdtempSync('/tmp/rf-docs-')
@@ -211,7 +211,7 @@ describe.skipIf(!existsSync(kubectl))('blocks of commands in the pages', () => {
     })
 })
 
-test('most blocks are run, and all of them are correct for a shell', () => {
+test('most blocks are run, and all are valid shell syntax', () => {
   expect(blocks.filter(({ notRun }) => notRun !== undefined).length).toBeLessThan(blocks.length / 2)
   expect(spawnSync('bash', ['-n'], { input: blocks.map(({ text }) => text).join('\n') }).status).toBe(0)
 })

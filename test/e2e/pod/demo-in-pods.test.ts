@@ -30,11 +30,11 @@ async function expectGoodEnd(scenario: string): Promise<void> {
   expect(wrongs).toEqual([])
 }
 
-test('a room loses its power: its VMs write in the other one, and it returns', { tags: 'extended' }, async () => {
+test('the VMs of a room that loses power write in the other room, and the room returns', { tags: 'extended' }, async () => {
   await expectGoodEnd('room-power')
 })
 
-test('a room is cut off: its agents find what runs there, and stop it', async () => {
+test('the agents of an isolated room find and stop its workloads', async () => {
   const workloads = () => ['b1', 'b2'].flatMap((node) => globSync(join(lab.cgroupOf(node).folder, 'kubepods/*/*/workload')))
   // The demo ends well without that, too: its volumes freeze, and its kubelets end what was deleted.
   const stopped = until('a pod stands still', 60_000, () => workloads().some(isFrozen)).catch((error: unknown) => error)

@@ -56,14 +56,14 @@ afterAll(async () => {
   await nodes?.close()
 })
 
-test('agents start, and say that they wait for genesis', async () => {
+test('agents start, and log that they wait for genesis', async () => {
   witness = nodes.startWitness()
   await Promise.all(nodeNames.map(start))
   for (const name of nodeNames) expect(await readinessOf(name)).toContain('run roomfence init')
   expect(witness.program.isRunning()).toBe(true)
 })
 
-test('init, as its Job runs it, makes genesis, and every agent gets its permit', async () => {
+test('the init Job creates genesis, and every agent gets a permit', async () => {
   await until('init says that it has made genesis', 60_000, async () => {
     const init = nodes.startInit()
     const ended = await init.program.ended
@@ -96,7 +96,7 @@ test('an agent that loses its permit pauses the pods of its node, verifies it, a
   }
 })
 
-test('its host has a command that asks it, without any container tool', () => {
+test('the host has a command that queries the agent without a container tool', () => {
   const answer = execFileSync(join(nodes.node('b1').stateDirectory, 'roomfence'), ['status', '-o', 'json'], { encoding: 'utf8' })
   const { node, epoch, containment } = JSON.parse(answer) as { node: string; epoch: number; containment: { blindness?: string } }
   expect([node, containment.blindness ?? 'sees all']).toEqual(['b1', 'sees all'])
@@ -109,7 +109,7 @@ test('its nft is newer than 1.0.6, which crashes beside the sets of a current fi
   expect(version.localeCompare('1.0.6', 'en', { numeric: true })).toBe(1)
 })
 
-test('the boot guard that it installs on its host holds a pod until the next agent has taken over, and that one resumes it', async () => {
+test('the installed boot guard holds a pod until the next agent takes over and resumes it', async () => {
   const { kubeletDirectory, stateDirectory } = nodes.node('b1')
   const cgroup = nodes.lab.cgroupOf('b1')
   const agent = agents.get('b1')
@@ -157,7 +157,7 @@ test('it thaws a volume whose other replica was lost with its room', async () =>
   await until('it can be written again', 90_000, () => !nodes.volume.isFrozen('b1'))
 })
 
-test('nothing that it writes lies outside of what the DaemonSet lets it write', async () => {
+test('it writes only where the DaemonSet allows', async () => {
   const calls = (await tracing?.end()) ?? { written: [], refused: [] }
   const writable = (container.volumeMounts ?? []).filter(({ readOnly }) => readOnly !== true).map(({ mountPath }) => mountPath)
   expect(calls.refused).toEqual([])
@@ -168,7 +168,7 @@ test('nothing that it writes lies outside of what the DaemonSet lets it write', 
   expect(written.filter((path) => !['/dev', '/proc', ...writable].some((folder) => path.startsWith(`${folder}/`)))).toEqual([])
 })
 
-test('an agent stops in good order; no probe would have killed one, and no watchdog has reset a node', async () => {
+test('an agent stops cleanly, no probe would have killed one, and no watchdog has reset a node', async () => {
   for (const one of watched.values()) one.stop()
   const program = agents.get('b1')?.program
   await program?.stop('SIGTERM', (agentPod().terminationGracePeriodSeconds ?? 30) * 1000)

@@ -21,7 +21,7 @@ async function emulated() {
   return { url, caPem, bmc, machineOf }
 }
 
-test('a node that stands still is switched off, it alone, and nothing is proved while it has power', async () => {
+test('only the hung node is switched off, and there is no proof while it has power', async () => {
   const { url, caPem, bmc, machineOf } = await emulated()
   const { path, power } = machineOf(OF_B1)
   expect(power).toBe('On')
@@ -40,7 +40,7 @@ test('a node that stands still is switched off, it alone, and nothing is proved 
   expect((await bmc.system(machineOf(OF_ANOTHER).path)).power).toBe('On')
 })
 
-test('to be switched off twice does no harm, and On brings the machine back', async () => {
+test('a second power-off is harmless, and On starts the machine again', async () => {
   const { bmc, machineOf } = await emulated()
   const machine = machineOf(OF_B1)
   for (const [order, power] of [

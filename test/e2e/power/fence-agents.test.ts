@@ -61,7 +61,7 @@ test.each([
   await expect(createFeed({ agent: name, options }, '').status()).rejects.toThrow(reason)
 })
 
-test('exit code 2 alone is no OFF, errors hide the password, and a late command is killed with its children', async () => {
+test('exit code 2 alone does not mean OFF, errors hide the password, and a timed-out command is killed with its children', async () => {
   const directory = deviceDirectory()
   const program = join(directory, 'fence_odd')
   const script = `#!/bin/sh

@@ -41,7 +41,7 @@ beforeAll(async () => {
 }, 120_000)
 afterAll(async () => keeper.stop())
 
-test('a primary and its standby are read, taken apart and joined again', async () => {
+test('a primary and its standby can be read, separated and joined again', async () => {
   const [primary, standby] = instances
   const needing = await reads(primary, { role: 'primary', isLocked: true, isWaiting: true, isReleased: false })
   expect(needing.followedTo).toBeGreaterThan(0)
@@ -68,7 +68,7 @@ async function sessionOf(user: string): Promise<() => boolean> {
   return () => isEnded
 }
 
-test('a closed instance takes no writes, and whoever was connected has to look for another one', async () => {
+test('a closed instance rejects writes and disconnects its clients', async () => {
   const [primary] = instances
   // Of a backup or an exporter, which kine's user may not end.
   const isOtherEnded = await sessionOf('postgres')
@@ -86,7 +86,7 @@ test('a closed instance takes no writes, and whoever was connected has to look f
   await reads(primary, { isClosed: false })
 }, 60_000)
 
-test('a primary that lost its standby acknowledges nothing, and the standby goes on when it was promoted and released', async () => {
+test('a primary without its standby acknowledges nothing, and the standby serves once it is promoted and released', async () => {
   const [primary, standby] = instances
   await rooma?.query('create table held (id int)')
   await roomb?.kill()

@@ -57,7 +57,7 @@ async function fenceAndWrite(lost: Name): Promise<number> {
   return nowMs() - fencedAtMs
 }
 
-test('the standby goes on for a lost primary, and the old primary serves nobody when it is back', async () => {
+test('the standby takes over from a lost primary, which serves no client when it returns', async () => {
   await pair.inSync()
   for (let count = 0; count < 50; count++) await write(at('a1'))
   await losePower('a1')
@@ -75,7 +75,7 @@ test('the standby goes on for a lost primary, and the old primary serves nobody 
   expect(watch.twice()).toEqual([])
 })
 
-test('the primary goes on without its lost standby, and waits for it again when that is back', async () => {
+test('the primary continues without its lost standby, and waits for it again once it returns', async () => {
   await write(at('b1'))
   await losePower('a1')
   await expect(write(at('b1'))).rejects.toThrow('timeout')
@@ -93,7 +93,7 @@ test('the primary goes on without its lost standby, and waits for it again when 
   expect(watch.twice()).toEqual([])
 })
 
-test('after a blackout of both rooms the primary serves before there is any agent, and acknowledges nothing alone', async () => {
+test('after a blackout, the primary serves before any agent runs, and acknowledges no write alone', async () => {
   await Promise.all([losePower('b1'), losePower('a1')])
   await at('b1').postgres.start()
   expect(await missingFrom(at('b1'))).toEqual([])
@@ -103,7 +103,7 @@ test('after a blackout of both rooms the primary serves before there is any agen
   expect(watch.twice()).toEqual([])
 })
 
-test('where the room of the standby alone is back, an operator opens that, and the old primary starts closed', async () => {
+test('if only the standby’s room returns, an operator opens it, and the old primary starts closed', async () => {
   await Promise.all([at('a1').postgres.kill(), at('b1').postgres.kill()])
   await at('a1').postgres.start()
   await at('a1').postgres.query('select pg_promote()')

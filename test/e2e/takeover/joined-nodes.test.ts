@@ -8,7 +8,7 @@ const running = (node: string, processes: 'running' | 'paused'): FakeNodes => {
   return { nodes: [], state } as unknown as FakeNodes
 }
 
-it('sees a virtual machine that runs in both rooms, though each room knows only its own', () => {
+it('detects a VM that runs in both rooms, although each room knows only its own copy', () => {
   expect(joinedNodes({ a: running('a', 'running'), b: running('b', 'running') }).runningTwice()).toEqual(['vm vms/one'])
   expect(joinedNodes({ a: running('a', 'paused'), b: running('b', 'running') }).runningTwice()).toEqual([])
 })

@@ -31,7 +31,7 @@ afterAll(async () => {
   await keeper?.stop()
 })
 
-test('kine says of no write that it succeeded when the datastore has refused it', async () => {
+test('kine never reports success for a write that the datastore rejected', async () => {
   expect(await createKey(session, '/first')).toBe(true)
   await postgres.query('alter system set default_transaction_read_only = on')
   await postgres.query('select pg_reload_conf()')

@@ -51,11 +51,11 @@ afterAll(async () => {
   await keeper?.stop()
 })
 
-test('kine does not say the version for which kubeadm asks etcd, so the page has it ignore that', async () => {
+test('kine does not report the etcd version that kubeadm expects, so the docs skip that check', async () => {
   await expect(fetch(`${kine.url}/version`)).rejects.toThrow('fetch failed')
 })
 
-test('kubeadm makes an API server of the documented configuration that writes to PostgreSQL', async () => {
+test('kubeadm turns the documented configuration into an API server that writes to PostgreSQL', async () => {
   const programs = await controlPlanePrograms(false)
   const kubeadm = await kubeadmProgram()
   const directory = join(keeper.directory, 'kubernetes')

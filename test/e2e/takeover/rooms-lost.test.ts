@@ -95,7 +95,7 @@ describe.skipIf(isClusterSkipped())('a control plane with one node in each room'
     await expectNothingLost(loser)
   })
 
-  it('goes on in the other room when the one with the primary loses its power', async () => {
+  it('continues in the other room if the primary’s room loses power', async () => {
     const [left, lost] = [rooms.of['room-a'], rooms.of['room-b']]
     await until('both rooms may run', 90_000, async () => {
       const all = await Promise.all(rooms.nodes.nodes.map(async ({ name }) => rooms.roomfence.status(name)))
@@ -123,7 +123,7 @@ describe.skipIf(isClusterSkipped())('a control plane with one node in each room'
     expect(fences).toHaveLength(2)
   })
 
-  it('takes the lost room back once its instance was made anew', async () => {
+  it('readmits the lost room once its instance is rebuilt', async () => {
     await rooms.of['room-b'].powerOn()
     await rooms.of['room-b'].makeAnew()
     await untilInSync(rooms)
@@ -132,7 +132,7 @@ describe.skipIf(isClusterSkipped())('a control plane with one node in each room'
 
   // Minutes, where kine has to be started again (docs/limits.md).
   it.runIf(process.env['ROOMFENCE_BLACKOUT'])(
-    'is back after a blackout of both rooms, though no pod of an agent can start before an API server answers',
+    'recovers from a blackout, although no agent pod can start before an API server answers',
     async () => {
       const [first, second] = [rooms.of['room-a'], rooms.of['room-b']]
       await startWriting()
@@ -153,7 +153,7 @@ describe.skipIf(isClusterSkipped())('a control plane with one node in each room'
   )
 
   it.runIf(process.env['ROOMFENCE_BLACKOUT'])(
-    'goes on in the room with the standby where that alone is back after a blackout, by an operator who has no API server',
+    'continues in the standby’s room on an operator’s command if only that room returns from a blackout',
     async () => {
       const [back, gone] = [rooms.of['room-b'], rooms.of['room-a']]
       await untilInSync(rooms)
@@ -191,7 +191,7 @@ describe.skipIf(isClusterSkipped())('a control plane with one node in each room'
     },
   )
 
-  it('goes on when the room with the standby loses its power, though the agent beside the primary dies amid the takeover', async () => {
+  it('continues if the standby’s room loses power, even if the primary’s agent crashes during the takeover', async () => {
     const isIn = async (room: ControlRoom): Promise<boolean> => (await datastoreOf(rooms, room.name))?.role === 'primary'
     const [first, second] = [rooms.of['room-a'], rooms.of['room-b']]
     const [left, lost] = (await isIn(first)) ? [first, second] : [second, first]
@@ -208,7 +208,7 @@ describe.skipIf(isClusterSkipped())('a control plane with one node in each room'
     await expectNothingLost(left)
   })
 
-  it('is back when the control plane node of the only living room was fenced and boots', async () => {
+  it('recovers when the fenced control plane node of the only live room boots', async () => {
     const isOn = (name: string): boolean => rooms.nodes.state().some(({ room, power }) => room === name && power === 'on')
     const left = rooms.of[isOn('room-a') ? 'room-a' : 'room-b']
     const node = controlNode(left.name)

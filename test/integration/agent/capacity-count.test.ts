@@ -52,7 +52,7 @@ async function coordinatorOf(server: { readonly url: string; readonly caPem: str
   return async () => (await fetch(`http://127.0.0.1:${agent.observePort}/metrics`)).text()
 }
 
-test('the coordinator shows what the loss of each room would move, and asks the API server for its two lists, its health and what operators write alone', async () => {
+test('the coordinator reports what each room’s loss would move, and makes only the expected API calls', async () => {
   const testbed = createTestbed()
   endings.push(() => testbed.cluster.stop())
   const server = await startApiServer({ store: testbed.store, tokens: { [TOKEN]: { name: 'test', groups: ['system:masters'] } } })

@@ -27,7 +27,7 @@ async function run(file: string, ...words: readonly string[]) {
   return { printed, complained, exitCode }
 }
 
-test('ends with 2 where no agent answers, and with 1 and each reason where a line fails', async () => {
+test('check exits with 2 if no agent answers, and with 1 and each reason if a line fails', async () => {
   const made = await createNodeOnDisk({ node: 'a1', membership: membershipOfOne('a1') })
   endings.push(made.remove)
   const alone = await run(made.file, 'check')

@@ -28,7 +28,7 @@ async function copyOf(file: string): Promise<string> {
   return copy
 }
 
-test('neither is believed, and an operator reads what ends it', { timeout: 150_000 }, async () => {
+test('two agents of one node are both ignored, and the status gives the remedy', { timeout: 150_000 }, async () => {
   const { files, remove } = await threeNodes()
   onTestFinished(remove)
   const [, , ofB1 = ''] = files

@@ -45,7 +45,7 @@ function optionsOf(storageFacts?: DrillOptions['storageFacts'], watchdogMs = 5_0
   }
 }
 
-test('names the VMs that would start elsewhere, and when, and changes nothing', async () => {
+test('lists the VMs that would start elsewhere and when, and changes nothing', async () => {
   const version = (): unknown => bed.store.list('pods').map(({ metadata }) => metadata.resourceVersion)
   const before = version()
   const result = await drill('b', optionsOf())
@@ -56,7 +56,7 @@ test('names the VMs that would start elsewhere, and when, and changes nothing', 
   expect(version()).toEqual(before)
 })
 
-test('says what would stay down, as no survivor has its data', async () => {
+test('lists the VMs that would stay down because no survivor has their data', async () => {
   const facts = {
     membership: first,
     self: 'a1',
@@ -71,7 +71,7 @@ test('says what would stay down, as no survivor has its data', async () => {
   expect(drillExitCode(result)).toBe(1)
 })
 
-test('says what a controller in the room, a long watchdog and the kubelet add to the downtime, and still passes', async () => {
+test('reports the downtime that a controller in the room, a long watchdog and the kubelet add, and still passes', async () => {
   const spec = { nodeName: 'b2', containers: [{ name: 'main', image: 'registry.example/linstor:1' }] }
   bed.store.create('pods', { metadata: { name: 'linstor-controller-0', namespace: DEMO_NAMESPACE }, spec })
   const options = optionsOf(undefined, 60_000)
@@ -116,7 +116,7 @@ test('does not list a finished pod as starting elsewhere', async () => {
   expect(moves.flatMap(({ workloads }) => workloads)).toEqual([`${metadata.namespace}/one`])
 })
 
-test('fails for a room with the whole control plane, and does not fail where it cannot see one', async () => {
+test('fails for a room with the whole control plane, but not if the control plane is not visible', async () => {
   const unseen = await drill('b', optionsOf())
   expect([drillExitCode(unseen), unseen.notChecked[0]?.code]).toEqual([0, 'ControlPlaneUnknown'])
   const labels = { [ROOM_LABEL]: 'b', 'node-role.kubernetes.io/control-plane': 'true', 'node-role.kubernetes.io/etcd': 'true' }

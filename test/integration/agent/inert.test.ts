@@ -27,7 +27,7 @@ async function nodeWithDamagedState() {
 
 const stateOf = (pid: number): string => /^State:\s+(\S)/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1] ?? '?'
 
-test('an agent whose durable state is torn stays up, pauses what runs, and says which file and what to do', async () => {
+test('an agent with a damaged state file stays up, pauses its workloads, and names the file and the remedy', async () => {
   const { configuration, state, pid } = await nodeWithDamagedState()
   const file = readdirSync(join(state, 'protocol')).find((name) => name.endsWith('.state')) ?? ''
   truncateSync(join(state, 'protocol', file), 20)
@@ -41,7 +41,7 @@ test('an agent whose durable state is torn stays up, pauses what runs, and says 
   expect(text).toContain('comes back as a new incarnation')
 })
 
-test('an agent whose durable state is gone though it was there is no fresh agent: it is inert as well', async () => {
+test('an agent starts inert if its state file was deleted', async () => {
   const { configuration, state, pid } = await nodeWithDamagedState()
   const file = readdirSync(join(state, 'protocol')).find((name) => name.endsWith('.state')) ?? ''
   rmSync(join(state, 'protocol', file))
@@ -53,7 +53,7 @@ test('an agent whose durable state is gone though it was there is no fresh agent
 
 test.each<readonly [string, (state: string) => Promise<void> | void]>([
   [
-    'of which a later version has written the state',
+    'whose state a later version wrote',
     async (state) => {
       const store = await openDurableStore<unknown>({ directory: join(state, 'protocol'), name: 'protocol', parse: (value) => value })
       await store.save({ incarnation: 'i1', durable: { ofALaterVersion: true } })
@@ -61,13 +61,13 @@ test.each<readonly [string, (state: string) => Promise<void> | void]>([
     },
   ],
   [
-    'which may not write its state directory',
+    'with an unwritable state directory',
     (state) => {
       rmSync(state, { recursive: true })
       writeFileSync(state, 'no directory')
     },
   ],
-])('an agent %s pauses what runs and stays, as one that ends would leave it unguarded', async (_what, spoil) => {
+])('an agent %s pauses its workloads and keeps running', async (_what, spoil) => {
   const { configuration, state, pid } = await nodeWithDamagedState()
   await spoil(state)
   const agent = await runAgent(configuration)
@@ -76,7 +76,7 @@ test.each<readonly [string, (state: string) => Promise<void> | void]>([
   expect(await (await fetch(`http://127.0.0.1:${agent.observePort}/readyz`)).text()).toContain('Next step: ')
 })
 
-test('an agent that cannot read what it remembered of replicas goes on, and trusts none of them', async () => {
+test('an agent that cannot read its replica records continues, and trusts no replica', async () => {
   const { state, file, remove } = await createNodeOnDisk({
     node: 'a1',
     membership: membershipOfOne('a1'),
@@ -98,7 +98,7 @@ test('an agent that cannot read what it remembered of replicas goes on, and trus
   expect(line).toContain(replicas)
 })
 
-test('an agent whose configuration is wrong says what is wrong, and keeps its node harmless by what is right in it', async () => {
+test('an agent with an invalid configuration reports the error, and contains its node with the valid settings', async () => {
   const { configuration, file, pid } = await nodeWithDamagedState()
   writeFileSync(file, `${readFileSync(file, 'utf8')}\npermitMs: 1\n`)
   const agent = spawnAgent(file)

@@ -82,7 +82,7 @@ test('an installation pauses nothing, however long the agents waited for it', as
   expect(pauses).toBe(0)
 })
 
-test('init makes nothing of addresses that no agent could read', async () => {
+test('init creates nothing from addresses that agents cannot parse', async () => {
   const bed = await createCluster()
   const agentOf = (port: unknown) => JSON.stringify({ incarnation: 'x', addresses: [{ path: 'node', host: '192.0.2.1', port }] })
   for (const [name, port] of [
@@ -94,7 +94,7 @@ test('init makes nothing of addresses that no agent could read', async () => {
   expect(await readGenesis(bed.client, 'roomfence')).toBeUndefined()
 })
 
-test('init refuses where a check fails, and goes on when an operator accepts it, which is recorded', async () => {
+test('init stops at a failed check, and continues if an operator accepts it, which is recorded', async () => {
   const bed = await createCluster()
   await startNode(bed, 'a1')
   await startNode(bed, 'b1', { containment: { form: 'processGroup', kubeletDirectory: '/nowhere', podUid: 'agent', rebootMethod: 'none' } })
@@ -113,7 +113,7 @@ test('init refuses where a check fails, and goes on when an operator accepts it,
   expect(JSON.parse(data.accepted)).toEqual(accepted)
 })
 
-test('an init that ended between the witness and the cluster is finished by the next one', async () => {
+test('an init that was interrupted after it wrote the witness is finished by the next one', async () => {
   const bed = await createCluster()
   for (const node of ['a1', 'b1']) await startNode(bed, node)
   const registers: Register[] = []
@@ -135,7 +135,7 @@ test('an init that ended between the witness and the cluster is finished by the 
   expect((await init()).clusterId).toBe(theirs)
 })
 
-test('init makes nothing where a firewall drops heartbeats, and says who does not hear whom', async () => {
+test('init creates nothing if a firewall drops heartbeats, and names the affected nodes', async () => {
   const bed = await createCluster()
   // What a1 sends to b1 comes to a port where nobody listens.
   const dropped = [{ path: 'node', host: '127.0.0.1', port: await freeUdpPort('127.0.0.1') }]
@@ -152,7 +152,7 @@ test('init makes nothing where a firewall drops heartbeats, and says who does no
   expect(nodes.map((node) => node.isPaused())).toEqual([false, false])
 })
 
-test('init makes nothing where the configurations say different times, and says where', async () => {
+test('init creates nothing if the configured timings differ, and names the difference', async () => {
   const bed = await createCluster()
   await startNode(bed, 'a1')
   await startNode(bed, 'b1', { timings: { permitMs: 9_000 } })

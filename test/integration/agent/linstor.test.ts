@@ -66,7 +66,7 @@ async function ask({ answer = describedBy, secret = JSON.stringify({ data }) }: 
   return { linstor, asked }
 }
 
-it('is asked with the client certificate, and by GET alone', async () => {
+it('LINSTOR is queried with the client certificate, and only by GET', async () => {
   const { linstor, asked } = await ask({})
   expect(linstor?.problem).toBeUndefined()
   expect(linstor?.resources[0]?.replicas.map(({ node, disk }) => [node, disk])).toEqual([
@@ -76,7 +76,7 @@ it('is asked with the client certificate, and by GET alone', async () => {
   expect(new Set(asked)).toEqual(new Set(['GET']))
 })
 
-it('gives nothing to whoever has no certificate of its authority', async () => {
+it('LINSTOR rejects a client without a certificate from its authority', async () => {
   const stranger = createAuthority().client('check')
   const wrong = { ...data, 'tls.crt': base64(stranger.certificatePem), 'tls.key': base64(stranger.keyPem) }
   const { linstor, asked } = await ask({ secret: JSON.stringify({ data: wrong }) })
@@ -87,17 +87,23 @@ it('gives nothing to whoever has no certificate of its authority', async () => {
 })
 
 const hostile: Readonly<Record<string, readonly [reason: string, answer: Answer]>> = {
-  'an error in place of a list': ['not what its API describes', (response) => void response.end('{"ret_code":-1,"message":"no"}')],
-  'nothing but null': ['not what its API describes', (response) => void response.end('null')],
-  'a page': ['not valid JSON', (response) => void response.end('<html>log in</html>')],
-  'that nobody may': ['it answers 401', (response) => void response.writeHead(401).end('[]')],
-  'that it is elsewhere': ['it answers 302', (response) => void response.writeHead(302, { location: 'https://127.0.0.1:1/' }).end()],
-  'half of it': ['aborted', (response) => void response.writeHead(200, { 'content-length': 100 }).write('[', () => response.destroy())],
-  'nothing at all': ['aborted', never],
+  'an error instead of a list': ['not what its API describes', (response) => void response.end('{"ret_code":-1,"message":"no"}')],
+  null: ['not what its API describes', (response) => void response.end('null')],
+  'an HTML page': ['not valid JSON', (response) => void response.end('<html>log in</html>')],
+  'a denial': ['it answers 401', (response) => void response.writeHead(401).end('[]')],
+  'a redirect': ['it answers 302', (response) => void response.writeHead(302, { location: 'https://127.0.0.1:1/' }).end()],
+  'a truncated body': [
+    'aborted',
+    (response) => void response.writeHead(200, { 'content-length': 100 }).write('[', () => response.destroy()),
+  ],
+  nothing: ['aborted', never],
 }
 
-it.each(Object.entries(hostile))('a LINSTOR that answers %s is a problem, and none without volumes', async (_, [reason, answer]) => {
-  const { linstor } = await ask({ answer })
-  expect(linstor?.problem).toContain(reason)
-  expect(linstor?.resources).toEqual([])
-})
+it.each(Object.entries(hostile))(
+  'a LINSTOR that answers with %s is reported as a problem, not as having no volumes',
+  async (_, [reason, answer]) => {
+    const { linstor } = await ask({ answer })
+    expect(linstor?.problem).toContain(reason)
+    expect(linstor?.resources).toEqual([])
+  },
+)

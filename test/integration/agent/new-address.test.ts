@@ -10,7 +10,7 @@ import { threeNodes } from './three-nodes.ts'
 
 const permitOf = async (agent: AgentProcess): Promise<number> => Number((await agent.status())['permitRemainingSeconds'])
 
-test('it is heard again, and all agree on where it is', { timeout: 120_000 }, async () => {
+test('a node with a new address is heard again, and all agents agree on the address', { timeout: 120_000 }, async () => {
   const { files, remove } = await threeNodes()
   onTestFinished(remove)
   const [a1, , b1] = await Promise.all(files.map(started))

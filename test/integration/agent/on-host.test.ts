@@ -60,7 +60,7 @@ const untilPermitted = async ({ status }: AgentProcess) =>
     return permitRemainingSeconds > 0 && containment.target === 'none'
   })
 
-test('the host agent has the node’s permit and lets no pod go; that of the pod takes over, and does', async () => {
+test('the host agent holds the node’s permit and releases no pod, until the pod’s agent takes over', async () => {
   const { file, directory, stateOfPod } = await bootedNode()
   const onHost = await started(file, true)
   await untilPermitted(onHost)
@@ -75,7 +75,7 @@ test('the host agent has the node’s permit and lets no pod go; that of the pod
   await until('the pod runs', 30_000, () => stateOfPod() !== 'T')
 })
 
-test('it ends for an agent of any version: they all try to take the state directory', async () => {
+test('the host agent exits for an agent of any version that requests the state directory', async () => {
   const { file } = await bootedNode()
   const { stateDirectory } = loadConfiguration(file, {})
   const onHost = await started(file, true)
@@ -92,7 +92,7 @@ function permitIn(directory: string): string | undefined {
   return read.isSound ? (read.value as { readonly durable: { readonly bootId: string } }).durable.bootId : undefined
 }
 
-test('a host agent begins again after its own permits, and never where pods may run that it does not see', async () => {
+test('a host agent restarts after its own permits, but never if pods may run that it cannot see', async () => {
   const { file } = await createdNode()
   const configuration = loadConfiguration(file, {})
   const begin = async (boot: string) => {
@@ -110,7 +110,7 @@ test('a host agent begins again after its own permits, and never where pods may 
   )
 })
 
-test('what is installed on the host is all that its unit needs', async () => {
+test('the files installed on the host are enough for the unit', async () => {
   const datastore = { kind: 'command', instances: { a1: 'one', b1: 'two' }, program: ['false'] }
   const { directory, file } = await createdNode(undefined, { datastore })
   writeFileSync(join(directory, 'boot_id'), 'boot-2')
@@ -131,7 +131,7 @@ test('what is installed on the host is all that its unit needs', async () => {
   await until('it ends in good order', 30_000, () => unit.exitCode === 0)
 })
 
-test('the host agent of a fenced node never says that it killed what it does not see', async () => {
+test('the host agent of a fenced node never reports a kill of pods that it cannot see', async () => {
   const { file, stateOfPod } = await bootedNode(async (own, port) => {
     const now = await membershipOfOne('a1')(own, port)
     const cause = { kind: 'fence', nodes: [nodeId('a1')], by: nodeId('b1'), reason: 'test' } as const

@@ -46,7 +46,7 @@ async function leftAlone(server?: Parameters<typeof createNodeOnDisk>[0]['server
   return made
 }
 
-test("goes on by an operator's confirmation on its control socket, without API server and witness, and says what it does", async () => {
+test('a room continues on a confirmation over the control socket, without API server and witness, and reports its progress', async () => {
   const { file, state } = await leftAlone()
   const printed: string[] = []
   const print = (line: string): void => void printed.push(line)
@@ -100,7 +100,7 @@ test("goes on by an operator's confirmation on its control socket, without API s
   ])
 })
 
-test('goes on by an OperatorRequest as well, though it has no permit, and replies there', async () => {
+test('a room without a permit also continues on an OperatorRequest, and replies there', async () => {
   const bed = await createFailoverBed()
   endings.push(() => bed.close())
   storePolicies(bed.store)

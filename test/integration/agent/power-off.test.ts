@@ -7,7 +7,7 @@ import { hasPowerProof, nodesWithBmc } from './nodes-with-bmc.ts'
 
 const ONE = '/redfish/v1/Systems/one'
 
-test('survivors have it switched off, once or twice, and then its fence has a proof', { timeout: 120_000 }, async () => {
+test('survivors power off a fenced node once or twice, which gives its fence a proof', { timeout: 120_000 }, async () => {
   const authority = createAuthority()
   const bmc = await startBmcServer(authority.server('bmc', ['127.0.0.1']))
   onTestFinished(bmc.close)

@@ -12,7 +12,7 @@ afterEach(async () => {
   for (const end of endings.splice(0).toReversed()) await end()
 })
 
-test('each agent that is left has a recording from which the same fence comes again', { timeout: 120_000 }, async () => {
+test('each surviving agent has a recording that replays to the same fence', { timeout: 120_000 }, async () => {
   const { files, remove } = await threeNodes()
   endings.push(remove)
   const agents = await Promise.all(files.map(async (file) => startAgentProcess(file)))

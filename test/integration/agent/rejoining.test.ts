@@ -63,7 +63,7 @@ async function coordinatorOf(membership: Membership, failover: Partial<Configura
   return { asked, returns, waiting: () => rejoining.waiting(), readReplies: () => rejoining.readReplies() }
 }
 
-test('a node that was fenced alone is un-fenced without being asked for, and its Fence says so', async () => {
+test('a node that was fenced alone is un-fenced automatically, and its Fence records that', async () => {
   const { asked, returns, waiting } = await coordinatorOf(fencing(first, 'b1'))
   await eventually('its un-fence', () => asked.length > 0)
   expect(asked).toEqual(['b1 by roomfence'])
@@ -74,7 +74,7 @@ test('a node that was fenced alone is un-fenced without being asked for, and its
   expect(await eventually('the record', unfenced)).toMatchObject([{ node: 'b1', by: 'roomfence' }])
 })
 
-test('one that is rejected says why, in the Fence and not as the reply to an operator', async () => {
+test('a rejected automatic un-fence gives its reason in the Fence, not in an operator’s reply', async () => {
   const { asked, returns } = await coordinatorOf(fencing(first, 'b1'))
   bed.store.create('volumeattachments', {
     metadata: { name: 'left-over', finalizers: ['gone.example/attached'] },
@@ -87,7 +87,7 @@ test('one that is rejected says why, in the Fence and not as the reply to an ope
   expect(bed.store.get('nodes', undefined, b1)?.metadata.annotations?.['roomfence.io/unfence-answer']).toBeUndefined()
 })
 
-test('a lost room waits for an operator, with the command to type', async () => {
+test('a lost room waits for an operator, and shows the command', async () => {
   const { asked, returns } = await coordinatorOf(fencing(first, 'b1', 'b2'))
   await eventually('what is waited for', () => returns()?.length === 2)
   expect(returns()?.[0]).toMatchObject({
@@ -105,7 +105,7 @@ test('a lost room waits for an operator, with the command to type', async () => 
 test.each([
   ['on', 'roomfence unfence --node b1 --by NAME'],
   ['off', 'roomfence unfence --node b1 --by NAME'],
-] as const)('the command is one that the API server takes, with failover.singleNodes: %s', async (singleNodes, command) => {
+] as const)('the API server accepts the command, with failover.singleNodes: %s', async (singleNodes, command) => {
   const { waiting } = await coordinatorOf(fencing(first, 'b1'), { singleNodes, rejoin: { nodes: 'manual', rooms: 'manual' } })
   await eventually('what is waited for', () => waiting().length === 1)
   expect(waiting()).toMatchObject([{ node: 'b1', command }])

@@ -38,7 +38,7 @@ function createWatchdog() {
 
 const standStill = (ms: number): void => void Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms)
 
-test('an agent that stands still for four seconds costs no pet, and one that outlasts its permit is petted no more', async () => {
+test('an agent that stalls for four seconds misses no pet, and one that stalls beyond its permit stops petting', async () => {
   const { configuration: watchdog, pets } = createWatchdog()
   const { file, remove } = await createNodeOnDisk({ node: 'a1', membership: membershipOfOne('a1'), more: { watchdog } })
   endings.push(remove)

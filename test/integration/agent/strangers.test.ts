@@ -38,7 +38,7 @@ const answerTo = async (port: number, text: string): Promise<string> =>
     socket.on('close', () => resolve(answer))
   })
 
-test('thousands of requests in one write cost an agent one answer', async () => {
+test('thousands of pipelined requests get only one answer', async () => {
   const { observePort, usedMs } = await startedAgent()
   const request = 'GET /metrics HTTP/1.1\r\nHost: a\r\n\r\n'
   const before = usedMs()
@@ -51,7 +51,7 @@ test('thousands of requests in one write cost an agent one answer', async () => 
   expect(usedMs() - before).toBeLessThan(writes * 100)
 })
 
-test('idle connections keep no probe out, and nobody reads the status over the network', async () => {
+test('idle connections do not block a probe, and the status is not served over the network', async () => {
   const { observePort } = await startedAgent()
   const sockets = Array.from({ length: 200 }, () => connect(observePort, '127.0.0.1').on('error', () => undefined))
   endings.push(() => sockets.forEach((socket) => socket.destroy()))
@@ -64,7 +64,7 @@ test('idle connections keep no probe out, and nobody reads the status over the n
   expect([(await page('/report')).status, (await page('/readyz', 'POST')).status]).toEqual([404, 405])
 })
 
-test('an agent whose log nobody reads goes on', async () => {
+test('an agent keeps running if nothing reads its log', async () => {
   const { directory, file } = await node({ log: { level: 'info' } })
   const pipe = join(directory, 'log')
   execFileSync('mkfifo', [pipe])

@@ -44,7 +44,7 @@ const started = async (file: string, options: ProcessOptions): Promise<AgentProc
 
 const formatsOf = async (agent: AgentProcess) => (await agent.status())['formats']
 
-test('an update goes node by node and back again, until all use what the newer version adds', { timeout: 180_000 }, async () => {
+test('a rolling upgrade and rollback work, and the cluster ends in the newer format', { timeout: 180_000 }, async () => {
   const { files, remove } = await threeNodes()
   endings.push(remove)
   const [first = '', second = '', third = ''] = files

@@ -12,7 +12,7 @@ afterEach(async () => {
   for (const end of endings.splice(0).toReversed()) await end()
 })
 
-test('pauses what runs, and then ends, and its log on the disk says why', async () => {
+test('an unexpected error pauses the workloads, ends the agent, and is logged to disk', async () => {
   const { directory, file, state, remove } = await createNodeOnDisk({ node: 'a1', membership: membershipOfOne('a1') })
   endings.push(remove)
   const pod = join(directory, 'kubelet', 'pods', '11111111-2222-3333-4444-555555555555')
@@ -33,7 +33,7 @@ test('pauses what runs, and then ends, and its log on the disk says why', async 
   expect(readFileSync(join(state, 'events.log'), 'utf8')).toContain('a stray one')
 })
 
-test('a signal that comes while it waits to learn its room ends it in order', async () => {
+test('a signal stops an agent cleanly while it waits to learn its room', async () => {
   // No membership on its disk, and an API server that nobody reaches.
   const { file, state, remove } = await createNodeOnDisk({ node: 'a1' })
   endings.push(remove)

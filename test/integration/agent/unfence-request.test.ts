@@ -14,7 +14,7 @@ const b1 = nodeId('b1')
 const shell = () => ({ client: bed.client, signal: new AbortController().signal, log: createLog('fatal', 'test') })
 const node = () => bed.store.get('nodes', undefined, 'b1')
 
-test('an un-fence is written on the Node as the coordinator reads it, once', async () => {
+test('an un-fence request is written once to the Node, in the form that the coordinator reads', async () => {
   bed = await createFailoverBed()
   await writeUnfenceRequest(b1, unfenceValue('ada lovelace', true), shell())
   const value = node()?.metadata.annotations?.['roomfence.io/unfence'] ?? ''
@@ -26,7 +26,7 @@ test('an un-fence is written on the Node as the coordinator reads it, once', asy
   expect(unfenceRequest(node()?.metadata.annotations?.['roomfence.io/unfence'] ?? '', 'fence-7')).toEqual({ isForced: false, by: 'ada' })
 })
 
-test('while the API server is away it is left to be asked again', async () => {
+test('an un-fence request can be retried after an API server outage', async () => {
   bed = await createFailoverBed()
   await bed.server.faults.refuse()
   await writeUnfenceRequest(b1, unfenceValue('ada', false), shell())

@@ -61,7 +61,7 @@ test.each(['fails', 'hangs'] as const)('the last address that worked is used aft
   expect(await read(how)).toContain(REACHED)
 })
 
-test('the certificate at the last address must have the name', async () => {
+test('the certificate at the last address must match the host name', async () => {
   const { read, addressFile } = await witnessNamed('other.site.test')
   writeFileSync(addressFile, JSON.stringify({ [NAME]: '127.0.0.1' }))
   expect(await read('fails')).toContain('does not match')

@@ -112,7 +112,7 @@ function call(
 const bearer = { authorization: `Bearer ${TOKEN}` }
 
 describe('the bundled witness', () => {
-  test('keeps its register from another cluster, and from an epoch that is over', async () => {
+  test('rejects a register of another cluster or of an earlier epoch', async () => {
     const bed = await openBed()
     const client = bed.client(readerOf('a1'))
     const second = nextEpoch(FIRST, { cause: { kind: 'no-op' } })
@@ -127,7 +127,7 @@ describe('the bundled witness', () => {
     })
   })
 
-  test('says how long its certificate is good, and gives nobody alone all its connections', async () => {
+  test('reports its certificate’s expiry, and limits the connections of each client', async () => {
     const bed = await openBed()
     const sockets = Array.from({ length: 600 }, () => connect(bed.port(), '127.0.0.1').on('error', () => undefined))
     ends.push(() => sockets.forEach((socket) => socket.destroy()))
@@ -138,7 +138,7 @@ describe('the bundled witness', () => {
     expect(Number(seconds)).toBeGreaterThan(86_400)
   })
 
-  test('refuses who does not show the token, and says nothing of the register', async () => {
+  test('rejects a client without the token, and reveals nothing about the register', async () => {
     const bed = await openBed()
     await bed.client(readerOf('a1')).create(proposedOf(FIRST))
     const attempts: readonly { [name: string]: string }[] = [
@@ -159,7 +159,7 @@ describe('the bundled witness', () => {
     })
   })
 
-  test('is not believed without a certificate of its authority', async () => {
+  test('is not trusted without a certificate from its authority', async () => {
     const bed = await openBed()
     writeFileSync(join(bed.folder, 'other-ca.pem'), createAuthority().certificatePem)
     const client = bed.clientWith(readerOf('a1'), { caFile: join(bed.folder, 'other-ca.pem') })
@@ -178,7 +178,7 @@ describe('the bundled witness', () => {
     expect(reply.memory?.acks[0]?.agoMs).toBeLessThanOrEqual(reply.memory?.startedAgoMs ?? 0)
   })
 
-  test('refuses a write without a precondition, with two, with nonsense, or too large', async () => {
+  test('rejects a write with no precondition, with two, with invalid content, or that is too large', async () => {
     const bed = await openBed()
     await bed.client(readerOf('a1')).create(proposedOf(FIRST))
     const good = JSON.stringify(proposedOf(FIRST))
@@ -205,7 +205,7 @@ describe('the bundled witness', () => {
     expect(JSON.parse(written.text)).toEqual({ version: 2, memory: { acks: [], startedAgoMs: expect.any(Number) as number } })
   })
 
-  test('serves its health and numbers', async () => {
+  test('serves health and metrics', async () => {
     const bed = await openBed()
     await bed.client(readerOf('a1')).create(proposedOf(FIRST))
     expect(await call(bed, 'GET', '/healthz')).toEqual({ status: 200, text: 'ok\n' })
@@ -214,7 +214,7 @@ describe('the bundled witness', () => {
     expect(text).toContain('roomfence_witness_requests_total{outcome="written"} 1\n')
   })
 
-  test('with a damaged or lost register does not start', async () => {
+  test('does not start with a damaged or lost register', async () => {
     const bed = await openBed()
     await bed.client(readerOf('a1')).create(proposedOf(FIRST))
     await bed.stop()
@@ -226,12 +226,12 @@ describe('the bundled witness', () => {
     await expect(runWitness(bed.configuration)).rejects.toMatchObject({ code: 'lost' })
   })
 
-  test('is the only one on its state', async () => {
+  test('locks its state directory', async () => {
     const bed = await openBed()
     await expect(runWitness(bed.configuration)).rejects.toMatchObject({ code: 'locked' })
   })
 
-  test('does not start with a token that can be guessed or files that are not there, and names the field', async () => {
+  test('does not start with a weak token or missing files, and names the field', async () => {
     const bed = await openBed()
     await bed.stop()
     writeFileSync(bed.configuration.tokenFile, 'short')
@@ -239,7 +239,7 @@ describe('the bundled witness', () => {
     await expect(runWitness({ ...bed.configuration, tokenFile: '/nowhere' })).rejects.toThrow(/tokenFile: saw ENOENT/)
   })
 
-  test('that stopped gives a failed answer with the reason', async () => {
+  test('gives a failed answer with the reason after it has stopped', async () => {
     const bed = await openBed()
     const a1 = bed.client(readerOf('a1'))
     await bed.stop()
@@ -252,7 +252,7 @@ describe('the bundled witness', () => {
 })
 
 describe('a client whose token cannot be read in time', () => {
-  test('says so, and goes on with it when it can', async () => {
+  test('reports that, and uses the token once it can be read', async () => {
     const bed = await openBed()
     const tokenFile = join(bed.folder, 'slow-token')
     execFileSync('mkfifo', [tokenFile])
@@ -272,7 +272,7 @@ describe('a client whose token cannot be read in time', () => {
 })
 
 describe('a witness killed in the middle of writes', () => {
-  test('comes back with every write that it answered', async () => {
+  test('restarts with every acknowledged write', async () => {
     const bed = await openBed()
     await bed.client(readerOf('a1')).create(proposedOf(FIRST))
     await bed.stop()

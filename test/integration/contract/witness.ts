@@ -59,7 +59,7 @@ const swap = (client: WitnessClient, expectedVersion: number, register: Omit<Reg
 /** @param open a witness without a register, closed by the caller's own afterEach. */
 export function witnessContract(name: string, open: () => Promise<WitnessBed>): void {
   describe(`${name} as a witness`, () => {
-    test('fails, and never says an empty register, before genesis', async () => {
+    test('fails before genesis, and never returns an empty register', async () => {
       const a1 = (await open()).client(readerOf('a1'))
       expect(await a1.request({ kind: 'read', id: 7, epoch: epoch(0), digest: '' })).toMatchObject({ kind: 'failed', id: 7 })
       expect(await swap(a1, 1, proposedOf(FIRST))).toMatchObject({ kind: 'failed' })
@@ -68,13 +68,13 @@ export function witnessContract(name: string, open: () => Promise<WitnessBed>): 
       expect(await swap(a1, 0, proposedOf(FIRST))).toMatchObject({ kind: 'conflict' })
     })
 
-    test('is made once, by whoever is first', async () => {
+    test('is created once, by the first client', async () => {
       const bed = await open()
       const answers = await Promise.all(['a1', 'a2', 'b1', 'b2'].map((node) => bed.client(readerOf(node)).create(proposedOf(FIRST))))
       expect(answers.map(({ kind }) => kind).sort()).toEqual(['created', 'exists', 'exists', 'exists'])
     })
 
-    test('gives back what was swapped in, with a higher version', async () => {
+    test('returns the swapped value with a higher version', async () => {
       const a1 = (await open()).client(readerOf('a1'))
       await a1.create(proposedOf(FIRST))
       const before = (await readAs(a1, FIRST)).register
@@ -86,7 +86,7 @@ export function witnessContract(name: string, open: () => Promise<WitnessBed>): 
       expect(digestOf(after.accepted?.membership ?? FIRST)).toBe(digestOf(B_FENCED))
     })
 
-    test('answers a swap that expected another version with the register that is there', async () => {
+    test('answers a swap for another version with the current register', async () => {
       const a1 = (await open()).client(readerOf('a1'))
       await a1.create(proposedOf(FIRST))
       const { register } = await readAs(a1, FIRST)
@@ -95,7 +95,7 @@ export function witnessContract(name: string, open: () => Promise<WitnessBed>): 
       expect(lost).toMatchObject({ kind: 'conflict', register: { membership: { epoch: 1 } } })
     })
 
-    test('counts a read as an ack only under the very epoch and digest that it holds', async () => {
+    test('counts a read as an ack only for its exact epoch and digest', async () => {
       const a1 = (await open()).client(readerOf('a1'))
       await a1.create(proposedOf(FIRST))
       expect((await readAs(a1, FIRST)).isCounted).toBe(true)
@@ -104,7 +104,7 @@ export function witnessContract(name: string, open: () => Promise<WitnessBed>): 
       expect(other).toMatchObject({ kind: 'register', isCounted: false })
     })
 
-    test('counts no read of a node that is fenced, about to be, removed, unknown, or in another life', async () => {
+    test('counts no read from a node that is fenced, about to be fenced, removed, unknown or in another incarnation', async () => {
       const bed = await open()
       const [a1, b1, b2] = [bed.client(readerOf('a1')), bed.client(readerOf('b1')), bed.client(readerOf('b2'))]
       await a1.create(proposedOf(FIRST))
@@ -124,7 +124,7 @@ export function witnessContract(name: string, open: () => Promise<WitnessBed>): 
       expect((await readAs(a1, B_FENCED)).isCounted).toBe(true)
     })
 
-    test('is linearizable under many clients at once: each success replaced exactly what its client expected', async () => {
+    test('is linearizable with many concurrent clients', async () => {
       const bed = await open()
       await bed.client(readerOf('a1')).create(proposedOf(FIRST))
       const wins: { readonly expected: number; readonly got: number; readonly round: number }[] = []
@@ -161,7 +161,7 @@ export function witnessContract(name: string, open: () => Promise<WitnessBed>): 
       expect(last).toMatchObject({ version: wins.at(-1)?.got, accepted: { ballot: { round: wins.at(-1)?.round } } })
     })
 
-    test('remembers the register over a restart, and swaps go on from there', async (context) => {
+    test('keeps the register across a restart, and accepts further swaps', async (context) => {
       const bed = await open()
       if (!bed.restart) {
         context.skip('this register cannot be restarted by the test')
@@ -179,7 +179,7 @@ export function witnessContract(name: string, open: () => Promise<WitnessBed>): 
       expect(await again.create(proposedOf(FIRST))).toMatchObject({ kind: 'exists' })
     })
 
-    test('that is out of reach fails with a reason and does not reject', async () => {
+    test('returns a failure with a reason if it is unreachable, and does not throw', async () => {
       const a1 = (await open()).client(readerOf('a1'))
       const reply = await a1.request({ kind: 'read', id: 3, epoch: epoch(0), digest: '' }, AbortSignal.abort())
       expect(reply).toMatchObject({ kind: 'failed', id: 3 })

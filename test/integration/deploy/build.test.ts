@@ -38,18 +38,18 @@ describe('the bundle', () => {
     expect(readFileSync(join(folder, 'roomfence.mjs'), 'utf8').match(/.{0,40}\P{ASCII}/gu) ?? []).toEqual([])
   })
 
-  test('says the version of the package', () => {
+  test('prints the version of the package', () => {
     const { version } = JSON.parse(readFileSync(new URL('../../../package.json', import.meta.url), 'utf8')) as { version: string }
     expect(run(['--version'])).toMatchObject({ status: 0, stdout: `${version}+${commit()}\n` })
   })
 
-  test.each(['agent', 'witness'])('loads all of the %s and stops at a configuration that is not there', (command) => {
+  test.each(['agent', 'witness'])('loads the whole %s and stops at a missing configuration', (command) => {
     const { status, stderr } = run([command, '--config', '/nonexistent'])
     expect(status).toBe(1)
     expect(stderr).toContain('/nonexistent: saw ENOENT')
   })
 
-  test('leaves the demo and the simulator in the checkout, and says so', () => {
+  test('omits the demo and the simulator, and says so', () => {
     expect(files.filter((file) => file.startsWith('src/testbed/'))).toEqual([])
     expect(files).toContain('src/app/agent/agent.ts')
     expect(run(['demo'])).toMatchObject({ status: 1, stderr: expect.stringContaining('run it from a checkout') as string })
@@ -59,14 +59,14 @@ describe('the bundle', () => {
     expect(files.filter((file) => /^node_modules\/(?:openid-client|@kubernetes\/client-node\/dist\/config\.js)/.test(file))).toEqual([])
   })
 
-  test('fills V8’s compile cache, with the very flags of the image', () => {
+  test('fills V8’s compile cache with the image’s flags', () => {
     expect(flags).toEqual(['--optimize-for-size', '--v8-pool-size=1', '--no-concurrent-recompilation', '--no-concurrent-sparkplug'])
     const cache = join(folder, 'cache')
     run(['agent', '--config', '/nonexistent'], { NODE_COMPILE_CACHE: cache })
     expect(readdirSync(cache)).toHaveLength(1)
   })
 
-  test('brings nothing of Node into memory that the agent does not use', () => {
+  test('loads no Node module that the agent does not use', () => {
     const listed = `data:text/javascript,process.on('exit', () => console.log(process.moduleLoadList.join(' ')))`
     const args = [...flags, '--import', listed, join(folder, 'roomfence.mjs'), 'agent', '--config', '/nonexistent']
     const { stdout } = spawnSync(process.execPath, args, { encoding: 'utf8' })
@@ -80,12 +80,12 @@ describe('the bundle', () => {
     return [...packages].toSorted()
   }
 
-  test('comes with the licences of what is in it', () => {
+  test('comes with the licences of its contents', () => {
     const licences = readFileSync(join(folder, 'licences.txt'), 'utf8')
     expect(packagesIn().filter((name) => !licences.includes(`\n${name} `) && !licences.startsWith(`${name} `))).toEqual([])
   })
 
-  test('comes with an SBOM of what is in it, and of the Node that runs it', () => {
+  test('comes with an SBOM of its contents and of Node', () => {
     interface Component {
       readonly group?: string
       readonly name: string

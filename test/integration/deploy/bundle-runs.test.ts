@@ -168,7 +168,7 @@ afterAll(async () => {
   rmSync(folder, { recursive: true })
 })
 
-test('witness, agents and init come to epoch 0, every agent gets its permit, and all stop in good order', async () => {
+test('witness, agents and init reach epoch 0, every agent gets a permit, and all stop cleanly', async () => {
   const witness = start('witness', ['witness', '--config', join(folder, 'witness.yaml')])
   const agents = names.map((node) => start(node, ['agent', '--config', configurationOf(node, 'agent')]))
   for (const node of names)

@@ -13,12 +13,12 @@ export function deployContract(connect: () => Connection): void {
     })
     afterAll(() => removeManifests(connect(), allManifests()))
 
-    test('every manifest is accepted, with no field that the server does not know', () => {
+    test('every manifest passes strict validation', () => {
       expect(applied.filter(({ reply }) => reply.status !== 201).map((one) => ({ name: nameOf(one), reply: one.reply.body }))).toEqual([])
       expect(applied.length).toBeGreaterThan(15)
     })
 
-    test('the examples of secrets have the right form', async () => {
+    test('the example Secrets are valid', async () => {
       const examples = await applyManifests(connect(), exampleManifests(), true)
       expect(examples.map((one) => [nameOf(one), one.reply.status])).toEqual([
         ['Secret roomfence-key', 201],
@@ -26,7 +26,7 @@ export function deployContract(connect: () => Connection): void {
       ])
     })
 
-    test('a misspelt field would have been seen', async () => {
+    test('a misspelt field is detected', async () => {
       const [manifest] = allManifests().filter(({ kind }) => kind === 'CustomResourceDefinition')
       if (manifest === undefined) throw new Error('no definition')
       const wrong = { ...manifest, metadata: { name: 'walls.roomfence.io' }, spec: { ...(manifest['spec'] as object), scope: 'Room' } }
@@ -34,7 +34,7 @@ export function deployContract(connect: () => Connection): void {
       expect(answer?.reply.status).toBe(422)
     })
 
-    test('applied a second time, nothing is new', async () => {
+    test('a second apply creates nothing', async () => {
       const again = await applyManifests(connect(), allManifests())
       expect(again.filter(({ reply }) => reply.status !== 409).map(nameOf)).toEqual([])
     })

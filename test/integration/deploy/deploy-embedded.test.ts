@@ -24,7 +24,7 @@ describe('the embedded API server', () => {
   })
 })
 
-describe('the rights in deploy/', () => {
+describe('the RBAC rules in deploy/', () => {
   let server: ApiServer
   const clients: KubeClient[] = []
   beforeAll(async () => {
@@ -57,7 +57,7 @@ describe('the rights in deploy/', () => {
     return client
   }
 
-  test('let agents say who they are, init make genesis, and agents read it', async () => {
+  test('let agents publish their identity, init create genesis, and agents read it', async () => {
     const agent = clientOf('agent')
     await agent.probe()
     expect(await readRoom(agent, nodeId('a1'), 'topology.kubernetes.io/zone')).toBe('room-a')

@@ -30,7 +30,7 @@ afterEach(() => rmSync(folder, { recursive: true }))
 const run = (words: readonly string[], more: NodeJS.ProcessEnv = {}, file = plugin) =>
   spawnSync(file, words, { encoding: 'utf8', env: { ...process.env, ...more, PATH: `${folder}:${process.env['PATH']}` } })
 
-test('asks an agent that is ready, or the one that is named', () => {
+test('queries a ready agent, or the named one', () => {
   expect(run(['drill', 'room b']).stdout).toBe('-n roomfence exec agent-2 -- roomfence drill room b\n')
   expect(run(['status'], { ROOMFENCE_NODE: 'b1', ROOMFENCE_NAMESPACE: 'other' }).stdout).toBe('-n other exec agent-1 -- roomfence status\n')
   const none = run(['status'], { ROOMFENCE_NODE: 'c1' })
@@ -43,13 +43,13 @@ test('warns if it chooses the node for a command that acts on one node', () => {
   expect(run(['use-replica', '--all'], { ROOMFENCE_NODE: 'b1' }).stderr).toBe('')
 })
 
-test('opens the page of an agent through a forwarded port, which ends with it', () => {
+test('opens an agent’s page through a port-forward that ends with the command', () => {
   const { status, stdout } = run(['ui'], { ROOMFENCE_UI_PORT: '9000' })
   expect([status, stdout]).toEqual([0, '-n roomfence exec -i agent-2 -- roomfence ui --port 9000\n'])
   expect(readFileSync(join(folder, 'forwarded'), 'utf8')).toBe('-n roomfence port-forward agent-2 9000:9000\n')
 })
 
-test('completes for kubectl under the name that kubectl looks for', () => {
+test('provides completion under the name that kubectl looks for', () => {
   const file = join(folder, 'kubectl_complete-roomfence')
   copyFileSync(plugin, file)
   expect(run(['st'], {}, file).stdout).toBe('-n roomfence exec agent-2 -- roomfence complete -- st\n')

@@ -54,16 +54,16 @@ const configText = (manifest('ConfigMap', 'roomfence')['data'] as Record<string,
 const environment = { NODE_NAME: 'a1', NODE_IP: '192.0.2.1', ROOMFENCE_CONTAINMENT_POD_UID: '0e5f9c1a-7d3b-4f6e-9a2c-1b8d7e6f5a40' }
 const configuration: Configuration = parseConfiguration(configText, environment)
 
-describe('rights', () => {
-  test('of the agents are those that the failover uses, each and no more', () => {
+describe('RBAC rules', () => {
+  test('of the agents are exactly those that the failover uses', () => {
     expect(rightsOf(rulesOf(manifest('ClusterRole', 'roomfence')))).toEqual(rightsOf([...rbacRules, ...webhookRules]))
   })
 
-  test('of closing storage to nodes are apart, for those who want that', () => {
+  test('for network fences are separate and optional', () => {
     expect(rightsOf(rulesOf(manifest('ClusterRole', 'roomfence-network-fence')))).toEqual(rightsOf(networkFenceRules))
   })
 
-  test('of the agents in their own namespace are those of reading genesis and publishing the status', () => {
+  test('in the agents’ namespace only allow reading genesis and publishing the status', () => {
     expect(rightsOf(rulesOf(manifest('Role', 'roomfence')))).toEqual([
       `get configmaps. ${GENESIS_NAME}`,
       `get configmaps. ${ROLL_CALL_NAME}`,
@@ -72,14 +72,14 @@ describe('rights', () => {
     ])
   })
 
-  test('name no wildcard anywhere, and no Secret', () => {
+  test('contain no wildcard and no Secret', () => {
     const rules = allManifests().flatMap((one) => (Array.isArray(one['rules']) ? rulesOf(one) : []))
     expect(rules.length).toBeGreaterThan(10)
     expect(rules.filter((rule) => [rule.apiGroups, rule.resources, rule.verbs].some((names) => names.includes('*')))).toEqual([])
     expect(rules.filter((rule) => rule.resources.includes('secrets'))).toEqual([])
   })
 
-  test('a right too many and a right too few are both seen', () => {
+  test('are reported if one is superfluous or missing', () => {
     const some = rightsOf([{ apiGroups: [''], resources: ['nodes', 'pods'], verbs: ['get'] }])
     expect(some).toEqual(
       rightsOf([
@@ -106,21 +106,21 @@ describe('rights', () => {
   })
 })
 
-test('the admission policies that an agent looks for are those of its account and of operators, each with a binding', () => {
+test('include the admission policies that an agent expects, each with a binding', () => {
   const named = (kind: string): readonly string[] => allManifests().flatMap((one) => (one.kind === kind ? [one.metadata.name] : []))
   expect(named('ValidatingAdmissionPolicy').filter((name) => name !== 'roomfence-init')).toEqual(POLICIES)
   expect(named('ValidatingAdmissionPolicyBinding')).toEqual(named('ValidatingAdmissionPolicy'))
 })
 
 describe('the configuration', () => {
-  test('is one that the agent takes, with the environment that the DaemonSet sets', () => {
+  test('is valid with the environment that the DaemonSet sets', () => {
     expect(agent.env?.map(({ name }) => name)).toEqual(Object.keys(environment))
     expect(configuration.node).toBe('a1')
     expect(configuration.containment.podUid).toBe(environment.ROOMFENCE_CONTAINMENT_POD_UID)
     expect(configuration.paths).toEqual([{ name: 'node', listenHost: '::', listenPort: 9812, advertiseHost: '192.0.2.1' }])
   })
 
-  test('is still one with the second path that is commented out', () => {
+  test('stays valid if the second path is uncommented', () => {
     const more = configText.replaceAll(/^( +)# (- name: storage| {2}(?:listenHost|listenPort|advertiseHost): )/gm, '$1$2')
     const { paths } = parseConfiguration(more, environment)
     expect(paths.map(({ name, advertiseHost }) => [name, advertiseHost])).toEqual([
@@ -129,7 +129,7 @@ describe('the configuration', () => {
     ])
   })
 
-  test('with an unknown field would be refused', () => {
+  test('is rejected with an unknown field', () => {
     expect(() => parseConfiguration(configText.replace('stateDirectory:', 'stateDirektory:'), environment)).toThrow('stateDirectory')
   })
 
@@ -158,7 +158,7 @@ describe('the configuration', () => {
       expect(file).toMatch(/^\/(?:proc|sys)\//)
   })
 
-  test('of the witness is one that it takes, on the port that is opened', () => {
+  test('of the witness is valid, and uses the opened port', () => {
     const inCluster = (manifest('ConfigMap', 'roomfence-witness')['data'] as Record<string, string>)['witness.yaml'] ?? ''
     const onHost = readFileSync(join(deployFolder, 'witness/witness.yaml'), 'utf8')
     const witness = containerOf(manifest('Deployment', 'roomfence-witness'))
@@ -167,7 +167,7 @@ describe('the configuration', () => {
 })
 
 describe('the DaemonSet', () => {
-  test('runs on every node of a room, also one that is fenced, and before all others', () => {
+  test('runs on every node of a room, even a fenced one, with the highest priority', () => {
     expect(podOf(daemonSet)).toMatchObject({
       tolerations: [{ operator: 'Exists' }],
       priorityClassName: 'system-node-critical',
@@ -176,23 +176,23 @@ describe('the DaemonSet', () => {
     })
   })
 
-  test('keeps its keys from others, and its own files from itself', () => {
+  test('hides its keys from other users, and mounts its own files read-only', () => {
     for (const { secret } of podOf(daemonSet).volumes) if (secret) expect(secret.defaultMode).toBe(0o400)
     expect(agent.securityContext).toMatchObject({ readOnlyRootFilesystem: true, runAsUser: 0 })
   })
 
-  test('has a place for the lock files that drbdsetup writes, of the pod alone and in memory', () => {
+  test('has a private in-memory volume for drbdsetup’s lock files', () => {
     const mount = agent.volumeMounts.find(({ mountPath }) => mountPath === '/run/lock')
     expect(mount).toEqual({ name: 'lock', mountPath: '/run/lock' })
     const volume = podOf(daemonSet).volumes.find(({ name }) => name === mount?.name)
     expect(volume).toMatchObject({ emptyDir: { medium: 'Memory' } })
   })
 
-  test('lets volumes of pods that have gone go', () => {
+  test('does not pin the mounts of deleted pods', () => {
     expect(agent.volumeMounts.find(({ name }) => name === 'kubelet')?.mountPropagation).toBe('HostToContainer')
   })
 
-  test('and init have one network and one source of names, so that what init reaches is what the agents reach', () => {
+  test('shares its network and DNS policy with init', () => {
     const network = ({ hostNetwork, dnsPolicy }: PodSpec): unknown => [hostNetwork, dnsPolicy]
     expect(network(podOf(manifest('Job', 'roomfence-init')))).toEqual(network(podOf(daemonSet)))
   })
@@ -202,7 +202,7 @@ describe('the DaemonSet', () => {
   })
 })
 
-describe('what needs no host', () => {
+describe('a workload that needs no host access', () => {
   test.each([
     ['Job', 'roomfence-init'],
     ['Deployment', 'roomfence-witness'],
@@ -217,14 +217,14 @@ describe('what needs no host', () => {
   })
 })
 
-describe('the files', () => {
+describe('the manifests', () => {
   test('all name one image, in the version of the package', () => {
     const { version } = JSON.parse(readFileSync(join(deployFolder, '../package.json'), 'utf8')) as { version: string }
     const workloads = allManifests().filter(({ kind }) => ['DaemonSet', 'Job', 'Deployment'].includes(kind))
     expect(workloads.map((one) => containerOf(one).image)).toEqual(workloads.map(() => `roomfence:${version}`))
   })
 
-  test('that kubectl applies with deploy/ come in an order that works', () => {
+  test('in deploy/ are in an order that kubectl can apply', () => {
     expect(manifestFiles('.')).toEqual([
       '00-namespace.yaml',
       '10-rbac.yaml',
@@ -235,12 +235,12 @@ describe('the files', () => {
     ])
   })
 
-  test('are all in the base for kustomize', () => {
+  test('are all listed in the kustomize base', () => {
     const { resources } = parse(readFileSync(join(deployFolder, 'Kustomization'), 'utf8')) as { resources: readonly string[] }
     expect(resources).toEqual([...manifestFiles('crds'), ...manifestFiles('.')])
   })
 
-  test('of the examples hold no secret', () => {
+  test('of the examples contain no secret', () => {
     for (const file of manifestFiles('examples')) {
       const values = [...readFileSync(join(deployFolder, file), 'utf8').matchAll(/^ {2}(?:key|token|ca\.crt): (.*)$/gm)].map(
         ([, value]) => value,

@@ -32,17 +32,17 @@ const openMappings = [
 ]
 
 describe('the values of the chart', () => {
-  test('are those that the schema knows, each with a default', () => {
+  test('match the schema, and each has a default', () => {
     const { config, ...own } = values
     expect(chartSchema.safeParse(own).error?.issues).toBeUndefined()
     expect(config).toMatchObject({ watchdog: { kind: 'device' } })
   })
 
-  test('have the schema that is made from the code: npm run render', () => {
+  test('have the schema that is generated from the code (npm run render)', () => {
     expect(read('chart/values.schema.json')).toBe(valuesSchemaText())
   })
 
-  test('are refused at every place where a name is not known', () => {
+  test('reject an unknown name at every level', () => {
     const open: string[] = []
     const look = (schema: unknown, path: readonly string[]): void => {
       if (typeof schema !== 'object' || schema === null) return
@@ -55,7 +55,7 @@ describe('the values of the chart', () => {
     expect(open).toContain('global')
   })
 
-  test('leave what the chart fills in from another value out of `config`', () => {
+  test('omit from `config` what the chart derives from other values', () => {
     const { properties } = JSON.parse(valuesSchemaText()) as { properties: { config: { properties: Record<string, object> } } }
     const fields = Object.keys(properties.config.properties)
     expect(fields).toContain('timings')
@@ -63,7 +63,7 @@ describe('the values of the chart', () => {
     expect(JSON.stringify(properties.config.properties['containment'])).not.toMatch(/kubeletDirectory|cgroupRoot/)
   })
 
-  test('stand in docs/reference/values.md: npm run render', () => {
+  test('are listed in docs/reference/values.md (npm run render)', () => {
     expect(read('../docs/reference/values.md')).toContain(`\n${valuesTable(values)}\n`)
   })
 })
@@ -74,7 +74,7 @@ test('the chart has the version of the package', () => {
 })
 
 test.each(['alerts', 'crds', 'dashboards'])(
-  'the chart holds all of deploy/%s, by links: ln -s ../../../FOLDER/FILE deploy/chart/files/FOLDER/',
+  'the chart links every file of deploy/%s (ln -s ../../../FOLDER/FILE deploy/chart/files/FOLDER/)',
   (folder) => {
     const files = readdirSync(join(deployFolder, folder))
     expect(readdirSync(join(deployFolder, 'chart/files', folder))).toEqual(files)

@@ -52,14 +52,14 @@ async function startUnit(change: object = {}): Promise<string> {
   return notified
 }
 
-test('the unit waits for it, and it says so once its port is open', async () => {
+test('the witness notifies its unit once its port is open', async () => {
   expect(readFileSync(join(deployFolder, 'witness/roomfence-witness.service'), 'utf8')).toContain('Type=notify\nNotifyAccess=all\n')
   const notified = await startUnit()
   await eventually('systemd is notified', () => existsSync(notified) && readFileSync(notified, 'utf8') !== '')
   expect(readFileSync(notified, 'utf8')).toBe('--ready open\n')
 })
 
-test('a start that fails is never called ready', async () => {
+test('a failed start is never reported as ready', async () => {
   const notified = await startUnit({ tokenFile: '/nonexistent' })
   await eventually('it has ended', () => witness?.exitCode !== null)
   expect([witness?.exitCode, existsSync(notified)]).toEqual([1, false])

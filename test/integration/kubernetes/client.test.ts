@@ -66,7 +66,7 @@ const failure = (call: Promise<unknown>): Promise<KubeError> =>
   )
 
 describe('a call', () => {
-  test('fails with a code that says what to do', async () => {
+  test('fails with a code that tells the caller how to react', async () => {
     await client.create(paths.nodes, node('n1'))
     expect((await failure(client.create(paths.nodes, node('n1')))).code).toBe('already-exists')
     expect((await failure(client.get(paths.node('n2')))).code).toBe('not-found')
@@ -90,7 +90,7 @@ describe('a call', () => {
     await client.probe()
   })
 
-  test('for a list whose items were filled up asks for fewer at a time, and never reads more than some megabytes', async () => {
+  test('for a list of oversized items uses smaller pages, and reads at most a few megabytes', async () => {
     const full = 'x'.repeat(1_400_000)
     const limits: number[] = []
     const filled = await clientOf((request, response) => {
@@ -106,7 +106,7 @@ describe('a call', () => {
     expect([...new Set(limits)]).toEqual([20, 5])
   })
 
-  test('for a list waits while four pages are being read, and is made also when one of those fails', async () => {
+  test('for a list waits while four pages are being read, and proceeds even if one of them fails', async () => {
     const unanswered: (() => void)[] = []
     const listing = await clientOf((request, response) => {
       const isBroken = request.url?.includes('labelSelector=broken') === true
@@ -129,7 +129,7 @@ describe('a call', () => {
     await other
   })
 
-  test('that writes makes the server give up when this client does', async () => {
+  test('that writes passes the client’s timeout to the server', async () => {
     const asked: string[] = []
     const limiting = await clientOf(
       (request, response) => {
@@ -150,7 +150,7 @@ describe('a call', () => {
     ])
   })
 
-  test('that may not write any more sends no write, whatever was asked before, and reads all the same', async () => {
+  test('sends no write after it has lost the right to write, but still reads', async () => {
     const asked: string[] = []
     let mayWrite = true
     const inner = await clientOf((request, answer) => {
@@ -175,7 +175,7 @@ describe('a call', () => {
     expect(asked.slice(writes.length)).toEqual(['GET'])
   })
 
-  test('survives that its kept-alive connection was closed', async () => {
+  test('survives a closed keep-alive connection', async () => {
     await client.create(paths.nodes, node('n1'))
     server.faults.dropConnections()
     await expect(client.get(paths.node('n1'))).resolves.toMatchObject({ metadata: { name: 'n1' } })
@@ -198,7 +198,7 @@ describe('a call', () => {
     expect(asked).toEqual([false, true])
   })
 
-  test('lists page by page and keeps what is projected', async () => {
+  test('lists page by page and keeps only the projection', async () => {
     for (let index = 0; index < 7; index++) await client.create(paths.nodes, node(`n${index}`))
     const listed = await client.list(paths.nodes, {
       project: (object) => (nodeView(object).name === 'n3' ? undefined : nodeView(object).name),
@@ -264,7 +264,7 @@ describe('a collection', () => {
     return collection
   }
 
-  test('follows what is added and deleted, across dropped connections and expired versions', async () => {
+  test('follows additions and deletions across dropped connections and expired versions', async () => {
     await client.create(paths.nodes, node('n1'))
     const nodes = collect()
     await eventually('the first list', () => nodes.isFresh())
@@ -282,7 +282,7 @@ describe('a collection', () => {
     await eventually('n4 seen', () => nodes.items().has('n4'))
   })
 
-  test('sees that the API server was set back in time, and lists anew', async () => {
+  test('detects a rollback of the API server, and relists', async () => {
     await client.create(paths.nodes, node('kept'))
     const snapshot = server.faults.snapshot()
     const collection = collect()
@@ -295,7 +295,7 @@ describe('a collection', () => {
     await eventually('it hears of what comes after', () => [...collection.items().keys()].join() === 'kept,new')
   })
 
-  test('lists anew on request', async () => {
+  test('relists on request', async () => {
     let lists = 0
     const collection = collect({ onChange: (change: { readonly type: string }) => (lists += change.type === 'listed' ? 1 : 0) })
     await eventually('the first list', () => collection.isFresh())
@@ -307,7 +307,7 @@ describe('a collection', () => {
     await eventually('listed once more', () => lists === 3)
   })
 
-  test('notices silence, and a kind that is not served', async () => {
+  test('detects a silent watch, and a kind that is not served', async () => {
     const nodes = collect({ silenceMs: 100 })
     await eventually('the first list', () => nodes.isFresh())
     await eventually('silence noticed', () => endings.includes('silent'))
@@ -317,7 +317,7 @@ describe('a collection', () => {
     expect(endings).toContain('absent')
   })
 
-  test('asks again after a line that is no event', async () => {
+  test('reconnects after a line that is not an event', async () => {
     let isFirst = true
     const garbled = await clientOf((request, response) => {
       if (!(request.url ?? '').includes('watch=true')) {
@@ -336,7 +336,7 @@ describe('a collection', () => {
 })
 
 describe('credentials', () => {
-  test('name what is wrong with a kubeconfig', () => {
+  test('report the error in an invalid kubeconfig', () => {
     const write = (text: string): string => {
       const file = join(folder, 'wrong')
       writeFileSync(file, text)
@@ -369,7 +369,7 @@ describe('credentials', () => {
     expect(await kubeconfigCredentials(file).authorization(false)).toBe('Bearer one')
   })
 
-  test('of a service account are read from its folder, the token anew when asked', async () => {
+  test('of a service account are read from its folder, and the token is reread on request', async () => {
     writeFileSync(join(folder, 'ca.crt'), 'ca')
     writeFileSync(join(folder, 'token'), 'one\n')
     const credentials = serviceAccountCredentials(folder, { KUBERNETES_SERVICE_HOST: 'fd00::1', KUBERNETES_SERVICE_PORT: '443' })
@@ -381,6 +381,6 @@ describe('credentials', () => {
   })
 })
 
-test('quantities are numbers', () => {
+test('quantities are parsed as numbers', () => {
   expect(['250m', '2', '1Gi', '1k', '1e3', 'x', ''].map(quantity)).toEqual([0.25, 2, 2 ** 30, 1_000, 1_000, 0, 0])
 })

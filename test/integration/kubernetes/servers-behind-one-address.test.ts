@@ -57,7 +57,7 @@ function credentialsFor(port: number, caPem: string) {
   return { credentials: serviceAccountCredentials(folder, environment), replaceAuthority }
 }
 
-test('the death of one of two API servers makes no call wait out its time', async () => {
+test('no call waits for its timeout when one of two API servers fails', async () => {
   const server = await startApiServer({ tokens })
   endings.push(() => server.close())
   const relay = await startRelay(Number(new URL(server.url).port))
@@ -76,7 +76,7 @@ test('the death of one of two API servers makes no call wait out its time', asyn
   expect(await client.get(paths.node('n1'))).toMatchObject({ metadata: { labels: { count: '3' } } })
 })
 
-test('a cluster’s authority may be replaced while an agent runs', async () => {
+test('the cluster’s certificate authority can be replaced while an agent runs', async () => {
   const before = await startApiServer({ tokens })
   const port = Number(new URL(before.url).port)
   const { credentials, replaceAuthority } = credentialsFor(port, before.caPem)

@@ -32,12 +32,12 @@ describe('the programs of the control plane', () => {
       env: { PATH: directory, HOME: directory, ...env },
     })
 
-  it('are those of KUBEBUILDER_ASSETS when it names a folder that has them all', () => {
+  it('come from KUBEBUILDER_ASSETS if that folder has them all', () => {
     const folder = folderWith('all', [...kube, ...kubevirt])
     expect(find({ KUBEBUILDER_ASSETS: folder })).toMatchObject({ status: 0, stdout: `${folder}\n` })
   })
 
-  it('are an error that says how to get them, where there is neither micromamba nor a folder', () => {
+  it('fail with installation advice if there is neither micromamba nor a folder', () => {
     const { status, stderr } = find({ ROOMFENCE_LAB_CACHE: join(directory, 'empty') })
     expect(status).toBe(1)
     expect(stderr).toContain('need kubernetes-server=1.34.3, kubernetes-client=1.34.3 from conda-forge: put micromamba on PATH')
@@ -45,7 +45,7 @@ describe('the programs of the control plane', () => {
     expect(stderr).toContain('ROOMFENCE_SKIP_CLUSTER=1')
   })
 
-  it('are named when a folder of KUBEBUILDER_ASSETS lacks them, as envtest’s own does', () => {
+  it('are named if the KUBEBUILDER_ASSETS folder lacks them', () => {
     const folder = folderWith('envtest', ['etcd', 'kube-apiserver', 'kubectl'])
     const { status, stderr } = find({ KUBEBUILDER_ASSETS: folder })
     expect(status).toBe(1)

@@ -139,7 +139,7 @@ describe('Medik8s and roomfence, both armed', () => {
     if (controlPlane !== undefined) expect(markedProcesses(controlPlane.keeper.directory)).toEqual([])
   })
 
-  it('a dead room is cleared by roomfence alone, and what it holds stays; so does all that runs when the room is back', async () => {
+  it('only roomfence clears a dead room, its held workloads stay, and nothing is deleted after the room returns', async () => {
     const { client } = controlPlane
     await createVm(client, { namespace: NAMESPACE, name: 'moved', runStrategy: 'Always', room: dead })
     await createVm(client, { namespace: NAMESPACE, name: 'stale', runStrategy: 'Always', room: dead })
@@ -198,7 +198,7 @@ describe('Medik8s and roomfence, both armed', () => {
     return uids
   }
 
-  it('a dead node is cleared by roomfence alone: Medik8s skips it, and what is held there stays', async () => {
+  it('only roomfence clears a dead node, and its held workloads stay', async () => {
     const lost = `${dead}-n1`
     const [before] = await createOn(lost, ['moved-2', 'stale-2'])
     const expectHeld = await holding(['stale-2'])
@@ -230,7 +230,7 @@ describe('Medik8s and roomfence, both armed', () => {
     return fenceOf(lost)
   }
 
-  it('a node on which Medik8s was first is not un-fenced before that is done, and the reply has the reason', async () => {
+  it('a node that Medik8s is already remediating is not un-fenced until that ends, and the reply says why', async () => {
     const lost = `${dead}-n2`
     const [before] = await createOn(lost, ['moved-3', 'stale-3'])
     const fence = await loseWhileRemediated(lost)
@@ -255,7 +255,7 @@ describe('Medik8s and roomfence, both armed', () => {
     expectWell()
   })
 
-  it('what is held on a dead node stays while Medik8s evicts all else there', async () => {
+  it('held workloads stay on a dead node while Medik8s evicts the others', async () => {
     const lost = `${dead}-n1`
     await createOn(lost, ['stale-4'])
     const expectHeld = await holding(['stale-4'])

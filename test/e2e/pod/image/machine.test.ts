@@ -7,7 +7,7 @@ http://mirror.example.com/debian/ bookworm main
 http://mirror.example.com/debian/ bookworm-updates main
 http://mirror.example.com/debian-security/ bookworm-security main`
 
-test('the archive of a suite is found among the sources of apt', () => {
+test('the archive of a suite is found in apt’s sources', () => {
   expect(archiveOf(TARGETS, 'bookworm')).toBe('http://mirror.example.com/debian')
   expect(archiveOf(TARGETS, 'trixie')).toBeUndefined()
 })
@@ -20,7 +20,7 @@ test.each([
   expect(mirrorArgument(archive)).toBe(argument)
 })
 
-test('only a slim Debian can be made here', () => {
+test('only a slim Debian base can be built locally', () => {
   expect(suiteOf('debian:bookworm-slim')).toBe('bookworm')
   expect(() => suiteOf('alpine:3')).toThrow('the base is alpine:3')
 })

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { fileCallsIn } from './writes.ts'
 
-test('of a trace, what was written and what a read-only file system refused', () => {
+test('a trace gives the written paths and those that a read-only file system rejected', () => {
   const trace = `[pid  12] openat(AT_FDCWD, "/etc/hosts", O_RDONLY|O_CLOEXEC) = 3
 [pid  12] openat(AT_FDCWD, "/var/lib/roomfence/a.new", O_WRONLY|O_CREAT|O_TRUNC|O_CLOEXEC, 0600) = 4
 12 rename("/var/lib/roomfence/a.new", "/var/lib/roomfence/a") = 0
@@ -14,7 +14,7 @@ test('of a trace, what was written and what a read-only file system refused', ()
   })
 })
 
-test('a call in two lines, as another thread called meanwhile, has the outcome of the second one', () => {
+test('a call that another thread split into two lines takes its result from the second', () => {
   const trace = `[pid  12] mkdir("/app/cache", 0777 <unfinished ...>
 [pid  13] mkdir("/run/made", 0777 <unfinished ...>
 [pid  12] <... mkdir resumed>)         = -1 EEXIST (File exists)

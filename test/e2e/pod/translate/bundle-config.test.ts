@@ -25,7 +25,7 @@ describe('a container', () => {
     expect(translate(given()).process.args).toEqual(['/app/node', 'main', '--help'])
   })
 
-  test('has the image’s environment, then the manifest’s, with what the downward API knows', () => {
+  test('has the image’s environment, then the manifest’s, including downward API values', () => {
     const env = [
       { name: 'A', value: 'manifest' },
       { name: 'IP', valueFrom: { fieldRef: { fieldPath: 'status.hostIP' } } },
@@ -35,7 +35,7 @@ describe('a container', () => {
     expect(() => translate(given({}, { env: unknown }))).toThrow('metadata.labels is not known')
   })
 
-  test('runs as the image’s user, or as the manifest’s, and never as root where that is refused', () => {
+  test('runs as the image’s or the manifest’s user, and never as root if that is forbidden', () => {
     expect(translate(given()).process.user).toEqual({ uid: 65532, gid: 65532 })
     expect(translate(given({ securityContext: { fsGroup: 7 } }, { securityContext: { runAsUser: 0 } })).process.user).toEqual({
       uid: 0,
@@ -45,7 +45,7 @@ describe('a container', () => {
     expect(() => translate(given({ securityContext: { runAsNonRoot: true } }, { securityContext: { runAsUser: 0 } }))).toThrow('as root')
   })
 
-  test('mounts its volumes after what they lie below, with their modes', () => {
+  test('mounts parent volumes first, with their modes', () => {
     const volumeMounts = [{ name: 'state', mountPath: '/var/lib/roomfence', readOnly: true, mountPropagation: 'HostToContainer' as const }]
     expect(translate(given({}, { volumeMounts })).mounts.slice(-2)).toEqual([
       { destination: '/var/lib', source: '/other', options: ['rbind'] },
@@ -54,7 +54,7 @@ describe('a container', () => {
     expect(() => translate(given({}, { volumeMounts: [{ name: 'lock', mountPath: '/run/lock' }] }))).toThrow('the volume lock is mounted')
   })
 
-  test('has the host’s network and processes only where the manifest says so', () => {
+  test('shares the host’s network and processes only if the manifest says so', () => {
     const types = (pod: Partial<PodSpec>) => translate(given(pod)).linux.namespaces.map(({ type }) => type)
     expect(types({})).toEqual(['mount', 'ipc', 'uts', 'pid', 'network'])
     expect(types({ hostNetwork: true, hostPID: true })).toEqual(['mount', 'ipc', 'uts'])
@@ -66,7 +66,7 @@ describe('a container', () => {
     expect(() => bytesOf('1.5Gi')).toThrow('whole numbers')
   })
 
-  test('with a field that is not translated is refused', () => {
+  test('is rejected if it has an unsupported field', () => {
     const odd = { readOnlyRootFilesystem: true, procMount: 'Unmasked' }
     expect(() => translate(given({ shareProcessNamespace: true } as object, { securityContext: odd }))).toThrow(
       'not tested: spec.shareProcessNamespace, containers.agent.securityContext.procMount',
@@ -74,14 +74,14 @@ describe('a container', () => {
   })
 })
 
-describe('rights', () => {
-  test('of a privileged container are all that the machine has', () => {
+describe('privileges', () => {
+  test('of a privileged container are all capabilities of the machine', () => {
     const weak = capabilitiesIn('CapBnd:\t000001fffeffffff\n')
     expect(machine.capabilities.filter((name) => !weak.includes(name))).toEqual(['SYS_RESOURCE'])
     expect(capabilitiesOf({ privileged: true }, weak)).toHaveLength(40)
   })
 
-  test('are those that are added to none, where all are dropped', () => {
+  test('are only the added capabilities if all are dropped', () => {
     const narrow = { capabilities: { drop: ['ALL'], add: ['SYS_ADMIN', 'NET_ADMIN'] } }
     expect(capabilitiesOf(narrow, machine.capabilities)).toEqual(allowed(['NET_ADMIN', 'SYS_ADMIN']))
     expect(() => capabilitiesOf(narrow, ['NET_ADMIN'])).toThrow('SYS_ADMIN, which this machine')
@@ -89,12 +89,12 @@ describe('rights', () => {
     expect(capabilitiesOf({}, machine.capabilities)).not.toContain('CAP_SYS_ADMIN')
   })
 
-  test('never reach the reset of the machine that tests run on, privileged or not', () => {
+  test('never allow a reset of the test machine, even in a privileged container', () => {
     for (const privileged of [true, false])
       expect(translate(given({}, { securityContext: { privileged } })).linux.maskedPaths).toEqual(expect.arrayContaining([...neverOpen]))
   })
 
-  test('to system calls go by the profile, which goes by capabilities and machine', () => {
+  test('for system calls follow the seccomp profile, which depends on capabilities and architecture', () => {
     const template = {
       defaultAction: 'SCMP_ACT_ERRNO',
       archMap: [{ architecture: 'SCMP_ARCH_X86_64', subArchitectures: ['SCMP_ARCH_X86'] }],
@@ -115,7 +115,7 @@ describe('rights', () => {
   })
 })
 
-test('the hierarchies of cgroups are found where they are mounted', () => {
+test('cgroup hierarchies are found at their mount points', () => {
   const mountinfo = `30 23 0:26 / /sys/fs/cgroup rw shared:9 - tmpfs tmpfs rw
 31 30 0:27 / /sys/fs/cgroup/unified rw shared:10 - cgroup2 cgroup2 rw
 32 30 0:28 / /sys/fs/cgroup/memory rw - cgroup cgroup rw,memory`

@@ -17,7 +17,7 @@ export function accessContract(connect: () => Connection): void {
       token = textAt(issued.body, 'status.token')
     })
 
-    test('a token that is not known is Unauthorized', async () => {
+    test('an unknown token is Unauthorized', async () => {
       const reply = await call(connect(), 'GET', '/api/v1/nodes', { token: 'nonsense' })
       expect(reply.status).toBe(401)
       expect(reply.body).toEqual({
@@ -31,7 +31,7 @@ export function accessContract(connect: () => Connection): void {
       })
     })
 
-    test('a user without a role is refused, by verb, resource, group and scope', async () => {
+    test('a user without a role is denied, by verb, resource, group and scope', async () => {
       const list = await call(connect(), 'GET', '/api/v1/nodes', { token })
       expect(list.body).toEqual({
         kind: 'Status',
@@ -59,7 +59,7 @@ export function accessContract(connect: () => Connection): void {
       )
     })
 
-    test('a call of KubeVirt is refused like any other', async () => {
+    test('a KubeVirt call is denied like any other', async () => {
       const path = `/apis/subresources.kubevirt.io/v1/namespaces/${namespace}/virtualmachines/a/start`
       const reply = await call(connect(), 'PUT', path, { token, body: {}, accept: '*/*' })
       expect(failure(reply)).toMatchObject({
@@ -68,7 +68,7 @@ export function accessContract(connect: () => Connection): void {
       })
     })
 
-    test('a role bound to the service account allows its verbs in its namespace, and no more', async () => {
+    test('a role that is bound to the service account allows only its verbs in its namespace', async () => {
       const rbac = `/apis/rbac.authorization.k8s.io/v1/namespaces/${namespace}`
       const rules = [
         { apiGroups: [''], resources: ['configmaps'], verbs: ['list', 'get'] },
@@ -100,7 +100,7 @@ export function accessContract(connect: () => Connection): void {
       expect(await status('GET', `/api/v1/namespaces/${namespace}/secrets/other`)).toBe(403)
     })
 
-    test('health and version are open to all, discovery to all who are known, other paths to few', async () => {
+    test('health and version are public, discovery needs authentication, and other paths need a role', async () => {
       for (const path of ['/healthz', '/livez', '/readyz']) {
         expect(await call(connect(), 'GET', path, { token: '', accept: '*/*' })).toMatchObject({ status: 200, body: 'ok' })
       }
@@ -124,7 +124,7 @@ export function accessContract(connect: () => Connection): void {
       })
     })
 
-    test('a user can ask what it may', async () => {
+    test('a user can review its own access', async () => {
       const body = {
         apiVersion: 'authorization.k8s.io/v1',
         kind: 'SelfSubjectAccessReview',

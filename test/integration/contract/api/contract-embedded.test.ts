@@ -5,7 +5,7 @@ import type { Connection } from '../../../support/api-connection.ts'
 import { apiContract } from './contract.ts'
 import { expiryContract } from './expiry.ts'
 
-describe('the embedded API server keeps the contract of a real one', () => {
+describe('the embedded API server meets the contract of a real one', () => {
   const admin = 'contract-admin'
   let server: ApiServer | undefined
   beforeAll(async () => {

@@ -41,7 +41,7 @@ export function objectContract(connect: () => Connection): void {
       expect(await call(connect(), 'GET', `${configmaps}/${name}`)).toMatchObject({ status: 200, body: { metadata: { name } } })
     })
 
-    test('generateName makes different names', async () => {
+    test('generateName creates distinct names', async () => {
       const replies = await Promise.all(
         [1, 2].map(() => call(connect(), 'POST', configmaps, { body: configMap({ generateName: 'made-' }) })),
       )
@@ -50,7 +50,7 @@ export function objectContract(connect: () => Connection): void {
       expect(names[0]).not.toBe(names[1])
     })
 
-    test('a name that exists is refused as AlreadyExists', async () => {
+    test('a duplicate name is rejected as AlreadyExists', async () => {
       const name = uniqueName('cm')
       await call(connect(), 'POST', configmaps, { body: configMap({ name }) })
       const again = await call(connect(), 'POST', configmaps, { body: configMap({ name }) })
@@ -99,25 +99,25 @@ export function objectContract(connect: () => Connection): void {
         /ConfigMap "" is invalid: metadata\.name: Required value: name or generateName is required/,
       ],
       [
-        'with a name that is none',
+        'with an invalid name',
         (): object => configMap({ name: 'No_Name' }),
         422,
         /metadata\.name: Invalid value: "No_Name": a lowercase RFC 1123 subdomain/,
       ],
       [
-        'of another namespace',
+        'with another namespace',
         (): object => configMap({ name: 'a', namespace: 'other' }),
         400,
         /the namespace of the provided object does not match/,
       ],
-      ['of another version', (): object => ({ ...configMap({ name: 'a' }), apiVersion: 'v2' }), 400, /./],
+      ['with another apiVersion', (): object => ({ ...configMap({ name: 'a' }), apiVersion: 'v2' }), 400, /./],
       [
-        'with a version to be',
+        'with a resourceVersion',
         (): object => configMap({ name: 'a', resourceVersion: '1' }),
         500,
         /resourceVersion should not be set on objects to be created/,
       ],
-    ])('an object %s is refused', async (_what, body, status, message) => {
+    ])('an object %s is rejected', async (_what, body, status, message) => {
       const reply = await call(connect(), 'POST', configmaps, { body: body() })
       expect(reply.status).toBe(status)
       expect(textAt(reply.body, 'message')).toMatch(message)
@@ -138,14 +138,14 @@ export function objectContract(connect: () => Connection): void {
       )
     })
 
-    test('an update that changes nothing leaves the version', async () => {
+    test('a no-op update keeps the version', async () => {
       const name = uniqueName('cm')
       const { body: first } = await call(connect(), 'POST', configmaps, { body: configMap({ name }, { a: '1' }) })
       const { body: second } = await call(connect(), 'PUT', `${configmaps}/${name}`, { body: first })
       expect(at(second, 'metadata.resourceVersion')).toBe(at(first, 'metadata.resourceVersion'))
     })
 
-    test('an update of another uid is a Conflict, of another name a bad request, of nothing NotFound', async () => {
+    test('an update with another uid is a Conflict, with another name a BadRequest, and of a missing object NotFound', async () => {
       const name = uniqueName('cm')
       await call(connect(), 'POST', configmaps, { body: configMap({ name }) })
       const uid = '00000000-0000-0000-0000-000000000000'
@@ -161,7 +161,7 @@ export function objectContract(connect: () => Connection): void {
       expect((await call(connect(), 'PUT', `${configmaps}/absent`, { body: configMap({ name: 'absent' }) })).status).toBe(404)
     })
 
-    test('dryRun=All answers as if, and stores nothing', async () => {
+    test('dryRun=All answers normally and stores nothing', async () => {
       const name = uniqueName('cm')
       const made = await call(connect(), 'POST', `${configmaps}?dryRun=All`, { body: configMap({ name }) })
       expect(made).toMatchObject({ status: 201, body: { metadata: { name } } })
@@ -176,7 +176,7 @@ export function objectContract(connect: () => Connection): void {
       })
     })
 
-    test('a delete answers with a Status that names what went, a second one is NotFound', async () => {
+    test('a delete answers with a Status that names the object, and a second one is NotFound', async () => {
       const name = uniqueName('cm')
       const { body } = await call(connect(), 'POST', configmaps, { body: configMap({ name }) })
       const gone = await call(connect(), 'DELETE', `${configmaps}/${name}`)
@@ -187,7 +187,7 @@ export function objectContract(connect: () => Connection): void {
       expect((await call(connect(), 'DELETE', `${configmaps}/${name}`)).status).toBe(404)
     })
 
-    test('a delete with a precondition on uid or version that fails is a Conflict', async () => {
+    test('a delete with a failed uid or version precondition is a Conflict', async () => {
       const name = uniqueName('cm')
       const { body } = await call(connect(), 'POST', configmaps, { body: configMap({ name }) })
       const uid = '00000000-0000-0000-0000-000000000000'
@@ -207,7 +207,7 @@ export function objectContract(connect: () => Connection): void {
       expect((await call(connect(), 'DELETE', `${configmaps}/${name}`, { body: { preconditions: right } })).status).toBe(200)
     })
 
-    test('a write that may take no time is given up and not done, and a time that is none is refused', async () => {
+    test('a write that times out at once is not applied, and an invalid timeout is rejected', async () => {
       const name = uniqueName('cm')
       await call(connect(), 'POST', configmaps, { body: configMap({ name }) })
       const late = await call(connect(), 'DELETE', `${configmaps}/${name}?timeout=1ns`)
@@ -237,7 +237,7 @@ export function objectContract(connect: () => Connection): void {
       expect((await call(connect(), 'GET', `${configmaps}/${name}`)).status).toBe(404)
     })
 
-    test('a scheduled pod is deleted with its grace, which can be shortened, and goes at once with grace 0', async () => {
+    test('a scheduled pod is deleted with its grace period, which can be shortened, and at once with 0', async () => {
       const name = uniqueName('pod')
       const spec = { nodeName: 'no-such-node', terminationGracePeriodSeconds: 45 }
       const { status } = await call(connect(), 'POST', pods, { body: pod({ name }, spec) })
@@ -263,7 +263,7 @@ export function objectContract(connect: () => Connection): void {
       expect(stream.events.map(({ object }) => at(object, 'metadata.deletionGracePeriodSeconds'))).toEqual([0, 0])
     })
 
-    test('a pod that is not scheduled, or has ended, goes at once', async () => {
+    test('an unscheduled or terminated pod is deleted at once', async () => {
       const [waiting, ended] = [uniqueName('pod'), uniqueName('pod')]
       await call(connect(), 'POST', pods, { body: pod({ name: waiting }, { schedulerName: 'none' }) })
       expect((await call(connect(), 'DELETE', `${pods}/${waiting}`)).status).toBe(200)
@@ -279,7 +279,7 @@ export function objectContract(connect: () => Connection): void {
       expect((await call(connect(), 'GET', `${pods}/${ended}`)).status).toBe(404)
     })
 
-    test('a pod is created Pending, tolerates a lost node for five minutes, and its status only changes as a status', async () => {
+    test('a pod is created Pending, tolerates a lost node for five minutes, and changes status only through the subresource', async () => {
       const name = uniqueName('pod')
       const { body } = await call(connect(), 'POST', pods, {
         body: { ...pod({ name }, { schedulerName: 'none' }), status: { phase: 'Running' } },
@@ -323,7 +323,7 @@ export function objectContract(connect: () => Connection): void {
       expect((await call(connect(), 'POST', `${pods}/${name}/binding`, { body: binding })).status).toBe(409)
     })
 
-    test('what has lost its owner is collected, by uid', async () => {
+    test('an object whose owner is gone is garbage-collected, by uid', async () => {
       const [owner, owned] = [uniqueName('cm'), uniqueName('cm')]
       const { body } = await call(connect(), 'POST', configmaps, { body: configMap({ name: owner }) })
       const ownerReferences = [{ apiVersion: 'v1', kind: 'ConfigMap', name: owner, uid: at(body, 'metadata.uid') }]
@@ -335,7 +335,7 @@ export function objectContract(connect: () => Connection): void {
       )
     })
 
-    test('with Orphan, what was owned stays', async () => {
+    test('with the Orphan policy, dependents stay', async () => {
       const [owner, owned] = [uniqueName('cm'), uniqueName('cm')]
       const { body } = await call(connect(), 'POST', configmaps, { body: configMap({ name: owner }) })
       const ownerReferences = [{ apiVersion: 'v1', kind: 'ConfigMap', name: owner, uid: at(body, 'metadata.uid') }]
@@ -350,7 +350,7 @@ export function objectContract(connect: () => Connection): void {
       expect(orphan.status).toBe(200)
     })
 
-    test('a deleted namespace takes its content with it', async () => {
+    test('deleting a namespace deletes its objects', async () => {
       const doomed = await createNamespace(connect())
       await call(connect(), 'POST', `/api/v1/namespaces/${doomed}/configmaps`, { body: configMap({ name: 'a' }) })
       const deleted = await call(connect(), 'DELETE', `/api/v1/namespaces/${doomed}`)

@@ -18,7 +18,7 @@ function connectionOf(file: string): Connection {
   return { url: textAt(config, 'clusters.0.cluster.server'), caPem, token: textAt(config, 'users.0.user.token') }
 }
 
-describe.skipIf(path === undefined)('a real API server keeps the contract', () => {
+describe.skipIf(path === undefined)('a real API server meets the contract', () => {
   const connection = path === undefined ? undefined : connectionOf(path)
   apiContract(() => {
     if (connection === undefined) throw new Error('ROOMFENCE_CONTRACT_KUBECONFIG is not set')

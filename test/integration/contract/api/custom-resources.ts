@@ -83,23 +83,23 @@ export function customResourceContract(connect: () => Connection): void {
     test.each([
       ['without a schema', (): object => definition([version({ schema: undefined })]), 'spec.versions[0].schema.openAPIV3Schema'],
       [
-        'with a column without path',
+        'with a column that has no path',
         (): object => definition([version({ additionalPrinterColumns: [{ name: 'A', type: 'string' }] })]),
         'spec.additionalPrinterColumns[0].JSONPath: Required value',
       ],
       [
-        'with a column of no type',
+        'with a column of an unknown type',
         (): object => definition([version({ additionalPrinterColumns: [{ ...column, type: 'text' }] })]),
         'additionalPrinterColumns[0].type',
       ],
       ['with a name that is not plural.group', (): object => definition([version()], { name: `windows.${group}` }), 'metadata.name'],
-    ])('a definition %s is refused by its field', async (_what, body, field) => {
+    ])('a definition %s is rejected with the field’s name', async (_what, body, field) => {
       const reply = await call(connect(), 'POST', definitions, { body: body() })
       expect(reply.status).toBe(422)
       expect(textAt(reply.body, 'message')).toContain(field)
     })
 
-    test('an object is made with its defaults, without unknown fields and without status', async () => {
+    test('an object is created with its defaults, without unknown fields and without status', async () => {
       const name = uniqueName('door')
       const body = door(name, { room: 'b', unknown: 1 }, { status: { phase: 'Done' } })
       const made = await call(connect(), 'POST', path, { body })
@@ -149,7 +149,7 @@ export function customResourceContract(connect: () => Connection): void {
         'FieldValueTypeInvalid',
         'spec.labels.a: Invalid value: "integer": spec.labels.a in body must be of type string: "integer"',
       ],
-    ])('the spec %j is refused at %s', async (spec, field, reason, text) => {
+    ])('the spec %j is rejected at %s', async (spec, field, reason, text) => {
       const reply = await call(connect(), 'POST', path, { body: door('wrong', spec) })
       expect(failure(reply)).toMatchObject({
         http: 422,
@@ -161,7 +161,7 @@ export function customResourceContract(connect: () => Connection): void {
       expect(at(reply.body, 'details.causes')).toEqual([{ field, reason, message: text.slice(field.length + 2) }])
     })
 
-    test('several faults are reported together', async () => {
+    test('several errors are reported together', async () => {
       const reply = await call(connect(), 'POST', path, { body: door('wrong', { mode: 'ajar' }) })
       expect((at(reply.body, 'details.causes') as { field: string }[]).map(({ field }) => field).toSorted()).toEqual([
         'spec.mode',
@@ -170,7 +170,7 @@ export function customResourceContract(connect: () => Connection): void {
       expect(textAt(reply.body, 'message')).toMatch(/ is invalid: \[spec\./)
     })
 
-    test('the status is written apart, checked, and counts no generation', async () => {
+    test('the status is written separately and validated, and does not change the generation', async () => {
       const name = uniqueName('door')
       await call(connect(), 'POST', path, { body: door(name, { room: 'b' }) })
       const body = { metadata: { labels: { a: '1' } }, spec: { room: 'c' }, status: { phase: 'Done' } }
@@ -192,7 +192,7 @@ export function customResourceContract(connect: () => Connection): void {
       expect(failure(wrong)).toMatchObject({ http: 422, message: expect.stringContaining('status.phase: Unsupported value: "Odd"') })
     })
 
-    test('an update needs a version, and a strategic patch is not for custom resources', async () => {
+    test('an update needs a version, and strategic merge patches are unsupported', async () => {
       const name = uniqueName('door')
       await call(connect(), 'POST', path, { body: door(name, { room: 'b' }) })
       const blind = await call(connect(), 'PUT', `${path}/${name}`, { body: door(name, { room: 'c' }) })

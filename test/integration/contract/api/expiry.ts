@@ -4,8 +4,8 @@ import { at, call, type Connection, createNamespace, failure, textAt, watch } fr
 
 /** @param forget makes the server forget all versions before now */
 export function expiryContract(connect: () => Connection, forget: () => void): void {
-  describe('forgotten versions', () => {
-    test('a watch from a forgotten version gets an ERROR event with 410', async () => {
+  describe('expired versions', () => {
+    test('a watch from an expired version gets an ERROR event with 410', async () => {
       await createNamespace(connect())
       forget()
       const stream = await watch(connect(), '/api/v1/configmaps', { resourceVersion: '1' })
@@ -16,7 +16,7 @@ export function expiryContract(connect: () => Connection, forget: () => void): v
       expect(textAt(object, 'message')).toMatch(/too old resource version: 1 \(\d+\)/)
     })
 
-    test('the next page of a forgotten list is 410, with a token for the rest as it is now', async () => {
+    test('the next page of an expired list is 410, with a token that continues from the current state', async () => {
       const path = `/api/v1/namespaces/${await createNamespace(connect())}/configmaps`
       const create = (name: string): ReturnType<typeof call> =>
         call(connect(), 'POST', path, { body: { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name } } })

@@ -33,7 +33,7 @@ export function fenceContract(connect: () => Connection): void {
       spec: { ...spec, ...change },
     })
 
-    test('a fence is recorded, its status is written apart, and what was committed never changes', async () => {
+    test('a Fence is created, its status is written separately, and its committed fields are immutable', async () => {
       expect(await call(connect(), 'POST', path, { body: fence({}) })).toMatchObject({ status: 201, body: { spec } })
       const status = { phase: 'Acting', carriedOutBy: 'node-a1', counts: { vms: 3 } }
       const acted = await call(connect(), 'PATCH', `${path}/${name}/status`, { body: { status }, contentType: MERGE_PATCH })
@@ -66,7 +66,7 @@ export function fenceContract(connect: () => Connection): void {
         { nodes: 'node-b1' },
         '[spec.nodes: Invalid value: "string": spec.nodes in body must be of type array: "string", <nil>: Invalid value: null: some validation rules were not checked because the object was invalid; correct the existing errors to complete validation]',
       ],
-    ])('a fence with %j is refused', async (change, text) => {
+    ])('a Fence with %j is rejected', async (change, text) => {
       const reply = await call(connect(), 'POST', path, { body: fence(change) })
       expect(reply.status).toBe(422)
       expect(textAt(reply.body, 'message')).toBe(`Fence.roomfence.io "${name}" is invalid: ${text}`)

@@ -22,7 +22,7 @@ export function kindContract(connect: () => Connection): void {
     beforeAll(() => call(connect(), 'POST', '/api/v1/nodes', { body: { apiVersion: 'v1', kind: 'Node', metadata: { name } } }))
     afterAll(() => call(connect(), 'DELETE', path))
 
-    test('a new node is tainted as not ready, until someone says otherwise', async () => {
+    test('a new node is tainted not-ready until the taint is removed', async () => {
       const other = uniqueName('node')
       const { body } = await call(connect(), 'POST', '/api/v1/nodes?dryRun=All', {
         body: { apiVersion: 'v1', kind: 'Node', metadata: { name: other } },
@@ -30,7 +30,7 @@ export function kindContract(connect: () => Connection): void {
       expect(at(body, 'spec.taints')).toEqual([{ key: 'node.kubernetes.io/not-ready', effect: 'NoSchedule' }])
     })
 
-    test('taints are set under the version they were read at, and only so', async () => {
+    test('a taint update needs the current resourceVersion', async () => {
       const { body: before } = await call(connect(), 'GET', path)
       const resourceVersion = textAt(before, 'metadata.resourceVersion')
       const taints = [...((at(before, 'spec.taints') ?? []) as unknown[]), outOfService]
@@ -50,7 +50,7 @@ export function kindContract(connect: () => Connection): void {
       })
     })
 
-    test('a taint with an unknown effect, without a key, or twice is refused by its field', async () => {
+    test('a taint with an unknown effect, without a key, or in duplicate is rejected with the field’s name', async () => {
       const reply = await call(connect(), 'PATCH', path, {
         body: { spec: { taints: [{ key: 'a', effect: 'Never' }] } },
         contentType: MERGE_PATCH,
@@ -101,7 +101,7 @@ export function kindContract(connect: () => Connection): void {
     })
     const renewTime = '2026-01-02T03:04:05.123456Z'
 
-    test('a lease is taken by the one whose update comes with the version it read', async () => {
+    test('a Lease is acquired only by an update with the current version', async () => {
       const { body } = await call(connect(), 'POST', path, {
         body: lease('taken', { holderIdentity: 'one', leaseDurationSeconds: 15, renewTime, leaseTransitions: 0 }),
       })
@@ -113,7 +113,7 @@ export function kindContract(connect: () => Connection): void {
       expect(statuses.toSorted((a, b) => a - b)).toEqual([200, 409])
     })
 
-    test('an update of a lease without a version is refused', async () => {
+    test('an update of a Lease without a version is rejected', async () => {
       await call(connect(), 'POST', path, { body: lease('versioned', {}) })
       const reply = await call(connect(), 'PUT', `${path}/versioned`, { body: lease('versioned', { holderIdentity: 'x' }) })
       expect(failure(reply)).toMatchObject({
@@ -133,7 +133,7 @@ export function kindContract(connect: () => Connection): void {
       expect((await call(connect(), 'PATCH', `${path}/held`, { body: release, contentType: JSON_PATCH })).status).toBe(422)
     })
 
-    test('a time without microseconds, and a duration of nothing, are refused', async () => {
+    test('a time without microseconds and a zero duration are rejected', async () => {
       const short = await call(connect(), 'POST', path, { body: lease('short', { renewTime: '2026-01-02T03:04:05.123Z' }) })
       expect(failure(short)).toMatchObject({ http: 400, reason: 'BadRequest' })
       expect(textAt(short.body, 'message')).toContain(
@@ -168,7 +168,7 @@ export function kindContract(connect: () => Connection): void {
     })
     const newEvents = (where: string): string => `/apis/events.k8s.io/v1/namespaces/${where}/events`
 
-    test('one event is seen in both groups, each with its own field names', async () => {
+    test('an event appears in both API groups, each with its own field names', async () => {
       const { status, body } = await call(connect(), 'POST', newEvents(namespace), { body: event('seen') })
       expect(status).toBe(201)
       expect(body).toMatchObject({
@@ -196,7 +196,7 @@ export function kindContract(connect: () => Connection): void {
       expect(at(body, 'series.count')).toBe(2)
     })
 
-    test('an event about a node belongs into the namespace default or kube-system', async () => {
+    test('an event about a node must be in the namespace default or kube-system', async () => {
       const regarding = { apiVersion: 'v1', kind: 'Node', name: 'some-node' }
       const name = uniqueName('event')
       expect((await call(connect(), 'POST', newEvents(namespace), { body: event(name, { regarding }) })).status).toBe(422)
@@ -205,7 +205,7 @@ export function kindContract(connect: () => Connection): void {
     })
 
     test.each([['reportingController'], ['reportingInstance'], ['action'], ['reason'], ['type']])(
-      'an event without %s is refused by its name',
+      'an event without %s is rejected with the field’s name',
       async (field) => {
         const reply = await call(connect(), 'POST', newEvents(namespace), { body: event(uniqueName('event'), { [field]: undefined }) })
         expect(reply.status).toBe(422)
@@ -213,7 +213,7 @@ export function kindContract(connect: () => Connection): void {
       },
     )
 
-    test('a note longer than 1024 characters, and a time without microseconds, are refused', async () => {
+    test('a note longer than 1024 characters and a time without microseconds are rejected', async () => {
       const long = await call(connect(), 'POST', newEvents(namespace), { body: event(uniqueName('event'), { note: 'x'.repeat(1025) }) })
       expect(long.status).toBe(422)
       const short = await call(connect(), 'POST', newEvents(namespace), {
@@ -229,7 +229,7 @@ export function kindContract(connect: () => Connection): void {
     const finalizers = ['external-attacher/linstor-csi-linbit-com']
     const spec = { attacher: 'linstor.csi.linbit.com', nodeName: 'some-node', source: { persistentVolumeName: 'some-volume' } }
 
-    test('one is attached by its status, held by its finalizer, and answers its delete with itself', async () => {
+    test('an attachment is attached by its status, is held by its finalizer, and is returned by its delete', async () => {
       const made = await call(connect(), 'POST', path, {
         body: {
           apiVersion: 'storage.k8s.io/v1',

@@ -26,7 +26,7 @@ export function listContract(connect: () => Connection): void {
       expect(textAt(body, 'metadata.resourceVersion')).toMatch(/^\d+$/)
     })
 
-    test('pages add up to the list, all of one version, with the rest counted', async () => {
+    test('pages add up to the list, share one version, and count the remaining items', async () => {
       const seen: unknown[] = []
       const versions = new Set<unknown>()
       let token: string | undefined
@@ -41,7 +41,7 @@ export function listContract(connect: () => Connection): void {
       expect(versions.size).toBe(1)
     })
 
-    test('a page shows the state of the first page, though the list has changed since', async () => {
+    test('later pages show the state at the first page, even if the list has changed', async () => {
       const { body: first } = await list({ limit: '2' })
       const late = { apiVersion: 'coordination.k8s.io/v1', kind: 'Lease', metadata: { name: 'cc' }, spec: {} }
       await call(connect(), 'POST', path, { body: late })
@@ -50,7 +50,7 @@ export function listContract(connect: () => Connection): void {
       expect(namesOf(rest)).toEqual(['c', 'd', 'e'])
     })
 
-    test('a token that is none is refused', async () => {
+    test('an invalid continue token is rejected', async () => {
       expect(failure(await list({ limit: '2', continue: 'nonsense' }))).toMatchObject({ http: 400, reason: 'BadRequest' })
     })
 
@@ -76,7 +76,7 @@ export function listContract(connect: () => Connection): void {
       expect(namesOf((await list({ fieldSelector })).body)).toEqual(expected)
     })
 
-    test('a selector that cannot be understood is refused', async () => {
+    test('an invalid selector is rejected', async () => {
       expect(failure(await list({ labelSelector: 'a in' }))).toMatchObject({ http: 400, reason: 'BadRequest' })
       expect(failure(await list({ fieldSelector: 'spec.holderIdentity=me' }))).toMatchObject({
         http: 400,
@@ -104,7 +104,7 @@ export function listContract(connect: () => Connection): void {
       expect((await on(`spec.nodeName=${nodeName},status.phase!=Running`)).length).toBe(2)
     })
 
-    test('a version of the future is refused with a time to come back', async () => {
+    test('a future version is rejected with a retry delay', async () => {
       const reply = await list({ resourceVersion: '999999999999', resourceVersionMatch: 'NotOlderThan' })
       expect(reply).toMatchObject({
         status: 504,

@@ -70,10 +70,10 @@ export function patchContract(connect: () => Connection): void {
 
     test.each([
       ['whose test fails', [{ op: 'test', path: '/data/added', value: 'no' }]],
-      ['that removes what is absent', [{ op: 'remove', path: '/data/absent' }]],
-      ['that replaces below what is absent', [{ op: 'replace', path: '/absent/deep', value: 'x' }]],
-      ['that adds below what is absent', [{ op: 'add', path: '/absent/deep', value: 'x' }]],
-    ])('a JSON patch %s is refused with 422 and changes nothing', async (_what, operations) => {
+      ['that removes a missing field', [{ op: 'remove', path: '/data/absent' }]],
+      ['that replaces below a missing field', [{ op: 'replace', path: '/absent/deep', value: 'x' }]],
+      ['that adds below a missing field', [{ op: 'add', path: '/absent/deep', value: 'x' }]],
+    ])('a JSON patch %s is rejected with 422 and changes nothing', async (_what, operations) => {
       const before = await read(path)
       const reply = await patch(path, JSON_PATCH, [{ op: 'add', path: '/data/never', value: 'x' }, ...operations])
       expect(failure(reply)).toMatchObject({
@@ -84,7 +84,7 @@ export function patchContract(connect: () => Connection): void {
       expect(await read(path)).toEqual(before)
     })
 
-    test('a patch of nothing is NotFound, of an unknown kind an unsupported media type', async () => {
+    test('a patch of a missing object is NotFound, and one of an unknown type is an unsupported media type', async () => {
       expect((await patch(`${path}-absent`, MERGE_PATCH, {})).status).toBe(404)
       const unknown = await patch(path, 'application/json', {})
       expect(failure(unknown)).toMatchObject({ http: 415, reason: 'UnsupportedMediaType' })
@@ -101,7 +101,7 @@ export function patchContract(connect: () => Connection): void {
       expect(at(body, 'status.conditions')).toMatchObject([{ ...ready, status: 'Unknown' }, disk])
     })
 
-    test('a strategic patch replaces taints whole, and merges finalizers', async () => {
+    test('a strategic patch replaces the list of taints, and merges finalizers', async () => {
       const one = { key: 'one', effect: 'NoSchedule' }
       const two = { key: 'two', value: 'x', effect: 'NoExecute' }
       await patch(node, STRATEGIC_PATCH, { metadata: { finalizers: ['roomfence.test/a'] }, spec: { taints: [one] } })
@@ -120,7 +120,7 @@ export function patchContract(connect: () => Connection): void {
       expect((at(after, 'status.conditions') as { type: string }[]).some(({ type }) => type === 'DiskPressure')).toBe(false)
     })
 
-    test('a write to the object leaves its status alone, a write to the status leaves the rest', async () => {
+    test('a write to the object keeps its status, and a write to the status keeps the rest', async () => {
       const status = { conditions: [{ type: 'Ready', status: 'False' }] }
       await patch(node, MERGE_PATCH, { status, spec: { unschedulable: true } })
       const first = await read(node)
@@ -132,7 +132,7 @@ export function patchContract(connect: () => Connection): void {
       expect(at(second, 'status.conditions.0.status')).toBe('False')
     })
 
-    test('dryRun=All shows what a patch would give', async () => {
+    test('dryRun=All returns the result of a patch', async () => {
       const before = await read(path)
       const reply = await patch(`${path}?dryRun=All`, MERGE_PATCH, { data: { dry: 'yes' } })
       expect(reply).toMatchObject({ status: 200, body: { data: { dry: 'yes' } } })

@@ -29,7 +29,7 @@ export function watchContract(connect: () => Connection): void {
       event.type === type && (name === undefined || at(event.object, 'metadata.name') === name)
     const version = async (): Promise<string> => textAt((await call(connect(), 'GET', `${path}?limit=1`)).body, 'metadata.resourceVersion')
 
-    test('a watch from a version sends every change after it, in order, with growing versions', async () => {
+    test('a watch from a version sends every later change in order, with increasing versions', async () => {
       const name = uniqueName('cm')
       const from = await version()
       await create(name)
@@ -47,7 +47,7 @@ export function watchContract(connect: () => Connection): void {
       expect(stream.events[0]?.object).toMatchObject({ apiVersion: 'v1', kind: 'ConfigMap' })
     })
 
-    test.each([['0'], ['']])('a watch from version %j begins with all that exists', async (resourceVersion) => {
+    test.each([['0'], ['']])('a watch from version %j begins with all existing objects', async (resourceVersion) => {
       const name = uniqueName('cm')
       await create(name)
       const stream = await watch(connect(), path, resourceVersion === '' ? {} : { resourceVersion })
@@ -55,7 +55,7 @@ export function watchContract(connect: () => Connection): void {
       stream.close()
     })
 
-    test('an object that comes into a selector is ADDED, one that leaves it is DELETED', async () => {
+    test('an object that starts to match a selector is ADDED, and one that stops is DELETED', async () => {
       const name = uniqueName('cm')
       const from = await version()
       const stream = await watch(connect(), path, { resourceVersion: from, labelSelector: `seen-by=${name}` })
@@ -69,7 +69,7 @@ export function watchContract(connect: () => Connection): void {
       expect(at(left.object, 'metadata.labels.seen-by')).toBe(name)
     })
 
-    test('with sendInitialEvents, a bookmark ends what exists', async () => {
+    test('with sendInitialEvents, a bookmark follows the existing objects', async () => {
       const name = uniqueName('cm')
       await create(name)
       const stream = await watch(connect(), path, {
@@ -83,7 +83,7 @@ export function watchContract(connect: () => Connection): void {
       expect((at(bookmark.object, 'metadata.annotations') as Record<string, unknown>)['k8s.io/initial-events-end']).toBe('true')
     })
 
-    test('a watch ends after its timeout, with a bookmark before that covers what the selector left out', async () => {
+    test('a watch ends at its timeout, after a bookmark that covers the filtered changes', async () => {
       const from = await version()
       const query = { resourceVersion: from, allowWatchBookmarks: 'true', timeoutSeconds: '6', fieldSelector: 'metadata.name=none' }
       const stream = await watch(connect(), path, query)
@@ -96,13 +96,13 @@ export function watchContract(connect: () => Connection): void {
       )
     })
 
-    test('a watch without a bookmark wish gets none', async () => {
+    test('a watch gets no bookmarks unless it asks for them', async () => {
       const stream = await watch(connect(), path, { resourceVersion: await version(), timeoutSeconds: '3' })
       await stream.ended
       expect(stream.events.filter(is('BOOKMARK'))).toEqual([])
     })
 
-    test('a watch of all namespaces sees those of one', async () => {
+    test('a watch of all namespaces includes the objects of each', async () => {
       const name = uniqueName('cm')
       const stream = await watch(connect(), '/api/v1/configmaps', { resourceVersion: await version() })
       await create(name)
