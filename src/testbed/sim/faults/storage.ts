@@ -110,6 +110,7 @@ export function rebuildReplicas(world: World, dead: SimNode, { isNodeLost }: Fau
 
 function loseSide(mesh: Mesh, index: number): void {
   removeSide(mesh, index)
+  mesh.lostNodes = [...(mesh.lostNodes ?? []), index]
   mesh.changes += 1
 }
 

@@ -114,12 +114,14 @@ function excuseOf(waiter: Waiter, volume: Mesh, host?: SimNode): Verdict {
   // A diskless writer also waits for the agent of each replica that it reads from.
   const unreported = replicas.includes(node.index) ? [] : replicas.filter((other) => world.nodes[other]?.state === undefined)
   // A diskless peer is waited for only when it is fenced.
-  const missed = [...missedOn(volume, node.index), ...unreported].filter(
+  const missed = [...missedOn(volume, node.index), ...unreported, ...(volume.lostNodes ?? [])].filter(
     (other) => replicas.includes(other) || isFencedInTruth(world, other),
   )
   const peers = world.nodes.filter((peer) => peer !== node && (peer === host || missed.includes(peer.index)))
   const isClean = isCleanLoss(world, volume)
-  const isUnconfirmed = !isClean && lacksConfirmation(world, volume, node.index)
+  const lacks = (index: number): boolean => lacksConfirmation(world, volume, index)
+  const sources = [...survivorsOf(waiter)].filter((index) => hasNewestOn(volume, new Set([index])))
+  const isUnconfirmed = !isClean && (lacks(node.index) || (sources.length > 0 && sources.every(lacks)))
   const exception = excuseFor(waiter, peers, isClean) ?? (isUnconfirmed ? 'unconfirmedReplica' : undefined)
   // The storage path is down then too, but that limit is about a cut of the storage network alone.
   if ((exception && exception !== 'storagePath') || !waitsForSwitches(waiter, peers)) return exception
@@ -169,8 +171,6 @@ function mustRestart(world: World, volume: Mesh, host: SimNode | undefined): Ver
 function mustStart(world: World, volume: Mesh, host: SimNode | undefined): Verdict {
   const waiter = host && !liveCopy(world, volume.vm, host.index) && !host.isShuttingDown ? asWaiter(world, host) : undefined
   if (!waiter || !waiter.group.nodes.every((one) => reachesApi(world, one)) || !hasNewestOn(volume, survivorsOf(waiter))) return undefined
-  const sources = [...survivorsOf(waiter)].filter((index) => hasNewestOn(volume, new Set([index])))
-  if (!isCleanLoss(world, volume) && sources.every((index) => lacksConfirmation(world, volume, index))) return 'unconfirmedReplica'
   return excuseOf(waiter, volume) ?? { why: `since it was bound to ${waiter.node.name}, which is well and in a majority` }
 }
 

@@ -94,6 +94,8 @@ export interface Mesh extends WriteHistory {
   isRaceDue: boolean
   /** The newest write that existed only on a replica which LINSTOR evicted and replaced. */
   evictedHead?: Write | undefined
+  /** Nodes that `linstor node lost` has removed from it. That is no proof that they have stopped. */
+  lostNodes?: readonly number[]
 }
 
 export interface MeshLayout {
