@@ -10,7 +10,7 @@ export const text = (maxLength: number) =>
     .filter((value) => Buffer.byteLength(value) <= maxLength)
 export const count = fc.integer({ min: 0, max: 2 ** 47 - 1 })
 
-export const entry: fc.Arbitrary<StorageEntry> = fc.record({
+const firstFormatEntry = fc.record({
   resource: text(128),
   peer: text(128),
   isOwnUpToDate: fc.boolean(),
@@ -23,6 +23,12 @@ export const entry: fc.Arbitrary<StorageEntry> = fc.record({
   isUnlocked: fc.boolean(),
   isCutByForce: fc.boolean(),
 })
+
+const judgement = { isCurrent: fc.boolean(), survivesLoss: fc.boolean(), isPeerClient: fc.boolean() }
+const verdict = fc.oneof(fc.record(judgement), fc.record({ ...judgement, isPeerRemoved: fc.constant(true) }))
+const laterFields = fc.record({ isPeerSkipped: fc.constant(true), isDetached: fc.constant(true), verdict }, { requiredKeys: [] })
+
+export const entry: fc.Arbitrary<StorageEntry> = fc.tuple(firstFormatEntry, laterFields).map(([first, later]) => ({ ...first, ...later }))
 
 export const power: fc.Arbitrary<Power> = fc.record({
   kind: fc.constant('power'),

@@ -234,7 +234,8 @@ function writeEntry(out: ByteWriter, entry: StorageEntry): void {
   const first = [entry.isOwnUpToDate, entry.isPrimary, entry.isFrozen, entry.isConnected, entry.isPeerUpToDate, entry.hasFreezeMode]
   const rest = [entry.isUnlocked, entry.isCutByForce, entry.isClient, entry.isPeerSkipped === true, entry.isDetached === true]
   const { verdict } = entry
-  out.short(flagsOf(...first, ...rest, ...(verdict ? [true, verdict.isCurrent, verdict.survivesLoss, verdict.isPeerClient] : [])))
+  const judged = verdict ? [true, verdict.isCurrent, verdict.survivesLoss, verdict.isPeerClient, verdict.isPeerRemoved === true] : []
+  out.short(flagsOf(...first, ...rest, ...judged))
 }
 
 function readEntry(from: ByteReader): StorageEntry {
@@ -255,7 +256,9 @@ function readEntry(from: ByteReader): StorageEntry {
     isClient: flag(8),
     ...(flag(9) && { isPeerSkipped: true }),
     ...(flag(10) && { isDetached: true }),
-    ...(flag(11) && { verdict: { isCurrent: flag(12), survivesLoss: flag(13), isPeerClient: flag(14) } }),
+    ...(flag(11) && {
+      verdict: { isCurrent: flag(12), survivesLoss: flag(13), isPeerClient: flag(14), ...(flag(15) && { isPeerRemoved: true }) },
+    }),
   }
 }
 

@@ -32,6 +32,8 @@ export interface StorageEntry {
     /** The loss of this peer would leave no doubt about its writes. */
     readonly survivesLoss: boolean
     readonly isPeerClient: boolean
+    /** LINSTOR has deleted the connection to this fenced peer, so the volume no longer has a replica there. */
+    readonly isPeerRemoved?: boolean
   }
 }
 

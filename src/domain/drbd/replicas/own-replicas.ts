@@ -36,6 +36,10 @@ export interface OwnReplicas {
 export const replicasIn = (memory: KeptReplicas['memory']): readonly string[] =>
   [...memory].flatMap(([name, peers]) => ([...peers.values()].some(isTrusted) ? [name] : []))
 
+/** The resources that LINSTOR has taken from this node while it was fenced, according to a survivor's report. They will not come up. */
+export const removedResources = (report: readonly StorageEntry[], self: NodeId): readonly string[] =>
+  report.filter(({ peer, verdict }) => peer === self && verdict?.isPeerRemoved === true).map(({ resource }) => resource)
+
 /** Remembered resources that DRBD has not shown yet. LINSTOR may bring them up minutes after the agent, so they get `bootGraceMs`. */
 export const awaitedResources = (
   remembered: readonly string[],
@@ -124,6 +128,7 @@ function shownEntries(
             isCurrent: isNewest,
             survivesLoss: survivesLossOf(resource, memory, peer),
             isPeerClient: memory?.get(peer)?.isClient !== false && (connection === undefined || isDisklessPeer(connection)),
+            ...(connection === undefined && peer !== '' && { isPeerRemoved: true }),
           },
         }),
       }

@@ -19,7 +19,7 @@ import type { FreezeJudgement } from '../freeze-mode.ts'
 import { isSameData } from '../model.ts'
 import { isCurrent, keepStatements, type StatementFacts, wasFenced } from '../replicas/freeze-statements.ts'
 import { judgementOf } from '../replicas/judgement.ts'
-import { awaitedResources, freshSnapshot, replicasIn } from '../replicas/own-replicas.ts'
+import { awaitedResources, freshSnapshot, removedResources, replicasIn } from '../replicas/own-replicas.ts'
 import { isNewReport, NO_STATEMENTS, peerStatements, reportedBy } from '../replicas/reports.ts'
 import { afterAcks, isStillCurrent } from '../replicas/saved-verdicts.ts'
 import { NOTHING_STEADY, type Steady, steadyAfter } from '../replicas/steady-connections.ts'
@@ -47,6 +47,7 @@ export class Knowledge {
   reportChanges = 0
   readonly #options: KnowledgeOptions
   readonly #remembered: readonly string[]
+  /** Resources that this process has read, or knows to be removed. */
   readonly #seen = new Set<string>()
   /** Kept across epochs, which do not change the state of a connection. */
   readonly #lastReports = new Map<NodeId, CompleteReport>()
@@ -92,8 +93,10 @@ export class Knowledge {
     const complete = this.reports.complete.get(from)
     if (complete && isCurrent(complete, this.membership())) this.#lastReports.set(from, complete)
     const isNew = isNewReport(before, this.reports, from)
-    if (isNew) this.reportChanges += 1
-    return isNew
+    if (!isNew) return false
+    this.reportChanges += 1
+    for (const name of removedResources(this.reported(from) ?? [], this.#options.state().self.node)) this.#seen.add(name)
+    return true
   }
 
   /** @returns whether the notes changed. */
