@@ -42,6 +42,21 @@ export const storageMutations: readonly ScenarioMutation[] = [
     scenario: 'replica-rebuilt-after-node-lost',
   },
   {
+    name: 'an un-fence waits for volumes that LINSTOR has removed',
+    edits: [edit('domain/drbd/replicas/own-replicas.ts#removedResources', 'verdict?.isPeerRemoved === true', 'false')],
+    scenario: 'node-returns-after-node-lost',
+  },
+  {
+    name: 'a writer disconnects the replica that it writes to',
+    edits: [edit('domain/drbd/replicas/views.ts#mayBeRead', 'if (isWrittenTo &&', 'if (false &&')],
+    scenario: 'source-disk-fails-before-the-unfence',
+  },
+  {
+    name: 'a diskless writer does not confirm a replica beside a failed disk',
+    edits: [edit('domain/drbd/verdict.ts#hasWriter', "one.peerRole === 'Primary'", 'false')],
+    scenario: 'source-disk-fails-before-the-unfence',
+  },
+  {
     name: 'a vote waits for a failed disk',
     edits: [edit('domain/drbd/replicas/in-sync.ts#catchUp', '!isDetached(here)', 'true')],
     scenario: 'node-returns-with-a-failed-disk',

@@ -8,7 +8,8 @@
  *
  *   the peer is       reason
  *   connected         DRBD has compared the two. One report must confirm that, because DRBD can skip a replica unnoticed.
- *   without a disk    Its failed disk may still hold newer data, unless this node has not been fenced since, or was its only source.
+ *   without a disk    Its failed disk may still hold newer data, unless this node has not been fenced since, was its only source,
+ *                     or is written to now.
  *   away, not fenced  Nobody continues without this node unless it is fenced, and it has not been fenced since it was last current.
  *   fenced            It confirmed this replica until they lost each other, and could not write alone afterwards.
  *   fenced            A takeover from it is complete, here or on the source of this replica. It writes nothing while that fence lasts.
@@ -80,7 +81,7 @@ export function judgeReplica(view: VerdictView): Verdict {
   const replicas = peers.filter((peer) => !isWithoutDisk(view, peer))
   const clients = peers.filter((peer) => !replicas.includes(peer))
   const failed = replicas.find((peer) => view.detached.has(peer) && !hadNothingNewer(view, replicas, peer))
-  if (failed !== undefined && resource.role !== 'Primary') return unknown(doubtAboutFailedDisk(view, failed))
+  if (failed !== undefined && !hasWriter(view)) return unknown(doubtAboutFailedDisk(view, failed))
   const doubt = isConsistent(resource) ? doubtIfConsistent(view, replicas, peers) : doubtIfUpToDate(view, replicas, clients)
   return doubt === undefined ? CURRENT : unknown(doubt)
 }
@@ -132,6 +133,14 @@ function doubtIfUpToDate(view: VerdictView, replicas: readonly string[], clients
 }
 
 const isAccountedFor = (view: VerdictView, peer: string): boolean => isConnected(view, peer) || view.detached.has(peer)
+
+/** The volume's writer runs here, or runs without a disk of its own and has confirmed this replica. A writer has the newest data. */
+const hasWriter = ({ resource, memory, fenced }: VerdictView): boolean =>
+  resource.role === 'Primary' ||
+  resource.connections.some(
+    (one) =>
+      one.peerRole === 'Primary' && isDisklessPeer(one) && !fenced.has(one.peer) && memory.get(one.peer)?.confirmation === 'confirmed',
+  )
 
 /** For a peer whose disk has failed, so that DRBD cannot compare the two. */
 const hadNothingNewer = (view: VerdictView, replicas: readonly string[], peer: string): boolean =>

@@ -8,7 +8,7 @@ import type { State } from '../../../consensus/protocol/state.ts'
 import { entriesFor, type StorageEntry, type StorageReports } from '../../../consensus/wire/storage-report.ts'
 import type { ConnectionView } from '../connections.ts'
 import { optionsOf } from '../freeze-mode.ts'
-import { isDetached, isDiskless, isDisklessPeer, type Resource } from '../model.ts'
+import { isConnectedUpToDate, isDetached, isDiskless, isDisklessPeer, type Resource } from '../model.ts'
 import type { ShownResource } from '../show.ts'
 import type { SurvivorView } from '../survivor-view.ts'
 import { skippedBy } from '../skipped.ts'
@@ -118,6 +118,9 @@ const isInGrace = ({ state, ordered, learnedAtMs, nowMs }: PlanFacts, { name, co
 /** A node without a disk reads from any peer that calls itself UpToDate. A returning replica must therefore be current, or have met one that is. */
 function mayBeRead(facts: PlanFacts, membership: Membership, resource: Resource, node: NodeId): boolean {
   if (!isDiskless(resource) && !isDetached(resource)) return true
+  // This agent has admitted the replica, and every write since has gone to it. It stays the newest if its source loses its disk.
+  const isWrittenTo = resource.role === 'Primary' && resource.connections.some((one) => one.peer === node && isConnectedUpToDate(one))
+  if (isWrittenTo && facts.ordered(resource.name).has(node)) return true
   const ends = reportOn(facts, membership, resource.name, node)
   if (ends === undefined) return false
   const hasMet = (other: string): boolean => ends.some(({ peer, isConnected }) => isConnected && peer === other)
