@@ -1,9 +1,10 @@
-/** `npm run render`: generates deploy/*.yaml, the dashboards, the chart's schema and its table of values. */
+/** `npm run render`: generates deploy/*.yaml, the Fence CRD, the dashboards, the chart's schema and its table of values. */
 import { spawnSync } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { parse } from 'yaml'
 import { valuesSchemaText, valuesTable } from './chart-values.ts'
+import { fenceCrdText } from './crd.ts'
 import { dashboardFiles } from './grafana/dashboards.ts'
 
 const deploy = fileURLToPath(new URL('.', import.meta.url))
@@ -78,6 +79,7 @@ if (import.meta.main) {
   const page = `${deploy}../docs/reference/values.md`
   writeFileSync(page, withTable(readFileSync(page, 'utf8')))
   writeFileSync(`${chartDirectory}/values.schema.json`, valuesSchemaText())
+  writeFileSync(`${deploy}crds/fences.roomfence.io.yaml`, fenceCrdText())
   for (const [file, text] of dashboardFiles()) writeFileSync(`${deploy}${file}`, text)
   for (const [file, text] of plainManifests(process.env['HELM'] || 'helm')) {
     writeFileSync(`${deploy}${file}`, text)

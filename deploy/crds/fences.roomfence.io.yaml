@@ -1,4 +1,4 @@
-# The written record of each fence: what was decided, what was done, what waits, and why. Any agent can go on from it.
+# Generated from src/domain/failover/fence/fence.ts (npm run render): do not edit.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
@@ -13,7 +13,7 @@ spec:
     singular: fence
     kind: Fence
     listKind: FenceList
-    shortNames: [rf]
+    shortNames: [ rf ]
   versions:
     - name: v1
       served: true
@@ -37,21 +37,18 @@ spec:
       schema:
         openAPIV3Schema:
           type: object
-          description: A committed fence and how far it was executed. Written by roomfence agents, but for confirmation, which is an operator's.
-          required: [spec]
+          required: [ spec ]
+          description: A committed fence and the progress of its failover. Agents write it, except for confirmation, which an operator writes.
           properties:
             apiVersion: { type: string }
             kind: { type: string }
             metadata: { type: object }
             spec:
               type: object
-              description: What was committed; never changed.
-              required: [epoch, clusterId, nodes]
-              x-kubernetes-validations:
-                - rule: self == oldSelf
-                  message: a committed fence is not changed; un-fence it (annotation roomfence.io/unfence on the node)
+              description: What was committed. It never changes.
+              required: [ epoch, clusterId, nodes ]
               properties:
-                epoch: { type: integer, format: int64, minimum: 1, description: The membership epoch that fenced these nodes. }
+                epoch: { type: integer, format: int64, description: The membership epoch that fenced these nodes., minimum: 1 }
                 clusterId: { type: string, maxLength: 253 }
                 nodes:
                   type: array
@@ -64,62 +61,66 @@ spec:
                   items: { type: string, maxLength: 253 }
                 consented:
                   type: array
-                  description: Nodes that had stopped in order and asked for the fence.
                   maxItems: 1000
+                  description: The nodes that stopped their workloads and asked for the fence.
                   items: { type: string, maxLength: 253 }
                 reason: { type: string, maxLength: 1024, description: The evidence on which it was proposed. }
-                dryRun: { type: boolean, description: Decided and recorded; nothing was touched. }
+                dryRun: { type: boolean, description: "The fence was decided and recorded, and nothing was changed." }
                 evidence:
                   type: object
-                  description: What one agent knew in the moment in which it learned of the fence.
+                  description: What one agent knew when it learned of the fence.
                   properties:
-                    seenBy: { type: string, maxLength: 253, description: The node whose agent that was. }
+                    seenBy: { type: string, maxLength: 253, description: The node of that agent. }
                     votes:
                       type: array
-                      description: Who voted for it, as far as that agent counted the votes.
                       maxItems: 1001
+                      description: The nodes that voted for it. Absent if that agent only learned the result.
                       items: { type: string, maxLength: 253 }
                     lastHeard:
                       type: object
-                      description: 'By node: how long ago it was heard on each path.'
                       maxProperties: 1000
+                      description: "By node: how long ago it was heard on each path."
                       additionalProperties: { type: string, maxLength: 1024 }
                     lastSeenAt:
                       type: object
-                      description: 'By node: its last sign of life. The downtime of its VMs counts from this time.'
                       maxProperties: 1000
+                      description: "By node: its last sign of life. The downtime of its VMs counts from this time."
                       additionalProperties: { type: string, maxLength: 64 }
+              x-kubernetes-validations:
+                - { rule: self == oldSelf, message: a committed fence is not changed; un-fence it (annotation roomfence.io/unfence on the node) }
             confirmation:
               type: object
-              description: An operator vouches that these nodes are off. It is the proof of this fence for them, once status.confirmation accepts it.
-              required: [nodes, by, at]
+              description: An operator vouches that these nodes are off. It is their proof once status.confirmation accepts it.
+              required: [ nodes, by, at ]
               properties:
                 nodes:
                   type: array
                   minItems: 1
                   maxItems: 1000
                   items: { type: string, maxLength: 253 }
-                by: { type: string, minLength: 1, maxLength: 253, description: Who vouches; the user of the API call. }
-                at: { type: string, format: date-time, description: When it was written. One that is older than ten minutes when it is read is rejected. }
+                by: { type: string, minLength: 1, maxLength: 253, description: The user of the API call. }
+                at: { type: string, format: date-time, description: When it was written. It is rejected after ten minutes. }
             status:
               type: object
               properties:
                 confirmation:
                   type: object
-                  description: The reply to the confirmation with the same author and time. There is one, and it stays.
-                  required: [by, at, reply, text]
+                  description: The only reply to the confirmation with the same author and time.
+                  required: [ by, at, reply, text ]
                   properties:
                     by: { type: string }
                     at: { type: string }
-                    reply: { type: string, enum: [Accepted, Rejected] }
+                    reply:
+                      type: string
+                      enum: [ Accepted, Rejected ]
                     text: { type: string }
                     repliedBy: { type: string, description: The node whose agent replied. }
                 phase:
                   type: string
-                  enum: [Recorded, Acting, Waiting, NeedsOperator, Finished, Unfenced]
+                  enum: [ Recorded, Acting, Waiting, NeedsOperator, Finished, Unfenced ]
                 operator:
                   type: object
-                  description: 'In phase NeedsOperator: what does not go on by itself, and what to do about it. Else both are empty.'
+                  description: "In phase NeedsOperator: what does not continue by itself, and what to do first. Otherwise empty."
                   properties:
                     waitingFor: { type: string }
                     next: { type: string }
@@ -131,55 +132,62 @@ spec:
                 counts:
                   type: object
                   properties:
-                    pods: { type: integer, description: Pods still bound to the fenced nodes. }
+                    pods: { type: integer, description: The pods that are still bound to the fenced nodes. }
                     vms: { type: integer }
-                    running: { type: integer, description: VMs that run on a survivor. }
+                    running: { type: integer, description: The VMs that run on a surviving node. }
                     held: { type: integer }
-                    unplaced: { type: integer, description: Pods made since the fence that no node takes. }
-                    volumeAttachments: { type: integer, description: Those of the fenced nodes that are not gone yet. }
+                    unplaced: { type: integer, description: The pods that were created since the fence and cannot be scheduled. }
+                    volumeAttachments: { type: integer, description: Those that the fenced nodes still have. }
                 stuck:
                   type: array
-                  description: What stands still for reasons that roomfence does not remove, such as finalizers of others.
+                  description: What waits for something that roomfence does not remove, such as a foreign finalizer.
                   items: { type: string }
                 nodes:
                   type: array
                   items:
                     type: object
-                    required: [name]
+                    required: [ name ]
                     properties:
                       name: { type: string }
                       uid: { type: string }
-                      bootId: { type: string, description: The boot that was fenced. }
-                      fenced: { type: boolean, description: Carries our taint. }
+                      bootId: { type: string, description: The boot that was fenced. Empty if the Node was gone. }
+                      fenced: { type: boolean, description: It has the taint of this fence. }
                       outOfService: { type: boolean }
-                      proof: { type: string, description: 'Why the node is known to have stopped: timed, killed, power or human. Empty while nothing says so.' }
+                      proof: { type: string, description: "Why the node is known to have stopped: timed, killed, power or human. Empty until then." }
                       waitingFor: { type: string }
                 workloads:
                   type: array
+                  description: Each VM or pod is recorded before it is deleted, because the cluster then loses these facts.
                   items:
                     type: object
-                    required: [kind, namespace, name, uid, state]
+                    required: [ kind, namespace, name, uid, state ]
                     properties:
-                      kind: { type: string, enum: [VirtualMachine, VirtualMachineInstance, Pod] }
+                      kind:
+                        type: string
+                        enum: [ VirtualMachine, VirtualMachineInstance, Pod ]
                       namespace: { type: string }
                       name: { type: string }
-                      uid: { type: string, description: Of the instance or pod that was fenced. }
+                      uid: { type: string, description: "Of the instance or pod that was fenced. It is followed by this, never by name." }
                       node: { type: string }
                       priority: { type: number }
-                      runStrategy: { type: string }
-                      phaseBefore: { type: string, description: 'Of the instance; Terminating when someone had deleted it before the fence.' }
-                      state: { type: string, enum: [waiting, held, skipped, ordered, running, stopped, failed, cleared, moved] }
+                      runStrategy: { type: string, description: At the time of the fence. }
+                      phaseBefore: { type: string, description: At the time of the fence. Terminating if the instance was already being deleted. }
+                      state:
+                        type: string
+                        enum: [ waiting, held, skipped, ordered, running, stopped, failed, cleared, moved ]
                       proof: { type: string }
                       reason: { type: string }
                       newNode: { type: string }
-                      startAsked: { type: boolean }
-                      set: { type: string, description: Uid of the set that replaces an instance without a VirtualMachine. }
-                      replacedBy: { type: string, description: Name of the instance that the set runs in its place. }
+                      startAsked: { type: boolean, description: Prevents a second start request. }
+                      set: { type: string, description: The uid of the set that replaces an instance without a VirtualMachine. }
+                      replacedBy: { type: string, description: The name of the instance that the set runs in its place. }
                       outcome:
                         type: object
-                        description: How the loss ended for a VM. It is absent while the VM is down, and may be written after the un-fence.
+                        description: How the loss ended for a VM. It is absent while the VM is down, and may follow the un-fence.
                         properties:
-                          state: { type: string, enum: [running, 'off'] }
+                          state:
+                            type: string
+                            enum: [ running, "off" ]
                           reason:
                             type: object
                             properties:
@@ -188,36 +196,60 @@ spec:
                           newNode: { type: string }
                           runningAt: { type: string }
                           readyAt: { type: string }
-                      at: { type: string }
+                      at: { type: string, description: When the state or the proof last changed. }
                 report:
                   type: object
                   description: What the coordinator observed. It is for people, and the failover never reads it.
                   properties:
-                    down: { type: integer, description: VMs that do not run and need an operator. }
+                    down: { type: integer, description: The VMs that do not run and need an operator. }
                     earlyVms:
                       type: array
-                      description: VMs that stopped on these nodes before the fence, with the fields of a workload. KubeVirt restarts them.
-                      items: { type: object, x-kubernetes-preserve-unknown-fields: true }
+                      description: The VMs that stopped on these nodes before the fence. KubeVirt restarts them.
+                      items:
+                        type: object
+                        required: [ kind, namespace, name, uid ]
+                        properties:
+                          kind:
+                            type: string
+                            enum: [ VirtualMachine, VirtualMachineInstance, Pod ]
+                          namespace: { type: string }
+                          name: { type: string }
+                          uid: { type: string, description: "Of the instance or pod that was fenced. It is followed by this, never by name." }
+                          node: { type: string }
+                          outcome:
+                            type: object
+                            description: How the loss ended for a VM. It is absent while the VM is down, and may follow the un-fence.
+                            properties:
+                              state:
+                                type: string
+                                enum: [ running, "off" ]
+                              reason:
+                                type: object
+                                properties:
+                                  code: { type: string }
+                                  message: { type: string }
+                              newNode: { type: string }
+                              runningAt: { type: string }
+                              readyAt: { type: string }
+                          at: { type: string, description: When the state or the proof last changed. }
                     stalls:
                       type: array
-                      description: VMs on other nodes that were frozen or paused meanwhile.
+                      description: The VMs on other nodes that were frozen or paused meanwhile.
                       items:
                         type: object
                         properties:
                           namespace: { type: string }
                           name: { type: string }
                           node: { type: string }
-                          state: { type: string }
+                          state: { type: string, description: "frozen: DRBD held its writes. paused: its node had no permit." }
                           from: { type: string }
                           seconds: { type: number }
-                overflow:
-                  type: string
-                  description: The rest of the long lists of a very large fence, as base64 of gzipped JSON. roomfence explain prints all workloads.
+                overflow: { type: string, description: "The rest of very long lists, as base64 of gzipped JSON. roomfence explain prints all workloads." }
                 leases:
                   type: array
                   items:
                     type: object
-                    required: [namespace, name, holder]
+                    required: [ namespace, name, holder ]
                     properties:
                       namespace: { type: string }
                       name: { type: string }
@@ -226,76 +258,78 @@ spec:
                       released: { type: boolean }
                 volumeAttachments:
                   type: array
-                  description: What is still attached to the fenced nodes, without the volumes of pods that are to stay. Watched until gone.
+                  description: What is still attached to the fenced nodes, except the volumes of pods that stay.
                   items:
                     type: object
-                    required: [name, node]
+                    required: [ name, node ]
                     properties:
                       name: { type: string }
                       node: { type: string }
                       persistentVolume: { type: string }
-                      claim: { type: string, description: namespace/name }
+                      claim: { type: string, description: namespace/name. Empty if no claim has the volume. }
                       accessModes:
                         type: array
                         items: { type: string }
-                      blocks: { type: boolean, description: 'Only one node may have the volume at a time: its new pod waits.' }
-                      isLate: { type: boolean, description: 'Attached for longer than failover.volumeAttachmentDeadlineMs.' }
+                      blocks: { type: boolean, description: "Only one node may have the volume at a time, so its new pod waits." }
+                      isLate: { type: boolean, description: It is attached for longer than failover.volumeAttachmentDeadlineMs. }
                       reason: { type: string }
                 unplaced:
                   type: array
-                  description: Pods that were made since the fence and that no node takes, the first 200 by name; counts.unplaced has all.
+                  description: The first 200 pods that counts.unplaced counts, by name.
                   items:
                     type: object
-                    required: [kind, namespace, name, reason]
+                    required: [ kind, namespace, name, reason ]
                     properties:
-                      kind: { type: string, enum: [VirtualMachine, VirtualMachineInstance, Pod] }
+                      kind:
+                        type: string
+                        enum: [ VirtualMachine, VirtualMachineInstance, Pod ]
                       namespace: { type: string }
                       name: { type: string }
                       pod: { type: string }
                       uid: { type: string }
                       owner: { type: string }
-                      reason: { type: string, description: The scheduler's own words. }
+                      reason: { type: string, description: The scheduler's message. }
                 longhorn:
                   type: array
-                  description: Survivors' replicas of Longhorn volumes as they were when the fence began. Written once for each volume.
+                  description: The surviving replicas of Longhorn volumes when the fence began. Each is written once.
                   items:
                     type: object
-                    required: [volume, name, node, lack]
+                    required: [ volume, name, node, lack ]
                     properties:
                       volume: { type: string }
                       name: { type: string }
                       node: { type: string }
-                      dataId: { type: string, description: 'Its disk and directory, which a migration keeps.' }
-                      lack: { type: string, description: 'Why it is no place to start from; empty: it was current.' }
+                      dataId: { type: string, description: "Its disk and directory, which a migration keeps." }
+                      lack: { type: string, description: Why it is not usable. Empty if it was current. }
                 powerOrders:
                   type: object
-                  description: 'By node: the agents that asked its BMC to switch it off, each with the time. Written before the order is sent.'
+                  description: "By node: which agents asked its BMC to switch it off, and when."
                   additionalProperties:
                     type: object
                     additionalProperties: { type: string }
                 flapping:
                   type: object
-                  description: The nodes were fenced and un-fenced not long before, so their next un-fence has to wait. "force" overrides it.
+                  description: The nodes were fenced and un-fenced recently, so their next un-fence waits unless it is forced.
                   properties:
                     fencesBefore: { type: integer }
                     unfenceNotBefore: { type: string }
                 returns:
                   type: array
-                  description: What each node that is still fenced waits for before it comes back.
+                  description: What each node that is still fenced waits for before it returns.
                   items:
                     type: object
-                    required: [node]
+                    required: [ node ]
                     properties:
                       node: { type: string }
                       waitingFor: { type: string }
                       since: { type: string }
-                      step: { type: string, description: 'unfence, end-maintenance, or wait if a requested un-fence is retried.' }
+                      step: { type: string, description: "unfence, end-maintenance, or wait if a rejected un-fence is retried." }
                       command: { type: string, description: What an operator may type to end the wait. }
                 unfenced:
                   type: array
                   items:
                     type: object
-                    required: [node]
+                    required: [ node ]
                     properties:
                       node: { type: string }
                       by: { type: string }

@@ -1,9 +1,10 @@
 /** Objects for the tests of the failover, as small as can be. */
 import type { PersistentVolumeView, PodView, VirtualMachineInstanceView, VirtualMachineView } from '../../src/lib/kubernetes/resources.ts'
 import { clusterId, epoch, nodeId, room } from '../../src/consensus/protocol/ids.ts'
-import { type CommittedFence, emptyFenceStatus, type RecordedWorkload } from '../../src/domain/failover/fence/fence.ts'
+import { type CommittedFence, emptyFenceStatus, type VmRecord } from '../../src/domain/failover/fence/fence.ts'
 import type { FailoverConfig } from '../../src/domain/failover/plan/config.ts'
 import type { PlanInput } from '../../src/domain/failover/plan/plan-input.ts'
+import { newRecord } from '../../src/domain/failover/plan/record.ts'
 import type { Snapshot } from '../../src/domain/failover/plan/snapshot.ts'
 
 /** What the configuration makes of nothing: test/conventions/configuration.test.ts compares the two. */
@@ -134,21 +135,11 @@ export const exampleLauncher = (vm: string, more: Partial<PodView> = {}): PodVie
     ...more,
   })
 
-export const exampleRecord = (name: string, more: Partial<RecordedWorkload> = {}): RecordedWorkload => ({
-  kind: 'VirtualMachine',
-  namespace: 'apps',
-  name,
-  uid: `vmi-${name}`,
-  node: 'b1',
-  priority: 0,
+export const exampleRecord = (name: string, more: Partial<VmRecord> = {}): VmRecord => ({
+  ...newRecord({ kind: 'VirtualMachine', namespace: 'apps', name, uid: `vmi-${name}`, node: 'b1', at: '' }),
   runStrategy: 'Always',
-  phaseBefore: 'Running',
   state: 'ordered',
   proof: 'storage',
-  reason: '',
-  newNode: '',
-  startAsked: false,
-  at: '',
   ...more,
 })
 

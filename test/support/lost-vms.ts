@@ -1,5 +1,5 @@
 /** The Fence of a lost room and KubeVirt's objects for its VM `shop/db`. The room's last sign of life is at second 0. */
-import type { Fence, FenceStatus, RecordedWorkload } from '../../src/domain/failover/fence/fence.ts'
+import type { Fence, FenceStatus, VmRecord } from '../../src/domain/failover/fence/fence.ts'
 import { fullName } from '../../src/domain/failover/fence/names.ts'
 import { liveInstance, liveVm, type LiveVms, type VmInventory } from '../../src/domain/failover/outcome/live-vms.ts'
 import { exampleRecord } from './failover-examples.ts'
@@ -7,7 +7,7 @@ import { fenceOfRoomB } from './watched.ts'
 
 export const at = (seconds: number): string => new Date(Date.parse('2026-12-22T01:24:00Z') + seconds * 1_000).toISOString()
 
-export function lostFence(records: readonly Partial<RecordedWorkload>[], phase: FenceStatus['phase'] = 'Finished'): Fence {
+export function lostFence(records: readonly Partial<VmRecord>[], phase: FenceStatus['phase'] = 'Finished'): Fence {
   const workloads = records.map((record) => ({
     ...exampleRecord('db'),
     namespace: 'shop',

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { emptyFenceStatus, type Fence, type RecordedWorkload } from '../../domain/failover/fence/fence.ts'
+import { emptyFenceStatus, type Fence, type VmRecord } from '../../domain/failover/fence/fence.ts'
 import { eventsText, explanationText } from './events.ts'
 
 const learned = {
@@ -23,7 +23,7 @@ const vm = {
 const fence = {
   name: 'fence-7',
   spec: { reason: 'room b silent' },
-  status: { ...emptyFenceStatus, phase: 'Finished', carriedOutBy: 'a1', workloads: [{ ...vm, reason: '' } as RecordedWorkload] },
+  status: { ...emptyFenceStatus, phase: 'Finished', carriedOutBy: 'a1', workloads: [{ ...vm, reason: '' } as VmRecord] },
 } as unknown as Fence
 
 test('an event is a line; its details, with what the line says left out, come with -o wide', () => {

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { at, inventoryOf, lostFence } from '../../../test/support/lost-vms.ts'
 import { fencing, first } from '../../../test/support/protocol-states.ts'
 import { watched } from '../../../test/support/watched.ts'
-import type { RecordedWorkload } from '../../domain/failover/fence/fence.ts'
+import type { VmRecord } from '../../domain/failover/fence/fence.ts'
 import { lossesOf } from '../../domain/failover/outcome/losses.ts'
 import { vmOutcomes } from '../../domain/failover/outcome/vm-outcome.ts'
 import { drillFailures, drillProgress, drillResultLines } from './real-drill.ts'
@@ -13,7 +13,7 @@ const planned = {
 }
 const returned = { state: 'running', outcome: { state: 'running', runningAt: at(14) } } as const
 
-function resultOf(records: readonly Partial<RecordedWorkload>[], nodes: Readonly<Record<string, string>>): string {
+function resultOf(records: readonly Partial<VmRecord>[], nodes: Readonly<Record<string, string>>): string {
   const fence = lostFence(records)
   const losses = lossesOf([{ fence, outcomes: vmOutcomes({ fence, nowMs: Date.parse(at(30)) }) }])
   const progress = drillProgress(

@@ -16,7 +16,7 @@ import type { Clock } from '../../lib/time/clock.ts'
 import { isStartUnderWay } from '../failover/executor/execute-step.ts'
 import { refusalReason } from '../failover/executor/rbac.ts'
 import { readFence, writeFenceStatus } from '../failover/fence/fence-object.ts'
-import type { FenceStatus, RecordedUnfence, RecordedWorkload } from '../failover/fence/fence.ts'
+import type { FenceStatus, RecordedUnfence, VmRecord } from '../failover/fence/fence.ts'
 import { fenceId } from '../failover/fence/names.ts'
 import {
   isOpenAgain,
@@ -213,7 +213,7 @@ async function writeRejection(input: UnfenceInput, checks: readonly FailedCheck[
 // After an un-fence, starts Manual VMs that the fence killed and did not restart. KubeVirt restarts all other kinds (docs/protocol/operator.md).
 
 /** Skipped and settled workloads are excluded. */
-export const unstartedManual = (workloads: readonly RecordedWorkload[], nodes: ReadonlySet<string>): readonly RecordedWorkload[] =>
+export const unstartedManual = (workloads: readonly VmRecord[], nodes: ReadonlySet<string>): readonly VmRecord[] =>
   workloads.filter(
     ({ kind, runStrategy, state, phaseBefore, startAsked, node }) =>
       kind === 'VirtualMachine' &&
@@ -229,7 +229,7 @@ export const unstartedManual = (workloads: readonly RecordedWorkload[], nodes: R
 
 /** `later`: the kubelet has not reported yet that the instance was killed. */
 export function judgeUnstarted(
-  { uid }: RecordedWorkload,
+  { uid }: VmRecord,
   vm: VirtualMachineView | undefined,
   vmi: VirtualMachineInstanceView | undefined,
 ): 'start' | 'later' | 'leave' {
@@ -244,14 +244,14 @@ const LOOK_EVERY_MS = 1_000
 /** @returns the names of those that were started. Gives up after `withinMs`: what has not failed by then was never killed. */
 async function startUnstartedManual(
   client: KubeClient,
-  left: readonly RecordedWorkload[],
+  left: readonly VmRecord[],
   options: { readonly clock: Clock; readonly signal: AbortSignal; readonly withinMs: number },
 ): Promise<readonly string[]> {
   const { clock, signal, withinMs } = options
   const started: string[] = []
   let open = left
   for (const untilMs = clock.nowMs() + withinMs; open.length > 0 && !signal.aborted && clock.nowMs() < untilMs; ) {
-    const later: RecordedWorkload[] = []
+    const later: VmRecord[] = []
     for (const workload of open) {
       const verdict = await judgeNow(client, workload, signal)
       if (verdict === 'later') later.push(workload)
@@ -270,7 +270,7 @@ async function startUnstartedManual(
   return started
 }
 
-async function judgeNow(client: KubeClient, workload: RecordedWorkload, signal: AbortSignal): Promise<ReturnType<typeof judgeUnstarted>> {
+async function judgeNow(client: KubeClient, workload: VmRecord, signal: AbortSignal): Promise<ReturnType<typeof judgeUnstarted>> {
   const { namespace, name } = workload
   const absent = (error: unknown): undefined => {
     if (isKubeError(error, 'not-found')) return undefined

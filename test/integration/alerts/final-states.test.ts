@@ -8,7 +8,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { showLosses } from '../../../src/app/agent/report/loss-gauges.ts'
 import { statusText } from '../../../src/app/cli/status.ts'
 import { checkAll, exitCodeOf } from '../../../src/report/conditions/report.ts'
-import type { RecordedWorkload } from '../../../src/domain/failover/fence/fence.ts'
+import type { VmRecord } from '../../../src/domain/failover/fence/fence.ts'
 import { lossesOf } from '../../../src/domain/failover/outcome/losses.ts'
 import { vmOutcomes } from '../../../src/domain/failover/outcome/vm-outcome.ts'
 import { createMetrics } from '../../../src/lib/observe/metrics.ts'
@@ -23,7 +23,7 @@ const having = (type: string, status: string, reason: string, phase = 'Schedulin
   instanceOf({ phase, conditions: [{ type, status, reason }] })
 const lone = { kind: 'VirtualMachineInstance', state: 'failed', reason: 'nothing starts it' } as const
 
-type Row = readonly [title: string, record: Partial<RecordedWorkload>, objects: readonly { kind: string }[], state: string, reason: string]
+type Row = readonly [title: string, record: Partial<VmRecord>, objects: readonly { kind: string }[], state: string, reason: string]
 
 /** All are judged one minute after the loss, before any VM is late. */
 const rows: readonly Row[] = [

@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { parse } from 'yaml'
 import { describe, expect, test } from 'vitest'
 import { chartSchema, valuesSchemaText, valuesTable } from '../../../deploy/chart-values.ts'
+import { fenceCrdText } from '../../../deploy/crd.ts'
 import { deployFolder } from './manifests.ts'
 
 const read = (file: string): string => readFileSync(join(deployFolder, file), 'utf8')
@@ -30,6 +31,10 @@ const openMappings = [
   'config.peerAddresses',
   'apiServers',
 ]
+
+test('the Fence CRD is generated from the schema: npm run render', () => {
+  expect(read('crds/fences.roomfence.io.yaml')).toBe(fenceCrdText())
+})
 
 describe('the values of the chart', () => {
   test('match the schema, and each has a default', () => {

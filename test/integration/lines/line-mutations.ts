@@ -269,7 +269,7 @@ export const mutations: readonly LineMutation[] = [
     ],
   }),
   ...inFile('src/domain/failover/plan/record.ts', {
-    'kubevirt-pool': ['firstRecord', "vmi.owner?.kind === 'VirtualMachine'", "vmi.owner?.kind === 'none'"],
+    'kubevirt-pool': ['kindOf', "owner?.kind === 'VirtualMachine'", "owner?.kind === 'none'"],
   }),
   ...inFile('src/domain/failover/plan/leases.ts', {
     'transaction-idempotent': ['leaseReleases', 'if (lease.released) continue', ''],

@@ -3,7 +3,7 @@
  * come, and asks the capacity count where the replacements would fit, in that order. Pure.
  */
 import { type Capacity, capacityAfterLoss, type Fit, fitText } from '../../scheduling/capacity.ts'
-import type { OperatorNeed, RecordedWorkload } from '../fence/fence.ts'
+import type { OperatorNeed, VmRecord } from '../fence/fence.ts'
 import { fullName } from '../fence/names.ts'
 import type { ProofAnswer, Proofs } from '../fence/proofs.ts'
 import { byRisk, type VmForecast } from '../outcome/protection.ts'
@@ -174,7 +174,7 @@ const judged = (state: VmForecast['state'], code: NonNullable<VmForecast['reason
 })
 
 /** Why nothing would start the VM once its instance has failed. */
-function stopOf(record: RecordedWorkload, { kind, reason, classified: { vm, vmi } }: PodVerdict, { committed, config }: ForecastInput) {
+function stopOf(record: VmRecord, { kind, reason, classified: { vm, vmi } }: PodVerdict, { committed, config }: ForecastInput) {
   if (kind === 'skipped') return judged('off', 'OptedOut', reason)
   const failed = vmi && { ...vmi, phase: 'Failed' }
   const end = followVm(

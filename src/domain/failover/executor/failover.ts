@@ -15,7 +15,7 @@ import {
   type FenceStatus,
   pastFence,
   type RecordedFlapping,
-  type RecordedWorkload,
+  type VmRecord,
 } from '../fence/fence.ts'
 import type { DataGate, FrozenVolumes, Proofs } from '../fence/proofs.ts'
 import type { FailoverConfig } from '../plan/config.ts'
@@ -95,7 +95,7 @@ export class Failover {
   #flapping: RecordedFlapping | undefined
   #leasesAtMs = -Infinity
   /** Workloads that had restarted before an API server rollback. */
-  #setBack: readonly RecordedWorkload[] = []
+  #setBack: readonly VmRecord[] = []
   /** Since when each subject of the plans waits. */
   #sinceMs: ReadonlyMap<string, number> = new Map()
   #backoffMs = FIRST_BACKOFF_MS

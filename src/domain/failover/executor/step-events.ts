@@ -3,7 +3,7 @@ import { isTransient, type KubeError } from '../../../lib/kubernetes/errors.ts'
 import type { EventRecorder, EventSubject } from '../../../lib/kubernetes/events.ts'
 import type { Clock } from '../../../lib/time/clock.ts'
 import { flappingNote } from '../../unfence/flapping.ts'
-import type { CommittedFence, Fence, FenceStatus, RecordedWorkload } from '../fence/fence.ts'
+import type { CommittedFence, Fence, FenceStatus, VmRecord } from '../fence/fence.ts'
 import { FENCED_TAINT_KEY, fullName } from '../fence/names.ts'
 import { attachmentNote } from '../plan/attachments.ts'
 import type { Plan } from '../plan/plan.ts'
@@ -18,7 +18,7 @@ export interface StepEvents {
   /** @param before the Fence as it was read or written last */
   planned(plan: Plan, before: Fence, vms: Snapshot['vms']): void
   /** @param started what ran elsewhere before the API server was set back in time */
-  setBack(started: readonly RecordedWorkload[], snapshot: Snapshot): void
+  setBack(started: readonly VmRecord[], snapshot: Snapshot): void
   stepDone(step: Step, outcome: StepOutcome): void
   stepFailed(step: Step, error: KubeError, reason: string): void
 }
@@ -79,7 +79,7 @@ export function createStepEvents(options: StepEventsOptions): StepEvents {
 
 const nodeSubject = (node: string, uid: string): EventSubject => ({ apiVersion: 'v1', kind: 'Node', name: node, uid })
 
-function workloadSubject({ kind, namespace, name, uid }: RecordedWorkload, vms: Snapshot['vms']): EventSubject {
+function workloadSubject({ kind, namespace, name, uid }: VmRecord, vms: Snapshot['vms']): EventSubject {
   if (kind === 'Pod') return { apiVersion: 'v1', kind, namespace, name, uid }
   const ownUid = kind === 'VirtualMachine' ? (vms.get(`${namespace}/${name}`)?.uid ?? '') : uid
   return { apiVersion: 'kubevirt.io/v1', kind, namespace, name, uid: ownUid }
@@ -94,7 +94,7 @@ function emitWorkloads(status: FenceStatus, before: FenceStatus, vms: Snapshot['
 }
 
 function emitWorkload(
-  workload: RecordedWorkload,
+  workload: VmRecord,
   subject: EventSubject,
   { committed, clock, onProgress, events, heldAtMs }: StepEventsContext,
 ): void {
@@ -152,7 +152,7 @@ function emitHeld({ status, verdicts }: Plan, vms: Snapshot['vms'], { clock, eve
 }
 
 /** The old instance is back and will be restarted again. Only its kubelet knows the copy that already runs. */
-function emitDoubled(started: readonly RecordedWorkload[], { pods, vms, vmis }: Snapshot, context: StepEventsContext): void {
+function emitDoubled(started: readonly VmRecord[], { pods, vms, vmis }: Snapshot, context: StepEventsContext): void {
   const { clock, onProgress, events, isNew } = context
   const there = new Set([...pods, ...vmis.values()].map(({ uid }) => uid))
   for (const workload of started) {

@@ -1,12 +1,12 @@
 /** Compares the stored Fence with what this agent knows. Pure. */
-import type { CommittedFence, Fence, FenceStatus, RecordedWorkload } from '../fence/fence.ts'
+import type { CommittedFence, Fence, FenceStatus, VmRecord } from '../fence/fence.ts'
 import { fullName } from '../fence/names.ts'
 import type { FailoverResult } from './progress.ts'
 
 export const emptyResult = { running: [], stopped: [], failed: [], blocked: [] } as const
 
 /** What was started elsewhere, or may have been. */
-export const startedElsewhere = ({ workloads }: FenceStatus): readonly RecordedWorkload[] =>
+export const startedElsewhere = ({ workloads }: FenceStatus): readonly VmRecord[] =>
   workloads.filter(({ state }) => state === 'running' || state === 'cleared')
 
 /** Resource versions only grow, also for a recreated object, unless the API server was rolled back. */

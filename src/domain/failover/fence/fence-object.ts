@@ -15,7 +15,8 @@ import {
   type PastFence,
   pastFence,
   type RecordedLease,
-  type RecordedWorkload,
+  type StoredStatus,
+  type VmRecord,
   type WrittenConfirmation,
 } from './fence.ts'
 import { fullName } from './names.ts'
@@ -44,7 +45,7 @@ function fenceOf(object: unknown): Fence {
     resourceVersion: raw.metadata.resourceVersion,
     createdAt: raw.metadata.creationTimestamp,
     spec: raw.spec,
-    ...(raw.confirmation && { confirmation: raw.confirmation }),
+    confirmation: raw.confirmation,
     status: unpackStatus({ ...emptyFenceStatus, ...raw.status }),
   }
 }
@@ -135,7 +136,6 @@ const PLAIN_ITEMS = 200
 const MAX_UNPACKED_BYTES = 32_000_000
 
 type Lists = Pick<FenceStatus, 'workloads' | 'unplaced' | 'volumeAttachments' | 'stuck'>
-export type StoredStatus = FenceStatus & { readonly overflow?: string }
 
 const slices = ({ workloads, unplaced, volumeAttachments, stuck }: Lists, from: number, to?: number): Lists => ({
   workloads: workloads.slice(from, to),
@@ -210,32 +210,47 @@ export function withOwnFences(client: KubeClient, clusterId: () => string | unde
 
 // Merges two agents' records of one fence. Pure.
 
-/** The first record of a workload wins. Start requests and final states are kept from both sides. */
+/** `stored`: the first record wins. `settled`: a final state wins. `set`: a value from either side is kept. */
+const MERGE_RULES: Readonly<Record<keyof VmRecord, 'stored' | 'settled' | 'set'>> = {
+  kind: 'stored',
+  namespace: 'stored',
+  name: 'stored',
+  uid: 'stored',
+  node: 'stored',
+  priority: 'stored',
+  runStrategy: 'stored',
+  phaseBefore: 'stored',
+  set: 'stored',
+  state: 'settled',
+  reason: 'settled',
+  newNode: 'settled',
+  replacedBy: 'settled',
+  at: 'settled',
+  proof: 'set',
+  startAsked: 'set',
+  outcome: 'set',
+}
+
+function mergeRecords(stored: VmRecord, ours: VmRecord): VmRecord {
+  const hasSettled = isSettled(ours.state) && !isSettled(stored.state)
+  const isOurs = (field: keyof VmRecord): boolean =>
+    ours[field] !== undefined && { stored: false, settled: hasSettled, set: !stored[field] }[MERGE_RULES[field]]
+  return { ...stored, ...Object.fromEntries(Object.entries(ours).filter(([field]) => isOurs(field as keyof VmRecord))) }
+}
+
 export function mergeStatus(remote: FenceStatus, local: FenceStatus): FenceStatus {
-  const localWorkloads = new Map(local.workloads.map((workload) => [workload.uid, workload]))
-  const merged = remote.workloads.map((workload) => {
-    const ours = localWorkloads.get(workload.uid)
-    localWorkloads.delete(workload.uid)
-    if (ours === undefined) return workload
-    const later =
-      isSettled(workload.state) || !isSettled(ours.state)
-        ? workload
-        : { ...workload, state: ours.state, reason: ours.reason, newNode: ours.newNode, at: ours.at, ...standInOf(ours) }
-    return { ...later, startAsked: workload.startAsked || ours.startAsked, proof: workload.proof === '' ? ours.proof : workload.proof }
-  })
+  const workloads = new Map(remote.workloads.map((stored) => [stored.uid, stored]))
+  for (const ours of local.workloads) workloads.set(ours.uid, mergeRecords(workloads.get(ours.uid) ?? ours, ours))
   const leaseKey = (lease: RecordedLease): string => `${fullName(lease)} ${lease.holder}`
   const leases = new Map([...local.leases, ...remote.leases].map((lease) => [leaseKey(lease), lease]))
   for (const lease of local.leases) if (lease.released) leases.set(leaseKey(lease), lease)
-  const longhorn = remote.longhorn ?? local.longhorn
   return {
     ...remote,
-    ...(longhorn && { longhorn }),
-    workloads: [...merged, ...localWorkloads.values()],
+    longhorn: remote.longhorn ?? local.longhorn,
+    workloads: [...workloads.values()],
     leases: [...leases.values()],
     unfenced: [...remote.unfenced, ...local.unfenced.filter(({ node }) => !remote.unfenced.some((other) => other.node === node))],
     nodes: remote.nodes.length > 0 ? remote.nodes : local.nodes,
     startedAt: remote.startedAt === '' ? local.startedAt : remote.startedAt,
   }
 }
-
-const standInOf = ({ replacedBy }: RecordedWorkload): { readonly replacedBy?: string } => (replacedBy === undefined ? {} : { replacedBy })

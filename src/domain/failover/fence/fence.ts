@@ -1,259 +1,244 @@
-/** The Fence object: the committed fence, and a record from which any agent can continue. Its schema is in deploy/crds. */
+/**
+ * The Fence object: the committed fence, and a record from which any agent can continue. This schema is its only definition. The types are
+ * inferred from it, and `npm run render` generates the CRD. Agents do not validate what they read: the API server has, and the fields of a
+ * later release must survive a write.
+ */
+import * as z from 'zod/mini'
 import type { ClusterId, Epoch, NodeId, Room } from '../../../consensus/protocol/ids.ts'
 import type { Proof } from './proofs.ts'
 
-/** What one agent knew when it learned of the fence. */
-export interface FenceEvidence {
-  readonly seenBy: string
-  /** Absent if that agent only learned the outcome. */
-  readonly votes?: readonly string[]
-  /** By node: how long ago it was heard, path by path. */
-  readonly lastHeard: { readonly [node: string]: string }
-  /** By node: its last sign of life on any path, in RFC 3339. */
-  readonly lastSeenAt?: { readonly [node: string]: string }
-}
+const about = <Schema extends z.ZodMiniType>(description: string, schema: Schema): Schema => schema.check(z.describe(description))
+/** The CRD requires only these fields, because the Fences of earlier releases lack others. */
+const required = <Schema extends z.ZodMiniType>(schema: Schema): Schema => schema.check(z.meta({ isRequired: true }))
+/** The CRD accepts any text, so that a release can add a value without a new CRD. */
+const oneOf = <Value extends string>() => z.string() as unknown as z.ZodMiniType<Value>
+const text = z.string()
+const shortText = (maxLength: number) => z.string().check(z.maxLength(maxLength))
+const names = (maxItems: number) => z.array(shortText(253)).check(z.maxLength(maxItems))
+const byNode = (maxLength: number) => z.record(text, shortText(maxLength)).check(z.meta({ maxProperties: 1_000 }))
+const epochNumber = z.int().check(z.meta({ format: 'int64' }))
+const workloadKind = required(z.enum(['VirtualMachine', 'VirtualMachineInstance', 'Pod']))
 
-export interface FenceSpec {
-  readonly epoch: number
-  readonly clusterId: string
-  readonly nodes: readonly string[]
-  readonly rooms: readonly string[]
-  /** The nodes that stopped their workloads and asked for the fence. */
-  readonly consented?: readonly string[]
-  readonly reason: string
-  readonly dryRun: boolean
-  readonly evidence?: FenceEvidence
-}
+const evidence = z.object({
+  seenBy: about('The node of that agent.', shortText(253)),
+  votes: z.optional(about('The nodes that voted for it. Absent if that agent only learned the result.', names(1_001))),
+  lastHeard: about('By node: how long ago it was heard on each path.', byNode(1_024)),
+  lastSeenAt: z.optional(about('By node: its last sign of life. The downtime of its VMs counts from this time.', byNode(64))),
+})
 
-export interface RecordedNode {
-  readonly name: string
-  readonly uid: string
-  /** The boot id at the time of the fence. Empty if the Node was gone. */
-  readonly bootId: string
-  readonly fenced: boolean
-  readonly outOfService: boolean
-  readonly proof: Proof['kind'] | ''
-  readonly waitingFor: string
-}
+const fenceSpec = z.object({
+  epoch: required(about('The membership epoch that fenced these nodes.', epochNumber.check(z.minimum(1)))),
+  clusterId: required(shortText(253)),
+  nodes: required(names(1_000).check(z.minLength(1))),
+  rooms: names(100),
+  consented: z.optional(about('The nodes that stopped their workloads and asked for the fence.', names(1_000))),
+  reason: about('The evidence on which it was proposed.', shortText(1_024)),
+  dryRun: about('The fence was decided and recorded, and nothing was changed.', z.boolean()),
+  evidence: z.optional(about('What one agent knew when it learned of the fence.', evidence)),
+})
+
+const confirmation = z.object({
+  nodes: required(names(1_000).check(z.minLength(1))),
+  by: required(about('The user of the API call.', shortText(253).check(z.minLength(1)))),
+  at: required(about('When it was written. It is rejected after ten minutes.', text.check(z.meta({ format: 'date-time' })))),
+})
+
+const reply = z.object({
+  by: required(text),
+  at: required(text),
+  reply: required(z.enum(['Accepted', 'Rejected'])),
+  text: required(text),
+  repliedBy: about('The node whose agent replied.', text),
+})
+
+const outcome = z.object({
+  state: z.enum(['running', 'off']),
+  reason: z.optional(z.object({ code: oneOf<ReasonCode>(), message: text })),
+  newNode: z.optional(text),
+  runningAt: z.optional(text),
+  readyAt: z.optional(text),
+})
+
+const vmRecord = z.object({
+  kind: workloadKind,
+  namespace: required(text),
+  name: required(text),
+  uid: required(about('Of the instance or pod that was fenced. It is followed by this, never by name.', text)),
+  node: text,
+  priority: z.number(),
+  runStrategy: about('At the time of the fence.', text),
+  phaseBefore: about('At the time of the fence. Terminating if the instance was already being deleted.', text),
+  state: required(z.enum(['waiting', 'held', 'skipped', 'ordered', 'running', 'stopped', 'failed', 'cleared', 'moved'])),
+  proof: oneOf<Proof['kind'] | ''>(),
+  reason: text,
+  newNode: text,
+  startAsked: about('Prevents a second start request.', z.boolean()),
+  set: z.optional(about('The uid of the set that replaces an instance without a VirtualMachine.', text)),
+  replacedBy: z.optional(about('The name of the instance that the set runs in its place.', text)),
+  outcome: z.optional(about('How the loss ended for a VM. It is absent while the VM is down, and may follow the un-fence.', outcome)),
+  at: about('When the state or the proof last changed.', text),
+})
+
+const earlyVm = z.pick(vmRecord, { kind: true, namespace: true, name: true, uid: true, node: true, outcome: true, at: true })
+
+const stall = z.object({
+  namespace: text,
+  name: text,
+  node: text,
+  state: about('frozen: DRBD held its writes. paused: its node had no permit.', oneOf<'frozen' | 'paused'>()),
+  from: text,
+  seconds: z.number(),
+})
+
+const report = z.object({
+  down: about('The VMs that do not run and need an operator.', z.int()),
+  earlyVms: about('The VMs that stopped on these nodes before the fence. KubeVirt restarts them.', z.array(earlyVm)),
+  stalls: about('The VMs on other nodes that were frozen or paused meanwhile.', z.array(stall)),
+})
+
+const fencedNode = z.object({
+  name: required(text),
+  uid: text,
+  bootId: about('The boot that was fenced. Empty if the Node was gone.', text),
+  fenced: about('It has the taint of this fence.', z.boolean()),
+  outOfService: z.boolean(),
+  proof: about('Why the node is known to have stopped: timed, killed, power or human. Empty until then.', oneOf<Proof['kind'] | ''>()),
+  waitingFor: text,
+})
+
+const lease = z.object({ namespace: required(text), name: required(text), holder: required(text), node: text, released: z.boolean() })
+
+const attachment = z.object({
+  name: required(text),
+  node: required(text),
+  persistentVolume: text,
+  claim: about('namespace/name. Empty if no claim has the volume.', text),
+  accessModes: z.array(text),
+  blocks: about('Only one node may have the volume at a time, so its new pod waits.', z.boolean()),
+  isLate: about('It is attached for longer than failover.volumeAttachmentDeadlineMs.', z.boolean()),
+  reason: text,
+})
+
+const unplaced = z.object({
+  kind: workloadKind,
+  namespace: required(text),
+  name: required(text),
+  pod: text,
+  uid: text,
+  owner: text,
+  reason: required(about("The scheduler's message.", text)),
+})
+
+const replica = z.object({
+  volume: required(text),
+  name: required(text),
+  node: required(text),
+  dataId: z.exactOptional(about('Its disk and directory, which a migration keeps.', text)),
+  lack: required(about('Why it is not usable. Empty if it was current.', text)),
+})
+
+const nodeReturn = z.object({
+  node: required(text),
+  waitingFor: text,
+  since: text,
+  step: z.optional(about('unfence, end-maintenance, or wait if a rejected un-fence is retried.', oneOf<ReturnStep>())),
+  command: about('What an operator may type to end the wait.', text),
+})
+type ReturnStep = 'unfence' | 'end-maintenance' | 'wait'
+
+const operatorNeed = z.object({ waitingFor: text, next: text })
+const flapping = z.object({ fencesBefore: z.int(), unfenceNotBefore: text })
+const unfence = z.object({ node: required(text), by: text, at: text, epoch: epochNumber, overridden: z.array(text) })
+
+const counts = z.object({
+  pods: about('The pods that are still bound to the fenced nodes.', z.int()),
+  vms: z.int(),
+  running: about('The VMs that run on a surviving node.', z.int()),
+  held: z.int(),
+  unplaced: about('The pods that were created since the fence and cannot be scheduled.', z.int()),
+  volumeAttachments: about('Those that the fenced nodes still have.', z.int()),
+})
+
+const fenceStatus = z.object({
+  confirmation: z.optional(about('The only reply to the confirmation with the same author and time.', reply)),
+  phase: z.enum(['Recorded', 'Acting', 'Waiting', 'NeedsOperator', 'Finished', 'Unfenced']),
+  operator: about('In phase NeedsOperator: what does not continue by itself, and what to do first. Otherwise empty.', operatorNeed),
+  carriedOutBy: about('The node whose agent wrote last.', text),
+  message: text,
+  startedAt: text,
+  updatedAt: text,
+  finishedAt: text,
+  counts,
+  stuck: about('What waits for something that roomfence does not remove, such as a foreign finalizer.', z.array(text)),
+  nodes: z.array(fencedNode),
+  workloads: about('Each VM or pod is recorded before it is deleted, because the cluster then loses these facts.', z.array(vmRecord)),
+  report: z.optional(about('What the coordinator observed. It is for people, and the failover never reads it.', report)),
+  overflow: z.optional(about('The rest of very long lists, as base64 of gzipped JSON. roomfence explain prints all workloads.', text)),
+  leases: z.array(lease),
+  volumeAttachments: about('What is still attached to the fenced nodes, except the volumes of pods that stay.', z.array(attachment)),
+  unplaced: about('The first 200 pods that counts.unplaced counts, by name.', z.array(unplaced)),
+  longhorn: z.optional(about('The surviving replicas of Longhorn volumes when the fence began. Each is written once.', z.array(replica))),
+  powerOrders: z.optional(about('By node: which agents asked its BMC to switch it off, and when.', z.record(text, z.record(text, text)))),
+  flapping: z.optional(about('The nodes were fenced and un-fenced recently, so their next un-fence waits unless it is forced.', flapping)),
+  returns: z.optional(about('What each node that is still fenced waits for before it returns.', z.array(nodeReturn))),
+  unfenced: z.array(unfence),
+})
+
+/** @public deploy/crd.ts generates the CRD from it. */
+export const fenceSchema = z.object({
+  spec: required(about('What was committed. It never changes.', fenceSpec)),
+  confirmation: about('An operator vouches that these nodes are off. It is their proof once status.confirmation accepts it.', confirmation),
+  status: fenceStatus,
+})
+
+type Immutable<Value> = Value extends object ? { readonly [Key in keyof Value]: Immutable<Value[Key]> } : Value
+type Stored<Schema extends z.ZodMiniType> = Immutable<z.infer<Schema>>
+
+export type FenceSpec = Stored<typeof fenceSpec>
+export type FenceEvidence = Stored<typeof evidence>
+export type WrittenConfirmation = Stored<typeof confirmation>
+export type WrittenReply = Omit<Stored<typeof reply>, 'by' | 'at'>
+export type StoredStatus = Stored<typeof fenceStatus>
+export type FenceStatus = Omit<StoredStatus, 'overflow'>
+export type FenceReport = Stored<typeof report>
+export type OperatorNeed = Stored<typeof operatorNeed>
+/** The record of a VM, or of another workload that needs a proof or must stay. */
+export type VmRecord = Stored<typeof vmRecord>
+export type RecordedOutcome = Stored<typeof outcome>
+export type RecordedNode = Stored<typeof fencedNode>
+export type RecordedLease = Stored<typeof lease>
+export type RecordedAttachment = Stored<typeof attachment>
+export type RecordedUnplaced = Stored<typeof unplaced>
+export type RecordedReplica = Stored<typeof replica>
+export type RecordedReturn = Stored<typeof nodeReturn>
+export type RecordedFlapping = Stored<typeof flapping>
+export type RecordedUnfence = Stored<typeof unfence>
+/** `fencedIn` is the epoch of its node's fence, if that was in force already. It is not stored. */
+export type EarlyVm = Stored<typeof earlyVm> & { readonly fencedIn?: number | undefined }
+/** A time in which a VM stood still without stopping. One that `isOpen` has not ended, and is not stored. */
+export type Stall = Stored<typeof stall> & { readonly isOpen?: true }
 
 /** `moved`: another controller moved a workload that had to stay or wait for a proof. */
-export type WorkloadState = 'waiting' | 'held' | 'skipped' | 'ordered' | 'running' | 'stopped' | 'failed' | 'cleared' | 'moved'
+export type WorkloadState = VmRecord['state']
 
 export const isSettled = (state: WorkloadState): boolean =>
   state === 'running' || state === 'stopped' || state === 'failed' || state === 'cleared' || state === 'moved'
 
-/** Why a VM does not run. */
-export interface VmReason {
-  readonly code:
-    | 'AwaitingProof'
-    | 'AwaitingWave'
-    | 'Starting'
-    | 'Blocked'
-    | 'Failed'
-    | 'NoVirtualMachine'
-    | 'Unschedulable'
-    | 'KubeVirtError'
-    | 'IOError'
-    | 'OptedOut'
-    | 'RunStrategy'
-    | 'Stopped'
-    | 'Deleted'
-  /** Kubernetes' or KubeVirt's own words, where they give any. */
-  readonly message: string
-}
-
-/** How the loss ended for a VM. It is recorded after the failover, and may differ from the workload's `state`. */
-export interface RecordedOutcome {
-  readonly state: 'running' | 'off'
-  readonly reason?: VmReason
-  readonly newNode?: string
-  readonly runningAt?: string
-  readonly readyAt?: string
-}
-
-/** A VM or other workload that the Fence tracks. It is recorded before its pod is deleted, because the cluster then loses these facts. */
-export interface RecordedWorkload {
-  readonly kind: 'VirtualMachine' | 'VirtualMachineInstance' | 'Pod'
-  readonly namespace: string
-  readonly name: string
-  /** The instance's (or pod's) uid at the time of the fence: it is followed by this, never by name. */
-  readonly uid: string
-  readonly node: string
-  readonly priority: number
-  /** For VMs, at the time of the fence. The phase is `Terminating` if the instance was already being deleted. */
-  readonly runStrategy: string
-  readonly phaseBefore: string
-  readonly state: WorkloadState
-  readonly proof: Proof['kind'] | ''
-  readonly reason: string
-  readonly newNode: string
-  /** Prevents a second start request. */
-  readonly startAsked: boolean
-  /** The uid of the VirtualMachineInstanceReplicaSet that owns the instance, if any. */
-  readonly set?: string
-  /** Name of the instance that the set runs in its place. */
-  readonly replacedBy?: string
-  readonly outcome?: RecordedOutcome
-  readonly at: string
-}
-
-/** A VM that stopped on a fenced node before the executor listed it, so that KubeVirt restarts it by itself. */
-export interface EarlyVm extends Pick<RecordedWorkload, 'kind' | 'namespace' | 'name' | 'uid' | 'node' | 'outcome'> {
-  /** When it was seen to stop. */
-  readonly at: string
-  /** The epoch of its node's fence, if that was in force already. It is not recorded. */
-  readonly fencedIn?: number | undefined
-}
-
-/** A time in which a VM stood still without stopping. */
-export interface Stall {
-  readonly namespace: string
-  readonly name: string
-  readonly node: string
-  /** `frozen`: DRBD held its writes. `paused`: its node had no permit. */
-  readonly state: 'frozen' | 'paused'
-  /** RFC 3339. */
-  readonly from: string
-  readonly seconds: number
-  /** It has not ended yet. */
-  readonly isOpen?: true
-}
-
-/** What the coordinator observed. It is for people, and the failover never reads it. */
-export interface FenceReport {
-  /** The VMs that need an operator. */
-  readonly down: number
-  readonly earlyVms: readonly EarlyVm[]
-  readonly stalls: readonly Stall[]
-}
-
-export interface RecordedLease {
-  readonly namespace: string
-  readonly name: string
-  readonly holder: string
-  readonly node: string
-  readonly released: boolean
-}
-
-/** A VolumeAttachment of a fenced node that is not gone yet. */
-export interface RecordedAttachment {
-  readonly name: string
-  readonly node: string
-  readonly persistentVolume: string
-  /** `namespace/claim`, empty when no claim has the volume (any more). */
-  readonly claim: string
-  readonly accessModes: readonly string[]
-  /** Only one node may have the volume at a time, so its new pod waits for this one. */
-  readonly blocks: boolean
-  readonly isLate: boolean
-  readonly reason: string
-}
-
-/** The nodes were fenced and un-fenced not long before: the next un-fence has to wait. */
-export interface RecordedFlapping {
-  readonly fencesBefore: number
-  /** RFC 3339. */
-  readonly unfenceNotBefore: string
-}
-
-/** A pod that was created after the fence and cannot be scheduled. */
-export interface RecordedUnplaced {
-  readonly kind: 'VirtualMachine' | 'VirtualMachineInstance' | 'Pod'
-  readonly namespace: string
-  readonly name: string
-  readonly pod: string
-  readonly uid: string
-  readonly owner: string
-  /** The scheduler's message. */
-  readonly reason: string
-}
-
-export interface RecordedUnfence {
-  readonly node: string
-  readonly by: string
-  readonly at: string
-  readonly epoch: number
-  readonly overridden: readonly string[]
-}
-
-/** A Longhorn replica on a survivor, at the start of the fence. */
-export interface RecordedReplica {
-  readonly volume: string
-  readonly name: string
-  readonly node: string
-  readonly dataId?: string
-  /** Why it is not usable. Empty if it was current. */
-  readonly lack: string
-}
-
-/** What a node that is still fenced waits for before it comes back. */
-export interface RecordedReturn {
-  readonly node: string
-  readonly waitingFor: string
-  /** RFC 3339. */
-  readonly since: string
-  /** `wait`: an un-fence was requested and rejected, and is retried. Absent in the Fences of earlier releases. */
-  readonly step?: 'unfence' | 'end-maintenance' | 'wait'
-  /** What an operator may type to end the wait. */
-  readonly command: string
-}
-
-/** What the failover needs from an operator. Both fields are empty if it needs nothing. */
-export interface OperatorNeed {
-  readonly waitingFor: string
-  /** With the command, where there is one. */
-  readonly next: string
-}
-
-/** An operator vouches that these nodes are off. The operator writes it on the Fence; agents cannot. */
-export interface WrittenConfirmation {
-  readonly nodes: readonly string[]
-  readonly by: string
-  /** RFC 3339. Together with `by`, it identifies the confirmation. */
-  readonly at: string
-}
-
-/** The single reply to a request that was written as an object. */
-export interface WrittenReply {
-  readonly reply: 'Accepted' | 'Rejected'
-  readonly text: string
-  /** The node whose agent replied. */
-  readonly repliedBy: string
-}
-
-export interface FenceStatus {
-  readonly confirmation?: WrittenReply & Pick<WrittenConfirmation, 'by' | 'at'>
-  /** See docs/operations.md, "The phases of a Fence". */
-  readonly phase: 'Recorded' | 'Acting' | 'Waiting' | 'NeedsOperator' | 'Finished' | 'Unfenced'
-  /** In phase `NeedsOperator`: what is to be done first. */
-  readonly operator: OperatorNeed
-  readonly carriedOutBy: string
-  readonly message: string
-  readonly nodes: readonly RecordedNode[]
-  readonly workloads: readonly RecordedWorkload[]
-  readonly leases: readonly RecordedLease[]
-  readonly stuck: readonly string[]
-  readonly volumeAttachments: readonly RecordedAttachment[]
-  readonly unplaced: readonly RecordedUnplaced[]
-  readonly unfenced: readonly RecordedUnfence[]
-  readonly longhorn?: readonly RecordedReplica[]
-  /** By node: which agents asked its BMC to switch it off, and when. */
-  readonly powerOrders?: Readonly<Record<string, Readonly<Record<string, string>>>>
-  readonly flapping?: RecordedFlapping
-  readonly report?: FenceReport
-  readonly returns?: readonly RecordedReturn[]
-  readonly counts: {
-    readonly pods: number
-    readonly vms: number
-    readonly running: number
-    readonly held: number
-    readonly unplaced: number
-    readonly volumeAttachments: number
-  }
-  readonly startedAt: string
-  readonly updatedAt: string
-  readonly finishedAt: string
-}
+export type VmReason = NonNullable<RecordedOutcome['reason']>
+type ReasonCode =
+  | 'AwaitingProof'
+  | 'AwaitingWave'
+  | 'Starting'
+  | 'Blocked'
+  | 'Failed'
+  | 'NoVirtualMachine'
+  | 'Unschedulable'
+  | 'KubeVirtError'
+  | 'IOError'
+  | 'OptedOut'
+  | 'RunStrategy'
+  | 'Stopped'
+  | 'Deleted'
 
 export interface Fence {
   readonly name: string
@@ -262,7 +247,7 @@ export interface Fence {
   /** By the API server's clock, so it can be compared with the creation time of pods. */
   readonly createdAt: string
   readonly spec: FenceSpec
-  readonly confirmation?: WrittenConfirmation
+  readonly confirmation?: WrittenConfirmation | undefined
   readonly status: FenceStatus
 }
 
@@ -302,8 +287,7 @@ export const pastFence = ({ spec, status, createdAt }: Fence): PastFence => ({
   unfenced: status.unfenced.map(({ node }) => node),
 })
 
-// What the failover is given: which nodes a committed fence names, and why (docs/protocol/execution.md).
-
+/** What the failover is given: which nodes a committed fence names, and why (docs/protocol/execution.md). */
 export interface CommittedFence {
   /** Name of the Fence object, DNS-1123: `fence-7`. */
   readonly id: string
@@ -312,10 +296,10 @@ export interface CommittedFence {
   readonly nodes: readonly NodeId[]
   readonly rooms: readonly Room[]
   /** The nodes that consented to the fence. */
-  readonly consented?: readonly NodeId[]
+  readonly consented?: readonly NodeId[] | undefined
   readonly reason: string
   /** Absent if the agent has restarted since. */
-  readonly evidence?: FenceEvidence
+  readonly evidence?: FenceEvidence | undefined
   readonly carriedOutBy: NodeId
   /** Decide and record, touch nothing. */
   readonly isDryRun: boolean

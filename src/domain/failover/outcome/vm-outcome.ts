@@ -2,8 +2,9 @@
  * What happened to each VM of a fence (docs/operations.md, "What happened to the VMs"). The Fence records what roomfence did, and KubeVirt
  * reports what runs. Where they differ, KubeVirt is right. Every surface prints this record, and none judges a VM by itself. Pure.
  */
-import type { EarlyVm, Fence, RecordedOutcome, RecordedWorkload, VmReason } from '../fence/fence.ts'
+import type { EarlyVm, Fence, RecordedOutcome, VmRecord, VmReason } from '../fence/fence.ts'
 import { compareText, fenceId, fullName } from '../fence/names.ts'
+import { newRecord } from '../plan/record.ts'
 import { lastSeenAtOf } from './fence-report.ts'
 import type { LiveInstance, LiveVm, LiveVms, Survivor } from './live-vms.ts'
 
@@ -73,25 +74,16 @@ export function vmOutcomes(input: OutcomeInput): readonly VmOutcome[] {
   ]
 }
 
-const earlyRecord = (vm: EarlyVm): RecordedWorkload => ({
-  priority: 0,
-  runStrategy: '',
-  phaseBefore: 'Running',
-  state: 'cleared',
-  proof: '',
-  reason: 'it stopped before the fence, and KubeVirt restarts it',
-  newNode: '',
-  startAsked: false,
-  ...vm,
-})
+const earlyRecord = (vm: EarlyVm): VmRecord =>
+  newRecord({ ...vm, state: 'cleared', reason: 'it stopped before the fence, and KubeVirt restarts it' })
 
 /** The plan sets `at` when it orders the restart, and keeps it while it follows the VM. */
-const orderedAtOf = ({ state, at }: RecordedWorkload): string | undefined =>
+const orderedAtOf = ({ state, at }: VmRecord): string | undefined =>
   state === 'waiting' || state === 'held' || state === 'skipped' || at === '' ? undefined : at
 
 const secondsBetween = (from: string, toMs: number): number => Math.max(0, Math.round((toMs - Date.parse(from)) / 100) / 10)
 
-function outcomeOf(record: RecordedWorkload, input: OutcomeInput, lastOrderMs: number, lastSeenAt: string): VmOutcome {
+function outcomeOf(record: VmRecord, input: OutcomeInput, lastOrderMs: number, lastSeenAt: string): VmOutcome {
   const { fence, nowMs } = input
   const before = input.before?.get(fullName(record))
   const known = before ?? record.outcome
@@ -136,14 +128,14 @@ const laterOf = (time: string, other: string | undefined): string =>
   other !== undefined && Date.parse(other) > Date.parse(time) ? other : time
 
 /** After the un-fence, a VM that has returned or was switched off is history: its later life is not an effect of this loss. */
-function closedAs(record: RecordedWorkload, known: RecordedOutcome | VmOutcome | undefined, { fence, live }: OutcomeInput) {
+function closedAs(record: VmRecord, known: RecordedOutcome | VmOutcome | undefined, { fence, live }: OutcomeInput) {
   if (fence.status.phase !== 'Unfenced' && live !== undefined) return undefined
   if (known?.state === 'running' || known?.state === 'off') return { state: known.state, ...(known.reason && { reason: known.reason }) }
   return known === undefined && (record.state === 'running' || record.state === 'stopped') ? byRecord(record) : undefined
 }
 
 /** The old instance stays Running in the API for as long as its node is silent, so it counts only if it has left that node. */
-function newInstanceOf(record: RecordedWorkload, { fence, live }: OutcomeInput): LiveInstance | undefined {
+function newInstanceOf(record: VmRecord, { fence, live }: OutcomeInput): LiveInstance | undefined {
   const instance = live?.instances.get(`${record.namespace}/${record.replacedBy ?? record.name}`)
   return instance?.uid === record.uid && fence.spec.nodes.some((node) => node === instance.node || node === instance.postCopyNode)
     ? undefined
@@ -157,7 +149,7 @@ interface Progress {
   readonly hasReturned: boolean
 }
 
-type Judged = Pick<RecordedWorkload, 'kind' | 'namespace' | 'name' | 'state' | 'reason' | 'proof' | 'newNode' | 'set' | 'replacedBy'>
+type Judged = Pick<VmRecord, 'kind' | 'namespace' | 'name' | 'state' | 'reason' | 'proof' | 'newNode' | 'set' | 'replacedBy'>
 
 function judge(record: Judged, instance: LiveInstance | undefined, input: OutcomeInput, progress: Progress): Judgement {
   const { live } = input
@@ -229,7 +221,7 @@ function byRecord({ kind, state, reason, proof, newNode }: Judged): Judgement {
 }
 
 /** A VM in the surviving room can lose its storage with the other room. The Fence does not list it. */
-function stalledSurvivors(records: readonly RecordedWorkload[], { fence, live, before, nowMs }: OutcomeInput): readonly VmOutcome[] {
+function stalledSurvivors(records: readonly VmRecord[], { fence, live, before, nowMs }: OutcomeInput): readonly VmOutcome[] {
   const listed = new Set(records.map(({ namespace, name, replacedBy }) => `${namespace}/${replacedBy ?? name}`))
   return [...(live?.instances ?? [])].flatMap(([key, { namespace, name, node, ioError }]) => {
     if (ioError === undefined || listed.has(key) || (fence.status.phase === 'Unfenced' && before?.has(key) !== true)) return []
@@ -240,7 +232,7 @@ function stalledSurvivors(records: readonly RecordedWorkload[], { fence, live, b
 }
 
 /** A VM in the surviving room can be preempted, or fail without the other room. It is listed only while it needs an operator. */
-function stoppedSurvivors(records: readonly RecordedWorkload[], input: OutcomeInput): readonly VmOutcome[] {
+function stoppedSurvivors(records: readonly VmRecord[], input: OutcomeInput): readonly VmOutcome[] {
   const { fence, live, before, nowMs, survivors = [] } = input
   const listed = new Set(records.map(({ namespace, name, replacedBy }) => `${namespace}/${replacedBy ?? name}`))
   return survivors.flatMap(({ namespace, name, node, stoppedAtMs }) => {

@@ -9,7 +9,7 @@ import {
 } from '../../../../test/support/failover-examples.ts'
 import type { PersistentVolumeView, PodView } from '../../../lib/kubernetes/resources.ts'
 import { inUseName } from '../../../lib/kubernetes/volumes.ts'
-import { emptyFenceStatus, type RecordedWorkload } from '../fence/fence.ts'
+import { emptyFenceStatus, type VmRecord } from '../fence/fence.ts'
 import type { ProofAnswer } from '../fence/proofs.ts'
 import { releasedVolumeKey } from './attachments.ts'
 import type { PlanInput } from './plan-input.ts'
@@ -23,7 +23,7 @@ const claim = { kind: 'claim', claim: 'db', isReadOnly: false } as const
 interface Situation extends Partial<Omit<PlanInput, 'snapshot'>> {
   readonly volume?: PersistentVolumeView
   readonly pods?: readonly PodView[]
-  readonly workloads?: readonly RecordedWorkload[]
+  readonly workloads?: readonly VmRecord[]
   readonly annotations?: Readonly<Record<string, string>>
 }
 

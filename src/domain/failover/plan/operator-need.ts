@@ -1,5 +1,5 @@
 /** What a failover needs from an operator (docs/operations.md, "The phases of a Fence"). Pure. */
-import type { OperatorNeed, RecordedWorkload } from '../fence/fence.ts'
+import type { OperatorNeed, VmRecord } from '../fence/fence.ts'
 import { compareText, fullName } from '../fence/names.ts'
 import { writePathOf } from './classify.ts'
 import type { AgeMs, PlanInput } from './plan-input.ts'
@@ -10,7 +10,7 @@ import { volumesByClaim } from './snapshot.ts'
 const OPERATOR_AFTER_MS = 10_000
 
 export interface Standstill {
-  readonly workloads: readonly RecordedWorkload[]
+  readonly workloads: readonly VmRecord[]
   readonly verdicts: readonly PodVerdict[]
   /** Nodes that say that they were un-fenced after this fence. */
   readonly overtaken: ReadonlyMap<string, string>
@@ -41,7 +41,7 @@ const keepingVolumes = ({ snapshot, config }: PlanInput): readonly string[] =>
     return volume && writePathOf(volume, config).kind === 'closable' && !volume.accessModes.includes('ReadWriteMany') ? [nodeName] : []
   })
 
-function isRefusedByKubeVirt(workload: RecordedWorkload, { snapshot }: PlanInput): boolean {
+function isRefusedByKubeVirt(workload: VmRecord, { snapshot }: PlanInput): boolean {
   const vmi = snapshot.vmis.get(fullName(workload))
   return workload.state === 'ordered' && vmi?.syncFailure !== undefined && vmi.uid !== workload.uid && vmi.unschedulable === undefined
 }
@@ -128,7 +128,7 @@ function needOfStuck(reason: string, fence: string, verdicts: readonly PodVerdic
 type RunTwiceInput = Pick<PlanInput, 'committed' | 'snapshot' | 'proofs' | 'config'>
 
 /** Someone force-deleted its pod or Node. The danger ends when a proof holds. */
-export function mayRunTwice({ committed, snapshot, proofs, config }: RunTwiceInput, workload: RecordedWorkload): boolean {
+export function mayRunTwice({ committed, snapshot, proofs, config }: RunTwiceInput, workload: VmRecord): boolean {
   const node = committed.nodes.find((one) => one === workload.node)
   if (node === undefined || workload.proof !== '' || proofs.node(node).isProved) return false
   const claims = snapshot.vmis.get(fullName(workload))?.claims ?? []
@@ -140,7 +140,7 @@ export function mayRunTwice({ committed, snapshot, proofs, config }: RunTwiceInp
   return !isDrbd || handles.length === 0 || !proofs.workload(node, handles).isProved
 }
 
-export const runsTwice = (workload: RecordedWorkload, newNode: string): RecordedWorkload => ({
+export const runsTwice = (workload: VmRecord, newNode: string): VmRecord => ({
   ...workload,
   state: 'moved',
   newNode,

@@ -9,7 +9,7 @@ import {
   exampleVolumes,
 } from '../../../../test/support/failover-examples.ts'
 import { type PodView, type VirtualMachineInstanceView, virtualMachineInstanceView } from '../../../lib/kubernetes/resources.ts'
-import { emptyFenceStatus, type RecordedWorkload } from '../fence/fence.ts'
+import { emptyFenceStatus, type VmRecord } from '../fence/fence.ts'
 import { type Plan, planFailover } from './plan.ts'
 import type { Step } from './steps.ts'
 
@@ -85,7 +85,7 @@ describe('the instances of a set', () => {
   const made = (name: string, more: Partial<VirtualMachineInstanceView> = {}): VirtualMachineInstanceView =>
     exampleVmi(name, { owner: set, createdAt: '2026-01-01T00:00:05Z', nodeName: 'a1', ...more })
   const byName = (items: readonly VirtualMachineInstanceView[]) => new Map(items.map((item) => [`apps/${item.name}`, item]))
-  const plan = (vmis: readonly VirtualMachineInstanceView[], workloads: readonly RecordedWorkload[], pods: readonly PodView[] = []) =>
+  const plan = (vmis: readonly VirtualMachineInstanceView[], workloads: readonly VmRecord[], pods: readonly PodView[] = []) =>
     planFailover(exampleInput({ snapshot: { pods, vmis: byName(vmis), recorded: { ...emptyFenceStatus, workloads } } }))
   const recorded = plan(
     lost,

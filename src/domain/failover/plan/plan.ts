@@ -3,7 +3,7 @@
  * is idempotent and any agent can continue it. Pure.
  */
 import type { VirtualMachineInstanceView } from '../../../lib/kubernetes/resources.ts'
-import type { FenceStatus, RecordedWorkload } from '../fence/fence.ts'
+import type { FenceStatus, VmRecord } from '../fence/fence.ts'
 import { compareText, fullName } from '../fence/names.ts'
 import { isUnfencedSince, unfencedSinceReason } from '../fence/taints.ts'
 import { followAttachments, unreleasedNodes } from './attachments.ts'
@@ -208,7 +208,7 @@ function vmWaves(
   const ending = new Set(
     verdicts.flatMap(({ isLeftToKubelet, pod, classified }) => (isLeftToKubelet && pod.isTerminating ? [classified.vmi?.uid] : [])),
   )
-  const isUnready = ({ state, namespace, name, replacedBy }: RecordedWorkload): boolean =>
+  const isUnready = ({ state, namespace, name, replacedBy }: VmRecord): boolean =>
     state !== 'running' || vmis.get(fullName({ namespace, name: replacedBy ?? name }))?.isUnready === true
   // A clock runs only while it is read, so all of them are read, including those of VMs that are ready now.
   const awaited = recorded
@@ -230,13 +230,13 @@ function vmWaves(
 // Plans the next step for all VMs whose pods are gone; vm.ts decides for each. Pure.
 
 export interface FollowedVms {
-  readonly workloads: readonly RecordedWorkload[]
+  readonly workloads: readonly VmRecord[]
   readonly steps: readonly Step[]
   /** They cannot be placed now, and why. */
   readonly unplaced: readonly { readonly workload: string; readonly reason: string }[]
 }
 
-function followVms(input: PlanInput, workloads: readonly RecordedWorkload[], ageMs: AgeMs): FollowedVms {
+function followVms(input: PlanInput, workloads: readonly VmRecord[], ageMs: AgeMs): FollowedVms {
   const { snapshot, committed, config } = input
   const fencedNodes = new Set<string>(committed.nodes)
   const podOwners = new Set(snapshot.pods.map((pod) => pod.owner?.uid))
@@ -244,7 +244,7 @@ function followVms(input: PlanInput, workloads: readonly RecordedWorkload[], age
   const ended = workloads.filter((workload) => workload.kind !== 'Pod' && hasEnded(workload, snapshot)).length
   const steps: Step[] = []
   const unplaced: { workload: string; reason: string }[] = []
-  const next = workloads.map((workload): RecordedWorkload => {
+  const next = workloads.map((workload): VmRecord => {
     if (workload.kind === 'Pod' || workload.state !== 'ordered' || podOwners.has(workload.uid)) return workload
     const name = fullName(workload)
     const vmi = snapshot.vmis.get(name)
@@ -273,16 +273,13 @@ function followVms(input: PlanInput, workloads: readonly RecordedWorkload[], age
   return { workloads: next, steps, unplaced }
 }
 
-function hasEnded(workload: RecordedWorkload, { vmis }: Snapshot): boolean {
+function hasEnded(workload: VmRecord, { vmis }: Snapshot): boolean {
   const vmi = vmis.get(fullName(workload))
   return vmi?.uid !== workload.uid || isFinal(vmi.phase)
 }
 
 /** Per replica set, the new instances that are not yet matched to a lost one, running ones first. */
-function replacementsBySet(
-  { vmis, since }: Snapshot,
-  workloads: readonly RecordedWorkload[],
-): ReadonlyMap<string, VirtualMachineInstanceView[]> {
+function replacementsBySet({ vmis, since }: Snapshot, workloads: readonly VmRecord[]): ReadonlyMap<string, VirtualMachineInstanceView[]> {
   const sets = new Set(workloads.flatMap(({ set }) => (set === undefined ? [] : [set])))
   if (sets.size === 0) return new Map()
   const lost = new Set(workloads.map(({ uid }) => uid))

@@ -1,34 +1,29 @@
 /** Records each workload before its pod is deleted, because the cluster then forgets that it ran. Pure. */
-import type { PodView, VirtualMachineInstanceView } from '../../../lib/kubernetes/resources.ts'
-import { type CommittedFence, isSettled, type RecordedWorkload, type WorkloadState } from '../fence/fence.ts'
+import type { PodView, VirtualMachineInstanceView, VirtualMachineView } from '../../../lib/kubernetes/resources.ts'
+import { isSettled, type VmRecord, type WorkloadState } from '../fence/fence.ts'
 import { fullName, remediationTaints } from '../fence/names.ts'
 import { evictingTaints, taintText } from '../fence/taints.ts'
 import type { ClassifiedPod } from './classify.ts'
+import type { PlanInput } from './plan-input.ts'
 import type { PodVerdict } from './pod-verdict.ts'
 import type { Snapshot } from './snapshot.ts'
 import { isFinal, NODE_SHUTDOWN_PHASE, STOPPING_PHASE } from './vm.ts'
 
-interface RecordInput {
-  readonly snapshot: Snapshot
-  readonly committed: CommittedFence
-  readonly isoTime: string
-}
+type RecordInput = Pick<PlanInput, 'snapshot' | 'committed' | 'isoTime'>
 
 /**
  * Updates the recorded workloads and adds new ones. Facts from before the fence (uid, runStrategy, phase, node) are never overwritten.
  * `clearedNow` has the uids of the VM pods that this plan deletes.
  */
 export function recordWorkloads(
-  { snapshot, committed, isoTime }: RecordInput,
+  input: RecordInput,
   pods: readonly ClassifiedPod[],
   verdicts: readonly PodVerdict[],
   clearedNow: ReadonlySet<string>,
-): readonly RecordedWorkload[] {
+): readonly VmRecord[] {
+  const { snapshot, isoTime } = input
   const known = new Map(snapshot.recorded.workloads.map((workload) => [workload.uid, workload]))
-  const firstSeen = [
-    ...pods.filter(isWorthRecording).map((pod) => firstRecord(pod, isoTime)),
-    ...podlessVmis(snapshot, committed, pods, isoTime),
-  ]
+  const firstSeen = [...pods.filter(isWorthRecording).map((pod) => firstRecord(pod, isoTime)), ...podlessVmis(input, pods)]
   for (const workload of firstSeen) if (!known.has(workload.uid)) known.set(workload.uid, workload)
   const ofKnown = verdicts.filter(({ classified }) => known.has(workloadUid(classified)))
   const verdictsByUid = Map.groupBy(ofKnown, ({ classified }) => workloadUid(classified))
@@ -49,26 +44,36 @@ const isWorthRecording = ({ podClass, proofNeeded, isToStay, skipped, vmi }: Cla
   isToStay ||
   (skipped === undefined && proofNeeded.kind !== 'none' && podClass !== 'hotplug')
 
-function firstRecord({ pod, vmi, vm, priority, podClass }: ClassifiedPod, isoTime: string): RecordedWorkload {
-  const isVm = vmi !== undefined && podClass === 'launcher'
-  const object = isVm ? vmi : pod
-  return {
-    kind: isVm ? (vmi.owner?.kind === 'VirtualMachine' ? 'VirtualMachine' : 'VirtualMachineInstance') : 'Pod',
-    namespace: object.namespace,
-    name: object.name,
-    uid: object.uid,
-    node: pod.nodeName,
-    priority,
-    runStrategy: vm?.runStrategy ?? '',
-    phaseBefore: isVm ? phaseBeforeFence(vmi, pod) : pod.phase,
-    state: 'waiting',
-    proof: '',
-    reason: '',
-    newNode: '',
-    startAsked: false,
-    ...(isVm ? setOf(vmi) : {}),
-    at: isoTime,
-  }
+type Facts = Pick<VmRecord, 'kind' | 'namespace' | 'name' | 'uid' | 'node' | 'at'> & Partial<VmRecord>
+
+/** Every record begins here. A field that is missing from this list does not compile. */
+export const newRecord = (facts: Facts): Required<VmRecord> => ({
+  priority: 0,
+  runStrategy: '',
+  phaseBefore: 'Running',
+  state: 'waiting',
+  proof: '',
+  reason: '',
+  newNode: '',
+  startAsked: false,
+  set: undefined,
+  replacedBy: undefined,
+  outcome: undefined,
+  ...facts,
+})
+
+const kindOf = ({ owner }: VirtualMachineInstanceView) => (owner?.kind === 'VirtualMachine' ? 'VirtualMachine' : 'VirtualMachineInstance')
+
+function factsOf(vmi: VirtualMachineInstanceView, vm: VirtualMachineView | undefined): Omit<Facts, 'node' | 'at'> {
+  const { namespace, name, uid, owner } = vmi
+  const kind = kindOf(vmi)
+  return { kind, namespace, name, uid, runStrategy: vm?.runStrategy ?? '', set: kind === 'VirtualMachine' ? undefined : owner?.uid }
+}
+
+function firstRecord({ pod, vmi, vm, priority, podClass }: ClassifiedPod, at: string): VmRecord {
+  const { namespace, name, uid, nodeName: node, phase } = pod
+  if (vmi && podClass === 'launcher') return newRecord({ ...factsOf(vmi, vm), node, priority, phaseBefore: phaseBeforeFence(vmi, pod), at })
+  return newRecord({ kind: 'Pod', namespace, name, uid, node, priority, runStrategy: vm?.runStrategy ?? '', phaseBefore: phase, at })
 }
 
 /**
@@ -87,52 +92,19 @@ function phaseBeforeFence(vmi: VirtualMachineInstanceView, pod: PodView): string
 
 const phaseOf = (vmi: VirtualMachineInstanceView): string => (vmi.isTerminating && !isFinal(vmi.phase) ? STOPPING_PHASE : vmi.phase)
 
-const setOf = ({ owner }: VirtualMachineInstanceView): { readonly set?: string } =>
-  owner === undefined || owner.kind === 'VirtualMachine' ? {} : { set: owner.uid }
-
-/** Instances that still count as running on a fenced node though their pod is gone: someone force-deleted it, or the API server was set back in time. */
-function podlessVmis(
-  snapshot: Snapshot,
-  committed: CommittedFence,
-  pods: readonly ClassifiedPod[],
-  isoTime: string,
-): readonly RecordedWorkload[] {
+/** Instances that still count as running on a fenced node without a pod, after a forced delete or an API server rollback. */
+function podlessVmis({ snapshot, committed, isoTime: at }: RecordInput, pods: readonly ClassifiedPod[]): readonly VmRecord[] {
   const withPod = new Set(pods.map((pod) => pod.vmi?.uid))
-  return [...snapshot.vmis.values()].flatMap((vmi): readonly RecordedWorkload[] => {
-    if (
-      withPod.has(vmi.uid) ||
-      vmi.phase === 'Failed' ||
-      vmi.phase === 'Succeeded' ||
-      !committed.nodes.some((node) => node === vmi.nodeName)
-    )
-      return []
-    const vm = snapshot.vms.get(fullName(vmi))
-    return [
-      {
-        kind: vmi.owner?.kind === 'VirtualMachine' ? 'VirtualMachine' : 'VirtualMachineInstance',
-        namespace: vmi.namespace,
-        name: vmi.name,
-        uid: vmi.uid,
-        node: vmi.nodeName,
-        priority: 0,
-        runStrategy: vm?.runStrategy ?? '',
-        phaseBefore: phaseOf(vmi),
-        state: 'ordered',
-        proof: '',
-        reason: 'its pod was already gone',
-        newNode: '',
-        startAsked: false,
-        ...setOf(vmi),
-        at: isoTime,
-      },
-    ]
-  })
+  return [...snapshot.vmis.values()]
+    .filter(({ uid, phase, nodeName }) => !withPod.has(uid) && !isFinal(phase) && committed.nodes.some((node) => node === nodeName))
+    .map((vmi) => {
+      const facts = { ...factsOf(vmi, snapshot.vms.get(fullName(vmi))), node: vmi.nodeName, phaseBefore: phaseOf(vmi), at }
+      return newRecord({ ...facts, state: 'ordered', reason: 'its pod was already gone' })
+    })
 }
 
-const withoutStandIn = ({ replacedBy: _replacedBy, ...workload }: RecordedWorkload): RecordedWorkload => workload
-
 /** Its pods are gone. If it had to stay and another controller is acting on its node, it counts as moved. */
-function withoutPods(workload: RecordedWorkload, { nodes }: Snapshot): RecordedWorkload {
+function withoutPods(workload: VmRecord, { nodes }: Snapshot): VmRecord {
   if (isSettled(workload.state)) return workload
   const node = nodes.get(workload.node)
   const taints = node?.taints ?? []
@@ -143,12 +115,12 @@ function withoutPods(workload: RecordedWorkload, { nodes }: Snapshot): RecordedW
   return workload.kind === 'Pod' ? { ...workload, state: 'cleared', reason: '' } : { ...workload, state: 'ordered' }
 }
 
-function bringUpToDate(recorded: RecordedWorkload, verdicts: readonly PodVerdict[], clearedNow: ReadonlySet<string>): RecordedWorkload {
+function bringUpToDate(recorded: VmRecord, verdicts: readonly PodVerdict[], clearedNow: ReadonlySet<string>): VmRecord {
   const isBack = verdicts.some(({ kind }) => kind !== 'stuck' && kind !== 'skipped')
   if (isSettled(recorded.state) && !isBack) return recorded
   // Pods of a settled workload reappear after an API server rollback, and its failover starts again.
-  const workload: RecordedWorkload = isSettled(recorded.state)
-    ? { ...withoutStandIn(recorded), state: 'waiting', newNode: '', startAsked: false }
+  const workload: VmRecord = isSettled(recorded.state)
+    ? { ...recorded, state: 'waiting', newNode: '', replacedBy: undefined, startAsked: false }
     : recorded
   const [first] = verdicts
   if (first === undefined) return workload

@@ -1,6 +1,6 @@
 /** The steps a plan is made of: plain data, each with the reason why it may be done. */
 import type { PodView, Taint, Toleration } from '../../../lib/kubernetes/resources.ts'
-import type { RecordedLease, RecordedWorkload } from '../fence/fence.ts'
+import type { RecordedLease, VmRecord } from '../fence/fence.ts'
 import type { Proof } from '../fence/proofs.ts'
 import type { VmAction } from './vm.ts'
 
@@ -40,7 +40,7 @@ export type Step = StepBase &
         readonly vm: string | undefined
         readonly isGraceful?: true
       }
-    | { readonly kind: 'vm'; readonly workload: RecordedWorkload; readonly action: VmAction }
+    | { readonly kind: 'vm'; readonly workload: VmRecord; readonly action: VmAction }
   )
 
 export interface Stage {

@@ -2,7 +2,7 @@ import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { defaultFailoverConfig, exampleRecord, exampleVm, exampleVmi } from '../../../../test/support/failover-examples.ts'
 import type { VirtualMachineInstanceView, VirtualMachineView } from '../../../lib/kubernetes/resources.ts'
-import type { RecordedWorkload } from '../fence/fence.ts'
+import type { VmRecord } from '../fence/fence.ts'
 import { followVm, touchText, type VmFollowUp } from './vm.ts'
 
 const failed = exampleVmi('one', { phase: 'Failed' })
@@ -11,7 +11,7 @@ function follow(
   vmi: VirtualMachineInstanceView | undefined,
   more: {
     vm?: Partial<VirtualMachineView>
-    record?: Partial<RecordedWorkload>
+    record?: Partial<VmRecord>
     clearedForMs?: number
     onceVms?: 'leave' | 'restart'
     replacement?: VirtualMachineInstanceView

@@ -3,7 +3,7 @@
  * instance of a Once VM. It judges by the instance's uid, phase and node, because printableStatus is unreliable. Pure.
  */
 import type { VirtualMachineInstanceView, VirtualMachineView } from '../../../lib/kubernetes/resources.ts'
-import type { RecordedWorkload, WorkloadState } from '../fence/fence.ts'
+import type { VmRecord, WorkloadState } from '../fence/fence.ts'
 import { TOUCH_ANNOTATION } from '../fence/names.ts'
 import type { FailoverConfig } from './config.ts'
 
@@ -27,7 +27,7 @@ export interface VmFollowUp {
 }
 
 export interface VmSituation {
-  readonly record: RecordedWorkload
+  readonly record: VmRecord
   readonly vm: VirtualMachineView | undefined
   readonly vmi: VirtualMachineInstanceView | undefined
   /** For an instance of a replica set: a new instance that replaces no other. */
