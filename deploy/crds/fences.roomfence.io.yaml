@@ -124,6 +124,7 @@ spec:
                   properties:
                     waitingFor: { type: string }
                     next: { type: string }
+                    key: { type: string, description: "Identifies the need, whatever its wording." }
                 carriedOutBy: { type: string, description: The node whose agent wrote last. }
                 message: { type: string }
                 startedAt: { type: string }

@@ -3,10 +3,11 @@ import { readFileSync } from 'node:fs'
 import { parse } from 'yaml'
 import { clusterId, epoch, nodeId, room } from '../../src/consensus/protocol/ids.ts'
 import { Failover, type FailoverInput } from '../../src/domain/failover/executor/failover.ts'
-import type { FailoverEvent } from '../../src/domain/failover/executor/progress.ts'
+import type { FailoverEvent } from '../../src/domain/failover/executor/step-events.ts'
 import type { CommittedFence } from '../../src/domain/failover/fence/fence.ts'
 import type { Proofs } from '../../src/domain/failover/fence/proofs.ts'
 import { unfence, type UnfenceInput } from '../../src/domain/unfence/unfence.ts'
+import { ClusterCache } from '../../src/lib/kubernetes/cache.ts'
 import { createKubeClient, type KubeClient } from '../../src/lib/kubernetes/client.ts'
 import { EventRecorder } from '../../src/lib/kubernetes/events.ts'
 import { isoTime, realClock } from '../../src/lib/time/clock.ts'
@@ -83,6 +84,7 @@ export async function createFailoverBed(
       const failover = new Failover({
         committed: roomB,
         client,
+        cluster: new ClusterCache(input.client ?? client),
         proofs: allProved,
         dataGate: () => ({ isOpen: true }),
         frozenVolumes: () => [],

@@ -80,7 +80,7 @@ test('a pod that needs a proof waits for the taints, and an operator is called w
   const { addPod, start, need, pods } = await siteWith('/api/v1/nodes/')
   addPod('tenants-1', 'tenants', 'StatefulSet')
   start()
-  expect(await need()).toEqual({ waitingFor: expect.stringContaining(WEBHOOK), next: expect.stringContaining(WEBHOOK) })
+  expect(await need()).toMatchObject({ waitingFor: expect.stringContaining(WEBHOOK), next: expect.stringContaining(WEBHOOK) })
   expect(pods()).toEqual(['tenants-1'])
 })
 

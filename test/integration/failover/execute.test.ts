@@ -1,6 +1,6 @@
 /** The executor's own promises, step by step, on the embedded API server. */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
-import { type Concurrency, createConcurrency, createExecutor, type ExecutorOptions } from '../../../src/domain/failover/executor/execute.ts'
+import { Executor, type ExecutorOptions } from '../../../src/domain/failover/executor/execute.ts'
 import type { StepOutcome } from '../../../src/domain/failover/executor/execute-step.ts'
 import { exampleRecord } from '../../support/failover-examples.ts'
 import type { Step } from '../../../src/domain/failover/plan/steps.ts'
@@ -14,7 +14,7 @@ let outcomes: StepOutcome[]
 /** Keys of the steps that were done. */
 let done: string[]
 /** Of the executor that was made last. */
-let concurrency: Concurrency
+let concurrency: Executor['concurrency']
 beforeEach(async () => {
   bed = await createFailoverBed()
   // Nobody else writes what the steps are about: a kubelet that starts a pod in between makes another version of it.
@@ -40,8 +40,9 @@ const options = (): ExecutorOptions => ({
   onFailed: () => {},
 })
 const executor = (more: Partial<ExecutorOptions> = {}) => {
-  concurrency = createConcurrency(testConfig.maxConcurrency)
-  return createExecutor({ ...options(), ...more }, concurrency)
+  const made = new Executor({ ...options(), ...more })
+  concurrency = made.concurrency
+  return made
 }
 const taint = (node: string): Step => ({ kind: 'taint', key: `taint ${node}`, node, taint: fencedTaint(7), why: '' })
 const podOn = (name: string) =>
@@ -95,7 +96,7 @@ describe('the executor', () => {
   test('clears in turns of a few seconds: the rest waits for the next plan, the next steps of VMs do not wait for the rest', async () => {
     let nowMs = 0
     // every look at the clock takes 200 ms, and a call two looks at least
-    const slow = createExecutor({
+    const slow = new Executor({
       ...options(),
       clock: { ...testClock, nowMs: () => (nowMs += 200) },
       config: { ...testConfig, maxConcurrency: 1 },
@@ -125,7 +126,7 @@ describe('the executor', () => {
 
   test('clears for longer in a turn where it takes long to get from one turn to the next', async () => {
     let nowMs = 0
-    const slow = createExecutor({
+    const slow = new Executor({
       ...options(),
       clock: { ...testClock, nowMs: () => (nowMs += 200) },
       config: { ...testConfig, maxConcurrency: 1 },
@@ -146,7 +147,7 @@ describe('the executor', () => {
     let nowMs = 0
     // A turn is over after a few looks at the clock.
     let lookMs = 500
-    const one = createExecutor({
+    const one = new Executor({
       ...options(),
       clock: { ...testClock, nowMs: () => (nowMs += lookMs) },
       config: { ...testConfig, maxConcurrency: 1 },
@@ -308,7 +309,7 @@ describe('the executor', () => {
       },
     })
     // On a busy machine the round must not be cut for its length.
-    const one = createExecutor({ ...options(), clock: { ...testClock, nowMs: () => 0 } })
+    const one = new Executor({ ...options(), clock: { ...testClock, nowMs: () => 0 } })
     const round = await one.run([{ name: 'pods', isBarrier: false, steps: [...stuck, free].map(clear) }])
     expect(round.isApiAway).toBe(false)
     expect(round.failed).toHaveLength(12)
@@ -328,7 +329,7 @@ describe('the executor', () => {
         return isStuck
       },
     })
-    const one = createExecutor({ ...options(), clock: { ...testClock, nowMs: () => testClock.nowMs() + lateMs } })
+    const one = new Executor({ ...options(), clock: { ...testClock, nowMs: () => testClock.nowMs() + lateMs } })
     const stuck = Array.from({ length: 20 }, (_, index) => clear(podOn(`stuck-${index}`)))
     const stages = [
       { name: 'VM wave 1', isBarrier: false, steps: stuck },

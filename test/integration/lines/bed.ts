@@ -3,11 +3,13 @@ import { readFileSync } from 'node:fs'
 import { parse } from 'yaml'
 import { clusterId, epoch, nodeId, room } from '../../../src/consensus/protocol/ids.ts'
 import { Failover, type FailoverInput } from '../../../src/domain/failover/executor/failover.ts'
-import type { FailoverEvent, FailoverResult } from '../../../src/domain/failover/executor/progress.ts'
+import type { FailoverEvent } from '../../../src/domain/failover/executor/step-events.ts'
+import type { FailoverResult } from '../../../src/domain/failover/executor/stored-fence.ts'
 import { type RbacRule, rbacRules } from '../../../src/domain/failover/executor/rbac.ts'
 import type { CommittedFence } from '../../../src/domain/failover/fence/fence.ts'
 import type { FailoverConfig } from '../../../src/domain/failover/plan/config.ts'
 import { unfence, type UnfenceInput, type UnfenceResult } from '../../../src/domain/unfence/unfence.ts'
+import { ClusterCache } from '../../../src/lib/kubernetes/cache.ts'
 import { createKubeClient, type KubeClient } from '../../../src/lib/kubernetes/client.ts'
 import { EventRecorder } from '../../../src/lib/kubernetes/events.ts'
 import { isoTime } from '../../../src/lib/time/clock.ts'
@@ -212,6 +214,7 @@ export async function openBed(world: World, namespace: string): Promise<Bed> {
       ...input,
       committed,
       config: { ...world.config, ...config },
+      cluster: new ClusterCache(own ?? client),
       client: recordingClient(own ?? client, writes),
       onProgress: (event) => {
         events.push(event)

@@ -1,7 +1,7 @@
 /** A room is lost that the other one has no place for: counted before, listed after; and what a dry run writes. */
 import { expect } from 'vitest'
 import { createCapacityCount } from '../../../src/domain/failover/capacity/capacity.ts'
-import type { FailoverResult } from '../../../src/domain/failover/executor/progress.ts'
+import type { FailoverResult } from '../../../src/domain/failover/executor/stored-fence.ts'
 import { createLog } from '../../../src/lib/observe/log.ts'
 import { createMetrics } from '../../../src/lib/observe/metrics.ts'
 import { clusterId, type Incarnation, nodeId, room } from '../../../src/consensus/protocol/ids.ts'

@@ -1,6 +1,6 @@
 /** More than one executor, a later fence, and a fence that only looks. */
 import { expect } from 'vitest'
-import type { FailoverResult } from '../../../src/domain/failover/executor/progress.ts'
+import type { FailoverResult } from '../../../src/domain/failover/executor/stored-fence.ts'
 import { nodeId } from '../../../src/consensus/protocol/ids.ts'
 import type { Bed, FenceObject, ObservedFailover } from './bed.ts'
 import { addDeadPods, countPods } from './dead-pods.ts'

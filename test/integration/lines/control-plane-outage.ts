@@ -1,6 +1,6 @@
 /** An API server out of reach, dropped in the middle, slow, silent, or back with words from before an outage. */
 import { expect } from 'vitest'
-import type { FailoverEvent } from '../../../src/domain/failover/executor/progress.ts'
+import type { FailoverEvent } from '../../../src/domain/failover/executor/step-events.ts'
 import type { UnfenceResult } from '../../../src/domain/unfence/unfence.ts'
 import { epoch } from '../../../src/consensus/protocol/ids.ts'
 import { sleep } from '../../support/timing.ts'

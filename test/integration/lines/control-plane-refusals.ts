@@ -2,7 +2,7 @@
 import { once } from 'node:events'
 import { createServer, type Socket } from 'node:net'
 import { expect } from 'vitest'
-import type { FailoverEvent } from '../../../src/domain/failover/executor/progress.ts'
+import type { FailoverEvent } from '../../../src/domain/failover/executor/step-events.ts'
 import { type RbacRule, rbacRules } from '../../../src/domain/failover/executor/rbac.ts'
 import type { KubeClient } from '../../../src/lib/kubernetes/client.ts'
 import { sleep } from '../../support/timing.ts'

@@ -1,6 +1,6 @@
 /** virt-controller and virt-api are not in the lost room, but down while it is lost. */
 import { expect } from 'vitest'
-import type { FailoverResult } from '../../../src/domain/failover/executor/progress.ts'
+import type { FailoverResult } from '../../../src/domain/failover/executor/stored-fence.ts'
 import type { Bed, ObservedFailover } from './bed.ts'
 import { kubevirtControl } from './kubevirt-control.ts'
 import { phaseOf, vmisOf } from './kubevirt-objects.ts'

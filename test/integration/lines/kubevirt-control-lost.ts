@@ -1,6 +1,6 @@
 /** virt-controller, which leads, and a virt-api are lost with the room. */
 import { expect } from 'vitest'
-import type { FailoverResult } from '../../../src/domain/failover/executor/progress.ts'
+import type { FailoverResult } from '../../../src/domain/failover/executor/stored-fence.ts'
 import { isApiError } from '../../support/api-client.ts'
 import type { Bed, ObservedFailover } from './bed.ts'
 import { createControlPod, kubevirtControl } from './kubevirt-control.ts'

@@ -1,7 +1,7 @@
 /** A room is lost with instances of every other kind: hot-plugged, migrating, starting, stopping, alone, of a pool and of a set. */
 import { expect } from 'vitest'
 import { BOOT_ANNOTATION } from '../../../src/testbed/stand-ins/cluster/node/virt-handler.ts'
-import type { FailoverResult } from '../../../src/domain/failover/executor/progress.ts'
+import type { FailoverResult } from '../../../src/domain/failover/executor/stored-fence.ts'
 import { isApiError } from '../../support/api-client.ts'
 import type { Bed, FenceObject, FenceWorkload, ObservedFailover } from './bed.ts'
 import {

@@ -183,19 +183,23 @@ export const mutations: readonly LineMutation[] = [
     ],
   }),
   ...inFile('src/domain/failover/executor/execute.ts', {
-    'order-concurrency-bounded-and-halved': ['createConcurrency', 'Math.floor(limit / 2)', 'limit'],
-    'control-plane-slow': ['createConcurrency', 'else if (durationMs > SLOW_MS) limit = Math.max(Math.min(least, limit), limit - 1)', ''],
+    'order-concurrency-bounded-and-halved': ['Concurrency.adapt', 'Math.floor(limit / 2)', 'limit'],
+    'control-plane-slow': [
+      'Concurrency.adapt',
+      'else if (durationMs > SLOW_MS) this.#limit = Math.max(Math.min(MIN_WHEN_SLOW, limit), limit - 1)',
+      '',
+    ],
   }),
   ...inFile('src/domain/failover/executor/execute.ts', {
     'order-retry-after-honoured': [
-      'isStopped',
+      'Executor.isStopped',
       'signal.aborted || round.isApiAway || round.retryAfterMs !== undefined',
       'signal.aborted || round.isApiAway',
     ],
-    'brakes-dry-run': ['tryStep', 'options.isDryRun', "options.dryRun && step.kind !== 'delete-pod'"],
-    'dry-run-touches-nothing': ['tryStep', 'options.isDryRun', "options.dryRun && step.kind !== 'taint'"],
+    'brakes-dry-run': ['Executor.tryStep', 'options.isDryRun', "options.dryRun && step.kind !== 'delete-pod'"],
+    'dry-run-touches-nothing': ['Executor.tryStep', 'options.isDryRun', "options.dryRun && step.kind !== 'taint'"],
     'control-plane-webhook-silent': [
-      'tryStep',
+      'Executor.tryStep',
       'round.isApiAway ||= !(await answers(options))',
       'round.isApiAway = true',
       'the others are gone',
@@ -203,7 +207,7 @@ export const mutations: readonly LineMutation[] = [
     'control-plane-rolled-back-workloads': ['SETTLE_MS', 'SETTLE_MS = 2_000', 'SETTLE_MS = Infinity', 'the blocked one is immune again'],
   }),
   ...inFile('src/domain/failover/executor/execute.ts', {
-    'control-plane-webhook-silent': ['failedLast', 'if (again.length === 0) return stages', 'return stages'],
+    'control-plane-webhook-silent': ['failedLast', 'if (retries.length === 0) return stages', 'return stages'],
   }),
   ...inFile('src/lib/kubernetes/client.ts', {
     'order-replacement-left-alone': ['createKubeClient', 'preconditions: { uid },', ''],
@@ -303,10 +307,10 @@ export const mutations: readonly LineMutation[] = [
     ],
   }),
   ...inFile('src/domain/failover/executor/observation.ts', {
-    'control-plane-forbidden-leases-and-events': ['sightOf', 'if (reportedOf.get(path) === reason) return', ''],
+    'control-plane-forbidden-leases-and-events': ['Observation.onError', 'if (this.#errors.get(path) === error.code) return', ''],
     'single-node-room-mates-untouched': [
-      'collectionsOf',
-      '(node) => nodes.has(node.name)',
+      'Observation.constructor',
+      '({ name }) => nodes.includes(name)',
       '({ name }) => [...nodes].some((one) => one.slice(0, -1) === name.slice(0, -1))',
     ],
   }),
@@ -333,13 +337,13 @@ export const mutations: readonly LineMutation[] = [
   }),
   ...inFile('src/domain/failover/executor/step-events.ts', {
     'unplaced-is-reported': [
-      'emitUnplaced',
-      "events.write({ subject, type: 'Warning', reason: 'FenceUnplaced', action: 'Place', note: `after fence ${committed.id}: ${reason}` })",
+      'StepEvents.reportPods',
+      "this.#write(podSubject({ namespace, name: pod, uid }), 'FenceUnplaced', `after fence ${this.#fence.id}: ${reason}`)",
       '',
     ],
     'attachment-past-its-deadline-is-reported': [
-      'emitAttachments',
-      "onProgress({ kind: 'volume-attachment-stuck', volumeAttachment: name, node, reason: note, atMs })",
+      'StepEvents.reportNodes',
+      "this.#progress({ kind: 'volume-attachment-stuck', volumeAttachment: name, node, reason })",
       '',
     ],
   }),

@@ -1,6 +1,6 @@
 /** A cluster without KubeVirt: a control plane of its own. */
 import { expect } from 'vitest'
-import type { FailoverResult } from '../../../src/domain/failover/executor/progress.ts'
+import type { FailoverResult } from '../../../src/domain/failover/executor/stored-fence.ts'
 import { isApiError } from '../../support/api-client.ts'
 import type { Bed, ObservedFailover } from './bed.ts'
 import { scene } from './lines.ts'

@@ -1,6 +1,6 @@
 /** An API server that asks for patience: 429 with Retry-After in the middle of the deletes. */
 import { expect } from 'vitest'
-import type { FailoverResult } from '../../../src/domain/failover/executor/progress.ts'
+import type { FailoverResult } from '../../../src/domain/failover/executor/stored-fence.ts'
 import { KubeError } from '../../../src/lib/kubernetes/errors.ts'
 import type { Bed, ObservedFailover } from './bed.ts'
 import { scene } from './lines.ts'

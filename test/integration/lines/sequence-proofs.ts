@@ -1,6 +1,6 @@
 /** The proof of one node comes later than that of the other. */
 import { expect } from 'vitest'
-import type { FailoverResult } from '../../../src/domain/failover/executor/progress.ts'
+import type { FailoverResult } from '../../../src/domain/failover/executor/stored-fence.ts'
 import type { ProofAnswer, Proofs } from '../../../src/domain/failover/fence/proofs.ts'
 import type { Bed, FenceObject, ObservedFailover } from './bed.ts'
 import { scene } from './lines.ts'

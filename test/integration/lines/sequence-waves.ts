@@ -1,7 +1,7 @@
 /** VMs come back in waves with the readiness gate, and a Once VM by policy. */
 import { expect } from 'vitest'
 import { defaultFailoverConfig } from '../../support/failover-examples.ts'
-import type { FailoverResult } from '../../../src/domain/failover/executor/progress.ts'
+import type { FailoverResult } from '../../../src/domain/failover/executor/stored-fence.ts'
 import type { Bed, ObservedFailover } from './bed.ts'
 import { scene } from './lines.ts'
 import { createVm } from './line-objects.ts'

@@ -1,6 +1,6 @@
 /** One node of a room that lives is lost, and comes back. */
 import { expect } from 'vitest'
-import type { FailoverResult } from '../../../src/domain/failover/executor/progress.ts'
+import type { FailoverResult } from '../../../src/domain/failover/executor/stored-fence.ts'
 import type { UnfenceResult } from '../../../src/domain/unfence/unfence.ts'
 import { nodeId } from '../../../src/consensus/protocol/ids.ts'
 import type { Bed, FenceObject, ObservedFailover } from './bed.ts'

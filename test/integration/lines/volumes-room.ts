@@ -1,6 +1,6 @@
 /** Volumes of a lost room: which may be on several nodes, which keep their new pods waiting, and one that somebody else keeps attached. */
 import { expect } from 'vitest'
-import type { FailoverResult } from '../../../src/domain/failover/executor/progress.ts'
+import type { FailoverResult } from '../../../src/domain/failover/executor/stored-fence.ts'
 import { createClaim } from '../../e2e/cluster/objects/volumes.ts'
 import type { Bed, ObservedFailover } from './bed.ts'
 import { scene } from './lines.ts'

@@ -7,7 +7,7 @@ import { hasPermit } from '../../../consensus/protocol/running.ts'
 import { frozenVolumes, type StorageFacts } from '../../../domain/drbd/replicas/storage-proof.ts'
 import type { Env } from '../../../domain/env.ts'
 import { Failover } from '../../../domain/failover/executor/failover.ts'
-import type { FailoverEvent } from '../../../domain/failover/executor/progress.ts'
+import type { FailoverEvent } from '../../../domain/failover/executor/step-events.ts'
 import type { CommittedFence, FenceEvidence, FenceStatus, OperatorNeed } from '../../../domain/failover/fence/fence.ts'
 import { fenceId } from '../../../domain/failover/fence/names.ts'
 import type { Proofs } from '../../../domain/failover/fence/proofs.ts'
@@ -144,6 +144,7 @@ export class Failovers {
       committed,
       finished: before?.phase === 'Finished' ? before : undefined,
       client,
+      cluster: this.#env.cluster,
       proofs: restrictProofs(
         createProofs({ state, nowMs, storageFacts, isBlocked: (node, driver) => ask('isBlocked', driver)?.(node, driver) }),
       ),
@@ -188,7 +189,7 @@ export class Failovers {
   }
 
   #logProgress(epoch: number, event: FailoverEvent): void {
-    const { atMs: _, kind, ...rest } = event
+    const { kind, ...rest } = event
     const { metrics, log } = this.#env
     metrics.failoverEvents.inc({ kind })
     if (kind === 'vm-running') this.#observeDuration(metrics.recoverySeconds, epoch)

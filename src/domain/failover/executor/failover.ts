@@ -2,55 +2,40 @@
  * The failover loop: read, plan, record and act until every workload has settled (docs/protocol/execution.md). Two agents may
  * run it at once, because every step is idempotent and has a uid or version precondition.
  */
+import type { ClusterCache } from '../../../lib/kubernetes/cache.ts'
 import type { KubeClient } from '../../../lib/kubernetes/client.ts'
 import { isKubeError, isTransient, KubeError } from '../../../lib/kubernetes/errors.ts'
 import { EventRecorder } from '../../../lib/kubernetes/events.ts'
 import type { Clock } from '../../../lib/time/clock.ts'
 import { worstFlapping } from '../../unfence/flapping.ts'
 import { ensureFence, mergeStatus, readFence, readPastFences, writeFenceStatus } from '../fence/fence-object.ts'
-import {
-  type CommittedFence,
-  emptyFenceStatus,
-  type Fence,
-  type FenceStatus,
-  pastFence,
-  type RecordedFlapping,
-  type VmRecord,
-} from '../fence/fence.ts'
-import type { DataGate, FrozenVolumes, Proofs } from '../fence/proofs.ts'
-import type { FailoverConfig } from '../plan/config.ts'
+import { type CommittedFence, emptyFenceStatus, type Fence, type FenceStatus, pastFence, type VmRecord } from '../fence/fence.ts'
+import { failedWebhook, failureNeed, storedNeed } from '../plan/operator-need.ts'
+import type { Failure, PlanInput } from '../plan/plan-input.ts'
 import { type Plan, planFailover } from '../plan/plan.ts'
 import type { Snapshot } from '../plan/snapshot.ts'
 import type { Step } from '../plan/steps.ts'
-import { createDeadWebhooks, type DeadWebhooks } from './dead-webhooks.ts'
 import { type CallLimits, releasedBy, type StepOutcome, SupersededError } from './execute-step.ts'
-import { createExecutor, type Executor, isWebhookFailure, type Round } from './execute.ts'
-import { type Observation, startObservation } from './observation.ts'
-import type { FailoverProgress, FailoverResult } from './progress.ts'
+import { Executor, isWebhookFailure, type Round } from './execute.ts'
+import { Observation } from './observation.ts'
 import { refusalReason } from './rbac.ts'
+import { type FailoverEvent, StepEvents } from './step-events.ts'
 import {
-  failedAgain,
-  failedWebhook,
-  type Failure,
-  isLasting,
-  needingOperator,
-  needOf,
-  withFailingSteps,
-  withRefusedDeletes,
-  withRefusedTaints,
-} from './refusals.ts'
-import { createStepEvents, type StepEvents } from './step-events.ts'
-import { emptyResult, isChanged, isOlder, isUrgent, resultOf, staleReason, startedElsewhere, withStartsRequested } from './stored-fence.ts'
+  type FailoverResult,
+  isChanged,
+  isOlder,
+  isUrgent,
+  resultOf,
+  staleReason,
+  startedElsewhere,
+  withStartsRequested,
+} from './stored-fence.ts'
 
-export interface FailoverInput {
-  readonly committed: CommittedFence
+export interface FailoverInput extends Pick<PlanInput, 'committed' | 'proofs' | 'dataGate' | 'frozenVolumes' | 'config'> {
   readonly client: KubeClient
-  readonly proofs: Proofs
-  readonly dataGate: DataGate
-  readonly frozenVolumes: FrozenVolumes
-  readonly config: FailoverConfig
+  readonly cluster: ClusterCache
   readonly clock: Clock
-  readonly onProgress: FailoverProgress
+  readonly onProgress: (event: FailoverEvent) => void
   /** The status with which this agent finished it earlier. */
   readonly finished?: FenceStatus | undefined
   /** Called with the status of each plan, whether it is written now or in a moment. */
@@ -74,7 +59,6 @@ export class Failover {
   readonly #observation: Observation
   readonly #events: EventRecorder
   readonly #stepEvents: StepEvents
-  readonly #deadWebhooks: DeadWebhooks
   readonly #executor: Executor
 
   // Results of steps that the watches may not show yet.
@@ -92,10 +76,10 @@ export class Failover {
   #writtenAtMs = -Infinity
   /** Set while the API server answers, and refuses to create or update the Fence. */
   #recordFailure: Failure | undefined
-  #flapping: RecordedFlapping | undefined
+  #flapping: FenceStatus['flapping']
   #leasesAtMs = -Infinity
   /** Workloads that had restarted before an API server rollback. */
-  #setBack: readonly VmRecord[] = []
+  #rolledBack: readonly VmRecord[] = []
   /** Since when each subject of the plans waits. */
   #sinceMs: ReadonlyMap<string, number> = new Map()
   #backoffMs = FIRST_BACKOFF_MS
@@ -106,28 +90,20 @@ export class Failover {
     this.#input = input
     this.#call = { signal, timeoutMs: config.apiCallMs }
     this.#pace = new Pace(clock, signal)
-    this.#observation = startObservation({
-      client,
+    this.#observation = new Observation({
+      ...input,
       nodes: committed.nodes,
       onChange: () => this.#pace.onWatchEvent(),
-      onNotSeen: (path, reason) => onProgress({ kind: 'not-seen', path, reason, atMs: clock.nowMs() }),
+      onNotSeen: (path, reason) => onProgress({ kind: 'not-seen', path, reason }),
     })
-    this.#events = new EventRecorder({
-      client,
-      reporter: committed.carriedOutBy,
-      isoTime: clock.isoTime,
-      signal,
-      isEnabled: config.events && !committed.isDryRun,
-    })
-    const onDropped = (reason: string): void => onProgress({ kind: 'event-dropped', reason, atMs: clock.nowMs() })
-    this.#stepEvents = createStepEvents({ committed, clock, onProgress, events: { write: (note) => this.#events.write(note, onDropped) } })
-    this.#deadWebhooks = createDeadWebhooks(client, { signal }, clock.nowMs)
-    this.#executor = createExecutor({
-      client,
-      config,
-      clock,
+    const { carriedOutBy: reporter, isDryRun } = committed
+    this.#events = new EventRecorder({ client, reporter, isoTime: clock.isoTime, signal, isEnabled: config.events && !isDryRun })
+    const onDropped = (reason: string): void => onProgress({ kind: 'event-dropped', reason })
+    this.#stepEvents = new StepEvents(committed, onProgress, (note) => this.#events.write(note, onDropped))
+    this.#executor = new Executor({
+      ...input,
       fence: committed,
-      isDryRun: committed.isDryRun,
+      isDryRun,
       signal,
       beforeStep: (step) => input.beforeWrite?.(step.key),
       onDone: (step, outcome) => this.#onStepDone(step, outcome),
@@ -147,33 +123,25 @@ export class Failover {
 
   async #run(): Promise<FailoverResult> {
     try {
-      const result = await this.#loopToEnd()
-      if (!this.#stopping.signal.aborted) await this.#events.settled()
-      return result
+      return await this.#loop()
+    } catch (error) {
+      if (error instanceof SupersededError) return resultOf('superseded', error.message)
+      this.stop()
+      throw error
     } finally {
+      await this.#executor.end().finally(() => this.#observation.stop())
+      if (!this.#stopping.signal.aborted) await this.#events.settled()
       this.stop()
     }
   }
 
-  async #loopToEnd(): Promise<FailoverResult> {
-    try {
-      return await this.#loop()
-    } catch (error) {
-      if (error instanceof SupersededError) return { ...emptyResult, outcome: 'superseded', reason: error.message }
-      throw error
-    } finally {
-      await this.#executor.end()
-      this.#observation.stop()
-    }
-  }
-
   async #loop(): Promise<FailoverResult> {
-    const { committed, clock, onProgress } = this.#input
+    const { committed, onProgress } = this.#input
     const { signal } = this.#stopping
     const refusal = refusalOf(committed)
     if (refusal !== undefined) {
-      onProgress({ kind: 'refused', reason: refusal, atMs: clock.nowMs() })
-      return { ...emptyResult, outcome: 'refused', reason: refusal }
+      onProgress({ kind: 'refused', reason: refusal })
+      return resultOf('refused', refusal)
     }
     while (!signal.aborted) {
       try {
@@ -187,7 +155,7 @@ export class Failover {
         if (result !== undefined) return result
       }
     }
-    return resultOf('stopped', this.#known)
+    return resultOf('stopped', this.#known?.message, this.#known)
   }
 
   /** Reads, plans, records and acts once. @returns the result if the failover has ended */
@@ -206,17 +174,17 @@ export class Failover {
     const flapping = this.#flapping
     const status = flapping === undefined ? fence.status : { ...fence.status, flapping }
     const snapshot = this.#observation.snapshot(withStartsRequested(status, this.#startAsked, this.#released), fence.createdAt)
-    this.#stepEvents.setBack(this.#setBack, snapshot)
+    this.#stepEvents.onRolledBack(this.#rolledBack, snapshot)
     const plan = this.#plan(snapshot)
     const isWritePending = await this.#record(fence, plan)
     this.#recordFailure = undefined
-    this.#stepEvents.planned(plan, fence, snapshot.vms)
+    this.#stepEvents.onPlanned(plan, fence, snapshot.vms, clock.nowMs())
     if (this.#known !== undefined) onStatus?.(this.#known)
-    const round = await this.#executor.run(this.#deadWebhooks.withPodsFirst(plan).stages)
+    const round = await this.#executor.run(plan.stages)
     if (round.isApiAway) this.#failing.clear()
     if (plan.status.phase === 'Finished' || committed.isDryRun) {
-      onProgress({ kind: 'finished', atMs: clock.nowMs() })
-      return resultOf('finished', this.#known)
+      onProgress({ kind: 'finished' })
+      return resultOf('finished', plan.status.message, plan.status)
     }
     await this.#restAfter(plan, round, isWritePending)
     return undefined
@@ -224,21 +192,21 @@ export class Failover {
 
   /** Reads or creates the Fence. @returns a result instead if this agent must not execute it */
   async #takeUp(): Promise<Fence | FailoverResult> {
-    const { client, committed, clock, finished, beforeWrite, onProgress } = this.#input
+    const { client, committed, finished, beforeWrite, onProgress } = this.#input
     const known = this.#known
     beforeWrite?.('fence')
     const { fence, isResumed } = await ensureFence(client, committed, this.#call)
     const stale = staleReason(committed, fence)
-    if (stale !== undefined) return { ...emptyResult, ...stale }
+    if (stale !== undefined) return stale
     const merged = known === undefined ? fence : { ...fence, status: mergeStatus(fence.status, known) }
     this.#fence = merged
     this.#written = fence.status
-    if (finished && fence.status.phase !== 'Finished') this.#setBack = startedElsewhere(finished)
+    if (finished && fence.status.phase !== 'Finished') this.#rolledBack = startedElsewhere(finished)
     // In the background, and failures do not matter: the un-fence checks for flapping independently.
     this.#readFlapping(fence).catch(() => {})
     // The API server is back, so failed lists can retry at once.
     if (this.#backoffMs > FIRST_BACKOFF_MS && !this.#observation.isFresh()) this.#observation.relist()
-    onProgress({ kind: 'fence-recorded', fence: committed.id, atMs: clock.nowMs(), isResumed })
+    onProgress({ kind: 'fence-recorded', fence: committed.id, isResumed })
     return merged
   }
 
@@ -249,23 +217,20 @@ export class Failover {
   }
 
   #plan(snapshot: Snapshot): Plan {
-    const { committed, proofs, dataGate, frozenVolumes, config, clock } = this.#input
-    const refused = this.#refused
+    const { clock } = this.#input
     const plan = planFailover({
-      committed,
+      ...this.#input,
       snapshot,
-      proofs,
-      dataGate,
-      frozenVolumes,
-      config,
       nowMs: clock.nowMs(),
       sinceMs: this.#sinceMs,
       isoTime: clock.isoTime(),
-      refused,
+      refused: this.#refused,
+      failing: this.#failing,
       released: this.#released,
+      deadWebhookOwners: this.#observation.deadWebhookOwners(snapshot),
     })
     this.#sinceMs = new Map([...plan.subjects].map((subject) => [subject, this.#sinceMs.get(subject) ?? clock.nowMs()]))
-    return committed.isDryRun ? plan : withFailingSteps(withRefusedDeletes(withRefusedTaints(plan, refused), refused), this.#failing)
+    return plan
   }
 
   /**
@@ -294,16 +259,16 @@ export class Failover {
     this.#backoffMs = FIRST_BACKOFF_MS
     this.#refused.delete(step.key)
     this.#failing.delete(step.key)
-    this.#stepEvents.stepDone(step, outcome)
+    this.#stepEvents.onStepDone(step, outcome)
   }
 
   #onStepFailed(step: Step, error: KubeError): void {
-    const reason = refusalReason(error)
+    const [reason, nowMs] = [refusalReason(error), this.#input.clock.nowMs()]
     if (!isTransient(error)) this.#refused.set(step.key, reason)
-    this.#failing.set(step.key, failedAgain(this.#failing.get(step.key), reason, this.#input.clock.nowMs()))
+    this.#failing.set(step.key, nextFailure(this.#failing.get(step.key), reason, nowMs))
     const webhook = failedWebhook(error.message)
-    if (webhook !== undefined && step.kind === 'taint') this.#deadWebhooks.noteFailure(webhook)
-    this.#stepEvents.stepFailed(step, error, reason)
+    if (webhook !== undefined && step.kind === 'taint') this.#observation.lookUpWebhook(webhook, nowMs, this.#stopping.signal)
+    this.#stepEvents.onStepFailed(step, error, reason)
   }
 
   async #restAfter(plan: Plan, round: Round, isWritePending: boolean): Promise<void> {
@@ -323,9 +288,10 @@ export class Failover {
     const isRefused = isWebhookFailure(error) || error.code === 'forbidden'
     // While the API server is away, a step's failure says nothing about that step.
     if (!isRefused && isTransient(error)) this.#failing.clear()
-    this.#recordFailure = isRefused ? failedAgain(this.#recordFailure, refusalReason(error), clock.nowMs()) : undefined
-    if (this.#recordFailure && isLasting(this.#recordFailure))
-      onStatus?.(needingOperator(this.#known ?? emptyFenceStatus, needOf('recording the fence', this.#recordFailure)))
+    this.#recordFailure = isRefused ? nextFailure(this.#recordFailure, refusalReason(error), clock.nowMs()) : undefined
+    const need = failureNeed('recording the fence', this.#recordFailure)
+    const known = this.#known ?? emptyFenceStatus
+    if (need) onStatus?.({ ...known, phase: 'NeedsOperator', operator: storedNeed(need), stuck: [...known.stuck, need.reason] })
   }
 
   /** Waits, or reads the Fence again. @returns the result if there is nothing left to execute */
@@ -343,10 +309,10 @@ export class Failover {
     const { client, committed } = this.#input
     const mine = this.#known ?? fence.status
     const theirs = await readFence(client, committed.id, this.#call).catch(() => undefined)
-    if (theirs !== undefined && theirs.status.phase === 'Unfenced') return resultOf('stopped', theirs.status)
+    if (theirs !== undefined && theirs.status.phase === 'Unfenced') return resultOf('stopped', theirs.status.message, theirs.status)
     if (theirs === undefined || isOlder(theirs, fence)) {
       this.#observation.relist()
-      this.#setBack = startedElsewhere(mine)
+      this.#rolledBack = startedElsewhere(mine)
       this.#startAsked.clear()
       this.#released.clear()
     }
@@ -359,11 +325,17 @@ export class Failover {
   async #backOff(reason: string, askedMs: number | undefined): Promise<void> {
     const { clock, onProgress } = this.#input
     const retryInMs = askedMs || this.#backoffMs
-    onProgress({ kind: 'api-unavailable', reason, retryInMs, atMs: clock.nowMs() })
+    onProgress({ kind: 'api-unavailable', reason, retryInMs })
     if (!askedMs) this.#backoffMs = Math.min(MAX_BACKOFF_MS, this.#backoffMs * 2)
     await clock.sleep(retryInMs, this.#stopping.signal)
   }
 }
+
+const nextFailure = (last: Failure | undefined, reason: string, nowMs: number): Failure => ({
+  reason,
+  sinceMs: last?.sinceMs ?? nowMs,
+  lastMs: nowMs,
+})
 
 const CRD_MISSING = 'the Fence CRD is not installed, and the failover cannot start without it: kubectl apply -f deploy/crds'
 

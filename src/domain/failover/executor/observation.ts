@@ -1,4 +1,5 @@
 /** Watches the pods of the fenced nodes and their related objects. */
+import { ClusterCache, type Listener } from '../../../lib/kubernetes/cache.ts'
 import type { CallOptions, KubeClient } from '../../../lib/kubernetes/client.ts'
 import { isKubeError, type KubeError } from '../../../lib/kubernetes/errors.ts'
 import { createSharing, listAt, textAt } from '../../../lib/kubernetes/reading.ts'
@@ -7,15 +8,12 @@ import {
   leaseView,
   nodeView,
   paths,
-  persistentVolumeView,
-  type PodView,
   podView,
   unboundPodView,
-  virtualMachineInstanceView,
-  virtualMachineView,
   volumeAttachmentView,
 } from '../../../lib/kubernetes/resources.ts'
-import { type Collection, startCollection, type WatchEnding } from '../../../lib/kubernetes/watch.ts'
+import { startCollection, type WatchEnding } from '../../../lib/kubernetes/watch.ts'
+import { readWebhooks } from '../../../lib/kubernetes/webhooks.ts'
 import { sleep } from '../../../lib/time/clock.ts'
 import { emptyFenceStatus, type FenceStatus } from '../fence/fence.ts'
 import { fullName, type Medik8s } from '../fence/names.ts'
@@ -23,94 +21,153 @@ import { NODE_LEASE_NAMESPACE } from '../plan/leases.ts'
 import type { Snapshot } from '../plan/snapshot.ts'
 import { refusalReason } from './rbac.ts'
 
-export interface Observation {
-  /** Everything has been listed at least once: before that, absence means nothing. */
-  isFresh(): boolean
-  /** @param since creation time of the Fence object: pods without a node are of interest if they are not older */
-  snapshot(recorded: FenceStatus, since: string): Snapshot
-  /** Lists the leader Leases, which change too often to watch. It also looks for Medik8s once. */
-  refreshLeases(signal: AbortSignal): Promise<void>
-  /** Lists everything again after an API server rollback. */
-  relist(): void
-  stop(): void
-}
-
 interface ObservationOptions {
   readonly client: KubeClient
+  readonly cluster: ClusterCache
   readonly nodes: readonly string[]
   readonly onChange: () => void
   /** Reports each read error once, until the read succeeds. */
   readonly onNotSeen: (path: string, reason: string) => void
 }
 
-const MEDIK8S_WITHIN_MS = 1_000
+const MEDIK8S_TIMEOUT_MS = 1_000
+const WEBHOOK_READ_INTERVAL_MS = 10_000
+/** The other endings of a watch are routine. */
+const PROBLEMS: readonly WatchEnding[] = ['refused', 'broken', 'throttled', 'garbled']
 
-export function startObservation(options: ObservationOptions): Observation {
-  const sight = sightOf(options.onNotSeen)
-  const kept = collectionsOf(options, sight)
-  const all: readonly Watched[] = [kept.nodes, ...kept.pods, kept.unbound, kept.volumes, kept.attachments, kept.vms, kept.vmis]
-  let leases: readonly LeaseView[] = []
-  let areLeasesListed = false
-  let medik8s: { readonly found: Snapshot['medik8s'] } | undefined
-  return {
-    isFresh: () => areLeasesListed && all.every((collection) => collection.isFresh()),
-    snapshot: (recorded, since) => ({
-      nodes: kept.nodes.items(),
-      pods: kept.pods.flatMap((collection) => [...collection.items().values()]),
-      unbound: [...kept.unbound.items().values()].filter((pod) => pod.createdAt >= since),
-      volumes: kept.volumes.items(),
-      vms: kept.vms.items(),
-      vmis: kept.vmis.items(),
-      volumeAttachments: [...kept.attachments.items().values()],
+export class Observation {
+  readonly #options: ObservationOptions
+  readonly #watches
+  /** The code of the last read error, by path. */
+  readonly #errors = new Map<string, string>()
+  #leases: readonly LeaseView[] | undefined
+  #medik8s: { readonly found: Snapshot['medik8s'] } | undefined
+  readonly #webhooksReadAtMs = new Map<string, number>()
+  readonly #webhookPods = new Set<string>()
+  readonly #webhookOwners = new Set<string>()
+
+  constructor(options: ObservationOptions) {
+    const { client, cluster, nodes } = options
+    const share = createSharing()
+    const watch = <T extends { readonly uid: string }>(path: string, project: (object: unknown) => T | undefined, selector = {}) =>
+      startCollection<T>({ client, path, project, keyOf: ({ uid }) => uid, ...selector, ...this.#listener(path) })
+    this.#options = options
+    this.#watches = {
+      nodes: watch(
+        paths.nodes,
+        only(nodeView, ({ name }) => nodes.includes(name)),
+      ),
+      pods: nodes.map((node) => watch(paths.pods, (pod) => podView(pod, share), { fieldSelector: `spec.nodeName=${node}` })),
+      unbound: watch(paths.pods, unboundPodView, { fieldSelector: 'spec.nodeName=' }),
+      volumes: cluster.volumes.subscribe(this.#listener(paths.persistentVolumes)),
+      attachments: watch(
+        paths.volumeAttachments,
+        only(volumeAttachmentView, ({ nodeName }) => nodes.includes(nodeName)),
+      ),
+      vms: cluster.vms.subscribe(this.#listener(paths.virtualMachines)),
+      vmis: cluster.vmis.subscribe(this.#listener(paths.virtualMachineInstances)),
+    }
+  }
+
+  /** Everything has been listed at least once. Before that, absence means nothing. */
+  isFresh(): boolean {
+    return this.#leases !== undefined && this.#all().every((watch) => watch.isFresh())
+  }
+
+  /** @param since the creation time of the Fence. Older pods without a node are left out. */
+  snapshot(recorded: FenceStatus, since: string): Snapshot {
+    const { nodes, pods, unbound, volumes, attachments, vms, vmis } = this.#watches
+    return {
+      nodes: new Map([...nodes.items().values()].map((node) => [node.name, node])),
+      pods: pods.flatMap((watch) => [...watch.items().values()]),
+      unbound: [...unbound.items().values()].filter((pod) => pod.createdAt >= since),
+      volumes: volumes.items(),
+      vms: vms.items(),
+      vmis: vmis.items(),
+      volumeAttachments: [...attachments.items().values()],
       since,
-      leases,
-      medik8s: medik8s?.found,
+      leases: this.#leases ?? [],
+      medik8s: this.#medik8s?.found,
       recorded,
-    }),
-    refreshLeases: async (signal) => {
-      const [listed, found] = await Promise.all([
-        listLeases(options.client, sight, signal),
-        medik8s ?? lookForMedik8s(options.client, sight, signal),
-      ])
-      leases = listed ?? leases
-      medik8s = found
-      areLeasesListed = true
-    },
-    relist: () => {
-      for (const collection of all) collection.relist()
-    },
-    stop: () => {
-      for (const collection of all) collection.stop()
-    },
+    }
+  }
+
+  /** Lists the leader Leases, which change too often to watch. It also looks for Medik8s once. */
+  async refreshLeases(signal: AbortSignal): Promise<void> {
+    const [leases] = await Promise.all([this.#listLeases(signal), this.#medik8s ?? this.#lookForMedik8s(signal)])
+    this.#leases = leases ?? this.#leases ?? []
+  }
+
+  /** Looks up the pods of a webhook that gave no answer, in the background. */
+  lookUpWebhook(webhook: string, nowMs: number, signal: AbortSignal): void {
+    if (nowMs - (this.#webhooksReadAtMs.get(webhook) ?? -Infinity) < WEBHOOK_READ_INTERVAL_MS) return
+    this.#webhooksReadAtMs.set(webhook, nowMs)
+    readWebhooks(this.#options.client, { signal }, (name) => name === webhook)
+      .then((found) => found.flatMap(({ pods }) => pods).forEach((pod) => this.#webhookPods.add(fullName(pod))))
+      // Without the right to read them, the failing step still calls an operator.
+      .catch(() => {})
+  }
+
+  /** The owners of those pods. They are remembered, because a replacement has another name. */
+  deadWebhookOwners({ pods }: Snapshot): ReadonlySet<string> {
+    for (const pod of pods) if (pod.owner && this.#webhookPods.has(fullName(pod))) this.#webhookOwners.add(pod.owner.uid)
+    return this.#webhookOwners
+  }
+
+  /** Lists everything again after an API server rollback. */
+  relist(): void {
+    for (const watch of this.#all()) watch.relist()
+  }
+
+  stop(): void {
+    for (const watch of this.#all()) watch.stop()
+  }
+
+  #all() {
+    return Object.values(this.#watches).flat()
+  }
+
+  #listener(path: string): Listener<unknown> {
+    return {
+      onChange: ({ type }) => {
+        if (type === 'listed') this.#errors.delete(path)
+        this.#options.onChange()
+      },
+      onEnding: (ending, error) => {
+        if (error !== undefined && PROBLEMS.includes(ending)) this.#onError(path, error)
+      },
+    }
+  }
+
+  #onError(path: string, error: KubeError): void {
+    if (this.#errors.get(path) === error.code) return
+    this.#errors.set(path, error.code)
+    this.#options.onNotSeen(path, refusalReason(error))
+  }
+
+  /** Undefined without permission. That only delays leader election, so it causes a warning. */
+  async #listLeases(signal: AbortSignal): Promise<readonly LeaseView[] | undefined> {
+    const project = only(leaseView, (lease) => lease.namespace !== NODE_LEASE_NAMESPACE && lease.holder !== '')
+    try {
+      const { items } = await this.#options.client.list(paths.leases, { project, signal })
+      this.#errors.delete(paths.leases)
+      return items
+    } catch (error) {
+      if (!isKubeError(error, 'forbidden', 'not-found')) throw error
+      this.#onError(paths.leases, error)
+      return undefined
+    }
+  }
+
+  /** Never delays a fence. A read that failed is repeated with the next list of Leases. */
+  async #lookForMedik8s(signal: AbortSignal): Promise<void> {
+    try {
+      this.#medik8s = { found: await readMedik8s(this.#options.client, { signal, timeoutMs: MEDIK8S_TIMEOUT_MS }) }
+    } catch (error) {
+      if (isKubeError(error, 'forbidden')) this.#onError(TEMPLATES, error)
+    }
   }
 }
-
-type Watched = Pick<Collection<unknown>, 'isFresh' | 'relist' | 'stop'>
-
-interface Sight {
-  readonly seen: (path: string) => void
-  readonly notSeen: (path: string, error: KubeError) => void
-}
-
-function sightOf(onNotSeen: ObservationOptions['onNotSeen']): Sight {
-  const reportedOf = new Map<string, string>()
-  return {
-    seen: (path) => {
-      reportedOf.delete(path)
-    },
-    notSeen: (path, error) => {
-      // Pods are listed per node. Remove the node's name, so that the error is reported once.
-      const reason = refusalReason(error).replace(error.path, path)
-      if (reportedOf.get(path) === reason) return
-      reportedOf.set(path, reason)
-      onNotSeen(path, reason)
-    },
-  }
-}
-
-/** Routine watch endings are not problems. */
-const isProblem = (ending: WatchEnding): boolean =>
-  ending === 'refused' || ending === 'broken' || ending === 'throttled' || ending === 'garbled'
 
 const only =
   <T>(project: (object: unknown) => T, belongs: (item: T) => boolean) =>
@@ -118,76 +175,6 @@ const only =
     const item = project(object)
     return belongs(item) ? item : undefined
   }
-
-function collectionsOf(options: ObservationOptions, { seen, notSeen }: Sight) {
-  const nodes = new Set(options.nodes)
-  const share = createSharing()
-  const onePod = (object: unknown): PodView => podView(object, share)
-  const collect = <T>(path: string, project: (object: unknown) => T | undefined, keyOf: (item: T) => string, fieldSelector?: string) =>
-    startCollection({
-      client: options.client,
-      path,
-      project,
-      keyOf,
-      onChange: (change) => {
-        if (change.type === 'listed') seen(path)
-        options.onChange()
-      },
-      ...(fieldSelector === undefined ? {} : { fieldSelector }),
-      onEnding: (ending, error) => {
-        if (error !== undefined && isProblem(ending)) notSeen(path, error)
-      },
-    })
-  return {
-    nodes: collect(
-      paths.nodes,
-      only(nodeView, (node) => nodes.has(node.name)),
-      (node) => node.name,
-    ),
-    pods: options.nodes.map((node) => collect(paths.pods, onePod, (pod) => pod.uid, `spec.nodeName=${node}`)),
-    unbound: collect(paths.pods, unboundPodView, (pod) => pod.uid, 'spec.nodeName='),
-    volumes: collect(paths.persistentVolumes, persistentVolumeView, (volume) => volume.name),
-    attachments: collect(
-      paths.volumeAttachments,
-      only(volumeAttachmentView, (attachment) => nodes.has(attachment.nodeName)),
-      (attachment) => attachment.uid,
-    ),
-    vms: collect(paths.virtualMachines, virtualMachineView, fullName),
-    vmis: collect(paths.virtualMachineInstances, virtualMachineInstanceView, fullName),
-  }
-}
-
-/** Undefined without permission. That only delays leader election, so it causes a warning. */
-async function listLeases(client: KubeClient, { seen, notSeen }: Sight, signal: AbortSignal): Promise<readonly LeaseView[] | undefined> {
-  try {
-    const { items } = await client.list(paths.leases, {
-      project: only(leaseView, (lease) => lease.namespace !== NODE_LEASE_NAMESPACE && lease.holder !== ''),
-      signal,
-    })
-    seen(paths.leases)
-    return items
-  } catch (error) {
-    if (!isKubeError(error, 'forbidden', 'not-found')) throw error
-    notSeen(paths.leases, error)
-    return undefined
-  }
-}
-
-/** Never delays a fence. Undefined means that the read failed and will be repeated. */
-async function lookForMedik8s(
-  client: KubeClient,
-  { seen, notSeen }: Sight,
-  signal: AbortSignal,
-): Promise<{ readonly found: Snapshot['medik8s'] } | undefined> {
-  try {
-    const found = await readMedik8s(client, { signal, timeoutMs: MEDIK8S_WITHIN_MS })
-    seen(TEMPLATES)
-    return { found }
-  } catch (error) {
-    if (isKubeError(error, 'forbidden')) notSeen(TEMPLATES, error)
-    return undefined
-  }
-}
 
 // Reads the Medik8s settings that affect a running failover.
 
@@ -218,12 +205,8 @@ const SEEN_TIMEOUT_MS = 8_000
 /** Rejects if the cluster cannot be read. */
 export async function rehearsalSnapshot(client: KubeClient, nodes: readonly string[], signal: AbortSignal): Promise<Snapshot> {
   const missing: string[] = []
-  const observation = startObservation({
-    client,
-    nodes,
-    onChange: () => undefined,
-    onNotSeen: (path, reason) => missing.push(`${path}: ${reason}`),
-  })
+  const onNotSeen = (path: string, reason: string): void => void missing.push(`${path}: ${reason}`)
+  const observation = new Observation({ client, cluster: new ClusterCache(client), nodes, onChange: () => {}, onNotSeen })
   try {
     await observation.refreshLeases(signal)
     for (let waitedMs = 0; !observation.isFresh(); waitedMs += LOOK_EVERY_MS) {

@@ -1,266 +1,221 @@
-/** Turns plans and steps into progress and Kubernetes Events: each thing reported once, when it changes. */
+/** Reports the changes of a failover, each of them once: as progress for logs and metrics, and as Kubernetes Events. */
 import { isTransient, type KubeError } from '../../../lib/kubernetes/errors.ts'
-import type { EventRecorder, EventSubject } from '../../../lib/kubernetes/events.ts'
-import type { Clock } from '../../../lib/time/clock.ts'
+import { type EventNote, type EventSubject, nodeSubject } from '../../../lib/kubernetes/events.ts'
 import { flappingNote } from '../../unfence/flapping.ts'
-import type { CommittedFence, Fence, FenceStatus, VmRecord } from '../fence/fence.ts'
+import type { CommittedFence, Fence, FenceStatus, VmRecord, WorkloadState } from '../fence/fence.ts'
 import { FENCED_TAINT_KEY, fullName } from '../fence/names.ts'
+import type { Proof } from '../fence/proofs.ts'
 import { attachmentNote } from '../plan/attachments.ts'
 import type { Plan } from '../plan/plan.ts'
-import type { PodVerdict } from '../plan/pod-verdict.ts'
 import type { Snapshot } from '../plan/snapshot.ts'
-import type { Step } from '../plan/steps.ts'
+import { isDelete, type Step } from '../plan/steps.ts'
 import type { StepOutcome } from './execute-step.ts'
-import type { FailoverProgress } from './progress.ts'
-import { isDelete } from './refusals.ts'
 
-export interface StepEvents {
-  /** @param before the Fence as it was read or written last */
-  planned(plan: Plan, before: Fence, vms: Snapshot['vms']): void
-  /** @param started what ran elsewhere before the API server was set back in time */
-  setBack(started: readonly VmRecord[], snapshot: Snapshot): void
-  stepDone(step: Step, outcome: StepOutcome): void
-  stepFailed(step: Step, error: KubeError, reason: string): void
-}
+/** The kinds are the labels of a metric, and the fields those of a log line. */
+export type FailoverEvent = Readonly<
+  | { kind: 'fence-recorded'; fence: string; isResumed: boolean }
+  | { kind: 'node-tainted'; node: string; taint: 'fenced' | 'out-of-service' }
+  | { kind: 'step-done'; step: string; subject: string; outcome: StepOutcome }
+  | { kind: 'step-failed'; step: string; subject: string; code: string; reason: string }
+  | { kind: 'waiting-for-proof'; node: string; workload: string; reason: string; readyInMs: number | undefined }
+  | { kind: 'pod-cleared'; pod: string; node: string; proof: Proof['kind'] | 'none' }
+  | { kind: 'lease-released'; lease: string; holder: string }
+  | { kind: 'vm-ordered'; vm: string; proof: Proof['kind'] }
+  | { kind: 'vm-running'; vm: string; node: string }
+  | { kind: 'vm-settled'; vm: string; state: WorkloadState; reason: string }
+  | { kind: 'vm-unplaced'; vm: string; reason: string }
+  | { kind: 'pod-unplaced'; pod: string; reason: string }
+  | { kind: 'blocked' | 'skipped' | 'moved'; workload: string; reason: string }
+  /** After a rollback, the API server shows the old instance instead of the restarted one. `node` is empty if unknown. */
+  | { kind: 'doubled'; workload: string; node: string; reason: string }
+  | { kind: 'volume-attachment-stuck'; volumeAttachment: string; node: string; reason: string }
+  /** `path` cannot be listed or watched. */
+  | { kind: 'not-seen'; path: string; reason: string }
+  | { kind: 'flapping'; fencesBefore: number; unfenceNotBefore: string }
+  | { kind: 'operator-needed'; reason: string; next: string }
+  | { kind: 'api-unavailable'; reason: string; retryInMs: number }
+  | { kind: 'event-dropped' | 'refused'; reason: string }
+  | { kind: 'finished' }
+>
 
 /** The reason of every Event that calls an operator. */
 export const OPERATOR_NEEDED = 'OperatorNeeded'
 
-interface StepEventsOptions {
-  readonly committed: CommittedFence
-  readonly clock: Clock
-  readonly onProgress: FailoverProgress
-  readonly events: Pick<EventRecorder, 'write'>
+/** The reasons of the Events, with their actions. Each is a Warning, except for `FenceRecovered`. */
+const ACTIONS = {
+  Fenced: 'Fence',
+  OutOfService: 'Fence',
+  Flapping: 'Fence',
+  FenceBlocked: 'Block',
+  FenceRecovered: 'Recover',
+  FenceNotRecovered: 'Recover',
+  Doubled: 'Recover',
+  MovedByOthers: 'Move',
+  FenceUnplaced: 'Place',
+  VolumeAttachmentStuck: 'Detach',
+  [OPERATOR_NEEDED]: 'Wait',
 }
+type EventReason = keyof typeof ACTIONS
 
-interface StepEventsContext extends StepEventsOptions {
-  /** Whether this has not been reported before. A countdown in the reason does not make it new. */
-  readonly isNew: (subject: string, reason?: string) => boolean
-  /** The held workloads that have no Event yet, by uid, with the time at which they were held. */
-  readonly heldAtMs: Map<string, number>
+type Entering = readonly [progress: (name: string, record: VmRecord) => FailoverEvent, event?: EventReason]
+
+/** What is reported when a record enters a state. The Event of a held workload can come later. */
+const ON_ENTERING: Readonly<Record<WorkloadState, Entering | undefined>> = {
+  waiting: undefined,
+  ordered: undefined,
+  cleared: undefined,
+  held: [(workload, { reason }) => ({ kind: 'blocked', workload, reason })],
+  skipped: [(workload, { reason }) => ({ kind: 'skipped', workload, reason })],
+  moved: [(workload, { reason }) => ({ kind: 'moved', workload, reason }), 'MovedByOthers'],
+  running: [(vm, { newNode }) => ({ kind: 'vm-running', vm, node: newNode }), 'FenceRecovered'],
+  stopped: [(vm, { state, reason }) => ({ kind: 'vm-settled', vm, state, reason })],
+  failed: [(vm, { state, reason }) => ({ kind: 'vm-settled', vm, state, reason }), 'FenceNotRecovered'],
 }
-
-export function createStepEvents(options: StepEventsOptions): StepEvents {
-  const reported = new Set<string>()
-  const isNew = (subject: string, reason = ''): boolean => {
-    const key = `${subject}|${reason.replace(/\d+/g, '#')}`
-    if (reported.has(key)) return false
-    reported.add(key)
-    return true
-  }
-  const context: StepEventsContext = { ...options, isNew, heldAtMs: new Map() }
-  return {
-    planned: (plan, before, vms) => {
-      emitWorkloads(plan.status, before.status, vms, context)
-      emitHeld(plan, vms, context)
-      emitOperator(plan.status, before, context)
-      emitVerdicts(plan.verdicts, context)
-      emitUnplaced(plan, context)
-      emitFlapping(plan.status, context)
-      emitAttachments(plan.status, context)
-    },
-    setBack: (started, snapshot) => {
-      if (started.length > 0) emitDoubled(started, snapshot, context)
-    },
-    stepDone: (step, outcome) => {
-      emitDone(step, outcome, context)
-    },
-    stepFailed: (step, error, reason) => {
-      if (!isNew(`failed ${step.key}`, reason)) return
-      const atMs = options.clock.nowMs()
-      options.onProgress({ kind: 'step-failed', step: step.kind, subject: subjectOf(step), code: error.code, reason, atMs })
-      if (!isDelete(step) || isTransient(error)) return
-      const { namespace, name, uid } = step.pod
-      const subject = { apiVersion: 'v1', kind: 'Pod', namespace, name, uid }
-      options.events.write({ subject, type: 'Warning', reason: 'FenceBlocked', action: 'Block', note: `it cannot be deleted: ${reason}` })
-    },
-  }
-}
-
-const nodeSubject = (node: string, uid: string): EventSubject => ({ apiVersion: 'v1', kind: 'Node', name: node, uid })
-
-function workloadSubject({ kind, namespace, name, uid }: VmRecord, vms: Snapshot['vms']): EventSubject {
-  if (kind === 'Pod') return { apiVersion: 'v1', kind, namespace, name, uid }
-  const ownUid = kind === 'VirtualMachine' ? (vms.get(`${namespace}/${name}`)?.uid ?? '') : uid
-  return { apiVersion: 'kubevirt.io/v1', kind, namespace, name, uid: ownUid }
-}
-
-function emitWorkloads(status: FenceStatus, before: FenceStatus, vms: Snapshot['vms'], context: StepEventsContext): void {
-  const statesBefore = new Map(before.workloads.map((workload) => [workload.uid, workload.state]))
-  for (const workload of status.workloads) {
-    if (statesBefore.get(workload.uid) !== workload.state && context.isNew(`${workload.state} workload ${workload.uid}`, workload.reason))
-      emitWorkload(workload, workloadSubject(workload, vms), context)
-  }
-}
-
-function emitWorkload(
-  workload: VmRecord,
-  subject: EventSubject,
-  { committed, clock, onProgress, events, heldAtMs }: StepEventsContext,
-): void {
-  const atMs = clock.nowMs()
-  const name = fullName(workload)
-  const { state, reason, newNode, replacedBy } = workload
-  switch (state) {
-    case 'held':
-      onProgress({ kind: 'blocked', workload: name, reason, atMs })
-      heldAtMs.set(workload.uid, atMs)
-      return
-    case 'skipped':
-      onProgress({ kind: 'skipped', workload: name, reason, atMs })
-      return
-    case 'moved':
-      onProgress({ kind: 'moved', workload: name, reason, atMs })
-      events.write({ subject, type: 'Warning', reason: 'MovedByOthers', action: 'Move', note: reason })
-      return
-    case 'running': {
-      onProgress({ kind: 'vm-running', vm: name, node: newNode, atMs })
-      const what = replacedBy === undefined ? 'runs' : `${replacedBy} runs in its place`
-      const note = `${what} on ${newNode} after fence ${committed.id} of node ${workload.node}`
-      events.write({ subject, type: 'Normal', reason: 'FenceRecovered', action: 'Recover', note })
-      return
-    }
-    case 'stopped':
-    case 'failed':
-      onProgress({ kind: 'vm-settled', vm: name, state, reason, atMs })
-      if (state === 'failed') events.write({ subject, type: 'Warning', reason: 'FenceNotRecovered', action: 'Recover', note: reason })
-      return
-    case 'waiting':
-    case 'ordered':
-    case 'cleared':
-      return
-    default:
-      state satisfies never
-  }
-}
-
-const UNLOCK_TIMEOUT_MS = 10_000
 
 /** Every VM is held for a moment between its proof and the unlock of its volume. That is not worth a Warning. */
-function emitHeld({ status, verdicts }: Plan, vms: Snapshot['vms'], { clock, events, heldAtMs }: StepEventsContext): void {
-  if (heldAtMs.size === 0) return
-  const pending = new Set(verdicts.flatMap(({ isPending, pod, classified }) => (isPending ? [pod.uid, classified.vmi?.uid] : [])))
-  for (const workload of status.workloads) {
-    const { uid, state, reason } = workload
-    const atMs = heldAtMs.get(uid)
-    if (atMs === undefined || (state === 'held' && pending.has(uid) && clock.nowMs() - atMs < UNLOCK_TIMEOUT_MS)) continue
-    heldAtMs.delete(uid)
-    const note = `blocked, not started elsewhere: ${reason}`
-    if (state === 'held')
-      events.write({ subject: workloadSubject(workload, vms), type: 'Warning', reason: 'FenceBlocked', action: 'Block', note })
-  }
-}
+const UNLOCK_TIMEOUT_MS = 10_000
 
-/** The old instance is back and will be restarted again. Only its kubelet knows the copy that already runs. */
-function emitDoubled(started: readonly VmRecord[], { pods, vms, vmis }: Snapshot, context: StepEventsContext): void {
-  const { clock, onProgress, events, isNew } = context
-  const there = new Set([...pods, ...vmis.values()].map(({ uid }) => uid))
-  for (const workload of started) {
-    const { uid, node, newNode } = workload
-    if (!there.has(uid) || !isNew(`doubled ${uid}`)) continue
-    const where = newNode === '' ? 'elsewhere' : `on ${newNode}`
-    const reason = `the API server was rolled back: it shows the instance on ${node} again, while another instance may still run ${where}`
-    onProgress({ kind: 'doubled', workload: fullName(workload), node: newNode, reason, atMs: clock.nowMs() })
-    events.write({ subject: workloadSubject(workload, vms), type: 'Warning', reason: 'Doubled', action: 'Recover', note: reason })
-  }
-}
+export class StepEvents {
+  readonly #fence: CommittedFence
+  readonly #progress: (event: FailoverEvent) => void
+  readonly #record: (note: EventNote) => void
+  readonly #reported = new Set<string>()
+  /** The held workloads that have no Event yet, by uid, with the time at which they were held. */
+  readonly #heldAtMs = new Map<string, number>()
 
-function emitVerdicts(verdicts: readonly PodVerdict[], { clock, onProgress, isNew }: StepEventsContext): void {
-  const atMs = clock.nowMs()
-  for (const { kind, pod, reason, readyInMs } of verdicts) {
-    if (kind === 'skipped' && isNew(`skipped ${pod.uid}`, reason)) onProgress({ kind: 'skipped', workload: fullName(pod), reason, atMs })
-    if (kind === 'stuck' && isNew(`stuck ${pod.uid}`, reason)) onProgress({ kind: 'blocked', workload: fullName(pod), reason, atMs })
-    if (kind === 'waiting' && isNew(`waiting ${pod.uid}`, reason)) {
-      const ready = readyInMs === undefined ? {} : { readyInMs }
-      onProgress({ kind: 'waiting-for-proof', node: pod.nodeName, workload: fullName(pod), reason, ...ready, atMs })
+  constructor(fence: CommittedFence, progress: (event: FailoverEvent) => void, record: (note: EventNote) => void) {
+    this.#fence = fence
+    this.#progress = progress
+    this.#record = record
+  }
+
+  /** @param before the Fence as it was read or written last */
+  onPlanned(plan: Plan, before: Fence, vms: Snapshot['vms'], nowMs: number): void {
+    this.#reportWorkloads(plan, before.status, vms, nowMs)
+    this.#reportOperator(plan.status, before)
+    this.#reportPods(plan)
+    this.#reportNodes(plan.status)
+  }
+
+  /** The old instances of these restarted workloads are back, and will be restarted again. Only its kubelet knows the copy that runs. */
+  onRolledBack(restarted: readonly VmRecord[], { pods, vms, vmis }: Snapshot): void {
+    if (restarted.length === 0) return
+    const present = new Set([...pods, ...vmis.values()].map(({ uid }) => uid))
+    for (const record of restarted) {
+      const { uid, node, newNode } = record
+      if (!present.has(uid) || !this.#isNew('doubled', uid)) continue
+      const where = newNode === '' ? 'elsewhere' : `on ${newNode}`
+      const reason = `the API server was rolled back: it shows the instance on ${node} again, while another instance may still run ${where}`
+      this.#progress({ kind: 'doubled', workload: fullName(record), node: newNode, reason })
+      this.#write(workloadSubject(record, vms), 'Doubled', reason)
+    }
+  }
+
+  onStepDone(step: Step, outcome: StepOutcome): void {
+    this.#progress({ kind: 'step-done', step: step.kind, subject: subjectOf(step), outcome })
+    if (step.kind === 'taint' && outcome === 'done') {
+      const { node, taint, why } = step
+      const isFenced = taint.key === FENCED_TAINT_KEY
+      this.#progress({ kind: 'node-tainted', node, taint: isFenced ? 'fenced' : 'out-of-service' })
+      const note = `${taint.key}=${taint.value ?? ''} by fence ${this.#fence.id}: ${isFenced ? this.#fence.reason : why}`
+      this.#write(nodeSubject(node), isFenced ? 'Fenced' : 'OutOfService', note)
+    }
+    if (step.kind === 'release-lease' && outcome === 'done')
+      this.#progress({ kind: 'lease-released', lease: fullName(step.lease), holder: step.lease.holder })
+    if (step.kind === 'delete-pod' && (outcome === 'done' || outcome === 'gone')) {
+      this.#progress({ kind: 'pod-cleared', pod: fullName(step.pod), node: step.pod.nodeName, proof: step.proof })
+      if (step.vm !== undefined && step.proof !== 'none') this.#progress({ kind: 'vm-ordered', vm: step.vm, proof: step.proof })
+    }
+  }
+
+  onStepFailed(step: Step, error: KubeError, reason: string): void {
+    if (!this.#isNew('failed', step.key, error.code)) return
+    this.#progress({ kind: 'step-failed', step: step.kind, subject: subjectOf(step), code: error.code, reason })
+    if (isDelete(step) && !isTransient(error)) this.#write(podSubject(step.pod), 'FenceBlocked', `it cannot be deleted: ${reason}`)
+  }
+
+  /** A change is identified by codes and uids, never by its wording. */
+  #isNew(...identity: readonly (string | boolean | undefined)[]): boolean {
+    const key = identity.join(' ')
+    return !this.#reported.has(key) && Boolean(this.#reported.add(key))
+  }
+
+  #write(subject: EventSubject, reason: EventReason, note: string): void {
+    this.#record({ subject, type: reason === 'FenceRecovered' ? 'Normal' : 'Warning', reason, action: ACTIONS[reason], note })
+  }
+
+  #reportWorkloads({ status, verdicts }: Plan, before: FenceStatus, vms: Snapshot['vms'], nowMs: number): void {
+    const statesBefore = new Map(before.workloads.map(({ uid, state }) => [uid, state]))
+    const unlocking = new Set(verdicts.flatMap(({ isPending, pod, classified }) => (isPending ? [pod.uid, classified.vmi?.uid] : [])))
+    for (const record of status.workloads) {
+      const { uid, state, reason, node, newNode, replacedBy } = record
+      const [progress, event] = (statesBefore.get(uid) !== state && ON_ENTERING[state]) || []
+      if (progress && state === 'held') this.#heldAtMs.set(uid, nowMs)
+      if (progress && this.#isNew('entered', state, uid)) {
+        this.#progress(progress(fullName(record), record))
+        const recovery = `${replacedBy ? `${replacedBy} runs in its place` : 'runs'} on ${newNode} after fence ${this.#fence.id} of node ${node}`
+        if (event) this.#write(workloadSubject(record, vms), event, state === 'running' ? recovery : reason)
+      }
+      const heldForMs = nowMs - (this.#heldAtMs.get(uid) ?? Infinity)
+      if (state === 'held' && heldForMs >= (unlocking.has(uid) ? UNLOCK_TIMEOUT_MS : 0) && this.#isNew('blocked', uid))
+        this.#write(workloadSubject(record, vms), 'FenceBlocked', `blocked, not started elsewhere: ${reason}`)
+    }
+  }
+
+  /** Writes one Event per need, on the Fence and on each of its nodes. */
+  #reportOperator({ operator: { key, waitingFor, next }, nodes }: FenceStatus, before: Fence): void {
+    if (!key || key === before.status.operator.key || !this.#isNew('operator', key)) return
+    this.#progress({ kind: 'operator-needed', reason: waitingFor, next })
+    const fence = { apiVersion: 'roomfence.io/v1', kind: 'Fence', name: before.name, uid: before.uid }
+    for (const subject of [fence, ...nodes.map(({ name }) => nodeSubject(name))])
+      this.#write(subject, OPERATOR_NEEDED, `${waitingFor}. ${next}`)
+  }
+
+  #reportPods({ verdicts, unplaced, status }: Plan): void {
+    for (const { kind, pod, reason, readyInMs } of verdicts) {
+      const workload = fullName(pod)
+      if ((kind === 'skipped' || kind === 'stuck') && this.#isNew(kind, pod.uid))
+        this.#progress({ kind: kind === 'stuck' ? 'blocked' : kind, workload, reason })
+      // A wait is reported again when it gets a known end, or needs an operator.
+      if (kind === 'waiting' && this.#isNew(kind, pod.uid, readyInMs === undefined, status.operator.key))
+        this.#progress({ kind: 'waiting-for-proof', node: pod.nodeName, workload, reason, readyInMs })
+    }
+    for (const { workload, code, reason } of unplaced)
+      if (this.#isNew('unplaced', workload, code)) this.#progress({ kind: 'vm-unplaced', vm: workload, reason })
+    for (const { kind, namespace, name, pod, uid, reason } of status.unplaced) {
+      if (!this.#isNew('unplaced', uid)) continue
+      if (kind === 'Pod') this.#progress({ kind: 'pod-unplaced', pod: `${namespace}/${name}`, reason })
+      this.#write(podSubject({ namespace, name: pod, uid }), 'FenceUnplaced', `after fence ${this.#fence.id}: ${reason}`)
+    }
+  }
+
+  #reportNodes({ flapping, volumeAttachments, nodes }: FenceStatus): void {
+    if (flapping && this.#isNew('flapping')) {
+      this.#progress({ kind: 'flapping', ...flapping })
+      for (const { name, uid } of nodes)
+        this.#write(nodeSubject(name, uid), 'Flapping', `fence ${this.#fence.id}: ${flappingNote(flapping)}`)
+    }
+    for (const attachment of volumeAttachments) {
+      const { name, node, isLate } = attachment
+      if (!isLate || !this.#isNew('attachment', name)) continue
+      const reason = attachmentNote(attachment)
+      this.#progress({ kind: 'volume-attachment-stuck', volumeAttachment: name, node, reason })
+      this.#write(nodeSubject(node, nodes.find((one) => one.name === node)?.uid), 'VolumeAttachmentStuck', reason)
     }
   }
 }
 
-function emitUnplaced(plan: Plan, { committed, clock, onProgress, events, isNew }: StepEventsContext): void {
-  const atMs = clock.nowMs()
-  for (const { workload, reason } of plan.unplaced)
-    if (isNew(`unplaced ${workload}`, reason)) onProgress({ kind: 'vm-unplaced', vm: workload, reason, atMs })
-  for (const { kind, namespace, name, pod, uid, reason } of plan.status.unplaced) {
-    if (!isNew(`unplaced ${uid}`, reason)) continue
-    if (kind === 'Pod') onProgress({ kind: 'pod-unplaced', pod: `${namespace}/${name}`, reason, atMs })
-    const subject: EventSubject = { apiVersion: 'v1', kind: 'Pod', namespace, name: pod, uid }
-    events.write({ subject, type: 'Warning', reason: 'FenceUnplaced', action: 'Place', note: `after fence ${committed.id}: ${reason}` })
-  }
+function podSubject({ namespace, name, uid }: Pick<VmRecord, 'namespace' | 'name' | 'uid'>): EventSubject {
+  return { apiVersion: 'v1', kind: 'Pod', namespace, name, uid }
 }
 
-function emitFlapping({ flapping, nodes }: FenceStatus, { committed, clock, onProgress, events, isNew }: StepEventsContext): void {
-  if (flapping === undefined || !isNew('flapping')) return
-  onProgress({ kind: 'flapping', ...flapping, atMs: clock.nowMs() })
-  const note = `fence ${committed.id}: ${flappingNote(flapping)}`
-  for (const { name, uid } of nodes)
-    events.write({ subject: nodeSubject(name, uid), type: 'Warning', reason: 'Flapping', action: 'Fence', note })
-}
-
-/** Writes one Event per need, on the Fence and on each of its nodes. */
-function emitOperator({ operator, nodes }: FenceStatus, before: Fence, { clock, onProgress, events, isNew }: StepEventsContext): void {
-  if (operator.next === '' || operator.next === before.status.operator.next || !isNew(`operator ${operator.next}`)) return
-  onProgress({ kind: 'operator-needed', reason: operator.waitingFor, next: operator.next, atMs: clock.nowMs() })
-  const fence = { apiVersion: 'roomfence.io/v1', kind: 'Fence', name: before.name, uid: before.uid }
-  for (const subject of [fence, ...nodes.map(({ name }) => nodeSubject(name, name))])
-    events.write({ subject, type: 'Warning', reason: OPERATOR_NEEDED, action: 'Wait', note: `${operator.waitingFor}. ${operator.next}` })
-}
-
-function emitAttachments({ volumeAttachments, nodes }: FenceStatus, { clock, onProgress, events, isNew }: StepEventsContext): void {
-  const atMs = clock.nowMs()
-  for (const attachment of volumeAttachments) {
-    const { name, node } = attachment
-    if (!attachment.isLate || !isNew(`attachment ${name}`)) continue
-    const note = attachmentNote(attachment)
-    onProgress({ kind: 'volume-attachment-stuck', volumeAttachment: name, node, reason: note, atMs })
-    const uid = nodes.find((recorded) => recorded.name === node)?.uid ?? ''
-    events.write({ subject: nodeSubject(node, uid), type: 'Warning', reason: 'VolumeAttachmentStuck', action: 'Detach', note })
-  }
-}
-
-function emitDone(step: Step, outcome: StepOutcome, context: StepEventsContext): void {
-  const { onProgress } = context
-  const atMs = context.clock.nowMs()
-  onProgress({ kind: 'step-done', step: step.kind, subject: subjectOf(step), outcome, atMs })
-  if (outcome === 'dry-run') return
-  if (step.kind === 'taint' && outcome === 'done') emitTaint(step, context)
-  if (step.kind === 'release-lease' && outcome === 'done')
-    onProgress({ kind: 'lease-released', lease: fullName(step.lease), holder: step.lease.holder, atMs })
-  if (step.kind === 'delete-pod' && outcome !== 'replaced') {
-    onProgress({ kind: 'pod-cleared', pod: fullName(step.pod), node: step.pod.nodeName, proof: step.proof, atMs })
-    if (step.vm !== undefined && step.proof !== 'none') onProgress({ kind: 'vm-ordered', vm: step.vm, proof: step.proof, atMs })
-  }
-}
-
-function emitTaint(step: Step & { readonly kind: 'taint' }, { committed, clock, onProgress, events }: StepEventsContext): void {
-  const taint = step.taint.key === FENCED_TAINT_KEY ? 'fenced' : 'out-of-service'
-  onProgress({ kind: 'node-tainted', node: step.node, taint, atMs: clock.nowMs() })
-  events.write({
-    subject: nodeSubject(step.node, step.node),
-    type: 'Warning',
-    reason: taint === 'fenced' ? 'Fenced' : 'OutOfService',
-    action: 'Fence',
-    note: `${step.taint.key}=${step.taint.value ?? ''} by fence ${committed.id}: ${taint === 'fenced' ? committed.reason : step.why}`,
-  })
+function workloadSubject(record: VmRecord, vms: Snapshot['vms']): EventSubject {
+  const { kind, namespace, name } = record
+  const uid = kind === 'VirtualMachine' ? (vms.get(fullName(record))?.uid ?? '') : record.uid
+  return kind === 'Pod' ? podSubject(record) : { apiVersion: 'kubevirt.io/v1', kind, namespace, name, uid }
 }
 
 function subjectOf(step: Step): string {
-  switch (step.kind) {
-    case 'taint':
-    case 'same-boot':
-    case 'back-in-service':
-    case 'exclude':
-    case 'release-volumes':
-      return step.node
-    case 'release-lease':
-      return fullName(step.lease)
-    case 'tolerate':
-    case 'fail-pod':
-    case 'delete-pod':
-      return fullName(step.pod)
-    case 'vm':
-      return `${fullName(step.workload)} ${step.action.kind}`
-    default:
-      return step satisfies never
-  }
+  if (step.kind === 'vm') return `${fullName(step.workload)} ${step.action.kind}`
+  return 'node' in step ? step.node : fullName('pod' in step ? step.pod : step.lease)
 }

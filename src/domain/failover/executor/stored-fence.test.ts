@@ -18,7 +18,7 @@ test('a status has changed with anything in it', () => {
 
 test.each<[string, Partial<FenceStatus>, boolean]>([
   ['a new phase', { phase: 'Finished' }, true],
-  ['a new request to the operator', { operator: { waitingFor: 'b1', next: 'confirm b1' } }, true],
+  ['a new request to the operator', { operator: { waitingFor: 'b1', next: 'confirm b1', key: 'NoProof b1' } }, true],
   ['a requested start', { workloads: [exampleRecord('one', { startAsked: true })] }, true],
   ['a workload that others moved', { workloads: [exampleRecord('one', { state: 'moved' })] }, true],
   ['a VM that runs again', { workloads: [exampleRecord('one', { state: 'running' })], message: '1 of 1' }, false],

@@ -1,9 +1,6 @@
 /** Compares the stored Fence with what this agent knows. Pure. */
-import type { CommittedFence, Fence, FenceStatus, VmRecord } from '../fence/fence.ts'
+import type { CommittedFence, Fence, FenceStatus, VmRecord, WorkloadState } from '../fence/fence.ts'
 import { fullName } from '../fence/names.ts'
-import type { FailoverResult } from './progress.ts'
-
-export const emptyResult = { running: [], stopped: [], failed: [], blocked: [] } as const
 
 /** What was started elsewhere, or may have been. */
 export const startedElsewhere = ({ workloads }: FenceStatus): readonly VmRecord[] =>
@@ -14,23 +11,13 @@ export const isOlder = (found: Fence, known: Fence): boolean =>
   found.uid !== known.uid || Number(found.resourceVersion) < Number(known.resourceVersion)
 
 /** Why this agent must not execute the Fence that it found. */
-export function staleReason(
-  committed: CommittedFence,
-  fence: Fence,
-): { readonly outcome: 'superseded' | 'refused' | 'stopped'; readonly reason: string } | undefined {
-  if (fence.spec.clusterId !== committed.clusterId) {
-    return {
-      outcome: 'refused',
-      reason: `Fence ${fence.name} belongs to cluster "${fence.spec.clusterId}", and this is "${committed.clusterId}"`,
-    }
-  }
-  if (fence.spec.epoch > committed.epoch) {
-    return {
-      outcome: 'superseded',
-      reason: `Fence ${fence.name} has epoch ${fence.spec.epoch}, which is later than ${committed.epoch}`,
-    }
-  }
-  return fence.status.phase === 'Unfenced' ? { outcome: 'stopped', reason: `Fence ${fence.name} has been un-fenced` } : undefined
+export function staleReason(committed: CommittedFence, fence: Fence): FailoverResult | undefined {
+  const { name, spec, status } = fence
+  if (spec.clusterId !== committed.clusterId)
+    return resultOf('refused', `Fence ${name} belongs to cluster "${spec.clusterId}", and this is "${committed.clusterId}"`)
+  if (spec.epoch > committed.epoch)
+    return resultOf('superseded', `Fence ${name} has epoch ${spec.epoch}, which is later than ${committed.epoch}`)
+  return status.phase === 'Unfenced' ? resultOf('stopped', `Fence ${name} has been un-fenced`) : undefined
 }
 
 /** The status with what this agent has done since it was written. */
@@ -50,7 +37,7 @@ export const isChanged = (before: FenceStatus, after: FenceStatus): boolean =>
 
 const mustBeKnown = ({ phase, operator, workloads }: FenceStatus): readonly unknown[] => [
   phase,
-  operator.next,
+  operator.key ?? '',
   workloads.filter(({ startAsked }) => startAsked).length,
   workloads.filter(({ state }) => state === 'moved').length,
 ]
@@ -69,15 +56,19 @@ function isSameJson(one: unknown, other: unknown): boolean {
   )
 }
 
-export function resultOf(outcome: FailoverResult['outcome'], status: FenceStatus | undefined): FailoverResult {
-  const workloads = status?.workloads ?? []
-  const named = (state: string) => workloads.filter((workload) => workload.state === state)
+export type FailoverResult = ReturnType<typeof resultOf>
+
+/** `stopped` means that `stop()` or an un-fence ended the failover first. */
+export function resultOf(outcome: 'finished' | 'stopped' | 'refused' | 'superseded', reason = '', status?: FenceStatus) {
+  const inState = (...states: readonly WorkloadState[]) => status?.workloads.filter(({ state }) => states.includes(state)) ?? []
+  const withReason = (record: VmRecord) => ({ workload: fullName(record), reason: record.reason })
+  const [running, stopped] = [inState('running').map(fullName), inState('stopped').map(fullName)]
   return {
     outcome,
-    reason: status?.message ?? '',
-    running: named('running').map(fullName),
-    stopped: named('stopped').map(fullName),
-    failed: named('failed').map((workload) => ({ workload: fullName(workload), reason: workload.reason })),
-    blocked: [...named('held'), ...named('waiting')].map((workload) => ({ workload: fullName(workload), reason: workload.reason })),
+    reason,
+    running,
+    stopped,
+    failed: inState('failed').map(withReason),
+    blocked: inState('held', 'waiting').map(withReason),
   }
 }

@@ -96,19 +96,24 @@ export async function ensureFence(
   }
 }
 
-/** Rejects with `conflict` if the Fence changed since it was read. */
+/**
+ * Rejects with `conflict` if the Fence changed since it was read.
+ *
+ * @returns the Fence with the given status, even if the CRD of an earlier release has dropped a part of it
+ */
 export async function writeFenceStatus(client: KubeClient, fence: Fence, status: FenceStatus, call: CallOptions = {}): Promise<Fence> {
-  const write = async (stored: StoredStatus): Promise<Fence> => {
-    // Without strict validation, an older CRD would silently drop the overflow.
-    const query = stored.overflow === undefined ? '' : '?fieldValidation=Strict'
+  const write = async (stored: StoredStatus, query = ''): Promise<Fence> => {
     const body = { metadata: { resourceVersion: fence.resourceVersion }, status: { overflow: null, ...stored } }
-    return fenceOf(await client.patchMerge(`${paths.fence(fence.name)}/status${query}`, body, call))
+    const written = await client.patchMerge(`${paths.fence(fence.name)}/status${query}`, body, call)
+    return { ...fence, resourceVersion: textAt(written, 'metadata', 'resourceVersion'), status }
   }
+  const packed = packStatus(status)
   try {
-    return await write(packStatus(status))
+    // Without strict validation, an older CRD would silently drop the overflow.
+    return await write(packed, packed.overflow === undefined ? '' : '?fieldValidation=Strict')
   } catch (error) {
     if (!isKubeError(error) || !/Unsupported value|unknown field/.test(error.message)) throw error
-    return write(forFirstCrd(status))
+    return write(/Unsupported value|overflow/.test(error.message) ? forFirstCrd(status) : packed)
   }
 }
 

@@ -146,7 +146,7 @@ const nodeReturn = z.object({
 })
 type ReturnStep = 'unfence' | 'end-maintenance' | 'wait'
 
-const operatorNeed = z.object({ waitingFor: text, next: text })
+const operatorNeed = z.object({ waitingFor: text, next: text, key: z.optional(about('Identifies the need, whatever its wording.', text)) })
 const flapping = z.object({ fencesBefore: z.int(), unfenceNotBefore: text })
 const unfence = z.object({ node: required(text), by: text, at: text, epoch: epochNumber, overridden: z.array(text) })
 

@@ -16,7 +16,7 @@ export interface Attachments {
   /** The remaining attachments, except those of pods that stay. They are tracked past their deadline. */
   readonly left: readonly RecordedAttachment[]
   /** At least one has not reached its deadline. */
-  readonly isYoung: boolean
+  readonly isBeforeDeadline: boolean
 }
 
 /** Detaching starts when the node is out of service, or the volume is released. Only a single-node volume blocks its new pod meanwhile. */
@@ -30,7 +30,7 @@ export function followAttachments({ snapshot, config, released }: PlanInput, ver
     ),
   )
   const left: RecordedAttachment[] = []
-  let isYoung = false
+  let isBeforeDeadline = false
   for (const attachment of snapshot.volumeAttachments) {
     const volume = snapshot.volumes.get(attachment.persistentVolume)
     if (volume !== undefined && kept.has(volume)) continue
@@ -39,7 +39,7 @@ export function followAttachments({ snapshot, config, released }: PlanInput, ver
     const isReleased = released?.has(releasedVolumeKey(attachment.nodeName, inUse)) === true && !node?.volumesInUse?.includes(inUse)
     const mayGo = node === undefined || isOutOfService(node.taints) || isReleased
     const isLate = mayGo && ageMs(`attachment ${attachment.uid}`) >= config.volumeAttachmentDeadlineMs
-    if (mayGo && !isLate) isYoung = true
+    if (mayGo && !isLate) isBeforeDeadline = true
     const accessModes = volume?.accessModes ?? []
     const blocks = isSingleNode(accessModes)
     const by = attachment.finalizers.length > 0 ? ` (finalizers: ${attachment.finalizers.join(', ')})` : ''
@@ -57,7 +57,7 @@ export function followAttachments({ snapshot, config, released }: PlanInput, ver
     })
   }
   left.sort((a, b) => (a.name < b.name ? -1 : 1))
-  return { left, isYoung }
+  return { left, isBeforeDeadline }
 }
 
 export const attachmentNote = ({ name, node, reason, blocks, accessModes }: RecordedAttachment): string =>

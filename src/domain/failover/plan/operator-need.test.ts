@@ -77,3 +77,37 @@ test('an agent that is still thawing volumes needs no operator', () => {
   expect(planFailover(later).status.phase).toBe('NeedsOperator')
   expect(planFailover({ ...later, frozenVolumes: () => ['two is frozen'] }).status.operator.next).toBe('')
 })
+
+const denied = 'admission webhook "guard.example.com" denied the request'
+
+test('a refused taint needs an operator, who may set it by hand', () => {
+  expect(planFailover(exampleInput({ vms: ['one'], refused: new Map([['taint b1 fenced', denied]]) })).status).toMatchObject({
+    phase: 'NeedsOperator',
+    operator: {
+      waitingFor: expect.stringContaining(denied),
+      next: expect.stringContaining('kubectl taint node b1 roomfence.io/fenced=7:NoSchedule'),
+    },
+    stuck: [expect.stringContaining(denied)],
+  })
+})
+
+test('a refused delete needs an operator while it is planned', () => {
+  const statusWith = (key: string) => planFailover(exampleInput({ vms: ['one', 'two'], refused: new Map([[key, denied]]) })).status
+  expect(statusWith('delete uid-launcher-one')).toMatchObject({
+    phase: 'NeedsOperator',
+    operator: { waitingFor: expect.stringContaining(denied), next: expect.stringMatching(/delete pod --force -n apps launcher-one$/) },
+    stuck: [`pod apps/launcher-one cannot be deleted: ${denied}`],
+    workloads: [{ reason: expect.stringContaining(denied) }, { reason: expect.not.stringContaining(denied) }],
+    counts: { held: 1 },
+  })
+  expect(statusWith('delete another')).toMatchObject({ phase: 'Acting', stuck: [] })
+})
+
+test('the next executor recognizes a recorded need by its key, whatever its wording', () => {
+  const input = exampleInput({ vms: ['one'], proofs: { node: () => never, workload: () => never } })
+  const phaseAfter = (key: string) => {
+    const recorded = { ...emptyFenceStatus, operator: { waitingFor: 'other words', next: 'other advice', key } }
+    return planFailover({ ...input, snapshot: { ...input.snapshot, recorded } }).status.phase
+  }
+  expect([phaseAfter('NoProof b1'), phaseAfter('NoProof b2')]).toEqual(['NeedsOperator', 'Acting'])
+})

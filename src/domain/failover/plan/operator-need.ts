@@ -1,34 +1,96 @@
 /** What a failover needs from an operator (docs/operations.md, "The phases of a Fence"). Pure. */
+import { type Problem, problemKey } from '../../../lib/problem.ts'
 import type { OperatorNeed, VmRecord } from '../fence/fence.ts'
 import { compareText, fullName } from '../fence/names.ts'
+import { taintText } from '../fence/taints.ts'
 import { writePathOf } from './classify.ts'
-import type { AgeMs, PlanInput } from './plan-input.ts'
+import type { AgeMs, Failure, PlanInput } from './plan-input.ts'
 import type { PodVerdict } from './pod-verdict.ts'
 import { volumesByClaim } from './snapshot.ts'
+import { isDelete, type Stage } from './steps.ts'
 
 /** Agents, replicas and controllers normally respond within this time. A longer wait without a known end needs an operator. */
 const OPERATOR_AFTER_MS = 10_000
+/** A short outage of a webhook or of KubeVirt is normal. With the longest back-off, an operator learns the cause within 30 s. */
+const FAILING_AFTER_MS = 15_000
 
 export interface Standstill {
+  readonly stages: readonly Stage[]
   readonly workloads: readonly VmRecord[]
   readonly verdicts: readonly PodVerdict[]
-  /** Nodes that say that they were un-fenced after this fence. */
+  /** Nodes that claim a later un-fence which this agent has not learned. */
   readonly overtaken: ReadonlyMap<string, string>
   /** Nodes whose kubelet still has a volume to release. */
   readonly unreleased: readonly string[]
   readonly stuck: readonly string[]
 }
 
-const NO_NEED: OperatorNeed = { waitingFor: '', next: '' }
-
-/** Returns only the most urgent need. */
-export function operatorNeed(input: PlanInput, standstill: Standstill, ageMs: AgeMs): OperatorNeed {
-  const need = firstNeed(input, standstill, (subject, afterMs = OPERATOR_AFTER_MS) => ageMs(`operator ${subject}`) >= afterMs)
-  const { operator: recorded } = input.snapshot.recorded
-  if (need || recorded.next === '') return need ?? NO_NEED
+/** Returns only the most urgent need. A refused taint comes first, because it blocks all later steps. */
+export function operatorNeed(input: PlanInput, standstill: Standstill, refusals: Refusals, ageMs: AgeMs): Problem | undefined {
+  const { key } = input.snapshot.recorded.operator
+  const lasting = waitNeed(input, standstill, (subject, afterMs = OPERATOR_AFTER_MS) => ageMs(`operator ${subject}`) >= afterMs)
   // An agent that takes the fence over has not observed the earlier wait.
-  const known = firstNeed(input, standstill, () => true)
-  return known?.next === recorded.next ? known : NO_NEED
+  const present = !lasting && key ? waitNeed(input, standstill, () => true) : undefined
+  const inherited = present && problemKey(present) === key ? present : undefined
+  return taintNeed(refusals) ?? lasting ?? inherited ?? deleteNeed(refusals) ?? stepNeed(input, standstill)
+}
+
+/** The released form, in which empty text means no need. */
+export const storedNeed = (need: Problem | undefined): OperatorNeed =>
+  need ? { waitingFor: need.reason, next: need.next, key: problemKey(need) } : { waitingFor: '', next: '', key: '' }
+
+type Refusals = ReturnType<typeof refusalsOf>
+
+/** The planned taints and deletes that the API server has refused. */
+export function refusalsOf({ refused }: PlanInput, stages: readonly Stage[]) {
+  const all = stages.flatMap(({ steps }) => steps.filter(({ key }) => refused?.has(key)))
+  const reasonOf = ({ key }: { readonly key: string }): string => refused?.get(key) ?? ''
+  return {
+    taints: all.flatMap((step) =>
+      step.kind === 'taint' ? [{ node: step.node, taint: taintText(step.taint), reason: reasonOf(step) }] : [],
+    ),
+    deletes: all.filter(isDelete).map((step) => ({ ...step, reason: reasonOf(step) })),
+  }
+}
+
+function taintNeed({ taints }: Refusals): Problem | undefined {
+  const [first] = taints
+  if (!first) return undefined
+  const nodes = taints.flatMap(({ node, taint }) => (taint === first.taint ? [node] : [])).join(' ')
+  return {
+    code: 'TaintRefused',
+    subject: [first.taint, nodes],
+    reason: `no pod is deleted until the taint is on ${nodes}: ${first.reason}`,
+    next: `allow the ServiceAccount of roomfence to taint it, or do it yourself: kubectl taint node ${nodes} ${first.taint}`,
+  }
+}
+
+function deleteNeed({ deletes }: Refusals): Problem | undefined {
+  const [first] = deletes
+  if (!first) return undefined
+  return {
+    code: 'DeleteRefused',
+    subject: [fullName(first.pod)],
+    reason: `${deletes.length} pods cannot be deleted; ${fullName(first.pod)}: ${first.reason}`,
+    next: `allow the ServiceAccount of roomfence to delete them, or delete them yourself: kubectl delete pod --force -n ${first.pod.namespace} ${first.pod.name}`,
+  }
+}
+
+const stepNeed = ({ failing }: PlanInput, { stages }: Standstill): Problem | undefined =>
+  stages.flatMap(({ name, steps }) => steps.flatMap(({ key }) => failureNeed(`a step of "${name}"`, failing?.get(key)) ?? []))[0]
+
+/** The name in the API server's message for a webhook that gives no answer. */
+export const failedWebhook = (message: string): string | undefined => /failed calling webhook "([^"]+)"/.exec(message)?.[1]
+
+/** Undefined unless the failure has lasted. */
+export function failureNeed(what: string, failure: Failure | undefined): Problem | undefined {
+  if (!failure || failure.lastMs - failure.sinceMs < FAILING_AFTER_MS) return undefined
+  const webhook = failedWebhook(failure.reason)
+  const next =
+    webhook === undefined
+      ? 'fix the cause in that message; the step is retried automatically'
+      : `start the webhook ${webhook} in the surviving room, or set its failurePolicy to Ignore: kubectl get validatingwebhookconfigurations,mutatingwebhookconfigurations`
+  return { code: 'StepFailing', subject: [webhook ?? ''], reason: `${what} keeps failing: ${failure.reason}`, next }
 }
 
 const nodesOf = (verdicts: readonly PodVerdict[]): readonly string[] =>
@@ -46,11 +108,11 @@ function isRefusedByKubeVirt(workload: VmRecord, { snapshot }: PlanInput): boole
   return workload.state === 'ordered' && vmi?.syncFailure !== undefined && vmi.uid !== workload.uid && vmi.unschedulable === undefined
 }
 
-function firstNeed(
+function waitNeed(
   input: PlanInput,
   { workloads, verdicts, overtaken, unreleased, stuck }: Standstill,
   isOld: (subject: string, afterMs?: number) => boolean,
-): OperatorNeed | undefined {
+): Problem | undefined {
   const { committed, proofs } = input
   const needsKernelProof = (name: string): boolean =>
     keepingVolumes(input).includes(name) ||
@@ -67,7 +129,9 @@ function firstNeed(
   const twice = workloads.find((one) => one.state === 'moved' && one.newNode !== '' && !hasDate(one.node) && mayRunTwice(input, one))
   if (twice)
     return {
-      waitingFor: `${fullName(twice)}: ${twice.reason}`,
+      code: 'MayRunTwice',
+      subject: [twice.node],
+      reason: `${fullName(twice)}: ${twice.reason}`,
       next: `check immediately whether ${twice.node} is off; then: roomfence confirm-dead --node ${twice.node} --by NAME`,
     }
   const waiting = verdicts.filter(({ kind }) => kind === 'waiting')
@@ -76,32 +140,42 @@ function firstNeed(
     .filter((name) => !overtaken.has(name) && !hasDate(name) && isOld(name))
   if (unproved.length > 0)
     return {
-      waitingFor: `nothing proves that ${unproved.join(', ')} stopped, and no proof will arrive automatically`,
+      code: 'NoProof',
+      subject: unproved,
+      reason: `nothing proves that ${unproved.join(', ')} stopped, and no proof will arrive automatically`,
       next: `check that they are off; then: roomfence confirm-dead --node ${unproved.join(',')} --by NAME`,
     }
   const blocked = verdicts.filter(({ kind, pod }) => kind === 'blocked' && isOld(pod.uid))
   const [first] = blocked
   if (first)
     return {
-      waitingFor: `${blocked.length} pods are blocked; ${fullName(first.pod)}: ${first.reason}`,
+      code: 'Blocked',
+      subject: nodesOf(blocked),
+      reason: `${blocked.length} pods are blocked; ${fullName(first.pod)}: ${first.reason}`,
       next: `bring ${nodesOf(blocked).join(', ')} back; if that is not possible, see docs/runbook.md, "A workload is blocked"`,
     }
   const mounting = unreleased.filter((name) => isOld(`unmount ${name}`, input.config.volumeAttachmentDeadlineMs)).sort(compareText)
   if (mounting.length > 0)
     return {
-      waitingFor: `shared volumes may be mounted on ${mounting.join(', ')}, and the kubelet has not released them`,
+      code: 'VolumesMounted',
+      subject: mounting,
+      reason: `shared volumes may be mounted on ${mounting.join(', ')}, and the kubelet has not released them`,
       next: `repair the kubelet; if you cannot, switch the node off and then run: roomfence confirm-dead --node ${mounting.join(',')} --by NAME`,
     }
   const left = nodesOf(waiting).filter((name) => overtaken.has(name))
   if (left.length > 0 && isOld('overtaken'))
     return {
-      waitingFor: `${left.join(', ')}: ${overtaken.get(left[0] ?? '') ?? ''}`,
+      code: 'Overtaken',
+      subject: left,
+      reason: `${left.join(', ')}: ${overtaken.get(left[0] ?? '') ?? ''}`,
       next: `if they were not un-fenced: kubectl annotate node ${left.join(' ')} roomfence.io/unfenced-epoch-`,
     }
   const refused = workloads.find((workload) => isRefusedByKubeVirt(workload, input))
   if (refused && isOld('start'))
     return {
-      waitingFor: `${fullName(refused)}: ${refused.reason}`,
+      code: 'StartRefused',
+      subject: [fullName(refused)],
+      reason: `${fullName(refused)}: ${refused.reason}`,
       next: `remove the cause; see kubectl -n ${refused.namespace} describe vmi ${refused.name}`,
     }
   const [reason] = stuck
@@ -111,24 +185,24 @@ function firstNeed(
 }
 
 /** A controller that stays in the lost room is the likely cause of whatever is stuck. */
-function needOfStuck(reason: string, fence: string, verdicts: readonly PodVerdict[]): OperatorNeed {
+function needOfStuck(reason: string, fence: string, verdicts: readonly PodVerdict[]): Problem {
   const controller = verdicts.find(
     ({ kind, pod, classified }) => kind === 'skipped' && classified.podClass === 'control' && pod.owner?.kind === 'ReplicaSet',
   )
-  if (!controller) return { waitingFor: reason, next: `see status.stuck: kubectl get fence ${fence} -o yaml` }
+  if (!controller) return { code: 'Stuck', reason, next: `see status.stuck: kubectl get fence ${fence} -o yaml` }
   const { pod } = controller
   return {
-    waitingFor: `${reason}; the control pod ${fullName(pod)} was not moved: ${controller.reason}`,
+    code: 'ControlPodStays',
+    subject: [fullName(pod)],
+    reason: `${reason}; the control pod ${fullName(pod)} was not moved: ${controller.reason}`,
     next: `remove that toleration or opt-out from its Deployment, and then: kubectl -n ${pod.namespace} delete pod ${pod.name} --force`,
   }
 }
 
 // Virtual machines that others started elsewhere before anything proved that their node has stopped: they may run twice. Pure.
 
-type RunTwiceInput = Pick<PlanInput, 'committed' | 'snapshot' | 'proofs' | 'config'>
-
 /** Someone force-deleted its pod or Node. The danger ends when a proof holds. */
-export function mayRunTwice({ committed, snapshot, proofs, config }: RunTwiceInput, workload: VmRecord): boolean {
+export function mayRunTwice({ committed, snapshot, proofs, config }: PlanInput, workload: VmRecord): boolean {
   const node = committed.nodes.find((one) => one === workload.node)
   if (node === undefined || workload.proof !== '' || proofs.node(node).isProved) return false
   const claims = snapshot.vmis.get(fullName(workload))?.claims ?? []

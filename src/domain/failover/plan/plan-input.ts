@@ -18,8 +18,19 @@ export interface PlanInput {
   readonly isoTime: string
   /** Steps that the API server refused when they were last tried, by key, and why. */
   readonly refused?: ReadonlyMap<string, string>
+  /** Steps whose last attempt failed for any reason, by key. */
+  readonly failing?: ReadonlyMap<string, Failure>
+  /** The uids of the owners of pods that serve a webhook which gives no answer. */
+  readonly deadWebhookOwners?: ReadonlySet<string>
   /** The Leases and volumes that this agent has released, by key. */
   readonly released?: ReadonlySet<string>
+}
+
+export interface Failure {
+  readonly reason: string
+  /** The times of the first and the last of the failures in a row. */
+  readonly sinceMs: number
+  readonly lastMs: number
 }
 
 /** How long this agent has seen a subject wait. The first call starts the count. */

@@ -3,10 +3,9 @@ import type { FenceStatus, RecordedAttachment, RecordedNode, RecordedUnplaced } 
 import { compareText, fullName } from '../fence/names.ts'
 import { evictingTaints, fencedTaint, hasTaint, isOutOfService, taintText, toleratesTaint } from '../fence/taints.ts'
 import { attachmentNote } from './attachments.ts'
-import { operatorNeed, type Standstill } from './operator-need.ts'
+import { operatorNeed, refusalsOf, type Standstill, storedNeed } from './operator-need.ts'
 import type { AgeMs, PlanInput } from './plan-input.ts'
 import type { PodVerdict } from './pod-verdict.ts'
-import type { Stage } from './steps.ts'
 
 export function nodeRecords({ committed, snapshot, proofs }: PlanInput, waitingFor: ReadonlyMap<string, string>): readonly RecordedNode[] {
   const before = new Map(snapshot.recorded.nodes.map((node) => [node.name, node]))
@@ -52,45 +51,43 @@ const endangered = ({ committed, snapshot }: PlanInput, verdicts: readonly PodVe
     }),
   )
 
-interface StatusParts extends Pick<FenceStatus, 'workloads' | 'nodes' | 'leases' | 'volumeAttachments' | 'unplaced'> {
-  readonly stages: readonly Stage[]
-  readonly verdicts: readonly PodVerdict[]
+interface StatusParts extends Omit<Standstill, 'stuck'>, Pick<FenceStatus, 'nodes' | 'leases' | 'volumeAttachments' | 'unplaced'> {
   /** Attachments or scheduling decisions are pending. */
   readonly isOpen: boolean
-  /** Nodes that claim a later un-fence which this agent has not learned. */
-  readonly overtaken: Standstill['overtaken']
-  readonly unreleased: Standstill['unreleased']
-  readonly ageMs: AgeMs
 }
 
-export function nextStatus(input: PlanInput, parts: StatusParts): FenceStatus {
+export function nextStatus(input: PlanInput, parts: StatusParts, ageMs: AgeMs): FenceStatus {
   const { snapshot, committed, isoTime, frozenVolumes } = input
   const { recorded } = snapshot
-  const { workloads, verdicts, stages, overtaken, unreleased } = parts
-  const held = workloads.filter((workload) => workload.state === 'held').length
+  const { verdicts, stages, overtaken } = parts
+  const refusals = refusalsOf(input, stages)
+  const undeleted = new Map(refusals.deletes.map((step) => [('vm' in step && step.vm) || fullName(step.pod), step.reason]))
+  const workloads = parts.workloads.map((workload) => {
+    const refusal = undeleted.get(fullName(workload))
+    return refusal === undefined ? workload : { ...workload, reason: `its old pod cannot be deleted: ${refusal}` }
+  })
+  const held = workloads.filter((workload) => workload.state === 'held').length + refusals.deletes.length
   const waiting = verdicts.filter((verdict) => verdict.kind === 'waiting' || verdict.kind === 'blocked').length
-  const stuck = [...frozenVolumes(committed.nodes), ...endangered(input, verdicts), ...stuckThings(verdicts, parts.volumeAttachments)]
-  const acting =
-    stages.some((stage) => stage.steps.length > 0) || workloads.some((workload) => workload.state === 'ordered') || parts.isOpen
-  const operator = operatorNeed(input, { workloads, verdicts, overtaken, unreleased, stuck }, parts.ageMs)
-  // A dry run stays in `Recorded`.
-  const phase = committed.isDryRun
-    ? 'Recorded'
-    : operator.next !== ''
-      ? 'NeedsOperator'
-      : acting
-        ? 'Acting'
-        : waiting > 0 || stuck.length > 0 || overtaken.size > 0
-          ? 'Waiting'
-          : 'Finished'
+  const stalled = [...frozenVolumes(committed.nodes), ...endangered(input, verdicts), ...stuckThings(verdicts, parts.volumeAttachments)]
+  const need = operatorNeed(input, { ...parts, stuck: stalled }, refusals, ageMs)
+  const stuck = [
+    ...stalled,
+    ...refusals.taints.map(({ node, taint, reason }) => `node ${node} cannot be tainted with ${taint}: ${reason}`),
+    ...refusals.deletes.map(({ pod, reason }) => `pod ${fullName(pod)} cannot be deleted: ${reason}`),
+    ...(need?.code === 'StepFailing' ? [need.reason] : []),
+  ]
+  const isActing = stages.length > 0 || workloads.some((workload) => workload.state === 'ordered') || parts.isOpen
+  const progress = isActing ? 'Acting' : waiting > 0 || stuck.length > 0 || overtaken.size > 0 ? 'Waiting' : 'Finished'
+  const phase = committed.isDryRun ? 'Recorded' : need ? 'NeedsOperator' : progress
+  const refused = Object.entries(refusals).flatMap(([what, { length }]) => (length > 0 ? [`; ${length} ${what} refused`] : []))
   const vms = workloads.filter((workload) => workload.kind !== 'Pod')
   const running = vms.filter(({ state, newNode }) => state === 'running' || (state === 'moved' && newNode !== '')).length
   return {
     ...recorded,
     phase,
-    operator,
+    operator: storedNeed(need),
     carriedOutBy: committed.carriedOutBy,
-    message: `${committed.isDryRun ? 'dry run, nothing is done: ' : ''}${running} of ${vms.length} VMs run elsewhere; ${waiting} pods wait or are blocked; ${stuck.length} stuck; ${parts.unplaced.length} unplaced`,
+    message: `${committed.isDryRun ? 'dry run, nothing is done: ' : ''}${running} of ${vms.length} VMs run elsewhere; ${waiting} pods wait or are blocked; ${stuck.length} stuck; ${parts.unplaced.length} unplaced${refused.join('')}`,
     nodes: parts.nodes,
     workloads,
     leases: parts.leases,
@@ -118,16 +115,16 @@ export const UNPLACED_SHOWN = 200
 export interface Unplaced {
   readonly all: readonly RecordedUnplaced[]
   /** At least one pod has not been considered by the scheduler, or has not waited long. */
-  readonly isYoung: boolean
+  readonly isBeforeDeadline: boolean
 }
 
 /** Unscheduled pods created since the fence. A launcher is reported as its VM. DaemonSet pods and gated pods are ignored. */
 export function unplacedWorkloads({ snapshot, config }: PlanInput, ageMs: AgeMs): Unplaced {
   const all: RecordedUnplaced[] = []
-  let isYoung = false
+  let isBeforeDeadline = false
   for (const pod of snapshot.unbound) {
     if (pod.isTerminating || pod.isGated || pod.owner?.kind === 'DaemonSet') continue
-    if (ageMs(`unbound ${pod.uid}`) < config.vmDeadlineMs) isYoung = true
+    if (ageMs(`unbound ${pod.uid}`) < config.vmDeadlineMs) isBeforeDeadline = true
     if (pod.unschedulable === undefined) continue
     const vmi = pod.owner?.kind === 'VirtualMachineInstance' ? pod.owner.name : undefined
     all.push({
@@ -140,7 +137,6 @@ export function unplacedWorkloads({ snapshot, config }: PlanInput, ageMs: AgeMs)
       reason: pod.unschedulable,
     })
   }
-  const key = ({ namespace, name }: RecordedUnplaced): string => `${namespace}/${name}`
-  all.sort((a, b) => (key(a) < key(b) ? -1 : 1))
-  return { all, isYoung }
+  all.sort((a, b) => compareText(fullName(a), fullName(b)))
+  return { all, isBeforeDeadline }
 }

@@ -57,21 +57,12 @@ export function planFailover(given: PlanInput): Plan {
   const { eligible, releasing } = outOfService
   const proofsInMs = firstProofsInMs(input, verdicts, ageMs)
   const isAwaitingProofs = proofsInMs !== undefined && !input.committed.isDryRun
-  const stages = stagesOf(input, {
-    overtaken,
-    verdicts,
-    isAwaitingProofs,
-    eligible,
-    releasing,
-    cleared,
-    waves,
-    leaseSteps: releases.steps,
-    vmSteps: followed.steps,
-  })
+  const findings = { overtaken, verdicts, isAwaitingProofs, eligible, releasing, cleared, waves }
+  const stages = stagesOf(input, { ...findings, leaseSteps: releases.steps, vmSteps: followed.steps })
   const attachments = followAttachments(input, verdicts, ageMs)
   const unplaced = unplacedWorkloads(input, ageMs)
   const unreleased = unreleasedNodes(input, releasing, verdicts, attachments)
-  const reached = nextStatus(input, {
+  const parts = {
     stages,
     verdicts,
     workloads: followed.workloads,
@@ -79,11 +70,11 @@ export function planFailover(given: PlanInput): Plan {
     leases,
     volumeAttachments: attachments.left,
     unplaced: unplaced.all,
-    isOpen: attachments.isYoung || unplaced.isYoung || unreleased.length > 0,
+    isOpen: attachments.isBeforeDeadline || unplaced.isBeforeDeadline || unreleased.length > 0,
     unreleased,
     overtaken,
-    ageMs,
-  })
+  }
+  const reached = nextStatus(input, parts, ageMs)
   const settlesInMs = settlingMs(reached, input, ageMs)
   const readyInMs = verdicts.flatMap((verdict) => (verdict.kind === 'waiting' ? [verdict.readyInMs] : []))
   return {
@@ -233,7 +224,7 @@ export interface FollowedVms {
   readonly workloads: readonly VmRecord[]
   readonly steps: readonly Step[]
   /** They cannot be placed now, and why. */
-  readonly unplaced: readonly { readonly workload: string; readonly reason: string }[]
+  readonly unplaced: readonly { readonly workload: string; readonly code: string; readonly reason: string }[]
 }
 
 function followVms(input: PlanInput, workloads: readonly VmRecord[], ageMs: AgeMs): FollowedVms {
@@ -243,7 +234,7 @@ function followVms(input: PlanInput, workloads: readonly VmRecord[], ageMs: AgeM
   const replacements = replacementsBySet(snapshot, workloads)
   const ended = workloads.filter((workload) => workload.kind !== 'Pod' && hasEnded(workload, snapshot)).length
   const steps: Step[] = []
-  const unplaced: { workload: string; reason: string }[] = []
+  const unplaced: { workload: string; code: string; reason: string }[] = []
   const next = workloads.map((workload): VmRecord => {
     if (workload.kind === 'Pod' || workload.state !== 'ordered' || podOwners.has(workload.uid)) return workload
     const name = fullName(workload)
@@ -253,7 +244,7 @@ function followVms(input: PlanInput, workloads: readonly VmRecord[], ageMs: AgeM
     const controllerIdleMs = ageMs(`ended instances ${ended}`)
     const vm = snapshot.vms.get(name)
     const followUp = followVm({ record: workload, vm, vmi, replacement, fencedNodes, clearedForMs, controllerIdleMs }, config)
-    if (followUp.isUnplaced === true) unplaced.push({ workload: name, reason: followUp.reason })
+    if (followUp.isUnplaced === true) unplaced.push({ workload: name, code: vmi?.uid ?? '', reason: followUp.reason })
     // If someone else deleted the pod, do not speed up the restart.
     if (followUp.action?.kind === 'touch-vmi' && workload.proof === '') return { ...workload, reason: followUp.reason }
     if (followUp.action !== undefined && workload.proof === '') {

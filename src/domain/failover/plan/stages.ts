@@ -54,7 +54,21 @@ export function stagesOf(input: PlanInput, findings: Findings): readonly Stage[]
     { name: 'virtual machines', isBarrier: false, steps: findings.vmSteps },
     { name: 'hot-plug pods left over', isBarrier: false, steps: hotplugSteps(cleared, input.snapshot) },
   ]
-  return stages.filter((stage) => stage.steps.length > 0)
+  return withWebhookPodsFirst(input, stages).filter((stage) => stage.steps.length > 0)
+}
+
+/**
+ * The taints come before every delete, so a webhook that died with the room and refuses them would keep its own pod from being replaced.
+ * Its pods are therefore deleted first, but only those that need no proof. Until the taints are set, a replacement can land on a fenced
+ * node. It has the same owner, and is deleted again.
+ */
+function withWebhookPodsFirst({ deadWebhookOwners: owners }: PlanInput, stages: readonly Stage[]): readonly Stage[] {
+  if (!owners?.size || !stages.some(({ isBarrier, steps }) => isBarrier && steps.length > 0)) return stages
+  const isOfWebhook = (step: Step): boolean => step.kind === 'delete-pod' && step.proof === 'none' && owners.has(step.pod.owner?.uid ?? '')
+  return [
+    { name: 'pods of dead webhooks', isBarrier: false, steps: stages.flatMap(({ steps }) => steps.filter(isOfWebhook)) },
+    ...stages.map((stage) => ({ ...stage, steps: stage.steps.filter((step) => !isOfWebhook(step)) })),
+  ]
 }
 
 function fencedTaintSteps({ committed, snapshot }: PlanInput, overtaken: ReadonlyMap<string, string>): readonly Step[] {

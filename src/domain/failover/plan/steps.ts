@@ -43,6 +43,10 @@ export type Step = StepBase &
     | { readonly kind: 'vm'; readonly workload: VmRecord; readonly action: VmAction }
   )
 
+/** A pod that cannot be marked as failed is not deleted either. */
+export const isDelete = (step: Step): step is Extract<Step, { readonly kind: 'delete-pod' | 'fail-pod' }> =>
+  step.kind === 'delete-pod' || step.kind === 'fail-pod'
+
 export interface Stage {
   readonly name: string
   readonly isBarrier: boolean

@@ -3,7 +3,7 @@ import { createWritten } from '../../../../src/app/agent/requests/cluster-reques
 import { missingPolicies } from '../../../../src/app/agent/requests/policies.ts'
 import { publishIdentity } from '../../../../src/app/agent/state/membership-source.ts'
 import { clusterId, epoch, incarnation, nodeId, room } from '../../../../src/consensus/protocol/ids.ts'
-import { createExecutor } from '../../../../src/domain/failover/executor/execute.ts'
+import { Executor } from '../../../../src/domain/failover/executor/execute.ts'
 import { ensureFence, writeFenceStatus } from '../../../../src/domain/failover/fence/fence-object.ts'
 import type { CommittedFence } from '../../../../src/domain/failover/fence/fence.ts'
 import { fencedTaint, immuneTolerations, outOfServiceTaint } from '../../../../src/domain/failover/fence/taints.ts'
@@ -149,7 +149,7 @@ export async function legitimateWrites(setting: Setting): Promise<readonly strin
       await writeFenceStatus(client, fence, { ...fence.status, phase: 'Acting', carriedOutBy: 'a1' })
     })
     const done: string[] = []
-    const executor = createExecutor({
+    const executor = new Executor({
       client,
       config: defaultFailoverConfig,
       clock,
