@@ -1,7 +1,8 @@
 /** The Fence of a lost room and KubeVirt's objects for its VM `shop/db`. The room's last sign of life is at second 0. */
 import type { Fence, FenceStatus, VmRecord } from '../../src/domain/failover/fence/fence.ts'
 import { fullName } from '../../src/domain/failover/fence/names.ts'
-import { liveInstance, liveVm, type LiveVms, type VmInventory } from '../../src/domain/failover/outcome/live-vms.ts'
+import type { LiveVms, VmInventory } from '../../src/domain/failover/outcome/vm-outcome.ts'
+import { virtualMachineInstanceView, virtualMachineView } from '../../src/lib/kubernetes/resources.ts'
 import { exampleRecord } from './failover-examples.ts'
 import { fenceOfRoomB } from './watched.ts'
 
@@ -42,7 +43,7 @@ export const instanceOf = (status: object = {}, uid = 'new') => ({
 export function liveOf(...objects: readonly { readonly kind: string }[]): LiveVms {
   const keyed = <View extends typeof metadata>(kind: string, project: (object: unknown) => View): ReadonlyMap<string, View> =>
     new Map(objects.flatMap((object) => (object.kind === kind ? [project(object)] : [])).map((view) => [fullName(view), view]))
-  return { vms: keyed('VirtualMachine', liveVm), instances: keyed('VirtualMachineInstance', liveInstance) }
+  return { vms: keyed('VirtualMachine', virtualMachineView), instances: keyed('VirtualMachineInstance', virtualMachineInstanceView) }
 }
 
 /** Running VMs by name, with their nodes. Each has one DRBD volume of its own name. */

@@ -5,9 +5,10 @@ import type { Member } from '../../consensus/protocol/membership.ts'
 import { hasPermit } from '../../consensus/protocol/running.ts'
 import { fenceWithinMs } from '../../consensus/protocol/timings.ts'
 import { fullName } from '../../domain/failover/fence/names.ts'
-import type { LiveInstance } from '../../domain/failover/outcome/live-vms.ts'
 import type { VmForecast } from '../../domain/failover/outcome/protection.ts'
 import type { VmOutcome } from '../../domain/failover/outcome/vm-outcome.ts'
+import { ioErrorOf } from '../../domain/failover/plan/vm.ts'
+import type { VirtualMachineInstanceView } from '../../lib/kubernetes/resources.ts'
 import type { AgentFacts } from './agent-facts.ts'
 import { witnessState } from './room-loss.ts'
 import type { Stall } from '../../domain/failover/fence/fence.ts'
@@ -121,11 +122,12 @@ function frozenOn({ state, storage, reported }: SiteFacts, node: string): Readon
 type VmJudgement = Pick<SiteVm, 'state' | 'reason'>
 
 /** KubeVirt calls an instance Running for as long as its node is silent, so the node's state comes first. */
-function instanceJudge(facts: SiteFacts, nodes: readonly SiteNode[]): (instance: LiveInstance) => VmJudgement {
+function instanceJudge(facts: SiteFacts, nodes: readonly SiteNode[]): (instance: VirtualMachineInstanceView) => VmJudgement {
   const byName = new Map(nodes.map((one) => [one.node, { state: one.state, frozen: frozenOn(facts, one.node) }]))
   const isAnySilent = nodes.some(({ state }) => state === 'silent')
   const isBlind = !facts.state.process.isApiReachable
-  return ({ namespace, node, phase, claims, ioError, isPausedByUser }) => {
+  return (instance) => {
+    const { namespace, nodeName: node, phase, claims, pause } = instance
     if (phase === 'Succeeded' || phase === 'Failed') return { state: 'off', reason: `its instance has ${phase.toLowerCase()}` }
     if (phase !== 'Running') return isBlind ? { state: 'unknown', reason: 'no API server answers' } : { state: 'starting' }
     const { state, frozen } = byName.get(node) ?? {}
@@ -133,8 +135,9 @@ function instanceJudge(facts: SiteFacts, nodes: readonly SiteNode[]): (instance:
     if (state === 'fenced' || state === 'maintenance')
       return { state: isBlind || facts.state.brakes.isDryRun ? 'unknown' : 'starting', reason: `${node} is fenced` }
     if (state === 'paused') return { state: 'paused', reason: `${node} has no majority` }
+    const ioError = ioErrorOf(instance)
     if (ioError !== undefined) return { state: 'down', reason: ioError }
-    if (isPausedByUser) return { state: 'off', reason: 'paused by its user' }
+    if (pause?.reason === 'PausedByUser') return { state: 'off', reason: 'paused by its user' }
     const resources = claims.map((claim) => facts.inventory?.resources.get(`${namespace}/${claim}`))
     if (resources.some((resource) => resource !== undefined && frozen?.has(resource)))
       return { state: 'frozen', reason: 'its disk waits for a lost replica' }
@@ -151,7 +154,7 @@ function siteVms(known: AgentFacts, nodes: readonly SiteNode[]): readonly SiteVm
   const judge = instanceJudge(known, nodes)
   const vms = new Map<string, SiteVm>()
   for (const [key, instance] of inventory.instances) {
-    const { namespace, name, node } = instance
+    const { namespace, name, nodeName: node } = instance
     vms.set(key, { namespace, name, node, ...judge(instance) })
   }
   // An incident knows why a VM has no running instance. Without an API server, that may be outdated.
@@ -160,12 +163,12 @@ function siteVms(known: AgentFacts, nodes: readonly SiteNode[]): readonly SiteVm
   const apply = ({ namespace, name, state, reason }: VmOutcome): void => {
     const key = fullName({ namespace, name })
     const instance = inventory.instances.get(key)
-    if (state === 'running' || (instance?.phase === 'Running' && !fenced.has(instance.node)) || (state === 'off' && !instance)) return
+    if (state === 'running' || (instance?.phase === 'Running' && !fenced.has(instance.nodeName)) || (state === 'off' && !instance)) return
     const judged = state === 'starting' && !isCurrent ? 'unknown' : state
     vms.set(key, {
       namespace,
       name,
-      node: instance?.node ?? '',
+      node: instance?.nodeName ?? '',
       state: judged,
       ...(reason && state !== 'starting' && { reason: reason.message }),
     })
@@ -253,7 +256,7 @@ export function followStalls(before: readonly Stall[], facts: SiteFacts, wallMs:
     // A stall that begins before the last one ended is the same one.
     if (last && (last.isOpen || Date.parse(last.from) + 1_000 * last.seconds >= fromMs)) extended[index] = { ...last, isOpen: true }
     else {
-      const { namespace, name, node } = instance
+      const { namespace, name, nodeName: node } = instance
       extended.push({ namespace, name, node, state, from: new Date(fromMs).toISOString(), seconds: 0, isOpen: true })
     }
   }

@@ -3,7 +3,8 @@ import type { Stall } from '../../domain/failover/fence/fence.ts'
 import { fullName } from '../../domain/failover/fence/names.ts'
 import type { Incident } from '../../domain/failover/outcome/losses.ts'
 import type { Protection, VmForecast } from '../../domain/failover/outcome/protection.ts'
-import type { VmOutcome, VmState } from '../../domain/failover/outcome/vm-outcome.ts'
+import type { VmState } from '../../domain/failover/fence/fence.ts'
+import type { VmOutcome } from '../../domain/failover/outcome/vm-outcome.ts'
 import { inColumns } from './columns.ts'
 
 const STATE_WORDS: Readonly<Record<VmState, string>> = { down: 'DOWN', starting: 'starting', off: 'off', running: 'runs' }

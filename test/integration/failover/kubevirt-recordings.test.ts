@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { defaultFailoverConfig, exampleRecord } from '../../support/failover-examples.ts'
-import { followVm, type VmFollowUp } from '../../../src/domain/failover/plan/vm.ts'
+import { advanceVm } from '../../../src/domain/failover/plan/vm.ts'
 import {
   type PodView,
   podView,
@@ -58,25 +58,19 @@ function followed(
     if (t < fencedAtS) before = vmi ?? before
     if (kind === 'Pod' && type === 'DELETED' && t > 0 && podView(object).uid === launcher?.uid) clearedAtS ??= t
     if (clearedAtS === undefined || before === undefined) continue
-    const followUp: VmFollowUp = followVm(
-      {
-        record: exampleRecord(before.name, {
-          namespace: before.namespace,
-          uid: before.uid,
-          node: before.nodeName,
-          runStrategy: vm?.runStrategy ?? '',
-          phaseBefore: before.isTerminating ? 'Terminating' : before.phase,
-        }),
-        vm,
-        vmi,
-        fencedNodes: new Set(['room-b-n1', 'room-b-n2', 'room-b-n3', 'room-b-n4']),
-        controllerIdleMs: Infinity,
-        clearedForMs: (t - clearedAtS) * 1_000,
-      },
-      { ...defaultFailoverConfig, onceVms: 'restart' },
+    const { record, fate } = advanceVm(
+      exampleRecord(before.name, {
+        namespace: before.namespace,
+        uid: before.uid,
+        node: before.nodeName,
+        runStrategy: vm?.runStrategy ?? '',
+        phaseBefore: before.isTerminating ? 'Terminating' : before.phase,
+      }),
+      { vm, vmi, fencedNodes: ['room-b-n1', 'room-b-n2', 'room-b-n3', 'room-b-n4'] },
+      { config: { ...defaultFailoverConfig, onceVms: 'restart' }, controllerIdleMs: Infinity, clearedForMs: (t - clearedAtS) * 1_000 },
     )
-    if (states.at(-1) !== followUp.state) states.push(followUp.state)
-    if (followUp.action !== undefined) actions.add(followUp.action.kind)
+    if (states.at(-1) !== record.state) states.push(record.state)
+    if (fate.action !== undefined) actions.add(fate.action.kind)
   }
   return { states, actions: [...actions], launcher }
 }

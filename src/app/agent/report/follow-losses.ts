@@ -9,7 +9,6 @@ import { readFence, readFences, writeFenceReport, writeFenceStatus } from '../..
 import type { Fence, FenceReport, Stall } from '../../../domain/failover/fence/fence.ts'
 import { fenceId, fullName } from '../../../domain/failover/fence/names.ts'
 import { earlyVms, MAX_REPORTED, stallsDuring } from '../../../domain/failover/outcome/fence-report.ts'
-import { followSurvivors, type LiveVm, liveVm } from '../../../domain/failover/outcome/live-vms.ts'
 import {
   type FenceOutcomes,
   fenceSummary,
@@ -22,9 +21,9 @@ import {
   MAX_FENCES,
   noLosses,
 } from '../../../domain/failover/outcome/losses.ts'
-import { recordedOutcome, vmOutcomes } from '../../../domain/failover/outcome/vm-outcome.ts'
-import { paths } from '../../../lib/kubernetes/resources.ts'
-import { type Collection, startCollection } from '../../../lib/kubernetes/watch.ts'
+import { followSurvivors, recordedOutcome, vmOutcomes } from '../../../domain/failover/outcome/vm-outcome.ts'
+import type { Subscription } from '../../../lib/kubernetes/cache.ts'
+import type { VirtualMachineView } from '../../../lib/kubernetes/resources.ts'
 import { createPoll } from '../../../lib/time/poll.ts'
 import type { VmWatch } from './vm-watch.ts'
 
@@ -57,7 +56,7 @@ export class IncidentFollower {
   #followed = new Map<number, FenceOutcomes>()
   #older: readonly FenceSummary[] = []
   #losses = noLosses
-  #vms: Collection<LiveVm> | undefined
+  #vms: Subscription<VirtualMachineView> | undefined
   #seenVersion = 0
   /** The reports last written, by epoch. */
   readonly #reported = new Map<number, string>()
@@ -207,7 +206,7 @@ export class IncidentFollower {
     const { instances, stalls } = this.#sources
     const state = this.#env.state()
     const watchdogs = [...state.process.contacts.values()].map(({ statement }) => statement?.watchdogMs ?? 0)
-    const proofWithinMs = silentAfterMs(proofTimesOf(state), Math.max(0, ...watchdogs))
+    const maxProofMs = silentAfterMs(proofTimesOf(state), Math.max(0, ...watchdogs))
     const known = this.#followed.get(fence.spec.epoch)
     const live = this.#live()
     // A judgement of the Fence alone is no observation, so it must not time a VM's return.
@@ -215,7 +214,7 @@ export class IncidentFollower {
     const nowMs = Date.parse(this.#env.isoTime())
     const survivors = live ? followSurvivors(known?.survivors, fence, live, nowMs) : known?.survivors
     const early = earlyVms(fence, [...(known?.early ?? []), ...instances.stopped()])
-    const outcomes = vmOutcomes({ fence, live, before, survivors, early, nowMs, proofWithinMs })
+    const outcomes = vmOutcomes({ fence, live, before, survivors, early, nowMs, maxProofMs })
     const result = { fence, survivors, early, stalls: stallsDuring(fence, stalls()), outcomes }
     if (live || before) this.#observed.add(result)
     return result
@@ -235,13 +234,7 @@ export class IncidentFollower {
   #watch(isNeeded: boolean): void {
     if (isNeeded === (this.#vms !== undefined)) return
     this.#vms?.stop()
-    const onChange = (): void => {
-      this.#isChanged = true
-    }
-    const { client } = this.#env
-    this.#vms = isNeeded
-      ? startCollection<LiveVm>({ client, keyOf: fullName, onChange, path: paths.virtualMachines, project: liveVm })
-      : undefined
+    this.#vms = isNeeded ? this.#env.cluster.vms.subscribe({ onChange: () => void (this.#isChanged = true) }) : undefined
   }
 
   #isUnwritten(one: FenceOutcomes): boolean {

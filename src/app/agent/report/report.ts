@@ -49,7 +49,6 @@ export class Report {
   #agents: readonly OtherAgent[] = []
   #stalls: readonly Stall[] = []
   #hasFailed = false
-  #lastFence = Infinity
   #stallsAtMs = -Infinity
   #published: { readonly count: ClusterCount; readonly atMs: number } | undefined
   #countReadAtMs: number
@@ -86,12 +85,7 @@ export class Report {
   #review(): void {
     const { state, nowMs, isoTime } = this.#env
     const { storage } = this.#sources
-    const { membership } = state().durable
-    if (!membership) return
-    const lastFence = Math.max(...membership.members.map((member) => member.lastFence))
-    // The API server of the watch may have been in the fenced room, and the coordinator's times go into the record.
-    if (lastFence > this.#lastFence && this.#sources.isCoordinator()) this.#instances.relist()
-    this.#lastFence = lastFence
+    if (!state().durable.membership) return
     if (state().process.isApiReachable) this.#instances.review()
     if (nowMs() - this.#countReadAtMs >= (this.#count() ? COUNT_EVERY_MS : COUNT_RETRY_MS)) void this.#readCount()
     const inventory = this.#instances.inventory()

@@ -5,10 +5,11 @@
 import type { Env } from '../../../domain/env.ts'
 import type { EarlyVm } from '../../../domain/failover/fence/fence.ts'
 import { fullName } from '../../../domain/failover/fence/names.ts'
-import { type LiveInstance, liveInstance, type VmInventory } from '../../../domain/failover/outcome/live-vms.ts'
-import { paths, persistentVolumeView } from '../../../lib/kubernetes/resources.ts'
+import type { VmInventory } from '../../../domain/failover/outcome/vm-outcome.ts'
+import { kindOf } from '../../../domain/failover/plan/record.ts'
+import type { Subscription } from '../../../lib/kubernetes/cache.ts'
+import { paths, persistentVolumeView, type VirtualMachineInstanceView } from '../../../lib/kubernetes/resources.ts'
 import { resourceOfHandle } from '../../../lib/kubernetes/volumes.ts'
-import { type Collection, startCollection } from '../../../lib/kubernetes/watch.ts'
 import { createPoll } from '../../../lib/time/poll.ts'
 
 /** Long enough for a fence that waits for an operator or for an API server. */
@@ -21,9 +22,9 @@ const RELIST_MIN_INTERVAL_MS = 5_000
 export class VmWatch {
   readonly #env: Env
   readonly #volumes
-  #collection: Collection<LiveInstance> | undefined
-  /** As the collection has them, but with the times of the changes that this agent saw. */
-  readonly #instances = new Map<string, LiveInstance>()
+  #watch: Subscription<VirtualMachineInstanceView> | undefined
+  /** As the watch has them, but with the times of the changes that this agent saw. */
+  readonly #instances = new Map<string, VirtualMachineInstanceView>()
   #resources: ReadonlyMap<string, string> = new Map()
   #stopped: EarlyVm[] = []
   #version = 0
@@ -40,42 +41,35 @@ export class VmWatch {
       everyMs: VOLUMES_MIN_INTERVAL_MS,
       onError: () => {},
     })
-    env.signal.addEventListener('abort', () => this.#collection?.stop())
+    env.signal.addEventListener('abort', () => this.#watch?.stop())
   }
 
   /** Call it while an API server answers. */
   review(): void {
-    const { client, signal } = this.#env
+    const { cluster, signal, nowMs } = this.#env
     if (signal.aborted) return
-    this.#collection ??= startCollection<LiveInstance>({
-      client,
-      path: paths.virtualMachineInstances,
-      project: liveInstance,
-      keyOf: fullName,
+    this.#watch ??= cluster.vmis.subscribe({
       onEnding: (ending) => {
         this.#isOutdated ||= ending !== 'closed' && ending !== 'absent' && ending !== 'throttled'
       },
       onChange: ({ item }) => {
         if (!item) this.#isOutdated = false
-        const current = this.#collection?.items() ?? new Map<string, LiveInstance>()
+        const current = this.#watch?.items() ?? new Map<string, VirtualMachineInstanceView>()
         for (const name of item ? [fullName(item)] : new Set([...this.#instances.keys(), ...current.keys()]))
           this.#update(name, current.get(name), item !== undefined)
         this.#version += 1
       },
     })
-    if (this.#isOutdated && this.#env.nowMs() - this.#relistedAtMs >= RELIST_MIN_INTERVAL_MS) this.relist()
+    if (this.#isOutdated && nowMs() - this.#relistedAtMs >= RELIST_MIN_INTERVAL_MS) {
+      this.#relistedAtMs = nowMs()
+      this.#watch.relist()
+    }
     if (this.#isVolumeMissing) this.#volumes.runIfDue()
-  }
-
-  /** A watch does not notice at once that its API server has lost power. */
-  relist(): void {
-    this.#relistedAtMs = this.#env.nowMs()
-    this.#collection?.relist()
   }
 
   /** Undefined until the first list. */
   inventory(): VmInventory | undefined {
-    return this.#collection?.isFresh() === true
+    return this.#watch?.isFresh() === true
       ? { instances: this.#instances, resources: this.#resources, isOutdated: this.#isOutdated }
       : undefined
   }
@@ -91,16 +85,16 @@ export class VmWatch {
   }
 
   /** @param isTimely the change has just happened. A list may report one that is much older. */
-  #update(key: string, next: LiveInstance | undefined, isTimely: boolean): void {
+  #update(key: string, next: VirtualMachineInstanceView | undefined, isTimely: boolean): void {
     const before = this.#instances.get(key)
     const at = this.#env.isoTime()
     const isSameRun = before?.phase === 'Running' && next?.phase === 'Running' && before.uid === next.uid
     // An instance that is deleted while it runs was stopped on purpose.
     const isDeleted = before?.isTerminating === true || (isTimely && next?.isTerminating !== false)
     if (before?.phase === 'Running' && !isSameRun && !isDeleted) {
-      const { kind, namespace, name, uid, node } = before
+      const { namespace, name, uid, nodeName: node } = before
       const member = this.#env.state().durable.membership?.members.find((one) => one.node === node && one.standing === 'fenced')
-      this.#stopped.push({ kind, namespace, name, uid, node, at, fencedIn: member?.lastFence })
+      this.#stopped.push({ kind: kindOf(before), namespace, name, uid, node, at, fencedIn: member?.lastFence })
       while (this.#stopped.length > MAX_STOPPED || Date.parse(this.#stopped[0]?.at ?? at) < Date.parse(at) - STOPPED_KEPT_MS)
         this.#stopped.shift()
     }
@@ -108,8 +102,11 @@ export class VmWatch {
     // KubeVirt's own times have whole seconds, by another clock.
     const runningAt = isSameRun ? before.runningAt : next.phase === 'Running' && isTimely ? at : next.runningAt
     this.#instances.set(key, { ...next, runningAt })
-    if (next.phase === 'Running' && !next.claims.every((claim) => this.#resources.has(`${next.namespace}/${claim}`)))
-      this.#isVolumeMissing = true
+    this.#isVolumeMissing ||= this.#lacksVolume(next)
+  }
+
+  #lacksVolume({ namespace, phase, claims }: VirtualMachineInstanceView): boolean {
+    return phase === 'Running' && claims.some((claim) => !this.#resources.has(`${namespace}/${claim}`))
   }
 
   async #readVolumes(): Promise<void> {
@@ -120,9 +117,7 @@ export class VmWatch {
     }
     const version = this.#version
     this.#resources = new Map((await client.list(paths.persistentVolumes, { project, limit: VOLUMES_PAGE, signal })).items)
-    const isMissing = ({ namespace, phase, claims }: LiveInstance): boolean =>
-      phase === 'Running' && claims.some((claim) => !this.#resources.has(`${namespace}/${claim}`))
     // Only an instance that changed during the read can have a volume that another read would find.
-    this.#isVolumeMissing = version !== this.#version && [...this.#instances.values()].some(isMissing)
+    this.#isVolumeMissing = version !== this.#version && [...this.#instances.values()].some((instance) => this.#lacksVolume(instance))
   }
 }

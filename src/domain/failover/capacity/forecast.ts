@@ -13,7 +13,7 @@ import type { PlanInput } from '../plan/plan-input.ts'
 import { type Plan, planFailover } from '../plan/plan.ts'
 import type { PodVerdict } from '../plan/pod-verdict.ts'
 import { volumesByClaim } from '../plan/snapshot.ts'
-import { followVm, isFinal } from '../plan/vm.ts'
+import { advanceVm, isFinal } from '../plan/vm.ts'
 import type { SeenCluster, SeenPod } from './read-cluster.ts'
 
 export interface ForecastInput extends Pick<PlanInput, 'committed' | 'snapshot' | 'dataGate' | 'config'> {
@@ -177,10 +177,7 @@ const judged = (state: VmForecast['state'], code: NonNullable<VmForecast['reason
 function stopOf(record: VmRecord, { kind, reason, classified: { vm, vmi } }: PodVerdict, { committed, config }: ForecastInput) {
   if (kind === 'skipped') return judged('off', 'OptedOut', reason)
   const failed = vmi && { ...vmi, phase: 'Failed' }
-  const end = followVm(
-    { record, vm, vmi: failed, fencedNodes: new Set<string>(committed.nodes), clearedForMs: 0, controllerIdleMs: 0 },
-    config,
-  )
+  const end = advanceVm(record, { vm, vmi: failed, fencedNodes: committed.nodes }, { config, clearedForMs: 0, controllerIdleMs: 0 }).record
   if (end.state === 'stopped') return judged('off', 'RunStrategy', end.reason)
   return end.state === 'failed' ? judged('unprotected', 'NotRestarted', end.reason) : undefined
 }

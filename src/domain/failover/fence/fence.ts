@@ -224,21 +224,30 @@ export type WorkloadState = VmRecord['state']
 export const isSettled = (state: WorkloadState): boolean =>
   state === 'running' || state === 'stopped' || state === 'failed' || state === 'cleared' || state === 'moved'
 
+/** `down` needs an operator. `off` is intended: by the VM's policy, or because an operator stopped or deleted it. */
+export type VmState = 'down' | 'starting' | 'off' | 'running'
+
+/** What can happen to a VM. Each fate has the state that operators see, and the state that the Fence records. */
+export const FATES = {
+  AwaitingProof: ['starting', 'waiting'],
+  AwaitingWave: ['starting', 'waiting'],
+  Blocked: ['down', 'held'],
+  OptedOut: ['off', 'skipped'],
+  Starting: ['starting', 'ordered'],
+  Unschedulable: ['down', 'ordered'],
+  KubeVirtError: ['down', 'ordered'],
+  Running: ['running', 'running'],
+  IOError: ['down', 'running'],
+  RunStrategy: ['off', 'stopped'],
+  Stopped: ['off', 'stopped'],
+  Deleted: ['off', 'stopped'],
+  Failed: ['down', 'failed'],
+  NoVirtualMachine: ['down', 'failed'],
+} as const satisfies Record<string, readonly [VmState, string]>
+
+export type FateCode = keyof typeof FATES
+type ReasonCode = Exclude<FateCode, 'Running'>
 export type VmReason = NonNullable<RecordedOutcome['reason']>
-type ReasonCode =
-  | 'AwaitingProof'
-  | 'AwaitingWave'
-  | 'Starting'
-  | 'Blocked'
-  | 'Failed'
-  | 'NoVirtualMachine'
-  | 'Unschedulable'
-  | 'KubeVirtError'
-  | 'IOError'
-  | 'OptedOut'
-  | 'RunStrategy'
-  | 'Stopped'
-  | 'Deleted'
 
 export interface Fence {
   readonly name: string

@@ -1,9 +1,8 @@
 /** The recent fences and their VMs, in a form of bounded size. Pure. */
-import type { EarlyVm, Fence, FenceStatus, OperatorNeed, Stall } from '../fence/fence.ts'
+import type { EarlyVm, Fence, FenceStatus, OperatorNeed, Stall, VmState } from '../fence/fence.ts'
 import { fenceId, fullName, compareText } from '../fence/names.ts'
 import { isPlanned, lastSeenAtOf } from './fence-report.ts'
-import type { Survivor } from './live-vms.ts'
-import { byAttention, countsOf, longestDownSeconds, type VmOutcome, type VmState } from './vm-outcome.ts'
+import { byAttention, countsOf, longestDownSeconds, type Survivor, type VmOutcome } from './vm-outcome.ts'
 
 export interface FenceSummary {
   readonly fence: string
@@ -119,14 +118,8 @@ export function incidentsOf(summaries: readonly FenceSummary[], followed: readon
     else groups.push([summary])
   }
   const byEpoch = new Map(followed.map((one) => [one.fence.spec.epoch, one]))
-  return groups
-    .map((fences) =>
-      incidentOf(
-        fences,
-        fences.flatMap(({ epoch }) => byEpoch.get(epoch) ?? []),
-      ),
-    )
-    .toReversed()
+  const followedOf = (fences: readonly FenceSummary[]) => fences.flatMap(({ epoch }) => byEpoch.get(epoch) ?? [])
+  return groups.map((fences) => incidentOf(fences, followedOf(fences))).toReversed()
 }
 
 function incidentOf(fences: readonly FenceSummary[], followed: readonly FenceOutcomes[]): Incident {

@@ -56,7 +56,7 @@ describe('a VM without a known cause', () => {
 
   test('is down two minutes after its proof was due, although its old instance still says Running', () => {
     const live = liveOf(vmOf(), instanceOf({ nodeName: 'b1' }, 'old'))
-    const stateAt = (seconds: number) => follow([seconds, { fence: lostFence([{ state: 'waiting' }]), live, proofWithinMs: 25_000 }])?.state
+    const stateAt = (seconds: number) => follow([seconds, { fence: lostFence([{ state: 'waiting' }]), live, maxProofMs: 25_000 }])?.state
     expect([stateAt(144), stateAt(145)]).toEqual(['starting', 'down'])
   })
 

@@ -1,35 +1,42 @@
-/**
- * What happened to each VM of a fence (docs/operations.md, "What happened to the VMs"). The Fence records what roomfence did, and KubeVirt
- * reports what runs. Where they differ, KubeVirt is right. Every surface prints this record, and none judges a VM by itself. Pure.
- */
-import type { EarlyVm, Fence, RecordedOutcome, VmRecord, VmReason } from '../fence/fence.ts'
+/** The fate and the downtime of each VM of a fence (docs/operations.md, "What happened to the VMs"). Every surface prints these. Pure. */
+import type { VirtualMachineInstanceView, VirtualMachineView } from '../../../lib/kubernetes/resources.ts'
+import { type EarlyVm, FATES, type Fence, type RecordedOutcome, type VmRecord, type VmState } from '../fence/fence.ts'
 import { compareText, fenceId, fullName } from '../fence/names.ts'
 import { newRecord } from '../plan/record.ts'
+import { type Fate, ioErrorOf, judgeVm, recordedFate } from '../plan/vm.ts'
 import { lastSeenAtOf } from './fence-report.ts'
-import type { LiveInstance, LiveVm, LiveVms, Survivor } from './live-vms.ts'
-
-/** `down` needs an operator. `off` is intended: by the VM's policy, or because an operator stopped or deleted it. */
-export type VmState = 'down' | 'starting' | 'off' | 'running'
 
 /** Times are RFC 3339, and absent until they have happened. */
-export interface VmOutcome {
-  readonly namespace: string
-  readonly name: string
+export interface VmOutcome extends Omit<RecordedOutcome, 'state'>, Pick<VmRecord, 'namespace' | 'name' | 'node'> {
   readonly fence: string
   readonly state: VmState
-  readonly reason?: VmReason
-  readonly node: string
-  readonly newNode?: string
   readonly lastSeenAt: string
-  readonly orderedAt?: string
-  readonly runningAt?: string
-  readonly readyAt?: string
+  readonly orderedAt?: string | undefined
   /** When it stopped again, after it had returned. */
-  readonly stoppedAgainAt?: string
+  readonly stoppedAgainAt?: string | undefined
   /** From the last sign of life until it ran, or until now. Absent if it is off, or if the time of its return is unknown. */
-  readonly downSeconds?: number
+  readonly downSeconds?: number | undefined
   /** The Fence has no last sign of life, as with an earlier CRD. The downtime then counts from the fence, and is too short. */
-  readonly isLowerBound?: true
+  readonly isLowerBound?: true | undefined
+}
+
+/** By `namespace/name`. */
+export interface LiveVms {
+  readonly vms: ReadonlyMap<string, VirtualMachineView>
+  readonly instances: ReadonlyMap<string, VirtualMachineInstanceView>
+}
+
+export interface VmInventory extends Pick<LiveVms, 'instances'> {
+  /** The DRBD resource, or other volume handle, by `namespace/claim`. */
+  readonly resources: ReadonlyMap<string, string>
+  /** Changes may have been missed. */
+  readonly isOutdated?: boolean
+}
+
+/** A VM that ran outside the fenced nodes when the fence began. The Fence does not list it, but the loss can stop it too. */
+export interface Survivor extends Pick<VmRecord, 'namespace' | 'name' | 'node'> {
+  /** The wall clock when it was first seen not to run. Absent while it runs. */
+  readonly stoppedAtMs?: number
 }
 
 export interface OutcomeInput {
@@ -44,16 +51,16 @@ export interface OutcomeInput {
   /** The wall clock. */
   readonly nowMs: number
   /** The longest time from a node's last sign of life to a proof that comes by itself. */
-  readonly proofWithinMs?: number
+  readonly maxProofMs?: number
 }
 
 /** A VM without a known cause needs an operator this long after its expected time. */
 const OVERDUE_MS = 120_000
 /** The scheduler, KubeVirt and the data gate all report errors for a few seconds in a normal failover. */
 const LASTING_MS = 15_000
+const TRANSIENT: readonly Fate['code'][] = ['Unschedulable', 'KubeVirtError', 'Blocked']
 
 type Judgement = Pick<VmOutcome, 'state' | 'reason'>
-const judged = (state: VmState, code: VmReason['code'], message: string): Judgement => ({ state, reason: { code, message } })
 
 export function vmOutcomes(input: OutcomeInput): readonly VmOutcome[] {
   const { spec, status } = input.fence
@@ -65,13 +72,8 @@ export function vmOutcomes(input: OutcomeInput): readonly VmOutcome[] {
   const early = [...stopped].flatMap(([name, vm]) => (names.has(name) ? [] : [earlyRecord(vm)]))
   const records = [...listed, ...early]
   const lastOrderMs = records.reduce((latest, record) => Math.max(latest, Date.parse(orderedAtOf(record) ?? '') || 0), 0)
-  return [
-    ...records.map((record) =>
-      outcomeOf(record, input, lastOrderMs, stopped.get(fullName(record))?.at ?? lastSeenAtOf(input.fence, record.node)),
-    ),
-    ...stalledSurvivors(records, input),
-    ...stoppedSurvivors(records, input),
-  ]
+  const lastSeenAt = (record: VmRecord): string => stopped.get(fullName(record))?.at ?? lastSeenAtOf(input.fence, record.node)
+  return [...records.map((record) => outcomeOf(record, input, lastOrderMs, lastSeenAt(record))), ...downSurvivors(records, input)]
 }
 
 const earlyRecord = (vm: EarlyVm): VmRecord =>
@@ -83,44 +85,43 @@ const orderedAtOf = ({ state, at }: VmRecord): string | undefined =>
 
 const secondsBetween = (from: string, toMs: number): number => Math.max(0, Math.round((toMs - Date.parse(from)) / 100) / 10)
 
-function outcomeOf(record: VmRecord, input: OutcomeInput, lastOrderMs: number, lastSeenAt: string): VmOutcome {
-  const { fence, nowMs } = input
+const instanceName = ({ namespace, name, replacedBy }: VmRecord): string => `${namespace}/${replacedBy ?? name}`
+
+function outcomeOf(record: VmRecord, input: OutcomeInput, lastOrderMs: number, lastSeenAt: string): Required<VmOutcome> {
+  const { fence, live, nowMs } = input
   const before = input.before?.get(fullName(record))
   const known = before ?? record.outcome
   const now = new Date(nowMs).toISOString()
-  const instance = newInstanceOf(record, input)
-  const hasReturned = known?.runningAt !== undefined
-  const stoppedAgainAt = hasReturned ? (before?.stoppedAgainAt ?? now) : undefined
+  const stoppedAgainAt = known?.runningAt === undefined ? undefined : (before?.stoppedAgainAt ?? now)
   const orderedAt = orderedAtOf(record)
-  const waitsUntilMs = Math.max(Date.parse(lastSeenAt) + (input.proofWithinMs ?? 0), record.proof === '' ? 0 : lastOrderMs)
+  const waitsUntilMs = Math.max(Date.parse(lastSeenAt) + (input.maxProofMs ?? 0), record.proof === '' ? 0 : lastOrderMs)
   const sinceMs = Date.parse(stoppedAgainAt ?? orderedAt ?? '')
   const ages = { lateMs: nowMs - (sinceMs || waitsUntilMs), stateMs: nowMs - (sinceMs || Date.parse(record.at)) }
   const closed = closedAs(record, known, input)
-  const judgement = closed ?? judge(record, instance, input, { ...ages, hasReturned })
-  const seen = closed === undefined && judgement.state === 'running' ? instance : undefined
+  // A VM that has returned is judged as one that ran, whatever the failover recorded last.
+  const { state, reason } = closed ?? judge(stoppedAgainAt ? { ...record, state: 'running' } : record, input, ages)
+  const seen = closed === undefined && state === 'running' ? live?.instances.get(instanceName(record)) : undefined
   // The recorded times come first, so that all agents agree. A change that this agent watched is timed by its own clock, like the last
   // sign of life. KubeVirt's times have whole seconds.
   const runningAt =
     record.outcome?.runningAt ?? known?.runningAt ?? (seen && (before && before.state !== 'running' ? now : seen.runningAt || undefined))
-  const readyAt =
-    record.outcome?.readyAt ?? known?.readyAt ?? (seen?.isReady === true ? laterOf(seen.readyAt || now, runningAt) : undefined)
-  const newNode = known?.newNode ?? seen?.node ?? (record.newNode || undefined)
-  const isOut = judgement.state === 'down' || judgement.state === 'starting'
+  const isOut = state === 'down' || state === 'starting'
   const downUntilMs = isOut ? nowMs : Date.parse(runningAt ?? '')
   return {
     namespace: record.namespace,
     name: record.name,
     fence: fenceId(fence.spec.epoch),
-    ...judgement,
+    state,
+    reason,
     node: record.node,
     lastSeenAt,
-    ...(lastSeenAt === fence.createdAt && { isLowerBound: true }),
-    ...(newNode !== undefined && { newNode }),
-    ...(orderedAt !== undefined && { orderedAt }),
-    ...(runningAt !== undefined && { runningAt }),
-    ...(readyAt !== undefined && { readyAt }),
-    ...(isOut && stoppedAgainAt !== undefined && { stoppedAgainAt }),
-    ...(!Number.isNaN(downUntilMs) && { downSeconds: secondsBetween((isOut ? stoppedAgainAt : undefined) ?? lastSeenAt, downUntilMs) }),
+    isLowerBound: lastSeenAt === fence.createdAt || undefined,
+    newNode: known?.newNode ?? seen?.nodeName ?? (record.newNode || undefined),
+    orderedAt,
+    runningAt,
+    readyAt: record.outcome?.readyAt ?? known?.readyAt ?? (seen && !seen.isUnready ? laterOf(seen.readyAt || now, runningAt) : undefined),
+    stoppedAgainAt: isOut ? stoppedAgainAt : undefined,
+    downSeconds: Number.isNaN(downUntilMs) ? undefined : secondsBetween((isOut && stoppedAgainAt) || lastSeenAt, downUntilMs),
   }
 }
 
@@ -128,126 +129,55 @@ const laterOf = (time: string, other: string | undefined): string =>
   other !== undefined && Date.parse(other) > Date.parse(time) ? other : time
 
 /** After the un-fence, a VM that has returned or was switched off is history: its later life is not an effect of this loss. */
-function closedAs(record: VmRecord, known: RecordedOutcome | VmOutcome | undefined, { fence, live }: OutcomeInput) {
+function closedAs(record: VmRecord, known: Judgement | undefined, { fence, live }: OutcomeInput): Judgement | undefined {
   if (fence.status.phase !== 'Unfenced' && live !== undefined) return undefined
-  if (known?.state === 'running' || known?.state === 'off') return { state: known.state, ...(known.reason && { reason: known.reason }) }
-  return known === undefined && (record.state === 'running' || record.state === 'stopped') ? byRecord(record) : undefined
+  if (known) return known.state === 'running' || known.state === 'off' ? known : undefined
+  return record.state === 'running' || record.state === 'stopped' ? judgementOf(recordedFate(record)) : undefined
 }
 
-/** The old instance stays Running in the API for as long as its node is silent, so it counts only if it has left that node. */
-function newInstanceOf(record: VmRecord, { fence, live }: OutcomeInput): LiveInstance | undefined {
-  const instance = live?.instances.get(`${record.namespace}/${record.replacedBy ?? record.name}`)
-  return instance?.uid === record.uid && fence.spec.nodes.some((node) => node === instance.node || node === instance.postCopyNode)
-    ? undefined
-    : instance
+const judgementOf = ({ code, message }: Fate): Judgement => ({
+  state: FATES[code][0],
+  reason: code === 'Running' ? undefined : { code, message },
+})
+
+/** @param ages the time since the VM was expected to start, and since it entered its present state */
+function judge(record: VmRecord, { fence, live }: OutcomeInput, ages: { readonly lateMs: number; readonly stateMs: number }): Judgement {
+  const vmi = live?.instances.get(instanceName(record))
+  // A later instance may run on a node that has returned.
+  const fencedNodes = vmi?.uid === record.uid ? fence.spec.nodes : []
+  const fate = live ? judgeVm(record, { vm: live.vms.get(fullName(record)), vmi, fencedNodes }) : recordedFate(record)
+  const { state, reason } = judgementOf(fate)
+  if (TRANSIENT.includes(fate.code) && ages.stateMs < LASTING_MS && record.state !== 'failed') return { state: 'starting', reason }
+  return { state: state === 'starting' && ages.lateMs >= OVERDUE_MS ? 'down' : state, reason }
 }
 
-interface Progress {
-  /** The time since the VM was expected to start, and since it entered its present state. */
-  readonly lateMs: number
-  readonly stateMs: number
-  readonly hasReturned: boolean
-}
-
-type Judged = Pick<VmRecord, 'kind' | 'namespace' | 'name' | 'state' | 'reason' | 'proof' | 'newNode' | 'set' | 'replacedBy'>
-
-function judge(record: Judged, instance: LiveInstance | undefined, input: OutcomeInput, progress: Progress): Judgement {
-  const { live } = input
-  const vm = live?.vms.get(fullName(record))
-  if (instance?.ioError !== undefined) return judged('down', 'IOError', instance.ioError)
-  if (instance?.phase === 'Running') return { state: 'running' }
-  const off = live && switchedOff(record, instance, live, progress.hasReturned)
-  if (off) return off
-  const isRestarted = instance !== undefined && instance.phase !== 'Failed'
-  const recorded = byRecord(record)
-  if (recorded.state === 'off' ? !isRestarted : recorded.state === 'running' && !live) return recorded
-  const error = errorOf(vm, instance) ?? (record.state === 'held' && !isRestarted ? recorded.reason : undefined)
-  if (record.state === 'failed' && !progress.hasReturned) return error ? { state: 'down', reason: error } : recorded
-  if (error) return { state: progress.stateMs >= LASTING_MS ? 'down' : 'starting', reason: error }
-  const reason = (instance ? undefined : recorded.reason) ?? { code: 'Starting', message: instanceText(instance) }
-  return { state: progress.lateMs >= OVERDUE_MS ? 'down' : 'starting', reason }
-}
-
-const instanceText = (instance: LiveInstance | undefined): string =>
-  instance === undefined
-    ? 'it has no instance'
-    : `its instance is ${instance.phase || 'Pending'}${instance.notReadyReason === '' ? '' : ` (${instance.notReadyReason})`}`
-
-function errorOf(vm: LiveVm | undefined, instance: LiveInstance | undefined): VmReason | undefined {
-  if (instance?.unschedulable !== undefined) return { code: 'Unschedulable', message: instance.unschedulable }
-  const message = instance?.error ?? vm?.error
-  return message === undefined ? undefined : { code: 'KubeVirtError', message }
-}
-
-/** Whether an operator, or the guest, has ended the VM on purpose. */
-function switchedOff(record: Judged, instance: LiveInstance | undefined, live: LiveVms, hasReturned: boolean) {
-  const hasInstance = live.instances.has(`${record.namespace}/${record.replacedBy ?? record.name}`)
-  // Until the failover is done with a VM, a missing instance is one that is being replaced.
-  const isLeftAlone = !hasInstance && (hasReturned || ['failed', 'running', 'cleared'].includes(record.state))
-  if (record.kind === 'VirtualMachineInstance' && instance?.phase === 'Succeeded') return judged('off', 'Stopped', 'it was shut down')
-  if (record.kind === 'VirtualMachineInstance')
-    return isLeftAlone && (record.set === undefined || record.replacedBy !== undefined)
-      ? judged('off', 'Deleted', 'its instance was deleted')
-      : undefined
-  const vm = live.vms.get(fullName(record))
-  if (vm === undefined || vm.isTerminating) return judged('off', 'Deleted', 'its VirtualMachine was deleted')
-  if (vm.runStrategy === 'Halted') return judged('off', 'Stopped', 'runStrategy Halted')
-  const isStopped = instance?.phase === 'Succeeded' || (isLeftAlone && vm.error === undefined)
-  return isStopped && vm.runStrategy !== 'Always' && !vm.isStartPending ? judged('off', 'Stopped', 'it was stopped') : undefined
-}
-
-/** What the Fence alone says. */
-function byRecord({ kind, state, reason, proof, newNode }: Judged): Judgement {
-  switch (state) {
-    case 'running':
-      return { state: 'running' }
-    case 'stopped':
-      return judged('off', 'RunStrategy', reason)
-    case 'skipped':
-      return judged('off', 'OptedOut', reason)
-    case 'failed':
-      return judged('down', kind === 'VirtualMachineInstance' ? 'NoVirtualMachine' : 'Failed', reason)
-    case 'held':
-      return judged('down', 'Blocked', reason)
-    case 'waiting':
-      return judged('starting', proof === '' ? 'AwaitingProof' : 'AwaitingWave', reason)
-    case 'moved':
-    case 'cleared':
-    case 'ordered':
-      return newNode === '' ? judged('starting', 'Starting', reason) : { state: 'running' }
-    default:
-      return state satisfies never
-  }
-}
-
-/** A VM in the surviving room can lose its storage with the other room. The Fence does not list it. */
-function stalledSurvivors(records: readonly VmRecord[], { fence, live, before, nowMs }: OutcomeInput): readonly VmOutcome[] {
-  const listed = new Set(records.map(({ namespace, name, replacedBy }) => `${namespace}/${replacedBy ?? name}`))
-  return [...(live?.instances ?? [])].flatMap(([key, { namespace, name, node, ioError }]) => {
-    if (ioError === undefined || listed.has(key) || (fence.status.phase === 'Unfenced' && before?.has(key) !== true)) return []
-    const lastSeenAt = before?.get(key)?.lastSeenAt ?? new Date(nowMs).toISOString()
-    const about = { namespace, name, fence: fenceId(fence.spec.epoch), node, lastSeenAt }
-    return [{ ...about, ...judged('down', 'IOError', ioError), downSeconds: secondsBetween(lastSeenAt, nowMs) }]
+/** @param before the previous result for this fence. Without one, the VMs that run now are taken. */
+export function followSurvivors(before: readonly Survivor[] | undefined, fence: Fence, live: LiveVms, nowMs: number): readonly Survivor[] {
+  const { spec, status } = fence
+  const instances = before || status.phase === 'Unfenced' ? [] : [...live.instances.values()]
+  const first = instances.filter(({ phase, nodeName }) => phase === 'Running' && !spec.nodes.includes(nodeName))
+  return (before ?? first.map(survivorOf)).map((survivor) => {
+    const instance = live.instances.get(fullName(survivor))
+    return instance?.phase === 'Running' ? survivorOf(instance) : { stoppedAtMs: nowMs, ...survivor }
   })
 }
 
-/** A VM in the surviving room can be preempted, or fail without the other room. It is listed only while it needs an operator. */
-function stoppedSurvivors(records: readonly VmRecord[], input: OutcomeInput): readonly VmOutcome[] {
+const survivorOf = ({ namespace, name, nodeName }: VirtualMachineInstanceView): Survivor => ({ namespace, name, node: nodeName })
+
+/** A VM in the surviving room can be preempted, or lose its storage with the other room. It is listed only while it needs an operator. */
+function downSurvivors(records: readonly VmRecord[], input: OutcomeInput): readonly VmOutcome[] {
   const { fence, live, before, nowMs, survivors = [] } = input
-  const listed = new Set(records.map(({ namespace, name, replacedBy }) => `${namespace}/${replacedBy ?? name}`))
-  return survivors.flatMap(({ namespace, name, node, stoppedAtMs }) => {
-    const key = `${namespace}/${name}`
-    if (!live || stoppedAtMs === undefined || listed.has(key) || (fence.status.phase === 'Unfenced' && before?.has(key) !== true)) return []
-    const instance = live.instances.get(key)
+  const listed = new Set(records.map(instanceName))
+  const paused = [...(live?.instances.values() ?? [])].filter((vmi) => ioErrorOf(vmi) !== undefined).map(survivorOf)
+  return [...survivors.filter(({ stoppedAtMs }) => stoppedAtMs !== undefined), ...paused].flatMap(({ stoppedAtMs, ...vm }) => {
+    const key = fullName(vm)
+    if (!live || listed.has(key) || (fence.status.phase === 'Unfenced' && before?.has(key) !== true)) return []
+    const lastSeenAt = new Date(stoppedAtMs ?? before?.get(key)?.lastSeenAt ?? nowMs).toISOString()
+    const downMs = nowMs - Date.parse(lastSeenAt)
     const kind = live.vms.has(key) ? 'VirtualMachine' : 'VirtualMachineInstance'
-    if (instance?.ioError !== undefined) return []
-    const ages = { lateMs: nowMs - stoppedAtMs, stateMs: nowMs - stoppedAtMs, hasReturned: true }
-    const judgement = judge({ kind, namespace, name, state: 'running', reason: '', proof: '', newNode: node }, instance, input, ages)
-    if (judgement.state !== 'down') return []
-    const lastSeenAt = new Date(stoppedAtMs).toISOString()
-    return [
-      { namespace, name, fence: fenceId(fence.spec.epoch), ...judgement, node, lastSeenAt, downSeconds: secondsBetween(lastSeenAt, nowMs) },
-    ]
+    const judgement = judge(newRecord({ ...vm, kind, uid: '', state: 'running', at: '' }), input, { lateMs: downMs, stateMs: downMs })
+    const outcome = { ...vm, ...judgement, fence: fenceId(fence.spec.epoch), lastSeenAt, downSeconds: secondsBetween(lastSeenAt, nowMs) }
+    return judgement.state === 'down' ? [outcome] : []
   })
 }
 
@@ -267,13 +197,5 @@ export const byAttention = (a: VmOutcome, b: VmOutcome): number =>
   ATTENTION.indexOf(a.state) - ATTENTION.indexOf(b.state) || compareText(fullName(a), fullName(b))
 
 /** The part of an outcome that the Fence keeps, because KubeVirt forgets it with the instance. */
-export function recordedOutcome({ state, reason, newNode, runningAt, readyAt }: VmOutcome): RecordedOutcome | undefined {
-  if (state !== 'running' && state !== 'off') return undefined
-  return {
-    state,
-    ...(reason && { reason }),
-    ...(newNode !== undefined && { newNode }),
-    ...(runningAt !== undefined && { runningAt }),
-    ...(readyAt !== undefined && { readyAt }),
-  }
-}
+export const recordedOutcome = ({ state, reason, newNode, runningAt, readyAt }: VmOutcome): Required<RecordedOutcome> | undefined =>
+  state === 'running' || state === 'off' ? { state, reason, newNode, runningAt, readyAt } : undefined

@@ -3,7 +3,7 @@
  * is idempotent and any agent can continue it. Pure.
  */
 import type { VirtualMachineInstanceView } from '../../../lib/kubernetes/resources.ts'
-import type { FenceStatus, VmRecord } from '../fence/fence.ts'
+import type { FateCode, FenceStatus, VmRecord } from '../fence/fence.ts'
 import { compareText, fullName } from '../fence/names.ts'
 import { isUnfencedSince, unfencedSinceReason } from '../fence/taints.ts'
 import { followAttachments, unreleasedNodes } from './attachments.ts'
@@ -20,7 +20,7 @@ import { recordWorkloads } from './record.ts'
 import type { Snapshot } from './snapshot.ts'
 import { stagesOf } from './stages.ts'
 import type { Stage, Step } from './steps.ts'
-import { followVm, isFinal } from './vm.ts'
+import { advanceVm, isFinal } from './vm.ts'
 
 export interface Plan {
   /** In order. A stage marked as a barrier is wholly done before the next begins. */
@@ -32,7 +32,8 @@ export interface Plan {
   /** The time until the next timed proof. */
   readonly lookAgainInMs: number | undefined
   readonly verdicts: readonly PodVerdict[]
-  readonly unplaced: FollowedVms['unplaced']
+  /** The VMs that cannot be started now. */
+  readonly unplaced: readonly { readonly workload: string; readonly code: FateCode; readonly reason: string }[]
 }
 
 /** The longest wait, once all is done, for replacements that no node takes. */
@@ -218,48 +219,31 @@ function vmWaves(
   return isStarting ? [] : waves.slice(0, 1)
 }
 
-// Plans the next step for all VMs whose pods are gone; vm.ts decides for each. Pure.
-
-export interface FollowedVms {
-  readonly workloads: readonly VmRecord[]
-  readonly steps: readonly Step[]
-  /** They cannot be placed now, and why. */
-  readonly unplaced: readonly { readonly workload: string; readonly code: string; readonly reason: string }[]
-}
-
-function followVms(input: PlanInput, workloads: readonly VmRecord[], ageMs: AgeMs): FollowedVms {
+/** Advances the records of the VMs whose pods are gone. */
+function followVms(input: PlanInput, workloads: readonly VmRecord[], ageMs: AgeMs) {
   const { snapshot, committed, config } = input
-  const fencedNodes = new Set<string>(committed.nodes)
   const podOwners = new Set(snapshot.pods.map((pod) => pod.owner?.uid))
   const replacements = replacementsBySet(snapshot, workloads)
   const ended = workloads.filter((workload) => workload.kind !== 'Pod' && hasEnded(workload, snapshot)).length
   const steps: Step[] = []
-  const unplaced: { workload: string; code: string; reason: string }[] = []
+  const unplaced: Plan['unplaced'][number][] = []
   const next = workloads.map((workload): VmRecord => {
     if (workload.kind === 'Pod' || workload.state !== 'ordered' || podOwners.has(workload.uid)) return workload
     const name = fullName(workload)
     const vmi = snapshot.vmis.get(name)
     const replacement = workload.set === undefined || vmi?.uid === workload.uid ? undefined : replacements.get(workload.set)?.shift()
-    const clearedForMs = ageMs(`cleared ${workload.uid}`)
-    const controllerIdleMs = ageMs(`ended instances ${ended}`)
-    const vm = snapshot.vms.get(name)
-    const followUp = followVm({ record: workload, vm, vmi, replacement, fencedNodes, clearedForMs, controllerIdleMs }, config)
-    if (followUp.isUnplaced === true) unplaced.push({ workload: name, code: vmi?.uid ?? '', reason: followUp.reason })
+    const seen = { vm: snapshot.vms.get(name), vmi: replacement ?? vmi, fencedNodes: committed.nodes }
+    const restart = { config, clearedForMs: ageMs(`cleared ${workload.uid}`), controllerIdleMs: ageMs(`ended instances ${ended}`) }
+    const { record, fate } = advanceVm(workload, seen, restart)
+    const { code, message, action } = fate
+    if (code === 'Unschedulable' || code === 'KubeVirtError') unplaced.push({ workload: name, code, reason: message })
+    if (record.state === 'running' && mayRunTwice(input, workload)) return runsTwice(workload, record.newNode)
     // If someone else deleted the pod, do not speed up the restart.
-    if (followUp.action?.kind === 'touch-vmi' && workload.proof === '') return { ...workload, reason: followUp.reason }
-    if (followUp.action !== undefined && workload.proof === '') {
-      return {
-        ...workload,
-        state: 'failed',
-        reason: `something else deleted its pod before there was a proof, so nothing more is done for it: ${followUp.reason}`,
-      }
-    }
-    if (followUp.action !== undefined) {
-      steps.push({ kind: 'vm', key: `${followUp.action.kind} ${workload.uid}`, workload, action: followUp.action, why: followUp.reason })
-    }
-    const { state, reason, newNode, replacedBy } = followUp
-    if (state === 'running' && mayRunTwice(input, workload)) return runsTwice(workload, newNode)
-    return { ...workload, state, reason, newNode, ...(replacedBy === undefined ? {} : { replacedBy }) }
+    if (!action || (workload.proof === '' && action.kind === 'touch-vmi')) return record
+    const unproved = `something else deleted its pod before there was a proof, so nothing more is done for it: ${message}`
+    if (workload.proof === '') return { ...record, state: 'failed', reason: unproved }
+    steps.push({ kind: 'vm', key: `${action.kind} ${workload.uid}`, workload, action, why: message })
+    return record
   })
   return { workloads: next, steps, unplaced }
 }

@@ -62,7 +62,8 @@ export const newRecord = (facts: Facts): Required<VmRecord> => ({
   ...facts,
 })
 
-const kindOf = ({ owner }: VirtualMachineInstanceView) => (owner?.kind === 'VirtualMachine' ? 'VirtualMachine' : 'VirtualMachineInstance')
+export const kindOf = ({ owner }: VirtualMachineInstanceView) =>
+  owner?.kind === 'VirtualMachine' ? 'VirtualMachine' : 'VirtualMachineInstance'
 
 function factsOf(vmi: VirtualMachineInstanceView, vm: VirtualMachineView | undefined): Omit<Facts, 'node' | 'at'> {
   const { namespace, name, uid, owner } = vmi

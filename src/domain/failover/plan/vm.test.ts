@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest'
 import { defaultFailoverConfig, exampleRecord, exampleVm, exampleVmi } from '../../../../test/support/failover-examples.ts'
 import type { VirtualMachineInstanceView, VirtualMachineView } from '../../../lib/kubernetes/resources.ts'
 import type { VmRecord } from '../fence/fence.ts'
-import { followVm, touchText, type VmFollowUp } from './vm.ts'
+import { advanceVm, type Fate, touchText } from './vm.ts'
 
 const failed = exampleVmi('one', { phase: 'Failed' })
 function follow(
@@ -16,19 +16,17 @@ function follow(
     onceVms?: 'leave' | 'restart'
     replacement?: VirtualMachineInstanceView
   } = {},
-): VmFollowUp {
-  return followVm(
+): VmRecord & Pick<Fate, 'code' | 'action'> {
+  const { record, fate } = advanceVm(
+    exampleRecord('one', { runStrategy, ...more.record }),
+    { vm: exampleVm('one', { runStrategy, ...more.vm }), vmi: more.replacement ?? vmi, fencedNodes: ['b1', 'b2'] },
     {
-      record: exampleRecord('one', { runStrategy, ...more.record }),
-      vm: exampleVm('one', { runStrategy, ...more.vm }),
-      vmi,
-      replacement: more.replacement,
-      fencedNodes: new Set(['b1', 'b2']),
+      config: { ...defaultFailoverConfig, onceVms: more.onceVms ?? 'leave' },
       clearedForMs: more.clearedForMs ?? 0,
       controllerIdleMs: Infinity,
     },
-    { ...defaultFailoverConfig, onceVms: more.onceVms ?? 'leave' },
   )
+  return { ...record, code: fate.code, action: fate.action }
 }
 
 describe('a VM whose pods were cleared', () => {
@@ -84,14 +82,14 @@ describe('a VM whose pods were cleared', () => {
 
   test('is waited for past its deadline, and reported, while virt-controller is away: only afterwards can it be started', () => {
     for (const more of [{}, { record: { kind: 'VirtualMachineInstance' } as const }]) {
-      expect(follow('Manual', exampleVmi('one'), { ...more, clearedForMs: 599_000 }).isUnplaced).toBeUndefined()
+      expect(follow('Manual', exampleVmi('one'), { ...more, clearedForMs: 599_000 }).code).toBe('Starting')
       expect(follow('Manual', exampleVmi('one'), { ...more, clearedForMs: 3_600_000 })).toMatchObject({
         state: 'ordered',
-        isUnplaced: true,
+        code: 'KubeVirtError',
       })
     }
     const touched = exampleVmi('one', { annotations: { 'roomfence.io/touched': touchText('2026-01-01T00:00:00Z', 19) } })
-    expect(follow('Manual', touched, { clearedForMs: 3_600_000 })).toMatchObject({ state: 'ordered', isUnplaced: true })
+    expect(follow('Manual', touched, { clearedForMs: 3_600_000 })).toMatchObject({ state: 'ordered', code: 'KubeVirtError' })
   })
 
   test('that someone was stopping when its node died stays stopped, unless a start is queued behind the stop', () => {
@@ -140,7 +138,7 @@ describe('a VM whose pods were cleared', () => {
 
   test('is reported as unplaced while no node takes it, and as failed past its deadline', () => {
     const pending = exampleVmi('one', { uid: 'new', phase: 'Scheduling', nodeName: '', unschedulable: '0/3 nodes: memory' })
-    expect(follow('Always', pending)).toMatchObject({ state: 'ordered', isUnplaced: true })
+    expect(follow('Always', pending)).toMatchObject({ state: 'ordered', code: 'Unschedulable' })
     expect(follow('Always', pending, { clearedForMs: 700_000 })).toMatchObject({
       state: 'failed',
       reason: expect.stringContaining('0/3 nodes: memory') as string,
@@ -162,7 +160,7 @@ describe('a VM whose pods were cleared', () => {
     })
     expect(follow('', undefined, { record, replacement: { ...two, unschedulable: '0/3' } })).toMatchObject({
       state: 'ordered',
-      isUnplaced: true,
+      code: 'Unschedulable',
     })
     expect(follow('', failed, { record, replacement: { ...two, phase: 'Running', nodeName: 'a1' } })).toMatchObject({
       state: 'running',

@@ -1,9 +1,9 @@
 /**
- * The next step for a VM whose pods are deleted (docs/operations.md, "Virtual machines"). It never stops a VM, and deletes only the failed
- * instance of a Once VM. It judges by the instance's uid, phase and node, because printableStatus is unreliable. Pure.
+ * The fate of a VM, from its record and from what KubeVirt shows (docs/operations.md, "Virtual machines"). The failover acts on it, and
+ * every agent reports it. No action stops a VM, and only the failed instance of a Once VM is deleted. Pure.
  */
-import type { VirtualMachineInstanceView, VirtualMachineView } from '../../../lib/kubernetes/resources.ts'
-import type { VmRecord, WorkloadState } from '../fence/fence.ts'
+import type { Condition, VirtualMachineInstanceView, VirtualMachineView } from '../../../lib/kubernetes/resources.ts'
+import { FATES, type FateCode, type VmRecord, type WorkloadState } from '../fence/fence.ts'
 import { TOUCH_ANNOTATION } from '../fence/names.ts'
 import type { FailoverConfig } from './config.ts'
 
@@ -15,24 +15,24 @@ export type VmAction =
   | { readonly kind: 'touch-vmi'; readonly count: number }
   | { readonly kind: 'skip-backoff' }
 
-export interface VmFollowUp {
-  readonly state: WorkloadState
-  readonly reason: string
-  readonly newNode: string
-  readonly action?: VmAction
-  /** It cannot be placed now; it is waited for, and reported. */
-  readonly isUnplaced?: boolean
-  /** For an instance of a replica set: the name of its replacement. */
-  readonly replacedBy?: string
+export interface Fate {
+  readonly code: FateCode
+  /** It quotes Kubernetes or KubeVirt, where they give a reason. */
+  readonly message: string
+  readonly action?: VmAction | undefined
+  readonly hasNoDeadline?: true
 }
 
-export interface VmSituation {
-  readonly record: VmRecord
+export interface Seen {
   readonly vm: VirtualMachineView | undefined
+  /** The instance of that name, or its replacement in a replica set. */
   readonly vmi: VirtualMachineInstanceView | undefined
-  /** For an instance of a replica set: a new instance that replaces no other. */
-  readonly replacement?: VirtualMachineInstanceView | undefined
-  readonly fencedNodes: ReadonlySet<string>
+  readonly fencedNodes: readonly string[]
+}
+
+/** What the failover knows of a VM whose pods it has deleted. */
+export interface Restart {
+  readonly config: FailoverConfig
   /** How long its pods have been gone, as far as this agent saw. */
   readonly clearedForMs: number
   /** How long ago virt-controller last ended an old instance of this fence. */
@@ -47,64 +47,134 @@ export const NODE_SHUTDOWN_PHASE = 'NodeShutdown'
 
 export const isFinal = (phase: string): boolean => phase === 'Failed' || phase === 'Succeeded'
 
-export function followVm(situation: VmSituation, config: FailoverConfig): VmFollowUp {
-  const { record, vm, vmi, fencedNodes, clearedForMs } = situation
-  const wait: Wait = (reason, action) =>
-    clearedForMs > config.vmDeadlineMs && action === undefined
-      ? {
-          state: 'failed',
-          reason: `not running ${Math.round(config.vmDeadlineMs / 1_000)} s after it was cleared: ${reason}`,
-          newNode: '',
-        }
-      : { state: 'ordered', reason, newNode: '', ...(action === undefined ? {} : { action }) }
-  const settled: Settled = (state, reason) => ({ state, reason, newNode: '' })
+const fate = (code: FateCode, message: string, action?: VmAction): Fate => ({ code, message, action })
 
-  const survivor = survivorOf(vmi, fencedNodes)
-  if (survivor !== undefined) return { state: 'running', reason: '', newNode: survivor }
-  if (record.kind === 'VirtualMachineInstance') return followLoneInstance(situation, wait, settled, config)
-  if (vm === undefined) return settled('stopped', 'its VirtualMachine is gone')
-  if (vm.isTerminating) return settled('stopped', 'its VirtualMachine is being deleted')
-  if (vmi !== undefined && vmi.uid !== record.uid) return followNewInstance(vmi, vm, wait, settled)
-  if (vmi !== undefined && !isFinal(vmi.phase)) {
-    return vmi.isTerminating ? wait('its old instance is being deleted') : waitForController(vmi, situation, config)
+/** The next record of a VM whose pods are deleted, and its fate. */
+export function advanceVm(record: VmRecord, seen: Seen, restart: Restart): { readonly record: VmRecord; readonly fate: Fate } {
+  const { vmDeadlineMs } = restart.config
+  const judged = judgeVm(record, seen, restart)
+  const isLate = FATES[judged.code][1] === 'ordered' && restart.clearedForMs > vmDeadlineMs && !judged.action && !judged.hasNoDeadline
+  const next = isLate ? fate('Failed', `not running ${Math.round(vmDeadlineMs / 1_000)} s after it was cleared: ${judged.message}`) : judged
+  const [, state] = FATES[next.code]
+  const running = state === 'running' ? seen.vmi : undefined
+  const replacedBy = running && running.name !== record.name ? running.name : record.replacedBy
+  return { record: { ...record, state, reason: next.message, newNode: running?.nodeName ?? '', replacedBy }, fate: next }
+}
+
+/**
+ * Where the record and KubeVirt differ, KubeVirt is right. Whether a VM runs is judged by its instance's uid, phase and node, because the
+ * old instance stays Running for as long as its node is silent.
+ *
+ * @param restart absent if the fate is only reported. It then has no action.
+ */
+export function judgeVm(record: VmRecord, seen: Seen, restart?: Restart): Fate {
+  const { vm, vmi, fencedNodes } = seen
+  const isFenced = fencedNodes.some((node) => node === vmi?.nodeName || node === vmi?.postCopyNode)
+  if (vmi?.phase === 'Running' && vmi.nodeName !== '' && !isFenced) {
+    const ioError = ioErrorOf(vmi)
+    if (ioError !== undefined) return fate('IOError', ioError)
+    return fate('Running', vmi.name === record.name ? '' : `its replica set runs ${vmi.name} in its place`)
   }
+  // An instance keeps its uid if a migration took it to a surviving node.
+  const successor = vmi?.uid !== record.uid || (record.state === 'running' && !isFenced) ? vmi : undefined
+  const off = switchedOff(record, seen, successor)
+  if (off) return off
+  if (restart && !successor) return restartVm(record, seen, restart)
+  const hasFailed = successor?.phase === 'Failed'
+  const isRetried = vm ? (vm.runStrategy !== 'Manual' && vm.runStrategy !== 'Once') || isStartPending(vm) : record.set !== undefined
+  if (restart && hasFailed && !isRetried) return fate('Failed', 'its new instance failed')
+  const recorded = recordedFate(record)
+  if ((!successor || hasFailed) && FATES[recorded.code][0] === 'off') return recorded
+  const isAsRecorded = record.state === 'failed' || (successor ? hasFailed && record.state === 'held' : recorded.code !== 'Running')
+  return startError(vm, successor) ?? (isAsRecorded ? recorded : fate('Starting', startingText(record, successor)))
+}
+
+/** What the record alone says. */
+export function recordedFate({ kind, state, reason, proof, newNode }: VmRecord): Fate {
+  const progress = newNode === '' ? 'Starting' : 'Running'
+  const codes: Record<WorkloadState, FateCode> = {
+    waiting: proof === '' ? 'AwaitingProof' : 'AwaitingWave',
+    held: 'Blocked',
+    skipped: 'OptedOut',
+    ordered: progress,
+    cleared: progress,
+    moved: progress,
+    running: 'Running',
+    stopped: 'RunStrategy',
+    failed: kind === 'VirtualMachineInstance' ? 'NoVirtualMachine' : 'Failed',
+  }
+  return fate(codes[state], reason)
+}
+
+/** Whether an operator, or the guest, has ended the VM on purpose. */
+function switchedOff(record: VmRecord, { vm, vmi }: Seen, successor: VirtualMachineInstanceView | undefined): Fate | undefined {
+  // Until the failover is done with a VM, a missing instance is one that is being replaced.
+  const isRemoved = vmi === undefined && ['failed', 'running', 'cleared'].includes(record.state)
+  const isShutDown = successor?.phase === 'Succeeded'
+  if (record.kind === 'VirtualMachineInstance') {
+    if (isShutDown) return fate('Stopped', 'it was shut down')
+    return isRemoved && (record.set === undefined || record.replacedBy !== undefined)
+      ? fate('Deleted', 'its instance was deleted')
+      : undefined
+  }
+  if (vm === undefined || vm.isTerminating) return fate('Deleted', 'its VirtualMachine was deleted')
+  if (vm.runStrategy === 'Halted') return fate('Stopped', 'runStrategy Halted')
+  const isStopped = isShutDown || (isRemoved && startError(vm, undefined) === undefined)
+  return isStopped && vm.runStrategy !== 'Always' && !isStartPending(vm) ? fate('Stopped', 'it was stopped') : undefined
+}
+
+/** KubeVirt has queued a start, or waits in a back-off before the next one. */
+const isStartPending = ({ stateChanges, startFailure }: VirtualMachineView): boolean =>
+  stateChanges.includes('Start') || (startFailure?.retryAfter ?? '') !== ''
+
+const printable = (text: string): string => text.replaceAll(/\p{Cc}/gu, ' ')
+
+const conditionText = ({ type, reason, message }: Condition): string => printable([reason, message].filter(Boolean).join(': ') || type)
+
+export const ioErrorOf = ({ pause }: VirtualMachineInstanceView): string | undefined =>
+  pause?.reason === 'PausedIOError' ? conditionText(pause) : undefined
+
+/** The values of printableStatus that do not end by themselves. */
+const ERROR_STATUSES = new Set(['CrashLoopBackOff', 'ErrImagePull', 'ImagePullBackOff', 'ErrorPvcNotFound', 'DataVolumeError'])
+
+function startError(vm: VirtualMachineView | undefined, vmi: VirtualMachineInstanceView | undefined): Fate | undefined {
+  if (vmi?.unschedulable !== undefined) return fate('Unschedulable', `it cannot be scheduled: ${printable(vmi.unschedulable)}`)
+  const failure = vmi?.syncFailure ?? vm?.failure
+  const error = failure ? conditionText(failure) : vm && ERROR_STATUSES.has(vm.printableStatus) && vm.printableStatus
+  return error ? fate('KubeVirtError', `KubeVirt cannot start it: ${error}`) : undefined
+}
+
+function startingText({ name }: VmRecord, vmi: VirtualMachineInstanceView | undefined): string {
+  if (vmi === undefined) return 'it has no instance'
+  const subject = vmi.name === name ? 'its new instance' : `its replacement ${vmi.name}`
+  return `${subject} is ${vmi.phase || 'Pending'}${vmi.notReady ? ` (${conditionText(vmi.notReady)})` : ''}`
+}
+
+/** The VM has no instance, or only the old one. */
+function restartVm(record: VmRecord, { vm, vmi }: Seen, restart: Restart): Fate {
+  if (vmi && !isFinal(vmi.phase) && !vmi.isTerminating) {
+    // A Manual VM can start only when virt-controller is back. So this wait has no limit, but a long one is reported.
+    const code = restart.clearedForMs > restart.config.vmDeadlineMs ? 'KubeVirtError' : 'Starting'
+    const message = 'its pod is gone, but virt-controller has not yet marked its old instance as Failed'
+    return { code, message, action: touch(vmi, restart), hasNoDeadline: true }
+  }
+  const deleting = fate('Starting', 'its old instance is being deleted')
+  if (vmi && !isFinal(vmi.phase)) return deleting
+  if (record.kind === 'VirtualMachineInstance' || !vm)
+    return record.set === undefined
+      ? fate('NoVirtualMachine', 'an instance without a VirtualMachine: nothing starts it again, so create it again if it is needed')
+      : fate('Starting', 'its replica set has not created a replacement yet')
   if (vmi?.phase === 'Succeeded' && vm.runStrategy !== 'Always' && record.phaseBefore !== NODE_SHUTDOWN_PHASE)
-    return settled('stopped', 'its guest had shut down')
-  if (vm.isManualRecoveryNeeded) return settled('failed', 'KubeVirt asks for manual recovery (condition ManualRecoveryRequired)')
-  if (vmi?.isTerminating === true) return wait('its old instance is being deleted')
-  return startAgain(situation, vm, wait, settled, config)
-}
-
-type Wait = (reason: string, action?: VmAction) => VmFollowUp
-type Settled = (state: 'stopped' | 'failed', reason: string) => VmFollowUp
-
-/** Waits without a limit, because a Manual VM can start only when virt-controller is back. A long wait is reported. */
-function waitForController(vmi: VirtualMachineInstanceView, situation: VmSituation, config: FailoverConfig): VmFollowUp {
-  const action = touch(vmi, situation, config)
-  return {
-    state: 'ordered',
-    reason: 'its pod is gone, but virt-controller has not yet marked its old instance as Failed',
-    newNode: '',
-    ...(action === undefined ? {} : { action }),
-    ...(situation.clearedForMs > config.vmDeadlineMs ? { isUnplaced: true } : {}),
-  }
-}
-
-/** The instance's node, unless it is fenced. */
-function survivorOf(vmi: VirtualMachineInstanceView | undefined, fencedNodes: ReadonlySet<string>): string | undefined {
-  if (vmi?.postCopyNode !== undefined && fencedNodes.has(vmi.postCopyNode)) return undefined
-  return vmi === undefined || vmi.phase !== 'Running' || vmi.nodeName === '' || fencedNodes.has(vmi.nodeName) ? undefined : vmi.nodeName
+    return fate('RunStrategy', 'its guest had shut down')
+  if (vm.isManualRecoveryNeeded) return fate('Failed', 'KubeVirt asks for manual recovery (condition ManualRecoveryRequired)')
+  return vmi?.isTerminating ? deleting : byRunStrategy(record, vm, vmi, restart)
 }
 
 /** A multiple of `touchAfterMs`: one minute by default. */
 const MAX_POSTPONED = 12
 
 /** Each touch passes KubeVirt's webhooks. So touches back off, and they wait while virt-controller works through other instances. */
-function touch(
-  vmi: VirtualMachineInstanceView,
-  { clearedForMs, controllerIdleMs }: VmSituation,
-  config: FailoverConfig,
-): VmAction | undefined {
+function touch(vmi: VirtualMachineInstanceView, { clearedForMs, controllerIdleMs, config }: Restart): VmAction | undefined {
   if (controllerIdleMs < config.touchAfterMs && clearedForMs < MAX_POSTPONED * config.touchAfterMs) return undefined
   const count = touchesOf(vmi.annotations[TOUCH_ANNOTATION])
   return clearedForMs >= config.touchAfterMs * 2 ** count ? { kind: 'touch-vmi', count } : undefined
@@ -118,86 +188,46 @@ function touchesOf(text: string | undefined): number {
   return Number.isInteger(count) && count > 0 ? Math.min(count, 20) : 1
 }
 
-/** An instance without a VirtualMachine is replaced only if it belongs to a replica set. */
-function followLoneInstance(situation: VmSituation, wait: Wait, settled: Settled, config: FailoverConfig): VmFollowUp {
-  const { record, vmi, replacement, fencedNodes } = situation
-  if (vmi !== undefined && vmi.uid === record.uid && !isFinal(vmi.phase)) {
-    return vmi.isTerminating ? wait('it is being deleted') : waitForController(vmi, situation, config)
-  }
-  if (record.set === undefined)
-    return settled('failed', 'an instance without a VirtualMachine: nothing starts it again, so create it again if it is needed')
-  if (replacement === undefined || isFinal(replacement.phase)) return wait('its replica set has not created a replacement yet')
-  const survivor = survivorOf(replacement, fencedNodes)
-  if (survivor !== undefined)
-    return {
-      state: 'running',
-      reason: `its replica set runs ${replacement.name} in its place`,
-      newNode: survivor,
-      replacedBy: replacement.name,
-    }
-  if (replacement.unschedulable !== undefined)
-    return { ...wait(`its replacement ${replacement.name} cannot be scheduled: ${replacement.unschedulable}`), isUnplaced: true }
-  return wait(`its replacement ${replacement.name} is ${replacement.phase === '' ? 'Pending' : replacement.phase}`)
-}
-
-function followNewInstance(vmi: VirtualMachineInstanceView, vm: VirtualMachineView, wait: Wait, settled: Settled): VmFollowUp {
-  if (vmi.unschedulable !== undefined) return { ...wait(`it cannot be scheduled: ${vmi.unschedulable}`), isUnplaced: true }
-  if (vmi.phase === 'Succeeded') return settled('stopped', 'its new instance was shut down')
-  if (vmi.phase === 'Failed' && (vm.runStrategy === 'Manual' || vm.runStrategy === 'Once'))
-    return settled('failed', 'its new instance failed')
-  if (vmi.syncFailure !== undefined) return { ...wait(`KubeVirt cannot start it: ${vmi.syncFailure.message}`), isUnplaced: true }
-  return wait(`its new instance is ${vmi.phase === '' ? 'Pending' : vmi.phase}`)
-}
-
 /** The VM has no instance, or only the old Failed one. */
-function startAgain(
-  { record, vmi, clearedForMs }: VmSituation,
-  vm: VirtualMachineView,
-  wait: Wait,
-  settled: Settled,
-  config: FailoverConfig,
-): VmFollowUp {
-  const isComing = (): VmFollowUp => {
-    const backoff = vm.startFailure
-    if (backoff === undefined) return wait('virt-controller is creating its new instance')
-    if (backoff.vmiUid !== record.uid) return wait(`start back-off until ${backoff.retryAfter}, after ${backoff.count} failed starts`)
-    // The only failure was caused by the fence, so the back-off can be skipped.
-    const reason = `start back-off until ${backoff.retryAfter}, because it was starting when its node was fenced`
-    return wait(reason, config.skipStartBackoff && backoff.count <= 1 ? { kind: 'skip-backoff' } : undefined)
-  }
-  const isStartQueued = vm.stateChanges.includes('Start')
+function byRunStrategy(record: VmRecord, vm: VirtualMachineView, vmi: VirtualMachineInstanceView | undefined, restart: Restart): Fate {
+  const { clearedForMs, config } = restart
+  const isStartAsked = record.startAsked || vm.stateChanges.includes('Start')
   // Someone had deleted the instance before the fence: a stop, unless a start is queued behind it.
-  const wasStopped = record.phaseBefore === STOPPING_PHASE && !isStartQueued && !record.startAsked
-  const stays = (): VmFollowUp =>
+  if (record.phaseBefore === STOPPING_PHASE && !isStartAsked && ['RerunOnFailure', 'Manual'].includes(vm.runStrategy)) {
     // A start that was queued is gone from the VM a moment before its instance is seen.
-    vmi === undefined && clearedForMs < config.startSafetyNetMs
-      ? wait('it was being stopped when its node was fenced')
-      : settled('stopped', 'it was being stopped when its node was fenced')
+    const mayStart = vmi === undefined && clearedForMs < config.startSafetyNetMs
+    return fate(mayStart ? 'Starting' : 'RunStrategy', 'it was being stopped when its node was fenced')
+  }
   switch (vm.runStrategy) {
     case 'Always':
-      return isComing()
+      return byController(record, vm, config)
     case 'RerunOnFailure': {
-      if (wasStopped) return stays()
-      const isLost = vmi === undefined && !isStartQueued && !record.startAsked && clearedForMs >= config.startSafetyNetMs
-      return isLost ? wait('its queued start was lost', { kind: 'start' }) : isComing()
+      const isLost = vmi === undefined && !isStartAsked && clearedForMs >= config.startSafetyNetMs
+      return isLost ? fate('Starting', 'its queued start was lost', { kind: 'start' }) : byController(record, vm, config)
     }
     case 'Manual':
-      if (wasStopped) return stays()
-      if (isFinal(record.phaseBefore)) return settled('stopped', 'Manual, and it was not running')
-      if (record.startAsked || isStartQueued) return wait('its start was requested')
-      return wait('Manual, and it was running: started', { kind: 'start' })
+      if (isFinal(record.phaseBefore)) return fate('RunStrategy', 'Manual, and it was not running')
+      if (isStartAsked) return fate('Starting', 'its start was requested')
+      return fate('Starting', 'Manual, and it was running: started', { kind: 'start' })
     case 'Once':
-      if (vmi === undefined) return isComing()
-      if (config.onceVms === 'restart') return wait('Once, and the policy is to restart', { kind: 'delete-vmi', uid: vmi.uid })
-      return settled('stopped', 'runStrategy Once: not started again (failover.onceVms is "leave")')
-    case 'Halted':
-      return settled('stopped', 'runStrategy Halted')
+      if (vmi === undefined) return byController(record, vm, config)
+      if (config.onceVms === 'restart') return fate('Starting', 'Once, and the policy is to restart', { kind: 'delete-vmi', uid: vmi.uid })
+      return fate('RunStrategy', 'runStrategy Once: not started again (failover.onceVms is "leave")')
     case 'WaitAsReceiver':
       // KubeVirt keeps this strategy after a migration from another cluster, unless an annotation restores the original one.
       return record.phaseBefore === 'Running'
-        ? settled('failed', 'it ran with runStrategy WaitAsReceiver, which never restarts it: set its runStrategy to Always')
-        : settled('stopped', 'runStrategy WaitAsReceiver: it waits for a migration from elsewhere')
+        ? fate('Failed', 'it ran with runStrategy WaitAsReceiver, which never restarts it: set its runStrategy to Always')
+        : fate('RunStrategy', 'runStrategy WaitAsReceiver: it waits for a migration from elsewhere')
     default:
-      return settled('failed', `unknown runStrategy "${vm.runStrategy}"`)
+      return fate('Failed', `unknown runStrategy "${vm.runStrategy}"`)
   }
+}
+
+/** virt-controller creates the new instance by itself. */
+function byController({ uid }: VmRecord, { startFailure: backoff }: VirtualMachineView, config: FailoverConfig): Fate {
+  if (backoff === undefined) return fate('Starting', 'virt-controller is creating its new instance')
+  if (backoff.vmiUid !== uid) return fate('Starting', `start back-off until ${backoff.retryAfter}, after ${backoff.count} failed starts`)
+  // The only failure was caused by the fence, so the back-off can be skipped.
+  const message = `start back-off until ${backoff.retryAfter}, because it was starting when its node was fenced`
+  return fate('Starting', message, config.skipStartBackoff && backoff.count <= 1 ? { kind: 'skip-backoff' } : undefined)
 }

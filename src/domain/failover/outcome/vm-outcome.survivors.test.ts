@@ -1,7 +1,6 @@
 import { expect, test } from 'vitest'
 import { at, instanceOf, liveOf, lostFence, vmOf } from '../../../../test/support/lost-vms.ts'
-import { followSurvivors, type LiveVms } from './live-vms.ts'
-import { vmOutcomes } from './vm-outcome.ts'
+import { followSurvivors, type LiveVms, vmOutcomes } from './vm-outcome.ts'
 
 const fence = lostFence([])
 const running = liveOf(vmOf(), instanceOf())
