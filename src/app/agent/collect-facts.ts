@@ -42,7 +42,7 @@ function watchHost({ isDryRun, containment, stateDirectory }: AgentContext['conf
 const reportOf = ({ env, coordinator, capacity, storage }: Subsystems): Report =>
   new Report(env, {
     isCoordinator: coordinator.isActive,
-    isExecuting: () => coordinator.failovers.underWay().length > 0,
+    failovers: coordinator.failovers,
     counted: capacity.result,
     storage,
   })

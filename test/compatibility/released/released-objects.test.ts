@@ -40,7 +40,8 @@ describe.each(releases)('release %s', (release) => {
       await bed.client.create(paths.fences, { apiVersion: 'roomfence.io/v1', kind: 'Fence', metadata: { name }, spec })
       await bed.client.patchMerge(`${paths.fence(name)}/status`, { status })
       const fence = await readFence(bed.client, name)
-      expect(fence && (await writeFenceStatus(bed.client, fence, fence.status))).toMatchObject({ spec, status })
+      if (fence) await writeFenceStatus(bed.client, fence, fence.status)
+      expect(await readFence(bed.client, name)).toMatchObject({ spec, status })
     }
   })
 
@@ -48,7 +49,7 @@ describe.each(releases)('release %s', (release) => {
     const client = await agentClientIn(release)
     const { fence } = await ensureFence(client, roomB)
     const workloads = [{ ...exampleRecord('db'), state: 'moved' as const }]
-    const { status } = await writeFenceStatus(client, fence, { ...fence.status, phase: 'NeedsOperator', message: 'why', workloads })
-    expect(status).toMatchObject({ message: 'why', workloads: [{ name: 'db' }] })
+    await writeFenceStatus(client, fence, { ...fence.status, phase: 'NeedsOperator', message: 'why', workloads })
+    expect((await readFence(client, fence.name))?.status).toMatchObject({ message: 'why', workloads: [{ name: 'db' }] })
   })
 })

@@ -24,7 +24,8 @@ test('a Fence with 20,000 workloads fits into etcd and loses none', async () => 
   const large = await writeFenceStatus(bed.client, fence, { ...fence.status, workloads })
   expect(JSON.stringify(bed.store.get('fences', undefined, fence.name)).length).toBeLessThan(1.4 * 2 ** 20)
   expect((await readFence(bed.client, fence.name))?.status.workloads).toEqual(workloads)
-  expect((await writeFenceStatus(bed.client, large, fence.status)).status.workloads).toEqual([])
+  await writeFenceStatus(bed.client, large, fence.status)
+  expect((await readFence(bed.client, fence.name))?.status.workloads).toEqual([])
 })
 
 test('the Fence names the quota that keeps a VM from starting', () => {

@@ -233,3 +233,16 @@ test('an un-fence that this agent has written on the Node is looked for at once'
   coordinator.onRequestWritten()
   await eventually('the coordinator replies', () => answerOn('b1')?.includes('rejected') === true)
 })
+
+test('a running failover stores what was observed, and afterwards it is written directly', async () => {
+  bed = await createFailoverBed()
+  startCoordinator(fencing(first, 'b1', 'b2'), false)
+  coordinator.review()
+  const record = async (down: number) => coordinator.failovers.record(1, { outcomes: {}, report: { down, earlyVms: [], stalls: [] } })
+  const stored = () => bed.store.get('fences', undefined, 'fence-1')?.['status']
+  expect(await record(2)).toBe(false)
+  await completed()
+  expect(stored()).toMatchObject({ report: { down: 2 } })
+  expect(await record(1)).toBe(true)
+  expect(stored()).toMatchObject({ phase: 'Finished', report: { down: 1 } })
+})

@@ -1,4 +1,4 @@
-/** Starts and tracks the failovers of this agent. Adapter shell. */
+/** Starts and tracks the failovers of this agent. It is the only writer of the VMs' records. Adapter shell. */
 import { forcedConfirmation } from '../../../consensus/protocol/forced.ts'
 import type { Epoch, NodeId } from '../../../consensus/protocol/ids.ts'
 import { consentedNodes, type Membership } from '../../../consensus/protocol/membership.ts'
@@ -8,6 +8,8 @@ import { frozenVolumes, type StorageFacts } from '../../../domain/drbd/replicas/
 import type { Env } from '../../../domain/env.ts'
 import { Failover } from '../../../domain/failover/executor/failover.ts'
 import type { FailoverEvent } from '../../../domain/failover/executor/step-events.ts'
+import { isChanged, type Observed, withObserved } from '../../../domain/failover/executor/stored-fence.ts'
+import { readFence, writeFenceStatus } from '../../../domain/failover/fence/fence-object.ts'
 import type { CommittedFence, FenceEvidence, FenceStatus, OperatorNeed } from '../../../domain/failover/fence/fence.ts'
 import { fenceId } from '../../../domain/failover/fence/names.ts'
 import type { Proofs } from '../../../domain/failover/fence/proofs.ts'
@@ -85,6 +87,17 @@ export class Failovers {
   /** Proofs or replicas have changed. */
   poke(): void {
     for (const failover of this.#running.values()) failover.poke()
+  }
+
+  /** Stores the outcomes of a fence's VMs. A running failover adds them to its own writes. @returns whether they are stored already */
+  async record(epoch: number, observed: Observed): Promise<boolean> {
+    const { client, signal } = this.#env
+    const running = this.#running.get(epoch)
+    if (running) running.observed = observed
+    const fence = running ? undefined : await readFence(client, fenceId(epoch), { signal })
+    const status = fence && withObserved(fence.status, observed)
+    if (status && isChanged(fence.status, status)) await writeFenceStatus(client, fence, status, { signal })
+    return !running
   }
 
   /** Allows a finished fence to be executed again. */

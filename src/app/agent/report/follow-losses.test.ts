@@ -5,6 +5,7 @@ import { agent, first } from '../../../../test/support/protocol-states.ts'
 import { readFence } from '../../../domain/failover/fence/fence-object.ts'
 import { paths } from '../../../lib/kubernetes/resources.ts'
 import { createVm, DEMO_NAMESPACE } from '../../../testbed/stand-ins/cluster/fixtures.ts'
+import { Failovers } from '../fences/failovers.ts'
 import { IncidentFollower } from './follow-losses.ts'
 import { VmWatch } from './vm-watch.ts'
 
@@ -21,8 +22,13 @@ test('the coordinator follows the VMs through a failover, and another agent read
   })
   const instances = new VmWatch(env)
   instances.review()
+  const writer = new Failovers(env, { plugins: [], storageFacts: () => undefined })
+  const failovers = {
+    underWay: () => (world.isExecuting ? [roomB.id] : []),
+    record: async (...values: Parameters<Failovers['record']>) => !world.isExecuting && writer.record(...values),
+  }
   const agentOf = (isCoordinator: boolean) =>
-    new IncidentFollower(env, { isCoordinator: () => isCoordinator, isExecuting: () => world.isExecuting, instances, stalls: () => [] })
+    new IncidentFollower(env, { isCoordinator: () => isCoordinator, failovers, instances, stalls: () => [] })
   const coordinator = agentOf(true)
   const timer = setInterval(coordinator.review, 50)
   onTestFinished(async () => {

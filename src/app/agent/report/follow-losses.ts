@@ -1,12 +1,13 @@
 /**
  * Follows the VMs of each fence until they run or are switched off, also after the un-fence. Every agent does this, so that all give the
- * same answer. Only the coordinator writes, and the others read the Fences less often unless an operator asks them. Adapter shell.
+ * same answer. The coordinator has them recorded, and the others read the Fences less often unless an operator asks them. Adapter shell.
  */
 import { proofTimesOf } from '../../../consensus/protocol/state.ts'
 import { silentAfterMs } from '../../../consensus/protocol/timings.ts'
 import type { Env } from '../../../domain/env.ts'
-import { readFence, readFences, writeFenceReport, writeFenceStatus } from '../../../domain/failover/fence/fence-object.ts'
-import type { Fence, FenceReport, Stall } from '../../../domain/failover/fence/fence.ts'
+import type { Observed } from '../../../domain/failover/executor/stored-fence.ts'
+import { readFence, readFences } from '../../../domain/failover/fence/fence-object.ts'
+import type { Fence, Stall } from '../../../domain/failover/fence/fence.ts'
 import { fenceId, fullName } from '../../../domain/failover/fence/names.ts'
 import { earlyVms, MAX_REPORTED, stallsDuring } from '../../../domain/failover/outcome/fence-report.ts'
 import {
@@ -25,14 +26,19 @@ import { followSurvivors, recordedOutcome, vmOutcomes } from '../../../domain/fa
 import type { Subscription } from '../../../lib/kubernetes/cache.ts'
 import type { VirtualMachineView } from '../../../lib/kubernetes/resources.ts'
 import { createPoll } from '../../../lib/time/poll.ts'
+import type { Failovers } from '../fences/failovers.ts'
 import type { VmWatch } from './vm-watch.ts'
 
 export interface IncidentSources {
   readonly isCoordinator: () => boolean
-  /** Whether this agent executes a failover, whose writes to the Fence must not be disturbed. */
-  readonly isExecuting: () => boolean
+  readonly failovers: Pick<Failovers, 'underWay' | 'record'>
   readonly instances: Pick<VmWatch, 'inventory' | 'stopped' | 'version'>
   readonly stalls: () => readonly Stall[]
+}
+
+interface Followed extends FenceOutcomes {
+  /** KubeVirt's objects were read. A judgement of the Fence alone must neither time a VM's return nor be recorded. */
+  readonly isObserved: boolean
 }
 
 const BUSY_EVERY_MS = 1_000
@@ -52,17 +58,16 @@ export class IncidentFollower {
   readonly #env: Env
   readonly #sources: IncidentSources
   readonly #poll
+  readonly #recording
   /** By epoch. */
-  #followed = new Map<number, FenceOutcomes>()
+  #followed = new Map<number, Followed>()
   #older: readonly FenceSummary[] = []
   #losses = noLosses
   #vms: Subscription<VirtualMachineView> | undefined
   #seenVersion = 0
-  /** The reports last written, by epoch. */
-  readonly #reported = new Map<number, string>()
   #epoch: { readonly number: number; readonly sinceMs: number } | undefined
-  /** The outcomes last written, by epoch. A released CRD drops them, so the stored Fence cannot tell. */
-  readonly #written = new Map<number, string>()
+  /** What was recorded last, by epoch. A released CRD drops it, so the stored Fence cannot tell. */
+  readonly #recorded = new Map<number, string>()
   #listedInEpoch: number | undefined
   #readAtMs = -Infinity
   #judgedAtMs = -Infinity
@@ -71,8 +76,6 @@ export class IncidentFollower {
   /** Stays set until a read after the failover, which may begin and end between two reads. */
   #hasExecuted = false
   #failure: string | undefined
-  #compared: { readonly atMs: number; readonly unwritten: readonly FenceOutcomes[] } = { atMs: Number.NaN, unwritten: [] }
-  readonly #observed = new WeakSet<FenceOutcomes>()
 
   constructor(env: Env, sources: IncidentSources) {
     this.#env = env
@@ -81,6 +84,8 @@ export class IncidentFollower {
       this.#failure = `the Fences cannot be read: ${error instanceof Error ? error.message : String(error)}`
     }
     this.#poll = createPoll(async (epoch: number) => this.#read(epoch), { nowMs: env.nowMs, everyMs: BUSY_EVERY_MS, onError })
+    const onNotRecorded = (error: unknown): void => env.log.debug({ error }, 'could not record the outcomes of the VMs; retrying')
+    this.#recording = createPoll(async () => this.#record(), { nowMs: env.nowMs, everyMs: BUSY_EVERY_MS, onError: onNotRecorded })
     env.signal.addEventListener('abort', () => this.#watch(false))
   }
 
@@ -113,7 +118,7 @@ export class IncidentFollower {
     const { nowMs, state } = this.#env
     const epoch = state().durable.membership?.epoch
     if (epoch === undefined || !this.#isActive()) return this.#forget()
-    this.#hasExecuted ||= this.#sources.isExecuting()
+    this.#hasExecuted ||= this.#isExecuting()
     if (this.#epoch?.number !== epoch) this.#epoch = { number: epoch, sinceMs: nowMs() }
     const pauseMs = this.#isPassive() ? PASSIVE_EVERY_MS : 0
     const isDue =
@@ -129,6 +134,10 @@ export class IncidentFollower {
   #isActive(): boolean {
     const { state, signal } = this.#env
     return state().durable.membership?.members.some(({ lastFence }) => lastFence > 0) === true && !signal.aborted
+  }
+
+  #isExecuting(): boolean {
+    return this.#sources.failovers.underWay().length > 0
   }
 
   #isPassive(): boolean {
@@ -157,16 +166,14 @@ export class IncidentFollower {
     const isChanging = ({ fence: { spec, status } }: FenceOutcomes): boolean =>
       !spec.dryRun && status.phase !== (standing.has(spec.epoch) ? 'Finished' : 'Unfenced')
     const isAwaited = (this.#hasExecuted || !this.#sources.isCoordinator()) && [...standing].some((epoch) => !this.#followed.has(epoch))
-    const isBusy =
-      isAwaited || this.#unwritten().length > 0 || this.#unreported().length > 0 || [...this.#followed.values()].some(isChanging)
-    return isBusy ? this.#workloads() * EXTRA_MS_PER_WORKLOAD : CALM_EVERY_MS
+    return isAwaited || [...this.#followed.values()].some(isChanging) ? this.#workloads() * EXTRA_MS_PER_WORKLOAD : CALM_EVERY_MS
   }
 
   /** Lists all Fences once in each epoch. Otherwise it reads only those that can still change. */
   async #read(epoch: number): Promise<void> {
     const { client, signal, nowMs } = this.#env
     const call = { signal, timeoutMs: READ_TIMEOUT_MS }
-    const wasExecuting = this.#sources.isExecuting()
+    const wasExecuting = this.#isExecuting()
     if (epoch === this.#listedInEpoch) {
       const open = [...this.#followed].flatMap(([one, { fence }]) => (fence.status.phase === 'Unfenced' ? [] : [one]))
       for (const one of new Set([...this.#standingEpochs(), ...open])) {
@@ -176,22 +183,20 @@ export class IncidentFollower {
       }
     } else this.#keep(await readFences(client, call))
     this.#listedInEpoch = epoch
-    this.#hasExecuted = wasExecuting || this.#sources.isExecuting()
+    this.#hasExecuted = wasExecuting || this.#isExecuting()
     this.#readAtMs = nowMs()
     this.#failure = undefined
     this.#judge()
-    for (const outcomes of this.#unwritten()) await this.#write(outcomes)
-    for (const outcomes of this.#unreported()) await this.#report(outcomes)
   }
 
   #keep(fences: readonly Fence[]): void {
     const all = fences.toSorted((a, b) => b.spec.epoch - a.spec.epoch).map((fence) => this.#judged(fence))
     const [newest] = incidentsOf(all.map(fenceSummary), [])
-    const isKept = (one: FenceOutcomes, index: number): boolean =>
+    const isKept = (one: Followed, index: number): boolean =>
       index === 0 ||
       newest?.fences.some(({ epoch }) => epoch === one.fence.spec.epoch) === true ||
       isOpen(one) ||
-      (this.#followed.has(one.fence.spec.epoch) && this.#isUnwritten(one))
+      (this.#followed.has(one.fence.spec.epoch) && this.#unrecorded(one) !== undefined)
     const older = all.filter((one, index) => !isKept(one, index) && !one.fence.spec.dryRun)
     this.#followed = new Map(all.filter(isKept).map((one) => [one.fence.spec.epoch, one]))
     this.#older = older.slice(0, MAX_FENCES).map(fenceSummary)
@@ -202,22 +207,19 @@ export class IncidentFollower {
     return this.#vms?.isFresh() === true && instances ? { vms: this.#vms.items(), instances } : undefined
   }
 
-  #judged(fence: Fence): FenceOutcomes {
+  #judged(fence: Fence): Followed {
     const { instances, stalls } = this.#sources
     const state = this.#env.state()
     const watchdogs = [...state.process.contacts.values()].map(({ statement }) => statement?.watchdogMs ?? 0)
     const maxProofMs = silentAfterMs(proofTimesOf(state), Math.max(0, ...watchdogs))
     const known = this.#followed.get(fence.spec.epoch)
     const live = this.#live()
-    // A judgement of the Fence alone is no observation, so it must not time a VM's return.
-    const before = known && this.#observed.has(known) ? new Map(known.outcomes.map((one) => [fullName(one), one])) : undefined
+    const before = known?.isObserved ? new Map(known.outcomes.map((one) => [fullName(one), one])) : undefined
     const nowMs = Date.parse(this.#env.isoTime())
     const survivors = live ? followSurvivors(known?.survivors, fence, live, nowMs) : known?.survivors
     const early = earlyVms(fence, [...(known?.early ?? []), ...instances.stopped()])
     const outcomes = vmOutcomes({ fence, live, before, survivors, early, nowMs, maxProofMs })
-    const result = { fence, survivors, early, stalls: stallsDuring(fence, stalls()), outcomes }
-    if (live || before) this.#observed.add(result)
-    return result
+    return { fence, survivors, early, stalls: stallsDuring(fence, stalls()), outcomes, isObserved: (live ?? before) !== undefined }
   }
 
   #judge(): void {
@@ -229,6 +231,7 @@ export class IncidentFollower {
     this.#judgedAtMs = this.#env.nowMs()
     this.#isChanged = false
     this.#seenVersion = this.#sources.instances.version()
+    this.#recording.runIfDue()
   }
 
   #watch(isNeeded: boolean): void {
@@ -237,56 +240,17 @@ export class IncidentFollower {
     this.#vms = isNeeded ? this.#env.cluster.vms.subscribe({ onChange: () => void (this.#isChanged = true) }) : undefined
   }
 
-  #isUnwritten(one: FenceOutcomes): boolean {
-    if (!this.#observed.has(one)) return false
-    const text = outcomesText(withOutcomes(one))
-    return text !== outcomesText(one.fence.status.workloads) && text !== this.#written.get(one.fence.spec.epoch)
+  #unrecorded(one: Followed): Observed | undefined {
+    const { spec, status } = one.fence
+    if (!this.#sources.isCoordinator() || !one.isObserved || spec.dryRun || status.phase === 'Recorded') return undefined
+    const observed = observedOf(one)
+    return JSON.stringify(observed) === this.#recorded.get(spec.epoch) ? undefined : observed
   }
 
-  #unwritten(): readonly FenceOutcomes[] {
-    const { isCoordinator, isExecuting } = this.#sources
-    if (!isCoordinator() || isExecuting()) return []
-    // The comparison is costly for a large fence, and its result changes only with a new judgement.
-    if (this.#compared.atMs !== this.#judgedAtMs)
-      this.#compared = { atMs: this.#judgedAtMs, unwritten: [...this.#followed.values()].filter((one) => this.#isUnwritten(one)) }
-    return this.#compared.unwritten
-  }
-
-  /** While a failover runs, a write costs its executor a retry. So only a change in the number of VMs that are down is written then. */
-  #unreported(): readonly FenceOutcomes[] {
-    const { isCoordinator, isExecuting } = this.#sources
-    if (!isCoordinator()) return []
-    return [...this.#followed.values()].filter((one) => {
-      const { spec, status } = one.fence
-      const [report, written] = [reportOf(one), this.#reported.get(spec.epoch)]
-      const isDue = !isExecuting() || report.down !== (status.report?.down ?? 0)
-      return this.#observed.has(one) && !spec.dryRun && status.phase !== 'Recorded' && isDue && JSON.stringify(report) !== written
-    })
-  }
-
-  async #report(one: FenceOutcomes): Promise<void> {
-    const { client, signal, log } = this.#env
-    const { epoch } = one.fence.spec
-    const report = reportOf(one)
-    try {
-      await writeFenceReport(client, fenceId(epoch), report, { signal })
-      this.#reported.set(epoch, JSON.stringify(report))
-    } catch (error) {
-      log.debug({ error, epoch }, 'could not record the report of a fence; trying again')
-    }
-  }
-
-  async #write(one: FenceOutcomes): Promise<void> {
-    const { client, signal, log } = this.#env
-    const { epoch } = one.fence.spec
-    try {
-      const fence = await readFence(client, fenceId(epoch), { signal })
-      const workloads = withOutcomes({ ...one, fence: fence ?? one.fence })
-      if (fence) await writeFenceStatus(client, fence, { ...fence.status, workloads }, { signal })
-      this.#written.set(epoch, outcomesText(workloads))
-      this.#compared = { atMs: Number.NaN, unwritten: [] }
-    } catch (error) {
-      log.debug({ error, epoch }, 'could not record the outcomes of the VMs; trying again')
+  async #record(): Promise<void> {
+    for (const [epoch, one] of this.#followed) {
+      const observed = this.#unrecorded(one)
+      if (observed && (await this.#sources.failovers.record(epoch, observed))) this.#recorded.set(epoch, JSON.stringify(observed))
     }
   }
 }
@@ -295,29 +259,13 @@ export class IncidentFollower {
 const isOpen = ({ fence: { spec, status }, outcomes }: FenceOutcomes): boolean =>
   !spec.dryRun && (status.phase !== 'Unfenced' || outcomes.some(isMissing))
 
-function reportOf({ outcomes, early = [], stalls = [] }: FenceOutcomes): FenceReport {
-  const byName = new Map(early.length === 0 ? [] : outcomes.map((one) => [fullName(one), recordedOutcome(one)]))
+function observedOf({ outcomes: vms, early = [], stalls = [] }: FenceOutcomes): Observed {
+  const outcomes = Object.fromEntries(vms.map((one) => [fullName(one), recordedOutcome(one)]))
   const open = new Set(stalls.filter(({ isOpen: isStalled }) => isStalled).map(fullName))
-  return {
-    down: outcomes.filter(({ state }) => state === 'down').length,
-    earlyVms: early.slice(0, MAX_REPORTED).map(({ kind, namespace, name, uid, node, at }) => {
-      const outcome = byName.get(fullName({ namespace, name }))
-      return { kind, namespace, name, uid, node, at, ...(outcome && { outcome }) }
-    }),
-    stalls: stalls
-      .filter((stall) => !open.has(fullName(stall)))
-      .slice(0, MAX_REPORTED)
-      .map(({ namespace, name, node, state, from, seconds }) => ({ namespace, name, node, state, from, seconds })),
+  const report = {
+    down: vms.filter(({ state }) => state === 'down').length,
+    earlyVms: early.slice(0, MAX_REPORTED).map(({ fencedIn: _epoch, ...vm }) => ({ ...vm, outcome: outcomes[fullName(vm)] })),
+    stalls: stalls.filter((stall) => !open.has(fullName(stall))).slice(0, MAX_REPORTED),
   }
+  return { outcomes, report }
 }
-
-function withOutcomes({ fence, outcomes }: FenceOutcomes): Fence['status']['workloads'] {
-  const byName = new Map(outcomes.map((one) => [fullName(one), recordedOutcome(one)]))
-  return fence.status.workloads.map((workload) => {
-    const outcome = workload.kind === 'Pod' ? undefined : byName.get(fullName(workload))
-    return outcome ? { ...workload, outcome } : workload
-  })
-}
-
-const outcomesText = (workloads: Fence['status']['workloads']): string =>
-  workloads.flatMap(({ outcome }) => (outcome ? [`${outcome.state} ${outcome.runningAt ?? ''} ${outcome.readyAt ?? ''}`] : [])).join()

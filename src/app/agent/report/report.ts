@@ -14,15 +14,13 @@ import { overviewOf } from '../../../report/conditions/overview.ts'
 import { checkAll } from '../../../report/conditions/report.ts'
 import { followStalls } from '../../../report/conditions/site.ts'
 import { agentsOn } from '../state/membership-source.ts'
-import { IncidentFollower } from './follow-losses.ts'
+import { IncidentFollower, type IncidentSources } from './follow-losses.ts'
 import { showLosses, showMembers, showOverview, showProtection } from './loss-gauges.ts'
 import { createPublisher, readPublishedCount } from './published-status.ts'
 import { VmWatch } from './vm-watch.ts'
 
-export interface ReportSources {
+export interface ReportSources extends Pick<IncidentSources, 'isCoordinator' | 'failovers'> {
   readonly storage: Pick<Storage, 'status' | 'reported'>
-  readonly isCoordinator: () => boolean
-  readonly isExecuting: () => boolean
   /** The result of this agent's own count. */
   readonly counted: () => ClusterCount | undefined
 }

@@ -28,6 +28,8 @@ import {
   resultOf,
   staleReason,
   startedElsewhere,
+  type Observed,
+  withObserved,
   withStartsRequested,
 } from './stored-fence.ts'
 
@@ -52,6 +54,8 @@ const MAX_BACKOFF_MS = 10_000
 /** Starts when it is constructed. */
 export class Failover {
   readonly done: Promise<FailoverResult>
+  /** It is stored with the next status. */
+  observed: Observed | undefined
   readonly #input: FailoverInput
   readonly #stopping = new AbortController()
   readonly #call: CallLimits
@@ -240,15 +244,16 @@ export class Failover {
    */
   async #record(fence: Fence, plan: Plan): Promise<boolean> {
     const { client, clock, beforeWrite } = this.#input
-    const isDue = clock.nowMs() - this.#writtenAtMs > recordEveryMs(plan.status.workloads.length)
-    const isPressing = plan.stages.length > 0 || isDue || isUrgent(this.#written, plan.status)
-    const isBehind = isChanged(this.#written, plan.status)
+    const status = this.observed ? withObserved(plan.status, this.observed) : plan.status
+    const isDue = clock.nowMs() - this.#writtenAtMs > recordEveryMs(status.workloads.length)
+    const isPressing = plan.stages.length > 0 || isDue || isUrgent(this.#written, status)
+    const isBehind = isChanged(this.#written, status)
     if (isBehind && isPressing) {
       beforeWrite?.('fence status')
-      this.#fence = await writeFenceStatus(client, fence, { ...plan.status, updatedAt: clock.isoTime() }, this.#call)
+      this.#fence = await writeFenceStatus(client, fence, { ...status, updatedAt: clock.isoTime() }, this.#call)
       this.#written = this.#fence.status
       this.#writtenAtMs = clock.nowMs()
-    } else this.#fence = { ...fence, status: plan.status }
+    } else this.#fence = { ...fence, status }
     this.#known = this.#fence.status
     return isBehind && !isPressing
   }

@@ -1,5 +1,5 @@
 /** Compares the stored Fence with what this agent knows. Pure. */
-import type { CommittedFence, Fence, FenceStatus, VmRecord, WorkloadState } from '../fence/fence.ts'
+import type { CommittedFence, Fence, FenceReport, FenceStatus, RecordedOutcome, VmRecord, WorkloadState } from '../fence/fence.ts'
 import { fullName } from '../fence/names.ts'
 
 /** What was started elsewhere, or may have been. */
@@ -30,6 +30,17 @@ export function withStartsRequested(status: FenceStatus, startAsked: ReadonlySet
       released.has(`lease ${lease.namespace}/${lease.name} ${lease.holder}`) ? { ...lease, released: true } : lease,
     ),
   }
+}
+
+/** What the coordinator has seen of the VMs of a fence. The outcomes are by `namespace/name`. */
+export interface Observed {
+  readonly outcomes: Readonly<Record<string, RecordedOutcome | undefined>>
+  readonly report: FenceReport
+}
+
+export function withObserved(status: FenceStatus, { outcomes, report }: Observed): FenceStatus {
+  const withOutcome = (record: VmRecord): VmRecord => ({ ...record, outcome: outcomes[fullName(record)] ?? record.outcome })
+  return { ...status, report, workloads: status.workloads.map((record) => (record.kind === 'Pod' ? record : withOutcome(record))) }
 }
 
 export const isChanged = (before: FenceStatus, after: FenceStatus): boolean =>

@@ -8,7 +8,6 @@ import {
   type CommittedFence,
   emptyFenceStatus,
   type Fence,
-  type FenceReport,
   type FenceSpec,
   type FenceStatus,
   isSettled,
@@ -115,11 +114,6 @@ export async function writeFenceStatus(client: KubeClient, fence: Fence, status:
     if (!isKubeError(error) || !/Unsupported value|unknown field/.test(error.message)) throw error
     return write(/Unsupported value|overflow/.test(error.message) ? forFirstCrd(status) : packed)
   }
-}
-
-/** The CRDs of earlier releases drop the report. */
-export async function writeFenceReport(client: KubeClient, name: string, report: FenceReport, call: CallOptions): Promise<void> {
-  await client.patchMerge(`${paths.fence(name)}/status`, { status: { report } }, call)
 }
 
 /** Rejects with `conflict` if the Fence changed since it was read, so a confirmation gets only one reply. */

@@ -138,7 +138,8 @@ export const ioErrorOf = ({ pause }: VirtualMachineInstanceView): string | undef
 const ERROR_STATUSES = new Set(['CrashLoopBackOff', 'ErrImagePull', 'ImagePullBackOff', 'ErrorPvcNotFound', 'DataVolumeError'])
 
 function startError(vm: VirtualMachineView | undefined, vmi: VirtualMachineInstanceView | undefined): Fate | undefined {
-  if (vmi?.unschedulable !== undefined) return fate('Unschedulable', `it cannot be scheduled: ${printable(vmi.unschedulable)}`)
+  if (vmi?.unschedulable !== undefined)
+    return fate('Unschedulable', `it cannot be scheduled: ${printable(vmi.unschedulable) || 'Unschedulable'}`)
   const failure = vmi?.syncFailure ?? vm?.failure
   const error = failure ? conditionText(failure) : vm && ERROR_STATUSES.has(vm.printableStatus) && vm.printableStatus
   return error ? fate('KubeVirtError', `KubeVirt cannot start it: ${error}`) : undefined
