@@ -1,5 +1,5 @@
 /** An agent that executes fences, on the API server of a failover bed. */
-import { Coordinator } from '../../src/app/agent/fences/coordinator.ts'
+import { Coordinator, type CoordinatorPorts } from '../../src/app/agent/fences/coordinator.ts'
 import { plugins } from '../../src/app/agent/plugins.ts'
 import { contactOf } from '../../src/consensus/protocol/contact.ts'
 import type { Membership } from '../../src/consensus/protocol/membership.ts'
@@ -14,6 +14,7 @@ export function createCoordinator(
   { client }: FailoverBed,
   membership: Membership,
   configuration: object = {},
+  ports: Partial<CoordinatorPorts> = {},
 ): { readonly state: State; readonly coordinator: Coordinator; readonly stop: () => void } {
   const { state } = agent('a1', { durable: { membership } })
   Object.assign(state.process, { isApiReachable: true })
@@ -28,6 +29,7 @@ export function createCoordinator(
     storageFacts: () => undefined,
     reported: () => undefined,
     send: () => {},
+    ...ports,
   })
   return { state, coordinator, stop: () => stopping.abort() }
 }

@@ -1,6 +1,11 @@
-/** A read-only client for LINSTOR's REST API. It follows no redirects. Adapter. */
+/** A read-only client for LINSTOR's REST API, which follows no redirects, and the plug-in that waits for a lost controller. Adapter. */
+import { isIPv6 } from 'node:net'
 import { createConnections, type Tls } from '../../lib/http/connections.ts'
 import { request } from '../../lib/http/request.ts'
+import { at, listAt, numberAt, textAt, texts } from '../../lib/kubernetes/reading.ts'
+import { resourceOfHandle } from '../../lib/kubernetes/volumes.ts'
+import { createPoll } from '../../lib/time/poll.ts'
+import type { Plugin, StorageContext } from '../plugin.ts'
 
 /** @param path after `/v1/` */
 export type AskLinstor = (path: string) => Promise<unknown>
@@ -10,6 +15,7 @@ export interface LinstorApi {
   /** A Kubernetes Secret as JSON, with `ca.crt`, and with `tls.crt` and `tls.key`, a bearer `token`, or both. */
   readonly secret?: string | undefined
   readonly timeoutMs?: number
+  readonly maxLength?: number
 }
 
 /** Some kilobytes for each replica. */
@@ -43,7 +49,10 @@ function tlsOf(data: SecretData | undefined, hostname: string): Tls {
   return { ...name, ca: fileOf('ca.crt'), cert: fileOf('tls.crt'), key: fileOf('tls.key') }
 }
 
-export function linstorAt({ url, secret, timeoutMs = TIMEOUT_MS }: LinstorApi): { readonly ask: AskLinstor; readonly close: () => void } {
+export function linstorAt({ url, secret, timeoutMs = TIMEOUT_MS, maxLength = MAX_ANSWER_LENGTH }: LinstorApi): {
+  readonly ask: AskLinstor
+  readonly close: () => void
+} {
   if (!/^https?:\/\/[^/]/.test(url) || !URL.canParse(url))
     throw new Error(`the address of LINSTOR: saw "${url}"; allowed: https://HOST:3371`)
   const { origin, hostname, protocol } = new URL(url)
@@ -59,10 +68,94 @@ export function linstorAt({ url, secret, timeoutMs = TIMEOUT_MS }: LinstorApi): 
     ask: async (path) => {
       const call = { url: `${origin}/v1/${path}`, method: 'GET', headers }
       const answer = await request(connections, call, AbortSignal.timeout(timeoutMs))
-      const text = await answer.text(MAX_ANSWER_LENGTH)
+      const text = await answer.text(maxLength)
       if (answer.status !== 200) throw new Error(`it answers ${answer.status} to GET /v1/${path}`)
       return JSON.parse(text)
     },
     close: connections.close,
+  }
+}
+
+export const linstorPlugin: Plugin = {
+  storage: (context) => ({
+    drivers: ['linstor.csi.linbit.com'],
+    forFence: ({ nodes }, _client, onChange) => new ControllerRecovery(context, nodes, onChange),
+  }),
+}
+
+const POLL_MS = 1_000
+/** An agent has little memory. */
+const RECOVERY_MAX_LENGTH = 8_000_000
+const RECOVERY_TIMEOUT_MS = 5_000
+
+/**
+ * Follows the return of a LINSTOR controller that was lost with the fenced nodes. An attach fails until a new controller runs, and until a
+ * satellite has told it the volume's device path, which LINSTOR does not store. A controller that survived is never asked, because it may
+ * wait for the dead satellites. Any failure ends the wait for good, as with an API that needs a certificate or a token.
+ */
+class ControllerRecovery {
+  readonly #context: StorageContext
+  readonly #fenced: readonly string[]
+  readonly #poll
+  /** `lost`: its Service has no ready endpoint on a surviving node. A set has the resources without a device path. */
+  #state: 'unread' | 'lost' | ReadonlySet<string> | 'over' = 'unread'
+
+  constructor(context: StorageContext, fenced: readonly string[], onChange: () => void) {
+    this.#context = context
+    this.#fenced = fenced
+    const update = async (): Promise<void> => {
+      const wasWaiting = this.#state !== 'unread'
+      this.#state = await this.#read().catch((error: unknown) => {
+        context.log[wasWaiting ? 'info' : 'debug']({ error }, 'cannot learn the state of LINSTOR, so no restart waits for it')
+        return 'over' as const
+      })
+      if (wasWaiting && this.#state !== 'lost') onChange()
+    }
+    this.#poll = createPoll(update, { nowMs: context.clock.nowMs, everyMs: POLL_MS, onError: () => {} })
+    this.#poll.runIfDue()
+  }
+
+  readonly attachObstacle = (handle: string): string | undefined => {
+    const state = this.#state
+    if (state === 'unread' || state === 'over') return undefined
+    this.#poll.runIfDue()
+    if (state === 'lost') return "LINSTOR's controller is not running on a surviving node"
+    return state.has(resourceOfHandle(handle)) ? "no satellite has reported it to LINSTOR's new controller" : undefined
+  }
+
+  async #read(): Promise<'lost' | ReadonlySet<string> | 'over'> {
+    const { client, signal } = this.#context
+    const { items: slices } = await client.list('/apis/discovery.k8s.io/v1/endpointslices', {
+      labelSelector: `kubernetes.io/service-name=${SERVICE}`,
+      project: (slice) => ({ namespace: textAt(slice, 'metadata', 'namespace'), urls: this.#urlsOf(slice) }),
+      signal,
+      timeoutMs: RECOVERY_TIMEOUT_MS,
+    })
+    // Anyone with a namespace can create a Service of that name.
+    if (new Set(slices.map(({ namespace }) => namespace)).size !== 1) return 'over'
+    const [url] = slices.flatMap(({ urls }) => urls)
+    if (url === undefined) return 'lost'
+    if (this.#state === 'unread') return 'over'
+    const { ask, close } = linstorAt({ url, timeoutMs: RECOVERY_TIMEOUT_MS, maxLength: RECOVERY_MAX_LENGTH })
+    const view = await ask('view/resources').finally(close)
+    const replicas = listAt({ view }, 'view').filter(
+      (replica) => !this.#fenced.includes(textAt(replica, 'node_name')) && !texts(listAt(replica, 'flags')).includes('DISKLESS'),
+    )
+    const isReported = (replica: unknown): boolean => listAt(replica, 'volumes').some((volume) => textAt(volume, 'device_path') !== '')
+    const byResource = Map.groupBy(replicas, (replica) => textAt(replica, 'name'))
+    return new Set([...byResource].flatMap(([name, ofIt]) => (ofIt.some(isReported) ? [] : [name])))
+  }
+
+  /** The pod of a lost node stays ready until it is deleted. */
+  #urlsOf(slice: unknown): readonly string[] {
+    const port =
+      numberAt(
+        listAt(slice, 'ports').find((one) => textAt(one, 'name') === 'api'),
+        'port',
+      ) ?? 3370
+    return listAt(slice, 'endpoints')
+      .filter((endpoint) => at(endpoint, 'conditions', 'ready') !== false && !this.#fenced.includes(textAt(endpoint, 'nodeName')))
+      .flatMap((endpoint) => texts(listAt(endpoint, 'addresses')))
+      .map((address) => `http://${isIPv6(address) ? `[${address}]` : address}:${port}`)
   }
 }

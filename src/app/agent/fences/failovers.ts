@@ -167,6 +167,7 @@ export class Failovers {
         nowMs,
         onAnswer: poke,
       }),
+      attachObstacle: ({ driver, handle }) => ask('attachObstacle', driver)?.(handle),
       frozenVolumes: (lost) => {
         const facts = storageFacts()
         return facts ? frozenVolumes(facts, lost) : []

@@ -33,7 +33,8 @@ import {
   withStartsRequested,
 } from './stored-fence.ts'
 
-export interface FailoverInput extends Pick<PlanInput, 'committed' | 'proofs' | 'dataGate' | 'frozenVolumes' | 'config'> {
+export interface FailoverInput
+  extends Pick<PlanInput, 'committed' | 'proofs' | 'dataGate' | 'frozenVolumes' | 'attachObstacle' | 'config'> {
   readonly client: KubeClient
   readonly cluster: ClusterCache
   readonly clock: Clock

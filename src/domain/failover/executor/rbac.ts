@@ -40,7 +40,7 @@ export const rbacRules: readonly RbacRule[] = [
   },
 ]
 
-/** Optional, because the first releases did not grant them. Without them, the pods of a dead webhook are not found. */
+/** Optional, because the first releases did not grant them. Without them, neither a dead webhook nor LINSTOR is found. */
 export const webhookRules: readonly RbacRule[] = [
   {
     apiGroups: ['admissionregistration.k8s.io'],

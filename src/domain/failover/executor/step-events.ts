@@ -25,7 +25,7 @@ export type FailoverEvent = Readonly<
   | { kind: 'vm-settled'; vm: string; state: WorkloadState; reason: string }
   | { kind: 'vm-unplaced'; vm: string; reason: string }
   | { kind: 'pod-unplaced'; pod: string; reason: string }
-  | { kind: 'blocked' | 'skipped' | 'moved'; workload: string; reason: string }
+  | { kind: 'blocked' | 'skipped' | 'moved' | 'deferred'; workload: string; reason: string }
   /** After a rollback, the API server shows the old instance instead of the restarted one. `node` is empty if unknown. */
   | { kind: 'doubled'; workload: string; node: string; reason: string }
   | { kind: 'volume-attachment-stuck'; volumeAttachment: string; node: string; reason: string }
@@ -172,10 +172,11 @@ export class StepEvents {
   }
 
   #reportPods({ verdicts, unplaced, status }: Plan): void {
-    for (const { kind, pod, reason, readyInMs } of verdicts) {
+    for (const { kind, pod, reason, readyInMs, isDeferred } of verdicts) {
       const workload = fullName(pod)
       if ((kind === 'skipped' || kind === 'stuck') && this.#isNew(kind, pod.uid))
         this.#progress({ kind: kind === 'stuck' ? 'blocked' : kind, workload, reason })
+      if (isDeferred && this.#isNew('deferred', pod.uid)) this.#progress({ kind: 'deferred', workload, reason })
       // A wait is reported again when it gets a known end, or needs an operator.
       if (kind === 'waiting' && this.#isNew(kind, pod.uid, readyInMs === undefined, status.operator.key))
         this.#progress({ kind: 'waiting-for-proof', node: pod.nodeName, workload, reason, readyInMs })

@@ -42,3 +42,6 @@ export type FrozenVolumes = (lost: readonly NodeId[]) => readonly string[]
 export type DataGate = (
   volumes: readonly VolumeName[],
 ) => YesOrNo<'isOpen', { readonly note?: string | undefined }, { readonly isPending?: boolean }>
+
+/** Why an attach of this volume is certain to fail at the moment. Undefined if it may succeed, or if that is not known. */
+export type AttachObstacle = (volume: VolumeName) => string | undefined

@@ -23,8 +23,8 @@ export interface Attachments {
 export function followAttachments({ snapshot, config, released }: PlanInput, verdicts: readonly PodVerdict[], ageMs: AgeMs): Attachments {
   const byClaim = volumesByClaim(snapshot)
   const kept = new Set(
-    verdicts.flatMap(({ kind, pod }) =>
-      kind === 'ready' || kind === 'stuck'
+    verdicts.flatMap(({ kind, isDeferred, pod }) =>
+      (kind === 'ready' && !isDeferred) || kind === 'stuck'
         ? []
         : pod.volumes.flatMap((volume) => (volume.kind === 'claim' ? (byClaim.get(`${pod.namespace}/${volume.claim}`) ?? []) : [])),
     ),
@@ -77,6 +77,25 @@ export function unreleasedNodes(
     if (pods.some(({ isLeftToKubelet }) => isLeftToKubelet) || left.some(({ node }) => node === name)) return true
     // The Node does not say whose volumes these are, so they may belong to a pod that stays.
     return snapshot.nodes.get(name)?.hasInTreeVolumes === true && pods.every(({ kind }) => kind === 'ready' || kind === 'stuck')
+  })
+}
+
+const MAX_DEFERRAL_MS = 60_000
+
+/**
+ * Each failed attach doubles a back-off in the controller manager, so a pod that is replaced too early starts later than one that waits.
+ * The wait is only for speed. It never applies to a control pod, which the storage may need, and it does not delay the taints.
+ */
+export function deferUntilAttachable(input: PlanInput, verdicts: readonly PodVerdict[], ageMs: AgeMs): readonly PodVerdict[] {
+  const { attachObstacle, snapshot, isoTime, committed } = input
+  // The recorded start keeps the limit when another agent takes the fence over.
+  const waitedMs = Math.max(ageMs('attach'), Date.parse(isoTime) - Date.parse(snapshot.recorded.startedAt) || 0)
+  if (!attachObstacle || committed.isDryRun || waitedMs >= MAX_DEFERRAL_MS) return verdicts
+  return verdicts.map((verdict) => {
+    const { podClass, volumes } = verdict.classified
+    if (verdict.kind !== 'ready' || verdict.isLeftToKubelet || podClass === 'control' || podClass === 'migration-target') return verdict
+    const [obstacle] = volumes.flatMap(({ name }) => attachObstacle(name) ?? [])
+    return obstacle === undefined ? verdict : { ...verdict, isDeferred: true, reason: `its volume cannot be attached yet: ${obstacle}` }
   })
 }
 

@@ -1,6 +1,6 @@
 /** The input of a plan. */
 import type { CommittedFence } from '../fence/fence.ts'
-import type { DataGate, FrozenVolumes, Proofs } from '../fence/proofs.ts'
+import type { AttachObstacle, DataGate, FrozenVolumes, Proofs } from '../fence/proofs.ts'
 import type { FailoverConfig } from './config.ts'
 import type { Snapshot } from './snapshot.ts'
 
@@ -10,6 +10,7 @@ export interface PlanInput {
   readonly proofs: Proofs
   readonly dataGate: DataGate
   readonly frozenVolumes: FrozenVolumes
+  readonly attachObstacle?: AttachObstacle
   readonly config: FailoverConfig
   readonly nowMs: number
   /** Since when this agent has seen each subject wait (`Plan.subjects` of the plans before). */

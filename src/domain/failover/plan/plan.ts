@@ -6,7 +6,7 @@ import type { VirtualMachineInstanceView } from '../../../lib/kubernetes/resourc
 import type { FateCode, FenceStatus, VmRecord } from '../fence/fence.ts'
 import { compareText, fullName } from '../fence/names.ts'
 import { isUnfencedSince, unfencedSinceReason } from '../fence/taints.ts'
-import { followAttachments, unreleasedNodes } from './attachments.ts'
+import { deferUntilAttachable, followAttachments, unreleasedNodes } from './attachments.ts'
 import { type ClassifiedPod, classifyPods } from './classify.ts'
 import type { FailoverConfig } from './config.ts'
 import { leftToKubelet } from './held-mounts.ts'
@@ -38,18 +38,21 @@ export interface Plan {
 
 /** The longest wait, once all is done, for replacements that no node takes. */
 const MAX_SETTLE_MS = 2_000
+const ATTACH_POLL_MS = 500
 
 export function planFailover(given: PlanInput): Plan {
   const input = withoutUnfenced(given)
   const { snapshot, config } = input
   const overtaken = overtakenNodes(input)
   const pods = classifyPods(snapshot, config)
-  const verdicts = judgePods(pods, input, overtaken)
   const { subjects, ageMs } = countAges(input)
+  const verdicts = deferUntilAttachable(input, judgePods(pods, input, overtaken), ageMs)
+  const isDeferring = verdicts.some(({ isDeferred }) => isDeferred)
   const outOfService = outOfServiceNodes(input, verdicts, overtaken, ageMs)
   // Both taints precede every delete, and deletes have one order across all nodes, so all of them wait.
-  const cleared = outOfService.dueInMs === undefined ? verdicts : []
-  const waves = vmWaves(cleared, snapshot, config, ageMs)
+  const due = outOfService.dueInMs === undefined ? verdicts : []
+  const cleared = due.filter(({ isDeferred }) => !isDeferred)
+  const waves = vmWaves(due, snapshot, config, ageMs)
   const deletedNow = new Set(waves.flat().map((verdict) => verdict.pod.uid))
   const followed = followVms(input, recordWorkloads(input, pods, verdicts, deletedNow), ageMs)
   const leases = mergeLeases(input)
@@ -71,7 +74,7 @@ export function planFailover(given: PlanInput): Plan {
     leases,
     volumeAttachments: attachments.left,
     unplaced: unplaced.all,
-    isOpen: attachments.isBeforeDeadline || unplaced.isBeforeDeadline || unreleased.length > 0,
+    isOpen: attachments.isBeforeDeadline || unplaced.isBeforeDeadline || unreleased.length > 0 || isDeferring,
     unreleased,
     overtaken,
   }
@@ -82,7 +85,14 @@ export function planFailover(given: PlanInput): Plan {
     stages,
     status: settlesInMs === undefined ? reached : { ...reached, phase: 'Acting', finishedAt: '' },
     subjects,
-    lookAgainInMs: soonest([...readyInMs, settlesInMs, outOfService.dueInMs, proofsInMs, releases.dueInMs]),
+    lookAgainInMs: soonest([
+      ...readyInMs,
+      settlesInMs,
+      outOfService.dueInMs,
+      proofsInMs,
+      releases.dueInMs,
+      isDeferring ? ATTACH_POLL_MS : undefined,
+    ]),
     verdicts,
     unplaced: followed.unplaced,
   }
@@ -190,7 +200,7 @@ function vmWaves(
   config: FailoverConfig,
   ageMs: AgeMs,
 ): readonly (readonly PodVerdict[])[] {
-  const ready = verdicts.filter((verdict) => verdict.kind === 'ready' && isOfVm(verdict)).sort(byPriority)
+  const ready = verdicts.filter((verdict) => verdict.kind === 'ready' && !verdict.isDeferred && isOfVm(verdict)).sort(byPriority)
   const tiers = Map.groupBy(Map.groupBy(ready, vmOf).values(), ([pod]) => (config.waveReadinessGate ? pod?.classified.priority : 0))
   const waves: PodVerdict[][] = []
   for (const vms of tiers.values())
@@ -208,7 +218,7 @@ function vmWaves(
     .filter(({ uid }) => ageMs(`wave ${uid}`) < config.waveReadyMs)
   // Proofs arrive volume by volume. A VM whose proof comes a moment later must still start before those of lower priority.
   const overtaken = verdicts
-    .filter((verdict) => isOfVm(verdict) && (verdict.kind === 'waiting' || verdict.kind === 'blocked'))
+    .filter((verdict) => isOfVm(verdict) && (verdict.kind === 'waiting' || verdict.kind === 'blocked' || verdict.isDeferred))
     .filter(({ classified }) => classified.priority > (ready[0]?.classified.priority ?? Infinity))
     .filter((verdict) => ageMs(`overtaken ${vmOf(verdict)}`) < config.waveReadyMs)
   const isStarting = awaited.some(isUnready) || overtaken.length > 0

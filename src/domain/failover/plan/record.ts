@@ -128,6 +128,7 @@ function bringUpToDate(recorded: VmRecord, verdicts: readonly PodVerdict[], clea
   const open = verdicts.find((verdict) => verdict.kind !== 'ready' && verdict.kind !== 'stuck')
   if (open === undefined) {
     const proof = first.proof === 'none' ? workload.proof : first.proof
+    if (first.isDeferred) return { ...workload, state: 'waiting', proof, reason: first.reason }
     // With the readiness gate a VM may be ready and yet wait for its wave.
     const isOrdered =
       workload.state === 'ordered' ||
