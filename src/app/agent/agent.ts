@@ -7,6 +7,7 @@ import type { NodeId } from '../../consensus/protocol/ids.ts'
 import type { Membership } from '../../consensus/protocol/membership.ts'
 import type { Message, WitnessAnswer, WitnessRequest } from '../../consensus/protocol/messages.ts'
 import type { Durable, Effect, NoteCode, State } from '../../consensus/protocol/state.ts'
+import { isStorageMessage } from '../../consensus/wire/storage-report.ts'
 import type { AgentMessage, Received } from '../../consensus/wire/transport.ts'
 import type { Datastore } from '../../domain/datastore/runtime/run-datastore.ts'
 import { mayVote } from '../../domain/datastore/runtime/voting.ts'
@@ -110,7 +111,7 @@ export class Agent<G extends AgentGuard = Guard> {
   receive(received: Received): void {
     const { from, incarnation, message } = received
     if (isCopied(this.env.state(), from, incarnation)) return
-    if (message.kind === 'storage-report' || message.kind === 'storage-notes') this.storage.onReport(received, message)
+    if (isStorageMessage(message)) this.storage.onReport(received, message)
     else if (message.kind === 'confirmations') this.coordinator.confirmations.onMessage(from, message)
     else if (message.kind === 'datastore') this.datastore?.onStatement(received, message)
     else {

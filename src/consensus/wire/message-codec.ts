@@ -10,8 +10,8 @@ import { decodedUtf8, MalformedBytes, type ByteReader, reader, type ByteWriter, 
 import { MAX_PIECES, type Piece } from './fragments.ts'
 import { acceptedSchema, addressSchema, ballotSchema, check, membershipSchema, timesSchema } from './membership-schema.ts'
 import type { Probe } from './probe.ts'
-import { type Confirmations, type DatastoreStatement, MAX_NOTE_LENGTH, MAX_NOTES, type StorageNotes } from './statements.ts'
-import { MAX_PAGES, type StorageEntry, type StorageReport } from './storage-report.ts'
+import { type Confirmations, type DatastoreStatement, MAX_NOTE_LENGTH, MAX_NOTES } from './statements.ts'
+import { MAX_PAGES, type StorageEntry, type StorageMessage, type StorageReport } from './storage-report.ts'
 
 // The schemas of the messages that travel as JSON. Pure.
 
@@ -92,7 +92,7 @@ export interface Hello {
   readonly kind: 'hello'
 }
 
-export type WireMessage = Message | StorageReport | StorageNotes | Confirmations | DatastoreStatement | Hello | Piece | Probe
+export type WireMessage = Message | StorageMessage | Confirmations | DatastoreStatement | Hello | Piece | Probe
 export type WireKind = WireMessage['kind']
 /** Messages that are internal to the transport. */
 export type OfTransport = Hello | Piece | Probe
@@ -121,6 +121,8 @@ export const TYPE_OF: { readonly [K in WireKind]: number } = {
   datastore: 20,
   power: 21,
   probe: 22,
+  'storage-changes': 23,
+  'storage-request': 24,
 }
 
 const KIND_OF: ReadonlyMap<number, WireKind> = new Map(Object.entries(TYPE_OF).map(([kind, type]) => [type, kind as WireKind]))
@@ -268,14 +270,23 @@ function readReport(from: ByteReader): StorageReport {
   const page = from.short()
   const pages = from.short()
   if (pages < 1 || pages > MAX_PAGES || page >= pages) throw new MalformedBytes(`page ${page} of ${pages}`)
+  return { kind: 'storage-report', epoch: reportEpoch, sequence, page, pages, entries: readEntries(from) }
+}
+
+function writeEntries(out: ByteWriter, entries: readonly StorageEntry[]): void {
+  out.short(entries.length)
+  for (const entry of entries) writeEntry(out, entry)
+  if (entries.some(({ losses }) => losses !== undefined)) for (const { losses = -1 } of entries) out.count(losses)
+}
+
+function readEntries(from: ByteReader): readonly StorageEntry[] {
   const flagged = Array.from({ length: from.short() }, () => readEntry(from))
   // Reports before format 4 end here.
   const counters = from.isAtEnd() ? [] : flagged.map(() => atLeast(from.count(), -1))
-  const entries = flagged.map((entry, index) => {
+  return flagged.map((entry, index) => {
     const losses = counters[index] ?? -1
     return losses < 0 ? entry : Object.assign(entry, { losses })
   })
-  return { kind: 'storage-report', epoch: reportEpoch, sequence, page, pages, entries }
 }
 
 type JsonKind = keyof typeof jsonSchemas
@@ -317,9 +328,13 @@ export function encodeMessage(message: WireMessage, isFirstRelease = false): Buf
       out.count(message.sequence)
       out.short(message.page)
       out.short(message.pages)
-      out.short(message.entries.length)
-      for (const entry of message.entries) writeEntry(out, entry)
-      if (message.entries.some(({ losses }) => losses !== undefined)) for (const { losses = -1 } of message.entries) out.count(losses)
+      writeEntries(out, message.entries)
+      break
+    case 'storage-changes':
+      out.count(message.epoch)
+      out.count(message.sequence)
+      out.count(message.base)
+      writeEntries(out, message.entries)
       break
     case 'piece':
       out.byte(message.type)
@@ -335,6 +350,7 @@ export function encodeMessage(message: WireMessage, isFirstRelease = false): Buf
       out.raw(Buffer.alloc(message.padding))
       break
     case 'hello':
+    case 'storage-request':
       break
     case 'learn':
     case 'prepare':
@@ -370,11 +386,20 @@ function decodeBinary(kind: Exclude<WireKind, JsonKind>, from: ByteReader, isFir
       return { kind, ballot: readBallot(from), epoch: readEpoch(from) }
     case 'storage-report':
       return readReport(from)
+    case 'storage-changes':
+      return {
+        kind,
+        epoch: readEpoch(from),
+        sequence: atLeast(from.count(), 0),
+        base: atLeast(from.count(), 0),
+        entries: readEntries(from),
+      }
     case 'piece':
       return readPiece(from)
     case 'probe':
       return { kind, isEcho: flagsFrom(from.byte())(0), atMs: from.real(), askedAtMs: from.real(), padding: from.rest().length }
     case 'hello':
+    case 'storage-request':
       break
   }
   return { kind }

@@ -113,6 +113,14 @@ const messages: { readonly [K in WireKind]: fc.Arbitrary<WireMessage> } = {
     pages: fc.integer({ min: 2, max: 200 }),
     entries: fc.array(entry, { maxLength: 20 }),
   }),
+  'storage-changes': fc.record({
+    kind: fc.constant('storage-changes'),
+    epoch: anyEpoch,
+    sequence: count,
+    base: count,
+    entries: fc.array(entry, { maxLength: 20 }),
+  }),
+  'storage-request': fc.constant({ kind: 'storage-request' }),
   piece: fc
     .record({
       type: fc.integer({ min: 1, max: 16 }),

@@ -1,5 +1,6 @@
 /** A node's report on its replicas in one epoch. The `storage` proof is built on it (docs/protocol/proofs.md). */
 import type { Epoch, Incarnation, NodeId } from '../protocol/ids.ts'
+import type { StorageNotes } from './statements.ts'
 
 /** One connection of one DRBD resource, as this node's end sees it. A resource without any connection has `peer` empty. */
 export interface StorageEntry {
@@ -64,6 +65,27 @@ export interface StorageReport {
   readonly entries: readonly StorageEntry[]
 }
 
+/**
+ * Format 5. The whole report `base`, with these entries in place of those of the same resources. It names all changes since that report,
+ * so a lost one is not missed. Without entries, it shows that the report still holds.
+ */
+export interface StorageChanges {
+  readonly kind: 'storage-changes'
+  readonly epoch: Epoch
+  readonly sequence: number
+  readonly base: number
+  readonly entries: readonly StorageEntry[]
+}
+
+/** Format 5. The answer to changes whose base is unknown. It asks for a new whole report. */
+export interface StorageRequest {
+  readonly kind: 'storage-request'
+}
+
+export type StorageMessage = StorageReport | StorageChanges | StorageRequest | StorageNotes
+
+export const isStorageMessage = (message: { readonly kind: string }): message is StorageMessage => message.kind.startsWith('storage-')
+
 export const ENTRIES_A_PAGE = 200
 export const MAX_PAGES = 200
 
@@ -94,6 +116,8 @@ interface Collected {
   readonly pages: readonly (readonly StorageEntry[] | undefined)[]
   /** When its first page came: a report is as old as its oldest page. */
   readonly sinceMs: number
+  /** The sequence number of the newest changes that were applied to it. */
+  readonly changedAt?: number
 }
 
 export interface CompleteReport {
@@ -118,8 +142,8 @@ export const NO_REPORTS: StorageReports = { complete: new Map(), partial: new Ma
 export function withPage(reports: StorageReports, sender: ReportSender, report: StorageReport, nowMs: number): StorageReports {
   const { epoch, sequence, page, pages } = report
   const before = reports.partial.get(sender.node)
-  const isSameSender = before?.sender.life === sender.life && before.sender.incarnation === sender.incarnation
-  if (before && isSameSender && (before.epoch > epoch || before.sequence > sequence)) return reports
+  const isSameSender = isFrom(before, sender)
+  if (before && isSameSender && (before.epoch > epoch || (before.changedAt ?? before.sequence) > sequence)) return reports
   const isSameReport = isSameSender && before?.epoch === epoch && before.sequence === sequence && before.pages.length === pages
   const known = isSameReport && before ? before.pages : Array.from({ length: pages }, () => undefined)
   const collected: Collected = {
@@ -136,6 +160,34 @@ export function withPage(reports: StorageReports, sender: ReportSender, report: 
     complete.set(sender.node, { incarnation: sender.incarnation, epoch, entries: present.flat(), receivedAtMs: collected.sinceMs })
   return { complete, partial: new Map(reports.partial).set(sender.node, collected) }
 }
+
+const isFrom = (collected: Collected | undefined, { life, incarnation }: ReportSender): boolean =>
+  collected?.sender.life === life && collected.sender.incarnation === incarnation
+
+/** Applies changes to their base. Undefined if that is not known, so that the caller asks for a whole report. */
+export function withChanges(
+  reports: StorageReports,
+  sender: ReportSender,
+  { epoch, sequence, base, entries: changed }: StorageChanges,
+  nowMs: number,
+): StorageReports | undefined {
+  const collected = reports.partial.get(sender.node)
+  if (!collected || !isFrom(collected, sender)) return undefined
+  if ((collected.changedAt ?? collected.sequence) >= sequence) return reports
+  if (collected.sequence !== base || collected.epoch !== epoch || collected.pages.includes(undefined)) return undefined
+  const kept = collected.pages.flatMap((page = []) => page.filter(({ resource }) => entriesFor(changed, resource).length === 0))
+  const entries = [...kept, ...changed]
+  return {
+    complete: new Map(reports.complete).set(sender.node, { incarnation: sender.incarnation, epoch, entries, receivedAtMs: nowMs }),
+    partial: new Map(reports.partial).set(sender.node, { ...collected, changedAt: sequence }),
+  }
+}
+
+/** Drops a node's report, because changes have shown that it is out of date. */
+export const withoutReport = ({ complete, partial }: StorageReports, node: NodeId): StorageReports => ({
+  complete: new Map([...complete].filter(([sender]) => sender !== node)),
+  partial,
+})
 
 /** The node's report for its present incarnation and `epoch`, if it is complete and no older than `maxAgeMs`. */
 export function reportOf(

@@ -4,7 +4,7 @@
  */
 import type { Incarnation, NodeId } from '../protocol/ids.ts'
 import type { Address } from '../protocol/membership.ts'
-import type { Join, Message } from '../protocol/messages.ts'
+import type { Join } from '../protocol/messages.ts'
 import { createPeerVersions } from './first-release.ts'
 import { createJoiner, type Piece } from './fragments.ts'
 import type { KeyRing } from './keys.ts'
@@ -15,13 +15,11 @@ import type { Echo, Probe } from './probe.ts'
 import { createSender, type Sender, type UnsentReason } from './sender.ts'
 import { judge, NEW_SESSION, type LatestStatements, type Session, withStatement } from './session.ts'
 import { boundAll, createDropCount, type ListenPath, plainAddress } from './sockets.ts'
-import type { Confirmations, DatastoreStatement, StorageNotes } from './statements.ts'
-import type { StorageReport } from './storage-report.ts'
 
 export type { Peer } from './peer-addresses.ts'
 
 /** All messages between agents, except those internal to the transport. */
-export type AgentMessage = Message | StorageReport | StorageNotes | Confirmations | DatastoreStatement
+export type AgentMessage = Exclude<WireMessage, OfTransport>
 
 export interface Received {
   readonly from: NodeId

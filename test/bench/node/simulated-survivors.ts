@@ -9,7 +9,7 @@ import type { AskDoors, Message } from '../../../src/consensus/protocol/messages
 import { type Effect, newDurable, start } from '../../../src/consensus/protocol/state.ts'
 import { step } from '../../../src/consensus/protocol/step.ts'
 import { defaultTimings } from '../../../src/consensus/protocol/timings.ts'
-import { pagesOf } from '../../../src/consensus/wire/storage-report.ts'
+import { isStorageMessage, pagesOf } from '../../../src/consensus/wire/storage-report.ts'
 import type { AgentMessage, Received } from '../../../src/consensus/wire/transport.ts'
 
 export interface Survivors {
@@ -26,8 +26,8 @@ export interface Survivors {
   stop(): void
 }
 
-const ofOtherParts: ReadonlySet<string> = new Set(['storage-report', 'storage-notes', 'confirmations', 'datastore'])
-const isOfProtocol = (message: Received['message']): message is Message => !ofOtherParts.has(message.kind)
+const ofOtherParts: ReadonlySet<string> = new Set(['confirmations', 'datastore'])
+const isOfProtocol = (message: Received['message']): message is Message => !isStorageMessage(message) && !ofOtherParts.has(message.kind)
 
 const WATCHDOG_MS = 5_000
 

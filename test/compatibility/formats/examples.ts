@@ -10,6 +10,7 @@ import type { Cause, Membership, VoterKey } from '../../../src/consensus/protoco
 import type { Accepted, Ballot, RefusalReason, Register, Statement } from '../../../src/consensus/protocol/messages.ts'
 import type { Durable } from '../../../src/consensus/protocol/state.ts'
 import { agreedOf, defaultTimings } from '../../../src/consensus/protocol/timings.ts'
+import { storageEntry } from '../../support/storage-entry.ts'
 
 /** No field may be left out, however deep. */
 type Full<T> = T extends string | number | boolean | null | undefined | Uint8Array | ReadonlyMap<unknown, unknown> | ReadonlySet<unknown>
@@ -133,6 +134,22 @@ export const messages: { readonly [Kind in WireKind]: Full<Extract<WireMessage, 
       },
     ],
   },
+  'storage-changes': {
+    kind: 'storage-changes',
+    epoch: epoch(7),
+    sequence: 4,
+    base: 2,
+    entries: [
+      {
+        ...storageEntry('b1', { resource: 'pvc-1' }),
+        isPeerSkipped: false,
+        isDetached: false,
+        losses: 3,
+        verdict: { isCurrent: true, survivesLoss: false, isPeerClient: false, isPeerRemoved: true },
+      },
+    ],
+  },
+  'storage-request': { kind: 'storage-request' },
   'storage-notes': { kind: 'storage-notes', epoch: epoch(7), notes: [{ resource: 'pvc-1', text: 'waits' }] },
   confirmations: { kind: 'confirmations', deaths: [{ node: a1, epoch: epoch(7), by: 'ada' }] },
   power: { kind: 'power', orders: [{ node: a1, fence: epoch(7), by: a1, number: 1, isOver: false }], off: [{ node: a1, fence: epoch(7) }] },

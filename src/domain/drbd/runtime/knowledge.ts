@@ -6,9 +6,13 @@ import type { NotesOfNode, StorageNotes } from '../../../consensus/wire/statemen
 import {
   type CompleteReport,
   NO_REPORTS,
+  type StorageChanges,
   type StorageEntry,
+  type StorageMessage,
   type StorageReport,
   type StorageReports,
+  withChanges,
+  withoutReport,
   withPage,
 } from '../../../consensus/wire/storage-report.ts'
 import type { Received } from '../../../consensus/wire/transport.ts'
@@ -36,6 +40,7 @@ export interface KnowledgeOptions {
   readonly state: () => State
   readonly store: DurableStore<KeptReplicas>
   readonly kept: KeptReplicas
+  readonly send: (to: NodeId, message: StorageMessage) => void
   readonly log: Log
 }
 
@@ -87,9 +92,12 @@ export class Knowledge {
   }
 
   /** @returns whether the report changed. */
-  takeReport({ from, incarnation, life, atMs }: Received, report: StorageReport): boolean {
+  takeReport({ from, incarnation, life, atMs }: Received, report: StorageReport | StorageChanges): boolean {
     const before = this.reports
-    this.reports = withPage(before, { node: from, incarnation, life }, report, atMs)
+    const sender = { node: from, incarnation, life }
+    const after = report.kind === 'storage-report' ? withPage(before, sender, report, atMs) : withChanges(before, sender, report, atMs)
+    if (!after) this.#options.send(from, { kind: 'storage-request' })
+    this.reports = after ?? withoutReport(before, from)
     const complete = this.reports.complete.get(from)
     if (complete && isCurrent(complete, this.membership())) this.#lastReports.set(from, complete)
     const isNew = isNewReport(before, this.reports, from)

@@ -3,8 +3,7 @@ import type { NodeId } from '../../../consensus/protocol/ids.ts'
 import type { Membership } from '../../../consensus/protocol/membership.ts'
 import { nodeProof } from '../../../consensus/protocol/proof.ts'
 import { isKilling, isReliable } from '../../../consensus/protocol/running.ts'
-import type { StorageNotes } from '../../../consensus/wire/statements.ts'
-import type { StorageEntry, StorageReport } from '../../../consensus/wire/storage-report.ts'
+import type { StorageEntry, StorageMessage } from '../../../consensus/wire/storage-report.ts'
 import type { Received } from '../../../consensus/wire/transport.ts'
 import { type Alarm, alarmsOf } from '../alarms.ts'
 import { awaitsApproval, type DrbdCommand, type NextStep } from '../commands.ts'
@@ -40,7 +39,6 @@ export interface StorageOptions extends KnowledgeOptions {
   readonly hasPod: (resource: string) => boolean
   /** Without it, all writers are equally important. */
   readonly priorities?: Pick<PodVolumes, 'priorityOf' | 'learnPriorities'>
-  readonly send: (to: NodeId, message: StorageReport | StorageNotes) => void
   readonly onEvidence: (connected: readonly NodeId[], isInSync: boolean, mayDiverge: boolean) => void
   /** A report or a local replica changed, so a proof may hold now. */
   readonly onChange: () => void
@@ -114,8 +112,9 @@ export class StorageRuntime {
 
   readonly steps = (): ReadonlyMap<string, NextStep> => this.#plans.steps()
 
-  readonly onReport = (received: Received, message: StorageReport | StorageNotes): void => {
+  readonly onReport = (received: Received, message: StorageMessage): void => {
     const knowledge = this.#knowledge
+    if (message.kind === 'storage-request') return this.#reporter.onRequest()
     const isNew = message.kind === 'storage-notes' ? knowledge.takeNotes(received, message) : knowledge.takeReport(received, message)
     if (isNew) this.#options.onChange()
   }
