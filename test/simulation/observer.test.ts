@@ -1,5 +1,6 @@
 /** The observer sees stalls that no agent reports. Each test stands in for a fault of the product. */
 import { expect, test } from 'vitest'
+import { violateFor } from '../../src/testbed/sim/observer/violations.ts'
 import { meshSideOn } from '../../src/testbed/sim/world/mesh.ts'
 import { Site } from '../bench/site-life/site.ts'
 
@@ -41,4 +42,14 @@ test.each([30_000, undefined])('a VM that has the storage proof may not wait for
   site.apply({ kind: 'power-off', target: 'b' })
   await site.wait(20_000)
   expect(site.harm([]).violations[0]).toMatch(/^P7 /)
+})
+
+test.each([
+  ['b1', 0],
+  ['b2', 1],
+])('a false confirmation of %s excuses only the volumes of that node', async (name, violations) => {
+  const site = await siteWithVmOn('a1', 5_000)
+  Object.assign(site.world.observer, { wronglyConfirmed: new Set([name]), isMistakeInForce: true })
+  violateFor(site.world, 0, 'lost-write', 'a write of vm0 is lost')
+  expect(site.world.observer.violations).toHaveLength(violations)
 })

@@ -1,6 +1,5 @@
 /** Whether the agents had every chance to confirm that a replica is the newest (docs/protocol/freeze-mode.md). */
 import { formatOf } from '../../../consensus/protocol/formats.ts'
-import { memberOf } from '../../../consensus/protocol/membership.ts'
 import { hasRecommendedStorage } from '../schedule/schedule.ts'
 import { endTo, linkedPeer, type Mesh, type MeshEnd, type MeshSide } from '../world/mesh.ts'
 import type { Confirmation } from '../world/observations.ts'
@@ -18,7 +17,6 @@ const ALONE_MS = 8_000
 
 export function recordConfirmations(world: World): void {
   const { nowMs } = world.timeline
-  const latest = world.observer.latest ?? world.genesis
   if (hasRecommendedStorage(world.options) && !world.options.commandFailureRate)
     for (const volume of world.volumes) recordHealth(world, volume)
   for (const volume of world.volumes)
@@ -26,7 +24,7 @@ export function recordConfirmations(world: World): void {
       const node = world.nodes[side.node]
       if (!node || side.part !== 'replica') continue
       const isIntact = side.isUp && side.disk === 'UpToDate' && side.head === side.claim && !side.isGapHidden
-      const isTrusted = isIntact && node.guard !== 'kill' && memberOf(latest, node.name)?.standing === 'voting'
+      const isTrusted = isIntact && node.guard !== 'kill' && !isFencedInTruth(world, side.node)
       for (const end of side.ends) {
         const known = confirmationOf(world, node, end)
         const isConnected = end.connection === 'Connected'

@@ -1,5 +1,6 @@
 /** Records property violations. */
 import type { Property } from '../world/observations.ts'
+import { disksOf } from '../world/volumes.ts'
 import type { World } from '../world/world.ts'
 import { allow } from './exceptions.ts'
 
@@ -16,15 +17,26 @@ function isMistakeInForce({ observer, nodes }: World): boolean {
 }
 
 export function violate(world: World, property: Property, text: string): void {
+  if (HARM_OF_A_MISTAKE.has(property) && isMistakeInForce(world)) allow(world, 'falseConfirmation')
+  else record(world, property, text)
+}
+
+function record(world: World, property: Property, text: string): void {
   const { violations } = world.observer
-  if (HARM_OF_A_MISTAKE.has(property) && isMistakeInForce(world)) return allow(world, 'falseConfirmation')
   if (violations.length > 20) return
   violations.push({ property, text, atMs: world.timeline.nowMs })
   world.note(`VIOLATION ${property}: ${text}`)
 }
 
+/** Whether a node that was wrongly confirmed dead has a part in one of the VM's volumes, or has run the VM. */
+function isExposedToMistake(world: World, vm: number): boolean {
+  const isWrong = ({ node }: { readonly node: number }): boolean => world.observer.wronglyConfirmed.has(world.nodes[node]?.name ?? '')
+  return disksOf(world, vm).some(({ sides }) => sides.some(isWrong)) || world.copies.some((copy) => copy.vm === vm && isWrong(copy))
+}
+
 /** For P1, P4 and lost writes, where they concern one VM. */
 export function violateFor(world: World, vm: number, property: Property, text: string): void {
   if (world.observer.thawedUnseen.has(vm)) allow(world, 'snapshotThaw')
-  else violate(world, property, text)
+  else if (isExposedToMistake(world, vm)) violate(world, property, text)
+  else record(world, property, text)
 }

@@ -88,10 +88,6 @@ async function afterwards(world: World): Promise<number> {
   applyFault(world, { kind: 'repair' }, undefined)
   // Let stalled agents finish their pending work.
   await world.timeline.runUntil(world.timeline.nowMs + POLL_MS)
-  if (!hasMajority(world)) {
-    allow(world, 'lostVotes')
-    return 0
-  }
   const isUp = await until(world, rebootMs[1] * 3 + 15_000, 'all nodes boot', () => {
     const down = world.nodes.filter((node) => !node.state)
     return down.length > 0 ? `${down.map(({ name }) => name).join(', ')} is not up` : undefined
@@ -104,6 +100,12 @@ async function afterwards(world: World): Promise<number> {
   }
   // 30 s with the default times; a witness that was restored must first lose its vote.
   const calmMs = 30_000 + timings.witnessShiftMs
+  if (!hasMajority(world)) {
+    // No epoch can be chosen. Every other property must hold while the cluster waits for an operator.
+    await world.timeline.runUntil(world.timeline.nowMs + calmMs)
+    allow(world, 'lostVotes')
+    return 0
+  }
   if (world.counts.has(LOST_AMID_CHOICE)) {
     await world.timeline.runUntil(world.timeline.nowMs + calmMs)
     if (unrest(world) !== undefined) {
