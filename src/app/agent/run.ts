@@ -139,7 +139,6 @@ function startProbe({ client, log }: AgentContext, { env }: Subsystems): ApiProb
     probe: (signal) => client.probe({ signal, timeoutMs: API_PROBE_TIMEOUT_MS }),
     everyMs: API_PROBE_EVERY_MS,
     timeoutMs: API_PROBE_TIMEOUT_MS,
-    clock: nowMs,
     onChange: ({ isReachable, failure }) => {
       env.feed({ kind: 'api', isReachable: isReachable === true })
       log.info(isReachable === true ? 'the API server answers' : `the API server does not answer: ${failure}`)

@@ -23,7 +23,6 @@ export function contactOf(state: State, node: NodeId): Contact {
     incarnation: undefined,
     copiedAs: undefined,
     epoch: -1,
-    digest: '',
     versionStatedAs: new Set(),
     inSyncSinceMs: Infinity,
     unackedSinceMs: Infinity,

@@ -2,7 +2,7 @@
 import { mayRunWithoutAgent } from './agentless.ts'
 import { forcedConfirmation, isFencedByRecovery } from './forced.ts'
 import type { NodeId } from './ids.ts'
-import { consentedNodes, memberOf, type Membership, nodeVoter, weightsOf } from './membership.ts'
+import { consentedNodes, isWitnessVoter, lastFenceOf, memberOf, type Membership, nodeVoter, weightsOf } from './membership.ts'
 import { permitUntilMs } from './permit.ts'
 import { stopsAtMs } from './proof.ts'
 import type { State } from './state.ts'
@@ -22,9 +22,8 @@ export function lastAck(state: State, node: NodeId): LastAck | undefined {
   const { membership } = state.durable
   const { epoch } = state
   const fence = epoch.fences.get(node)
-  const lastFence = membership && memberOf(membership, node)?.lastFence
-  const votes = membership?.fenceVotes.find((one) => one.epoch === lastFence)?.votes
   if (!membership || !fence) return undefined
+  const votes = lastFenceOf(membership, node)?.votes
   if (isFencedByRecovery(membership, node))
     return { atMs: witnessedEndMs(state, node, fence.learnedAtMs) ?? fence.learnedAtMs, isWhole: true }
   // The missing voters cannot be asked. The operator who forces an epoch vouches that the survivors have the newest data.
@@ -32,7 +31,7 @@ export function lastAck(state: State, node: NodeId): LastAck | undefined {
   const unknown: LastAck = { atMs: fence.learnedAtMs, isWhole: false }
   if (!votes) return unknown
   const weights = weightsOf(votes)
-  const witness = [...weights.keys()].find((voter) => voter.startsWith('witness/'))
+  const witness = [...weights.keys()].find(isWitnessVoter)
   // A voter that has not answered, or is fenced too, may have acked until the end.
   const acked = new Map([...weights.keys()].map((voter) => [voter, Infinity]))
   if (witness !== undefined) acked.set(witness, fence.witnessAckedAtMs ?? Infinity)

@@ -108,22 +108,32 @@ export interface Membership {
 const ROOM_WEIGHT = 6000
 const TIE_BREAK = 60
 /** A room's vote is shared by at most this many nodes: more of them would only make a majority harder to collect. */
-const VOTERS_A_ROOM = 5
+const MAX_VOTERS_PER_ROOM = 5
 
 export const nodeVoter = (node: NodeId, incarnation: Incarnation): VoterKey => `${node}/${incarnation}` as VoterKey
 export const witnessVoter = (incarnation: string): VoterKey => `witness/${incarnation}` as VoterKey
 
-const votesCache = new WeakMap<Membership, Votes>()
+export const isWitnessVoter = (voter: VoterKey): boolean => voter.startsWith('witness/')
+
+/** Computes once for each object. Memberships are immutable, and every step reads them many times. */
+export function memoize<Key extends object, Value>(compute: (key: Key) => Value): (key: Key) => Value {
+  const cache = new WeakMap<Key, Value>()
+  return (key) => {
+    const known = cache.get(key)
+    if (known !== undefined) return known
+    const value = compute(key)
+    cache.set(key, value)
+    return value
+  }
+}
 
 /** Weight of each voter: a function of the membership's content, so it is the same on every node. */
-export function votesOf(membership: Membership): Votes {
-  const known = votesCache.get(membership)
-  if (known) return known
+export const votesOf = memoize((membership: Membership): Votes => {
   const votersByRoom = new Map<Room, Member[]>()
   for (const member of membership.members) {
     if (member.standing !== 'voting') continue
     const voters = votersByRoom.get(member.room) ?? []
-    if (voters.length < VOTERS_A_ROOM) voters.push(member)
+    if (voters.length < MAX_VOTERS_PER_ROOM) voters.push(member)
     votersByRoom.set(member.room, voters)
   }
   const rooms = [...votersByRoom.keys()].sort()
@@ -142,20 +152,11 @@ export function votesOf(membership: Membership): Votes {
     const first = votes.keys().next().value
     if (first !== undefined) votes.set(first, (votes.get(first) ?? 0) + TIE_BREAK)
   }
-  votesCache.set(membership, votes)
   return votes
-}
+})
 
-const weightsCache = new WeakMap<Membership['votesBefore'], Votes>()
-
-/** Votes as they are stored, by voter. */
-export function weightsOf(votes: Membership['votesBefore']): Votes {
-  const known = weightsCache.get(votes)
-  if (known) return known
-  const weights = new Map(votes)
-  weightsCache.set(votes, weights)
-  return weights
-}
+/** Converts votes from their stored form. */
+export const weightsOf = memoize((votes: Membership['votesBefore']): Votes => new Map(votes))
 
 export const votesBeforeOf = (membership: Membership): Votes => weightsOf(membership.votesBefore)
 
@@ -170,17 +171,9 @@ export function isMajority(votes: Votes, has: (voter: VoterKey) => boolean): boo
   return present * 2 > total
 }
 
-const membersCache = new WeakMap<Membership, ReadonlyMap<NodeId, Member>>()
+const membersByName = memoize(({ members }: Membership) => new Map(members.map((member) => [member.node, member])))
 
-/** Called many times in every step. */
-export function memberOf(membership: Membership, node: NodeId): Member | undefined {
-  let members = membersCache.get(membership)
-  if (!members) {
-    members = new Map(membership.members.map((member) => [member.node, member]))
-    membersCache.set(membership, members)
-  }
-  return members.get(node)
-}
+export const memberOf = (membership: Membership, node: NodeId): Member | undefined => membersByName(membership).get(node)
 
 export const isSameVotes = (a: Votes, b: Votes): boolean => a.size === b.size && [...a].every(([voter, weight]) => b.get(voter) === weight)
 
@@ -203,28 +196,23 @@ export function roomsWithoutVote({ members }: Membership): readonly Room[] {
 export const confirmationIn = (membership: Membership, epoch: number): Confirmation | undefined =>
   membership.fenceVotes.find((fence) => fence.epoch === epoch)?.confirmed
 
-const fencedCache = new WeakMap<Membership, readonly NodeId[]>()
-
-export function fencedNodes(membership: Membership): readonly NodeId[] {
-  const known = fencedCache.get(membership)
-  if (known) return known
-  const fenced = membership.members.filter((member) => member.standing === 'fenced').map((member) => member.node)
-  fencedCache.set(membership, fenced)
-  return fenced
+/** The record of the node's last fence. Undefined once no node of that fence is fenced any more. */
+export function lastFenceOf(membership: Membership, node: NodeId): FenceVotes | undefined {
+  const lastFence = memberOf(membership, node)?.lastFence
+  return membership.fenceVotes.find(({ epoch }) => epoch === lastFence)
 }
 
-const consentedCache = new WeakMap<Membership, ReadonlySet<NodeId>>()
+export const fencedNodes = memoize(({ members }: Membership): readonly NodeId[] =>
+  members.filter((member) => member.standing === 'fenced').map((member) => member.node),
+)
 
-/** Those of the fenced nodes that consented to their fence. */
-export function consentedNodes(membership: Membership): ReadonlySet<NodeId> {
-  const known = consentedCache.get(membership)
-  if (known) return known
+/** The fenced nodes that consented to their fence. */
+export const consentedNodes = memoize((membership: Membership): ReadonlySet<NodeId> => {
   const consented = new Set<NodeId>()
   for (const fence of membership.fenceVotes)
     for (const node of fence.consented ?? []) if (memberOf(membership, node)?.lastFence === fence.epoch) consented.add(node)
-  consentedCache.set(membership, consented)
   return consented
-}
+})
 
 /** Nodes that `next` fences and `now` does not. */
 export function newlyFenced(now: Membership, next: Membership): readonly NodeId[] {
@@ -233,12 +221,8 @@ export function newlyFenced(now: Membership, next: Membership): readonly NodeId[
     .map((member) => member.node)
 }
 
-const digestCache = new WeakMap<Membership, string>()
-
 /** Tells two memberships of the same number apart. Not a security measure: messages are authenticated. 53 bits, hexadecimal. */
-export function digestOf(membership: Membership): string {
-  const known = digestCache.get(membership)
-  if (known) return known
+export const digestOf = memoize((membership: Membership): string => {
   const text = JSON.stringify(canonical(membership))
   let high = 0xdeadbeef
   let low = 0x41c6ce57
@@ -249,10 +233,8 @@ export function digestOf(membership: Membership): string {
   }
   high = Math.imul(high ^ (high >>> 16), 2246822507) ^ Math.imul(low ^ (low >>> 13), 3266489909)
   low = Math.imul(low ^ (low >>> 16), 2246822507) ^ Math.imul(high ^ (high >>> 13), 3266489909)
-  const digest = (4294967296 * (2097151 & low) + (high >>> 0)).toString(16).padStart(14, '0')
-  digestCache.set(membership, digest)
-  return digest
-}
+  return (4294967296 * (2097151 & low) + (high >>> 0)).toString(16).padStart(14, '0')
+})
 
 /**
  * The membership with its fields in a fixed order, for hashing, storing and sending. Newer fields follow older ones and unknown fields keep

@@ -34,7 +34,6 @@ export interface Contact {
   /** The incarnation in which two agents run as this node; undefined: none is known. */
   copiedAs: Incarnation | undefined
   epoch: number
-  digest: string
   /** The incarnations in which it reported its register version to this process. A past incarnation's report stays valid. */
   readonly versionStatedAs: Set<Incarnation>
   /** Since when it was heard and in sync without a gap. */

@@ -7,6 +7,8 @@ import {
   consentedNodes,
   fencedNodes,
   isMajority,
+  isWitnessVoter,
+  lastFenceOf,
   type Member,
   memberOf,
   type Membership,
@@ -142,7 +144,7 @@ interface ClosedDoor extends Omit<Door, 'statedAckedAtMs'> {
 }
 
 /** The latest ack and longest watchdog among the earliest doors that form a majority of each set of votes. Undefined without such a majority. */
-function earliestMajority(doors: readonly ClosedDoor[], votes: readonly Votes[]): Omit<LastAck, 'times'> | undefined {
+function earliestMajority(doors: readonly ClosedDoor[], votes: readonly Votes[]): Omit<TimedProofBasis, 'times'> | undefined {
   const chosen = new Set<VoterKey>()
   let watchdogMs = 0
   let graceMs = 0
@@ -163,30 +165,32 @@ function closedDoors({ doors, witnessDoorAtMs }: FenceView, weights: Votes): rea
     const door = doors.get(voter)
     if (door?.watchdogMs !== undefined) closed.push({ ...door, voter, watchdogMs: door.watchdogMs })
     // The register keeps no statement of watchdogs: its door only helps to end the permit. A withdrawal needs a majority without it.
-    else if (voter.startsWith('witness/') && witnessDoorAtMs !== undefined)
+    else if (isWitnessVoter(voter) && witnessDoorAtMs !== undefined)
       closed.push({ voter, ackedAtMs: witnessDoorAtMs, watchdogMs: 0, graceMs: 0, isOfFormerVotes: false })
   }
   return closed
 }
 
+/** A timed proof needs a majority of the fence's votes, and also of the previous ones if a watchdog was stated under those. */
+const neededVotes = ({ doors, formerVotes }: FenceView, weights: Votes): readonly Votes[] =>
+  formerVotes !== undefined && [...doors.values()].some((door) => door.isOfFormerVotes) ? [weights, formerVotes.votes] : [weights]
+
 /** Whether enough unfenced voters remain to report their last acks to the node. */
-function isMajorityLeft({ durable }: State, { doors, formerVotes }: FenceView, weights: Votes): boolean {
+function isMajorityLeft({ durable }: State, fence: FenceView, weights: Votes): boolean {
   const asked = durable.membership?.members.filter(({ standing }) => standing !== 'fenced') ?? []
-  const left = new Set([...doors.keys(), ...asked.map(({ node, incarnation }) => nodeVoter(node, incarnation))])
-  const isOfFormerVotes = formerVotes !== undefined && [...doors.values()].some((door) => door.isOfFormerVotes)
-  const needed = isOfFormerVotes ? [weights, formerVotes.votes] : [weights]
-  return needed.every((votes) => isMajority(votes, (voter) => left.has(voter) || voter.startsWith('witness/')))
+  const left = new Set([...fence.doors.keys(), ...asked.map(({ node, incarnation }) => nodeVoter(node, incarnation))])
+  return neededVotes(fence, weights).every((votes) => isMajority(votes, (voter) => left.has(voter) || isWitnessVoter(voter)))
 }
 
-interface LastAck {
+interface TimedProofBasis {
   readonly ackedAtMs: number
   readonly watchdogMs: number
   readonly graceMs: number
   readonly times: AgreedTimes
 }
 
-/** When a fenced node was acked last, at the latest, and which watchdog it had; or why that is not known. */
-function lastAckOf(state: State, node: NodeId, lastFence: number, scope: ProofScope): LastAck | string {
+/** An upper bound on a fenced node's last ack, and its watchdog. Returns the reason if they are not known. */
+function lastAckOf(state: State, node: NodeId, lastFence: number, scope: ProofScope): TimedProofBasis | string {
   const { votes, times = proofTimesOf(state) } = state.durable.membership?.fenceVotes.find(({ epoch }) => epoch === lastFence) ?? {}
   const fence = state.epoch.fences.get(node)
   if (!votes || !fence) return `the votes before epoch ${lastFence} are not known here`
@@ -238,14 +242,10 @@ export function wantsDoors(state: State): boolean {
   const membership = state.durable.membership
   if (!membership) return false
   return fencedNodes(membership).some((node) => {
-    const lastFence = memberOf(membership, node)?.lastFence
-    const votes = membership.fenceVotes.find(({ epoch }) => epoch === lastFence)?.votes
+    const votes = lastFenceOf(membership, node)?.votes
     const fence = state.epoch.fences.get(node)
     if (!votes || !fence) return false
-    const has = (voter: VoterKey): boolean =>
-      fence.doors.has(voter) || (voter.startsWith('witness/') && fence.witnessDoorAtMs !== undefined)
-    const { formerVotes } = fence
-    const isOfFormerVotes = formerVotes !== undefined && [...fence.doors.values()].some((door) => door.isOfFormerVotes)
-    return !isMajority(weightsOf(votes), has) || (isOfFormerVotes && !isMajority(formerVotes.votes, has))
+    const has = (voter: VoterKey): boolean => fence.doors.has(voter) || (isWitnessVoter(voter) && fence.witnessDoorAtMs !== undefined)
+    return !neededVotes(fence, weightsOf(votes)).every((weights) => isMajority(weights, has))
   })
 }

@@ -103,8 +103,7 @@ describe('an un-fence', () => {
 
   it('expires, because its checks held only at the time of the request', () => {
     const heard = { a2: {}, b1: { killedEpoch: fence.epoch } }
-    const longAgo = (made: Agent): void =>
-      void made.state.requests.unfence.set(nodeId('b1'), { nodes: [nodeId('b1')], by: 'ada', requestedAtMs: -60_000 })
+    const longAgo = (made: Agent): void => void made.state.requests.unfence.set(nodeId('b1'), { by: 'ada', requestedAtMs: -60_000 })
     expect(causes('a1', { membership: fence, heard, prepare: longAgo })).toEqual([])
   })
 

@@ -5,7 +5,7 @@
 import { isTooOld } from './agreement.ts'
 import { contactOf, isHeard } from './contact.ts'
 import type { Epoch, NodeId } from './ids.ts'
-import { consentedNodes, type Member, type Membership } from './membership.ts'
+import { consentedNodes, type Member, type Membership, memoize } from './membership.ts'
 import type { State } from './state.ts'
 
 export type ReturnSetting = 'automatic' | 'manual'
@@ -79,16 +79,11 @@ function waitOf(state: State, now: Membership, member: Member, policy: ReturnPol
   return statement.killedEpoch < member.lastFence ? 'kill' : 'steady'
 }
 
-const lostCache = new WeakMap<Membership, ReadonlySet<NodeId>>()
-
 /** Fenced nodes that were not lost alone. */
-export function lostWithRooms(membership: Membership): ReadonlySet<NodeId> {
-  const known = lostCache.get(membership)
-  if (known) return known
-  const lost = new Set(membership.members.filter((member) => isLostWithRoom(membership, member)).map(({ node }) => node))
-  lostCache.set(membership, lost)
-  return lost
-}
+export const lostWithRooms = memoize(
+  (membership: Membership): ReadonlySet<NodeId> =>
+    new Set(membership.members.filter((member) => isLostWithRoom(membership, member)).map(({ node }) => node)),
+)
 
 /**
  * Its room is fenced, or was when the node was fenced. If an operator un-fences a room node by node, the remaining nodes also wait for the

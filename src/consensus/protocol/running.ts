@@ -294,3 +294,15 @@ export function mayCloseWatchdog(state: State): boolean {
 export function grantSelf(state: State): void {
   if (state.epoch.ownVoter !== undefined) addGrant(state.epoch, state.epoch.ownVoter, Infinity, state.timings.permitMs)
 }
+
+/** The monotonic clock stops while the host is suspended, so every grant and every answer in transit is older than it looks. */
+export function dropGrants({ epoch, process }: State, nowMs: number): void {
+  epoch.grants.clear()
+  epoch.grantedUntilMs = undefined
+  epoch.carriedUntilMs = -Infinity
+  process.sentAtMs.clear()
+  process.witness.pending.clear()
+  process.permitSeenAtMs = -Infinity
+  process.graceFromMs = -Infinity
+  process.awakeSinceMs = nowMs
+}

@@ -71,12 +71,6 @@ export interface RequestOrigin {
   readonly requestedAtMs: number
 }
 
-export interface UnfenceRequest {
-  readonly nodes: readonly NodeId[]
-  readonly by: string
-  readonly requestedAtMs: number
-}
-
 export interface ConfirmationRequest extends RequestOrigin {
   /** The confirmation may replace votes only if they were already missing when it was given. */
   readonly mayForce: boolean
@@ -97,7 +91,7 @@ export interface DiskWrites {
 
 /** Operator requests that no epoch has fulfilled yet. */
 export interface Requests {
-  readonly unfence: Map<NodeId, UnfenceRequest>
+  readonly unfence: Map<NodeId, RequestOrigin>
   /** Nodes that an operator confirmed dead, and that are not fenced yet (docs/protocol/operator.md, "Confirm dead"). */
   readonly confirmedDead: Map<NodeId, ConfirmationRequest>
   suspension: (RequestOrigin & { readonly isSuspended: boolean }) | undefined

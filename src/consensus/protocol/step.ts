@@ -22,6 +22,7 @@ import { proposeNext } from './proposal.ts'
 import { advance, onAccepted, onPromise, onRefusal } from './proposer.ts'
 import {
   breakDown,
+  dropGrants,
   grantSelf,
   hasPermit,
   isAcked,
@@ -35,7 +36,6 @@ import {
 import { reviewTerms } from './self-reset.ts'
 import { isBareSign, onBareSign, signalSlowSave } from './slow-saves.ts'
 import { type Input, isInQuarantine, type State, type StepResult } from './state.ts'
-import { dropGrants } from './wake.ts'
 import { hearWitnessVersion, onWitness, pollWitness, teachWitness } from './witness-view.ts'
 
 /**
@@ -135,7 +135,7 @@ function takeRequest(state: State, out: Outbox, input: RequestInput, nowMs: numb
   const { by } = input
   switch (input.kind) {
     case 'unfence':
-      for (const node of input.nodes) state.requests.unfence.set(node, { nodes: input.nodes, by, requestedAtMs: nowMs })
+      for (const node of input.nodes) state.requests.unfence.set(node, { by, requestedAtMs: nowMs })
       return
     case 'confirm-dead': {
       // Only for nodes that are fenced now. For a live node, it would wrongly count for the next fence.
@@ -301,7 +301,6 @@ function onMessage(state: State, out: Outbox, from: NodeId, incarnation: Incarna
     if (contact.incarnation !== incarnation) {
       contact.incarnation = incarnation
       contact.epoch = -1
-      contact.digest = ''
       contact.inSyncSinceMs = Infinity
       contact.unackedSinceMs = Infinity
     }
@@ -359,7 +358,6 @@ function onHeartbeat(state: State, out: Outbox, from: NodeId, incarnation: Incar
   noteKill(state, from, heartbeat.statement.killedEpoch, nowMs)
   contact.absence = undefined
   contact.epoch = heartbeat.epoch
-  contact.digest = heartbeat.digest
   if (!heartbeat.statement.isInSync) contact.inSyncSinceMs = Infinity
   else if (contact.inSyncSinceMs === Infinity) contact.inSyncSinceMs = nowMs
   if (heartbeat.statement.isAcked) contact.unackedSinceMs = Infinity

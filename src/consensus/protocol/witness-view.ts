@@ -3,7 +3,7 @@ import { hasStatedVersion, isHeard, isMember, rankOf } from './contact.ts'
 import { isSuccessor } from './forced.ts'
 import type { NodeId } from './ids.ts'
 import { declareConflict, learn } from './learning.ts'
-import { digestOf, type Member, type Membership, memberOf, nodeVoter, votesOf, weightsOf, witnessVoter } from './membership.ts'
+import { digestOf, lastFenceOf, type Member, memberOf, type Membership, nodeVoter, votesOf, weightsOf, witnessVoter } from './membership.ts'
 import type { Register, WitnessAnswer, WitnessMemory } from './messages.ts'
 import { askWitness, changeDurable, note, type Outbox } from './outbox.ts'
 import { addGrant } from './permit.ts'
@@ -94,8 +94,7 @@ function hearLastAcks(state: State, register: Register, { acks, startedAgoMs }: 
   const { membership } = state.durable
   if (!membership || !hasTakenEpoch(register, membership)) return
   for (const [node, fence] of state.epoch.fences) {
-    const lastFence = memberOf(membership, node)?.lastFence
-    const votes = membership.fenceVotes.find(({ epoch }) => epoch === lastFence)?.votes
+    const votes = lastFenceOf(membership, node)?.votes
     if (fence.witnessDoorAtMs === undefined || !votes || !weightsOf(votes).has(witnessVoter(register.incarnation))) continue
     const agoMs = Math.min(...acks.filter((ack) => ack.node === node).map((ack) => ack.agoMs), startedAgoMs)
     // Each answer is delayed in transit, so the earliest bound is the most accurate.

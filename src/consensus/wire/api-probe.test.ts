@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, test, vi } from 'vitest'
-import { type ApiProbe, type ApiReachability, afterProbe, notProbed, startApiProbe } from './api-probe.ts'
+import { type ApiProbe, type ApiReachability, startApiProbe } from './api-probe.ts'
 
 const running: ApiProbe[] = []
 afterEach(() => {
@@ -7,28 +7,13 @@ afterEach(() => {
 })
 
 describe('the API server’s reachability', () => {
-  test('is unknown before the first probe', () => {
-    expect(notProbed(5)).toEqual({ isReachable: undefined, sinceMs: 5, count: 0, failure: '' })
-  })
-
-  test('counts consecutive outcomes, and records when they began', () => {
-    const outcomes: readonly [string | undefined, number][] = [
-      [undefined, 10],
-      [undefined, 20],
-      ['refused', 30],
-      ['timeout', 40],
-    ]
-    const last = outcomes.reduce((before, [failure, nowMs]) => afterProbe(before, failure, nowMs), notProbed(0))
-    expect(last).toEqual({ isReachable: false, sinceMs: 30, count: 2, failure: 'timeout' })
-    expect(afterProbe(last, undefined, 50)).toEqual({ isReachable: true, sinceMs: 50, count: 1, failure: '' })
-  })
-
-  test('is reported when it changes, and a probe that times out counts as a failure', async () => {
+  test('is unknown at first, is reported when it changes, and a probe that times out counts as a failure', async () => {
     let answer: () => Promise<void> = () => Promise.resolve()
     const changes: (boolean | undefined)[] = []
     const onChange = ({ isReachable }: ApiReachability) => changes.push(isReachable)
-    const probe = startApiProbe({ probe: () => answer(), everyMs: 5, timeoutMs: 50, clock: () => performance.now(), onChange })
+    const probe = startApiProbe({ probe: () => answer(), everyMs: 5, timeoutMs: 50, onChange })
     running.push(probe)
+    expect(probe.current()).toEqual({ isReachable: undefined, failure: '' })
     await vi.waitFor(() => expect(changes).toEqual([true]), { timeout: 20_000 })
     answer = () => new Promise(() => undefined)
     await vi.waitFor(() => expect(changes).toEqual([true, false]), { timeout: 20_000 })
@@ -46,7 +31,6 @@ describe('the API server’s reachability', () => {
       },
       everyMs: 1,
       timeoutMs: 1000,
-      clock: () => performance.now(),
     })
     running.push(probe)
     await vi.waitFor(() => expect(calls).toBeGreaterThan(2), { timeout: 20_000 })

@@ -3,21 +3,8 @@
 export interface ApiReachability {
   /** Undefined before the first probe ended. */
   readonly isReachable: boolean | undefined
-  /** When the present outcome began, in monotonic ms. */
-  readonly sinceMs: number
-  /** Probes in a row with this outcome. */
-  readonly count: number
   /** The last failure in words; empty while reachable. */
   readonly failure: string
-}
-
-export const notProbed = (nowMs: number): ApiReachability => ({ isReachable: undefined, sinceMs: nowMs, count: 0, failure: '' })
-
-/** Applies the result of one probe. */
-export function afterProbe(before: ApiReachability, failure: string | undefined, nowMs: number): ApiReachability {
-  const isReachable = failure === undefined
-  const isSame = before.isReachable === isReachable
-  return { isReachable, sinceMs: isSame ? before.sinceMs : nowMs, count: isSame ? before.count + 1 : 1, failure: failure ?? '' }
 }
 
 export interface ApiProbe {
@@ -30,13 +17,12 @@ export interface ApiProbeOptions {
   readonly probe: (signal: AbortSignal) => Promise<void>
   readonly everyMs: number
   readonly timeoutMs: number
-  readonly clock: () => number
   readonly onChange?: (now: ApiReachability) => void
 }
 
 /** One probe at a time, the next `everyMs` after the one before ended. */
-export function startApiProbe({ probe, everyMs, timeoutMs, clock, onChange }: ApiProbeOptions): ApiProbe {
-  let reachability = notProbed(clock())
+export function startApiProbe({ probe, everyMs, timeoutMs, onChange }: ApiProbeOptions): ApiProbe {
+  let reachability: ApiReachability = { isReachable: undefined, failure: '' }
   let timer: NodeJS.Timeout | undefined
   const stopping = new AbortController()
 
@@ -58,7 +44,7 @@ export function startApiProbe({ probe, everyMs, timeoutMs, clock, onChange }: Ap
     const failure = await failureOfOneProbe()
     if (stopping.signal.aborted) return
     const before = reachability
-    reachability = afterProbe(before, failure, clock())
+    reachability = { isReachable: failure === undefined, failure: failure ?? '' }
     if (before.isReachable !== reachability.isReachable) onChange?.(reachability)
     timer = setTimeout(() => void loop(), everyMs)
     timer.unref()

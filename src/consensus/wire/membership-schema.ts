@@ -11,9 +11,9 @@ import type { AgreedTimes } from '../protocol/timings.ts'
 const MAX_TEXT_LENGTH = 2000
 const MAX_MEMBERS = 2000
 
-const name = z.string().check(z.minLength(1), z.maxLength(253))
+export const name = z.string().check(z.minLength(1), z.maxLength(253))
 const text = z.string().check(z.maxLength(MAX_TEXT_LENGTH))
-const count = z.int().check(z.nonnegative(), z.maximum(2 ** 47 - 1))
+export const count = z.int().check(z.nonnegative(), z.maximum(2 ** 47 - 1))
 const names = z.array(name).check(z.maxLength(MAX_MEMBERS))
 
 export const addressSchema = z.looseObject({
@@ -128,17 +128,14 @@ export function check(schema: z.ZodMiniType, value: unknown, what: string): void
   throw new Error(`${what}: ${issue?.path.join('.') ?? ''}: ${issue?.code ?? 'wrong'}`)
 }
 
-export function parseMembership(value: unknown): Membership {
-  check(membershipSchema, value, 'membership')
-  return value as Membership
-}
+/** A parser that checks a value, and returns it unchanged. */
+export const parserOf =
+  <Parsed>(schema: z.ZodMiniType, what: string): ((value: unknown) => Parsed) =>
+  (value) => {
+    check(schema, value, what)
+    return value as Parsed
+  }
 
-export function parseAccepted(value: unknown): Accepted {
-  check(acceptedSchema, value, 'accepted value')
-  return value as Accepted
-}
-
-export function parseRegister(value: unknown): Register {
-  check(registerSchema, value, 'register')
-  return value as Register
-}
+export const parseMembership = parserOf<Membership>(membershipSchema, 'membership')
+export const parseAccepted = parserOf<Accepted>(acceptedSchema, 'accepted value')
+export const parseRegister = parserOf<Register>(registerSchema, 'register')

@@ -8,7 +8,7 @@ import { type BootId, type Epoch, epoch, incarnation, nodeId } from '../protocol
 import type { Ballot, DoorStatement, Message, Statement } from '../protocol/messages.ts'
 import { decodedUtf8, MalformedBytes, type ByteReader, reader, type ByteWriter, writer } from './bytes.ts'
 import { MAX_PIECES, type Piece } from './fragments.ts'
-import { acceptedSchema, addressSchema, ballotSchema, check, membershipSchema, timesSchema } from './membership-schema.ts'
+import { acceptedSchema, addressSchema, ballotSchema, check, count, membershipSchema, name, timesSchema } from './membership-schema.ts'
 import type { Probe } from './probe.ts'
 import { type Confirmations, type DatastoreStatement, MAX_NOTE_LENGTH, MAX_NOTES } from './statements.ts'
 import { MAX_PAGES, type StorageEntry, type StorageMessage, type StorageReport } from './storage-report.ts'
@@ -17,8 +17,6 @@ import { MAX_PAGES, type StorageEntry, type StorageMessage, type StorageReport }
 
 const MAX_DEATHS = 2000
 const MAX_ORDERS = 4000
-const nodeName = z.string().check(z.minLength(1), z.maxLength(253))
-const count = z.int().check(z.nonnegative(), z.maximum(2 ** 47 - 1))
 
 const format = z.int().check(z.minimum(1), z.maximum(9_999))
 
@@ -42,31 +40,27 @@ const jsonSchemas = {
   }),
   join: z.looseObject({
     kind: z.literal('join'),
-    room: z.string().check(z.minLength(1), z.maxLength(253)),
+    room: name,
     addresses: z.array(addressSchema).check(z.maxLength(8)),
   }),
   setup: z.looseObject({ kind: z.literal('setup'), formats: z.looseObject({ least: format, most: format }), times: timesSchema }),
   confirmations: z.looseObject({
     kind: z.literal('confirmations'),
-    deaths: z
-      .array(
-        z.looseObject({ node: z.string().check(z.minLength(1), z.maxLength(253)), epoch: count, by: z.string().check(z.maxLength(253)) }),
-      )
-      .check(z.maxLength(MAX_DEATHS)),
+    deaths: z.array(z.looseObject({ node: name, epoch: count, by: z.string().check(z.maxLength(253)) })).check(z.maxLength(MAX_DEATHS)),
   }),
   power: z.looseObject({
     kind: z.literal('power'),
     orders: z
-      .array(z.looseObject({ node: nodeName, fence: count, by: nodeName, number: count, isOver: z.boolean() }))
+      .array(z.looseObject({ node: name, fence: count, by: name, number: count, isOver: z.boolean() }))
       .check(z.maxLength(MAX_ORDERS)),
-    off: z.array(z.looseObject({ node: nodeName, fence: count })).check(z.maxLength(MAX_ORDERS)),
+    off: z.array(z.looseObject({ node: name, fence: count })).check(z.maxLength(MAX_ORDERS)),
   }),
   datastore: z.looseObject({
     kind: z.literal('datastore'),
     sequence: count,
     epoch: z.int().check(z.minimum(-1)),
     role: z.enum(['primary', 'standby', 'unknown']),
-    vouchesFor: z.nullable(z.string().check(z.minLength(1), z.maxLength(253))),
+    vouchesFor: z.nullable(name),
     position: logPosition,
     confirmed: logPosition,
     wentOnFor: z.nullable(count),

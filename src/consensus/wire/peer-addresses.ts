@@ -70,23 +70,24 @@ export interface HostNamesOptions {
   readonly find?: (host: string) => Promise<string>
 }
 
-/** An unreadable file counts as empty. */
-function readAnswers(file: string): ReadonlyMap<string, string> {
+/** The saved addresses by host name. A missing or unreadable file counts as empty. */
+export function readAddresses(file: string | undefined): Map<string, string> {
   try {
-    const kept: unknown = JSON.parse(readFileSync(file, 'utf8'))
-    const answers = typeof kept === 'object' && kept !== null ? Object.entries(kept) : []
-    return new Map(answers.filter(([, address]) => typeof address === 'string' && isIP(address) !== 0))
+    const saved: unknown = file === undefined ? {} : JSON.parse(readFileSync(file, 'utf8'))
+    const entries = typeof saved === 'object' && saved !== null ? Object.entries(saved) : []
+    return new Map(entries.filter(([, address]) => typeof address === 'string' && isIP(address) !== 0))
   } catch {
     return new Map()
   }
 }
 
-/** Best effort. The file only matters after a start without DNS. */
-const writeAnswers = async (file: string, answers: ReadonlyMap<string, string>): Promise<void> =>
-  replaceContent(file, JSON.stringify(Object.fromEntries(answers)), 0o600)
+/** Best effort. The file matters only after a start without DNS. */
+export async function saveAddresses(file: string | undefined, addresses: readonly (readonly [string, string])[]): Promise<void> {
+  if (file !== undefined) await replaceContent(file, JSON.stringify(Object.fromEntries(addresses)), 0o600).catch(() => undefined)
+}
 
 export function createHostNames({ file, find = async (host) => (await lookup(host)).address }: HostNamesOptions = {}): HostNames {
-  const found = new Map(file === undefined ? [] : readAnswers(file))
+  const found = readAddresses(file)
   let followed: ReadonlySet<string> = new Set()
   let timer: NodeJS.Timeout | undefined
   let isLooking = false
@@ -103,8 +104,8 @@ export function createHostNames({ file, find = async (host) => (await lookup(hos
       found.set(host, address)
       isNew = true
     }
-    if (isNew && file !== undefined)
-      await writeAnswers(file, new Map([...found].filter(([host]) => followed.has(host)))).catch(() => undefined)
+    const current = [...found].filter(([host]) => followed.has(host))
+    if (isNew) await saveAddresses(file, current)
     isLooking = false
     if (isStopped) return
     const isComplete = [...followed].every((host) => found.has(host))

@@ -1,15 +1,14 @@
 /** The HTTPS client for the bundled witness. It reuses one connection, limits each call's time and size, and returns errors as `failed`. */
 import dns from 'node:dns/promises'
-import { readFileSync } from 'node:fs'
 import { isIP } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { callbackify } from 'node:util'
-import { readSmallFile, replaceContent } from '../../lib/disk/files.ts'
+import { readSmallFile } from '../../lib/disk/files.ts'
 import { createConnections, type LastAddress } from '../../lib/http/connections.ts'
 import { type HttpAnswer, request as send, tokenIn } from '../../lib/http/request.ts'
-import type { Register, WitnessAnswer, WitnessRequest } from '../protocol/messages.ts'
+import type { WitnessAnswer, WitnessRequest } from '../protocol/messages.ts'
+import { readAddresses, saveAddresses } from '../wire/peer-addresses.ts'
 import {
-  type CreateAnswer,
   etagOf,
   FORMATS_HEADER,
   formatsFrom,
@@ -70,7 +69,7 @@ function createCalls({ url, caFile, tokenFile, timeoutMs, addressFile }: Omit<Ht
     try {
       ca = readSmallFile(caFile)
     } catch {
-      // The file is being replaced, so keep the previous token.
+      // The file is being replaced, so keep the previous certificate.
     }
     return { ca }
   }
@@ -141,17 +140,6 @@ export function createHttpWitness(options: HttpWitnessOptions): WitnessClient {
         return { kind: 'failed', id: request.id, reason: reasonOf(error, timeoutMs) }
       }
     },
-    async create(register: Omit<Register, 'version'>, signal): Promise<CreateAnswer> {
-      try {
-        const headers = { 'if-none-match': '*' }
-        const { response, body } = await call(address, { method: 'PUT', headers, body: JSON.stringify(register) }, signal)
-        if (response.status === 412) return { kind: 'exists', ...parseConflictBody(body()) }
-        if (response.status !== 201) throw unexpected(response)
-        return { kind: 'created', version: parseSwapBody(body()).version }
-      } catch (error) {
-        return { kind: 'failed', reason: reasonOf(error, timeoutMs) }
-      }
-    },
     close,
   }
 }
@@ -161,19 +149,9 @@ export function createHttpWitness(options: HttpWitnessOptions): WitnessClient {
 /** A dead DNS server lets a lookup wait for many seconds, and a call to the witness has one. */
 const WAIT_FOR_DNS_MS = 200
 
-/** An unreadable file counts as empty, and so does one for another name. */
-function readAddress(file: string, host: string): string | undefined {
-  try {
-    const address = (JSON.parse(readFileSync(file, 'utf8')) as Record<string, unknown>)[host]
-    return typeof address === 'string' && isIP(address) !== 0 ? address : undefined
-  } catch {
-    return undefined
-  }
-}
-
 /** @param file keeps the address across a restart */
 function createLastAddress(host: string, file?: string): LastAddress {
-  let last = file === undefined ? undefined : readAddress(file, host)
+  let last = readAddresses(file).get(host)
   let resolved: readonly string[] = []
   let pending: Promise<void> | undefined
   let saved: Promise<unknown> = Promise.resolve()
@@ -194,9 +172,7 @@ function createLastAddress(host: string, file?: string): LastAddress {
     onConnected: (address) => {
       if (address === last || isIP(host) !== 0) return
       last = address
-      // Best effort: the file matters only after a start without DNS.
-      if (file !== undefined)
-        saved = saved.then(() => replaceContent(file, JSON.stringify({ [host]: address }), 0o600).catch(() => undefined))
+      saved = saved.then(() => saveAddresses(file, [[host, address]]))
     },
   }
 }

@@ -4,19 +4,11 @@ import type { FormatRange } from '../protocol/formats.ts'
 import type { Epoch, Incarnation, NodeId } from '../protocol/ids.ts'
 import { digestOf, memberOf } from '../protocol/membership.ts'
 import type { Register, WitnessAnswer, WitnessMemory, WitnessRequest } from '../protocol/messages.ts'
-import { acceptedSchema, check, membershipSchema, registerSchema } from '../wire/membership-schema.ts'
-
-export type CreateAnswer =
-  | { readonly kind: 'created'; readonly version: number }
-  /** There is a register already: genesis was made before, or by someone else. */
-  | { readonly kind: 'exists'; readonly register: Register }
-  | { readonly kind: 'failed'; readonly reason: string }
+import { acceptedSchema, count, membershipSchema, name, parserOf, registerSchema } from '../wire/membership-schema.ts'
 
 export interface WitnessClient {
-  /** Never rejects: what went wrong is a `failed` answer; whether a failed swap was executed is unknown. */
+  /** Never rejects: an error is a `failed` answer. A failed swap may still have been executed. */
   request(request: WitnessRequest, signal?: AbortSignal): Promise<WitnessAnswer>
-  /** Creates the register at genesis, if none exists. Never rejects. */
-  create(register: Omit<Register, 'version'>, signal?: AbortSignal): Promise<CreateAnswer>
   close(): void
 }
 
@@ -61,9 +53,6 @@ export const REGISTER_PATH = '/v1/register'
 /** Two memberships of two thousand nodes. */
 export const LARGEST_BODY = 2_000_000
 
-const name = z.string().check(z.minLength(1), z.maxLength(253))
-const count = z.int().check(z.nonnegative(), z.maximum(2 ** 47 - 1))
-
 const proposedSchema = z.looseObject({ incarnation: name, membership: membershipSchema, accepted: z.nullable(acceptedSchema) })
 
 const memorySchema = z.looseObject({
@@ -77,33 +66,15 @@ export interface ReadBody {
   readonly memory: WitnessMemory
 }
 
-export interface SwapBody {
-  readonly version: number
-}
-
 const readSchema = z.looseObject({ register: registerSchema, isCounted: z.boolean(), memory: memorySchema })
 const swapSchema = z.looseObject({ version: count })
 const conflictSchema = z.looseObject({ register: registerSchema })
 
-export function parseReadBody(value: unknown): ReadBody {
-  check(readSchema, value, 'answer of the witness')
-  return value as ReadBody
-}
-
-export function parseSwapBody(value: unknown): SwapBody {
-  check(swapSchema, value, 'answer of the witness')
-  return value as SwapBody
-}
-
-export function parseConflictBody(value: unknown): { readonly register: Register } {
-  check(conflictSchema, value, 'answer of the witness')
-  return value as { readonly register: Register }
-}
-
-export function parseProposed(value: unknown): Omit<Register, 'version'> {
-  check(proposedSchema, value, 'register')
-  return value as Omit<Register, 'version'>
-}
+const ANSWER = 'answer of the witness'
+export const parseReadBody = parserOf<ReadBody>(readSchema, ANSWER)
+export const parseSwapBody = parserOf<{ readonly version: number }>(swapSchema, ANSWER)
+export const parseConflictBody = parserOf<{ readonly register: Register }>(conflictSchema, ANSWER)
+export const parseProposed = parserOf<Omit<Register, 'version'>>(proposedSchema, 'register')
 
 export const etagOf = (version: number): string => `"${version}"`
 

@@ -7,7 +7,7 @@ import { initialise } from '../../../src/app/agent/genesis/init.ts'
 import { readStatus } from '../../../src/app/agent/requests/client.ts'
 import { runAgent } from '../../../src/app/agent/run.ts'
 import { genesisPath, readGenesis } from '../../../src/app/agent/state/membership-source.ts'
-import type { Register } from '../../../src/consensus/protocol/messages.ts'
+import type { Register, WitnessAnswer, WitnessRequest } from '../../../src/consensus/protocol/messages.ts'
 import { loadConfiguration } from '../../../src/domain/config/load.ts'
 import { freeUdpPort } from '../../../src/testbed/stand-ins/link/ports.ts'
 import { createFailoverBed, type FailoverBed } from '../../support/failover-bed.ts'
@@ -118,11 +118,11 @@ test('an init that was interrupted after it wrote the witness is finished by the
   for (const node of ['a1', 'b1']) await startNode(bed, node)
   const registers: Register[] = []
   const witness = {
-    create: async (made: Omit<Register, 'version'>) => {
+    request: async (request: WitnessRequest): Promise<WitnessAnswer> => {
       const [register] = registers
-      if (register) return { kind: 'exists' as const, register }
-      registers.push({ ...made, version: 1 })
-      return { kind: 'failed' as const, reason: 'no answer' }
+      if (request.kind === 'swap' && register) return { kind: 'conflict', id: request.id, register }
+      if (request.kind === 'swap') registers.push({ ...request.register, version: 1 })
+      return { kind: 'failed', id: request.id, reason: 'no answer' }
     },
   }
   const init = () => initialise({ ...initOptions(bed), witness })

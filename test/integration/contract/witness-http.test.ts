@@ -13,7 +13,7 @@ import { digestOf, type Membership, nextEpoch } from '../../../src/consensus/pro
 import { createHttpWitness } from '../../../src/consensus/witness/http-client.ts'
 import type { Reader, WitnessClient } from '../../../src/consensus/witness/register.ts'
 import { type RunningWitness, runWitness } from '../../../src/consensus/witness/server.ts'
-import { FIRST, proposedOf, readerOf, type WitnessBed, witnessContract } from './witness.ts'
+import { createRegister, FIRST, proposedOf, readerOf, type WitnessBed, witnessContract } from './witness.ts'
 
 const TOKEN = 'a-token-for-tests-only-0123456789'
 const authority = createAuthority()
@@ -116,7 +116,7 @@ describe('the bundled witness', () => {
     const bed = await openBed()
     const client = bed.client(readerOf('a1'))
     const second = nextEpoch(FIRST, { cause: { kind: 'no-op' } })
-    await client.create(proposedOf(FIRST))
+    await createRegister(client)
     const swap = async (expectedVersion: number, membership: Membership) =>
       client.request({ kind: 'swap', id: 1, expectedVersion, register: proposedOf(membership) })
     expect(await swap(1, second)).toMatchObject({ kind: 'swapped', version: 2 })
@@ -140,7 +140,7 @@ describe('the bundled witness', () => {
 
   test('rejects a client without the token, and reveals nothing about the register', async () => {
     const bed = await openBed()
-    await bed.client(readerOf('a1')).create(proposedOf(FIRST))
+    await createRegister(bed.client(readerOf('a1')))
     const attempts: readonly { [name: string]: string }[] = [
       {},
       { authorization: 'Bearer x' },
@@ -170,7 +170,7 @@ describe('the bundled witness', () => {
   test('reports when it last counted a read of each node', async () => {
     const bed = await openBed()
     const a1 = bed.client(readerOf('a1'))
-    await a1.create(proposedOf(FIRST))
+    await createRegister(a1)
     await bed.client(readerOf('b1')).request({ kind: 'read', id: 1, epoch: FIRST.epoch, digest: digestOf(FIRST) })
     const reply = await a1.request({ kind: 'read', id: 2, epoch: FIRST.epoch, digest: 'another' })
     if (reply.kind !== 'register') throw new Error(reply.kind)
@@ -180,7 +180,7 @@ describe('the bundled witness', () => {
 
   test('rejects a write with no precondition, with two, with invalid content, or that is too large', async () => {
     const bed = await openBed()
-    await bed.client(readerOf('a1')).create(proposedOf(FIRST))
+    await createRegister(bed.client(readerOf('a1')))
     const good = JSON.stringify(proposedOf(FIRST))
     const status = async (headers: { [name: string]: string }, body: string) =>
       (await call(bed, 'PUT', '/v1/register', { ...bearer, ...headers }, body)).status
@@ -207,7 +207,7 @@ describe('the bundled witness', () => {
 
   test('serves health and metrics', async () => {
     const bed = await openBed()
-    await bed.client(readerOf('a1')).create(proposedOf(FIRST))
+    await createRegister(bed.client(readerOf('a1')))
     expect(await call(bed, 'GET', '/healthz')).toEqual({ status: 200, text: 'ok\n' })
     const { text } = await call(bed, 'GET', '/metrics')
     expect(text).toContain('roomfence_witness_register_version 1\n')
@@ -216,7 +216,7 @@ describe('the bundled witness', () => {
 
   test('does not start with a damaged or lost register', async () => {
     const bed = await openBed()
-    await bed.client(readerOf('a1')).create(proposedOf(FIRST))
+    await createRegister(bed.client(readerOf('a1')))
     await bed.stop()
     const file = join(bed.configuration.stateDirectory, 'register.state')
     const whole = readFileSync(file)
@@ -274,7 +274,7 @@ describe('a client whose token cannot be read in time', () => {
 describe('a witness killed in the middle of writes', () => {
   test('restarts with every acknowledged write', async () => {
     const bed = await openBed()
-    await bed.client(readerOf('a1')).create(proposedOf(FIRST))
+    await createRegister(bed.client(readerOf('a1')))
     await bed.stop()
     const server = join(import.meta.dirname, '../../../src/consensus/witness/server.ts')
     const script = `import(${JSON.stringify(server)}).then(async ({ runWitness }) => console.log((await runWitness(${JSON.stringify(bed.configuration)})).port))`

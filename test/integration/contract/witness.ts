@@ -56,6 +56,8 @@ async function readAs(client: WitnessClient, membership: Membership) {
 const swap = (client: WitnessClient, expectedVersion: number, register: Omit<Register, 'version'>) =>
   client.request({ kind: 'swap', id: ++ids, expectedVersion, register })
 
+export const createRegister = (client: WitnessClient) => swap(client, 0, proposedOf(FIRST))
+
 /** @param open a witness without a register, closed by the caller's own afterEach. */
 export function witnessContract(name: string, open: () => Promise<WitnessBed>): void {
   describe(`${name} as a witness`, () => {
@@ -70,13 +72,13 @@ export function witnessContract(name: string, open: () => Promise<WitnessBed>): 
 
     test('is created once, by the first client', async () => {
       const bed = await open()
-      const answers = await Promise.all(['a1', 'a2', 'b1', 'b2'].map((node) => bed.client(readerOf(node)).create(proposedOf(FIRST))))
-      expect(answers.map(({ kind }) => kind).sort()).toEqual(['created', 'exists', 'exists', 'exists'])
+      const answers = await Promise.all(['a1', 'a2', 'b1', 'b2'].map((node) => createRegister(bed.client(readerOf(node)))))
+      expect(answers.map(({ kind }) => kind).sort()).toEqual(['conflict', 'conflict', 'conflict', 'swapped'])
     })
 
     test('returns the swapped value with a higher version', async () => {
       const a1 = (await open()).client(readerOf('a1'))
-      await a1.create(proposedOf(FIRST))
+      await createRegister(a1)
       const before = (await readAs(a1, FIRST)).register
       const swapped = await swap(a1, before.version, proposedOf(FIRST, acceptedOf(B_FENCED)))
       expect(swapped.kind).toBe('swapped')
@@ -88,7 +90,7 @@ export function witnessContract(name: string, open: () => Promise<WitnessBed>): 
 
     test('answers a swap for another version with the current register', async () => {
       const a1 = (await open()).client(readerOf('a1'))
-      await a1.create(proposedOf(FIRST))
+      await createRegister(a1)
       const { register } = await readAs(a1, FIRST)
       await swap(a1, register.version, proposedOf(B_FENCED))
       const lost = await swap(a1, register.version, proposedOf(FIRST))
@@ -97,7 +99,7 @@ export function witnessContract(name: string, open: () => Promise<WitnessBed>): 
 
     test('counts a read as an ack only for its exact epoch and digest', async () => {
       const a1 = (await open()).client(readerOf('a1'))
-      await a1.create(proposedOf(FIRST))
+      await createRegister(a1)
       expect((await readAs(a1, FIRST)).isCounted).toBe(true)
       expect((await readAs(a1, B_FENCED)).isCounted).toBe(false)
       const other = await a1.request({ kind: 'read', id: 1, epoch: FIRST.epoch, digest: digestOf(B_FENCED) })
@@ -107,7 +109,7 @@ export function witnessContract(name: string, open: () => Promise<WitnessBed>): 
     test('counts no read from a node that is fenced, about to be fenced, removed, unknown or in another incarnation', async () => {
       const bed = await open()
       const [a1, b1, b2] = [bed.client(readerOf('a1')), bed.client(readerOf('b1')), bed.client(readerOf('b2'))]
-      await a1.create(proposedOf(FIRST))
+      await createRegister(a1)
       expect((await readAs(b1, FIRST)).isCounted).toBe(true)
       expect((await readAs(bed.client({ node: nodeId('b1'), incarnation: incarnation('b1-2') }), FIRST)).isCounted).toBe(false)
       expect((await readAs(bed.client(readerOf('c1')), FIRST)).isCounted).toBe(false)
@@ -126,7 +128,7 @@ export function witnessContract(name: string, open: () => Promise<WitnessBed>): 
 
     test('is linearizable with many concurrent clients', async () => {
       const bed = await open()
-      await bed.client(readerOf('a1')).create(proposedOf(FIRST))
+      await createRegister(bed.client(readerOf('a1')))
       const wins: { readonly expected: number; readonly got: number; readonly round: number }[] = []
       const observed: number[][] = []
       await Promise.all(
@@ -168,7 +170,7 @@ export function witnessContract(name: string, open: () => Promise<WitnessBed>): 
         return
       }
       const a1 = bed.client(readerOf('a1'))
-      await a1.create(proposedOf(FIRST))
+      await createRegister(a1)
       const { register } = await readAs(a1, FIRST)
       await swap(a1, register.version, proposedOf(FIRST, acceptedOf(B_FENCED)))
       const before = (await readAs(a1, FIRST)).register
@@ -176,7 +178,7 @@ export function witnessContract(name: string, open: () => Promise<WitnessBed>): 
       const again = bed.client(readerOf('a1'))
       expect((await readAs(again, FIRST)).register).toEqual(before)
       expect((await swap(again, before.version, proposedOf(B_FENCED))).kind).toBe('swapped')
-      expect(await again.create(proposedOf(FIRST))).toMatchObject({ kind: 'exists' })
+      expect(await createRegister(again)).toMatchObject({ kind: 'conflict' })
     })
 
     test('returns a failure with a reason if it is unreachable, and does not throw', async () => {

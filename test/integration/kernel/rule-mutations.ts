@@ -44,7 +44,10 @@ export const ruleMutations = [
   }),
   ...caughtBy(SELF_RESET, 'consensus/protocol/consent.ts', { 'isClaimed && !isTrue': 'false' }),
   ...caughtBy(SELF_RESET, 'consensus/protocol/step.ts', { 'ack.sequence >= state.process.terms.fromSequence': 'true' }),
-  ...caughtBy(SELF_RESET, 'consensus/protocol/wake.ts', { 'process.sentAtMs.clear()': '', 'process.permitSeenAtMs = -Infinity': '' }),
+  ...caughtBy(SELF_RESET, 'consensus/protocol/running.ts#dropGrants', {
+    'process.sentAtMs.clear()': '',
+    'process.permitSeenAtMs = -Infinity': '',
+  }),
   ...caughtBy(SELF_RESET, 'consensus/protocol/self-reset.ts', {
     'terms.isAcked || isNewcomer(state)': 'true',
     'own.incarnation === self.incarnation': 'true',
@@ -254,7 +257,7 @@ export const ruleMutations = [
     'absent.every(isKnownBehind)': 'true',
   }),
   ...caughtBy('test/integration/contract/witness-dns', 'consensus/witness/http-client.ts#createLastAddress', {
-    'readAddress(file, host)': 'undefined',
+    'readAddresses(file).get(host)': 'undefined',
   }),
   ...caughtBy('src/domain/drbd/version', 'domain/drbd/version.ts#judgeVersion', { "isBefore(version, '9.1.7')": 'false' }),
   ...caughtBy('src/domain/storage/longhorn/judge', 'domain/storage/longhorn/judge.ts#noteModes', { 'dataIds.get(name) ??': '' }),

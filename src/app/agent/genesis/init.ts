@@ -31,7 +31,7 @@ import { mismatches, readLeftoverBootGuards, readRegister, readStored } from './
 
 export interface InitOptions {
   readonly client: KubeClient
-  readonly witness: (Pick<WitnessClient, 'create'> & Partial<Pick<WitnessClient, 'request'>>) | undefined
+  readonly witness: Pick<WitnessClient, 'request'> | undefined
   readonly namespace: string
   readonly roomLabel: string
   readonly preferredRoom: string
@@ -247,13 +247,10 @@ fix that, or continue anyway, which is recorded: roomfence init ... --by NAME ${
 /** @returns the witness's genesis, which may come from an earlier, interrupted `init`. */
 async function giveToWitness({ witness, print }: InitOptions, membership: Membership): Promise<Membership> {
   if (!witness) return membership
-  const answer = await witness.create({
-    incarnation: membership.witness?.incarnation ?? WITNESS_INCARNATION,
-    membership,
-    accepted: null,
-  })
+  const register = { incarnation: membership.witness?.incarnation ?? WITNESS_INCARNATION, membership, accepted: null }
+  const answer = await witness.request({ kind: 'swap', id: 0, expectedVersion: 0, register })
   if (answer.kind === 'failed') throw new InitError('witness', `the witness did not take its register: ${answer.reason}`)
-  if (answer.kind === 'created') {
+  if (answer.kind === 'swapped') {
     print('the witness has its register')
     return membership
   }

@@ -53,8 +53,8 @@ export async function readStored(client: KubeClient, namespace: string, call: Ca
 }
 
 /** Empty if there is no witness, or it does not answer. The read counts as no ack. */
-export async function readRegister(witness: Partial<Pick<WitnessClient, 'request'>> | undefined): Promise<readonly StoredItem[]> {
-  const answer = await witness?.request?.({ kind: 'read', id: 0, epoch: -1 as Epoch, digest: '' })
+export async function readRegister(witness: Pick<WitnessClient, 'request'> | undefined): Promise<readonly StoredItem[]> {
+  const answer = await witness?.request({ kind: 'read', id: 0, epoch: -1 as Epoch, digest: '' })
   return answer?.kind === 'register' ? [{ ...answer.register.membership, kind: 'register', name: 'of the witness' }] : []
 }
 
