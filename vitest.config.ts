@@ -37,7 +37,7 @@ const longFiles = Object.entries({
   simulation: ['directed', 'scenario-mutations', 'scenarios', 'remembered', 'simulation'],
   'integration/agent': ['alert-commands', 'reinstallation', 'two-versions', 'on-host', 'copied-state'],
   'e2e/cluster': ['failover', 'admission', 'control-plane', 'planned-work', 'lines'],
-  'e2e/takeover': ['rooms-lost', 'bad-days'],
+  'e2e/takeover': ['rooms-lost', 'readiness'],
 }).flatMap(([folder, names]) => names.map((name) => `test/${folder}/${name}.test.ts`))
 
 /** Its cluster runs a hundred times as fast as a real one, so it must not share the cores with starting agents. */

@@ -1,5 +1,5 @@
 /** Installs the packages that the tests of the pod need. Ends with 0: they can run; with 3: they cannot on this machine, and prints why. */
-import { missingPackages, needed } from '../test/e2e/pod/needed.ts'
+import { missingPackages, needed } from '../test/e2e/pod/requirements.ts'
 import { install } from './install.ts'
 
 const missing = process.getuid?.() === 0 ? missingPackages() : []

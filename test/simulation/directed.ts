@@ -370,7 +370,7 @@ export const directed: readonly DirectedMutation[] = [
         'Math.max(lastLifeMs(contactOf(state, node)), state.process.awakeSinceMs)',
         'lastLifeMs(contactOf(state, node))',
       ),
-      edit('consensus/protocol/contact.ts#mayStillReturn', 'contact.returnWithinMs > 0', 'false'),
+      edit('consensus/protocol/contact.ts#mayStillReturn', 'contact.returnGraceMs > 0', 'false'),
       edit('consensus/protocol/veto.ts#fenceVeto', 'nowMs - state.process.awakeSinceMs < detectMs', 'detectMs < 0'),
       edit('consensus/protocol/proposal.ts#proposeNext', '|| nowMs - state.process.awakeSinceMs < state.timings.heartbeatMs', ''),
     ],

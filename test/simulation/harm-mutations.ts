@@ -5,7 +5,7 @@ import type { ScenarioMutation } from './mutant.ts'
 export const harmMutations: readonly ScenarioMutation[] = [
   {
     name: 'silence counts while the agent has no majority itself',
-    edits: [edit('consensus/protocol/contact.ts#mayStillReturn', 'contact.returnWithinMs > 0', 'false')],
+    edits: [edit('consensus/protocol/contact.ts#mayStillReturn', 'contact.returnGraceMs > 0', 'false')],
     scenario: 'switch-ports-return-one-by-one',
   },
   {

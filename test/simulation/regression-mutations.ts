@@ -46,7 +46,7 @@ export const keptMutations: readonly DirectedMutation[] = [
     // This schedule needs the early fence that the wait after an outage prevents.
     edits: [
       edit('consensus/protocol/learning.ts#beginInProcess', "membership.cause.kind === 'forced'", 'nowMs < 0'),
-      edit('consensus/protocol/contact.ts#mayStillReturn', 'contact.returnWithinMs > 0', 'false'),
+      edit('consensus/protocol/contact.ts#mayStillReturn', 'contact.returnGraceMs > 0', 'false'),
     ],
     caughtBy: 'P3 no self-made outage',
     ...replayed('hostile 849437726'),

@@ -119,7 +119,7 @@ export const scenarioMutations: readonly ScenarioMutation[] = [
   },
   {
     name: 'a restarted voter forgets the watchdogs of lost nodes',
-    edits: [edit('consensus/protocol/lost-watchdogs.ts#keptWatchdog', 'kept?.watchdogMs', 'undefined')],
+    edits: [edit('consensus/protocol/lost-watchdogs.ts#savedWatchdog', 'kept?.watchdogMs', 'undefined')],
     scenario: 'survivors-restart-before-the-proof',
     isFreezeMode: false,
   },

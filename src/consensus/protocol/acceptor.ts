@@ -10,7 +10,7 @@ import { fencedNodes, memberOf, type Membership, nodeVoter, votesOf } from './me
 import type { Accept, Ballot, DoorStatement, Prepare, RefusalReason } from './messages.ts'
 import { changeDurable, note, type Outbox, send } from './outbox.ts'
 import { openOrder } from './power-orders.ts'
-import { patience } from './slow-saves.ts'
+import { timeoutFactor } from './slow-saves.ts'
 import type { State } from './state.ts'
 import { vetoOf } from './veto.ts'
 
@@ -63,11 +63,11 @@ export function onPrepare(state: State, out: Outbox, from: NodeId, { ballot, pro
   const { accepted } = state.durable
   const canFinish = accepted === undefined || memberOf(accepted.membership, from)?.standing !== 'fenced'
   if (from !== state.self.node && canFinish)
-    state.process.nextAttemptAtMs = Math.max(state.process.nextAttemptAtMs, nowMs + patience(state) * state.timings.attemptMs)
+    state.process.nextAttemptAtMs = Math.max(state.process.nextAttemptAtMs, nowMs + timeoutFactor(state) * state.timings.attemptMs)
   send(state, out, from, { kind: 'promise', ballot, epoch: proposal.epoch, accepted: state.durable.accepted ?? null })
 }
 
-/** From here on this voter's door to every node that the value fences is closed. */
+/** After it accepts, this voter stops acking every node that the value fences: its doors to them are closed. */
 export function onAccept(state: State, out: Outbox, from: NodeId, { ballot, membership: value }: Accept, nowMs: number): void {
   const membership = membershipBefore(state, out, from, value, nowMs)
   if (!membership || !mayVote(state, membership, value)) return

@@ -10,7 +10,7 @@ import { agreedOf, defaultTimings, quarantineMs, silentAfterMs, type Timings } f
 
 const WATCHDOG_MS = 5_000
 const short: Timings = { ...defaultTimings, clockRateError: 0, permitMs: 2_000, killMs: 6_000, ioResidueMs: 0, apiCallMs: 1_000 }
-const wishes: readonly Timings[] = [
+const configuredTimes: readonly Timings[] = [
   short,
   { ...short, permitMs: 30_000 },
   { ...short, killMs: 20_000, ioResidueMs: 3_000 },
@@ -79,7 +79,7 @@ function search(past: readonly Past[], nowMs: number, steps: number): string | u
   if (wrong !== undefined || steps === 0 || !last) return wrong
   for (const waitMs of waits) {
     const atMs = nowMs + waitMs
-    for (const wish of wishes) {
+    for (const wish of configuredTimes) {
       const membership = proposed(last, wish, atMs)
       const found = membership && search([...past, { membership, atMs, isUnfence: false }], atMs, steps - 1)
       if (found !== undefined) return found

@@ -36,22 +36,22 @@ const mayRun = ({ members }: Membership): readonly Member[] => members.filter(({
 const speaks = (state: State, member: Member, format: number, nowMs: number): boolean =>
   (setupFrom(state, member, nowMs)?.formats.most ?? FIRST_FORMAT) >= format
 
-const doesWitnessLack = (state: State, now: Membership, format: number): boolean =>
+const witnessLacksFormat = (state: State, now: Membership, format: number): boolean =>
   now.witness !== null && state.process.witness.newestFormat < format
 
 /** The unfenced nodes, and the witness, that do not support the format yet. */
 export function whoLacks(state: State, now: Membership, format: number, nowMs: number): readonly string[] {
   const lacking = mayRun(now).filter((member) => !speaks(state, member, format, nowMs))
-  return [...lacking.map(({ node }) => node), ...(doesWitnessLack(state, now, format) ? ['the witness'] : [])]
+  return [...lacking.map(({ node }) => node), ...(witnessLacksFormat(state, now, format) ? ['the witness'] : [])]
 }
 
 /** A fast check that `whoLacks` is empty, because it runs at every tick. */
 const isSpokenByAll = (state: State, now: Membership, format: number, nowMs: number): boolean =>
   now.members.every((member) => member.standing === 'fenced' || speaks(state, member, format, nowMs)) &&
-  !doesWitnessLack(state, now, format)
+  !witnessLacksFormat(state, now, format)
 
 /** The configured timings of each unfenced node, or undefined where unknown. */
-const wishes = (
+const configuredTimes = (
   state: State,
   now: Membership,
   nowMs: number,
@@ -59,7 +59,7 @@ const wishes = (
   mayRun(now).map((member) => ({ node: member.node, times: setupFrom(state, member, nowMs)?.times }))
 
 const wantAllTheSame = (state: State, now: Membership, nowMs: number): boolean =>
-  wishes(state, now, nowMs).every(({ times }) => times && differingTimes(times, state.configured).length === 0)
+  configuredTimes(state, now, nowMs).every(({ times }) => times && differingTimes(times, state.configured).length === 0)
 
 /** The nodes whose configured timings differ from those in force. Format 1 has no agreed timings, so this node's are the reference. */
 export const otherTimes = (
@@ -67,7 +67,7 @@ export const otherTimes = (
   now: Membership,
   nowMs: number,
 ): readonly { readonly node: NodeId; readonly name: keyof AgreedTimes; readonly value: number }[] =>
-  wishes(state, now, nowMs).flatMap(({ node, times }) =>
+  configuredTimes(state, now, nowMs).flatMap(({ node, times }) =>
     times ? differingTimes(times, state.timings).map((name) => ({ node, name, value: times[name] })) : [],
   )
 

@@ -27,7 +27,7 @@ export function contactOf(state: State, node: NodeId): Contact {
     inSyncSinceMs: Infinity,
     unackedSinceMs: Infinity,
     outageAtMs: -Infinity,
-    returnWithinMs: 0,
+    returnGraceMs: 0,
     learnSentAtMs: -Infinity,
     setup: undefined,
     setupAtMs: -Infinity,
@@ -134,7 +134,7 @@ export const isAwaited = (state: State, node: NodeId, nowMs: number): boolean =>
 /** This node has regained its majority, and has not heard that node since it was cut off itself. Its switch port may be the next to return. */
 function mayStillReturn(state: State, node: NodeId): boolean {
   const contact = contactOf(state, node)
-  return state.process.majoritySinceMs !== Infinity && contact.returnWithinMs > 0 && lastLifeMs(contact) < contact.outageAtMs
+  return state.process.majoritySinceMs !== Infinity && contact.returnGraceMs > 0 && lastLifeMs(contact) < contact.outageAtMs
 }
 
 /** While some nodes of a room may be booting, the others represent it, with the detection time for a single node. */

@@ -25,10 +25,10 @@ export function reviewOutage(state: State, elapsedMs: number, nowMs: number): vo
   if (!hasMajority && !process.hasHadPermit && isStarting) return
   for (const { node } of membership.members) {
     const contact = contactOf(state, node)
-    if (hasMajority) contact.returnWithinMs = Math.max(0, contact.returnWithinMs - Math.min(elapsedMs, nowMs - process.majoritySinceMs))
+    if (hasMajority) contact.returnGraceMs = Math.max(0, contact.returnGraceMs - Math.min(elapsedMs, nowMs - process.majoritySinceMs))
     else if (lastLifeMs(contact) >= contact.outageAtMs) {
       contact.outageAtMs = nowMs
-      contact.returnWithinMs = timings.detectNodeMs
+      contact.returnGraceMs = timings.detectNodeMs
     }
   }
 }

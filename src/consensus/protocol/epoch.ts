@@ -39,14 +39,14 @@ export interface Door {
   readonly graceMs?: number | undefined
 }
 
-/** Votes that counted for a while, until an epoch changed them. */
+/** The votes that were in force before an epoch changed them. */
 export interface FormerVotes {
   /** The earliest epoch that had them, as far as this node knows. */
   readonly sinceEpoch: number
   readonly votes: Votes
 }
 
-/** What this agent knows of one fence of one node, from learning it until the node is un-fenced or fenced anew. */
+/** This agent's evidence about one node's fence. It lasts until the node is un-fenced or fenced again. */
 export interface FenceView {
   /** `votesSinceEpoch` of the preceding epoch. Undefined if this process started after the fence. */
   readonly votesSinceEpoch: number | undefined
@@ -71,7 +71,7 @@ export interface FenceView {
 
 export interface EpochState {
   readonly learnedAtMs: number
-  /** This node in the membership; undefined: it is no member. */
+  /** This node's entry, or undefined if it is not a member. */
   readonly own: Member | undefined
   /** This node's voter key, or undefined if it has no vote. */
   readonly ownVoter: VoterKey | undefined

@@ -8,7 +8,7 @@ import type { NodeId } from './ids.ts'
 import { type Confirmation, type Member, type Membership, nextEpoch, withStanding } from './membership.ts'
 import type { Advice } from '../../lib/problem.ts'
 import { hasMajority } from './running.ts'
-import { patience } from './slow-saves.ts'
+import { timeoutFactor } from './slow-saves.ts'
 import { isFresh, type State } from './state.ts'
 import { fenceWithinMs } from './timings.ts'
 
@@ -98,7 +98,7 @@ function whyStuck(state: State, nowMs: number): string | undefined {
   if (nowMs - state.process.slowSaveAtMs < timings.detectMs) return undefined
   if (!epoch.isInstalled && nowMs - epoch.learnedAtMs >= timings.detectMs)
     return `too few are known to have learned epoch ${now}, and none may follow it before`
-  return nowMs - halfChosenSinceMs(state) >= patience(state) * timings.lingerMs + fenceWithinMs(timings)
+  return nowMs - halfChosenSinceMs(state) >= timeoutFactor(state) * timings.lingerMs + fenceWithinMs(timings)
     ? `epoch ${now + 1} was begun with them, and can be neither chosen nor ruled out without them`
     : undefined
 }

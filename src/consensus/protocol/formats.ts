@@ -13,7 +13,7 @@ export const SPOKEN: FormatRange = { least: 1, most: 5 }
 /** Format 1 has no `format` field. */
 export const formatOf = ({ format = 1 }: Membership): number => format
 
-/** The first format in which there is such a cause. */
+/** The format that introduced each cause. */
 const sinceFormat: Readonly<Record<Cause['kind'], number>> = {
   genesis: 1,
   fence: 1,

@@ -8,7 +8,7 @@ export type ClusterId = string & { readonly __brand: 'ClusterId' }
 export type Epoch = number & { readonly __brand: 'Epoch' }
 /** Identifies a node's state directory. It is lost with the disk and never reused. */
 export type Incarnation = string & { readonly __brand: 'Incarnation' }
-/** The kernel's `/proc/sys/kernel/random/boot_id`: another one means that nothing of the boot before still runs. */
+/** The kernel's `/proc/sys/kernel/random/boot_id`: it changes with every boot. */
 export type BootId = string & { readonly __brand: 'BootId' }
 
 export const nodeId = (name: string): NodeId => name as NodeId

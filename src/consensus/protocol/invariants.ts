@@ -12,7 +12,7 @@ import type { BrokenInvariant, ContainmentLevel, InvariantName } from './process
 import { isBareSign } from './slow-saves.ts'
 import type { Durable, Effect, Input, State } from './state.ts'
 
-/** What a step may not change, or only in one direction. */
+/** A snapshot of the values that a step may change in only one direction, or not at all. */
 export interface Before {
   readonly durable: Durable
   readonly epoch: EpochState

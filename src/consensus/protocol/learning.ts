@@ -162,7 +162,7 @@ function hasLearned(state: State, membership: Membership): (voter: string) => bo
   return (voter) => learned.has(voter)
 }
 
-/** Notes the moment from which the present epoch is known to be installed: majorities of both its votes and those before learned it. */
+/** Records when the epoch is known to be installed: majorities of both its votes and the previous ones have learned it. */
 export function noteInstalled(state: State, out: Outbox, nowMs: number): void {
   const membership = state.durable.membership
   if (!membership || state.epoch.isInstalled || state.disk.persistedVersion < state.disk.version) return

@@ -18,14 +18,14 @@ interface WatchdogStatement {
  */
 export function knownWatchdog(state: State, membership: Membership, node: NodeId, fence: FenceView | undefined): WatchdogStatement {
   const { statement, epoch } = state.process.contacts.get(node) ?? {}
-  if (!statement || epoch === undefined) return keptWatchdog(state, memberOf(membership, node))
+  if (!statement || epoch === undefined) return savedWatchdog(state, memberOf(membership, node))
   const isStatedInTime = epoch >= (fence?.votesSinceEpoch ?? epochBeforeFence(membership, node))
   const isOfFormerVotes = !isStatedInTime && fence?.formerVotes !== undefined && epoch >= fence.formerVotes.sinceEpoch
   return { watchdogMs: isStatedInTime || isOfFormerVotes ? statement.watchdogMs : undefined, isOfFormerVotes, graceMs: statement.graceMs }
 }
 
 /** Valid only for the fence that it was saved with. No majority can have acked a withdrawal since then. */
-function keptWatchdog({ durable }: State, member: Member | undefined): WatchdogStatement {
+function savedWatchdog({ durable }: State, member: Member | undefined): WatchdogStatement {
   const kept = durable.watchdogs.find(({ node, fence }) => node === member?.node && fence === member.lastFence)
   return { watchdogMs: kept?.watchdogMs, isOfFormerVotes: kept?.isOfFormerVotes === true, graceMs: kept?.graceMs }
 }

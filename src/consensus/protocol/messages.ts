@@ -19,7 +19,7 @@ export interface Accepted {
 /** What a node states of itself with every heartbeat. */
 export interface Statement {
   readonly bootId: BootId
-  /** Timeout of the watchdog that resets this node when it is not petted, ms; undefined: none, so no `timed` proof. */
+  /** The timeout of this node's watchdog. Undefined without one, which rules out the `timed` proof. */
   readonly watchdogMs: number | undefined
   /** The epoch under which all workloads were verified dead, or -1. The sender's next epoch means that it consents to a fence in that epoch. */
   readonly killedEpoch: number
@@ -112,7 +112,7 @@ export interface Accept {
   readonly membership: Membership
 }
 
-/** What a voter whose door to a node is closed knows of that node's right to run (docs/protocol/proofs.md). */
+/** A voter's report on a fenced node that it no longer acks (docs/protocol/proofs.md). */
 export interface DoorStatement {
   readonly node: NodeId
   /** The time since this voter last acked the node, or since its own start if it does not remember. */
@@ -132,7 +132,7 @@ export interface AcceptedAnswer {
   readonly epoch: Epoch
 }
 
-/** Any agent that executes a fence collects these, the proposer or not. `epoch`: the answerer must have learned it. */
+/** Asks a voter for its door statements. It answers only if it has learned `epoch`. */
 export interface AskDoors {
   readonly kind: 'ask-doors'
   readonly epoch: Epoch
@@ -152,7 +152,7 @@ export interface ConfirmedDeath {
   readonly by: string
 }
 
-/** The agent stops on purpose. Not a sign of life, and not of death. */
+/** Announces a planned exit. It is evidence of neither life nor death. */
 export interface Consent {
   readonly kind: 'consent'
   readonly statement: Statement
@@ -190,7 +190,7 @@ export interface Power {
   readonly off: readonly { readonly node: NodeId; readonly fence: Epoch }[]
 }
 
-/** A node that is no member (new, or its disk was lost) asks to be one. */
+/** A request to become a member, from a new node or one that lost its disk. */
 export interface Join {
   readonly kind: 'join'
   readonly room: string

@@ -80,7 +80,7 @@ const isSameOrder = (one: PowerOrder, other: PowerOrder): boolean =>
 const isNewer = (order: PowerOrder, known: PowerOrder | undefined): boolean =>
   !known || order.number > known.number || (order.number === known.number && order.isOver && !known.isOver)
 
-function keepOrders(state: State, out: Outbox, news: readonly PowerOrder[], nowMs: number): void {
+function saveOrders(state: State, out: Outbox, news: readonly PowerOrder[], nowMs: number): void {
   const { powerOrders: known } = state.durable
   const newer = news.filter((order) =>
     isNewer(
@@ -101,7 +101,7 @@ const keyOf = ({ node, fence, by, number }: PowerOrder): string => `${node} ${fe
 
 function endOrders(state: State, out: Outbox, isMeant: (order: PowerOrder) => boolean, nowMs: number): void {
   const ended = state.durable.powerOrders.filter((order) => !order.isOver && isMeant(order)).map((order) => ({ ...order, isOver: true }))
-  keepOrders(state, out, ended, nowMs)
+  saveOrders(state, out, ended, nowMs)
 }
 
 /** By this time, the order's author has either sent it or never will. */
@@ -109,7 +109,7 @@ const isSettled = (state: State, order: PowerOrder, atMs: number): boolean =>
   atMs - (state.process.power.knownSinceMs.get(keyOf(order)) ?? state.process.startedAtMs) >= quarantineMs(proofTimesOf(state))
 
 /** Keeping an order is a promise to veto the node's un-fence. A voter that already accepted one cannot make that promise. */
-function mayKeep({ durable, process }: State, node: NodeId): boolean {
+function maySaveOrder({ durable, process }: State, node: NodeId): boolean {
   const isFencedIn = (one: Membership | undefined): boolean => !one || memberOf(one, node)?.standing === 'fenced'
   return process.power.bmcs?.has(node) === true && isFencedIn(durable.membership) && isFencedIn(durable.accepted?.membership)
 }
@@ -120,8 +120,8 @@ export function onPower(state: State, out: Outbox, voter: VoterKey, { orders, of
   const { power } = state.process
   if (!membership || !power.bmcs?.size) return
   power.heard.set(voter, orders)
-  const known = orders.filter(({ node }) => mayKeep(state, node))
-  keepOrders(state, out, known, nowMs)
+  const known = orders.filter(({ node }) => maySaveOrder(state, node))
+  saveOrders(state, out, known, nowMs)
   for (const { node, fence } of off) {
     const view = state.epoch.fences.get(node)
     const isSilent = nowMs - contactOf(state, node).heardAtMs >= OFF_APART_MS
@@ -137,7 +137,7 @@ export function reviewPower(state: State, out: Outbox, nowMs: number): void {
   if (!membership || !power.bmcs?.size || fencedNodes(membership).length === 0) return
   if (isAsker(state, nowMs))
     for (const member of membership.members)
-      if (mayKeep(state, member.node)) {
+      if (maySaveOrder(state, member.node)) {
         reviewOrder(state, out, membership, member, nowMs)
         lookAtOrders(state, out, member.node, nowMs)
       }
@@ -165,7 +165,7 @@ function reviewOrder(state: State, out: Outbox, membership: Membership, { node, 
     if (made?.fence !== lastFence || made.number !== own.number || made.isSent) return
     // After this time, other agents may treat the order as over (`isSettled`).
     if (isProved || nowMs - made.atMs > permitMs) return endOrders(state, out, (order) => order === own, nowMs)
-    if (!isKept(state, membership, own)) return
+    if (!isKnownToMajority(state, membership, own)) return
     made.isSent = true
     return askPower(state, out, { kind: 'switch-off', node, number: own.number })
   }
@@ -173,11 +173,11 @@ function reviewOrder(state: State, out: Outbox, membership: Membership, { node, 
   // The answer to an order from an earlier fence may still arrive.
   const number = Math.max(own?.number ?? 0, made?.number ?? 0) + 1
   power.orders.set(node, { fence: lastFence, number, atMs: nowMs, isSent: false })
-  keepOrders(state, out, [{ node, fence: lastFence, by: state.self.node, number, isOver: false }], nowMs)
+  saveOrders(state, out, [{ node, fence: lastFence, by: state.self.node, number, isOver: false }], nowMs)
 }
 
 /** A majority knows the order, so every majority for an un-fence includes a voter that knows it. */
-function isKept({ self, process }: State, membership: Membership, own: PowerOrder): boolean {
+function isKnownToMajority({ self, process }: State, membership: Membership, own: PowerOrder): boolean {
   const isOwn = (voter: VoterKey): boolean => voter === nodeVoter(self.node, self.incarnation)
   const has = (order: PowerOrder): boolean => isSameOrder(order, own) && order.number === own.number
   return isMajority(votesOf(membership), (voter) => isOwn(voter) || process.power.heard.get(voter)?.some(has) === true)

@@ -42,7 +42,7 @@ export interface Contact {
   unackedSinceMs: number
   /** When this node first lacked a majority in the peer's present silence, and how long the peer may still take to return. */
   outageAtMs: number
-  returnWithinMs: number
+  returnGraceMs: number
   learnSentAtMs: number
   /** Its latest setup message. */
   setup: Setup | undefined

@@ -73,8 +73,8 @@ export const standingDeaths = (deaths: readonly ConfirmedDeath[], membership: Me
 export const confirmerOf = ({ durable }: State, node: NodeId): string | undefined =>
   durable.confirmedDeaths.find((death) => death.node === node)?.by
 
-/** Kept on disk, since a replica that waits for this proof may wait for longer than its agent lives. */
-export function keepDeaths(state: State, out: Outbox, nodes: readonly NodeId[], by: string): void {
+/** Saved, because a replica may wait for this proof across agent restarts. */
+export function saveConfirmedDeaths(state: State, out: Outbox, nodes: readonly NodeId[], by: string): void {
   const { membership, confirmedDeaths } = state.durable
   const news = nodes.filter((node) => confirmerOf(state, node) !== by)
   if (!membership || news.length === 0) return
@@ -98,7 +98,7 @@ function isKernelConsent(state: State, { fenceVotes }: Membership, { node, lastF
   return (fenceVotes.find((fence) => fence.epoch === lastFence)?.format ?? 1) >= GRACE_FORMAT
 }
 
-/** What proves that everything on `node` has stopped, or why that is not known yet. */
+/** The proof that everything on `node` has stopped, or the reason why there is none yet. */
 export function nodeProof(state: State, node: NodeId, nowMs: number, scope: ProofScope = 'workloads'): NodeProof {
   const membership = state.durable.membership
   const member = membership && memberOf(membership, node)
@@ -237,7 +237,7 @@ function timedProof(state: State, node: NodeId, lastFence: number, nowMs: number
       }
 }
 
-/** Whether more answers of voters are wanted for a timed proof of any fenced node. */
+/** Whether the timed proof of any fenced node still needs answers from voters. */
 export function wantsDoors(state: State): boolean {
   const membership = state.durable.membership
   if (!membership) return false

@@ -19,7 +19,7 @@ import {
 import { note, type Outbox } from './outbox.ts'
 import { isSeatSeen, propose } from './proposer.ts'
 import { hasMajority } from './running.ts'
-import { patience } from './slow-saves.ts'
+import { timeoutFactor } from './slow-saves.ts'
 import { isFresh, type State } from './state.ts'
 import { vetoOf } from './veto.ts'
 import { hearsEveryRoom, isWitnessInReach } from './witness-view.ts'
@@ -32,7 +32,7 @@ const STAGGER_HEARTBEATS = 0.8
 const FIRST_RANKS = 5
 const LATER_STAGGER_HEARTBEATS = 0.1
 
-/** Starts at most one attempt: first what is half finished, then a fence, then what operators and nodes ask for. */
+/** Starts at most one attempt. An unfinished value goes first, then a fence, then the requests of operators and nodes. */
 export function proposeNext(state: State, out: Outbox, nowMs: number): void {
   const membership = state.durable.membership
   if (!membership || state.epoch.attempt || nowMs < state.process.nextAttemptAtMs) return
@@ -91,8 +91,8 @@ function proposeOnce(state: State, out: Outbox, membership: Membership, proposal
   propose(state, out, membership, proposal, false, nowMs)
 }
 
-/** An accepted value, here or in the witness, that nobody learned for a while. */
-const lingering = (state: State, nowMs: number): boolean => nowMs - halfChosenSinceMs(state) > patience(state) * state.timings.lingerMs
+/** Whether a value was accepted, here or in the witness, and has not been learned within `lingerMs`. */
+const lingering = (state: State, nowMs: number): boolean => nowMs - halfChosenSinceMs(state) > timeoutFactor(state) * state.timings.lingerMs
 
 function isTurn(state: State, membership: Membership, key: string, nowMs: number): boolean {
   if (state.process.proposalKey !== key) {
@@ -228,7 +228,7 @@ function votesProposal(state: State, now: Membership, nowMs: number): Membership
     : nextEpoch(now, { members: withStanding(now, nodes, 'voting'), cause: { kind: 'votes-back', nodes } })
 }
 
-/** A new node, or one that lost its disk and is another incarnation now, has other addresses, or was moved. A fenced one stays fenced. */
+/** Admits a new node or incarnation, or updates a member's addresses or room. A fenced node stays fenced. */
 function joinProposal(state: State, now: Membership, nowMs: number): Membership | undefined {
   for (const [node, join] of state.process.joins) {
     if (nowMs - join.atMs > state.timings.detectMs) continue

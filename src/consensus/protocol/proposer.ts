@@ -20,7 +20,7 @@ import {
 } from './membership.ts'
 import type { AcceptedAnswer, Ballot, PromiseAnswer, Refusal, Register, WitnessAnswer } from './messages.ts'
 import { askWitness, changeDurable, note, type Outbox, send } from './outbox.ts'
-import { patience } from './slow-saves.ts'
+import { timeoutFactor } from './slow-saves.ts'
 import type { State } from './state.ts'
 
 /** How long a proposer waits for promises before it concludes that the witness's vote is needed, in heartbeats. */
@@ -84,7 +84,7 @@ const describe = (now: Membership, next: Membership): string => {
   return `epoch ${next.epoch}: ${next.cause.kind}${fenced.length > 0 ? ` of ${fenced.join(', ')}` : ''}`
 }
 
-/** Nodes with a vote in either membership, without those that the proposal fences against their will: they never agree. */
+/** The voters of either membership, except those that the proposal fences without their consent. */
 function voterNodes(now: Membership, next: Membership): readonly NodeId[] {
   const votes = [votesOf(now), votesOf(next)]
   const consented = consentedNodes(next)
@@ -106,7 +106,7 @@ function end(state: State, out: Outbox, attempt: Attempt, reason: string, nowMs:
   if (isSlow) state.epoch.slowAttempts += 1
   // A rival that outbid this attempt is just as slow, and needs time to finish.
   const isOutbid = state.durable.promised !== undefined && compareBallots(state.durable.promised, attempt.ballot) > 0
-  const yieldMs = isSlow && isOutbid ? patience(state) * state.timings.attemptMs : 0
+  const yieldMs = isSlow && isOutbid ? timeoutFactor(state) * state.timings.attemptMs : 0
   const factor = 2 ** Math.min(state.epoch.failedAttempts - 1, MAX_BACKOFF_DOUBLINGS)
   state.process.nextAttemptAtMs = nowMs + state.timings.heartbeatMs * (0.5 + 2 * random(state) * factor) + extraMs + yieldMs
   note(out, 'attempt-ended', `epoch ${attempt.proposal.epoch}: ${reason}`)
@@ -151,12 +151,13 @@ function raiseRound(state: State, out: Outbox, round: number): void {
   if (round > state.durable.round) changeDurable(state, out, { round })
 }
 
-/** Moves the attempt on as far as what is known allows. Called after each answer and at each tick. */
+/** Advances the attempt as far as the answers allow. Called after each answer and at each tick. */
 export function advance(state: State, out: Outbox, nowMs: number): void {
   const { attempt } = state.epoch
   const now = state.durable.membership
   if (!attempt || !now) return
-  const allowedMs = patience(state) * state.timings.attemptMs + (attempt.phase === 'prepare' ? arbitrationDelayMs(state, now, attempt) : 0)
+  const allowedMs =
+    timeoutFactor(state) * state.timings.attemptMs + (attempt.phase === 'prepare' ? arbitrationDelayMs(state, now, attempt) : 0)
   if (nowMs - attempt.phaseAtMs > allowedMs) return end(state, out, attempt, `no answer in phase ${attempt.phase}`, nowMs)
   if (attempt.phase === 'prepare') advancePrepare(state, out, now, attempt, nowMs)
   else if (attempt.phase === 'accept') advanceAccept(state, out, now, attempt, nowMs)
@@ -233,7 +234,7 @@ const keyOf = (membership: Membership, node: NodeId): VoterKey => {
   return member ? nodeVoter(node, member.incarnation) : (`${node}/` as VoterKey)
 }
 
-/** The room that is not preferred asks later, and so does one that could not carry the fence out since it reaches no API server. */
+/** The room that is not preferred asks later. So does a room without an API server, which could not execute the fence. */
 function arbitrationDelayMs(state: State, now: Membership, attempt: Attempt): number {
   if (newlyFenced(now, attempt.value).length === 0 && !attempt.isFinishing) return 0
   const isFirst = state.self.room === now.preferredRoom || isPreferredRoomGone(state, now)
@@ -265,7 +266,7 @@ export function requestId(state: State, nowMs: number, purpose: 'ack' | 'attempt
   return id
 }
 
-/** A read is no promise: the value is swapped into the register first, and the others accept only after that swap succeeded. */
+/** A read is not a promise: the value is swapped into the register first, and the others accept only after that swap succeeded. */
 export function onWitnessAnswer(state: State, out: Outbox, answer: WitnessAnswer, nowMs: number): void {
   const { attempt } = state.epoch
   const now = state.durable.membership

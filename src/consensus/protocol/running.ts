@@ -108,7 +108,7 @@ export function onBound(state: State, out: Outbox, lastFence: number, nowMs: num
   reviewContainment(state, out, nowMs)
 }
 
-/** The node kills its workloads, for a fence that stands or for one that it asks for. */
+/** Whether the node must kill its workloads, because it is fenced or wants to be. */
 export const isKilling = (state: State): boolean => mustKill(state) || hasConsented(state) || wantsFence(state)
 
 function targetLevel(state: State, nowMs: number): ContainmentLevel {
@@ -129,7 +129,7 @@ function targetLevel(state: State, nowMs: number): ContainmentLevel {
   return isStarting ? 'none' : 'pause'
 }
 
-/** Brings containment in line with the permit. Called at every tick and after whatever may have changed it. */
+/** Brings containment in line with the permit. Called at every tick, and after any input that may change the permit. */
 export function reviewContainment(state: State, out: Outbox, nowMs: number): void {
   reviewQuarantine(state, out, nowMs)
   if (hasPermit(state, nowMs)) state.process.permitSeenAtMs = nowMs
@@ -144,7 +144,7 @@ export function reviewContainment(state: State, out: Outbox, nowMs: number): voi
     const before = state.process.containment.target
     state.process.containment = newContainment(level, nowMs)
     contain(out, level)
-    // A node that is un-fenced goes through a pause until its first acks: it had no permit to lose.
+    // An un-fenced node goes from kill to pause, and has not lost a permit.
     if (level === 'pause' && before === 'none') note(out, 'permit-lost', reasonToPause(state))
     if (level === 'kill') note(out, 'own-fence', reasonToKill(state), [state.self.node])
     if (level === 'none' && before !== 'none') note(out, 'permit-regained', 'a majority acked: workloads resume')
@@ -290,7 +290,7 @@ export function mayCloseWatchdog(state: State): boolean {
   return isMajority(votesOf(membership), (voter) => voter === self || ackedBy.has(voter))
 }
 
-/** A voter counts its own vote while its door to itself is open: it learns a fence of itself, it never accepts one. */
+/** A voter always grants to itself. It accepts its own fence only after it has consented, and then has no permit anyway. */
 export function grantSelf(state: State): void {
   if (state.epoch.ownVoter !== undefined) addGrant(state.epoch, state.epoch.ownVoter, Infinity, state.timings.permitMs)
 }

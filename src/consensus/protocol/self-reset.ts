@@ -82,24 +82,24 @@ function latePauseUntilMs({ process: { containment, watchdogMs = 0, withdrawal }
   return isLeftToWatchdog ? containment.targetSinceMs + watchdogMs : -Infinity
 }
 
-const PATIENCE_MS = 20_000
+const SLOW_CHECK_TIMEOUT_MS = 20_000
 
 /**
  * In two cases a slow check is no reason for a reset. A booting host is slow, and a reset would only repeat the boot. A fenced node that has
  * killed and is empty has nothing left to stop. A new agent there gets the time to find that out: it might have started much later, so no
  * proof can depend on its speed. An open watchdog is not petted meanwhile, and fires on time.
  */
-function patienceUntilMs(state: State): number {
+function slowCheckUntilMs(state: State): number {
   const { process } = state
   const { workloads, containment } = process
   if (workloads.isBlind || containment.isUnmounting) return -Infinity
   const hasKilled = isOut(state)
-  if (hasKilled && workloads.isEmpty === true && !workloads.hasOpenVolumes) return containment.targetSinceMs + PATIENCE_MS
-  return (process.isFreshBoot || hasKilled) && !process.hasHadPermit ? process.startedAtMs + PATIENCE_MS : -Infinity
+  if (hasKilled && workloads.isEmpty === true && !workloads.hasOpenVolumes) return containment.targetSinceMs + SLOW_CHECK_TIMEOUT_MS
+  return (process.isFreshBoot || hasKilled) && !process.hasHadPermit ? process.startedAtMs + SLOW_CHECK_TIMEOUT_MS : -Infinity
 }
 
 /** The node is not reset before this time, although its containment is overdue. */
-export const resetDeferredUntilMs = (state: State): number => Math.max(patienceUntilMs(state), containedByMs(state))
+export const resetDeferredUntilMs = (state: State): number => Math.max(slowCheckUntilMs(state), containedByMs(state))
 
 function containedByMs(state: State): number {
   const { process, durable, timings } = state

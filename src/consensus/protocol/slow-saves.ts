@@ -39,4 +39,4 @@ export function onBareSign({ process }: State, contact: Contact, nowMs: number):
  * The factor by which `attemptMs` and `lingerMs` are stretched in this epoch. It doubles with each attempt that failed while a disk was slow. Other failures
  * do not count, because waiting longer for a dead node only delays its fence.
  */
-export const patience = ({ epoch }: State): number => 2 ** Math.min(epoch.slowAttempts, MAX_DOUBLINGS)
+export const timeoutFactor = ({ epoch }: State): number => 2 ** Math.min(epoch.slowAttempts, MAX_DOUBLINGS)

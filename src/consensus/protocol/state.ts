@@ -1,4 +1,4 @@
-/** What one agent knows, grouped by how long it lives, and what goes into a step and comes out of it. Pure. */
+/** An agent's state, grouped by lifetime, and the inputs and effects of a step. Pure. */
 import { type EpochState, newEpoch, newFence } from './epoch.ts'
 import { type FormatRange, isUnderstood, SPOKEN } from './formats.ts'
 import type { BootId, Epoch, Incarnation, NodeId, Room } from './ids.ts'
@@ -18,7 +18,7 @@ export interface Self {
 
 /** Limits that an operator set. */
 export interface Brakes {
-  /** Decide and record, touch nothing: never prepares, accepts or swaps. */
+  /** The agent decides and records, but never prepares, accepts or swaps. */
   readonly isDryRun: boolean
   /** Largest share of a room's members that may be fenced one by one while the room lives, 0..1; an operator's confirmation lifts it. */
   readonly maxFencedShareOfRoom: number
@@ -45,7 +45,7 @@ export interface Durable {
   readonly round: number
   /** The last epoch known to be installed, or -1. It is saved because a voter that later loses its disk cannot confirm it again. */
   readonly installedEpoch: number
-  /** Epoch under which this node's workloads were verified dead, -1: none. One more than the present epoch: it consents to be fenced by the next. */
+  /** The epoch for which this node's kill was verified, or -1. The number of the next epoch means that it consents to a fence. */
   readonly killedEpoch: number
   /** This node's last fence whose quarantine has ended, or -1. */
   readonly freedEpoch: number
@@ -53,7 +53,7 @@ export interface Durable {
   readonly witnessSeen: { readonly incarnation: string; readonly version: number } | undefined
   /** The watchdogs of fenced nodes. They are saved because a restarted voter is still asked, and cannot hear those nodes. */
   readonly watchdogs: readonly LostWatchdog[]
-  /** Last boot in which there was a permit: another one at start means that nothing was ever allowed to run in this boot. */
+  /** The last boot that had a permit. If the current boot differs, nothing has been allowed to run in it yet. */
   readonly bootId: BootId
   /** Deaths that operators confirmed after a fence, kept while it stands. Earlier confirmations are in the membership. */
   readonly confirmedDeaths: readonly ConfirmedDeath[]
@@ -100,7 +100,7 @@ export interface Requests {
   format: RequestOrigin | undefined
 }
 
-/** Grouped by lifetime. state.writers.test.ts lists which file may write each field. */
+/** Grouped by lifetime. state.test.ts lists which file may write each field. */
 export interface State {
   /** Its room changes when the node is moved. */
   self: Self
@@ -319,7 +319,7 @@ function epochOnDisk(self: Self, durable: Durable | undefined, formats: FormatRa
   })
 }
 
-/** Fenced, and nothing runs here any more: this node may be switched off. */
+/** Whether this node is fenced and has killed its workloads, so that it may be switched off. */
 export const isOut = ({ epoch: { own }, durable }: State): boolean => own?.standing === 'fenced' && durable.killedEpoch >= own.lastFence
 
 /**

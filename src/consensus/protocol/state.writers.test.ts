@@ -84,7 +84,7 @@ const writers: Readonly<Record<string, Readonly<Record<string, readonly string[]
     unackedSinceMs: ['learning', 'step'],
     versionStatedAs: ['step'],
     outageAtMs: ['cut-off'],
-    returnWithinMs: ['cut-off'],
+    returnGraceMs: ['cut-off'],
     learnSentAtMs: ['learning'],
     setup: ['step'],
     setupAtMs: ['step'],

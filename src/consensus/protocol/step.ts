@@ -17,7 +17,7 @@ import type { Ack, Doors, Heartbeat, Message, Statement } from './messages.ts'
 import { note, type Outbox, persisted, persistFailed, retryPersist, send } from './outbox.ts'
 import { addGrant } from './permit.ts'
 import { onPower, onPowerInput, reviewPower } from './power.ts'
-import { addDoors, keepDeaths, wantsDoors } from './proof.ts'
+import { addDoors, saveConfirmedDeaths, wantsDoors } from './proof.ts'
 import { proposeNext } from './proposal.ts'
 import { advance, onAccepted, onPromise, onRefusal } from './proposer.ts'
 import {
@@ -39,7 +39,7 @@ import { type Input, isInQuarantine, type State, type StepResult } from './state
 import { hearWitnessVersion, onWitness, pollWitness, teachWitness } from './witness-view.ts'
 
 /**
- * One step. The given state is used up: the same object is changed and returned, because the simulator takes millions of steps.
+ * Takes one step. It changes the given state in place and returns it, because the simulator takes millions of steps.
  *
  * @param nowMs this node's monotonic clock, never less than at the step before.
  */
@@ -140,7 +140,7 @@ function takeRequest(state: State, out: Outbox, input: RequestInput, nowMs: numb
     case 'confirm-dead': {
       // Only for nodes that are fenced now. For a live node, it would wrongly count for the next fence.
       const fenced = input.nodes.filter((node) => state.epoch.fences.has(node))
-      keepDeaths(state, out, fenced, by)
+      saveConfirmedDeaths(state, out, fenced, by)
       const mayForce = lacksVotes(state, nowMs)
       for (const node of input.nodes)
         if (!fenced.includes(node))
@@ -277,7 +277,7 @@ function onContained(state: State, out: Outbox, input: Extract<Input, { kind: 'c
   const isLost = (containment.isVerified || (containment.isUnmounting && !isUnmounting)) && !input.isVerified
   const targetSinceMs = isLost ? nowMs : containment.targetSinceMs
   state.process.containment = { ...containment, level: input.level, isVerified: input.isVerified, isUnmounting, targetSinceMs }
-  // Once for the kill that this reports, and once more for what it may allow.
+  // The first review records a verified kill, and the second applies its consequences.
   reviewContainment(state, out, nowMs)
   reviewContainment(state, out, nowMs)
 }

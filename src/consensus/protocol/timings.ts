@@ -38,7 +38,7 @@ export interface Timings {
   readonly ioResidueMs: number
   /** An agent whose tick was this late suspects no other node. */
   readonly lateMs: number
-  /** A call to the API server that was not answered within this is given up, by the server as well. */
+  /** The timeout of a call to the API server, on both the client and the server. */
   readonly apiCallMs: number
   /** A restarted agent (same boot) has this long to get a permit before it pauses what runs. */
   readonly restartGraceMs: number

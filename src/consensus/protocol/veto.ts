@@ -89,7 +89,7 @@ function stagedVeto(state: State, now: Membership, next: Membership, nowMs: numb
   return falling && `room ${falling.room} is falling silent: if it is lost, it is fenced first, and whole`
 }
 
-/** Nodes that come back must have killed (or rebooted and found nothing running) under their fence, and say so now; those that vote again are in sync. */
+/** An un-fence needs the node's current statement of a kill for its fence. A vote needs its replicas to be in sync. */
 function unfenceVeto(state: State, now: Membership, next: Membership, nowMs: number): string | undefined {
   for (const member of next.members) {
     const before = memberOf(now, member.node)

@@ -1,4 +1,4 @@
-/** The witness as a voter: acks by counted reads, teaching it what was learned, and recognising an old register (docs/protocol/choosing.md, "The witness"). Pure. */
+/** The witness as a voter: its acks, updates of its register, and the detection of a rollback (docs/protocol/choosing.md, "The witness"). Pure. */
 import { hasStatedVersion, isHeard, isMember, rankOf } from './contact.ts'
 import { isSuccessor } from './forced.ts'
 import type { NodeId } from './ids.ts'
@@ -107,7 +107,7 @@ function hearLastAcks(state: State, register: Register, { acks, startedAgoMs }: 
 const hasTakenEpoch = ({ membership, accepted }: Register, present: Membership): boolean =>
   [membership, accepted?.membership].some((one) => one?.epoch === present.epoch && digestOf(one) === digestOf(present))
 
-/** Takes in a register: what it has learned, what it has accepted, and whether it is the one that was known before. */
+/** Processes a register: its membership, its accepted value, and whether it was rolled back. */
 function see(state: State, out: Outbox, register: Register, nowMs: number): void {
   const { witness } = state.process
   const membership = state.durable.membership
@@ -157,7 +157,7 @@ function rememberVersion(state: State, out: Outbox, incarnation: string, version
   const seen = state.durable.witnessSeen
   if (seen?.incarnation === incarnation && version <= seen.version) return
   state.process.witness.seenAtMs = nowMs
-  // Writing each version to disk would cost an fsync a swap; swaps are rare.
+  // This costs one fsync for each swap, and swaps are rare.
   changeDurable(state, out, { witnessSeen: { incarnation, version } })
 }
 
@@ -193,7 +193,7 @@ export function isWitnessUntaught(state: State): boolean {
   return membership !== undefined && register !== undefined && register.membership.epoch < membership.epoch && !mayTeach(state, membership)
 }
 
-/** Writes the epoch that this node has learned into the register; the first by name sooner, so that one swap is enough. */
+/** Writes the learned epoch into the register. Lower ranks write sooner, so that one swap is usually enough. */
 export function teachWitness(state: State, out: Outbox, nowMs: number): void {
   const membership = state.durable.membership
   const { register, isStale } = state.process.witness
@@ -231,7 +231,7 @@ export function seenByWitness(state: State, nodes: readonly NodeId[], nowMs: num
   return nodes.filter((name) => acks.some(({ node, agoMs }) => node === name && agoMs < state.timings.detectMs))
 }
 
-/** Rooms that still vote and that this agent hears: the witness may lose its vote only while all of them are in contact. */
+/** Whether this agent hears every room with an unfenced node. Only then may the witness's vote change. */
 export function hearsEveryRoom(state: State, membership: Membership, nowMs: number): boolean {
   const rooms = new Map<string, boolean>()
   for (const { node, room, standing } of membership.members) {

@@ -6,7 +6,7 @@ export class MalformedBytes extends Error {
 }
 
 /** 47 bits: what six bytes hold with a sign. */
-const LARGEST_COUNT = 2 ** 47 - 1
+const MAX_COUNT = 2 ** 47 - 1
 
 export interface ByteWriter {
   byte(value: number): void
@@ -26,7 +26,7 @@ const FIRST_SIZE = 256
 export function writer(): ByteWriter {
   let buffer = Buffer.allocUnsafe(FIRST_SIZE)
   let end = 0
-  /** @returns where the next `size` bytes go: all of them must be written */
+  /** Reserves `size` bytes, which the caller must fill. @returns their offset */
   const next = (size: number): number => {
     const at = end
     end += size
@@ -48,7 +48,7 @@ export function writer(): ByteWriter {
       buffer.writeUInt16BE(value, at)
     },
     count: (value) => {
-      if (!Number.isSafeInteger(value) || Math.abs(value) > LARGEST_COUNT) throw new MalformedBytes(`no count: ${value}`)
+      if (!Number.isSafeInteger(value) || Math.abs(value) > MAX_COUNT) throw new MalformedBytes(`no count: ${value}`)
       const at = next(6)
       buffer.writeIntBE(value, at, 6)
     },
@@ -98,7 +98,7 @@ export function decodedUtf8(bytes: Buffer, from = 0, to = bytes.length): string 
 
 export function reader(bytes: Buffer): ByteReader {
   let at = 0
-  /** @returns where the next `size` bytes are */
+  /** Consumes `size` bytes. @returns their offset */
   const next = (size: number): number => {
     if (at + size > bytes.length) throw new MalformedBytes('too short')
     at += size

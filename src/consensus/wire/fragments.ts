@@ -16,7 +16,7 @@ export interface Piece {
 }
 
 /** With all headers; IPv6 promises 1280 bytes to every packet. */
-export const LARGEST_PACKET = 1_200
+export const MAX_PACKET_BYTES = 1_200
 export const MAX_PIECES = 250
 
 export function cut(type: number, id: number, payload: Buffer, pieceBytes: number): readonly Piece[] {

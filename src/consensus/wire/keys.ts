@@ -6,9 +6,9 @@ import { rmSync, statSync, writeFileSync } from 'node:fs'
 import { readSmallFile, TooLargeError } from '../../lib/disk/files.ts'
 import { type Key, keyOf } from './packet.ts'
 
-const LEAST_BYTES = 32
+const MIN_BYTES = 32
 const MAX_BYTES = 4096
-const LEAST_DIFFERENT_BYTES = 8
+const MIN_DISTINCT_BYTES = 8
 const POLL_MS = 5000
 
 export class KeyError extends Error {
@@ -22,7 +22,7 @@ export class KeyError extends Error {
 }
 
 /**
- * The key in `file`; a line end after it is no part of it, so that editors and `echo` do no harm.
+ * Reads the key in `file`. It ignores trailing newlines, which editors and `echo` add.
  *
  * @throws KeyError; its text never holds the key.
  */
@@ -44,11 +44,11 @@ export function readKey(file: string): Key {
       'no rights for others: chmod o= (in a Secret volume: defaultMode: 0400)',
     )
   while (bytes.length > 0 && (bytes.at(-1) === 0x0a || bytes.at(-1) === 0x0d)) bytes = bytes.subarray(0, -1)
-  if (bytes.length < LEAST_BYTES)
-    throw new KeyError('too-short', file, `${bytes.length} bytes`, `at least ${LEAST_BYTES} random bytes: openssl rand -base64 48`)
+  if (bytes.length < MIN_BYTES)
+    throw new KeyError('too-short', file, `${bytes.length} bytes`, `at least ${MIN_BYTES} random bytes: openssl rand -base64 48`)
   if (bytes.length > MAX_BYTES) throw new KeyError('too-long', file, `${bytes.length} bytes`, `at most ${MAX_BYTES}`)
   const different = new Set(bytes).size
-  if (different < LEAST_DIFFERENT_BYTES)
+  if (different < MIN_DISTINCT_BYTES)
     throw new KeyError('too-plain', file, `only ${different} different bytes`, 'random bytes: openssl rand -base64 48')
   return keyOf(bytes)
 }

@@ -116,8 +116,8 @@ export const registerSchema = z.looseObject({
 })
 
 /**
- * Whether `value` passes. Take the value itself then, not the schema's copy: the digest of a membership depends on the order of its fields,
- * and that is the sender's.
+ * Validates `value`. Callers must use the value itself, not the schema's copy, because a membership's digest depends on the sender's order
+ * of fields.
  *
  * @throws Error with the first wrong field's path.
  */

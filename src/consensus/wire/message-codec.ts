@@ -126,7 +126,7 @@ const NO_WATCHDOG = -1
 const NO_GRACE = -1
 const MAX_DOORS = 2000
 /** Enough for two memberships of 2,000 nodes. Decompression stops at this size. */
-const LARGEST_JSON = 2_000_000
+const MAX_JSON_BYTES = 2_000_000
 
 function flagsOf(...flags: readonly boolean[]): number {
   return flags.reduce((bits, flag, index) => bits | (flag ? 1 << index : 0), 0)
@@ -412,7 +412,7 @@ function readPiece(from: ByteReader): Piece {
 /** @throws MalformedBytes, or an Error that names the wrong field. */
 export function decodeMessage(kind: WireKind, payload: Buffer, isFirstRelease = false): WireMessage {
   if (isJson(kind)) {
-    const text = decodedUtf8(inflateRawSync(payload, { maxOutputLength: LARGEST_JSON }))
+    const text = decodedUtf8(inflateRawSync(payload, { maxOutputLength: MAX_JSON_BYTES }))
     // No version may use this field name.
     if (/"__proto__"\s*:/.test(text)) throw new MalformedBytes('__proto__')
     const value: unknown = JSON.parse(text)

@@ -9,7 +9,7 @@ import { digestOf, genesis, type Membership, nextEpoch, withStanding } from '../
 import type { Accepted, Ballot, DoorStatement, Statement } from '../protocol/messages.ts'
 import { agreedOf, defaultTimings } from '../protocol/timings.ts'
 import { TYPE_OF, type WireKind, type WireMessage } from './message-codec.ts'
-import { decodePacket, encodePacket, keyOf, LARGEST_PAYLOAD, type Nonce, type Packet, type PacketRefusal } from './packet.ts'
+import { decodePacket, encodePacket, keyOf, MAX_PAYLOAD_BYTES, type Nonce, type Packet, type PacketRefusal } from './packet.ts'
 
 const key = keyOf(Buffer.from('0123456789abcdef0123456789abcdef'))
 const oldKey = keyOf(Buffer.from('fedcba9876543210fedcba9876543210'))
@@ -289,7 +289,7 @@ describe('a packet', () => {
   })
 
   test('carries the membership of a thousand nodes', () => {
-    expect(bytesOf({ ...sample, message: { kind: 'learn', membership: clusterOf(1000) } }).length).toBeLessThan(LARGEST_PAYLOAD / 2)
+    expect(bytesOf({ ...sample, message: { kind: 'learn', membership: clusterOf(1000) } }).length).toBeLessThan(MAX_PAYLOAD_BYTES / 2)
   })
 
   test('for six nodes fits into one Ethernet frame', () => {

@@ -25,12 +25,12 @@ import { incarnation as incarnationOf, type Incarnation, type NodeId, nodeId } f
 import type { YesOrNo } from '../protocol/reasons.ts'
 import { decodedUtf8 } from './bytes.ts'
 import type { PeerVersions } from './first-release.ts'
-import { LARGEST_PACKET } from './fragments.ts'
+import { MAX_PACKET_BYTES } from './fragments.ts'
 import { decodeMessage, encodeMessage, kindOf, TYPE_OF, type WireMessage } from './message-codec.ts'
 
 const VERSION = 1
 /** What a UDP datagram can carry. A membership of a thousand nodes deflates to about half of it. */
-export const LARGEST_PAYLOAD = 60_000
+export const MAX_PAYLOAD_BYTES = 60_000
 const HEADER = 36
 const MAC = 32
 export const NONCE_BYTES = 8
@@ -96,7 +96,7 @@ const MAX_PATH_LENGTH = 32
 /** The payload size of one piece, which is the same on every path. */
 export function pieceBytesOf(sender: NodeId, incarnation: Incarnation): number {
   const names = Buffer.byteLength(sender) + Buffer.byteLength(incarnation) + MAX_PATH_LENGTH
-  return LARGEST_PACKET - HEADER - MAC - PIECE_HEADER - names
+  return MAX_PACKET_BYTES - HEADER - MAC - PIECE_HEADER - names
 }
 
 /** So that a probe is as large as a piece. */
@@ -106,7 +106,7 @@ export const probePaddingOf = (sender: NodeId, incarnation: Incarnation): number
 /** @param payload the encoded message, if the caller already has it */
 export function encodePacket(packet: Packet, receiver: NodeId, key: Key, payload = payloadOf(packet.message)): Encoded {
   if (!payload) return { isWhole: false, reason: 'not-encodable' }
-  if (payload.length > LARGEST_PAYLOAD) return { isWhole: false, reason: 'too-large' }
+  if (payload.length > MAX_PAYLOAD_BYTES) return { isWhole: false, reason: 'too-large' }
   const names = [packet.sender, packet.incarnation, packet.path]
   const lengths = names.map((name) => Buffer.byteLength(name))
   if (lengths.some((length) => length < 1 || length > 253)) return { isWhole: false, reason: 'not-encodable' }
@@ -159,7 +159,7 @@ export function decodePacket(bytes: Buffer, receiver: NodeId, keys: readonly Key
   const nameLengths = [bytes.readUInt8(30), bytes.readUInt8(31), bytes.readUInt8(32)]
   const payloadLength = bytes.readUInt16BE(34)
   const end = nameLengths.reduce((at, length) => at + length, HEADER) + payloadLength
-  if (end + MAC !== bytes.length || payloadLength > LARGEST_PAYLOAD || nameLengths.includes(0)) return refuse('length')
+  if (end + MAC !== bytes.length || payloadLength > MAX_PAYLOAD_BYTES || nameLengths.includes(0)) return refuse('length')
   const keyId = keyIdOf(bytes)
   const key = keys.find(({ id }) => id === keyId)
   if (!key) return refuse('key')

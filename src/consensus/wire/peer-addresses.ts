@@ -61,8 +61,8 @@ export interface HostNames {
   readonly stop: () => void
 }
 
-const LOOK_UP_EVERY_MS = 30_000
-const LOOKUP_INTERVAL_MS = 2_000
+const LOOKUP_REFRESH_MS = 30_000
+const LOOKUP_RETRY_MS = 2_000
 
 export interface HostNamesOptions {
   /** Where the last answers are kept. */
@@ -90,13 +90,13 @@ export function createHostNames({ file, find = async (host) => (await lookup(hos
   const found = readAddresses(file)
   let followed: ReadonlySet<string> = new Set()
   let timer: NodeJS.Timeout | undefined
-  let isLooking = false
+  let isResolving = false
   let isStopped = false
 
-  const lookAtAll = async (): Promise<void> => {
+  const resolveAll = async (): Promise<void> => {
     clearTimeout(timer)
-    if (isLooking || isStopped || followed.size === 0) return
-    isLooking = true
+    if (isResolving || isStopped || followed.size === 0) return
+    isResolving = true
     let isNew = false
     for (const host of followed) {
       const address = await find(host).catch(() => undefined)
@@ -106,10 +106,10 @@ export function createHostNames({ file, find = async (host) => (await lookup(hos
     }
     const current = [...found].filter(([host]) => followed.has(host))
     if (isNew) await saveAddresses(file, current)
-    isLooking = false
+    isResolving = false
     if (isStopped) return
     const isComplete = [...followed].every((host) => found.has(host))
-    timer = setTimeout(() => void lookAtAll(), isComplete ? LOOK_UP_EVERY_MS : LOOKUP_INTERVAL_MS)
+    timer = setTimeout(() => void resolveAll(), isComplete ? LOOKUP_REFRESH_MS : LOOKUP_RETRY_MS)
     timer.unref()
   }
 
@@ -119,7 +119,7 @@ export function createHostNames({ file, find = async (host) => (await lookup(hos
       const names = new Set(hosts.filter((host) => isIP(host) === 0))
       const hasNew = [...names].some((host) => !followed.has(host))
       followed = names
-      if (hasNew) void lookAtAll()
+      if (hasNew) void resolveAll()
     },
     stop: () => {
       isStopped = true

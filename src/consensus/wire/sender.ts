@@ -7,7 +7,7 @@ import { isKnownToFirstRelease, type PeerVersions } from './first-release.ts'
 import { cut } from './fragments.ts'
 import type { KeyRing } from './keys.ts'
 import { TYPE_OF, type WireMessage } from './message-codec.ts'
-import { encodePacket, type Key, LARGEST_PAYLOAD, type Nonce, NONCE_BYTES, payloadOf, pieceBytesOf } from './packet.ts'
+import { encodePacket, type Key, MAX_PAYLOAD_BYTES, type Nonce, NONCE_BYTES, payloadOf, pieceBytesOf } from './packet.ts'
 import type { PeerAddresses } from './peer-addresses.ts'
 import { addressFor } from './sockets.ts'
 
@@ -129,7 +129,7 @@ function createCutter(pieceBytes: number): (message: WireMessage) => readonly Pa
   let last: { readonly message: WireMessage; readonly parts: readonly Part[] } | undefined
   const partsOf = (message: WireMessage): readonly Part[] => {
     const payload = payloadOf(message)
-    if (!payload || payload.length <= pieceBytes || payload.length > LARGEST_PAYLOAD || message.kind === 'probe')
+    if (!payload || payload.length <= pieceBytes || payload.length > MAX_PAYLOAD_BYTES || message.kind === 'probe')
       return [{ message, payload }]
     lastId += 1
     return cut(TYPE_OF[message.kind], lastId, payload, pieceBytes).map((piece) => ({ message: piece, payload: payloadOf(piece) }))

@@ -2,7 +2,7 @@ import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { storageEntry } from '../../../test/support/storage-entry.ts'
 import { epoch, incarnation, nodeId } from '../protocol/ids.ts'
-import { ENTRIES_A_PAGE, NO_REPORTS, pagesOf, reportOf, type StorageEntry, type StorageReports, withPage } from './storage-report.ts'
+import { ENTRIES_PER_PAGE, NO_REPORTS, pagesOf, reportOf, type StorageEntry, type StorageReports, withPage } from './storage-report.ts'
 
 const a1 = nodeId('a1')
 const sender = { node: a1, incarnation: incarnation('i1'), life: 'x' }
@@ -28,7 +28,7 @@ function withReport(
 describe('a storage report', () => {
   test('counts only when all pages have arrived, in any order and with duplicates', () => {
     fc.assert(
-      fc.property(fc.integer({ min: 0, max: 5 * ENTRIES_A_PAGE }), fc.array(fc.nat(), { maxLength: 20 }), (count, order) => {
+      fc.property(fc.integer({ min: 0, max: 5 * ENTRIES_PER_PAGE }), fc.array(fc.nat(), { maxLength: 20 }), (count, order) => {
         const pages = pagesOf(epoch(4), 1, entries(count))
         let reports = NO_REPORTS
         const came = new Set<number>()
@@ -68,12 +68,12 @@ describe('a storage report', () => {
   })
 
   test('has the age of its first page', () => {
-    const pages = pagesOf(epoch(4), 1, entries(ENTRIES_A_PAGE + 1))
+    const pages = pagesOf(epoch(4), 1, entries(ENTRIES_PER_PAGE + 1))
     let reports = NO_REPORTS
     pages.forEach((page, index) => {
       reports = withPage(reports, sender, page, index * 700)
     })
-    expect(entriesNow(reports, 1000)?.length).toBe(ENTRIES_A_PAGE + 1)
+    expect(entriesNow(reports, 1000)?.length).toBe(ENTRIES_PER_PAGE + 1)
     expect(entriesNow(reports, 1001)).toBeUndefined()
   })
 })

@@ -86,19 +86,19 @@ export type StorageMessage = StorageReport | StorageChanges | StorageRequest | S
 
 export const isStorageMessage = (message: { readonly kind: string }): message is StorageMessage => message.kind.startsWith('storage-')
 
-export const ENTRIES_A_PAGE = 200
+export const ENTRIES_PER_PAGE = 200
 export const MAX_PAGES = 200
 
 /** A report in pages that fit a packet. */
 export function pagesOf(epoch: Epoch, sequence: number, entries: readonly StorageEntry[]): readonly StorageReport[] {
-  const pages = Math.max(1, Math.ceil(entries.length / ENTRIES_A_PAGE))
+  const pages = Math.max(1, Math.ceil(entries.length / ENTRIES_PER_PAGE))
   return Array.from({ length: pages }, (_, page) => ({
     kind: 'storage-report',
     epoch,
     sequence,
     page,
     pages,
-    entries: entries.slice(page * ENTRIES_A_PAGE, (page + 1) * ENTRIES_A_PAGE),
+    entries: entries.slice(page * ENTRIES_PER_PAGE, (page + 1) * ENTRIES_PER_PAGE),
   }))
 }
 

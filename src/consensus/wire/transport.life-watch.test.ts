@@ -3,7 +3,7 @@ import { expect, test } from 'vitest'
 import { incarnation, nodeId } from '../protocol/ids.ts'
 import type { Nonce } from './packet.ts'
 import { judge, NEW_SESSION, type Session } from './session.ts'
-import { createLifeWatch, GOES_ON_MS } from './transport.ts'
+import { createLifeWatch, MAX_TRANSIT_MS } from './transport.ts'
 
 const OWN = 'ffffffffffffffff' as Nonce
 const SECOND_MS = 1_000
@@ -52,7 +52,7 @@ test('an agent that restarts repeatedly is not taken for a copy, even if its pac
 })
 
 test('two agents of one node are detected once neither has restarted for a while', () => {
-  const quiet = Array.from({ length: GOES_ON_MS / SECOND_MS + 2 }, () => 0)
+  const quiet = Array.from({ length: MAX_TRANSIT_MS / SECOND_MS + 2 }, () => 0)
   for (const choices of sequences(3, 6)) {
     const { take, hasFoundTwo } = receiver()
     const agents = [

@@ -109,13 +109,13 @@ export async function createTransport(options: TransportOptions): Promise<Transp
   const versions = createPeerVersions()
   const sender = createSender({ ...options, versions }, sockets, peers)
   const receiver = createReceiver(options, { sender, peers, refuse })
-  const budgets = { member: createBudget(OF_MEMBERS_A_SECOND), stranger: createBudget(OF_STRANGERS_A_SECOND) }
-  const isWorthALook = (bytes: Buffer, from: string, atMs: number): boolean =>
+  const budgets = { member: createBudget(MAX_MEMBER_PACKETS_PER_SECOND), stranger: createBudget(MAX_STRANGER_PACKETS_PER_SECOND) }
+  const mayVerify = (bytes: Buffer, from: string, atMs: number): boolean =>
     receiver.isInSession(bytes) || (peers.isOfPeer(plainAddress(from)) ? budgets.member : budgets.stranger).take(atMs)
   for (const [path, socket] of sockets) {
     socket.on('message', (bytes, { address }) => {
       const atMs = clock()
-      if (!isWorthALook(bytes, address, atMs)) return refuse('over-budget', undefined, path)
+      if (!mayVerify(bytes, address, atMs)) return refuse('over-budget', undefined, path)
       // A packet for this node's previous process has that process's form, and says nothing about its sender's version.
       const isForThisProcess = bytes.toString('hex', 16, 24) === sender.ownNonce()
       const decoded = decodePacket(bytes, node, keys.accepted(), isForThisProcess ? versions : undefined)
@@ -169,8 +169,8 @@ export async function createTransport(options: TransportOptions): Promise<Transp
  * An HMAC costs about 10 us. Packets with a session's 16 random nonce bytes are always verified. All others are rate-limited: they come
  * from restarted members, and from nodes that join or have moved.
  */
-const OF_MEMBERS_A_SECOND = 1_000
-const OF_STRANGERS_A_SECOND = 50
+const MAX_MEMBER_PACKETS_PER_SECOND = 1_000
+const MAX_STRANGER_PACKETS_PER_SECOND = 50
 /** Longer than a nonce exchange. If the node was heard in this time, the new address belongs to a copy. */
 const MOVED_AFTER_MS = 3_000
 /** Longer than it takes to answer at the announced address. */
@@ -344,12 +344,12 @@ export interface Budget {
 }
 
 /** A token bucket that holds one second's worth of packets. */
-function createBudget(aSecond: number): Budget {
-  let left = aSecond
+function createBudget(perSecond: number): Budget {
+  let left = perSecond
   let atMs = -Infinity
   return {
     take: (nowMs) => {
-      left = Math.min(aSecond, left + (Math.max(0, nowMs - atMs) / 1_000) * aSecond)
+      left = Math.min(perSecond, left + (Math.max(0, nowMs - atMs) / 1_000) * perSecond)
       atMs = nowMs
       if (left < 1) return false
       left -= 1
@@ -362,7 +362,7 @@ function createBudget(aSecond: number): Budget {
 // (docs/protocol/membership.md, "A copied state directory").
 
 /** Longer than the last packets of an exited process can be in transit. */
-export const GOES_ON_MS = 3_000
+export const MAX_TRANSIT_MS = 3_000
 /** How many processes are remembered for each peer. */
 const MAX_LIVES = 16
 
@@ -395,8 +395,8 @@ export function createLifeWatch(): (packet: Shown, atMs: number) => boolean {
         (other) =>
           other !== life &&
           other.incarnation === incarnation &&
-          atMs - other.firstMs >= GOES_ON_MS &&
-          other.lastMs - life.firstMs >= GOES_ON_MS,
+          atMs - other.firstMs >= MAX_TRANSIT_MS &&
+          other.lastMs - life.firstMs >= MAX_TRANSIT_MS,
       )
     )
   }

@@ -12,7 +12,7 @@ import {
   etagOf,
   FORMATS_HEADER,
   formatsFrom,
-  LARGEST_BODY,
+  MAX_BODY_BYTES,
   parseConflictBody,
   parseReadBody,
   parseSwapBody,
@@ -89,7 +89,7 @@ function createCalls({ url, caFile, tokenFile, timeoutMs, addressFile }: Omit<Ht
       }
       const response = await send(connections, { ...init, url: target.href, headers }, within)
       // The body is always read, so that the connection can be used again.
-      return { response, text: await response.text(LARGEST_BODY) }
+      return { response, text: await response.text(MAX_BODY_BYTES) }
     }
     let answer = await ask(shown)
     if (answer.response.status === 401) {

@@ -16,7 +16,7 @@ type WriteResult =
   | { readonly kind: 'busy' }
   | { readonly kind: 'failed'; readonly error: DurableError }
 
-export interface KeptRegister {
+export interface RegisterStore {
   /** Undefined: genesis has not been made. */
   current(): Register | undefined
   /** Whether this read is an ack; it is remembered if so. */
@@ -39,7 +39,7 @@ function whyNoSuccessor(before: Membership, after: Membership): string | undefin
 }
 
 /** @throws DurableError when the state is damaged, lost or locked by another program. */
-export async function openKeptRegister(directory: string, clock: () => number): Promise<KeptRegister> {
+export async function openRegisterStore(directory: string, clock: () => number): Promise<RegisterStore> {
   const store: DurableStore<Register> = await openDurableStore({ directory, name: 'register', parse: parseRegister })
   const startedAtMs = clock()
   const ackedAt = new Map<NodeId, { readonly reader: Reader; readonly epoch: Epoch; readonly atMs: number }>()

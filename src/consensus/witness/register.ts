@@ -51,7 +51,7 @@ export function formatsFrom(text: string | undefined): FormatRange | undefined {
 
 export const REGISTER_PATH = '/v1/register'
 /** Two memberships of two thousand nodes. */
-export const LARGEST_BODY = 2_000_000
+export const MAX_BODY_BYTES = 2_000_000
 
 const proposedSchema = z.looseObject({ incarnation: name, membership: membershipSchema, accepted: z.nullable(acceptedSchema) })
 

@@ -8,8 +8,8 @@ import { readSmallFile, TooLargeError } from '../../lib/disk/files.ts'
 import { listenOn } from '../../lib/http/listen.ts'
 import { SPOKEN } from '../protocol/formats.ts'
 import { epoch as epochOf, incarnation as incarnationOf, nodeId } from '../protocol/ids.ts'
-import { type KeptRegister, openKeptRegister } from './register-store.ts'
-import { etagOf, FORMATS_HEADER, formatsText, LARGEST_BODY, parseProposed, REGISTER_PATH, versionOfEtag } from './register.ts'
+import { type RegisterStore, openRegisterStore } from './register-store.ts'
+import { etagOf, FORMATS_HEADER, formatsText, MAX_BODY_BYTES, parseProposed, REGISTER_PATH, versionOfEtag } from './register.ts'
 
 const SILENT: WitnessLog = { info: () => undefined, warn: () => undefined, error: () => undefined }
 
@@ -27,7 +27,7 @@ export interface RunningWitness {
   stop(): Promise<void>
 }
 
-const LEAST_TOKEN = 16
+const MIN_TOKEN_LENGTH = 16
 const RELOAD_EVERY_MS = 10_000
 const STOP_MS = 3000
 /** Each agent uses two. */
@@ -56,9 +56,9 @@ const digest = (text: string): Buffer => createHash('sha256').update(text).diges
 
 function readToken(file: string): Buffer {
   const token = readSecretFile('tokenFile', file).toString('utf8').trim()
-  if (token.length < LEAST_TOKEN)
+  if (token.length < MIN_TOKEN_LENGTH)
     throw new WitnessStartError(
-      `tokenFile: saw ${token.length} characters in ${file}; allowed: at least ${LEAST_TOKEN}: openssl rand -hex 32`,
+      `tokenFile: saw ${token.length} characters in ${file}; allowed: at least ${MIN_TOKEN_LENGTH}: openssl rand -hex 32`,
     )
   return digest(token)
 }
@@ -80,7 +80,7 @@ export async function runWitness(configuration: WitnessOptions, log: WitnessLog 
   })
   let token = readToken(tokenFile)
   const firstTls = tls()
-  const register = await openKeptRegister(stateDirectory, () => performance.now())
+  const register = await openRegisterStore(stateDirectory, () => performance.now())
   let expiresAt = expiryOf(firstTls.cert)
   const metrics = witnessMetrics(() => (expiresAt - Date.now()) / 1_000)
   // Digests have one length, so the comparison's time shows nothing of the token.
@@ -183,7 +183,7 @@ export interface WitnessLog {
 }
 
 interface Served {
-  readonly register: KeptRegister
+  readonly register: RegisterStore
   readonly metrics: WitnessMetrics
   /** Compares in constant time. */
   readonly isToken: (shown: string) => boolean
@@ -197,7 +197,7 @@ async function bodyOf(request: IncomingMessage): Promise<string> {
   let size = 0
   for await (const chunk of request as AsyncIterable<Buffer>) {
     size += chunk.length
-    if (size > LARGEST_BODY) throw new BodyTooLarge()
+    if (size > MAX_BODY_BYTES) throw new BodyTooLarge()
     chunks.push(chunk)
   }
   return Buffer.concat(chunks).toString('utf8')
@@ -261,7 +261,7 @@ async function write({ register, metrics, log }: Served, request: IncomingMessag
   try {
     proposed = parseProposed(JSON.parse(await bodyOf(request)))
   } catch (error) {
-    if (error instanceof BodyTooLarge) return refuse(response, 413, `at most ${LARGEST_BODY} bytes`)
+    if (error instanceof BodyTooLarge) return refuse(response, 413, `at most ${MAX_BODY_BYTES} bytes`)
     return refuse(response, 400, error instanceof Error ? error.message : 'no JSON')
   }
   const result = await register.write(isCreation ? 'none' : (version ?? -1), proposed)
@@ -299,7 +299,7 @@ type WitnessOutcome = (typeof OUTCOMES)[number]
 
 export interface WitnessMetrics {
   count(outcome: WitnessOutcome): void
-  text(register: Pick<KeptRegister, 'current' | 'failure'>): string
+  text(register: Pick<RegisterStore, 'current' | 'failure'>): string
 }
 
 /** @param certificateSecondsLeft negative if the certificate has expired */

@@ -8,7 +8,7 @@ import { describeFinding, type Finding } from '../stand-ins/observer/judge.ts'
 import { breakRule } from './run/break-rule.ts'
 import { type Controls, createControls, expectedVms, runCommand } from './run/controls.ts'
 import { createEndings, type Endings } from './run/endings.ts'
-import { isAfterParting, PARTED_MOMENT } from './run/excuse.ts'
+import { isAfterParting, PARTED_MOMENT } from './run/lost-writes.ts'
 import { findScenario, listScenarios, nothingHappens, type DemoScenario } from './run/find-scenario.ts'
 import { createPace, measure, type Pace } from './run/pace.ts'
 import { type Prints, startProgress } from './run/progress.ts'
@@ -167,7 +167,7 @@ function setupOptions(chosen: DemoScenario, command: DemoCommand, directory: str
   return {
     directory,
     nodesARoom: chosen.nodesARoom,
-    vmCount: Math.max(command.small === true ? FEWER_VMS : VMS, chosen.leastVms ?? 0),
+    vmCount: Math.max(command.small === true ? FEWER_VMS : VMS, chosen.minVms ?? 0),
     hasWitness: chosen.hasWitness,
     hasWatchdog: command.watchdog && chosen.hasWatchdog && broken !== 'permits',
     watchdogSeconds: chosen.watchdogSeconds,

@@ -20,7 +20,7 @@ beforeAll(async () => {
 })
 afterAll(() => rmSync(dirname(program), { recursive: true }))
 
-const WITHIN_MS = 40_000
+const TIMEOUT_MS = 40_000
 const run = (...words: readonly string[]) => spawnSync(process.execPath, [program, ...words], { encoding: 'utf8' })
 
 function write(file: string, text: string): void {
@@ -36,7 +36,7 @@ function start(file: string, port = loadConfiguration(file, {}).observe.port) {
   onTestFinished(async () => void (await agent.end()))
   const get = (path: string) => fetch(`http://127.0.0.1:${port}${path}`)
   const shows = (path: string, pattern: RegExp) =>
-    until(`${path} matches ${pattern}`, WITHIN_MS, async () => pattern.exec(await (await get(path)).text())?.input)
+    until(`${path} matches ${pattern}`, TIMEOUT_MS, async () => pattern.exec(await (await get(path)).text())?.input)
   return { ...agent, port, get, shows }
 }
 
@@ -76,7 +76,7 @@ test('with the settings of the first DaemonSet, the agent sees its pods and open
   const agent = start(file)
   write(at(`${pod}/container/cgroup.procs`), `0\n${agent.pid}\n`)
   expect(await agent.shows('/metrics', /^roomfence_watchdog_armed\S* 1$/m)).toMatch(/^roomfence_containment_blind\S* 0$/m)
-  await until('the numbered device is written to', WITHIN_MS, async () => readFileSync(at('dev/watchdog0')).length > 0 || undefined)
+  await until('the numbered device is written to', TIMEOUT_MS, async () => readFileSync(at('dev/watchdog0')).length > 0 || undefined)
   expect(readFileSync(at('dev/watchdog'))).toHaveLength(0)
 })
 
@@ -106,7 +106,7 @@ test.each([{ mistyped: true }, { keys: { file: '/mistyped' } }])(
   async (mistake) => {
     const { file, state } = await singleNode()
     const before = start(file)
-    await until('the copy is saved', WITHIN_MS, async () => existsSync(join(state, 'last-valid-configuration.json')) || undefined)
+    await until('the copy is saved', TIMEOUT_MS, async () => existsSync(join(state, 'last-valid-configuration.json')) || undefined)
     await before.end()
     amend(file, mistake)
     const agent = start(file, before.port)

@@ -14,7 +14,7 @@ import { createMetrics } from '../../../src/lib/observe/metrics.ts'
 import { bootId } from '../../../src/consensus/protocol/ids.ts'
 import { parseScenario } from '../../../src/testbed/scenario/file.ts'
 import { replicasAsJson } from '../../../src/domain/drbd/replicas/stored-replicas.ts'
-import { openKeptRegister } from '../../../src/consensus/witness/register-store.ts'
+import { openRegisterStore } from '../../../src/consensus/witness/register-store.ts'
 import { FIRST_RELEASE, releasedLines, releasedPath, releasedText, releases, shippedConfiguration, versionOf } from './releases.ts'
 
 function temporaryFolder(): string {
@@ -64,7 +64,7 @@ describe.each(releases)('release %s', (release) => {
   test('the register of the witness opens without loss', async () => {
     const folder = copyOf('witness')
     const stored = storedIn(join(folder, 'register.state'))
-    const register = await openKeptRegister(folder, () => 0)
+    const register = await openRegisterStore(folder, () => 0)
     await register.close()
     expect(asJson(register.current())).toMatchObject(stored)
   })

@@ -15,7 +15,7 @@ import {
   type Writer,
 } from './admission/admission-setting.ts'
 import { confirmedDeaths, legitimateWrites, missingOnes } from './admission/product.ts'
-import { isClusterSkipped } from './presence.ts'
+import { isClusterSkipped } from './skip.ts'
 import { until } from '../../support/timing.ts'
 
 /** Denied by this policy; undefined: allowed. */

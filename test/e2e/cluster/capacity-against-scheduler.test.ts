@@ -14,7 +14,7 @@ import {
 import { stretched, until } from '../../support/timing.ts'
 import { podsPath } from './api/objects.ts'
 import { type ControlPlane, startControlPlane } from './control-plane/start.ts'
-import { isClusterSkipped } from './presence.ts'
+import { isClusterSkipped } from './skip.ts'
 
 const CLUSTERS = Number(process.env['ROOMFENCE_CLUSTERS'] ?? 20)
 /** The clusters of a batch share their waits for the scheduler's back-off. */

@@ -13,7 +13,7 @@ import { deployFolder, type Manifest, manifestsIn } from '../../integration/depl
 import { releasedPath, shippedConfiguration } from '../../compatibility/released/releases.ts'
 import { createFailoverBed } from '../../support/failover-bed.ts'
 import { helmProgram } from './build/programs.ts'
-import { isClusterSkipped } from './presence.ts'
+import { isClusterSkipped } from './skip.ts'
 
 const POD = { NODE_NAME: 'a1', NODE_IP: '192.0.2.1' }
 const objectsIn = (text: string): readonly Manifest[] =>

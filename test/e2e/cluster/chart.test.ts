@@ -8,7 +8,7 @@ import { parseConfiguration } from '../../../src/domain/config/load.ts'
 import type { Configuration } from '../../../src/domain/config/schema.ts'
 import { deployFolder, type Manifest } from '../../integration/deploy/manifests.ts'
 import { helmProgram } from './build/programs.ts'
-import { isClusterSkipped } from './presence.ts'
+import { isClusterSkipped } from './skip.ts'
 
 interface Mount {
   readonly name: string

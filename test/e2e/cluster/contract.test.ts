@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe } from 'vitest'
 import { apiContract } from '../../integration/contract/api/contract.ts'
 import { type ControlPlane, startControlPlane } from './control-plane/start.ts'
-import { isClusterSkipped } from './presence.ts'
+import { isClusterSkipped } from './skip.ts'
 
 describe.skipIf(isClusterSkipped())('a real API server meets the contract', () => {
   let controlPlane: ControlPlane | undefined

@@ -20,7 +20,7 @@ import { type ControlPlane, ensureNamespace, startControlPlane } from './control
 import { type FakeNodes, startFakeNodes } from './nodes/fake-nodes.ts'
 import { createVm } from './objects/virtual-machines.ts'
 import { createDaemonSet, createDeployment, createStatefulSet } from './objects/workloads.ts'
-import { isClusterSkipped } from './presence.ts'
+import { isClusterSkipped } from './skip.ts'
 import { groupStates, markedProcesses } from './processes.ts'
 import { until } from '../../support/timing.ts'
 

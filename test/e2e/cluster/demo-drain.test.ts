@@ -11,7 +11,7 @@ import { MIGRATION_ANNOTATION } from '../../../src/testbed/stand-ins/cluster/nod
 import { eventually } from '../../support/cluster-testbed.ts'
 import { createFailoverBed } from '../../support/failover-bed.ts'
 import { controlPlanePrograms } from './build/programs.ts'
-import { isClusterSkipped } from './presence.ts'
+import { isClusterSkipped } from './skip.ts'
 
 test.skipIf(isClusterSkipped())('kubectl drain migrates a VM, and then evicts its old pod', async () => {
   const kubectl = (await controlPlanePrograms(false))('kubectl')

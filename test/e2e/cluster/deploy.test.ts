@@ -7,7 +7,7 @@ import { applyManifests, type Manifest } from '../../integration/deploy/manifest
 import type { ApiObject } from '../../support/api-client.ts'
 import { helmProgram } from './build/programs.ts'
 import { type ControlPlane, ensureNamespace, startControlPlane } from './control-plane/start.ts'
-import { isClusterSkipped } from './presence.ts'
+import { isClusterSkipped } from './skip.ts'
 
 const everyOption = [
   'init.preferredRoom=room-a',

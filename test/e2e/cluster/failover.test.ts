@@ -22,7 +22,7 @@ import { type ControlPlane, ensureNamespace, startControlPlane } from './control
 import { DEFAULT_ROOM_LABEL, type FakeNodes, startFakeNodes } from './nodes/fake-nodes.ts'
 import { createVm } from './objects/virtual-machines.ts'
 import { createDaemonSet, createDeployment, createStatefulSet } from './objects/workloads.ts'
-import { isClusterSkipped } from './presence.ts'
+import { isClusterSkipped } from './skip.ts'
 import { markedProcesses } from './processes.ts'
 import { type Recorder, startRecorder } from './recorder.ts'
 import { type Roomfence, startRoomfence, watchdogSeconds } from './roomfence.ts'

@@ -4,7 +4,7 @@ import { scenes } from '../../integration/lines/all.ts'
 import { runScenes } from '../../integration/lines/lines.ts'
 import { openRealWorld } from '../../integration/lines/real-world.ts'
 import type { World } from '../../integration/lines/world.ts'
-import { isClusterSkipped } from './presence.ts'
+import { isClusterSkipped } from './skip.ts'
 
 /** Every scene also runs on the embedded cluster. These depend most on the behaviour of real controllers, so CI repeats them here. */
 const ALWAYS = new Set(['room-lost', 'kubevirt-instances', 'kubevirt-control-lost'])

@@ -27,7 +27,7 @@ import { agent, first, heartbeat } from '../../support/protocol-states.ts'
 import { findShared } from '../../support/recordings.ts'
 import { until } from '../../support/timing.ts'
 import { type ControlPlane, ensureNamespace, startControlPlane } from './control-plane/start.ts'
-import { isClusterSkipped } from './presence.ts'
+import { isClusterSkipped } from './skip.ts'
 
 const definitions = isClusterSkipped() ? undefined : findShared('lab/neighbours-crds')
 const NAMESPACE = 'longhorn-system'

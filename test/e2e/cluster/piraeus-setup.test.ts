@@ -10,7 +10,7 @@ import { conditionsOf, defaultPiraeus, PIRAEUS_NODES } from '../../support/pirae
 import { findShared } from '../../support/recordings.ts'
 import { controlPlanePrograms, helmProgram } from './build/programs.ts'
 import { type ControlPlane, startControlPlane } from './control-plane/start.ts'
-import { isClusterSkipped } from './presence.ts'
+import { isClusterSkipped } from './skip.ts'
 
 const definitions = isClusterSkipped() ? undefined : findShared('lab/neighbours-crds')
 const CLUSTER = '/apis/piraeus.io/v1/linstorclusters/linstorcluster'

@@ -9,7 +9,7 @@ import { type Node, nodesPath, type VirtualMachineInstance, vmisPath, vmsPath } 
 import { type ControlPlane, ensureNamespace, startControlPlane } from './control-plane/start.ts'
 import { type FakeNodes, startFakeNodes } from './nodes/fake-nodes.ts'
 import { createVm } from './objects/virtual-machines.ts'
-import { isClusterSkipped } from './presence.ts'
+import { isClusterSkipped } from './skip.ts'
 import { type Roomfence, startRoomfence } from './roomfence.ts'
 
 const NAMESPACE = 'vms'

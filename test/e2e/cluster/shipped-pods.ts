@@ -1,7 +1,7 @@
 /** The agents of these tests as what a cluster runs: the pod of deploy/'s DaemonSet, from the image of the Dockerfile, under runc. */
 import { type PodImage, podImage } from '../pod/image/image.ts'
 import { openPodLab, type PodLab } from '../pod/lab.ts'
-import { needed } from '../pod/needed.ts'
+import { needed } from '../pod/requirements.ts'
 
 export interface ShippedPods {
   readonly lab: PodLab

@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync, statfsSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { needed } from '../pod/needed.ts'
+import { needed } from '../pod/requirements.ts'
 
 /** Program to Debian package. */
 const PACKAGES = {

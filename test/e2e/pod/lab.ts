@@ -6,7 +6,7 @@ import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import type { Socket } from 'node:net'
 import { join } from 'node:path'
 import { hierarchyFolders, type NodeCgroup, nodeCgroup } from './cgroups.ts'
-import { needed } from './needed.ts'
+import { needed } from './requirements.ts'
 
 export interface LabPlaces {
   readonly name: string

@@ -5,7 +5,7 @@
 import { readFileSync } from 'node:fs'
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
 import type { Lease } from '../cluster/api/objects.ts'
-import { isClusterSkipped } from '../cluster/presence.ts'
+import { isClusterSkipped } from '../cluster/skip.ts'
 import type { Recorder } from '../cluster/recorder.ts'
 import { until } from '../../support/timing.ts'
 import { type ApiWriter, fencedAtMs, missingFrom, writeThrough } from './api-writer.ts'

@@ -15,7 +15,7 @@ import { until } from '../../support/timing.ts'
 import { joinedNodes } from './joined-nodes.ts'
 import { installGuard, startHostAgent } from './host-agents.ts'
 import { createKine, type Kine, kinePidFile } from './kine-unit.ts'
-import { startLivingServer } from './living-server.ts'
+import { startLivingServer } from './service-proxy.ts'
 import { createPostgres, type Postgres } from './postgres.ts'
 import { type Replicas, startReplicas } from './replicas.ts'
 

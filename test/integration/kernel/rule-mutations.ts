@@ -243,7 +243,7 @@ export const ruleMutations = [
     'containment.isVerified': 'true',
     'workloads.isEmpty === true': 'true',
   }),
-  ...caughtBy(SELF_RESET, 'consensus/protocol/self-reset.ts#patienceUntilMs', {
+  ...caughtBy(SELF_RESET, 'consensus/protocol/self-reset.ts#slowCheckUntilMs', {
     'hasKilled && workloads.isEmpty === true': 'false',
     'workloads.isEmpty === true': 'true',
     '!workloads.hasOpenVolumes': 'true',

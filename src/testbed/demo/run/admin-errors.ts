@@ -8,7 +8,7 @@ import {
   allWrite,
   B,
   bringBack,
-  COMES_BACK_MS,
+  RECOVERY_TIMEOUT_MS,
   everyNode,
   loseRoom,
   nodesIn,
@@ -30,13 +30,13 @@ const conditionOn = ({ progress }: Controls, node: string, wanted: string) =>
     ?.conditions.find(({ id }) => id === wanted)
 
 const untilReported = (controls: Controls, node: string, id: string): Promise<boolean> =>
-  controls.until(`${node} to report ${id}`, () => conditionOn(controls, node, id) !== undefined, COMES_BACK_MS)
+  controls.until(`${node} to report ${id}`, () => conditionOn(controls, node, id) !== undefined, RECOVERY_TIMEOUT_MS)
 
 /** No node may be fenced or reset, and no VM restarted. */
 async function harmless(controls: Controls, what: string, work: () => Promise<unknown>): Promise<void> {
   const [before, running] = [controls.instances(), controls.writing()]
   await work()
-  await allWrite(controls, running, COMES_BACK_MS)
+  await allWrite(controls, running, RECOVERY_TIMEOUT_MS)
   sameCopies(controls, before, what)
   if (controls.fenced().size > 0) controls.wrong(`a node was fenced although only ${what}`)
   if (controls.progress.logged().some(({ line }) => String(line['msg']).startsWith('REBOOTING')))
@@ -53,7 +53,7 @@ async function rotateKey(controls: Controls): Promise<void> {
   await untilReported(controls, 'a1', 'KeyRotationPending')
   await controls.sleep(OBSERVE_MS)
   deliver(nodesIn(controls, B))
-  await controls.until('the rotation to end', () => !conditionOn(controls, 'a1', 'KeyRotationPending'), COMES_BACK_MS)
+  await controls.until('the rotation to end', () => !conditionOn(controls, 'a1', 'KeyRotationPending'), RECOVERY_TIMEOUT_MS)
 }
 
 async function blindNode(controls: Controls): Promise<void> {
@@ -74,7 +74,7 @@ async function blindNode(controls: Controls): Promise<void> {
       .statuses()
       .get('a1')
       ?.proofs.some(({ node, isProved, readyInSeconds }) => node === 'b1' && !isProved && readyInSeconds === null) === true
-  await controls.until('a1 to report that b1 gives no timed proof', hasNoProof, COMES_BACK_MS)
+  await controls.until('a1 to report that b1 gives no timed proof', hasNoProof, RECOVERY_TIMEOUT_MS)
   await controls.command('a1', ['confirm-dead', '--node', 'b1'])
   await untilBack(controls, lost, new Set(['b1']))
 }
@@ -100,7 +100,7 @@ async function fencedTwice(controls: Controls): Promise<void> {
       .statuses()
       .get('a1')
       ?.returns.some((one) => one.node === node && one.step === 'wait') === true
-  await controls.until('status to report the back-off', () => nodes.every(isWaiting), COMES_BACK_MS)
+  await controls.until('status to report the back-off', () => nodes.every(isWaiting), RECOVERY_TIMEOUT_MS)
   controls.show(`status on a1: ${conditionOn(controls, 'a1', 'AwaitingUnfence')?.next}`)
   await controls.command('a1', ['unfence', '--node', nodes.join(','), '--force'])
   await untilReturned(controls, nodes)

@@ -17,7 +17,7 @@ export interface Controls {
   readonly moments: Map<string, number>
   readonly show: (text: string) => void
   readonly sleep: (ms: number) => Promise<void>
-  readonly until: (what: string, condition: () => boolean, withinMs: number) => Promise<boolean>
+  readonly until: (what: string, condition: () => boolean, timeoutMs: number) => Promise<boolean>
   readonly powerOff: (room: string) => Promise<void>
   readonly powerOn: (room: string) => Promise<void>
   readonly unfence: (nodes: readonly string[]) => void
@@ -42,7 +42,7 @@ export interface Scenario {
   /** Nodes that the scenario does not affect. No VM may stop there. */
   readonly untouched?: (demo: Demo) => readonly string[]
   /** The minimum number of VMs that the scenario needs. */
-  readonly leastVms?: number
+  readonly minVms?: number
   /** The agents start as an older version that supports only format 1. */
   readonly hasVersionBefore?: boolean
   /** True by default. */
@@ -70,7 +70,7 @@ interface Printed {
   readonly exitCode: number | string
 }
 
-/** What it prints, and its exit code. */
+/** Runs a roomfence command with a node's configuration, and returns its output and exit code. */
 export function runCommand(demo: Demo, node: string, words: readonly string[], typed = ''): Promise<Printed> {
   const { program, directory } = demo.options
   const [file = '', ...before] = program
@@ -110,11 +110,11 @@ export function createControls(demo: Demo, progress: Progress): Controls {
     moments,
     show: progress.show,
     sleep: (ms) => sleep(stretch(demo.options, ms)),
-    until: async (what, condition, withinMs) => {
-      const untilMs = monotonicMs() + stretch(demo.options, withinMs)
+    until: async (what, condition, timeoutMs) => {
+      const untilMs = monotonicMs() + stretch(demo.options, timeoutMs)
       while (!condition()) {
         if (monotonicMs() > untilMs) {
-          controls.wrong(`waited ${stretch(demo.options, withinMs / 1000)} s in vain for ${what}`)
+          controls.wrong(`waited ${stretch(demo.options, timeoutMs / 1000)} s in vain for ${what}`)
           return false
         }
         await sleep(100)

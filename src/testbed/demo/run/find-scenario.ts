@@ -19,12 +19,12 @@ export interface DemoScenario extends Scenario {
 /** The wait of a node that was fenced alone. A scenario file scales the shipped time instead. */
 const REJOIN_AFTER_MS = 4_000
 const SHIPPED_REJOIN_AFTER_MS = 60_000
-const NODES_A_ROOM = 3
+const NODES_PER_ROOM = 3
 /** Fewer nodes give the same result for half the CPU time. */
 const FEWER_NODES = 2
 
 const ordinary = {
-  nodesARoom: NODES_A_ROOM,
+  nodesARoom: NODES_PER_ROOM,
   hasWitness: true,
   hasWatchdog: true,
   watchdogSeconds: undefined,
@@ -39,7 +39,7 @@ const MAIN_JOB: ReadonlySet<string> = new Set(['room-power', 'link-cut'])
 /** The empty scenario, for interactive use. */
 export const nothingHappens = (isSmall = false): DemoScenario => ({
   ...ordinary,
-  nodesARoom: isSmall ? FEWER_NODES : NODES_A_ROOM,
+  nodesARoom: isSmall ? FEWER_NODES : NODES_PER_ROOM,
   description: 'two rooms, and you decide what happens to them',
   run: async () => undefined,
 })
@@ -47,7 +47,7 @@ export const nothingHappens = (isSmall = false): DemoScenario => ({
 /** @throws if the scenario does not exist, or cannot run with real processes. */
 export function findScenario(name: string, isSmall = false): DemoScenario {
   const own = scenarios[name]
-  const nodesARoom = isSmall ? FEWER_NODES : NODES_A_ROOM
+  const nodesARoom = isSmall ? FEWER_NODES : NODES_PER_ROOM
   if (own) return { ...ordinary, ...own, nodesARoom, hasShortRareTimers: !MAIN_JOB.has(name) }
   const files = scenarioNames()
   if (!files.includes(name)) {
@@ -60,8 +60,8 @@ export function findScenario(name: string, isSmall = false): DemoScenario {
   const file = isFeatured ? { ...whole, rooms: [nodesARoom, nodesARoom] } : whole
   return {
     ...runnable(file),
-    ...(isFeatured && { leastVms: file.vms }),
-    nodesARoom: file.rooms[0] ?? NODES_A_ROOM,
+    ...(isFeatured && { minVms: file.vms }),
+    nodesARoom: file.rooms[0] ?? NODES_PER_ROOM,
     hasShortRareTimers: true,
     hasWitness: file.witness,
     hasWatchdog: file.watchdogMs !== null,

@@ -5,7 +5,7 @@ import type { Demo } from './setup.ts'
 
 export const A = 'room-a'
 export const B = 'room-b'
-export const COMES_BACK_MS = 45_000
+export const RECOVERY_TIMEOUT_MS = 45_000
 
 /** Nodes to which nothing is done. */
 export const roomA = ({ rooms }: Demo): readonly string[] => rooms.nodesOf(A).map(({ name }) => name)
@@ -20,7 +20,7 @@ export async function untilFenced(controls: Controls, nodes: readonly string[]):
   const isDone = await controls.until(
     `the fence of ${nodes.join(', ')}`,
     () => nodes.every((node) => controls.fenced().has(node)),
-    COMES_BACK_MS,
+    RECOVERY_TIMEOUT_MS,
   )
   controls.moments.set('fence seen', monotonicMs())
   return isDone
@@ -33,7 +33,7 @@ export async function untilBack(controls: Controls, lost: ReadonlySet<string>, n
     const seen = controls.demo.rooms.observer.progress().get(vm)
     return seen !== undefined && !nodes.has(seen.node) && seen.firstAcknowledgedAtMs !== undefined
   }
-  const isDone = await controls.until(`${expected.length} VMs to write in the other room`, () => expected.every(isBack), COMES_BACK_MS)
+  const isDone = await controls.until(`${expected.length} VMs to write in the other room`, () => expected.every(isBack), RECOVERY_TIMEOUT_MS)
   if (!isDone) controls.wrong(`not back: ${expected.filter((vm) => !isBack(vm)).join(', ')}`)
 }
 
@@ -52,14 +52,14 @@ export async function safeToUnfence(controls: Controls, nodes: readonly string[]
     const own = controls.progress.statuses().get(node)?.containment
     return own?.target === 'kill' && own.isVerified
   }
-  await controls.until(`the agents of ${nodes.join(', ')} to learn their fence and be harmless`, () => nodes.every(isKilled), COMES_BACK_MS)
+  await controls.until(`the agents of ${nodes.join(', ')} to learn their fence and be harmless`, () => nodes.every(isKilled), RECOVERY_TIMEOUT_MS)
   const isReady = (name: string): boolean => {
     const node = demo.store.get('nodes', undefined, name) as
       | { status?: { conditions?: readonly { type: string; status: string }[] } }
       | undefined
     return node?.status?.conditions?.some(({ type, status }) => type === 'Ready' && status === 'True') === true
   }
-  await controls.until(`${nodes.join(', ')} to be Ready`, () => nodes.every(isReady), COMES_BACK_MS)
+  await controls.until(`${nodes.join(', ')} to be Ready`, () => nodes.every(isReady), RECOVERY_TIMEOUT_MS)
 }
 
 export async function bringBack(controls: Controls, room: string): Promise<void> {
@@ -76,14 +76,14 @@ export function hasFenceTaint({ demo }: Controls, name: string): boolean {
 
 /** Waits until the nodes are un-fenced, untainted and voting. */
 export async function untilReturned(controls: Controls, nodes: readonly string[]): Promise<void> {
-  await controls.until(`${nodes.join(', ')} to be un-fenced`, () => nodes.every((node) => !controls.fenced().has(node)), COMES_BACK_MS)
+  await controls.until(`${nodes.join(', ')} to be un-fenced`, () => nodes.every((node) => !controls.fenced().has(node)), RECOVERY_TIMEOUT_MS)
   controls.moments.set('un-fenced', monotonicMs())
-  await controls.until('our taints to be gone', () => nodes.every((node) => !hasFenceTaint(controls, node)), COMES_BACK_MS)
+  await controls.until('our taints to be gone', () => nodes.every((node) => !hasFenceTaint(controls, node)), RECOVERY_TIMEOUT_MS)
   const isVoting = (): boolean =>
     [...controls.progress.statuses().values()].some((status) =>
       nodes.every((name) => status.members.some(({ node, standing }) => node === name && standing === 'voting')),
     )
-  await controls.until(`${nodes.join(', ')} to vote again`, isVoting, COMES_BACK_MS)
+  await controls.until(`${nodes.join(', ')} to vote again`, isVoting, RECOVERY_TIMEOUT_MS)
 }
 
 export function sameCopies(controls: Controls, before: ReadonlyMap<string, string>, what: string): void {
@@ -91,7 +91,7 @@ export function sameCopies(controls: Controls, before: ReadonlyMap<string, strin
   for (const [vm, instance] of before) if (after.get(vm) !== instance) controls.wrong(`${vm} was restarted although only ${what}`)
 }
 
-export async function allWrite(controls: Controls, vms: Iterable<string>, withinMs: number): Promise<void> {
+export async function allWrite(controls: Controls, vms: Iterable<string>, timeoutMs: number): Promise<void> {
   const expected = [...vms]
-  await controls.until(`${expected.length} VMs to write`, () => expected.every((vm) => controls.writing().has(vm)), withinMs)
+  await controls.until(`${expected.length} VMs to write`, () => expected.every((vm) => controls.writing().has(vm)), timeoutMs)
 }

@@ -9,7 +9,7 @@ import { standstills } from '../../stand-ins/observer/standstill.ts'
 import { monotonicMs } from '../../stand-ins/storage/replica.ts'
 import { type Controls, returningVms, runCommand, type Scenario } from './controls.ts'
 import { startChecks } from './file-scenario.ts'
-import { A, allWrite, B, COMES_BACK_MS, nodesIn, roomA, untilBack, untilFenced, untilReturned, vmsOn } from './outcomes.ts'
+import { A, allWrite, B, RECOVERY_TIMEOUT_MS, nodesIn, roomA, untilBack, untilFenced, untilReturned, vmsOn } from './outcomes.ts'
 import { stretch } from './setup-options.ts'
 import { KUBECONFIG } from './setup.ts'
 
@@ -42,7 +42,7 @@ async function interruptEvacuation(controls: Controls): Promise<void> {
   controls.show(`*** roomfence ${EVACUATE.join(' ')}, interrupted with Ctrl-C`)
   const child = spawn(file, [...before, ...withKubeconfig(controls, EVACUATE)], { stdio: 'ignore' })
   const ended = once(child, 'exit')
-  await controls.until('the first migration', () => readAll(store, 'virtualmachineinstancemigrations').length > 0, COMES_BACK_MS)
+  await controls.until('the first migration', () => readAll(store, 'virtualmachineinstancemigrations').length > 0, RECOVERY_TIMEOUT_MS)
   child.kill('SIGINT')
   await ended
 }
@@ -82,11 +82,11 @@ async function maintainRoomB(controls: Controls): Promise<void> {
   await controls.command(asked, ['end-maintenance', '--room', B])
   await type(
     controls,
-    ['rebalance', '--apply', '--wait', String(stretch(controls.demo.options, COMES_BACK_MS) / 500)],
+    ['rebalance', '--apply', '--wait', String(stretch(controls.demo.options, RECOVERY_TIMEOUT_MS) / 500)],
     0,
     'Every VM runs in its home room',
   )
-  await allWrite(controls, vms, COMES_BACK_MS)
+  await allWrite(controls, vms, RECOVERY_TIMEOUT_MS)
   const gate = await runCommand(controls.demo, asked, ['check-reboot', nodes[0] ?? '', '--wait', '60'])
   for (const line of gate.lines) controls.show(`${asked}$ ${line}`)
   if (gate.exitCode !== 0) controls.wrong(`roomfence check-reboot: exit code ${gate.exitCode}`)
@@ -119,7 +119,7 @@ async function drillRoomB(controls: Controls): Promise<void> {
   await controls.command(asked, ['drill', B, '--for-real'], `${B}\nyes\n`)
   await untilBack(controls, lost, new Set(nodes))
   await untilReturned(controls, nodes)
-  await allWrite(controls, returningVms(controls, running), COMES_BACK_MS)
+  await allWrite(controls, returningVms(controls, running), RECOVERY_TIMEOUT_MS)
   finishChecks()
   const { lines } = await runCommand(controls.demo, asked, ['rebalance', '--plan'])
   for (const line of lines) controls.show(line)

@@ -12,7 +12,7 @@ export function installVersion({ directory }: Pick<SetupOptions, 'directory'>, n
   else rmSync(mark, { force: true })
 }
 
-/** The command line of a node's agent, the same for both versions: the node's mark says which it is. */
+/** The command line of a node's agent, which is the same for both versions. A marker file selects the version. */
 export function agentCommand({ program, directory }: Pick<SetupOptions, 'program' | 'directory'>, node: string): readonly string[] {
   const [interpreter = '', ...main] = program
   return [

@@ -66,7 +66,7 @@ interface Showing {
   readonly showChange: (key: string, now: string, text: string) => void
 }
 
-/** A VM that writes every 100 ms and had nothing acknowledged for so long does not write. */
+/** A VM writes every 100 ms. It counts as stalled after this time without an acknowledged write. */
 const STILL_MS = 1_000
 
 /** VMs of which a record was acknowledged a moment ago. */

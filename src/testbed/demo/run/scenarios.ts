@@ -8,19 +8,19 @@ import { adminErrors } from './admin-errors.ts'
 import { compareLoss } from './compare.ts'
 import { controlPlaneLost } from './control-plane-lost.ts'
 import { returningVms, type Controls, type Scenario } from './controls.ts'
-import { PARTED_MOMENT } from './excuse.ts'
-import { A, allWrite, B, bringBack, COMES_BACK_MS, nodesIn, roomA, untilBack, untilFenced, vmsOn } from './outcomes.ts'
+import { PARTED_MOMENT } from './lost-writes.ts'
+import { A, allWrite, B, bringBack, RECOVERY_TIMEOUT_MS, nodesIn, roomA, untilBack, untilFenced, vmsOn } from './outcomes.ts'
 import { plannedMaintenance, roomDrill } from './planned-work.ts'
 import { storageScenarios } from './storage-scenarios.ts'
 import { updates } from './updates.ts'
 
-/** Without a watchdog and without freeze mode nothing proves that a silent room has stopped: the fence waits, and says for what. */
+/** Without a watchdog or freeze mode, nothing proves that a silent room has stopped. The fence must wait and call an operator. */
 async function waitsForAnotherProof(controls: Controls): Promise<void> {
   const wasLogged = (): boolean =>
     controls.progress.logged().some(({ line }) => line['event'] === 'waiting-for-proof' && line['readyInMs'] === undefined)
-  await controls.until('the fence to say that it waits for another proof', wasLogged, COMES_BACK_MS)
+  await controls.until('the fence to say that it waits for another proof', wasLogged, RECOVERY_TIMEOUT_MS)
   const isCalling = (): boolean => controls.progress.logged().some(({ line }) => line['event'] === 'operator-needed')
-  await controls.until('the fence to call an operator', isCalling, COMES_BACK_MS)
+  await controls.until('the fence to call an operator', isCalling, RECOVERY_TIMEOUT_MS)
   // An operator needs time to inspect the room.
   await controls.sleep(4_000)
   const ordered = controls.progress.logged().filter(({ line }) => line['event'] === 'vm-ordered')
@@ -31,7 +31,7 @@ async function waitsForAnotherProof(controls: Controls): Promise<void> {
 async function settle(controls: Controls, before: ReadonlySet<string>): Promise<void> {
   await controls.sleep(3_000)
   for (const room of [A, B]) if (nodesIn(controls, room).some((node) => controls.fenced().has(node))) await bringBack(controls, room)
-  await allWrite(controls, returningVms(controls, before), COMES_BACK_MS)
+  await allWrite(controls, returningVms(controls, before), RECOVERY_TIMEOUT_MS)
 }
 
 export const scenarios: Readonly<Record<string, Scenario>> = {

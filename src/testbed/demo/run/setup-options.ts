@@ -1,4 +1,4 @@
-/** What a run of the demo is set up with. */
+/** The options of a demo run. */
 
 export type BrokenRule = 'permits' | 'unlock' | 'uid'
 

@@ -2,7 +2,7 @@
 import { monotonicMs } from '../../stand-ins/storage/replica.ts'
 import { metricsOf, PATHS } from './agent-configurations.ts'
 import { type Controls, returningVms, type Scenario, switchHosts } from './controls.ts'
-import { A, allWrite, B, COMES_BACK_MS, everyNode, nodesIn, roomA, sameCopies, untilBack, untilFenced, vmsOn } from './outcomes.ts'
+import { A, allWrite, B, RECOVERY_TIMEOUT_MS, everyNode, nodesIn, roomA, sameCopies, untilBack, untilFenced, vmsOn } from './outcomes.ts'
 import type { Demo } from './setup.ts'
 
 /** DRBD notices a loss in one second, and the alarm follows a second later. The rest is a margin for a busy machine. */
@@ -63,7 +63,7 @@ async function cutStoragePath(controls: Controls): Promise<void> {
   await allWrite(
     controls,
     writers.map(({ vm }) => vm),
-    COMES_BACK_MS,
+    RECOVERY_TIMEOUT_MS,
   )
   const isOver = (): boolean => [...controls.progress.statuses().values()].every(({ storage }) => storage.alarms.length === 0)
   await controls.until('the alarms to end', isOver, AT_ONCE_MS)
@@ -103,8 +103,8 @@ async function restartSurvivor(controls: Controls): Promise<void> {
   const there = [...vmsOn(controls, new Set([survivor]))].filter((vm) => startsByItself(controls, vm))
   controls.show(`*** ${survivor} panics and boots, while room B is away: ${there.join(', ')}`)
   await restart(controls, [survivor])
-  await controls.until(`all volumes of ${survivor} to be free`, () => waitingVolumes(controls, survivor)?.length === 0, COMES_BACK_MS)
-  await allWrite(controls, there, COMES_BACK_MS)
+  await controls.until(`all volumes of ${survivor} to be free`, () => waitingVolumes(controls, survivor)?.length === 0, RECOVERY_TIMEOUT_MS)
+  await allWrite(controls, there, RECOVERY_TIMEOUT_MS)
 }
 
 /** Room B and a survivor fail together, before that survivor's replicas are known to be the newest. */
@@ -122,13 +122,13 @@ async function useReplicas(controls: Controls): Promise<void> {
     const waiting = waitingVolumes(controls, survivor) ?? []
     return held.every(({ resource }) => waiting.some((text) => text.startsWith(`${resource}: `) && text.includes('roomfence use-replica')))
   }
-  await controls.until(`the volumes of ${survivor} to wait, and to say for what`, areAsked, COMES_BACK_MS)
+  await controls.until(`the volumes of ${survivor} to wait, and to say for what`, areAsked, RECOVERY_TIMEOUT_MS)
   for (const { vm } of held)
     if (controls.writing().has(vm)) controls.wrong(`${vm} writes although nobody knows whether its replica is the newest`)
   for (const { resource } of held.slice(0, 1)) await controls.command(survivor, ['use-replica', '--resource', resource])
   await controls.command(survivor, ['use-replica', '--all'])
   await untilBack(controls, gone, lost)
-  await allWrite(controls, returningVms(controls, gone), COMES_BACK_MS)
+  await allWrite(controls, returningVms(controls, gone), RECOVERY_TIMEOUT_MS)
 }
 
 /** One VM without a disk is lost with room B. The other one runs in room A, and only its far replica is lost. */
@@ -145,7 +145,7 @@ async function loseRoomOfDiskless(controls: Controls): Promise<void> {
   await controls.powerOff(B)
   if (!(await untilFenced(controls, [...lost]))) return
   await untilBack(controls, gone, lost)
-  await allWrite(controls, stays, COMES_BACK_MS)
+  await allWrite(controls, stays, RECOVERY_TIMEOUT_MS)
   for (const vm of stays) if (controls.instances().get(vm) !== before.get(vm)) controls.wrong(`${vm} was restarted although its node lives`)
 }
 
@@ -167,7 +167,7 @@ async function loseRelay(controls: Controls): Promise<void> {
   await switchHosts(controls.demo, [relay], 'powerOff')
   if (!(await untilFenced(controls, [relay]))) return
   await untilBack(controls, gone, lost)
-  await allWrite(controls, [vm], COMES_BACK_MS)
+  await allWrite(controls, [vm], RECOVERY_TIMEOUT_MS)
   if (controls.instances().get(vm) !== before.get(vm)) controls.wrong(`${vm} was restarted although its node lives`)
 }
 
@@ -180,7 +180,7 @@ export const storageScenarios: Readonly<Record<string, Scenario>> = {
   },
   'survivor-restarts': {
     description: 'room B is lost, and later a node of room A restarts: its agent reopens the volumes from its saved state',
-    leastVms: 9,
+    minVms: 9,
     run: restartSurvivor,
   },
   'diskless-vms': {

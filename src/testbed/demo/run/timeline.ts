@@ -3,7 +3,7 @@ import type { Controls } from './controls.ts'
 
 const seconds = (ms: number | undefined): string => (ms === undefined ? '-' : `${(ms / 1000).toFixed(1)} s`)
 
-/** One sentence of what the loss cost; undefined where nothing was fenced. */
+/** Summarizes the downtime in one sentence. Undefined if nothing was fenced. */
 export function inShort({ demo, moments, progress }: Controls): string | undefined {
   const lossMs = moments.get('power loss')
   if (lossMs === undefined) return undefined

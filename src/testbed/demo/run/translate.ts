@@ -25,7 +25,7 @@ export type Act =
       readonly command: 'confirm-dead' | 'maintenance' | 'end-maintenance' | 'suspend' | 'resume' | 'raise-format'
       readonly nodes: readonly string[]
     }
-  /** The agent's process ends by a signal and is away for so long; `renumber`: its node has other addresses then. */
+  /** A signal ends the agent, which restarts after `forMs`. With `renumber`, its node gets new addresses. */
   | { readonly kind: 'crash' | 'leave' | 'renumber'; readonly nodes: readonly string[]; readonly forMs: number }
   /** Stops the agent's process for a while. */
   | { readonly kind: 'stop'; readonly nodes: readonly string[]; readonly forMs: number }
@@ -227,7 +227,7 @@ const happens: Readonly<Record<Exclude<OnNodes['kind'], 'command'>, string>> = {
   stop: 'the agent stands still',
 }
 
-/** The words of the command, without what every one of them has. */
+/** The command line, without the options that all commands share. */
 export const commandLine = ({ command, nodes }: Extract<Act, { readonly kind: 'command' }>): string =>
   ['roomfence', command, ...(nodes.length > 0 ? ['--node', nodes.join(',')] : [])].join(' ')
 

@@ -2,7 +2,7 @@
 import { SPOKEN } from '../../../consensus/protocol/formats.ts'
 import { setPermit } from './agent-configurations.ts'
 import type { Controls, Scenario } from './controls.ts'
-import { allWrite, B, COMES_BACK_MS, everyNode, nodesIn, sameCopies, vmsOn } from './outcomes.ts'
+import { allWrite, B, RECOVERY_TIMEOUT_MS, everyNode, nodesIn, sameCopies, vmsOn } from './outcomes.ts'
 import { installVersion, type Version } from './program.ts'
 
 const SPEAKS: Readonly<Record<Version, number>> = { before: 1, present: SPOKEN.most }
@@ -24,7 +24,7 @@ async function update(controls: Controls, node: string, version: Version): Promi
     const status = controls.progress.statuses().get(node)
     return status !== undefined && (status.formats?.newest ?? 1) === SPEAKS[version] && status.permitRemainingSeconds > 0
   }
-  await controls.until(`${node} to speak up to format ${SPEAKS[version]}, and to have a permit`, hasPermit, COMES_BACK_MS)
+  await controls.until(`${node} to speak up to format ${SPEAKS[version]}, and to have a permit`, hasPermit, RECOVERY_TIMEOUT_MS)
 }
 
 const isInUse = ({ progress, demo }: Controls, format: number): boolean =>
@@ -43,10 +43,10 @@ async function updateAndGoBack(controls: Controls): Promise<void> {
   controls.show(`${first} has gone back; now all nodes are updated`)
   for (const node of [first, ...others]) await update(controls, node, 'present')
   const areAllKnown = (): boolean => controls.progress.statuses().get(first)?.formats?.waitsFor.length === 0
-  await controls.until(`${first} to hear that all speak format ${SPEAKS.present}`, areAllKnown, COMES_BACK_MS)
+  await controls.until(`${first} to hear that all speak format ${SPEAKS.present}`, areAllKnown, RECOVERY_TIMEOUT_MS)
   await controls.command(first, ['raise-format'])
-  await controls.until('the newest format to be in use everywhere', () => isInUse(controls, SPEAKS.present), COMES_BACK_MS)
-  await allWrite(controls, running, COMES_BACK_MS)
+  await controls.until('the newest format to be in use everywhere', () => isInUse(controls, SPEAKS.present), RECOVERY_TIMEOUT_MS)
+  await allWrite(controls, running, RECOVERY_TIMEOUT_MS)
   sameCopies(controls, before, 'agents were updated')
   if (controls.fenced().size > 0) controls.wrong('a node was fenced although only its agent was updated')
 }
@@ -63,15 +63,15 @@ async function goBackTooLate(controls: Controls): Promise<void> {
     controls.progress
       .logged()
       .some((one) => one.node === node && String(one.line['msg']).includes('run the version of roomfence that wrote it'))
-  await controls.until(`${node} to say which version it needs`, isLogged, COMES_BACK_MS)
-  await controls.until(`all on ${node} to stand still`, () => [...there].every((vm) => !controls.writing().has(vm)), COMES_BACK_MS)
+  await controls.until(`${node} to say which version it needs`, isLogged, RECOVERY_TIMEOUT_MS)
+  await controls.until(`all on ${node} to stand still`, () => [...there].every((vm) => !controls.writing().has(vm)), RECOVERY_TIMEOUT_MS)
   await allWrite(
     controls,
     [...running].filter((vm) => !there.has(vm)),
-    COMES_BACK_MS,
+    RECOVERY_TIMEOUT_MS,
   )
   await update(controls, node, 'present')
-  await allWrite(controls, running, COMES_BACK_MS)
+  await allWrite(controls, running, RECOVERY_TIMEOUT_MS)
   sameCopies(controls, before, 'an agent of the version before ran for a while')
   if (controls.fenced().size > 0) controls.wrong('a node was fenced although it lives')
 }
@@ -92,8 +92,8 @@ async function changeTimes(controls: Controls): Promise<void> {
   const areInForce = (): boolean =>
     controls.progress.statuses().size === nodes.length &&
     [...controls.progress.statuses().values()].every(({ times }) => times?.inForce.permitMs === LONGER_PERMIT_MS)
-  await controls.until('all to go by the longer permit', areInForce, COMES_BACK_MS)
-  await allWrite(controls, running, COMES_BACK_MS)
+  await controls.until('all to go by the longer permit', areInForce, RECOVERY_TIMEOUT_MS)
+  await allWrite(controls, running, RECOVERY_TIMEOUT_MS)
   sameCopies(controls, before, 'the times were changed')
   if (controls.fenced().size > 0) controls.wrong('a node was fenced although only its configuration changed')
 }

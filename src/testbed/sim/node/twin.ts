@@ -3,7 +3,7 @@ import { bootId } from '../../../consensus/protocol/ids.ts'
 import type { Message, WitnessRequest } from '../../../consensus/protocol/messages.ts'
 import { type Effect, type Input, start } from '../../../consensus/protocol/state.ts'
 import { step } from '../../../consensus/protocol/step.ts'
-import { GOES_ON_MS } from '../../../consensus/wire/transport.ts'
+import { MAX_TRANSIT_MS } from '../../../consensus/wire/transport.ts'
 import { noteLearned, noteRegister } from '../observer/epochs.ts'
 import { addressesOf } from '../world/addresses.ts'
 import { answerRequest } from '../world/witness.ts'
@@ -108,15 +108,15 @@ export function isTaken(world: World, receiver: SimNode, sender: SimNode, life: 
   if (known?.life === life) return true
   const sinceMs = known?.replaced.get(life)
   const isTwin = world.twins.get(sender.name)?.life === life
-  // An ended process cannot complete the handshake. Real networks deliver its last packets within GOES_ON_MS.
+  // An ended process cannot complete the handshake. Real networks deliver its last packets within MAX_TRANSIT_MS.
   if (known && !isTwin && String(sender.life) !== life) return false
   if (sinceMs !== undefined) {
     if (sinceMs === Infinity) known?.replaced.set(life, nowMs)
-    else if (nowMs - sinceMs >= GOES_ON_MS) world.feed(receiver, { kind: 'copied', node: sender.name, incarnation: sender.incarnation })
+    else if (nowMs - sinceMs >= MAX_TRANSIT_MS) world.feed(receiver, { kind: 'copied', node: sender.name, incarnation: sender.incarnation })
     return false
   }
   const heardAtMs = receiver.state?.process.contacts.get(sender.name)?.heardAtMs ?? -Infinity
-  if (isTwin && localMs(world, receiver) - heardAtMs < GOES_ON_MS) return false
+  if (isTwin && localMs(world, receiver) - heardAtMs < MAX_TRANSIT_MS) return false
   const replaced = new Map(known?.replaced)
   if (known) replaced.set(known.life, Infinity)
   world.believed.set(key, { life, replaced })

@@ -74,7 +74,7 @@ export function attemptOf(method: string, path: string, target: Target | undefin
 
 const unitsMs: { readonly [unit: string]: number } = { ns: 1e-6, us: 1e-3, ms: 1, s: 1_000, m: 60_000 }
 
-/** How long the caller lets the server take over a request (`timeout`, a duration of Go with one unit); Infinity where it says nothing. */
+/** The request's `timeout` parameter, a Go duration with one unit. Infinity if it is absent. */
 export function timeoutMsOf(query: URLSearchParams): number {
   const text = query.get('timeout')
   if (text === null || text === '') return Infinity

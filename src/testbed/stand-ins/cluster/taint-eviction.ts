@@ -10,7 +10,7 @@ const REQUESTS_PER_POD = 3
 /** The shortest delay between taint and delete that was measured on a real control plane. */
 const BASE_LATENCY_MS = 700
 
-/** How long a pod may stay: 0 = goes now, undefined = for ever, else ms (the shortest of the tolerations used). */
+/** How long a pod may stay, by its shortest matching toleration. Undefined means indefinitely. */
 export function allowedStayMs(pod: Pod, taints: readonly Taint[]): number | undefined {
   const evicting = taints.filter(({ effect }) => effect === 'NoExecute')
   if (evicting.length === 0) return undefined

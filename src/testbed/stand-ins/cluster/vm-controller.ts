@@ -25,7 +25,7 @@ const runStrategyOf = (vm: VirtualMachine): RunStrategy => vm.spec.runStrategy ?
 
 export type Action = { readonly start: true } | { readonly stop: true; readonly andStartAgain?: true }
 
-/** What a VM's strategy wants now (vm.go, syncRunStrategy); undefined when nothing. Backoff is looked at by the caller. */
+/** The action that a VM's run strategy requires, if any (vm.go, syncRunStrategy). The caller checks the backoff. */
 export function wantedAction(vm: VirtualMachine, vmi: VirtualMachineInstance | undefined): Action | undefined {
   const strategy = runStrategyOf(vm)
   const [request] = vm.status?.stateChangeRequests ?? []
@@ -92,7 +92,7 @@ export const backoffMs = (consecutiveFailures: number, jitter: number): number =
 interface VmController extends ClusterContext {
   /** When a VM in backoff may start again, by its uid: the timestamp in its status is too coarse for scaled time. */
   readonly retryAt: Map<string, number>
-  readonly lookAgain: (vm: VirtualMachine, afterMs: number) => void
+  readonly requeue: (vm: VirtualMachine, afterMs: number) => void
 }
 
 const instanceOf = (controller: VmController, vm: VirtualMachine): VirtualMachineInstance | undefined =>
@@ -144,7 +144,7 @@ const act = (controller: VmController, vm: VirtualMachine, vmi: VirtualMachineIn
   if (vm.status?.conditions?.some(({ type, status }) => type === 'ManualRecoveryRequired' && status === 'True')) return
   if (!isBackingOff(controller, vm)) return createInstance(controller, vm)
   const untilMs = controller.retryAt.get(vm.metadata.uid)
-  controller.lookAgain(vm, untilMs === undefined ? 1_000 : (untilMs - controller.clock.nowMs()) / controller.timeFactor + 1)
+  controller.requeue(vm, untilMs === undefined ? 1_000 : (untilMs - controller.clock.nowMs()) / controller.timeFactor + 1)
 }
 
 const syncStartFailure = (controller: VmController, vm: VirtualMachine, vmi: VirtualMachineInstance | undefined): void => {
@@ -234,7 +234,7 @@ const releaseInstance = (controller: VmController, vmi: VirtualMachineInstance):
 
 export function startVmController(context: ClusterContext): Stop {
   const retryAt = new Map<string, number>()
-  const controller: VmController = { ...context, retryAt, lookAgain: (vm, afterMs) => queue.addAfter(keyOf(vm), afterMs) }
+  const controller: VmController = { ...context, retryAt, requeue: (vm, afterMs) => queue.addAfter(keyOf(vm), afterMs) }
   const queue = createWorkQueue(context, 'virt-controller vm', (key) => reconcile(controller, key), CONTROLLER_LATENCY_MS)
   const stopWatch = watch(context.store, ['virtualmachines', 'virtualmachineinstances'], ({ type, plural, object }) => {
     if (plural === 'virtualmachines' && type === 'DELETED') retryAt.delete(object.metadata.uid)

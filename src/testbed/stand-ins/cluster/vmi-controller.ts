@@ -27,7 +27,7 @@ export const VM_FINALIZER = 'kubevirt.io/virtualMachineControllerFinalize'
 const NODE_NAME_LABEL = 'kubevirt.io/nodeName'
 /** Between an event and a controller's work on it, on the quiet machine of the recordings. */
 export const CONTROLLER_LATENCY_MS = 50
-/** How much later than its marking a controller's cache learns that an object is gone: it sees the Terminating pod in between. */
+/** The delay between a pod's deletion mark and its removal from a controller's cache. The pod is Terminating meanwhile. */
 const DELETION_LAG_MS = 150
 const UNPAUSED = 'kubevirt.io/virtual-machine-unpaused'
 
@@ -85,7 +85,7 @@ export function nextPhase(vmi: VirtualMachineInstance, pod: Pod | undefined): 'S
 interface VmiController extends ClusterContext {
   /** Deleted pods that this controller's cache still shows as Terminating, until it has worked on that once. */
   readonly ghosts: Map<string, { pod: Pod; forget: Stop | undefined }>
-  readonly lookAgain: (vmi: VirtualMachineInstance, afterMs: number) => void
+  readonly requeue: (vmi: VirtualMachineInstance, afterMs: number) => void
   readonly addOwnerOf: (pod: Pod) => void
 }
 
@@ -116,7 +116,7 @@ const createLauncher = (controller: VmiController, vmi: VirtualMachineInstance):
     amend(controller.store, 'virtualmachineinstances', locationOf(vmi), (waiting) => {
       waiting.status = { ...waiting.status, conditions: withCondition(waiting.status?.conditions, condition, timestamp(controller)) }
     })
-    controller.lookAgain(vmi, 1_000)
+    controller.requeue(vmi, 1_000)
     return
   }
   controller.store.create('pods', launcherPod(vmi))
@@ -235,7 +235,7 @@ export function startVmiController(context: ClusterContext): Stop {
     const launcher = read(store, 'pods', pod.metadata.namespace, owner.name)
     if (launcher !== undefined) addOwnerOf(launcher)
   }
-  const controller: VmiController = { ...context, ghosts, addOwnerOf, lookAgain: (vmi, afterMs) => queue.addAfter(keyOf(vmi), afterMs) }
+  const controller: VmiController = { ...context, ghosts, addOwnerOf, requeue: (vmi, afterMs) => queue.addAfter(keyOf(vmi), afterMs) }
   const queue = createWorkQueue(context, 'virt-controller vmi', (key) => reconcile(controller, key), CONTROLLER_LATENCY_MS)
   const plurals = ['virtualmachineinstances', 'pods', 'virtualmachineinstancemigrations', 'virtualmachines']
   const stopWatch = watch(store, plurals, ({ type, plural, object }) => {

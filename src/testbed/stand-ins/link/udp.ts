@@ -1,4 +1,4 @@
-/** A one-way datagram forwarder on loopback that loses, delays, doubles and reorders as its fault table says. */
+/** A one-way datagram forwarder on loopback that drops, delays, duplicates and reorders packets by its fault table. */
 import type { Faults } from './faults.ts'
 import { datagramSocket, loopbackLike } from './ports.ts'
 

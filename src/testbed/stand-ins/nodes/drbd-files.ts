@@ -1,4 +1,4 @@
-/** What a node has of DRBD beside the kernel's stand-in: drbdsetup, and the files by which an agent knows that the module is there. */
+/** A node's drbdsetup program, and the files that tell an agent that the DRBD module is loaded. */
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { drbdsetupProgram } from '../storage/drbdsetup.ts'
 import type { NodePaths } from './paths.ts'

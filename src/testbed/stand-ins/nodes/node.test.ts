@@ -24,8 +24,8 @@ afterEach(async () => {
   for (const close of closers.splice(0).toReversed()) await close()
 })
 
-const patience = { timeout: 30_000, interval: 50 }
-const until = (what: () => void): Promise<void> => vi.waitFor(what, { ...patience, interval: 10 })
+const waitOptions = { timeout: 30_000, interval: 50 }
+const until = (what: () => void): Promise<void> => vi.waitFor(what, { ...waitOptions, interval: 10 })
 
 /** An agent that only pets: one byte every 100 ms; on SIGUSR2 it closes the watchdog with the magic byte and goes on without it. */
 const pettingAgent = (watchdog: string): string[] => [
@@ -91,7 +91,7 @@ async function rooms(options: { freeze?: boolean; a?: Partial<NodeOptions>; b?: 
   await Promise.all([a.powerOn(), b.powerOn()])
   const replicas = [a, b].map(({ name, paths }) => ({ node: name, directory: paths.replicas }))
   const observer = createObserver({ log, volumes: () => [{ vm: 'vm-1', resource: 'pvc-1', replicas }] })
-  await vi.waitFor(async () => expect(await diskOf(b)).toMatchObject({ connection: 'Connected' }), patience)
+  await vi.waitFor(async () => expect(await diskOf(b)).toMatchObject({ connection: 'Connected' }), waitOptions)
   return { directory, network, a, b, observer }
 }
 
@@ -144,7 +144,7 @@ describe('a node', () => {
 
     await a.powerOff()
     expect([a.isPowered(), a.runningPods().size, processesBelow(a.paths.directory)]).toEqual([false, 0, []])
-    await vi.waitFor(async () => expect(await diskOf(b)).toMatchObject({ connection: 'Connecting', disk: 'UpToDate' }), patience)
+    await vi.waitFor(async () => expect(await diskOf(b)).toMatchObject({ connection: 'Connecting', disk: 'UpToDate' }), waitOptions)
     await expect(b.startPod(pod('locked'))).rejects.toThrow(/EROFS.*not outdated \(-7\)/)
     expect((await drbdsetup(b, 'disconnect', 'pvc-1', '0', '--force')).code).toBe(0)
     expect((await drbdsetup(b, 'net-options', 'pvc-1', '0', '--fencing=dont-care')).code).toBe(0)
@@ -159,7 +159,7 @@ describe('a node', () => {
     expect(readFileSync(a.paths.bootId, 'utf8').trim()).toBe(a.bootId)
     expect(await diskOf(a)).toMatchObject({ role: 'Secondary', disk: 'Consistent' })
     expect((await drbdsetup(b, 'connect', 'pvc-1', '0')).code).toBe(0)
-    await vi.waitFor(async () => expect(await diskOf(a)).toMatchObject({ disk: 'UpToDate', connection: 'Connected' }), patience)
+    await vi.waitFor(async () => expect(await diskOf(a)).toMatchObject({ disk: 'UpToDate', connection: 'Connected' }), waitOptions)
     await b.stopPod('two')
     expect(network.reaches({ site: 'room-a', node: 'a1' }, 'room-b')).toBe(true)
     expect(observer.judge({ survivingNode: () => 'b1' })).toEqual([])
@@ -184,7 +184,7 @@ describe('a node', () => {
     // The agent is a pod of its node, too.
     expect(readdirSync(join(a.paths.kubelet, 'pods'))).toEqual(['agent'])
     // The agent of the new boot pets again: the node stays up and its disk finds its peer.
-    await vi.waitFor(async () => expect(await diskOf(a)).toMatchObject({ connection: 'Connected', disk: 'UpToDate' }), patience)
+    await vi.waitFor(async () => expect(await diskOf(a)).toMatchObject({ connection: 'Connected', disk: 'UpToDate' }), waitOptions)
     await b.startPod(pod('two'))
     const before = acknowledged(observer)
     await until(() => expect(acknowledged(observer)).toBeGreaterThan(before))
@@ -355,14 +355,14 @@ describe('drbdsetup’s lock file', () => {
     await a.startPod(pod('one'))
     await until(() => expect(acknowledged(observer)).toBeGreaterThan(0))
     expect((await drbdsetup(b, 'disconnect', 'pvc-1', '0', '--force')).code).toBe(0)
-    await vi.waitFor(async () => expect(await diskOf(a)).toMatchObject({ frozen: true }), patience)
+    await vi.waitFor(async () => expect(await diskOf(a)).toMatchObject({ frozen: true }), waitOptions)
     rmSync(a.paths.locks, { recursive: true })
     const stderr = `open(${a.paths.locks}/drbd-147-1000): No such file or directory\n`
     expect(await drbdsetup(a, 'resume-io', '1000')).toEqual({ code: 20, stdout: '', stderr })
     expect(await diskOf(a)).toMatchObject({ frozen: true })
     mkdirSync(a.paths.locks)
     expect((await drbdsetup(a, 'resume-io', '1000')).code).toBe(0)
-    await vi.waitFor(async () => expect(await diskOf(a)).toMatchObject({ frozen: false }), patience)
+    await vi.waitFor(async () => expect(await diskOf(a)).toMatchObject({ frozen: false }), waitOptions)
   })
 })
 
@@ -372,7 +372,7 @@ describe('the observer with real VM processes', () => {
     await a.startPod(pod('one'))
     await until(() => expect(acknowledged(observer)).toBeGreaterThan(3))
     network.cut('room-a', 'room-b')
-    await vi.waitFor(async () => expect(await diskOf(b)).toMatchObject({ connection: 'Connecting', disk: 'UpToDate' }), patience)
+    await vi.waitFor(async () => expect(await diskOf(b)).toMatchObject({ connection: 'Connecting', disk: 'UpToDate' }), waitOptions)
     await b.startPod(pod('two'))
     const began = observer.events().length
     await until(() => expect(observer.events().length).toBeGreaterThan(began + 20))

@@ -27,7 +27,7 @@ export interface NodeHost {
   runningPods(): ReadonlySet<string>
 }
 
-/** What a DaemonSet's pod gets, `terminationGracePeriodSeconds`. */
+/** The `terminationGracePeriodSeconds` of the agent's pod. */
 const SHUTDOWN_MS = 30_000
 const SHUTDOWN_LOOK_MS = 50
 

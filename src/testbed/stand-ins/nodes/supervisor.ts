@@ -230,7 +230,7 @@ async function execute(order: NodeCommand): Promise<void> {
   }
 }
 
-/** The board resets itself: what the hardware watchdog does to a node whose agent no longer pets it. */
+/** Resets the node, as a hardware watchdog does when it is no longer petted. */
 function reset(cause: 'watchdog' | 'panic'): void {
   if (!isPowered) return
   void cutPower().then(() => {

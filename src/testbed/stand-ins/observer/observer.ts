@@ -1,4 +1,4 @@
-/** The observer of the demo: reads what virtual machines remember and what the disks hold, and judges it. It asks no agent. */
+/** The demo's observer. It compares the VMs' logs with the contents of the disks, and asks no agent. */
 import { closeSync, existsSync, fstatSync, openSync, readFileSync, readSync } from 'node:fs'
 import { replicaPaths } from '../storage/replica.ts'
 import type { VmEvent } from '../vm/vm.ts'

@@ -189,7 +189,7 @@ export function promotionRefusal(state: ResourceState, allowTwoPrimaries: boolea
   return undefined
 }
 
-/** What events2 claims. It knows nothing of freeze mode, so it says yes where an open is refused (recorded; readers must not believe it). */
+/** The `may_promote` of events2. As in the recordings, it ignores freeze mode, so it can be yes although an open fails. */
 export function claimsMayPromote(state: ResourceState): boolean {
   return state.role === 'Secondary' && state.hasQuorum && state.disk === 'UpToDate' && state.peerRole !== 'Primary'
 }

@@ -4,7 +4,7 @@ import { chmodSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:f
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { isClusterSkipped } from '../presence.ts'
+import { isClusterSkipped } from '../skip.ts'
 
 const kube = ['etcd', 'kube-apiserver', 'kube-controller-manager', 'kube-scheduler', 'kubectl']
 const kubevirt = ['virt-controller', 'virt-api', 'kubevirt-objects']

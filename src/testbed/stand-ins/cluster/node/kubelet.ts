@@ -29,38 +29,38 @@ const newLocal = (namespace: string, name: string): LocalPod => ({
   notBeforeMs: 0,
 })
 
-function learn({ locals, lookAgain }: PodWorker, { metadata: { uid, namespace = '', name } }: Pod): void {
+function learn({ locals, requeue }: PodWorker, { metadata: { uid, namespace = '', name } }: Pod): void {
   if (!locals.has(uid)) locals.set(uid, newLocal(namespace, name))
-  lookAgain(uid, 0)
+  requeue(uid, 0)
 }
 
 /** Reconciles all pods that the API assigns to this node, and all that run here. */
 function resync(worker: PodWorker): void {
-  const { context, host, locals, lookAgain } = worker
+  const { context, host, locals, requeue } = worker
   for (const pod of readAll(context.api, 'pods')) if (pod.spec.nodeName === host.name) learn(worker, pod)
   // Its pod was deleted while this node was disconnected.
   for (const uid of host.runningPods()) if (!locals.has(uid)) locals.set(uid, { ...newLocal('', ''), hasRun: true })
-  for (const uid of locals.keys()) lookAgain(uid, 0)
+  for (const uid of locals.keys()) requeue(uid, 0)
 }
 
 function onChange(worker: PodWorker, { type, plural, object }: Change): void {
-  const { host, locals, virtHandler, lookAgain } = worker
+  const { host, locals, virtHandler, requeue } = worker
   if (plural === 'nodes') {
     if (object.metadata.name !== host.name || (object as Node).status?.volumesAttached === undefined) return
-    for (const [uid, { hasRun, activity }] of locals) if (!hasRun && activity === 'none') lookAgain(uid, 0)
+    for (const [uid, { hasRun, activity }] of locals) if (!hasRun && activity === 'none') requeue(uid, 0)
   } else if (plural === 'virtualmachineinstances') {
     const vmi = object as VirtualMachineInstance
     const isHere = vmi.metadata.labels?.['kubevirt.io/nodeName'] === host.name || vmi.status?.migrationState?.targetNode === host.name
     if (isHere && type !== 'DELETED') virtHandler?.see(vmi.metadata.uid)
   } else if ((object as Pod).spec.nodeName === host.name) {
-    if (type === 'DELETED') lookAgain(object.metadata.uid, 0)
+    if (type === 'DELETED') requeue(object.metadata.uid, 0)
     else learn(worker, object as Pod)
   }
 }
 
 /** Registers the node and syncs its pods after a boot, or when the API server is reachable again. */
 function createHostFollower(worker: PodWorker, reporter: NodeReporter, virtHandler: VirtHandler | undefined) {
-  const { context, host, locals, hasApi, lookAgain } = worker
+  const { context, host, locals, hasApi, requeue } = worker
   let isConnected = false
   let bootId = ''
   let connecting = Promise.resolve()
@@ -88,7 +88,7 @@ function createHostFollower(worker: PodWorker, reporter: NodeReporter, virtHandl
     // Reconcile all pods, because a process may have exited.
     if (isConnected && wasConnected)
       for (const [uid, { hasRun, activity, failures }] of locals)
-        if (activity === 'none' && failures === 0 && hasRun !== host.runningPods().has(uid)) lookAgain(uid, 0)
+        if (activity === 'none' && failures === 0 && hasRun !== host.runningPods().has(uid)) requeue(uid, 0)
     return connecting
   }
   return { look, isConnected: () => isConnected && hasApi() }
@@ -112,7 +112,7 @@ export function startKubelet(context: NodeContext, host: NodeHost, ordinal: numb
     locals,
     hasApi,
     nextPodAddress: () => `10.244.${ordinal}.${podAddresses++}`,
-    lookAgain: (uid, afterMs) => (afterMs === 0 ? queue.add(uid) : queue.addAfter(uid, afterMs)),
+    requeue: (uid, afterMs) => (afterMs === 0 ? queue.add(uid) : queue.addAfter(uid, afterMs)),
   }
   const queue = createWorkQueue(context, `kubelet ${host.name}`, async (uid) => syncPod(worker, uid))
   const follower = createHostFollower(worker, reporter, virtHandler)

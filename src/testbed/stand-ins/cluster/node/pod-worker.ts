@@ -54,7 +54,7 @@ export interface PodWorker {
   readonly hasApi: () => boolean
   readonly nextPodAddress: () => string
   /** After so many ms of the real components' time. */
-  readonly lookAgain: (uid: string, afterMs: number) => void
+  readonly requeue: (uid: string, afterMs: number) => void
 }
 
 const currentPod = ({ context, host, locals }: PodWorker, uid: string): Pod | undefined => {
@@ -92,7 +92,7 @@ export async function holdPod(worker: PodWorker, { metadata: { uid } }: Pod, wor
     await work()
   } finally {
     local.activity = 'none'
-    worker.lookAgain(uid, 10)
+    worker.requeue(uid, 10)
   }
 }
 
@@ -116,8 +116,8 @@ function startPod(worker: PodWorker, pod: Pod, local: LocalPod): void {
   const { context, host } = worker
   const { uid } = pod.metadata
   const backoffMs = crashBackoffMs(worker, local)
-  if (backoffMs > 0) return worker.lookAgain(uid, backoffMs)
-  if (!areClaimsKnown(context.api, pod)) return worker.lookAgain(uid, UNKNOWN_CLAIM_MS)
+  if (backoffMs > 0) return worker.requeue(uid, backoffMs)
+  if (!areClaimsKnown(context.api, pod)) return worker.requeue(uid, UNKNOWN_CLAIM_MS)
   const volumes = csiVolumesOf(context.api, pod)
   // Volumes count as in use before they are attached, so a node that dies now may have written to them.
   local.volumes = volumes.map(uniqueVolumeName)
@@ -126,7 +126,7 @@ function startPod(worker: PodWorker, pod: Pod, local: LocalPod): void {
   if (!local.volumes.every((name) => volumesInUse.includes(name) && volumesAttached.some((one) => one.name === name))) return
   if (!local.isStartDue) {
     local.isStartDue = true
-    return worker.lookAgain(uid, context.times.podStartMs)
+    return worker.requeue(uid, context.times.podStartMs)
   }
   local.isStartDue = false
   local.activity = 'starting'
@@ -146,12 +146,12 @@ async function launchPod(worker: PodWorker, pod: Pod, local: LocalPod, volumes: 
     await host.startPod({ uid, namespace, name, volumes: volumes.map(({ spec }) => spec.csi?.volumeHandle ?? ''), ...vm })
     local.failures = 0
     local.hasRun = true
-    worker.lookAgain(uid, 0)
+    worker.requeue(uid, 0)
   } catch (error) {
     if (host.bootId !== bootAtStart) return
     const retryMs = Math.min(FIRST_MOUNT_RETRY_MS * 2 ** local.failures, MAX_MOUNT_RETRY_MS)
     local.failures += 1
-    worker.lookAgain(uid, retryMs)
+    worker.requeue(uid, retryMs)
     const event = { about: pod, type: 'Warning', reason: 'FailedMapVolume', component: 'kubelet', message: textOf(error) } as const
     if (worker.hasApi()) await context.api.create('events', eventOf(context, event)).catch(reportTo(worker, 'event'))
   } finally {
@@ -179,7 +179,7 @@ async function stopPod(worker: PodWorker, uid: string, local: LocalPod, pod: Pod
     reportTo(worker, `stop of ${local.namespace}/${local.name}`)(error)
   } finally {
     local.activity = 'none'
-    worker.lookAgain(uid, 10)
+    worker.requeue(uid, 10)
   }
 }
 

@@ -22,7 +22,7 @@ const blocks = pages.flatMap((page) => commandBlocks(page, readFileSync(join(roo
 
 const kubectl = process.env['KUBECTL'] ?? (await controlPlanePrograms(false))('kubectl')
 const ROOM = 'room-b'
-const WITHIN_MS = 200_000
+const TIMEOUT_MS = 200_000
 /** 0; of a check or a drill: something is found; of a request: rejected, or still open. 2 would be a command that is not understood. */
 const UNDERSTOOD = '0|1|3'
 
@@ -87,7 +87,7 @@ function type(text: string): Promise<{ readonly code: number; readonly output: s
     ROOMFENCE_NODE: 'a1',
   }
   return new Promise((resolve) => {
-    const child = spawn('bash', ['--norc', '-euo', 'pipefail', '-c', text], { cwd: folder, env, timeout: WITHIN_MS })
+    const child = spawn('bash', ['--norc', '-euo', 'pipefail', '-c', text], { cwd: folder, env, timeout: TIMEOUT_MS })
     let output = ''
     for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk: Buffer) => (output += chunk.toString('utf8')))
     child.on('close', (code) => resolve({ code: code ?? -1, output }))
@@ -112,7 +112,7 @@ async function untilWell(): Promise<void> {
       ({ members, storage }) =>
         members.every(({ standing }) => standing === 'voting') && storage.volumes.every(({ unconfirmedBy }) => unconfirmedBy.length === 0),
     )
-  await controls.until('every node to vote and to be in sync', isWell, WITHIN_MS)
+  await controls.until('every node to vote and to be in sync', isWell, TIMEOUT_MS)
 }
 
 const isOutOfService = (node: string): boolean =>
@@ -120,12 +120,12 @@ const isOutOfService = (node: string): boolean =>
 
 const prepare: Readonly<Record<Scene, () => Promise<unknown>>> = {
   'room-b is lost': async () => {
-    await allWrite(controls, expectedVms(controls), WITHIN_MS)
+    await allWrite(controls, expectedVms(controls), TIMEOUT_MS)
     // On a busy machine, connections may drop once more while the cluster settles.
     await controls.sleep(5_000)
     await untilWell()
     await loseRoom(controls, ROOM)
-    await controls.until('the room to be out of service', () => namesInRoom().every(isOutOfService), WITHIN_MS)
+    await controls.until('the room to be out of service', () => namesInRoom().every(isOutOfService), TIMEOUT_MS)
   },
   'room-b runs again': async () => {
     await controls.powerOn(ROOM)
@@ -155,7 +155,7 @@ function typeAlertCommands(scene: Scene): void {
       const command = alertCommands.find((one) => one.includes('unfence')) ?? ''
       expect((await type('roomfence status')).output).toMatch(new RegExp(command.replace('NODE', '[b\\d,]*b3')))
       await type(filledIn(command))
-      expect(await controls.until('b3 to be un-fenced', () => !controls.fenced().has('b3'), WITHIN_MS)).toBe(true)
+      expect(await controls.until('b3 to be un-fenced', () => !controls.fenced().has('b3'), TIMEOUT_MS)).toBe(true)
     })
 }
 

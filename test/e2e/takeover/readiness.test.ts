@@ -14,14 +14,14 @@ import { createKine } from './kine-unit.ts'
 import type { Postgres } from './postgres.ts'
 import { startWatchedPair, type WatchedInstance, type WatchedPair } from './watched-pair.ts'
 
-const WITHIN_MS = 60_000
+const TIMEOUT_MS = 60_000
 
 const unmetAt = ({ datastore }: WatchedInstance): readonly string[] | undefined =>
   datastore.status().unmet?.map(({ node, id }) => `${node} ${id}`)
 
 /** Both nodes must report it. */
 const reported = ({ a1, b1 }: WatchedPair, ...problems: readonly string[]) =>
-  until(`both nodes report ${problems.join(', ')}`, WITHIN_MS, () => {
+  until(`both nodes report ${problems.join(', ')}`, TIMEOUT_MS, () => {
     for (const one of [a1, b1]) expect(unmetAt(one)).toEqual(expect.arrayContaining([...problems]))
     return true
   })
@@ -29,7 +29,7 @@ const reported = ({ a1, b1 }: WatchedPair, ...problems: readonly string[]) =>
 async function ready(pair: WatchedPair): Promise<void> {
   for (const { postgres } of [pair.a1, pair.b1]) expect(await postgres.checkHost()).toBe('')
   await pair.inSync()
-  await until('no problem is reported', WITHIN_MS, () => {
+  await until('no problem is reported', TIMEOUT_MS, () => {
     expect([unmetAt(pair.a1), unmetAt(pair.b1)]).toEqual([[], []])
     return true
   })
@@ -53,7 +53,7 @@ async function losePrimary({ a1, choose }: WatchedPair): Promise<void> {
 }
 
 const takesWrites = ({ name, postgres }: WatchedInstance) =>
-  until(`${name} acknowledges a write`, WITHIN_MS, () => postgres.query('insert into kept values (0)'), 300)
+  until(`${name} acknowledges a write`, TIMEOUT_MS, () => postgres.query('insert into kept values (0)'), 300)
 
 /** Starts a real pg_dump on the standby whose output nobody reads, and then a change that conflicts with its locks. */
 async function dumpInTheWay({ a1, b1, keeper }: WatchedPair, beforeChange?: () => Promise<unknown>) {
@@ -62,7 +62,7 @@ async function dumpInTheWay({ a1, b1, keeper }: WatchedPair, beforeChange?: () =
   const dump = keeper.start({ name: 'dump', command: 'sh', args })
   await until(
     'the dump reads',
-    WITHIN_MS,
+    TIMEOUT_MS,
     async () => (await b1.postgres.query("select from pg_stat_activity where query like 'COPY%'"))[0],
   )
   await beforeChange?.()
@@ -96,7 +96,7 @@ describe.concurrent.each(VERSIONS)('PostgreSQL $title', ({ title, programs }) =>
     const kine = await createKine(a1.postgres, keeper, 'room-a')
     const program = kine.start()
     try {
-      await until('kine serves', WITHIN_MS, () => program.logTail().includes('Kine available'))
+      await until('kine serves', TIMEOUT_MS, () => program.logTail().includes('Kine available'))
       const session = connect(kine.url).on('error', () => {})
       const abandon = (key: string) => createKey(session, key, 1_000).catch(() => false)
       const sessions = async (event: string) =>
@@ -106,17 +106,17 @@ describe.concurrent.each(VERSIONS)('PostgreSQL $title', ({ title, programs }) =>
       b1.isOn = false
       await b1.postgres.kill()
       for (let attempt = 0; attempt < 3; attempt++) expect(await abandon('/abandoned')).toBe(false)
-      await until('the repeated attempts have freed their connections', WITHIN_MS, async () => (await sessions('transactionid')) === 0)
+      await until('the repeated attempts have freed their connections', TIMEOUT_MS, async () => (await sessions('transactionid')) === 0)
       expect(await a1.postgres.asSuperuser("select name from kine where name like '/a%'")).toEqual([{ name: '/acknowledged' }])
       let count = 0
-      await until('abandoned writes hold all connections of kine', WITHIN_MS, async () => {
+      await until('abandoned writes hold all connections of kine', TIMEOUT_MS, async () => {
         await Promise.all(Array.from({ length: 4 }, () => abandon(`/abandoned-${count++}`)))
         // kine keeps one for its watch.
         return (await sessions('SyncRep')) >= 11
       })
       await expect(a1.postgres.query('select')).rejects.toThrow('too many connections')
       pair.choose(fencing(first, 'b1', 'b2'))
-      await until('kine writes again', WITHIN_MS, () => createKey(session, `/later-${count++}`))
+      await until('kine writes again', TIMEOUT_MS, () => createKey(session, `/later-${count++}`))
     } finally {
       await kine.kill()
     }
@@ -130,7 +130,7 @@ describe.concurrent.each(VERSIONS)('PostgreSQL $title', ({ title, programs }) =>
     await reported(pair, 'b1 replay-lag')
     await pair.inSync()
     await losePrimary(pair)
-    const waits = await until('the takeover waits', WITHIN_MS, () => b1.datastore.status().waits ?? undefined)
+    const waits = await until('the takeover waits', TIMEOUT_MS, () => b1.datastore.status().waits ?? undefined)
     expect(waits.reason).toContain('max_connections is 200 instead of 300')
     expect(b1.datastore.useDatastore('admin')).toEqual({ isAccepted: false, reason: `${waits.reason}: ${waits.next}` })
     await restartWith(b1.postgres, 'max_connections = 300')
@@ -165,7 +165,7 @@ describe.concurrent.each(VERSIONS)('PostgreSQL $title', ({ title, programs }) =>
     expect(existsSync(join(b1.stateDirectory, 'old'))).toBe(false)
     await outage()
     await reported(pair, 'b1 wal-lost')
-    await until('onOld has run', WITHIN_MS, () => existsSync(join(b1.stateDirectory, 'old')))
+    await until('onOld has run', TIMEOUT_MS, () => existsSync(join(b1.stateDirectory, 'old')))
     await b1.postgres.follow()
     await takesWrites(a1)
   })
@@ -183,7 +183,7 @@ describe.concurrent.each(VERSIONS)('PostgreSQL $title', ({ title, programs }) =>
     await pair.inSync()
     const dump = await dumpInTheWay(pair, () => reported(pair, 'b1 readers', 'b1 settings'))
     await losePrimary(pair)
-    await until('the failure is logged', WITHIN_MS, () => b1.logged.some((line) => /promote failed.*was not promoted/.test(line)))
+    await until('the failure is logged', TIMEOUT_MS, () => b1.logged.some((line) => /promote failed.*was not promoted/.test(line)))
     expect(existsSync(join(b1.stateDirectory, 'promoted'))).toBe(false)
     await dump.kill()
     await takesWrites(b1)

@@ -2,10 +2,10 @@
 import type { Finding } from '../../stand-ins/observer/judge.ts'
 import type { VmEvent } from '../../stand-ins/vm/vm.ts'
 
-/** When the replicas of the two rooms were first parted while both rooms had power. */
+/** When replication between the rooms was first cut while both had power. */
 export const PARTED_MOMENT = 'parted'
 
-/** Whether the finding is about such writes alone: whatever was acknowledged before `partedAtMs` must be there. */
+/** Whether the finding concerns only such writes. Every write that was acknowledged before `partedAtMs` must survive. */
 export function isAfterParting(finding: Finding, events: readonly VmEvent[], partedAtMs: number): boolean {
   if (finding.type === 'acknowledgedRecordMissing') return finding.acknowledgedAtMs >= partedAtMs
   if (finding.type !== 'staleStart') return false

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest'
 import type { Finding } from '../../stand-ins/observer/judge.ts'
 import type { VmEvent } from '../../stand-ins/vm/vm.ts'
-import { isAfterParting } from './excuse.ts'
+import { isAfterParting } from './lost-writes.ts'
 
 const PARTED = 1000
 const acknowledged = (number: number, atMs: number): VmEvent => ({
