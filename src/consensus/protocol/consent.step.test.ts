@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { ackedBy, agent, type Agent, ballot, first, heartbeat, sent } from '../../../test/support/protocol-states.ts'
+import { ackedBy, agent, type Agent, ballot, fencing, first, heartbeat, sent } from '../../../test/support/protocol-states.ts'
+import { agreesTo } from './consent.ts'
 import { nodeId } from './ids.ts'
 import { consentedNodes, memberOf, type Membership, nextEpoch, withStanding } from './membership.ts'
 import { nodeProof } from './proof.ts'
@@ -138,4 +139,10 @@ describe('the peers of a node that consents', () => {
     expect(prepare).toMatchObject({ proposal: { epoch: 1, cause: { kind: 'no-op' } } })
     expect(prepare?.kind === 'prepare' && memberOf(prepare.proposal, b1)?.standing).toBe('voting')
   })
+})
+
+it('a node agrees to its own fence only after a kill for that epoch', () => {
+  const { members, cause } = fencing(first, 'a1')
+  const fence = nextEpoch(first, { members, cause, consented: [nodeId('a1')] })
+  expect([0, 1].map((killedEpoch) => agreesTo(agent('a1', { durable: { killedEpoch } }).state, fence))).toEqual([false, true])
 })

@@ -33,7 +33,11 @@ export async function untilBack(controls: Controls, lost: ReadonlySet<string>, n
     const seen = controls.demo.rooms.observer.progress().get(vm)
     return seen !== undefined && !nodes.has(seen.node) && seen.firstAcknowledgedAtMs !== undefined
   }
-  const isDone = await controls.until(`${expected.length} VMs to write in the other room`, () => expected.every(isBack), RECOVERY_TIMEOUT_MS)
+  const isDone = await controls.until(
+    `${expected.length} VMs to write in the other room`,
+    () => expected.every(isBack),
+    RECOVERY_TIMEOUT_MS,
+  )
   if (!isDone) controls.wrong(`not back: ${expected.filter((vm) => !isBack(vm)).join(', ')}`)
 }
 
@@ -52,7 +56,11 @@ export async function safeToUnfence(controls: Controls, nodes: readonly string[]
     const own = controls.progress.statuses().get(node)?.containment
     return own?.target === 'kill' && own.isVerified
   }
-  await controls.until(`the agents of ${nodes.join(', ')} to learn their fence and be harmless`, () => nodes.every(isKilled), RECOVERY_TIMEOUT_MS)
+  await controls.until(
+    `the agents of ${nodes.join(', ')} to learn their fence and be harmless`,
+    () => nodes.every(isKilled),
+    RECOVERY_TIMEOUT_MS,
+  )
   const isReady = (name: string): boolean => {
     const node = demo.store.get('nodes', undefined, name) as
       | { status?: { conditions?: readonly { type: string; status: string }[] } }
@@ -76,7 +84,11 @@ export function hasFenceTaint({ demo }: Controls, name: string): boolean {
 
 /** Waits until the nodes are un-fenced, untainted and voting. */
 export async function untilReturned(controls: Controls, nodes: readonly string[]): Promise<void> {
-  await controls.until(`${nodes.join(', ')} to be un-fenced`, () => nodes.every((node) => !controls.fenced().has(node)), RECOVERY_TIMEOUT_MS)
+  await controls.until(
+    `${nodes.join(', ')} to be un-fenced`,
+    () => nodes.every((node) => !controls.fenced().has(node)),
+    RECOVERY_TIMEOUT_MS,
+  )
   controls.moments.set('un-fenced', monotonicMs())
   await controls.until('our taints to be gone', () => nodes.every((node) => !hasFenceTaint(controls, node)), RECOVERY_TIMEOUT_MS)
   const isVoting = (): boolean =>

@@ -4,13 +4,14 @@ import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, 
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { afterEach, beforeAll, describe, expect, test, vi } from 'vitest'
+import { afterEach, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { createNetwork, type Network } from '../link/network.ts'
 import { createObserver, type Observer } from '../observer/observer.ts'
 import { pairReplicas } from '../storage/pair.ts'
 import { createNode, type DemoNode, type NodeEvent, type NodeOptions } from './node.ts'
 import { nodePaths } from './paths.ts'
 import { type Programs, preparePrograms } from './programs.ts'
+import { createRooms } from './rooms.ts'
 
 const shared = mkdtempSync(join(tmpdir(), 'rf-programs-'))
 let programs: Programs
@@ -397,4 +398,35 @@ describe('the observer with real VM processes', () => {
     const found = new Set(observer.judge({ survivingNode: () => 'b1' }).map((finding) => finding.type))
     expect(found).toEqual(new Set(['staleStart', 'acknowledgedRecordMissing']))
   })
+})
+
+const pets = (device: string): string =>
+  `const fs = require('node:fs'); const device = fs.openSync(${JSON.stringify(device)}, 'w')
+  fs.writeSync(device, '.'); setInterval(() => fs.writeSync(device, '.'), 100); console.log('armed')`
+
+test('the watchdog loses power with the node, and does not fire during the next boot', async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'rf-'))
+  onTestFinished(() => rmSync(directory, { recursive: true, force: true }))
+  const network = createNetwork()
+  onTestFinished(() => network.close())
+  const made = await createRooms({
+    directory,
+    network,
+    rooms: { 'room-a': ['a1'], 'room-b': [] },
+    volumes: [],
+    freeze: true,
+    agentCommand: ({ paths }) => [process.execPath, '-e', pets(paths.watchdog)],
+    node: { bootDelayMs: 1_500, watchdogTimeoutSeconds: 1 },
+  })
+  onTestFinished(() => made.stop())
+  const node = made.nodes.get('a1')
+  if (!node) throw new Error('there is no a1')
+  const events: NodeEvent[] = []
+  await node.powerOn()
+  await vi.waitFor(() => expect(readFileSync(node.paths.agentLog, 'utf8')).toContain('armed'), { timeout: 20_000 })
+  node.onEvent((event) => events.push(event))
+  await node.powerOff()
+  await node.powerOn()
+  await vi.waitFor(() => expect(events.at(-1)?.type).toBe('agentStarted'), { timeout: 20_000 })
+  expect(events.filter(({ type }) => type === 'down')).toEqual([{ type: 'down', cause: 'power' }])
 })

@@ -1,7 +1,9 @@
 /** The DRBD stand-in, two kernels over the faulty link, does what the recordings of real DRBD show. */
 import { connect } from 'node:net'
 import { afterEach, describe, expect, test } from 'vitest'
-import { closeAll, closers, frozen, open, pair, until, written } from '../../../../test/support/storage-testbed.ts'
+import { closeAll, closers, type End, frozen, open, pair, until, written } from '../../../../test/support/storage-testbed.ts'
+import { parseShow } from '../../../domain/drbd/show.ts'
+import { parseStatus } from '../../../domain/drbd/status.ts'
 import { runCommand } from './commands.ts'
 
 afterEach(closeAll)
@@ -273,4 +275,217 @@ describe('drbdsetup', () => {
     const shown = JSON.parse((await runCommand(a.kernel.resources, ['show', '--json'])).stdout) as { connections: { net: unknown }[] }[]
     expect(shown[0]?.connections[0]?.net).toMatchObject({ protocol: 'C', fencing: 'resource-and-stonith', _name: 'b1' })
   })
+})
+
+test('a Secondary that leaves is outdated, and the Primary keeps writing and reopens at once after a power loss', async () => {
+  const { network, a, b, reboot } = await pair()
+  const device = await open(a)
+  await written(device, 'one')
+  expect(await b.run('disconnect', 'pvc-1', '0')).toBe(0)
+  await written(device, 'two')
+  expect([a.state().suspendedFencing, a.state().peerDisk, b.state().disk]).toEqual([false, 'Outdated', 'Outdated'])
+  network.isolate('b1')
+  await reboot(a)
+  expect(a.state().disk).toBe('UpToDate')
+  const again = await open(a)
+  expect(again.answer).toMatchObject({ ok: true })
+  await written(again, 'three')
+  network.restore('b1')
+  await reboot(b)
+  await until(() => expect(b.state()).toMatchObject({ disk: 'UpToDate', replication: 'Established' }))
+  expect(b.resource().read()).toBe('one\ntwo\nthree\n')
+})
+
+test('if the device is not open, the remaining node is promoted briefly, and can open it at once afterwards', async () => {
+  const { a, b } = await pair()
+  expect(await a.run('primary', 'pvc-1')).toBe(0)
+  expect(await b.run('disconnect', 'pvc-1', '0')).toBe(0)
+  await until(() => expect(a.state().peerDisk).toBe('Outdated'))
+  expect(await a.run('secondary', 'pvc-1')).toBe(0)
+  const device = await open(a)
+  expect(device.answer).toMatchObject({ ok: true })
+  await written(device, 'one')
+  expect((await open(b)).answer).toMatchObject({ error: 'EROFS', reason: expect.stringContaining('(-2)') })
+})
+
+test('without that promotion, the remaining node is locked', async () => {
+  const { a, b } = await pair()
+  expect(await b.run('disconnect', 'pvc-1', '0')).toBe(0)
+  await until(() => expect(a.state().connection).not.toBe('Connected'))
+  expect((await open(a)).answer).toMatchObject({ error: 'EROFS' })
+})
+
+test('a diskless node writes to both replicas, freezes when the other room is lost, and resyncs it after resume-io', async () => {
+  const { network, a, b, diskless } = await pair({ diskless: { room: 'room-a', node: 'a2' } })
+  if (!diskless) throw new Error('there is no third node')
+  await until(() => expect([diskless.state().connection, diskless.state().third?.connection]).toEqual(['Connected', 'Connected']))
+  const device = await open(diskless)
+  await written(device, 'one')
+  expect([a.resource().read(), b.resource().read()]).toEqual(['one\n', 'one\n'])
+  expect((await open(b)).answer).toMatchObject({ error: 'EROFS' })
+
+  network.cut('room-a', 'room-b')
+  const hanging = device.write('two')
+  await frozen(diskless)
+  expect(hanging.result()).toBe('hangs')
+  await a.run('disconnect', 'pvc-1', '1', '--force')
+  await diskless.run('disconnect', 'pvc-1', '1', '--force')
+  expect(await diskless.run('resume-io', '1000')).toBe(0)
+  await until(() => expect(hanging.result()).toBe('ok'))
+  await written(device, 'three')
+  network.heal('room-a', 'room-b')
+  await a.run('connect', 'pvc-1', '1')
+  await until(() => expect(b.resource().read()).toBe('one\ntwo\nthree\n'))
+})
+
+test('a diskless node continues on the other replica after resume-io if its relay fails, and loses no write', async () => {
+  const { a, b, diskless } = await pair({ diskless: { room: 'room-a', node: 'a2' } })
+  if (!diskless) throw new Error('there is no third node')
+  await until(() => expect(diskless.state().third?.connection).toBe('Connected'))
+  const device = await open(diskless)
+  await written(device, 'one')
+  await a.kernel.close()
+  await frozen(diskless)
+  const hanging = device.write('two')
+  await until(() => expect([diskless.state().connection, diskless.state().third?.connection]).toEqual(['Connecting', 'Connected']))
+  expect(diskless.state().third?.disk).toBe('UpToDate')
+  for (const end of [b, diskless]) await end.run('disconnect', 'pvc-1', '0', '--force')
+  // Its agent has not found out yet that this replica is the newest.
+  await diskless.run('resume-io', '1000')
+  expect(hanging.result()).toBe('hangs')
+  await b.run('net-options', 'pvc-1', '0', '--fencing=dont-care')
+  await diskless.run('resume-io', '1000')
+  await until(() => expect(hanging.result()).toBe('ok'))
+  await written(device, 'three')
+  expect([b.resource().read(), diskless.state().suspendedFencing]).toEqual(['one\ntwo\nthree\n', false])
+})
+
+test('a replica notices that the diskless node in the other room is silent', async () => {
+  const { network, a, b, diskless } = await pair({ diskless: { room: 'room-b', node: 'b2' } })
+  if (!diskless) throw new Error('there is no third node')
+  await until(() => expect(diskless.state().third?.connection).toBe('Connected'))
+  await b.kernel.close()
+  await until(() => expect([a.state().third?.connection, a.state().third?.isServed]).toEqual(['Connected', true]))
+  network.cut('room-a', 'room-b')
+  await until(() => expect(a.state().third?.connection).not.toBe('Connected'))
+})
+
+test('each node reports the Primary and the diskless node in a form that the agent parses', async () => {
+  const { a, b, diskless } = await pair({ diskless: { room: 'room-a', node: 'a2' } })
+  if (!diskless) throw new Error('there is no third node')
+  await until(() => expect(diskless.state().third?.connection).toBe('Connected'))
+  const device = await open(diskless)
+  await written(device, 'one')
+  const seenBy = async ({ kernel }: typeof a) => {
+    const [resource] = parseStatus((await runCommand(kernel.resources, ['status', '--json', '--verbose', '--statistics'])).stdout)
+    const [shown] = parseShow((await runCommand(kernel.resources, ['show', '--json', '--show-defaults'])).stdout)
+    expect(shown?.connections.map(({ peer }) => peer)).toEqual(resource?.connections.map(({ peer }) => peer))
+    const peers = resource?.connections.map(({ peer, peerRole, volumes: [volume] }) => [peer, peerRole, volume?.peerDiskState])
+    return { role: resource?.role, isClient: resource?.volumes[0]?.isClient, peers }
+  }
+  const [a1, a2, b1] = [
+    ['a1', 'Secondary', 'UpToDate'],
+    ['a2', 'Primary', 'Diskless'],
+    ['b1', 'Secondary', 'UpToDate'],
+  ]
+  expect(await seenBy(diskless)).toEqual({ role: 'Primary', isClient: true, peers: [a1, b1] })
+  expect(await seenBy(a)).toEqual({ role: 'Secondary', isClient: false, peers: [b1, a2] })
+  await until(() => expect(b.state().third?.isWriter).toBe(true))
+  expect(await seenBy(b)).toEqual({ role: 'Secondary', isClient: false, peers: [a1, a2] })
+})
+
+/** A small generator of pseudo-random numbers below 1, the same for the same seed. */
+function dice(seed: number): () => number {
+  let state = seed
+  return () => {
+    state = (state * 1_103_515_245 + 12_345) % 2_147_483_648
+    return state / 2_147_483_648
+  }
+}
+
+const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms))
+
+/** Writes numbered records one after the other as a VM does; `stop` ends it after the last answer that came. */
+async function startWriter(at: End, name: string, acknowledged: string[]): Promise<{ stop: () => void }> {
+  const device = await open(at)
+  expect(device.answer).toMatchObject({ ok: true })
+  const end = new AbortController()
+  void (async () => {
+    for (let number = 1; !end.signal.aborted; number++) {
+      const line = `${name} ${number}`
+      const write = device.write(line)
+      while (!end.signal.aborted && write.result() === 'hangs') await sleep(1)
+      if (write.result() === 'ok') acknowledged.push(line)
+      if (write.result() === 'EIO') return
+    }
+  })()
+  return {
+    stop: () => {
+      end.abort()
+      device.close()
+    },
+  }
+}
+
+const isTogether = ({ connection, disk, replication }: ReturnType<End['state']>): boolean =>
+  connection === 'Connected' && disk === 'UpToDate' && replication === 'Established'
+
+test.each([1, 2, 3])('a flapping link loses no acknowledged record, and leaves two equal replicas (seed %i)', async (seed) => {
+  const { network, a, b } = await pair({ pingIntMs: 40, pingTimeoutMs: 40, connectIntMs: 20, resyncMs: 5 })
+  const roll = dice(seed)
+  const acknowledged: string[] = []
+  const writer = await startWriter(a, 'vm', acknowledged)
+  for (let round = 0; round < 12; round++) {
+    const kind = roll()
+    if (kind < 0.5) network.cut('room-a', 'room-b')
+    else if (kind < 0.7) network.cut('room-a', 'room-b', { direction: 'forward' })
+    else if (kind < 0.9) network.cut('room-b', 'room-a', { direction: 'forward' })
+    else network.setFaults('room-a', 'room-b', { delayMs: 20, lossPercent: 30 })
+    await sleep(roll() * 200)
+    network.healAll()
+    await sleep(roll() * 100)
+  }
+  await until(() => expect([isTogether(a.state()), isTogether(b.state())]).toEqual([true, true]))
+  const before = acknowledged.length
+  await until(() => expect(acknowledged.length).toBeGreaterThan(before))
+  writer.stop()
+  await until(() => expect([a.state().role, a.state().pendingWrites]).toEqual(['Secondary', 0]))
+  await until(() => expect(b.resource().read()).toBe(a.resource().read()))
+  const present = new Set(b.resource().read().split('\n'))
+  expect(acknowledged.filter((line) => !present.has(line))).toEqual([])
+})
+
+test.each([4, 5])('alternating takeovers that follow the rules lose no acknowledged record (seed %i)', async (seed) => {
+  const { network, a, b, reboot } = await pair({ pingIntMs: 40, pingTimeoutMs: 40, connectIntMs: 20, resyncMs: 5 })
+  const roll = dice(seed)
+  const acknowledged: string[] = []
+  let [primary, secondary] = [a, b]
+  let writer = await startWriter(primary, 'copy-0', acknowledged)
+  for (let round = 1; round <= 5; round++) {
+    await sleep(20 + roll() * 60)
+    const loserReboots = roll() < 0.5
+    if (roll() < 0.5) network.cut('room-a', 'room-b')
+    // By the survivor, on a healthy network or a cut one.
+    expect(await secondary.run('disconnect', 'pvc-1', String(secondary.resource().config.peer.nodeId), '--force')).toBe(0)
+    expect(secondary.state()).toMatchObject({ disk: 'UpToDate', connection: 'StandAlone' })
+    await secondary.run('net-options', 'pvc-1', String(secondary.resource().config.peer.nodeId), '--fencing=dont-care')
+    const successor = await startWriter(secondary, `copy-${round}`, acknowledged)
+    await sleep(roll() * 60)
+    // The loser: demoted or rebooted, then and only then the way back.
+    if (loserReboots) await reboot(primary)
+    else await primary.run('secondary', '--force', 'pvc-1')
+    writer.stop()
+    network.healAll()
+    await secondary.run('connect', 'pvc-1', String(secondary.resource().config.peer.nodeId))
+    await until(() => expect([isTogether(a.state()), isTogether(b.state())]).toEqual([true, true]))
+    await secondary.run('net-options', 'pvc-1', String(secondary.resource().config.peer.nodeId), '--fencing=resource-and-stonith')
+    ;[primary, secondary] = [secondary, primary]
+    writer = successor
+  }
+  writer.stop()
+  await until(() => expect(primary.state().role).toBe('Secondary'))
+  await until(() => expect(b.resource().read()).toBe(a.resource().read()))
+  const present = new Set(b.resource().read().split('\n'))
+  expect(acknowledged.filter((line) => !present.has(line))).toEqual([])
+  expect(new Set(acknowledged.map((line) => line.split(' ')[0])).size).toBe(6)
 })
