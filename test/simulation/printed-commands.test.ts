@@ -6,9 +6,10 @@ import { handleRequest } from '../../src/app/agent/requests/control.ts'
 import { createOpenRequests } from '../../src/app/agent/requests/open-requests.ts'
 import { replyText } from '../../src/app/agent/requests/request.ts'
 import { addRequestCommands } from '../../src/app/cli/requests.ts'
-import { conditionTypes } from '../../src/report/conditions/list.ts'
 import { createLog } from '../../src/lib/observe/log.ts'
 import type { Input } from '../../src/consensus/protocol/state.ts'
+import { findingsOf } from '../../src/report/check.ts'
+import { conditionTypes } from '../../src/report/conditions/catalogue.ts'
 import { applyFault } from '../../src/testbed/sim/faults/faults.ts'
 import { localMs } from '../../src/testbed/sim/node/process.ts'
 import { createWorld } from '../../src/testbed/sim/run/make-world.ts'
@@ -47,7 +48,7 @@ function printed(world: World, name: string, id?: string): string {
   const known = { ...healthy().known, state: state(), nowMs: nowMs(), storage: { ...healthy().known.storage, cut: runtime.status().cut } }
   return conditionTypes
     .filter((type) => id === undefined || type.id === id)
-    .flatMap(({ findings }) => findings(known))
+    .flatMap((type) => findingsOf(type, known))
     .map(({ reason, next }) => `${reason}; ${next}`)
     .join('\n')
 }

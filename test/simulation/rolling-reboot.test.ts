@@ -29,7 +29,7 @@ function worldOf(size: number): World {
 function isAllowed(world: World, node: SimNode): boolean {
   const { state, storage, name } = node
   if (!state || !storage) return false
-  return rebootAnswer(state, { reported: storage.runtime.reported, own: storage.runtime.facts()?.own }, name, localMs(world, node))
+  return rebootAnswer({ state, nowMs: localMs(world, node), reported: storage.runtime.reported, own: storage.runtime.facts()?.own }, name)
     .isAllowed
 }
 

@@ -1,11 +1,12 @@
 /** What an agent knows in a healthy cluster, for tests of conditions and of the surfaces that print them. */
 import { statusOf } from '../../src/app/agent/queries/status.ts'
 import type { AgentFacts } from '../../src/report/conditions/agent-facts.ts'
-import { conditionTypes } from '../../src/report/conditions/list.ts'
-import { createTracker } from '../../src/report/conditions/tracker.ts'
+import { conditionTypes } from '../../src/report/conditions/catalogue.ts'
 import { createMetrics } from '../../src/lib/observe/metrics.ts'
 import { SPOKEN } from '../../src/consensus/protocol/formats.ts'
 import { agreedOf, defaultTimings } from '../../src/consensus/protocol/timings.ts'
+import { ConditionTracker } from '../../src/report/conditions/tracker.ts'
+import { testEnv } from './env.ts'
 import { type Agent, agent, first, heartbeat } from './protocol-states.ts'
 
 export const AT_MS = 10_000
@@ -22,15 +23,12 @@ export const volume = {
 
 export const setup = (more: object = {}) => ({ kind: 'setup', formats: SPOKEN, times: agreedOf(defaultTimings), ...more }) as const
 
-const OUTSIDE = [{ room: 'outside' }]
-
-/** The coordinator's count of a cluster whose control plane runs in neither room. */
+/** The coordinator's count of a cluster that has nothing against the loss of either room. */
 export const counted = (more: Partial<AgentFacts['count']> = {}): NonNullable<AgentFacts['count']> => ({
   protection: { at: '', rooms: [], vms: [] },
-  unplacedPods: {},
   unguarded: [],
-  controlPlane: { etcd: OUTSIDE, apiServers: OUTSIDE },
   ...more,
+  problems: { a: [], b: [], ...more?.problems },
 })
 
 /** What a1 knows in a healthy cluster. */
@@ -84,17 +82,16 @@ export function testTracker(types = conditionTypes, isCoordinator = false) {
   const events: object[] = []
   const metrics = createMetrics()
   let nowMs = 0
-  const track = createTracker({
-    types,
+  const env = testEnv({
     isoTime: () => new Date(nowMs).toISOString(),
-    isCoordinator: () => isCoordinator,
-    events: { write: (event) => void events.push(event) },
+    events: { write: (event: object) => void events.push(event) } as never,
     log: { warn: (_fields: object, text: string) => void logged.push(text) } as never,
     metrics,
   })
+  const tracker = new ConditionTracker(env, types, () => isCoordinator)
   const review = (known: AgentFacts) => {
     nowMs = known.nowMs
-    return track(known)
+    return tracker.review(known)
   }
   return { review, logged, events, metrics }
 }
@@ -103,5 +100,5 @@ export function testTracker(types = conditionTypes, isCoordinator = false) {
 export function statusIn(state: AgentFacts['state'], nowMs: number, more: object = {}) {
   const known = { ...healthy().known, state, nowMs, ...more }
   const shell = { version: '1.2.3+0123abcd', agents: [], lastVeto: undefined, operatorWork: [] }
-  return statusOf(state, nowMs, { conditions: testTracker().review(known), ...shell, ...known })
+  return statusOf({ conditions: testTracker().review(known), ...shell, ...known })
 }

@@ -8,23 +8,15 @@ import { remainsOf } from '../../domain/config/last-valid.ts'
 import { readConfigurationText } from '../../domain/config/load.ts'
 import type { Configuration } from '../../domain/config/schema.ts'
 import { commit, fullVersion, version } from '../../domain/config/version.ts'
-import { networkFenceRules } from '../../domain/failover/executor/rbac.ts'
 import { withOwnFences } from '../../domain/failover/fence/fence-object.ts'
-import { isAnyClosed } from '../../domain/failover/fence/network-fence.ts'
 import { DurableError } from '../../lib/disk/state-file.ts'
 import { CredentialsError } from '../../lib/kubernetes/credentials.ts'
 import { createLog } from '../../lib/observe/log.ts'
 import { createMetrics, describeAgent } from '../../lib/observe/metrics.ts'
 import { startObserveServer } from '../../lib/observe/server.ts'
 import { isoTime, nowMs, sleep } from '../../lib/time/clock.ts'
-import type { AgentFacts } from '../../report/conditions/agent-facts.ts'
-import type { Condition } from '../../report/conditions/condition.ts'
-import { checkAll } from '../../report/conditions/report.ts'
-import { hasHostAgent } from '../boot-guard/host-agent.ts'
 import { REVIEW_MS } from './agent.ts'
-import { createConditions, createFactCollector, rebootOf, storedFindings } from './collect-facts.ts'
 import { type AgentContext, apiServersFor, createAgentContext, createClient, readBootId } from './context.ts'
-import { showFences } from './fences/failovers.ts'
 import { type RunningAgent, UNEXPECTED } from './guard/inert.ts'
 import { reportReset } from './guard/reset.ts'
 import { explain, supportReport } from './journal/explain.ts'
@@ -35,10 +27,9 @@ import { TICK_MS } from './loop.ts'
 import { createDeafness } from './peers/network.ts'
 import { createFindMoved, watchAbsentAgents } from './peers/silent-peers.ts'
 import { announceExit, announceStart, runInertAgent } from './presence.ts'
-import { createFencesRead, lackingRights, placedVms, planReturn } from './queries/cluster-reads.ts'
-import { drill } from './queries/drill.ts'
-import { httpStatus, readinessOf, showBmcs, statusOf, updateMetrics } from './queries/status.ts'
-import type { Report } from './report/report.ts'
+import { createFencesRead, placedVms, planReturn } from './queries/cluster-reads.ts'
+import { httpStatus, readinessOf } from './queries/status.ts'
+import { Reporter } from './reporter.ts'
 import { controlSocket, handleRequest, startControl } from './requests/control.ts'
 import { type ConfigurationSource, rejectionText, trackConfiguration } from './state/configuration-source.ts'
 import { createFollowLabel } from './state/membership-source.ts'
@@ -103,13 +94,12 @@ export async function runAgent(
   }
   const probe = startProbe(context, subsystems)
   if (env.state().process.containment.target !== 'none') guard.contain(env.state().process.containment.target)
-  const { known, review, report } = createFactCollector(context, subsystems, probe)
-  const conditions = createConditions(context, subsystems, { known, report })
-  const pulse = startPulse(context, subsystems, review, conditions)
-  void announceStart(context, env, known)
+  const reporter = new Reporter(context, subsystems, probe)
+  const pulse = startPulse(context, subsystems, reporter)
+  void announceStart(context, env, () => reporter.facts())
   if (guard.lastReset !== undefined)
     void reportReset(guard.lastReset, { ...context, node: configuration.node, isoTime, sleep, signal: context.stopping.signal })
-  const servers = await startServers(context, { ...subsystems, report }, known, conditions)
+  const servers = await startServers(context, subsystems, reporter)
   log.info({ port: servers.observePort, addresses: context.self.addresses }, 'agent runs')
   const stop = async (isPaused = false): Promise<void> => stopInOrder(context, subsystems, { probe, pulse, servers, isPaused })
   return {
@@ -154,8 +144,7 @@ interface Pulse {
 function startPulse(
   { configuration, source, self, client, network, log }: AgentContext,
   { agent, env, coordinator, bmcs }: Subsystems,
-  reviewKnown: () => void,
-  reviewConditions: () => unknown,
+  reporter: Reporter,
 ): Pulse {
   const findMoved = createFindMoved({ ...env, isCoordinator: coordinator.isActive, introduce: network.introduce })
   const followLabel = createFollowLabel({ client, node: self.node, roomLabel: configuration.cluster.roomLabel, log }, env)
@@ -171,10 +160,10 @@ function startPulse(
     followLabel()
     saveConfiguration()
     network.probe()
-    reviewKnown()
+    reporter.review()
     deafness.review()
   }, REVIEW_MS)
-  const conditions = setInterval(reviewConditions, CONDITIONS_EVERY_MS)
+  const conditions = setInterval(() => reporter.reviewConditions(), CONDITIONS_EVERY_MS)
   return {
     stop: () => {
       clearInterval(tick)
@@ -184,60 +173,28 @@ function startPulse(
   }
 }
 
-type Served = Subsystems & { readonly report: Report }
-
-/** Gauges are computed only when they are scraped. */
-function numbersNow(context: AgentContext, subsystems: Served, known: AgentFacts): Promise<string> {
-  const [{ network, metrics }, { env, coordinator, bmcs, report }] = [context, subsystems]
-  report.show(known)
-  showFences(metrics, coordinator.failovers.statuses, env.configuration.failover, isoTime())
-  metrics.packetsDropped.reset()
-  metrics.packetsDropped.inc(network.transport.dropped())
-  updateMetrics(metrics, env.state(), network.transport.stats(), known.storage, nowMs())
-  metrics.rebootAllowed.set(rebootOf(context, subsystems, context.self.node).isAllowed ? 1 : 0)
-  showBmcs(metrics, env.state(), bmcs.status())
-  return metrics.registry.metrics()
-}
-
 interface Servers {
   readonly observePort: number
   readonly stop: () => Promise<unknown>
 }
 
 /** Starts the metrics port and the control socket. */
-async function startServers(
-  context: AgentContext,
-  subsystems: Served,
-  known: () => AgentFacts,
-  conditions: () => readonly Condition[],
-): Promise<Servers> {
-  const { configuration, client, stopping, log, keptLog, recorder, operatorWork } = context
-  const { env, coordinator, storage, verdicts, datastore, guard, report } = subsystems
+async function startServers(context: AgentContext, subsystems: Subsystems, reporter: Reporter): Promise<Servers> {
+  const { configuration, client, stopping, log, keptLog, recorder } = context
+  const { env, coordinator, storage, datastore, guard } = subsystems
   const { state } = env
   const { rejection } = context.source
-  const status = () =>
-    statusOf(state(), nowMs(), {
-      ...known(),
-      conditions: conditions(),
-      lastVeto: verdicts.lastVeto(),
-      operatorWork: operatorWork.inForce(state().durable.membership),
-    })
+  const { report } = reporter
+  const status = () => reporter.status()
+  const check = async () => reporter.check()
   const observe = await startObserveServer({
     host: configuration.observe.host,
     port: configuration.observe.port,
-    metrics: () => numbersNow(context, subsystems, known()),
+    metrics: () => reporter.metrics(),
     status: () => httpStatus(status(), configuration.observe.isStatusDetailed),
     readiness: () => (rejection ? { isReady: false, text: rejectionText(rejection) } : readinessOf(state(), nowMs())),
     onEnd: (error) => log.error({ error }, 'the thread that answers on the port for metrics has ended: another one begins'),
   })
-  const moreRights = isAnyClosed(configuration.networkFence.classes) ? networkFenceRules : []
-  const check = async (): Promise<unknown> =>
-    checkAll({
-      ...known(),
-      lackingRights: await lackingRights(client, stopping.signal, moreRights),
-      storedMismatches: await storedFindings(context, state),
-      hasHostAgent: await hasHostAgent(configuration.stateDirectory),
-    })
   const handling = {
     open: coordinator.requests.open,
     nowMs,
@@ -257,14 +214,11 @@ async function startServers(
       '/watchdog-test': guard.watchdog.tested,
       '/events': keptLog.read,
       '/fences': createFencesRead({ client, nowMs, signal: stopping.signal }),
-      '/drill': async (room) =>
-        report
-          .refresh()
-          .then(async () => drill(room, { client, configuration, known: known(), storageFacts: storage.facts(), signal: stopping.signal })),
+      '/drill': async (room) => reporter.drill(room),
       '/report': async () => supportReport({ client, keptLog, signal: stopping.signal, status, check }),
       '/rebalance': async () => planReturn(client, state(), configuration.cluster.roomLabel, stopping.signal),
       '/vms': async () => placedVms(client, state(), stopping.signal),
-      '/check-reboot': (node) => rebootOf(context, subsystems, node),
+      '/check-reboot': (node) => reporter.mayReboot(node),
       '/record': async (fence) => ({ text: await recorder.read(fence) }),
       '/explain': async (name) => explain(name, { client, keptLog, report, signal: stopping.signal }),
     },
@@ -295,12 +249,12 @@ async function stopInOrder(
     log,
     keptLog,
   } = context
-  const { env, storage, guard, capacity, datastore, bmcs } = subsystems
+  const { env, storage, guard, datastore, bmcs } = subsystems
   const isWithHost = !configuration.isDryRun && (await guard.isHostStopping())
   const send = transport.send.bind(transport)
   const isLeft = await exitInOrder({ ...subsystems, ...env, send, handOverKeys: () => keyRing.handOver() }, isWithHost)
   stopping.abort()
-  for (const part of [pulse, probe, capacity, guard]) part.stop()
+  for (const part of [pulse, probe, guard]) part.stop()
   if (isLeft && !isPaused && !isWithHost && !context.isOnHost && env.state().process.containment.target === 'none')
     await announceExit(context, env.state())
   await sleep(LAST_PACKETS_MS)

@@ -16,7 +16,6 @@ import { createHost } from '../../domain/drbd/runtime/host.ts'
 import { PodVolumes } from '../../domain/drbd/runtime/pod-volumes.ts'
 import { StorageRuntime } from '../../domain/drbd/runtime/storage.ts'
 import type { Env } from '../../domain/env.ts'
-import { type CapacityCount, createCapacityCount } from '../../domain/failover/capacity/capacity.ts'
 import { fenceId } from '../../domain/failover/fence/names.ts'
 import { createPowerSwitches, type PowerSwitches } from '../../domain/power/switches.ts'
 import { isKubeError, isTransient } from '../../lib/kubernetes/errors.ts'
@@ -34,7 +33,6 @@ import { mayReleaseVolumes } from './queries/cluster-reads.ts'
 
 export interface Subsystems extends Pick<Agent, 'env' | 'storage' | 'guard' | 'coordinator' | 'datastore'> {
   readonly agent: Agent
-  readonly capacity: CapacityCount
   readonly verdicts: Verdicts
   readonly bmcs: PowerSwitches
 }
@@ -111,16 +109,6 @@ export function createSubsystems(context: AgentContext): Subsystems {
   const { env, storage, guard, coordinator, datastore } = agent
   const { state, feed } = env
   const bmcs = createPowerSwitches({ ...env, plugins, onOrder: createPowerEvents(env) })
-  const capacity = createCapacityCount({
-    client,
-    nowMs,
-    everyMs: configuration.failover.capacityEveryMs,
-    roomLabel: configuration.cluster.roomLabel,
-    membership: () => state().durable.membership,
-    isMine: () => coordinator.isActive() && state().process.isApiReachable && coordinator.failovers.underWay().length === 0,
-    log,
-    metrics,
-  })
   network.transport.onMessage((received) => {
     const { from, incarnation, path, atMs } = received
     if (!isCopied(state(), from, incarnation)) network.heardOnMs.set(`${from} ${path}`, atMs)
@@ -128,7 +116,7 @@ export function createSubsystems(context: AgentContext): Subsystems {
   })
   network.onCopied((node, incarnation) => feed({ kind: 'copied', node, incarnation }))
   network.setMembers(state().durable.membership)
-  return { agent, env, storage, guard, coordinator, datastore, capacity, verdicts, bmcs }
+  return { agent, env, storage, guard, coordinator, datastore, verdicts, bmcs }
 }
 
 function firstState({ configuration, self, opened }: AgentContext): State {

@@ -9,8 +9,7 @@ import {
 } from '../../domain/config/load.ts'
 import { parseYamlDocuments } from '../../domain/config/yaml-file.ts'
 import { readLimitedStream } from '../../lib/disk/files.ts'
-import { type CheckFinding, fail, warn } from '../../report/conditions/check-line.ts'
-import { type CheckResult, judged } from '../../report/conditions/report.ts'
+import { type CheckResult, fail, type Finding, runChecks, warn } from '../../report/check.ts'
 
 /** The DaemonSet sets these. */
 const EXAMPLE_POD = { NODE_NAME: 'example-node', NODE_IP: '192.0.2.1' }
@@ -28,7 +27,7 @@ function warningsOf(text: string): readonly string[] {
   return (embedded.length === 0 ? [text] : embedded).flatMap((one) => checkConfiguration(one, { ...EXAMPLE_POD, ...process.env }).warnings)
 }
 
-function findingsIn(text: string): readonly CheckFinding[] {
+function findingsIn(text: string): readonly Finding[] {
   try {
     return warningsOf(text).map((warning) => warn(warning, 'agents accept this; see docs/reference/configuration.md'))
   } catch (error) {
@@ -43,5 +42,5 @@ export async function checkFile(file: string): Promise<readonly CheckResult[]> {
   if (text.trim() === '') throw new Error(`${file === '-' ? 'The input' : file} is empty.`)
   const findings = findingsIn(text)
   const claim = `${file === '-' ? 'the input' : file} is ${findings.some(({ level }) => level === 'fail') ? 'not valid' : 'valid'}`
-  return judged([{ group: 'configuration', claim, findings: () => findings }], undefined)
+  return runChecks([{ id: 'ConfigurationInvalid', group: 'configuration', claim, findings: () => findings }], undefined)
 }

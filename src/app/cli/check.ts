@@ -1,5 +1,6 @@
 /** `roomfence check` in its three forms: of a file, of a cluster before the installation, and of a running agent. */
-import { type CheckResult, checkText, exitCodeOf } from '../../report/conditions/report.ts'
+import { type CheckResult, checkText, exitCodeOf, runChecks } from '../../report/check.ts'
+import { preflightChecks } from '../../report/preflight/checks.ts'
 import type { AgentStatus } from '../agent/queries/status.ts'
 import { type InstallStep, stepBeforeAgents, stepText, stepWithAgents } from './install-step.ts'
 import type { PreflightArguments } from './preflight.ts'
@@ -18,9 +19,9 @@ async function check(options: CheckOptions): Promise<Checked> {
     return { results: await checkFile(options.file), step: undefined }
   }
   if (options.pre === true) {
-    const { runPreflight } = await import('./preflight.ts')
-    const { results, cluster } = await runPreflight(options)
-    return { results, step: stepBeforeAgents(cluster) }
+    const { readClusterFor } = await import('./preflight.ts')
+    const cluster = await readClusterFor(options)
+    return { results: runChecks(preflightChecks, cluster), step: stepBeforeAgents(cluster) }
   }
   const [results, status] = await Promise.all([askAgent(options.config, '/check'), askAgent(options.config, '/status')])
   return { results: results as readonly CheckResult[], step: stepWithAgents(status as AgentStatus) }

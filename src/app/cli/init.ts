@@ -6,7 +6,7 @@ import { loadConfiguration } from '../../domain/config/load.ts'
 import { createKubeClient, type KubeClient } from '../../lib/kubernetes/client.ts'
 import { kubeconfigCredentials, serviceAccountCredentials } from '../../lib/kubernetes/credentials.ts'
 import { nodeView, paths } from '../../lib/kubernetes/resources.ts'
-import { defaultPreferredRoom } from '../../report/preflight/preflight-lines.ts'
+import { defaultPreferredRoom } from '../../report/preflight/checks.ts'
 import { createKey, initialise } from '../agent/genesis/init.ts'
 import { printLine } from './options.ts'
 

@@ -2,11 +2,10 @@ import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { AT_MS, healthy, statusIn, volume } from '../../../test/support/known.ts'
 import { defaultPiraeus } from '../../../test/support/piraeus.ts'
+import { pod } from '../../../test/support/preflight.ts'
 import { fencing, first, unfencing } from '../../../test/support/protocol-states.ts'
-import { fail, warn } from '../../report/conditions/check-line.ts'
-import { judged } from '../../report/conditions/report.ts'
-import type { DrbdResource } from '../../report/preflight/linstor-lines.ts'
-import type { NeighbourPod } from '../../report/preflight/neighbour-lines.ts'
+import { fail, runChecks, warn } from '../../report/check.ts'
+import type { DrbdResource } from '../../report/preflight/read-linstor.ts'
 import { checkedText } from './check.ts'
 import { stepBeforeAgents, stepWithAgents } from './install-step.ts'
 
@@ -14,12 +13,14 @@ const rooms = new Map(['a1', 'a2', 'b1'].map((node) => [node, node.slice(0, 1)])
 const replicasOn = (nodes: readonly string[]) =>
   ({ replicas: nodes.map((node) => ({ node, hasData: true, isTieBreaker: false })) }) as unknown as DrbdResource
 
+const AGENT = { 'app.kubernetes.io/name': 'roomfence', 'app.kubernetes.io/component': 'agent' }
+
 const before = ({ podNetwork = [] as string[], volumes = [['a1', 'b1']], isAgent = false }) =>
   stepBeforeAgents({
     rooms,
     roomLabel: 'zone',
-    pods: [{ isAgent } as NeighbourPod],
-    linstor: { problem: undefined, nodes: [], podNetwork, resources: volumes.map(replicasOn) },
+    pods: [...podNetwork.map((name) => pod(name)), ...(isAgent ? [pod('agent', {}, AGENT)] : [])],
+    linstor: { problem: undefined, nodes: [], resources: volumes.map(replicasOn) },
   })
 
 function after({ membership = first, isDryRun = false, hasFreezeMode = true }) {
@@ -35,7 +36,7 @@ test('check leads through every step of the install page that follows the first 
   const page = readFileSync(new URL('../../../docs/install.md', import.meta.url), 'utf8')
   const headings = [...page.matchAll(/^## (\d\. .+)$/gm)].map(([, heading]) => heading)
   const steps = [
-    before({ podNetwork: ['satellite-a1'] }),
+    before({ podNetwork: ['linstor-satellite.a1'] }),
     before({}),
     after({ membership: alone, isDryRun: true, hasFreezeMode: false }),
     after({ isDryRun: true, hasFreezeMode: false }),
@@ -66,13 +67,16 @@ test('no step is printed during a fence, or after a whole room was fenced and ha
 
 test('a failing line comes before the next step, and a warning does not', () => {
   const textWith = (finding: typeof warn): string =>
-    checkedText({ results: judged([{ group: 'rooms', claim: 'c', findings: () => [finding('r', 'n')] }], undefined), step: before({}) })
+    checkedText({
+      results: runChecks([{ id: 'Example', group: 'rooms', claim: 'c', findings: () => [finding('r', 'n')] }], undefined),
+      step: before({}),
+    })
   expect(textWith(fail)).toMatch(/1 fail\n\nNext step: fix each line that fails, and check again\.\n$/)
   expect(textWith(warn)).toMatch(/0 fail\n\nNext step: install .*\nSee "4\. Install in dry run" in docs\/install\.md\.\n$/)
 })
 
 test('step 3 is not skipped while Piraeus needs a change, or while nothing is known about LINSTOR', () => {
-  const unread = { rooms, roomLabel: 'zone', pods: [], linstor: { problem: 'no answer', nodes: [], podNetwork: [], resources: [] } }
+  const unread = { rooms, roomLabel: 'zone', pods: [], linstor: { problem: 'no answer', nodes: [], resources: [] } }
   expect(stepBeforeAgents(unread).action).toContain('--linstor')
   expect(stepBeforeAgents({ ...unread, piraeus: defaultPiraeus() }).action).toContain('roomfence piraeus')
 })

@@ -1,6 +1,7 @@
 /** The step of docs/install.md that comes next, for the last lines of `roomfence check`. Pure. */
 import { areSatellitesPrepared, classesSpanningRooms } from '../../domain/piraeus/plan.ts'
-import type { Cluster } from '../../report/preflight/preflight-lines.ts'
+import type { Cluster } from '../../report/preflight/cluster.ts'
+import { satellitesInPodNetwork } from '../../report/preflight/linstor.ts'
 import type { AgentStatus } from '../agent/queries/status.ts'
 
 export interface InstallStep {
@@ -11,10 +12,10 @@ export interface InstallStep {
 
 export const stepText = ({ heading, action }: InstallStep): string => `Next step: ${action}\nSee "${heading}" in docs/install.md.\n`
 
-type Storage = Pick<Cluster, 'linstor' | 'piraeus' | 'rooms' | 'roomLabel'>
+type Storage = Pick<Cluster, 'linstor' | 'piraeus' | 'rooms' | 'roomLabel' | 'pods'>
 
 /** What remains of step 3. A site may keep single volumes in one room on purpose, so one volume with a replica in each room is enough. */
-function storageAction({ linstor, piraeus, rooms, roomLabel }: Storage): string | undefined {
+function storageAction({ linstor, piraeus, rooms, roomLabel, pods }: Storage): string | undefined {
   if (typeof piraeus === 'object' && !(areSatellitesPrepared(piraeus) && classesSpanningRooms(piraeus, roomLabel).length > 0))
     return 'run roomfence piraeus, and apply the change that it prints.'
   if (linstor === undefined) return undefined
@@ -22,15 +23,19 @@ function storageAction({ linstor, piraeus, rooms, roomLabel }: Storage): string 
   const roomCounts = linstor.resources.map(
     ({ replicas }) => new Set(replicas.filter(({ hasData }) => hasData).map(({ node }) => rooms.get(node))).size,
   )
-  const isPrepared = linstor.podNetwork.length === 0 && (roomCounts.length === 0 || roomCounts.some((count) => count > 1))
+  const isPrepared = satellitesInPodNetwork(pods).length === 0 && (roomCounts.length === 0 || roomCounts.some((count) => count > 1))
   return isPrepared ? undefined : "give DRBD the hosts' network, and each volume a replica in both rooms."
 }
 
 /** For `check --pre`. It cannot see whether the agents are armed, so it leaves the later steps to them. */
-export function stepBeforeAgents(cluster: Storage & Pick<Cluster, 'pods'>): InstallStep {
+export function stepBeforeAgents(cluster: Storage): InstallStep {
   const action = storageAction(cluster)
   if (action !== undefined) return { heading: '3. Prepare Piraeus', action }
-  if (cluster.pods?.some(({ isAgent }) => isAgent) !== true)
+  if (
+    !cluster.pods.some(
+      ({ labels }) => labels['app.kubernetes.io/name'] === 'roomfence' && labels['app.kubernetes.io/component'] === 'agent',
+    )
+  )
     return { heading: '4. Install in dry run', action: 'install the chart with config.isDryRun=true.' }
   const heading = cluster.linstor?.isFreezing === true ? '7. Turn on freeze mode' : '4. Install in dry run'
   return { heading, action: 'roomfence is installed, so ask an agent: kubectl roomfence check' }

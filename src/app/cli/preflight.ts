@@ -4,9 +4,8 @@ import { readSmallFile } from '../../lib/disk/files.ts'
 import { createKubeClient } from '../../lib/kubernetes/client.ts'
 import { kubeconfigCredentials } from '../../lib/kubernetes/credentials.ts'
 import { isKubeError } from '../../lib/kubernetes/errors.ts'
-import type { CheckResult } from '../../report/conditions/report.ts'
-import type { Cluster } from '../../report/preflight/preflight-lines.ts'
-import { judgeCluster, readForPreflight } from '../../report/preflight/preflight.ts'
+import type { Cluster } from '../../report/preflight/cluster.ts'
+import { readForPreflight } from '../../report/preflight/read-cluster.ts'
 import { defaultKubeconfig } from './options.ts'
 
 export interface PreflightArguments {
@@ -21,23 +20,14 @@ export interface PreflightArguments {
 
 const listOf = (text = ''): readonly string[] => text.split(/[\s,]+/).filter((word) => word !== '')
 
-export async function runPreflight({
-  kubeconfig = defaultKubeconfig(),
-  context,
-  roomLabel,
-  linstor: url,
-  linstorSecret: file,
-  etcdRooms,
-  apiServerRooms,
-}: PreflightArguments): Promise<{ readonly results: readonly CheckResult[]; readonly cluster: Cluster }> {
+export async function readClusterFor(options: PreflightArguments): Promise<Cluster> {
+  const { kubeconfig = defaultKubeconfig(), context, roomLabel, linstor: url, linstorSecret: file, etcdRooms, apiServerRooms } = options
   const linstor =
     url === undefined ? undefined : linstorAt({ url, secret: file === undefined ? undefined : readSmallFile(file).toString() })
   const client = createKubeClient({ credentials: kubeconfigCredentials(kubeconfig, context) })
   try {
-    const read = await readForPreflight(client, roomLabel, true, linstor?.ask)
     const stated = { etcd: listOf(etcdRooms), apiServers: listOf(apiServerRooms) }
-    const cluster = { ...read, controlPlane: { found: read.controlPlane?.found, stated, hasTakeover: etcdRooms === 'takeover' } }
-    return { results: judgeCluster(cluster), cluster }
+    return await readForPreflight(client, { roomLabel, stated, hasTakeover: etcdRooms === 'takeover' }, linstor?.ask)
   } catch (cause) {
     if (!isKubeError(cause)) throw cause
     throw new Error(`${cause.message}. Check that kubectl can list Nodes and pods with the same kubeconfig and context.`, { cause })

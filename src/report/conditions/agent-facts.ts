@@ -1,26 +1,25 @@
 /** Everything that conditions are evaluated against. Pure. */
 import type { Member } from '../../consensus/protocol/membership.ts'
-import type { State } from '../../consensus/protocol/state.ts'
 import type { ApiReachability } from '../../consensus/wire/api-probe.ts'
 import type { ClockRate } from '../../consensus/wire/probe.ts'
 import type { StorageStatus } from '../../domain/drbd/runtime/storage-status.ts'
-import type { StatedControlPlane } from '../../domain/failover/capacity/control-plane.ts'
 import type { OperatorNeed, RecordedReturn, Stall } from '../../domain/failover/fence/fence.ts'
 import type { VmInventory } from '../../domain/failover/outcome/vm-outcome.ts'
 import type { Losses } from '../../domain/failover/outcome/losses.ts'
-import type { CheckFinding } from './check-line.ts'
-import type { LossFacts } from './room-loss.ts'
+import type { Protection } from '../../domain/failover/outcome/protection.ts'
+import type { Finding } from '../check.ts'
+import { assessRoomLoss, type LossFacts, type RoomLoss, roomsIn } from '../room-loss/assess.ts'
+import type { RoomProblem } from '../room-loss/problems.ts'
 
 export interface AgentFacts extends LossFacts {
-  readonly state: State
-  readonly nowMs: number
+  /** The coordinator's count in this epoch, if this agent has it. */
+  readonly count: Omit<ClusterCount, 'epoch'> | undefined
   readonly configured: {
     /** Why the configuration file was rejected, if the agent runs on its last valid one. */
     readonly error: string | undefined
     readonly warnings: readonly string[]
     readonly apiServerRooms: readonly string[]
     readonly hasWitness: boolean
-    readonly controlPlane?: StatedControlPlane
     /** The timeout that the watchdog would have if it were opened now. */
     readonly watchdogMs: () => number | undefined
     readonly kubeletStatusMs?: () => number | undefined
@@ -81,7 +80,17 @@ export interface AgentFacts extends LossFacts {
   readonly withoutNewKey?: readonly string[]
   readonly lastSave?: { readonly tookMs: number; readonly failure: string | undefined }
   /** Only `roomfence check` reads the stored state. */
-  readonly storedMismatches?: readonly CheckFinding[]
+  readonly storedMismatches?: readonly Finding[]
+}
+
+/** What the coordinator finds by reading the whole cluster. It publishes this, so that every agent gives the same answer. */
+export interface ClusterCount {
+  readonly epoch: number
+  readonly protection: Protection | undefined
+  /** What the cluster has against the loss of each room. */
+  readonly problems: Readonly<Record<string, readonly RoomProblem[]>>
+  /** Non-members that run VMs or StatefulSet pods. */
+  readonly unguarded: readonly string[]
 }
 
 export interface OtherAgent {
@@ -110,3 +119,6 @@ interface ClockStep {
 /** The other unfenced members. */
 export const peersOf = ({ state }: AgentFacts): readonly Member[] =>
   (state.durable.membership?.members ?? []).filter(({ node, standing }) => node !== state.self.node && standing !== 'fenced')
+
+export const roomLosses = (known: LossFacts & Pick<AgentFacts, 'count'>): readonly RoomLoss[] =>
+  roomsIn(known.state).map((room) => assessRoomLoss(room, known.count?.problems[room], known))

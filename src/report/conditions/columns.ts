@@ -18,3 +18,5 @@ export function inColumns(rows: readonly (readonly string[])[]): readonly string
       .trimEnd(),
   )
 }
+
+export const secondsAgo = (atMs: number, nowMs: number): string => `${Math.round((nowMs - atMs) / 1000)} s ago`

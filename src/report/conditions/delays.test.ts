@@ -1,7 +1,8 @@
 import { expect, test } from 'vitest'
 import { healthy } from '../../../test/support/known.ts'
+import { checkText } from '../check.ts'
+import { checkAll } from './catalogue.ts'
 import { deadNodeDelay } from './delays.ts'
-import { checkAll, checkText } from './report.ts'
 
 function textWith(watchdogMs: number, kubeletStatusMs: number): string {
   const { made, known } = healthy()

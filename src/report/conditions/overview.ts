@@ -11,10 +11,10 @@ import { fullName } from '../../domain/failover/fence/names.ts'
 import type { Incident } from '../../domain/failover/outcome/losses.ts'
 import type { Protection } from '../../domain/failover/outcome/protection.ts'
 import type { Advice } from '../../lib/problem.ts'
-import type { AgentFacts } from './agent-facts.ts'
+import type { RoomLoss } from '../room-loss/assess.ts'
+import { type AgentFacts, roomLosses } from './agent-facts.ts'
 import { adviceLines, inColumns } from './columns.ts'
 import type { Condition } from './condition.ts'
-import { lossLines, type RoomLoss, roomLosses } from './room-loss.ts'
 import { type Site, type SiteNode, siteOf, type SiteRoom, VM_STATES } from './site.ts'
 import { durationText, incidentLines, plural, protectionLines } from './vm-lines.ts'
 
@@ -165,12 +165,12 @@ function blindSpot({ state, lossesProblem, inventory }: AgentFacts, { rooms }: S
 }
 
 export function overviewOf(known: AgentFacts, conditions: readonly Condition[]): Overview {
-  const { state, nowMs, losses, stalls = [] } = known
+  const { state, losses, stalls = [] } = known
   const site = siteOf(known)
   const facts = {
     node: state.self.node,
     site,
-    roomLosses: roomLosses(state, known, nowMs),
+    roomLosses: roomLosses(known),
     incidents: losses?.incidents ?? [],
     stalls: stalls.slice(-MAX_LISTED_STALLS),
   }
@@ -222,6 +222,17 @@ export function overviewOf(known: AgentFacts, conditions: readonly Condition[]):
 }
 
 // The overview as text, for `roomfence status` and for the published status. Pure.
+
+/** One line per room, followed by the reasons for a "no". */
+export function lossLines(losses: readonly RoomLoss[]): readonly string[] {
+  if (losses.length === 0) return ['No room may be lost yet: roomfence has not begun. Next: roomfence init']
+  return losses.flatMap(({ room, isFenced, verdict, obstacles, unknowns }) => [
+    `May room ${room} be lost now? ${isFenced ? 'It is fenced already: nothing runs there.' : VERDICT_WORDS[verdict]}`,
+    ...adviceLines(obstacles.length > 0 ? obstacles : unknowns),
+  ])
+}
+
+const VERDICT_WORDS = { yes: 'Yes.', no: 'NO:', unknown: 'Unknown:' } as const
 
 /** The VMs that do not run, except those that an incident lists. */
 function vmLines({ site, incidents }: Overview, maxRows: number): readonly string[] {

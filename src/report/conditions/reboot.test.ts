@@ -22,12 +22,10 @@ function obstacles({ membership = withoutWitness, heard = ['a2', 'b1', 'b2'], re
   for (const peer of heard) a1.hear(peer, heartbeat(membership), NOW_MS)
   ackedBy(a1, heard, NOW_MS)
   const reported = (name: string) => (name in reports ? reports[name] : [])
-  return rebootAnswer(
-    a1.state,
-    { reported: (name) => (name === 'a1' ? undefined : reported(name)), own: reported('a1'), ...facts },
-    node,
-    NOW_MS,
-  ).obstacles.map(({ code, reason }) => `${code}: ${reason}`)
+  const known = { state: a1.state, nowMs: NOW_MS, own: reported('a1'), ...facts }
+  return rebootAnswer({ ...known, reported: (name) => (name === 'a1' ? undefined : reported(name)) }, node).obstacles.map(
+    ({ code, reason }) => `${code}: ${reason}`,
+  )
 }
 
 test('a node of a healthy cluster may go, and a wrong name may not', () => {

@@ -1,6 +1,5 @@
 /** Whether a node may be rebooted now (docs/operations.md, "Reboot tools"). Pure. */
-import { contactOf, isHeard } from '../../consensus/protocol/contact.ts'
-import type { NodeId } from '../../consensus/protocol/ids.ts'
+import { isHeard } from '../../consensus/protocol/contact.ts'
 import { isMajority, type Member, type Membership, nodeVoter, votesOf } from '../../consensus/protocol/membership.ts'
 import { firstNames } from '../../consensus/protocol/reasons.ts'
 import { hasPermit } from '../../consensus/protocol/running.ts'
@@ -8,12 +7,13 @@ import { isInQuarantine, proofTimesOf, type State } from '../../consensus/protoc
 import { quarantineMs } from '../../consensus/protocol/timings.ts'
 import type { StorageEntry } from '../../consensus/wire/storage-report.ts'
 import { lastReplicas } from '../../domain/drbd/replicas/last-replicas.ts'
-import type { Advice } from '../../lib/problem.ts'
-import { type LossFacts, witnessState } from './room-loss.ts'
+import type { Problem } from '../../lib/problem.ts'
+import { flatten } from '../check.ts'
+import { isPresent, type LossFacts, standbyLag, statedBy, witnessCanVote } from '../room-loss/assess.ts'
 
-export interface RebootObstacle extends Advice {
-  readonly code: 'not-a-member' | 'unknown' | 'node-away' | 'quarantine' | 'witness' | 'replicas' | 'last-replica' | 'datastore'
-}
+export type RebootObstacle = Problem<
+  'not-a-member' | 'unknown' | 'node-away' | 'quarantine' | 'witness' | 'replicas' | 'last-replica' | 'datastore'
+>
 
 export interface RebootAnswer {
   readonly node: string
@@ -21,15 +21,15 @@ export interface RebootAnswer {
   readonly obstacles: readonly RebootObstacle[]
 }
 
-export interface RebootFacts extends Pick<LossFacts, 'datastore' | 'instanceNodes'> {
+export interface RebootFacts extends Omit<LossFacts, 'storage'> {
   /** This node's own storage report. Undefined while its DRBD state is unknown. */
   readonly own: readonly StorageEntry[] | undefined
-  /** Another node's recent storage report in the present epoch, if any. */
-  readonly reported: (node: NodeId) => readonly StorageEntry[] | undefined
 }
 
-export function rebootAnswer(state: State, facts: RebootFacts, node: string, nowMs: number): RebootAnswer {
-  const obstacles = obstaclesOf(state, facts, node, nowMs)
+type Reported = NonNullable<LossFacts['reported']>
+
+export function rebootAnswer(facts: RebootFacts, node: string): RebootAnswer {
+  const obstacles = obstaclesOf(facts, node)
   return { node, isAllowed: obstacles.length === 0, obstacles }
 }
 
@@ -37,7 +37,8 @@ export function rebootAnswer(state: State, facts: RebootFacts, node: string, now
  * Nodes go one at a time: all others must vote, unless they are in maintenance. Kubernetes calls a rebooted node Ready long before that.
  * Until it votes, its peers do not rely on its replicas, so the next reboot could freeze a VM on a third node.
  */
-function obstaclesOf(state: State, facts: RebootFacts, node: string, nowMs: number): readonly RebootObstacle[] {
+function obstaclesOf(facts: RebootFacts, node: string): readonly RebootObstacle[] {
+  const { state, nowMs } = facts
   const { self, durable, epoch } = state
   const { membership } = durable
   if (!membership) return [{ code: 'unknown', reason: `${self.node} knows no membership yet`, next: 'roomfence init' }]
@@ -57,7 +58,7 @@ function obstaclesOf(state: State, facts: RebootFacts, node: string, nowMs: numb
     const reason = `${firstNames(paused.map((member) => member.node))} may still be in quarantine, and would pause the VMs of ${node}`
     return [{ code: 'quarantine', reason, next: 'wait: that ends by itself within a minute' }]
   }
-  const reported: RebootFacts['reported'] = (other) => (other === self.node ? facts.own : facts.reported(other))
+  const reported: Reported = (other) => (other === self.node ? facts.own : facts.reported?.(other))
   // A reboot may be the remedy for a node whose agent does not answer.
   const reporting = going.standing !== 'fenced' && isHeard(state, going.node, nowMs) ? [...staying, going] : staying
   const silent = reporting.filter((member) => reported(member.node) === undefined).map((member) => member.node)
@@ -75,12 +76,10 @@ function obstaclesOf(state: State, facts: RebootFacts, node: string, nowMs: numb
 
 function absenceOf(state: State, { node, standing }: Member, nowMs: number): RebootObstacle | undefined {
   const away = (what: string, next: string): RebootObstacle => ({ code: 'node-away', reason: `${node} ${what}`, next })
-  const isSelf = node === state.self.node
-  if (!isSelf && !isHeard(state, node, nowMs))
+  if (!isPresent(state, node, nowMs))
     return away('does not answer', `wait for it to boot. If it stays off: roomfence maintenance --node ${node} --by NAME`)
   if (standing !== 'voting') return away('does not vote yet', 'wait; roomfence status shows what it needs')
-  const isLeaving = isSelf ? state.process.isLeaving : contactOf(state, node).statement?.isLeaving === true
-  return isLeaving ? away('is stopping its agent or shutting down', 'wait until it is back') : undefined
+  return statedBy(state, node).isLeaving === true ? away('is stopping its agent or shutting down', 'wait until it is back') : undefined
 }
 
 /**
@@ -91,8 +90,7 @@ function voteObstacles(state: State, membership: Membership, going: Member, nowM
   if (going.standing !== 'voting') return []
   if (!membership.members.some((member) => member !== going && member.standing === 'voting'))
     return [{ code: 'node-away', reason: `no node but ${going.node} votes`, next: 'end the maintenance of the others first' }]
-  const { witness } = membership
-  if (!witness || witnessState(state, nowMs) === 'voting') return []
+  if (!membership.witness || witnessCanVote(state, nowMs)) return []
   const voters = new Set(
     membership.members.filter((member) => member !== going).map(({ node, incarnation }) => nodeVoter(node, incarnation)),
   )
@@ -109,7 +107,7 @@ function storageObstacles(
   membership: Membership,
   going: Member,
   staying: readonly Member[],
-  reported: RebootFacts['reported'],
+  reported: Reported,
 ): readonly RebootObstacle[] {
   const stays = new Set<string>(staying.map(({ node }) => node))
   const ends = staying.flatMap(({ node }) => reported(node) ?? [])
@@ -125,32 +123,24 @@ function storageObstacles(
   // No VM waits for an unused volume that has only one replica by design.
   const unused = resourcesOf(own.filter(({ peer, isPrimary }) => peer === '' && !isPrimary))
   const last = lastReplicas(membership, [going.node], reported).filter((resource) => !unsettled.has(resource) && !unused.has(resource))
-  const obstacles: RebootObstacle[] = []
-  if (unsettled.size > 0)
-    obstacles.push({
+  return flatten<RebootObstacle>([
+    unsettled.size > 0 && {
       code: 'replicas',
       reason: `the other replicas of ${firstNames([...unsettled].toSorted())} are not connected and in sync`,
       next: 'wait for the resync; drbdsetup status shows its progress',
-    })
-  if (last.length > 0)
-    obstacles.push({
+    },
+    last.length > 0 && {
       code: 'last-replica',
       reason: `no other node in service has a current replica of ${firstNames(last)}`,
       next: 'add a replica, replace a failed disk, or end the maintenance of a node that has a replica',
-    })
-  return obstacles
+    },
+  ])
 }
 
 /** Only the two nodes that run the datastore know its state. */
 function datastoreObstacles({ node, standing }: Member, { datastore, instanceNodes = [] }: RebootFacts): readonly RebootObstacle[] {
-  if (!datastore || datastore.isInSync || standing !== 'voting' || !instanceNodes.includes(node)) return []
-  return [
-    {
-      code: 'datastore',
-      reason: "the datastore's standby may lack writes",
-      next: 'wait, or repair its replication: docs/integrations/datastore.md',
-    },
-  ]
+  const lag = datastore && standing === 'voting' && instanceNodes.includes(node) ? standbyLag(datastore) : undefined
+  return lag ? [{ code: 'datastore', reason: lag.reason, next: lag.next }] : []
 }
 
 // Whether a returned node may still be in quarantine, during which it pauses any VM that is placed on it. Pure.

@@ -9,8 +9,8 @@ import type { VmForecast } from '../../domain/failover/outcome/protection.ts'
 import type { VmOutcome } from '../../domain/failover/outcome/vm-outcome.ts'
 import { ioErrorOf } from '../../domain/failover/plan/vm.ts'
 import type { VirtualMachineInstanceView } from '../../lib/kubernetes/resources.ts'
+import { witnessState } from '../room-loss/assess.ts'
 import type { AgentFacts } from './agent-facts.ts'
-import { witnessState } from './room-loss.ts'
 import type { Stall } from '../../domain/failover/fence/fence.ts'
 
 /** `paused`: it has no permit, so its workloads are stopped. `resyncing`: it runs, and has no vote until its replicas are in sync. */

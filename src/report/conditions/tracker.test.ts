@@ -1,14 +1,17 @@
 import { expect, test } from 'vitest'
 import { healthy, testTracker } from '../../../test/support/known.ts'
-import type { ConditionFinding, ConditionType } from './condition.ts'
+import { agent, type Agent, first, heartbeat } from '../../../test/support/protocol-states.ts'
+import type { Finding } from '../check.ts'
+import type { ConditionType } from './condition.ts'
+import { ClockSteps, WitnessRoute } from './tracker.ts'
 
-const plain: ConditionFinding = { level: 'fail', subject: ['b1'], reason: 'room a is gone', next: 'inspect it' }
-const votes: ConditionFinding = { ...plain, wait: 'votes' }
+const plain: Finding = { level: 'fail', subject: ['b1'], reason: 'room a is gone', next: 'inspect it' }
+const votes: Finding = { ...plain, wait: 'votes' }
 
 function scene(type: Partial<ConditionType> = {}, isCoordinator = false) {
-  let current: readonly ConditionFinding[] = []
+  let current: readonly Finding[] = []
   const made = testTracker([{ id: 'Example', summary: 'is an example', findings: () => current, ...type }], isCoordinator)
-  const at = (nowMs: number, findings: readonly ConditionFinding[], isReachable = true) => {
+  const at = (nowMs: number, findings: readonly Finding[], isReachable = true) => {
     current = findings
     return made.review({ ...healthy().known, nowMs, api: { isReachable, failure: '' } })
   }
@@ -61,7 +64,54 @@ test('an alert begins after its delay, even if the reason changes meanwhile', as
   ])
 })
 
+test('a wait keeps its age when its advice is reworded, and calls the operator once', () => {
+  const { at, logged } = scene()
+  at(0, [votes])
+  expect(at(15_000, [{ ...votes, next: 'inspect it within 3 s' }])).toMatchObject([{ wait: 'votes', since: '1970-01-01T00:00:00.000Z' }])
+  at(30_000, [{ ...votes, next: 'inspect it within 2 s' }])
+  expect(logged).toHaveLength(1)
+})
+
 test('an error in a condition is reported and does not end the agent', () => {
   const { at } = scene({ findings: () => JSON.parse('{') as [] })
   expect(at(0, [])).toMatchObject([{ severity: 'fail', reason: expect.stringContaining('Example could not be evaluated') }])
+})
+
+test('a clock that is set is noticed, one that is slewed is not', () => {
+  const steps = new ClockSteps()
+  for (const [wallMs, monotonicMs] of [
+    [1_000_000, 0],
+    [1_000_300, 300],
+    [1_000_610, 600],
+  ] as const)
+    steps.review(wallMs, monotonicMs)
+  expect(steps.last).toBeUndefined()
+  steps.review(998_000, 900)
+  steps.review(998_300, 1_200)
+  expect(steps.last).toEqual({ atMs: 900, byMs: -2_910 })
+})
+
+/** a1 hears these, second by second, and the witness until then. */
+function after(heard: readonly string[], witnessUntilMs: number, made: Agent = agent('a1')) {
+  const way = new WitnessRoute()
+  for (const node of ['a2', 'b1', 'b2']) made.hear(node, heartbeat(first), 1_000)
+  for (let atMs = 1_000; atMs <= 40_000; atMs += 1_000) {
+    for (const node of heard) made.hear(node, heartbeat(first), atMs)
+    made.state.process.witness.answeredAtMs = Math.min(atMs, witnessUntilMs)
+    way.review(made.state, atMs)
+  }
+  return way.lostWith
+}
+
+test('a room and the witness that fall silent together are named', () => {
+  expect(after(['a2'], 1_000)).toMatchObject({ room: 'b' })
+})
+
+test.each([
+  ['the witness goes on answering', ['a2'], Infinity],
+  ['nobody is heard: this node is cut off itself', [], 1_000],
+  ['the witness alone is away', ['a2', 'b1'], 1_000],
+  ['the witness was away long before', ['a2'], -60_000],
+])('nothing is said where %s', (_, heard, witnessUntilMs) => {
+  expect(after(heard, witnessUntilMs)).toBeUndefined()
 })

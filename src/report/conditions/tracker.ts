@@ -2,23 +2,12 @@
 import { isHeard } from '../../consensus/protocol/contact.ts'
 import type { State } from '../../consensus/protocol/state.ts'
 import { isWitnessInReach } from '../../consensus/protocol/witness-view.ts'
+import type { Env } from '../../domain/env.ts'
 import { OPERATOR_NEEDED } from '../../domain/failover/executor/step-events.ts'
-import type { EventRecorder } from '../../lib/kubernetes/events.ts'
-import type { Log } from '../../lib/observe/log.ts'
-import type { Metrics } from '../../lib/observe/metrics.ts'
 import { problemKey } from '../../lib/problem.ts'
+import { type Finding, findingsOf } from '../check.ts'
 import type { AgentFacts } from './agent-facts.ts'
-import { type Condition, type ConditionFinding, type ConditionType, findingsOf } from './condition.ts'
-
-export interface TrackerOptions {
-  readonly types: readonly ConditionType[]
-  readonly isoTime: () => string
-  /** Whether this agent writes the Events about other nodes. */
-  readonly isCoordinator: () => boolean
-  readonly events: Pick<EventRecorder, 'write'>
-  readonly log: Pick<Log, 'warn'>
-  readonly metrics: Pick<Metrics, 'condition' | 'conditionAlert' | 'operatorNeeded'>
-}
+import type { Condition, ConditionType } from './condition.ts'
 
 /** Shorter interruptions end without help: a link returns, an agent restarts, or the other room takes over. */
 const CALL_OPERATOR_AFTER_MS = 15_000
@@ -30,34 +19,63 @@ interface History {
   hasEvent: boolean
 }
 
-/** @returns a function that evaluates all conditions and returns those that hold. */
-export function createTracker(options: TrackerOptions): (known: AgentFacts) => readonly Condition[] {
-  const { types, isoTime, metrics } = options
-  let histories = new Map<string, History>()
-  return (known) => {
-    const before = histories
-    histories = new Map()
+export class ConditionTracker {
+  readonly #env: Env
+  readonly #types: readonly ConditionType[]
+  /** Whether this agent writes the Events about other nodes. */
+  readonly #isCoordinator: () => boolean
+  #histories = new Map<string, History>()
+
+  constructor(env: Env, types: readonly ConditionType[], isCoordinator: () => boolean) {
+    this.#env = env
+    this.#types = types
+    this.#isCoordinator = isCoordinator
+  }
+
+  /** Evaluates all conditions, and returns those that hold. */
+  review(known: AgentFacts): readonly Condition[] {
+    const { isoTime, metrics } = this.#env
+    const before = this.#histories
+    this.#histories = new Map()
     for (const gauge of [metrics.condition, metrics.conditionAlert, metrics.operatorNeeded]) gauge.reset()
-    const track = (type: ConditionType, finding: ConditionFinding): Condition => {
+    const track = (type: ConditionType, finding: Finding): Condition => {
       const { level: severity, subject = [known.state.self.node], reason, next, wait } = finding
-      // A different request to the operator is a new call. Other conditions keep their age when their text changes.
-      const key = `${problemKey({ code: type.id, subject })} ${wait === undefined ? severity : next}`
+      // A condition keeps its age when its words change. It begins anew when it gets more or less severe, or starts to wait for an operator.
+      const key = `${problemKey({ code: type.id, subject })} ${wait ?? severity}`
       const history = before.get(key) ?? { sinceMs: known.nowMs, since: isoTime(), isLogged: false, hasEvent: false }
-      histories.set(key, history)
+      this.#histories.set(key, history)
       const ageMs = known.nowMs - history.sinceMs
       // A failover has already waited before it asks for an operator.
       const isDue = wait === 'fence' || (wait !== undefined && ageMs >= CALL_OPERATOR_AFTER_MS)
       const isUrgent = isDue || (type.isUrgent === true && severity !== 'info')
       const condition = { id: type.id, severity, subject, since: history.since, reason, next, isUrgent, ...(isDue && { wait }) }
       setGauges(metrics, type, condition, ageMs)
-      if (isDue) callOperator(options, known, condition, history)
+      if (isDue) this.#callOperator(known, condition, history)
       return condition
     }
-    return types.flatMap((type) => findingsOf(type, known).map((finding) => track(type, finding)))
+    return this.#types.flatMap((type) => findingsOf(type, known).map((finding) => track(type, finding)))
+  }
+
+  #callOperator({ api }: AgentFacts, { id, wait, subject, reason, next }: Condition, history: History): void {
+    const { events, log, configuration } = this.#env
+    if (!history.isLogged) log.warn({ id, wait, next }, `an operator is needed: ${reason}. ${next}`)
+    history.isLogged = true
+    // A failover writes its own Event.
+    const isMine = wait === 'silence' ? this.#isCoordinator() : wait !== 'fence'
+    if (history.hasEvent || !isMine || api.isReachable !== true || configuration.isDryRun) return
+    history.hasEvent = true
+    for (const name of subject)
+      events.write({
+        subject: { apiVersion: 'v1', kind: 'Node', name, uid: name },
+        type: 'Warning',
+        reason: OPERATOR_NEEDED,
+        action: 'Wait',
+        note: `${reason}. ${next}`,
+      })
   }
 }
 
-function setGauges(metrics: TrackerOptions['metrics'], { alert, summary }: ConditionType, condition: Condition, ageMs: number): void {
+function setGauges(metrics: Env['metrics'], { alert, summary }: ConditionType, condition: Condition, ageMs: number): void {
   const { id, severity, next, wait } = condition
   const subject = condition.subject.join(',')
   metrics.condition.set({ id, severity, subject }, 1)
@@ -66,46 +84,21 @@ function setGauges(metrics: TrackerOptions['metrics'], { alert, summary }: Condi
     metrics.conditionAlert.set({ id, severity: alert.severity, subject, summary, next }, 1)
 }
 
-function callOperator({ events, isCoordinator, log }: TrackerOptions, { api }: AgentFacts, condition: Condition, history: History): void {
-  const { id, wait, subject, reason, next } = condition
-  if (!history.isLogged) log.warn({ id, wait, next }, `an operator is needed: ${reason}. ${next}`)
-  history.isLogged = true
-  // A failover writes its own Event.
-  const isMine = wait === 'silence' ? isCoordinator() : wait !== 'fence'
-  if (history.hasEvent || !isMine || api.isReachable !== true) return
-  history.hasEvent = true
-  for (const name of subject)
-    events.write({
-      subject: { apiVersion: 'v1', kind: 'Node', name, uid: name },
-      type: 'Warning',
-      reason: OPERATOR_NEEDED,
-      action: 'Wait',
-      note: `${reason}. ${next}`,
-    })
-}
-
 // Notices that the wall clock was set: it moved against the monotonic one, which slewing does not do. Pure.
 
 /** Two readings of two clocks are never taken in the same moment. */
 const STEP_MS = 500
 
-export interface ClockSteps {
-  /** Both clocks, read together. */
-  readonly review: (wallMs: number, monotonicMs: number) => void
-  readonly last: () => AgentFacts['clockStep']
-}
+export class ClockSteps {
+  last: AgentFacts['clockStep']
+  #aheadMs: number | undefined
 
-export function createClockSteps(): ClockSteps {
-  let aheadMs: number | undefined
-  let last: AgentFacts['clockStep']
-  return {
-    review: (wallMs, monotonicMs) => {
-      const nowAheadMs = wallMs - monotonicMs
-      const byMs = nowAheadMs - (aheadMs ?? nowAheadMs)
-      if (Math.abs(byMs) >= STEP_MS) last = { atMs: monotonicMs, byMs }
-      aheadMs = nowAheadMs
-    },
-    last: () => last,
+  /** Takes both clocks, read together. */
+  review(wallMs: number, monotonicMs: number): void {
+    const aheadMs = wallMs - monotonicMs
+    const byMs = aheadMs - (this.#aheadMs ?? aheadMs)
+    if (Math.abs(byMs) >= STEP_MS) this.last = { atMs: monotonicMs, byMs }
+    this.#aheadMs = aheadMs
   }
 }
 
@@ -114,38 +107,31 @@ export function createClockSteps(): ClockSteps {
 /** The witness is polled less often than heartbeats arrive, so wait before comparing them. */
 const SETTLED_MS = 10_000
 
-export interface WitnessWay {
-  readonly review: (state: State, nowMs: number) => void
-  readonly lostWith: () => AgentFacts['witnessLostWith']
-}
+export class WitnessRoute {
+  lostWith: AgentFacts['witnessLostWith']
+  readonly #silentSinceMs = new Map<string, number>()
 
-export function createWitnessWay(): WitnessWay {
-  const silentSinceMs = new Map<string, number>()
-  let lostWith: AgentFacts['witnessLostWith']
-  return {
-    review: (state, nowMs) => {
-      const { membership } = state.durable
-      if (!membership?.witness) return
-      const others = membership.members.filter(({ node, isInMaintenance }) => node !== state.self.node && !isInMaintenance)
-      const byRoom = Map.groupBy(others, ({ room }) => room)
-      const isSilent = (room: string): boolean =>
-        [...byRoom].some(([name, members]) => name === room && members.every(({ node }) => !isHeard(state, node, nowMs)))
-      // A node that hears nobody is itself isolated.
-      if (isSilent(state.self.room) || !byRoom.has(state.self.room)) return silentSinceMs.clear()
-      for (const room of byRoom.keys()) {
-        if (!isSilent(room)) {
-          silentSinceMs.delete(room)
-          continue
-        }
-        const sinceMs = silentSinceMs.get(room) ?? nowMs
-        silentSinceMs.set(room, sinceMs)
-        if (nowMs - sinceMs < SETTLED_MS) continue
-        const isAnswering = isWitnessInReach(state, nowMs)
-        if (isAnswering && lostWith?.room === room) lostWith = undefined
-        // A witness that was already unreachable says nothing about the route.
-        if (!isAnswering && state.process.witness.answeredAtMs > sinceMs - SETTLED_MS) lostWith = { room, atMs: sinceMs }
+  review(state: State, nowMs: number): void {
+    const { membership } = state.durable
+    if (!membership?.witness) return
+    const others = membership.members.filter(({ node, isInMaintenance }) => node !== state.self.node && !isInMaintenance)
+    const byRoom = Map.groupBy(others, ({ room }) => room)
+    const isSilent = (room: string): boolean =>
+      [...byRoom].some(([name, members]) => name === room && members.every(({ node }) => !isHeard(state, node, nowMs)))
+    // A node that hears nobody is itself isolated.
+    if (isSilent(state.self.room) || !byRoom.has(state.self.room)) return this.#silentSinceMs.clear()
+    for (const room of byRoom.keys()) {
+      if (!isSilent(room)) {
+        this.#silentSinceMs.delete(room)
+        continue
       }
-    },
-    lostWith: () => lostWith,
+      const sinceMs = this.#silentSinceMs.get(room) ?? nowMs
+      this.#silentSinceMs.set(room, sinceMs)
+      if (nowMs - sinceMs < SETTLED_MS) continue
+      const isAnswering = isWitnessInReach(state, nowMs)
+      if (isAnswering && this.lostWith?.room === room) this.lostWith = undefined
+      // A witness that was already unreachable says nothing about the route.
+      if (!isAnswering && state.process.witness.answeredAtMs > sinceMs - SETTLED_MS) this.lostWith = { room, atMs: sinceMs }
+    }
   }
 }

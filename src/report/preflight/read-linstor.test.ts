@@ -32,8 +32,8 @@ const clientOf = (get: (path: string) => unknown, namespaces: readonly string[])
 
 const asked = (path: string): unknown => answers[path.replace(/.*linstor-controller:3370\/proxy\/v1\//, '')]
 
-test('reads each resource with its replicas; the option nearest to the connection counts', async () => {
-  const { resources = [], nodes } = (await readLinstor(clientOf(asked, ['piraeus']), [])) ?? {}
+test('reads each resource with its replicas, and prefers the most specific option', async () => {
+  const { resources = [], nodes } = (await readLinstor(clientOf(asked, ['piraeus']))) ?? {}
   const [pvc] = resources
   expect(pvc?.replicas.map(({ node, hasData, isTieBreaker }) => [node, hasData, isTieBreaker])).toEqual([
     ['a1', true, false],
@@ -53,24 +53,10 @@ test('reads each resource with its replicas; the option nearest to the connectio
   expect(pvc?.connectionOptionOf('Net/fencing', ['a1', 'a2'])).toBe('resource-only')
 })
 
-test('says so where LINSTOR does not answer, and is silent where there is none', async () => {
+test('reports a LINSTOR that does not answer, and returns nothing for a cluster without one', async () => {
   const refuses = (): never => {
     throw new Error('tls: client certificate required')
   }
-  const satellite = {
-    name: 'piraeus/linstor-satellite.b1-x',
-    images: [],
-    isVm: false,
-    isInHostNetwork: false,
-    unreachableSeconds: undefined,
-    node: 'b1',
-    isToleratingFence: true,
-    isBoundToRoom: false,
-  }
-  const silent = await readLinstor(clientOf(refuses, ['piraeus']), [satellite])
-  expect(silent).toMatchObject({
-    problem: expect.stringContaining('client certificate required'),
-    podNetwork: ['piraeus/linstor-satellite.b1-x'],
-  })
-  expect(await readLinstor(clientOf(refuses, []), [satellite])).toBeUndefined()
+  expect((await readLinstor(clientOf(refuses, ['piraeus'])))?.problem).toContain('client certificate required')
+  expect(await readLinstor(clientOf(refuses, []))).toBeUndefined()
 })

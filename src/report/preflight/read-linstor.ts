@@ -4,8 +4,54 @@ import type { KubeClient } from '../../lib/kubernetes/client.ts'
 import { at, listAt, mapAt, textAt, texts } from '../../lib/kubernetes/reading.ts'
 import { freezesWriters } from '../../domain/piraeus/plan.ts'
 import type { ApiObject } from '../../domain/piraeus/objects.ts'
-import type { DrbdResource, Linstor, Replica } from './linstor-lines.ts'
-import type { NeighbourPod } from './neighbour-lines.ts'
+
+interface Replica {
+  readonly node: string
+  /** It holds data, or will soon. */
+  readonly hasData: boolean
+  readonly isTieBreaker: boolean
+  /** DRBD's disk state, if the satellite reports one. */
+  readonly disk?: string | undefined
+}
+
+export interface DrbdResource {
+  readonly name: string
+  readonly group: string
+  /** The node labels across which the resource group spreads new replicas. */
+  readonly spreadBy: readonly string[]
+  /** How many replicas its group asks for. */
+  readonly placeCount: number
+  /** Its StorageClass has a `layerList` without DRBD. */
+  readonly isWithoutDrbd?: boolean
+  /** LINSTOR's balance task deletes replicas beyond that count. */
+  readonly isBalanced: boolean
+  /** Otherwise LINSTOR turns quorum on as soon as a third node attaches. */
+  readonly isQuorumFixed: boolean
+  /** Set on the resource itself, as linstor-csi does for a live migration. */
+  readonly allowsTwoPrimaries?: boolean
+  readonly replicas: readonly Replica[]
+  /** The effective option, from the resource, its group or the cluster. */
+  readonly optionOf: (name: string) => string | undefined
+  /** The effective option on the connection between two nodes. */
+  readonly connectionOptionOf: (name: string, nodes: readonly [string, string]) => string | undefined
+}
+
+export interface LinstorNode {
+  readonly name: string
+  /** Whether its replicas are being removed permanently. */
+  readonly isGivenUp: boolean
+  /** Set on the node itself, by their names without `DrbdOptions/`. */
+  readonly options: Readonly<Record<string, string>>
+}
+
+export interface Linstor {
+  /** Why LINSTOR could not be read. There are no resources in that case. */
+  readonly problem: string | undefined
+  readonly resources: readonly DrbdResource[]
+  readonly nodes: readonly LinstorNode[]
+  /** The controller sets freeze mode, also for volumes that do not exist yet. */
+  readonly isFreezing?: boolean
+}
 
 const SERVICE = 'linstor-controller'
 const PORT = 3370
@@ -33,14 +79,11 @@ const replicaOf = (resource: unknown): Replica => {
   }
 }
 
-const nodeOf = (node: unknown): Linstor['nodes'][number] => ({
+const nodeOf = (node: unknown): LinstorNode => ({
   name: textAt(node, 'name'),
   isGivenUp: texts(listAt(node, 'flags')).some((flag) => flag === 'EVICTED' || flag === 'EVACUATE'),
   options: Object.fromEntries(Object.entries(optionsIn(node)).map(([name, value]) => [name.replace(PREFIX, ''), value])),
 })
-
-const isSatellite = ({ name, images }: NeighbourPod): boolean =>
-  /linstor-satellite/.test(name) || images.some((image) => image.includes('piraeus-server') && !name.includes('controller'))
 
 /**
  * Returns undefined if the cluster has no LINSTOR.
@@ -48,18 +91,11 @@ const isSatellite = ({ name, images }: NeighbourPod): boolean =>
  * @param direct bypasses the API server's proxy
  * @param declared the LinstorCluster, which tells whether freeze mode is on if LINSTOR cannot be read
  */
-export async function readLinstor(
-  client: KubeClient,
-  pods: readonly NeighbourPod[],
-  direct?: AskLinstor,
-  declared?: ApiObject,
-): Promise<Linstor | undefined> {
+export async function readLinstor(client: KubeClient, direct?: AskLinstor, declared?: ApiObject): Promise<Linstor | undefined> {
   const ask = direct ?? (await throughApiServer(client))
   if (!ask && !declared) return undefined
-  const podNetwork = pods.filter((pod) => isSatellite(pod) && !pod.isInHostNetwork).map(({ name }) => name)
   const unread = (problem: string): Linstor => ({
     problem,
-    podNetwork,
     ...(declared && { isFreezing: freezesWriters(declared) }),
     resources: [],
     nodes: [],
@@ -72,7 +108,7 @@ export async function readLinstor(
     const answers = { view, definitions, groups, cluster, connections, nodes }
     requireLists(answers)
     const isFreezing = textAt(cluster, `${PREFIX}Net/fencing`) === 'resource-and-stonith'
-    return { problem: undefined, podNetwork, isFreezing, resources: resourcesOf(answers), nodes: listAt(answers, 'nodes').map(nodeOf) }
+    return { problem: undefined, isFreezing, resources: resourcesOf(answers), nodes: listAt(answers, 'nodes').map(nodeOf) }
   } catch (error) {
     const reason = error instanceof Error ? error.message : String(error)
     return unread(`LINSTOR does not answer${direct ? '' : ' through the API server'}: ${reason}`)
@@ -94,14 +130,7 @@ function requireLists({ cluster, ...lists }: Answers): void {
     throw new Error(`what it says of its ${wrong ?? 'cluster'} is not what its API describes`)
 }
 
-interface Answers {
-  readonly view: unknown
-  readonly definitions: unknown
-  readonly groups: unknown
-  readonly cluster: unknown
-  readonly connections: unknown
-  readonly nodes: unknown
-}
+type Answers = Readonly<Record<'view' | 'definitions' | 'groups' | 'cluster' | 'connections' | 'nodes', unknown>>
 
 const placeCountOf = (group: unknown): number => Number(at(group, 'select_filter', 'place_count') ?? 2)
 

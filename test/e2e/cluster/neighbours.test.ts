@@ -7,7 +7,8 @@ import { join } from 'node:path'
 import { parseAllDocuments } from 'yaml'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { createLonghornVolumes } from '../../../src/domain/storage/longhorn/longhorn-volumes.ts'
-import { readNeighbours } from '../../../src/report/preflight/read-neighbours.ts'
+import { longhornChecks } from '../../../src/report/preflight/longhorn.ts'
+import { readAddOns } from '../../../src/report/preflight/read-cluster.ts'
 import { readFence } from '../../../src/domain/failover/fence/fence-object.ts'
 import {
   driverClientsIn,
@@ -23,6 +24,7 @@ import { nodeId } from '../../../src/consensus/protocol/ids.ts'
 import { deployFolder } from '../../integration/deploy/manifests.ts'
 import type { ApiObject } from '../../support/api-client.ts'
 import { exampleFence } from '../../support/failover-examples.ts'
+import { findingsIn } from '../../support/preflight.ts'
 import { agent, first, heartbeat } from '../../support/protocol-states.ts'
 import { findShared } from '../../support/recordings.ts'
 import { until } from '../../support/timing.ts'
@@ -157,9 +159,9 @@ describe.skipIf(definitions === undefined)('third-party custom resources', () =>
     const ticketOf = (nodeID: string) => ({ id: `csi-${nodeID}`, type: 'csi-attacher', nodeID })
     const attachmentTickets = { a: ticketOf('a1'), b: ticketOf('b1'), own: { ...ticketOf('b1'), type: 'share-manager-controller' } }
     await put('volumeattachments', 'VolumeAttachment', 'twice', { volume: 'twice', attachmentTickets })
-    const { longhorn } = await readNeighbours(client, 'topology.kubernetes.io/zone')
-    expect([...(longhorn?.attachedTwice ?? [])]).toEqual([['twice', ['a1', 'b1']]])
-    expect([longhorn?.shared, longhorn?.careless]).toEqual([['shared'], ['shared']])
+    const reasons = findingsIn(longhornChecks, await readAddOns(client)).map(({ reason }) => reason)
+    for (const start of ['twice is attached to a1 and b1:', 'shared: about a minute after', 'shared: Longhorn may put all replicas'])
+      expect(reasons).toContainEqual(expect.stringMatching(`^${start}`))
   })
 
   test('CSI-Addons: its API accepts the writes of a fence and an un-fence, and reports each node’s address', async () => {

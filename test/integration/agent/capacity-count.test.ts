@@ -76,10 +76,12 @@ test('the coordinator reports what each room’s loss would move, and makes only
   expect(valueOf(text, 'unplaced_pods')).toBe('2')
   // It writes its Node twice: its addresses at the start, and then the boot in which it has a permit.
   const asked = proxy.requests.map(({ method, path }) => `${method} ${path}`).filter((request) => !request.endsWith('/api/v1/nodes/a1'))
-  // Whom it does not hear, and may not fence, an operator may confirm dead on its Node or by an object, which counts where the policies are in force.
+  // The count reads the webhooks. The policies and requests are read because an operator may confirm that a silent node is dead.
   const ofOperators = [
+    'admissionregistration.k8s.io/v1/mutatingwebhookconfigurations',
     'admissionregistration.k8s.io/v1/validatingadmissionpolicies',
     'admissionregistration.k8s.io/v1/validatingadmissionpolicybindings',
+    'admissionregistration.k8s.io/v1/validatingwebhookconfigurations',
     // Whether there is Longhorn.
     'longhorn.io/v1beta2/engines',
     'roomfence.io/v1/operatorrequests',

@@ -9,7 +9,7 @@ import { afterEach, expect, test } from 'vitest'
 import { parse } from 'yaml'
 import { runAgent } from '../../../src/app/agent/run.ts'
 import { loadConfiguration } from '../../../src/domain/config/load.ts'
-import type { CheckResult } from '../../../src/report/conditions/report.ts'
+import type { CheckResult } from '../../../src/report/check.ts'
 import { createNodeOnDisk, membershipOfOne } from './node-on-disk.ts'
 
 const endings: (() => void | Promise<void>)[] = []

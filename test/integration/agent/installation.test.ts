@@ -105,9 +105,10 @@ test('init stops at a failed check, and continues if an operator accepts it, whi
   })
   expect(refusal).toContain('rooms: room-a, room-b, room-c')
   expect(refusal).toContain('b1: the agent sees the pods of its node: ')
-  expect(refusal).toContain("--by NAME --accept 'the labels name two rooms' --accept 'every node can do its part'")
+  expect(refusal).toContain('--by NAME --accept NotTwoRooms --accept NodeUnfit')
   expect(await readGenesis(bed.client, 'roomfence')).toBeUndefined()
-  const accepted = { lines: ['the labels name two rooms', 'every node can do its part'], by: 'ada' }
+  // Releases name a check by its sentence.
+  const accepted = { lines: ['NotTwoRooms', 'every node can do its part'], by: 'ada' }
   await initialise({ ...initOptions(bed), accepted })
   const { data } = (await bed.client.get(genesisPath('roomfence'))) as { readonly data: { readonly accepted: string } }
   expect(JSON.parse(data.accepted)).toEqual(accepted)

@@ -61,7 +61,7 @@ async function ask({ answer = describedBy, secret = JSON.stringify({ data }) }: 
     secret,
     ...(answer === never && { timeoutMs: 500 }),
   })
-  const linstor = await readLinstor({} as KubeClient, [], api.ask)
+  const linstor = await readLinstor({} as KubeClient, api.ask)
   api.close()
   return { linstor, asked }
 }

@@ -1,10 +1,11 @@
 /** A webhook that fails closed and died with the room. The agent's clock runs 20 times as fast. */
 import { expect, onTestFinished, test } from 'vitest'
-import { dependenciesOn, readWebhooksIfAllowed } from '../../../src/domain/failover/capacity/dependencies.ts'
-import { readCluster } from '../../../src/domain/failover/capacity/read-cluster.ts'
 import type { FenceStatus } from '../../../src/domain/failover/fence/fence.ts'
+import { capacityAfterLoss } from '../../../src/domain/scheduling/capacity.ts'
 import type { KubeClient } from '../../../src/lib/kubernetes/client.ts'
 import { errorOfAnswer } from '../../../src/lib/kubernetes/errors.ts'
+import { withSeverity } from '../../../src/report/room-loss/problems.ts'
+import { clusterProblems, readSurvey } from '../../../src/report/room-loss/survey.ts'
 import { createFailoverBed, eventually, roomB, testClock } from '../../support/failover-bed.ts'
 
 const SPEED = 20
@@ -94,7 +95,11 @@ test('before a loss, it is found together with a controller that tolerates the f
   const { client, addPod } = await siteWith('/none')
   addPod('network-1', 'network', 'ReplicaSet', { tolerations: [{ operator: 'Exists', effect: 'NoSchedule' }] })
   addPod('other', 'other')
-  const [{ pods }, webhooks] = [await readCluster(client), await readWebhooksIfAllowed(client)]
-  const namesWithout = (nodes: readonly string[]) => dependenciesOn(new Set(nodes), pods, webhooks).map(({ name }) => name)
+  const survey = await readSurvey(client, { roomLabel: '', rooms: [], stated: {}, hasTakeover: false })
+  const namesWithout = (nodes: readonly string[]) => {
+    const lost = new Set(nodes)
+    const prediction = { capacity: capacityAfterLoss(survey.nodes, survey.pods, lost), vms: [], operator: undefined }
+    return withSeverity('warning', clusterProblems('', lost, survey, prediction)).flatMap(({ subject }) => subject)
+  }
   expect([namesWithout(roomB.nodes), namesWithout(['a1', 'a2'])]).toEqual([['validatingwebhookconfigurations/tenants', 'vms/network'], []])
 })

@@ -62,7 +62,13 @@ async function drillOf({ client }: FailoverBed, site: Site): Promise<Drill> {
   const failover = { ...testConfig, onceVms: site.onceVms }
   return drill('b', {
     client,
-    configuration: { failover, containment: { localDrivers: [] }, timings: { apiCallMs: 2_000 }, cluster: {} } as never,
+    configuration: {
+      failover,
+      containment: { localDrivers: [] },
+      timings: { apiCallMs: 2_000 },
+      cluster: { controlPlane: { etcd: ['outside'], apiServers: ['outside'] } },
+      datastore: { kind: 'none' },
+    } as never,
     known: { ...known, bmcs, unnamedClients: undefined, storage: { ...known.storage, volumes } },
     storageFacts: undefined,
     signal: new AbortController().signal,

@@ -7,10 +7,12 @@ import { toleratesTaint } from '../../../src/domain/failover/fence/taints.ts'
 import { planFailover } from '../../../src/domain/failover/plan/plan.ts'
 import { eventObject } from '../../../src/lib/kubernetes/events.ts'
 import { refusalReason } from '../../../src/domain/failover/executor/rbac.ts'
-import { virtualMachineInstanceView } from '../../../src/lib/kubernetes/resources.ts'
-import { readNeighbours } from '../../../src/report/preflight/read-neighbours.ts'
+import { paths, virtualMachineInstanceView } from '../../../src/lib/kubernetes/resources.ts'
+import { neighbourChecks } from '../../../src/report/preflight/neighbours.ts'
+import { podOf } from '../../../src/report/preflight/read-cluster.ts'
 import { createFailoverBed, roomB } from '../../support/failover-bed.ts'
 import { exampleInput, exampleRecord, exampleVm } from '../../support/failover-examples.ts'
+import { findingsIn } from '../../support/preflight.ts'
 
 test('a Fence with 20,000 workloads fits into etcd and loses none', async () => {
   const bed = await createFailoverBed()
@@ -68,8 +70,8 @@ test('the first matching toleration decides when a pod is evicted', async () => 
   const tolerations = [{ operator: 'Exists', effect: 'NoExecute', tolerationSeconds: 4 }, { operator: 'Exists' }]
   const metadata = { name: 'db', namespace: 'vms', labels: { 'kubevirt.io': 'virt-launcher' } }
   bed.store.create('pods', { metadata, spec: { nodeName: 'a1', tolerations, containers: [{ name: 'db', image: 'db' }] } })
-  const { pods } = await readNeighbours(bed.client, 'topology.kubernetes.io/zone')
-  expect(pods?.find(({ name }) => name === 'vms/db')?.unreachableSeconds).toBe(4)
+  const { items: pods } = await bed.client.list(paths.pods, { project: podOf })
+  expect(findingsIn(neighbourChecks, { pods }).map(({ reason }) => reason)).toContainEqual(expect.stringContaining('no API server for 4 s'))
 })
 
 test('a webhook that quotes RBAC is not reported as a missing rule', () => {

@@ -268,7 +268,7 @@ export const ruleMutations = [
       'items.length > 0': 'false',
     },
   ),
-  ...caughtBy('src/report/preflight/linstor-lines', 'report/preflight/linstor-lines.ts', {
+  ...caughtBy('src/report/preflight/linstor', 'report/preflight/linstor.ts', {
     'placeCount < 2 ||': '',
     'resource.isBalanced &&': 'false &&',
     "FREEZING, protocol: 'C'": 'FREEZING',

@@ -1,11 +1,12 @@
 /** A room is lost that the other one has no place for: counted before, listed after; and what a dry run writes. */
 import { expect } from 'vitest'
-import { createCapacityCount } from '../../../src/domain/failover/capacity/capacity.ts'
 import type { FailoverResult } from '../../../src/domain/failover/executor/stored-fence.ts'
-import { createLog } from '../../../src/lib/observe/log.ts'
+import { CapacityCount } from '../../../src/app/agent/queries/capacity-count.ts'
+import type { State } from '../../../src/consensus/protocol/state.ts'
 import { createMetrics } from '../../../src/lib/observe/metrics.ts'
 import { clusterId, type Incarnation, nodeId, room } from '../../../src/consensus/protocol/ids.ts'
 import { genesis } from '../../../src/consensus/protocol/membership.ts'
+import { testEnv } from '../../support/env.ts'
 import type { Bed, FenceObject, ObservedFailover } from './bed.ts'
 import { scene } from './lines.ts'
 import { createDeployment, createVm } from './line-objects.ts'
@@ -45,16 +46,10 @@ async function count(bed: Bed, writes: Write[]): Promise<(name: string) => numbe
   }))
   const membership = genesis(clusterId('lines'), members, room(LIVING_ROOM), undefined)
   let nowMs = 0
-  const one = createCapacityCount({
-    roomLabel: 'topology.kubernetes.io/zone',
-    client: recordingClient(bed.client, writes),
-    nowMs: () => nowMs,
-    everyMs: 1_000,
-    membership: () => membership,
-    isMine: () => true,
-    log: createLog('fatal', 'lines'),
-    metrics,
-  })
+  const configuration = { failover: { capacityEveryMs: 1_000 }, cluster: { controlPlane: {} }, datastore: { kind: 'none' } }
+  const state = () => ({ durable: { membership } }) as State
+  const env = testEnv({ client: recordingClient(bed.client, writes), nowMs: () => nowMs, configuration, state, metrics })
+  const one = new CapacityCount(env, { isMine: () => true, forecast: async () => undefined })
   one.review()
   nowMs = 1_000
   one.review()
@@ -64,7 +59,6 @@ async function count(bed: Bed, writes: Write[]): Promise<(name: string) => numbe
     if (failed !== undefined) throw new Error('the count failed')
     return values.length > 0
   })
-  one.stop()
   const all = await metrics.registry.getMetricsAsJSON()
   return (name) => {
     const metric = all.find((found) => found.name === `roomfence_capacity_${name}`)

@@ -321,11 +321,11 @@ export const mutations: readonly LineMutation[] = [
   ...inFile('src/domain/scheduling/capacity.ts', {
     'capacity-counted-before': ['capacityAfterLoss', 'freeOf(survivors, placed)', 'freeOf(survivors, [])'],
   }),
-  ...inFile('src/domain/failover/capacity/capacity.ts', {
+  ...inFile('src/app/agent/queries/capacity-count.ts', {
     'capacity-count-changes-nothing': [
-      'createCapacityCount',
-      'const rooms = roomsAtRisk(membership)',
-      "const rooms = roomsAtRisk(membership)\n      await options.client.patchMerge('/api/v1/nodes/' + seen.nodes[0]?.name, { metadata: { annotations: { 'roomfence.io/counted': 'yes' } } })",
+      'CapacityCount.count',
+      'const predictions = []',
+      "const predictions = []\n    await this.#env.client.patchMerge('/api/v1/nodes/' + survey.nodes[0]?.name, { metadata: { annotations: { 'roomfence.io/counted': 'yes' } } })",
     ],
   }),
   ...inFile('src/domain/failover/plan/plan-status.ts', {

@@ -13,7 +13,9 @@ import { textAt } from '../../../lib/kubernetes/reading.ts'
 import { AGENT_ANNOTATION, nodeView, paths } from '../../../lib/kubernetes/resources.ts'
 import { nowMs, sleep } from '../../../lib/time/clock.ts'
 import { formatAdvice } from '../../../lib/problem.ts'
-import { preflight } from '../../../report/preflight/preflight.ts'
+import { runChecks } from '../../../report/check.ts'
+import { nodeChecks } from '../../../report/preflight/checks.ts'
+import { readNodes } from '../../../report/preflight/read-cluster.ts'
 import {
   type AgentIdentity,
   agentsOn,
@@ -222,25 +224,34 @@ open UDP ${ports.join(', ')} between all nodes in both directions (firewalls, se
   )
 }
 
-const FIT = 'every node can do its part'
+const FIT = { id: 'NodeUnfit', claim: 'every node can do its part' }
+
+/** Releases name a check by these sentences, so `--accept` takes them too. Never change them. */
+const RELEASED_NAMES: Readonly<Record<string, string>> = {
+  RoomLabelMissing: 'every node that takes VMs has its room label',
+  NotTwoRooms: 'the labels name two rooms',
+  NodeUnsupported: 'every node has a processor and a kernel that roomfence knows',
+  NodeUnfit: 'every node can do its part',
+}
 
 /** These problems would otherwise appear only at the first failure. */
 async function requireChecks({ client, roomLabel, accepted, print }: InitOptions, hearings: readonly Hearing[]): Promise<void> {
-  const ofCluster = (await preflight(client, roomLabel, false)).flatMap(({ claim, findings }) =>
-    findings.filter(({ level }) => level === 'fail').map((finding) => ({ claim, text: formatAdvice(finding) })),
+  const ofCluster = runChecks(nodeChecks, await readNodes(client, roomLabel)).flatMap(({ id, claim, findings }) =>
+    findings.filter(({ level }) => level === 'fail').map((finding) => ({ id, claim, text: formatAdvice(finding) })),
   )
-  const ofNodes = hearings.flatMap(({ node, failing = [] }) => failing.map((text) => ({ claim: FIT, text: `${node}: ${text}` })))
+  const ofNodes = hearings.flatMap(({ node, failing = [] }) => failing.map((text) => ({ ...FIT, text: `${node}: ${text}` })))
   const found = [...ofCluster, ...ofNodes]
-  const isAccepted = ({ claim }: (typeof found)[number]): boolean => accepted?.lines.includes(claim) === true
+  const isAccepted = ({ id }: (typeof found)[number]): boolean =>
+    accepted?.lines.some((name) => name === id || name === RELEASED_NAMES[id]) === true
   for (const one of found.filter(isAccepted)) print(`accepted by ${accepted?.by ?? ''}: ${one.claim}: ${one.text}`)
   const refused = found.filter((one) => !isAccepted(one))
   if (refused.length === 0) return
-  const claims = [...new Set(refused.map(({ claim }) => claim))]
+  const ids = [...new Set(refused.map(({ id }) => id))]
   throw new InitError(
     'checks',
     `nothing was created, because checks fail:
 ${refused.map(({ claim, text }) => `  × ${claim}\n      ${text}`).join('\n')}
-fix that, or continue anyway, which is recorded: roomfence init ... --by NAME ${claims.map((claim) => `--accept '${claim}'`).join(' ')}`,
+fix that, or continue anyway, which is recorded: roomfence init ... --by NAME ${ids.map((id) => `--accept ${id}`).join(' ')}`,
   )
 }
 

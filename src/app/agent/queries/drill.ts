@@ -1,34 +1,27 @@
 /** `roomfence drill ROOM`: predicts a healthy room's failover with the real planner, and changes nothing. Adapter shell. */
-import { contactOf } from '../../../consensus/protocol/contact.ts'
-import { type Epoch, type NodeId, nodeId } from '../../../consensus/protocol/ids.ts'
+import { type NodeId, nodeId } from '../../../consensus/protocol/ids.ts'
 import { fencedNodes, type Membership, withStanding } from '../../../consensus/protocol/membership.ts'
-import { firstNames } from '../../../consensus/protocol/reasons.ts'
-import { proofTimesOf } from '../../../consensus/protocol/state.ts'
+import { proofTimesOf, type State } from '../../../consensus/protocol/state.ts'
 import { fenceWithinMs, graceLastsMs, silentAfterMs } from '../../../consensus/protocol/timings.ts'
-import type { Configuration } from '../../../domain/config/schema.ts'
+import { instanceNodesOf } from '../../../domain/datastore/runtime/voting.ts'
 import { type StorageFacts, unprotectedReplica } from '../../../domain/drbd/replicas/storage-proof.ts'
-import { findControlPlane, type RoomProblems } from '../../../domain/failover/capacity/control-plane.ts'
-import {
-  controllersInOneRoom,
-  dependenciesOn,
-  type Dependency,
-  lastingWebhooks,
-  readWebhooksIfAllowed,
-} from '../../../domain/failover/capacity/dependencies.ts'
+import type { Env } from '../../../domain/env.ts'
 import { type Forecast, forecast, type ForecastInput } from '../../../domain/failover/capacity/forecast.ts'
-import { readCluster, type SeenCluster } from '../../../domain/failover/capacity/read-cluster.ts'
 import { rehearsalSnapshot } from '../../../domain/failover/executor/observation.ts'
-import { fenceId, fullName, PRIORITY_ANNOTATION } from '../../../domain/failover/fence/names.ts'
+import { fullName } from '../../../domain/failover/fence/names.ts'
 import type { DataGate } from '../../../domain/failover/fence/proofs.ts'
 import type { VmForecast } from '../../../domain/failover/outcome/protection.ts'
 import { isSingleNode } from '../../../domain/failover/plan/attachments.ts'
 import { waitsInSets } from '../../../domain/failover/plan/record.ts'
 import type { Fit } from '../../../domain/scheduling/capacity.ts'
-import type { KubeClient } from '../../../lib/kubernetes/client.ts'
 import type { Advice, Problem } from '../../../lib/problem.ts'
+import { type Findings, flatten } from '../../../report/check.ts'
 import type { AgentFacts } from '../../../report/conditions/agent-facts.ts'
-import { deadNodeDelay, kubeletDelay, watchdogDelay } from '../../../report/conditions/delays.ts'
-import { roomLosses } from '../../../report/conditions/room-loss.ts'
+import { controllersInOneRoom, deadNodeDelay, kubeletDelay, watchdogDelay } from '../../../report/conditions/delays.ts'
+import { assessRoomLoss, roomsIn, statedBy } from '../../../report/room-loss/assess.ts'
+import { controlPlaneProblems } from '../../../report/room-loss/control-plane.ts'
+import { problem, type RoomProblem, withSeverity } from '../../../report/room-loss/problems.ts'
+import { clusterProblems, readSurvey, rehearsedFence, type Survey } from '../../../report/room-loss/survey.ts'
 import { mayReleaseVolumes } from './cluster-reads.ts'
 
 export interface Drill {
@@ -56,63 +49,63 @@ export interface Drill {
   readonly preempted: readonly string[]
   /** What the site's layout and settings add to the downtime. */
   readonly delays: readonly Advice[]
-  readonly warnings: readonly (Dependency | (Advice & { readonly code: 'PriorityAnnotation' }))[]
+  readonly warnings: readonly (Problem & { readonly name: string })[]
 }
 
-export interface DrillOptions {
-  readonly client: KubeClient
-  readonly configuration: Pick<Configuration, 'failover' | 'containment' | 'timings' | 'cluster'>
+export interface DrillOptions extends Pick<Env, 'client' | 'configuration' | 'signal'> {
   readonly known: AgentFacts
   readonly storageFacts: StorageFacts | undefined
-  readonly signal: AbortSignal
 }
 
 const LONGHORN_DRIVER = 'driver.longhorn.io'
 
-const priorityAdvice = {
-  code: 'PriorityAnnotation',
-  reason: `${PRIORITY_ANNOTATION} only orders the restarts. It reserves no space, and pods without volumes move first`,
-  next: 'give expendable pods a PriorityClass with a negative value: docs/operations.md, "Capacity"',
-} as const
-
 /** Rejects if the room has no running member, or the cluster cannot be read. */
 export async function drill(room: string, options: DrillOptions): Promise<Drill> {
-  const { client, known, signal } = options
+  const { known } = options
   const { nodes } = roomIn(known, room)
-  const [cluster, webhooks] = await Promise.all([readCluster(client, { signal }), readWebhooksIfAllowed(client, { signal })])
-  const { plan, capacity, vms, moves, operator } = await forecastRoom(room, cluster, options)
-  const fenceMs = fenceWithinMs(known.state.timings)
+  const lost = new Set<string>(nodes)
+  const survey = await surveyOf(options, known.state)
+  const prediction = await forecastRoom(room, survey, options)
+  const { plan, capacity, vms, moves } = prediction
+  const fenceSeconds = Math.ceil(fenceWithinMs(known.state.timings) / 1000)
   const launchers = new Set(plan.verdicts.flatMap(({ pod, classified }) => (classified.podClass === 'launcher' ? [fullName(pod)] : [])))
   const isAnnotated = plan.verdicts.some(({ pod, classified }) => classified.priority !== pod.priority)
-  const starts = vms.length > 0 ? vms.flatMap(({ seconds }) => seconds ?? []) : [Math.ceil(fenceMs / 1000)]
-  const problems = problemsOf(room, cluster, options)
+  const starts = vms.length > 0 ? vms.flatMap(({ seconds }) => seconds ?? []) : [fenceSeconds]
+  const problems = flatten([
+    clusterProblems(room, lost, survey, prediction),
+    uncheckedReferences(survey, lost),
+    isAnnotated && capacity.unplaced.length > 0 && problem('PriorityAnnotation'),
+  ])
+  const { obstacles, unknowns } = assessRoomLoss(room, problems, known)
   const measured = lastMeasured(known)
   const isWaiting = plan.verdicts.some(({ kind }) => kind === 'waiting')
   return {
     room,
     nodes,
-    obstacles: [
-      ...problems.obstacles,
-      ...lastingWebhooks(new Set<string>(nodes), webhooks, capacity).map((advice) => ({ code: 'Webhook', ...advice })),
-      ...preemptedVms(cluster, capacity),
-      ...(operator ? [{ code: 'OperatorNeeded', reason: operator.waitingFor, next: `after the loss: ${operator.next}` }] : []),
-    ],
-    notChecked: [...problems.unknowns, ...uncheckedReferences(cluster, new Set<string>(nodes))],
+    // The pods that find no node have fields of their own.
+    obstacles: obstacles.filter(({ code }) => code !== 'NoCapacity'),
+    notChecked: [...unknowns, ...withSeverity('unchecked', problems)],
     ...(measured && { measured }),
-    fenceSeconds: Math.ceil(fenceMs / 1000),
-    startSeconds: starts.length > 0 ? Math.min(...starts) : isWaiting ? null : Math.ceil(fenceMs / 1000),
+    fenceSeconds,
+    startSeconds: starts.length > 0 ? Math.min(...starts) : isWaiting ? null : fenceSeconds,
     vms,
     moves,
     blocked: blockedOf(plan),
     unplaced: capacity.unplaced,
     doubtful: [...capacity.fits].flatMap(([pod, fit]) => (fit.answer === 'fits' || launchers.has(pod) ? [] : [{ pod, fit }])),
     preempted: capacity.preempted,
-    delays: vms.length === 0 ? [] : delaysOf(known, room, cluster, vms),
-    warnings: [
-      ...dependenciesOn(new Set<string>(nodes), cluster.pods, webhooks),
-      ...(isAnnotated && capacity.unplaced.length > 0 ? [priorityAdvice] : []),
-    ],
+    delays: vms.length === 0 ? [] : delaysOf(known, room, lost, survey, vms),
+    warnings: withSeverity('warning', problems).map((one) => ({ ...one, name: one.subject?.[0] ?? '' })),
   }
+}
+
+export async function surveyOf(
+  { client, configuration, signal }: Pick<Env, 'client' | 'configuration' | 'signal'>,
+  state: State,
+): Promise<Survey> {
+  const { roomLabel, controlPlane: stated } = configuration.cluster
+  const hasTakeover = instanceNodesOf(configuration).length > 0
+  return readSurvey(client, { roomLabel, stated, hasTakeover, rooms: roomsIn(state) }, { signal })
 }
 
 function blockedOf({ verdicts }: Forecast['plan']): Drill['blocked'] {
@@ -124,63 +117,36 @@ function blockedOf({ verdicts }: Forecast['plan']): Drill['blocked'] {
   })
 }
 
-/** A negative priority marks a VM as expendable. Any other would be a victim of the failover. */
-function preemptedVms({ pods }: SeenCluster, { preempted }: Forecast['capacity']): readonly Problem[] {
-  const victims = new Set(preempted)
-  const names = pods.flatMap((pod) =>
-    pod.ownerKind === 'VirtualMachineInstance' && pod.priority >= 0 && victims.has(fullName(pod))
-      ? [`${pod.namespace}/${pod.ownerName}`]
-      : [],
-  )
-  const reason = `to make space, the scheduler would shut down VMs in the surviving room: ${firstNames(names)}`
-  return names.length === 0
-    ? []
-    : [{ code: 'VmPreempted', reason, next: 'add capacity, or give expendable pods a PriorityClass with a negative value' }]
-}
-
-function delaysOf(known: AgentFacts, room: string, { pods }: SeenCluster, vms: readonly VmForecast[]): readonly Advice[] {
-  const lost = new Set<string>(roomIn(known, room).nodes)
+function delaysOf(
+  known: AgentFacts,
+  room: string,
+  lost: ReadonlySet<string>,
+  { pods }: Survey,
+  vms: readonly VmForecast[],
+): readonly Advice[] {
   const waitedFor = new Set(vms.flatMap(({ node, proof }) => (proof === 'timed' ? [nodeId(node)] : [])))
-  const watchdogMs = Math.max(0, ...[...waitedFor].map((node) => statementOf(known, node)?.watchdogMs ?? 0))
-  const controllers = controllersInOneRoom(pods.map(({ name, nodeName }) => ({ name, room: lost.has(nodeName) ? room : undefined })))
-  const deadNode = vms.some(({ proof }) => proof === 'storage') ? deadNodeDelay(known) : undefined
-  return [...controllers, watchdogDelay(known, watchdogMs), kubeletDelay(known), deadNode].filter((one) => one !== undefined)
+  return flatten([
+    controllersInOneRoom(pods.map(({ name, nodeName }) => ({ name, room: lost.has(nodeName) ? room : undefined }))),
+    watchdogDelay(known, Math.max(0, ...[...waitedFor].map((node) => statedBy(known.state, node).watchdogMs ?? 0))),
+    kubeletDelay(known),
+    vms.some(({ proof }) => proof === 'storage') && deadNodeDelay(known),
+  ])
 }
 
 function roomIn({ state }: AgentFacts, name: string): { readonly membership: Membership; readonly nodes: readonly NodeId[] } {
   const { membership } = state.durable
   if (!membership) throw new Error('there is no membership yet: run roomfence init')
   const lost = membership.members.filter(({ room, standing }) => room === name && standing !== 'fenced')
-  if (lost.length === 0)
-    throw new Error(`nothing runs in room ${name}; the rooms are ${[...new Set(membership.members.map(({ room }) => room))].join(', ')}`)
+  if (lost.length === 0) throw new Error(`nothing runs in room ${name}; the rooms are ${roomsIn(state).join(', ')}`)
   return { membership, nodes: lost.map(({ node }) => node) }
 }
 
-/** The forecast itself reports the pods that find no node. */
-function problemsOf(name: string, { nodes, pods }: SeenCluster, { known, configuration }: DrillOptions): RoomProblems {
-  const controlPlane = findControlPlane(nodes, pods, configuration.cluster.roomLabel)
-  const count = { controlPlane, unplacedPods: {}, unguarded: [], protection: undefined }
-  return roomLosses(known.state, { ...known, count }, known.nowMs).find(({ room }) => room === name) ?? { obstacles: [], unknowns: [] }
-}
-
 /** Objects that a new pod needs, and that agents have no right to read. */
-function uncheckedReferences({ pods }: SeenCluster, lost: ReadonlySet<string>): readonly Problem[] {
+function uncheckedReferences({ pods }: Survey, lost: ReadonlySet<string>): Findings<RoomProblem> {
   const starts = pods.flatMap(({ nodeName, nextStart }) => (nextStart && lost.has(nodeName) ? [nextStart] : []))
-  const unchecked = (code: string, what: string, resource: string, names: readonly string[]): readonly Problem[] => {
-    const [namespace, name] = names[0]?.split('/') ?? []
-    const reason = `whether these ${what} exist: ${firstNames([...new Set(names)])}`
-    return names.length === 0 ? [] : [{ code, reason, next: `check each, as in: kubectl -n ${namespace} get ${resource} ${name}` }]
-  }
-  const networks = starts.flatMap(({ networks: named, missingNetworks }) => (missingNetworks ? [] : named))
-  return [
-    ...unchecked(
-      'SecretsNotChecked',
-      'Secrets',
-      'secret',
-      starts.flatMap(({ secrets }) => secrets),
-    ),
-    ...unchecked('NetworksNotChecked', 'network definitions', 'network-attachment-definition', networks),
-  ]
+  const secrets = [...new Set(starts.flatMap((start) => start.secrets))]
+  const networks = [...new Set(starts.flatMap((start) => (start.missingNetworks ? [] : start.networks)))]
+  return [secrets.length > 0 && problem('SecretsNotChecked', secrets), networks.length > 0 && problem('NetworksNotChecked', networks)]
 }
 
 /** Only a loss includes the detection and the proof. After a planned stop, the times of the restart are added to the forecast. */
@@ -196,7 +162,7 @@ function lastMeasured({ losses, state }: AgentFacts): Drill['measured'] {
 }
 
 /** The drill and the coordinator's periodic count both use this, so they agree. */
-export async function forecastRoom(room: string, cluster: SeenCluster, options: DrillOptions): Promise<Forecast> {
+export async function forecastRoom(room: string, cluster: Survey, options: DrillOptions): Promise<Forecast> {
   const { client, configuration, known, storageFacts, signal } = options
   const { failover, containment, timings } = configuration
   const { membership, nodes } = roomIn(known, room)
@@ -207,8 +173,6 @@ export async function forecastRoom(room: string, cluster: SeenCluster, options: 
     return reason === undefined ? { isOpen: true } : { isOpen: false, reason }
   }
   const missingIn = (resource: string): string | undefined => without && unprotectedReplica(without, resource)
-  const epoch = (membership.epoch + 1) as Epoch
-  const { clusterId } = membership
   const snapshot = await rehearsalSnapshot(client, nodes, signal)
   const hasExclusive = [...snapshot.volumes.values()].some(({ accessModes }) => isSingleNode(accessModes))
   const hasNetworkFence = known.unnamedClients !== undefined
@@ -216,16 +180,7 @@ export async function forecastRoom(room: string, cluster: SeenCluster, options: 
   const provedAfterMs = (node: string): number | undefined => timedProofMs(known, nodeId(node))
   const isNetworkNeeded = hasNetworkFence && nodes.some((node) => provedAfterMs(node) === undefined)
   return forecast({
-    committed: {
-      id: fenceId(epoch),
-      epoch,
-      clusterId,
-      nodes,
-      rooms: [],
-      reason: 'drill',
-      carriedOutBy: known.state.self.node,
-      isDryRun: true,
-    },
+    committed: rehearsedFence(nodes, membership),
     snapshot,
     dataGate,
     config: { ...failover, apiCallMs: timings.apiCallMs, localDrivers: containment.localDrivers },
@@ -236,17 +191,12 @@ export async function forecastRoom(room: string, cluster: SeenCluster, options: 
     isFreezing: freezingOf(known, storageFacts),
     unaskedDrivers: [LONGHORN_DRIVER, ...known.arrays.map(({ driver }) => driver), ...new Set(isNetworkNeeded ? otherDrivers : [])],
     mayReleaseVolumes: hasExclusive && (await mayReleaseVolumes(client, signal)) === true,
-    obstacle: problemsOf(room, cluster, options).obstacles[0]?.reason,
+    obstacle: assessRoomLoss(room, controlPlaneProblems(room, cluster, cluster), known).obstacles[0]?.reason,
   })
 }
 
-const statementOf = ({ state }: AgentFacts, node: NodeId) =>
-  node === state.self.node
-    ? { watchdogMs: state.process.watchdogMs, graceMs: state.process.terms?.graceMs }
-    : contactOf(state, node).statement
-
 function timedProofMs(known: AgentFacts, node: NodeId): number | undefined {
-  const { watchdogMs, graceMs = 0 } = statementOf(known, node) ?? {}
+  const { watchdogMs, graceMs = 0 } = statedBy(known.state, node)
   const times = proofTimesOf(known.state)
   return watchdogMs === undefined ? undefined : silentAfterMs(times, watchdogMs) + graceLastsMs(times, graceMs)
 }

@@ -1,9 +1,10 @@
 import { expect, test } from 'vitest'
+import { healthy } from '../../../../test/support/known.ts'
 import { agent, fencing, first, heartbeat, unfencing } from '../../../../test/support/protocol-states.ts'
 import { nodeId } from '../../../consensus/protocol/ids.ts'
 import { nextEpoch, withMaintenance } from '../../../consensus/protocol/membership.ts'
 import { createMetrics } from '../../../lib/observe/metrics.ts'
-import { readinessOf, statusOf, updateMetrics } from './status.ts'
+import { readinessOf, showAgent, statusOf } from './status.ts'
 
 test('an agent that waits for genesis is ready, and says so', () => {
   const { isReady, text } = readinessOf(agent('a1', { isDiskEmpty: true }).state, 0)
@@ -39,8 +40,9 @@ test('a room that runs without a vote is reported with the nodes that are missin
     api: {},
     storage: { volumes: [] },
     configured: {},
-  } as unknown as Parameters<typeof statusOf>[2]
-  const status = (membership: typeof first): unknown => statusOf(agent('a1', { durable: { membership } }).state, 0, shell)
+  } as unknown as Parameters<typeof statusOf>[0]
+  const status = (membership: typeof first): unknown =>
+    statusOf({ ...shell, state: agent('a1', { durable: { membership } }).state, nowMs: 0 })
   expect(status(first)).toMatchObject({ roomsWithoutVote: [] })
   expect(status(unfencing(fencing(first, 'b1', 'b2'), 'b1'))).toMatchObject({
     roomsWithoutVote: [
@@ -48,8 +50,6 @@ test('a room that runs without a vote is reported with the nodes that are missin
     ],
   })
 })
-
-const packets = { sent: 0, received: 0, refused: {}, unsent: {}, receiveBufferBytes: 0 }
 
 test('volumes that a room has no current replica of are counted, and none for a room that is lost', async () => {
   const volume = (role: string, ...currentPeers: readonly string[]) => ({ role, currentPeers, resource: 'pvc', reasons: [], warnings: [] })
@@ -63,7 +63,7 @@ test('volumes that a room has no current replica of are counted, and none for a 
   const shown = async (membership: typeof first): Promise<unknown> => {
     const metrics = createMetrics()
     const { state } = agent('a1', { durable: { membership } })
-    updateMetrics(metrics, state, packets, { problem: undefined, volumes, alarms: [] } as never, 1_000)
+    showAgent(metrics, { ...healthy().known, state, storage: { volumes, alarms: [] } as never })
     return (await metrics.volumesWithoutReplica.get()).values.map(({ labels, value }) => [labels.room, value])
   }
   expect(await shown(first)).toEqual([['b', 2]])
@@ -78,7 +78,7 @@ test('a node that was taken out for good is no alarm', async () => {
   const made = agent('a1', { durable: { membership } })
   const metrics = createMetrics()
   const shown = async (): Promise<readonly number[]> => {
-    updateMetrics(metrics, made.state, packets, { problem: undefined, volumes: [], alarms: [] } as never, 1_000)
+    showAgent(metrics, { ...healthy().known, state: made.state, nowMs: 1_000 })
     return Promise.all([metrics.fencedNodes, metrics.nodesInMaintenance].map(async (gauge) => (await gauge.get()).values[0]?.value ?? -1))
   }
   expect(await shown()).toEqual([1, 0])

@@ -12,10 +12,7 @@ import { hasPermit, mayRunUntilMs } from '../../../consensus/protocol/running.ts
 import { proofTimesOf, type State } from '../../../consensus/protocol/state.ts'
 import { agreedOf, fenceWithinMs } from '../../../consensus/protocol/timings.ts'
 import { isWitnessInReach } from '../../../consensus/protocol/witness-view.ts'
-import type { TransportStats } from '../../../consensus/wire/transport.ts'
-import type { InForce } from '../../../domain/config/last-valid.ts'
-import { isGuest, kubeletStatusMs } from '../../../domain/containment/host.ts'
-import { expectedTimeoutMs } from '../../../domain/containment/watchdog.ts'
+import type { Transport } from '../../../consensus/wire/transport.ts'
 import type { StorageStatus } from '../../../domain/drbd/runtime/storage-status.ts'
 import { noLosses } from '../../../domain/failover/outcome/losses.ts'
 import { droppedLines } from '../../../lib/observe/log.ts'
@@ -24,7 +21,7 @@ import type { AgentFacts, OtherAgent } from '../../../report/conditions/agent-fa
 import type { Condition } from '../../../report/conditions/condition.ts'
 import { overviewOf } from '../../../report/conditions/overview.ts'
 import { mayBeInQuarantine } from '../../../report/conditions/reboot.ts'
-import { volumesWithoutReplica, waitForVote } from '../../../report/conditions/room-loss.ts'
+import { volumesWithoutReplica, waitForVote } from '../../../report/room-loss/assess.ts'
 import type { Veto } from '../journal/explain.ts'
 import type { WorkInForce } from '../journal/log-file.ts'
 
@@ -52,10 +49,11 @@ interface ShellStatus extends AgentFacts {
 const operatorNeedOf = ({ wait, subject, reason, next }: Condition) =>
   wait === undefined ? [] : [{ wait, nodes: wait === 'fence' ? [] : subject, waitingFor: reason, next }]
 
-export function statusOf(state: State, nowMs: number, shell: ShellStatus) {
+export function statusOf(shell: ShellStatus) {
+  const { state, nowMs } = shell
   const { membership, accepted } = state.durable
   const { target, level, isVerified } = state.process.containment
-  const overview = overviewOf({ ...shell, state, nowMs }, shell.conditions)
+  const overview = overviewOf(shell, shell.conditions)
   const { incidents: _incidents, ...losses } = shell.losses ?? noLosses
   return {
     overview,
@@ -101,7 +99,7 @@ export function statusOf(state: State, nowMs: number, shell: ShellStatus) {
     hasConflict: state.epoch.hasConflict,
     brokenInvariant: state.process.broken ?? null,
     coordinator: coordinator(state, nowMs) ?? null,
-    peers: peersStatus(state, nowMs, shell),
+    peers: peersStatus(shell),
     fencedAfterSeconds: fencedAfter(state),
     witness: {
       seat: membership?.witness ?? null,
@@ -157,11 +155,7 @@ function proofStatus(state: State, node: NodeId, nowMs: number) {
   return { node, ...proof, readyInSeconds: isDated ? seconds((proof.readyAtMs ?? nowMs) - nowMs) : null }
 }
 
-const peersStatus = (
-  state: State,
-  nowMs: number,
-  { paths, heardOnMs }: { readonly paths: readonly string[]; readonly heardOnMs: ReadonlyMap<string, number> },
-) =>
+const peersStatus = ({ state, nowMs, paths, heardOnMs }: AgentFacts) =>
   [...state.process.contacts]
     .filter(([node]) => node !== state.self.node)
     .map(([node, contact]) => ({
@@ -197,14 +191,17 @@ export function readinessOf(state: State, nowMs: number): { readonly isReady: bo
     : { isReady: false, text: 'this node is fenced, and the kill of its workloads is not verified yet' }
 }
 
-export function updateMetrics(metrics: Metrics, state: State, packets: TransportStats, storage: StorageStatus, nowMs: number): void {
+export function showAgent(metrics: Metrics, { state, nowMs, storage, bmcs }: AgentFacts): void {
   const { membership } = state.durable
   metrics.epoch.set(membership?.epoch ?? -1)
   metrics.isInstalled.set(state.epoch.isInstalled ? 1 : 0)
   metrics.permitRemaining.set(seconds(mayRunUntilMs(state) - nowMs))
   metrics.containmentVerified.set(state.process.containment.target !== 'none' && state.process.containment.isVerified ? 1 : 0)
   const maintained = new Set(membership?.members.filter(({ isInMaintenance }) => isInMaintenance).map(({ node }) => node))
-  metrics.fencedNodes.set(membership ? fencedNodes(membership).filter((node) => !maintained.has(node)).length : 0)
+  const fenced = membership ? fencedNodes(membership) : []
+  metrics.fencedNodes.set(fenced.filter((node) => !maintained.has(node)).length)
+  // The switch of a fenced node is expected to be silent.
+  metrics.bmcsUnusable.set(bmcs.filter(({ node, problem }) => problem !== undefined && !fenced.includes(nodeId(node))).length)
   metrics.fencingSuspended.set(typeof membership?.fencingPausedBy === 'string' ? 1 : 0)
   metrics.roomsWithoutVote.set(membership ? roomsWithoutVote(membership).length : 0)
   // A removed node stays in maintenance for ever, so count only nodes that are heard.
@@ -222,16 +219,6 @@ export function updateMetrics(metrics: Metrics, state: State, packets: Transport
     else metrics.peerSilence.set({ peer: node }, seconds(nowMs - contact.heardAtMs))
     metrics.peerStorageConnected.set({ peer: node }, nowMs - contact.storageAtMs < state.timings.detectMs ? 1 : 0)
   }
-  // These counters mirror those of the transport and the log.
-  metrics.logLinesDropped.reset()
-  metrics.logLinesDropped.inc(droppedLines())
-  metrics.packetsSent.reset()
-  metrics.packetsSent.inc(packets.sent)
-  metrics.packetsReceived.reset()
-  metrics.packetsReceived.inc(packets.received)
-  metrics.packetsUnsent.reset()
-  for (const [reason, count] of Object.entries(packets.unsent)) metrics.packetsUnsent.inc({ reason }, count)
-  metrics.receiveBuffer.set(packets.receiveBufferBytes)
   metrics.witnessReachable.set(isWitnessInReach(state, nowMs) ? 1 : 0)
   metrics.witnessVoting.set(membership?.witness?.isVoting === true ? 1 : 0)
   metrics.apiReachable.set(state.process.isApiReachable ? 1 : 0)
@@ -240,10 +227,17 @@ export function updateMetrics(metrics: Metrics, state: State, packets: Transport
   for (const [room, count] of volumesWithoutReplica(state, storage.volumes)) metrics.volumesWithoutReplica.set({ room }, count)
 }
 
-/** The switch of a fenced node is expected to be silent. */
-export function showBmcs({ bmcsUnusable }: Metrics, { durable: { membership } }: State, bmcs: AgentFacts['bmcs']): void {
-  const fenced = new Set<string>(membership ? fencedNodes(membership) : [])
-  bmcsUnusable.set(bmcs.filter(({ node, problem }) => problem !== undefined && !fenced.has(node)).length)
+/** These counters mirror those of the transport and the log. */
+export function showTransport(metrics: Metrics, transport: Pick<Transport, 'stats' | 'dropped'>): void {
+  const { sent, received, unsent, receiveBufferBytes } = transport.stats()
+  const { logLinesDropped, packetsSent, packetsReceived, packetsDropped, packetsUnsent } = metrics
+  for (const counter of [logLinesDropped, packetsSent, packetsReceived, packetsDropped, packetsUnsent]) counter.reset()
+  logLinesDropped.inc(droppedLines())
+  packetsSent.inc(sent)
+  packetsReceived.inc(received)
+  packetsDropped.inc(transport.dropped())
+  for (const [reason, count] of Object.entries(unsent)) packetsUnsent.inc({ reason }, count)
+  metrics.receiveBuffer.set(receiveBufferBytes)
 }
 
 function showStorage(metrics: Metrics, { volumes, alarms, cut }: StorageStatus): void {
@@ -303,21 +297,5 @@ export function httpStatus(status: AgentStatus, isDetailed: boolean): object {
     lastVeto: detail(status.lastVeto?.text ?? null),
     proofs: details(status.proofs.map(proofOf)),
     failovers: details(status.failovers),
-  }
-}
-
-// The facts about the configuration that conditions are evaluated against.
-
-export function configuredFacts({ configuration, warnings, rejection }: InForce): AgentFacts['configured'] {
-  const { cluster, witness, watchdog, containment } = configuration
-  const isUsable = watchdog.kind === 'device' && (watchdog.inGuest === 'allow' || !isGuest())
-  return {
-    error: rejection?.message.replaceAll(/\n\s*/g, ': '),
-    warnings,
-    apiServerRooms: Object.keys(cluster.apiServers),
-    controlPlane: cluster.controlPlane,
-    hasWitness: witness.kind !== 'none',
-    watchdogMs: () => (isUsable ? expectedTimeoutMs(watchdog) : undefined),
-    kubeletStatusMs: () => kubeletStatusMs(containment.kubeletDirectory),
   }
 }

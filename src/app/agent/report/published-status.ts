@@ -2,18 +2,17 @@
  * The status in the ConfigMap `roomfence-status`, which viewers can read without access to a pod (docs/access.md). The coordinator writes
  * it, and other agents read its count from it. Adapter shell.
  */
-import type { ClusterCount } from '../../../domain/failover/capacity/capacity.ts'
 import { type Losses, MAX_LISTED_VMS } from '../../../domain/failover/outcome/losses.ts'
 import type { KubeClient } from '../../../lib/kubernetes/client.ts'
 import { isKubeError } from '../../../lib/kubernetes/errors.ts'
 import { textAt } from '../../../lib/kubernetes/reading.ts'
 import type { Log } from '../../../lib/observe/log.ts'
 import { createPoll } from '../../../lib/time/poll.ts'
+import { type CheckResult, checkText } from '../../../report/check.ts'
+import type { ClusterCount } from '../../../report/conditions/agent-facts.ts'
 import { adviceLines } from '../../../report/conditions/columns.ts'
 import type { Condition } from '../../../report/conditions/condition.ts'
-import { type Overview, overviewLines } from '../../../report/conditions/overview.ts'
-import { type CheckResult, checkText } from '../../../report/conditions/report.ts'
-import { lossLines } from '../../../report/conditions/room-loss.ts'
+import { lossLines, type Overview, overviewLines } from '../../../report/conditions/overview.ts'
 import { incidentReportLines, protectionLines } from '../../../report/conditions/vm-lines.ts'
 
 export interface PublishedStatus {
@@ -117,14 +116,8 @@ export async function readPublishedCount({ client, namespace, signal, wallMs }: 
       readonly count?: Omit<ClusterCount, 'protection'>
     }
     const isCurrent = wallMs() - 1_000 * Number(textAt(published, 'data', 'publishedAt')) < OUTDATED_MS
-    const lists = [
-      count?.unguarded,
-      count?.controlPlane.etcd,
-      count?.controlPlane.apiServers,
-      protection?.vms ?? [],
-      protection?.rooms ?? [],
-    ]
-    return count?.unplacedPods && isCurrent && lists.every((list) => Array.isArray(list)) ? { ...count, protection } : undefined
+    const lists = [count?.unguarded, ...Object.values(count?.problems ?? {}), protection?.vms ?? [], protection?.rooms ?? []]
+    return count?.problems && isCurrent && lists.every((list) => Array.isArray(list)) ? { ...count, protection } : undefined
   } catch {
     return undefined
   }

@@ -1,9 +1,9 @@
 /** Draws the site: the rooms with their nodes and VMs, and the witness and the links between them. Pure. */
 import { fullName } from '../../../domain/failover/fence/names.ts'
 import type { Overview } from '../../../report/conditions/overview.ts'
-import type { RoomLoss } from '../../../report/conditions/room-loss.ts'
 import type { Site, SiteLink, SiteNode, SiteRoom, SiteVm } from '../../../report/conditions/site.ts'
 import { durationText } from '../../../report/conditions/vm-lines.ts'
+import type { RoomLoss } from '../../../report/room-loss/assess.ts'
 import { badge, type Html, html, type Look, PLACE_LOOKS, VM_LOOKS } from './elements.ts'
 
 /** With more VMs on any node, tiles have no names. */

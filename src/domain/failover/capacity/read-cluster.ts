@@ -14,7 +14,6 @@ import type { CountedPod } from '../../scheduling/placement.ts'
 import { fullName, OPT_OUT_ANNOTATION } from '../fence/names.ts'
 import { toleratesFence } from '../fence/taints.ts'
 import { skipReason } from '../plan/classify.ts'
-import { type ControlPlaneNode, controlPlaneNode } from './control-plane.ts'
 import { type GuestSpec, guestSpec, isPredictable, nextConstraints, pendingTemplate } from './next-pod.ts'
 
 export interface SeenPod extends CountedPod {
@@ -36,7 +35,7 @@ export interface SeenPod extends CountedPod {
 }
 
 export interface SeenCluster {
-  readonly nodes: readonly (SchedulableNode & ControlPlaneNode)[]
+  readonly nodes: readonly (SchedulableNode & { readonly osImage: string })[]
   /** In the order in which a failover moves them: pods that need no proof first, and then by priority. */
   readonly pods: readonly SeenPod[]
 }
@@ -54,7 +53,10 @@ export async function readCluster(client: KubeClient, call: CallOptions = {}, re
   const share = createSharing()
   const list = async <T>(path: string, project: (object: unknown) => T | undefined, fieldSelector?: string): Promise<readonly T[]> =>
     (await client.list(path, { project, limit: PAGE, ...(fieldSelector !== undefined && { fieldSelector }), ...call })).items
-  const nodes = await list(paths.nodes, (object) => ({ ...controlPlaneNode(object), ...schedulableNode(object, nodeView(object)) }))
+  const nodes = await list(paths.nodes, (object) => ({
+    ...schedulableNode(object, nodeView(object)),
+    osImage: textAt(object, 'status', 'nodeInfo', 'osImage'),
+  }))
   const pods = await list(paths.pods, (object) => seenPod(object, share), 'spec.nodeName!=,status.phase!=Succeeded,status.phase!=Failed')
   const volumes = new Map(
     pods.some(({ claims }) => claims.length > 0) ? await list(paths.persistentVolumes, (one) => affinityOfClaim(one, share)) : [],

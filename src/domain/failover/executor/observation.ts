@@ -178,9 +178,9 @@ const only =
 
 // Reads the Medik8s settings that affect a running failover.
 
-export const REMEDIATION_GROUP = 'remediation.medik8s.io'
-export const SELF_REMEDIATION_GROUP = 'self-node-remediation.medik8s.io'
-export const TEMPLATES = `/apis/${SELF_REMEDIATION_GROUP}/v1alpha1/selfnoderemediationtemplates`
+const REMEDIATION_GROUP = 'remediation.medik8s.io'
+const SELF_REMEDIATION_GROUP = 'self-node-remediation.medik8s.io'
+const TEMPLATES = `/apis/${SELF_REMEDIATION_GROUP}/v1alpha1/selfnoderemediationtemplates`
 
 /** The `namespace/name` of a template, if it deletes all pods of a node. */
 export const deletingTemplate = (template: unknown): string | undefined =>

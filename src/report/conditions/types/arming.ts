@@ -2,8 +2,9 @@
 import { nodeVoter, votesOf } from '../../../consensus/protocol/membership.ts'
 import { firstNames } from '../../../consensus/protocol/reasons.ts'
 import { fenceWithinMs, silentAfterMs } from '../../../consensus/protocol/timings.ts'
-import type { AgentFacts } from '../agent-facts.ts'
-import { type ConditionFinding, type ConditionType, info } from '../condition.ts'
+import { info } from '../../check.ts'
+import { isAllInFreezeMode } from '../../room-loss/assess.ts'
+import type { ConditionType } from '../condition.ts'
 
 const BEST_WATCHDOG_MS = 5_000
 const FREEZE_MODE_WATCHDOG_MS = 30_000
@@ -11,7 +12,7 @@ const BEST_RATE_ERROR = 0.001
 
 const seconds = (ms: number): string => `${Math.round(ms / 1000)} s`
 
-type Decision = (known: AgentFacts) => ConditionFinding | false
+type Decision = ConditionType['findings']
 
 /** Agents in dry run do not vote, so a witness that was added later gets its vote only after the rollout that arms them. */
 const soleVoter: Decision = ({ state: { durable, timings } }) => {
@@ -36,7 +37,7 @@ const witness: Decision = ({ configured, state }) =>
     'run roomfence witness --install on a host outside both rooms',
   )
 
-const watchdog: Decision = ({ configured, storage: { volumes }, state: { timings, self } }) => {
+const watchdog: Decision = ({ configured, storage, state: { timings, self } }) => {
   const timeoutMs = configured.watchdogMs()
   const best = seconds(silentAfterMs(timings, BEST_WATCHDOG_MS))
   if (timeoutMs === undefined)
@@ -44,7 +45,7 @@ const watchdog: Decision = ({ configured, storage: { volumes }, state: { timings
       `No usable watchdog on ${self.node}: VMs without freeze mode wait for a BMC or an operator. With one, they restart after ${best}.`,
       'load a watchdog driver on every node; in virtual machines, also set config.watchdog.inGuest=allow',
     )
-  if (volumes.length > 0 && volumes.every(({ hasFreezeMode }) => hasFreezeMode))
+  if (isAllInFreezeMode(storage))
     return (
       timeoutMs < FREEZE_MODE_WATCHDOG_MS &&
       info(
@@ -109,8 +110,8 @@ export const armingConditions: readonly ConditionType[] = [
     id: 'DecideBeforeArming',
     summary: 'is in dry run, with open decisions',
     findings: (known) =>
-      known.state.brakes.isDryRun && known.state.durable.membership
-        ? [soleVoter, witness, resets, watchdog, freezeMode, secondPath, clocks].flatMap((decision) => decision(known) || [])
-        : [],
+      known.state.brakes.isDryRun &&
+      known.state.durable.membership &&
+      [soleVoter, witness, resets, watchdog, freezeMode, secondPath, clocks].map((decision) => decision(known)),
   },
 ]

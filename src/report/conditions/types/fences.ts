@@ -5,9 +5,9 @@ import { fencedNodes } from '../../../consensus/protocol/membership.ts'
 import { nodeProof } from '../../../consensus/protocol/proof.ts'
 import { hasMajority, hasPermit } from '../../../consensus/protocol/running.ts'
 import { returnCommand } from '../../../domain/failover/fence/names.ts'
+import { fail, type Finding, type Findings, info, warn } from '../../check.ts'
 import type { AgentFacts } from '../agent-facts.ts'
-import { fail, warn } from '../check-line.ts'
-import { type ConditionFinding, type ConditionType, info } from '../condition.ts'
+import type { ConditionType } from '../condition.ts'
 
 export const fenceConditions: readonly ConditionType[] = [
   {
@@ -28,13 +28,13 @@ export const fenceConditions: readonly ConditionType[] = [
 ]
 
 /** A node without a permit cannot tell what the others are waiting for, so it calls no operator for them. */
-const ofOthers = ({ state, nowMs }: AgentFacts, subject: readonly string[], reason: string, next: string): ConditionFinding => ({
+const ofOthers = ({ state, nowMs }: AgentFacts, subject: readonly string[], reason: string, next: string): Finding => ({
   ...fail(reason, next),
   subject,
   ...(hasPermit(state, nowMs) && { wait: 'silence' }),
 })
 
-function silenceFindings(known: AgentFacts): readonly ConditionFinding[] {
+function silenceFindings(known: AgentFacts): Findings {
   const { membership } = known.state.durable
   // Without a majority, `NoPermit` has the only advice that works here.
   return (membership && hasMajority(known.state, known.nowMs) ? waitingFences(known.state, membership, known.nowMs) : []).map(
@@ -42,7 +42,7 @@ function silenceFindings(known: AgentFacts): readonly ConditionFinding[] {
   )
 }
 
-function duplicateFindings(known: AgentFacts): readonly ConditionFinding[] {
+function duplicateFindings(known: AgentFacts): Findings {
   return (known.state.durable.membership?.members ?? [])
     .filter(({ node, incarnation }) => isCopied(known.state, node, incarnation))
     .map(({ node }) =>
@@ -55,7 +55,7 @@ function duplicateFindings(known: AgentFacts): readonly ConditionFinding[] {
     )
 }
 
-function proofFindings({ state, nowMs }: AgentFacts): readonly ConditionFinding[] {
+function proofFindings({ state, nowMs }: AgentFacts): Findings {
   const fenced = state.durable.membership ? fencedNodes(state.durable.membership) : []
   // Only the survivors collect proofs.
   if (fenced.includes(state.self.node)) return []
@@ -63,16 +63,16 @@ function proofFindings({ state, nowMs }: AgentFacts): readonly ConditionFinding[
     const proof = nodeProof(state, node, nowMs)
     if (proof.isProved) return []
     const reason = `${node} is fenced, and nothing proves yet that it has stopped: ${proof.reason}`
-    if (proof.readyAtMs !== undefined) return [{ ...info(reason, 'wait for the timed proof'), subject: [node] }]
+    if (proof.readyAtMs !== undefined) return { ...info(reason, 'wait for the timed proof'), subject: [node] }
     const next = isHeard(state, node, nowMs)
       ? `it still answers: run roomfence status on ${node} to see why it has not stopped its workloads`
       : `check that it is powered off; then roomfence confirm-dead --node ${node} --by NAME`
-    return [{ ...warn(reason, next), subject: [node] }]
+    return { ...warn(reason, next), subject: [node] }
   })
 }
 
 /** Nodes that wait for the same thing share one finding and one command. */
-function returnFindings({ state, returns }: AgentFacts): readonly ConditionFinding[] {
+function returnFindings({ state, returns }: AgentFacts): Findings {
   // On a fenced node these commands may be rejected. `NotInService` has its next step.
   if (state.epoch.own?.standing === 'fenced') return []
   const alike = Map.groupBy(returns, ({ waitingFor, step }) => `${waitingFor}\n${step}`)

@@ -2,10 +2,11 @@
 import { isMovable, memberOf, roomsWithoutVote } from '../../../consensus/protocol/membership.ts'
 import { permitWait } from '../../../consensus/protocol/permit-wait.ts'
 import { hasPermit } from '../../../consensus/protocol/running.ts'
+import { asFinding, fail, type Findings, warn } from '../../check.ts'
+import { roomsIn, suspension, waitForVote } from '../../room-loss/assess.ts'
+import { problem } from '../../room-loss/problems.ts'
 import type { AgentFacts } from '../agent-facts.ts'
-import { fail, warn, when } from '../check-line.ts'
-import { type ConditionFinding, type ConditionType, info } from '../condition.ts'
-import { suspension, waitForVote } from '../room-loss.ts'
+import type { ConditionType } from '../condition.ts'
 
 const NO_MEMBERSHIP = fail('there is no membership yet', 'roomfence init, once every agent runs')
 
@@ -23,9 +24,7 @@ export const membershipConditions: readonly ConditionType[] = [
     alert: 'RoomfenceConflict',
     isUrgent: true,
     findings: ({ state }) =>
-      when(state.epoch.hasConflict, () =>
-        fail('two memberships of one epoch exist', 'decide whose data stays: docs/runbook.md, "Two memberships"'),
-      ),
+      state.epoch.hasConflict && fail('two memberships of one epoch exist', 'decide whose data stays: docs/runbook.md, "Two memberships"'),
   },
   {
     id: 'NoPermit',
@@ -40,11 +39,10 @@ export const membershipConditions: readonly ConditionType[] = [
     check: { group: 'membership', claim: 'saving the state takes less than a second' },
     alert: { severity: 'warning', afterMs: 150_000 },
     findings: ({ lastSave: { tookMs = 0 } = {} }) =>
-      when(tookMs >= 1_000, () =>
-        warn(
-          `the last save took ${(tookMs / 1_000).toFixed(1)} s: a failover takes longer, and an epoch may pause this node`,
-          'move the state directory to a faster local disk, or reduce the load on this one',
-        ),
+      tookMs >= 1_000 &&
+      warn(
+        `the last save took ${(tookMs / 1_000).toFixed(1)} s: a failover takes longer, and an epoch may pause this node`,
+        'move the state directory to a faster local disk, or reduce the load on this one',
       ),
   },
   {
@@ -58,10 +56,10 @@ export const membershipConditions: readonly ConditionType[] = [
     summary: 'is in a cluster that does not have two rooms',
     check: { group: 'membership', claim: 'the nodes are in two rooms' },
     findings: ({ state }) => {
-      const rooms = new Set(state.durable.membership?.members.map(({ room }) => room))
-      if (rooms.size === 0) return [NO_MEMBERSHIP]
-      return when(rooms.size !== 2, () =>
-        fail(`two rooms are needed; found: ${[...rooms].join(', ')}`, 'kubectl get nodes -L topology.kubernetes.io/zone'),
+      const rooms = roomsIn(state)
+      if (rooms.length === 0) return NO_MEMBERSHIP
+      return (
+        rooms.length !== 2 && fail(`two rooms are needed; found: ${rooms.join(', ')}`, 'kubectl get nodes -L topology.kubernetes.io/zone')
       )
     },
   },
@@ -69,10 +67,7 @@ export const membershipConditions: readonly ConditionType[] = [
     id: 'FencingSuspended',
     summary: 'fences nothing, because an operator suspended fencing',
     alert: 'RoomfenceFencingSuspended',
-    findings: ({ state: { durable } }) => {
-      const advice = durable.membership && suspension(durable.membership)
-      return advice ? [{ level: 'warn', ...advice }] : []
-    },
+    findings: ({ state: { durable } }) => durable.membership && asFinding('warn', suspension(durable.membership)),
   },
   {
     id: 'RoomWithoutVote',
@@ -80,41 +75,41 @@ export const membershipConditions: readonly ConditionType[] = [
     alert: 'RoomfenceRoomWithoutVote',
     findings: ({ state, instanceNodes }) => {
       const { membership } = state.durable
-      if (!membership) return []
-      return roomsWithoutVote(membership).map((room) => ({
-        ...info(`room ${room} has no vote`, waitForVote(membership, room, instanceNodes)),
-        subject: [room],
-      }))
+      return (
+        membership &&
+        roomsWithoutVote(membership).map((room) => ({
+          ...problem('RoomWithoutVote', [room], waitForVote(membership, room, instanceNodes)),
+          level: 'info',
+        }))
+      )
     },
   },
 ]
 
-function standingFindings({ state, nowMs, returns }: AgentFacts): readonly ConditionFinding[] {
+function standingFindings({ state, nowMs, returns }: AgentFacts): Findings {
   const { node, room } = state.self
   const { membership } = state.durable
-  if (!membership) return [NO_MEMBERSHIP]
+  if (!membership) return NO_MEMBERSHIP
   const member = memberOf(membership, node)
-  if (!member) return [fail(`${node} is not a member yet`, 'wait: the other nodes add it when they hear it')]
+  if (!member) return fail(`${node} is not a member yet`, 'wait: the other nodes add it when they hear it')
   if (member.room !== room && !isMovable(member))
-    return [
-      fail(
-        `${node} is labelled as room ${room}, but is a member of room ${member.room}`,
-        `roomfence maintenance --node ${node} --by NAME; restart its agent; end the maintenance when status shows its room`,
-      ),
-    ]
+    return fail(
+      `${node} is labelled as room ${room}, but is a member of room ${member.room}`,
+      `roomfence maintenance --node ${node} --by NAME; restart its agent; end the maintenance when status shows its room`,
+    )
   const next = permitWait(state, nowMs)?.next ?? 'wait for its fence'
-  if (member.isInMaintenance) return [warn(`${node} is in maintenance`, next)]
-  return when(member.standing === 'fenced', () => fail(`${node} is fenced`, requestedReturn(node, returns) ?? next))
+  if (member.isInMaintenance) return warn(`${node} is in maintenance`, next)
+  return member.standing === 'fenced' && fail(`${node} is fenced`, requestedReturn(node, returns) ?? next)
 }
 
 /** The next step, if an operator has requested the node's un-fence already. */
 const requestedReturn = (node: string, returns: AgentFacts['returns']): string | undefined =>
   returns.find((one) => one.node === node && one.step === 'wait')?.command
 
-function permitFindings({ state, nowMs, returns }: AgentFacts): readonly ConditionFinding[] {
+function permitFindings({ state, nowMs, returns }: AgentFacts): Findings {
   if (hasPermit(state, nowMs)) return []
   const wait = permitWait(state, nowMs)
-  if (!wait) return [NO_MEMBERSHIP]
+  if (!wait) return NO_MEMBERSHIP
   const finding = fail(`this node has no permit: ${wait.reason}`, wait.next)
   return [wait.isForOperator ? { ...finding, wait: 'votes' } : { ...finding, next: requestedReturn(state.self.node, returns) ?? wait.next }]
 }

@@ -1,11 +1,12 @@
 import { expect, test } from 'vitest'
 import { healthy } from '../../../../test/support/known.ts'
 import { fencing, first, heartbeat } from '../../../../test/support/protocol-states.ts'
+import { findingsOf } from '../../check.ts'
 import type { AgentFacts } from '../agent-facts.ts'
 import { nodeConditions } from './node.ts'
 
 const holding = (known: AgentFacts): readonly string[] =>
-  nodeConditions.filter(({ findings }) => findings(known).length > 0).map(({ id }) => id)
+  nodeConditions.filter((type) => findingsOf(type, known).length > 0).map(({ id }) => id)
 
 test.each([
   [undefined, ['KernelNotProved']],

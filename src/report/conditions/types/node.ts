@@ -1,11 +1,12 @@
-/** Conditions of this node alone. `roomfence init --accept` names these checks by their claims, so keep the claims as they are. Pure. */
+/** Conditions of this node alone. Pure. */
 import { nodeProof } from '../../../consensus/protocol/proof.ts'
 import { firstNames } from '../../../consensus/protocol/reasons.ts'
 import { isCleared } from '../../../consensus/protocol/running.ts'
 import { grantedGraceMs, LONG_GRACE_MS } from '../../../consensus/protocol/self-reset.ts'
 import type { State } from '../../../consensus/protocol/state.ts'
-import { fail, secondsAgo, warn, when } from '../check-line.ts'
-import { type ConditionType, info } from '../condition.ts'
+import { fail, info, warn } from '../../check.ts'
+import { secondsAgo } from '../columns.ts'
+import type { ConditionType } from '../condition.ts'
 
 function resetDelay(state: State): string {
   const { terms, watchdogMs } = state.process
@@ -22,11 +23,11 @@ export const nodeConditions: readonly ConditionType[] = [
     check: { group: 'this node', claim: 'the agent sees the pods of its node' },
     alert: 'RoomfenceContainmentBlind',
     findings: ({ blindness = '', isOnHost }) =>
-      when(blindness !== '' && !isOnHost, () =>
-        fail(
-          `this agent cannot verify a pause or a kill: ${blindness}`,
-          'set containment.kubeletDirectory and containment.cgroupRoot as the kubelet has them',
-        ),
+      blindness !== '' &&
+      !isOnHost &&
+      fail(
+        `this agent cannot verify a pause or a kill: ${blindness}`,
+        'set containment.kubeletDirectory and containment.cgroupRoot as the kubelet has them',
       ),
   },
   {
@@ -34,11 +35,10 @@ export const nodeConditions: readonly ConditionType[] = [
     summary: 'is reset when it loses its permit',
     check: { group: 'this node', claim: 'a pause stops all that is written here' },
     findings: ({ openVolumes, state }) =>
-      when(openVolumes.length > 0, () =>
-        warn(
-          `a pause does not stop the kernel's writes to open volumes, so ${resetDelay(state)} this node is reset when it loses its permit: ${firstNames(openVolumes)}`,
-          'this is expected for shared storage other than DRBD; list the drivers of node-local volumes in containment.localDrivers',
-        ),
+      openVolumes.length > 0 &&
+      warn(
+        `a pause does not stop the kernel's writes to open volumes, so ${resetDelay(state)} this node is reset when it loses its permit: ${firstNames(openVolumes)}`,
+        'this is expected for shared storage other than DRBD; list the drivers of node-local volumes in containment.localDrivers',
       ),
   },
   {
@@ -46,11 +46,10 @@ export const nodeConditions: readonly ConditionType[] = [
     summary: 'may still write when Kubernetes evicts its pods',
     check: { group: 'this node', claim: 'the grace period ends before Kubernetes evicts pods' },
     findings: ({ state: { timings } }) =>
-      when(timings.unmountGraceMs > LONG_GRACE_MS, () =>
-        warn(
-          `the grace period is ${timings.unmountGraceMs / 1000} s, so this node may not be reset when Kubernetes evicts its pods after about 340 s`,
-          `set containment.unmountGraceMs to ${LONG_GRACE_MS} or less`,
-        ),
+      timings.unmountGraceMs > LONG_GRACE_MS &&
+      warn(
+        `the grace period is ${timings.unmountGraceMs / 1000} s, so this node may not be reset when Kubernetes evicts its pods after about 340 s`,
+        `set containment.unmountGraceMs to ${LONG_GRACE_MS} or less`,
       ),
   },
   {
@@ -64,29 +63,27 @@ export const nodeConditions: readonly ConditionType[] = [
     },
     alert: 'RoomfenceNoWatchdog',
     findings: ({ isArmed, state, watchdog: { problem } }) =>
-      when(!isArmed || state.process.watchdogMs === undefined, () =>
-        warn(
-          `${isArmed ? 'the watchdog is not known to work' : 'no watchdog is open'}, so a fence of this node waits for another proof${problem === undefined ? '' : `: ${problem}`}`,
-          'ls /sys/class/watchdog; then watchdog in the configuration; in a virtual machine also watchdog.inGuest',
-        ),
+      (!isArmed || state.process.watchdogMs === undefined) &&
+      warn(
+        `${isArmed ? 'the watchdog is not known to work' : 'no watchdog is open'}, so a fence of this node waits for another proof${problem === undefined ? '' : `: ${problem}`}`,
+        'ls /sys/class/watchdog; then watchdog in the configuration; in a virtual machine also watchdog.inGuest',
       ),
   },
   {
     id: 'WatchdogTooShort',
     summary: 'has a watchdog timeout that is too short',
     check: { group: 'this node', claim: 'the watchdog leaves a slow agent enough time' },
-    findings: ({ watchdog: { tooShort } }) => when(tooShort !== undefined, () => warn(tooShort ?? '', 'watchdog.timeoutSeconds: 5')),
+    findings: ({ watchdog: { tooShort } }) => tooShort !== undefined && warn(tooShort, 'watchdog.timeoutSeconds: 5'),
   },
   {
     id: 'WatchdogNoWayOut',
     summary: 'has a watchdog that cannot be closed',
     check: { group: 'this node', claim: 'the watchdog can be closed when the agent ends' },
     findings: ({ watchdog: { mayDisarm } }) =>
-      when(!mayDisarm, () =>
-        warn(
-          'the watchdog has nowayout: a node whose agent stops is reset, in an update, too',
-          'load its driver with nowayout=0, or set updateStrategy: OnDelete (docs/upgrade.md)',
-        ),
+      !mayDisarm &&
+      warn(
+        'the watchdog has nowayout: a node whose agent stops is reset, in an update, too',
+        'load its driver with nowayout=0, or set updateStrategy: OnDelete (docs/upgrade.md)',
       ),
   },
   {
@@ -94,11 +91,12 @@ export const nodeConditions: readonly ConditionType[] = [
     summary: 'is reset if its agent is replaced',
     check: { group: 'this node', claim: 'the agent can be replaced without a reset' },
     findings: ({ state, isArmed }) =>
-      when(isArmed && state.epoch.own?.standing === 'fenced' && !isCleared(state), () =>
-        warn(
-          `${state.self.node} is fenced and still has a workload or an open volume, so its watchdog stays armed when its agent exits`,
-          `before an upgrade, un-fence it or remove the pods in: kubectl get pods -A --field-selector spec.nodeName=${state.self.node}`,
-        ),
+      isArmed &&
+      state.epoch.own?.standing === 'fenced' &&
+      !isCleared(state) &&
+      warn(
+        `${state.self.node} is fenced and still has a workload or an open volume, so its watchdog stays armed when its agent exits`,
+        `before an upgrade, un-fence it or remove the pods in: kubectl get pods -A --field-selector spec.nodeName=${state.self.node}`,
       ),
   },
   {
@@ -106,15 +104,14 @@ export const nodeConditions: readonly ConditionType[] = [
     summary: 'can stop together with its watchdog',
     check: { group: 'this node', claim: 'the watchdog cannot stop with the host' },
     findings: ({ host, watchdog }) => [
-      ...when(host?.maySleep === true, () =>
+      host?.maySleep === true &&
         warn(
           'sleep.target is not known to be masked: a suspended host is taken for dead, and writes when it wakes',
           'set bootGuard.enabled=true, which masks it; otherwise run systemctl mask sleep.target on the host',
         ),
-      ),
-      ...when(watchdog.identity === 'Software Watchdog' && host?.hasLockupPanic === false, () =>
+      watchdog.identity === 'Software Watchdog' &&
+        host?.hasLockupPanic === false &&
         warn('softdog does not fire if its CPU locks up', 'set the sysctl kernel.hardlockup_panic=1 on the host'),
-      ),
     ],
   },
   {
@@ -127,11 +124,10 @@ export const nodeConditions: readonly ConditionType[] = [
         host === undefined ? 'not checked here' : `it ${host.bootGuard === 'ran' ? 'ran' : 'has not run'} in this boot`,
     },
     findings: ({ host }) =>
-      when(host?.bootGuard === 'absent', () =>
-        warn(
-          'after a reboot, pods write before the agent starts, although they may run elsewhere by then',
-          'on a systemd host, set bootGuard.enabled=true and read the log of the init container boot-guard',
-        ),
+      host?.bootGuard === 'absent' &&
+      warn(
+        'after a reboot, pods write before the agent starts, although they may run elsewhere by then',
+        'on a systemd host, set bootGuard.enabled=true and read the log of the init container boot-guard',
       ),
   },
   {
@@ -139,11 +135,10 @@ export const nodeConditions: readonly ConditionType[] = [
     summary: 'is contained, but still has open volumes',
     alert: { severity: 'warning', afterMs: 60_000 },
     findings: ({ state, openVolumes }) =>
-      when(state.process.containment.isUnmounting, () =>
-        warn(
-          `this node cannot prove that it has stopped while these volumes are open: ${firstNames(openVolumes)}`,
-          'wait for the permit, the unmount or the reset; in maintenance, delete the pods that still use them',
-        ),
+      state.process.containment.isUnmounting &&
+      warn(
+        `this node cannot prove that it has stopped while these volumes are open: ${firstNames(openVolumes)}`,
+        'wait for the permit, the unmount or the reset; in maintenance, delete the pods that still use them',
       ),
   },
   {
@@ -167,14 +162,11 @@ export const nodeConditions: readonly ConditionType[] = [
     summary: 'has a clock that jumped',
     check: { group: 'this node', claim: 'the clock is slewed, not stepped' },
     findings: ({ clockStep, nowMs }) =>
-      clockStep
-        ? [
-            warn(
-              `the clock was set by ${(clockStep.byMs / 1000).toFixed(1)} s, ${secondsAgo(clockStep.atMs, nowMs)}: times in Leases and fences jump with it`,
-              'allow makestep in chrony only for the first updates, and check what else sets the clock',
-            ),
-          ]
-        : [],
+      clockStep &&
+      warn(
+        `the clock was set by ${(clockStep.byMs / 1000).toFixed(1)} s, ${secondsAgo(clockStep.atMs, nowMs)}: times in Leases and fences jump with it`,
+        'allow makestep in chrony only for the first updates, and check what else sets the clock',
+      ),
   },
   {
     id: 'StateNotSaved',
@@ -183,7 +175,7 @@ export const nodeConditions: readonly ConditionType[] = [
     alert: 'RoomfencePersistFailures',
     findings: ({ state, lastSave }) => {
       const failure = state.disk.failure ?? lastSave?.failure
-      return when(failure !== undefined, () => fail(`cannot save the state: ${failure}`, 'df and mount, for the state directory'))
+      return failure !== undefined && fail(`cannot save the state: ${failure}`, 'df and mount, for the state directory')
     },
   },
   {
@@ -193,16 +185,12 @@ export const nodeConditions: readonly ConditionType[] = [
     alert: 'RoomfenceInvariantBroken',
     isUrgent: true,
     findings: ({ state: { process } }) =>
-      when(process.broken !== undefined, () =>
-        fail(`internal error: ${process.broken?.text ?? ''}`, 'save the log of this agent, then delete its pod'),
-      ),
+      process.broken !== undefined && fail(`internal error: ${process.broken.text}`, 'save the log of this agent, then delete its pod'),
   },
   {
     id: 'HostAgentRunning',
     summary: 'runs the host agent, because its pod has not started',
     findings: ({ isOnHost }) =>
-      when(isOnHost, () =>
-        info("this is the host agent: no workload starts here until the pod's agent takes over", 'wait for an API server'),
-      ),
+      isOnHost && info("this is the host agent: no workload starts here until the pod's agent takes over", 'wait for an API server'),
   },
 ]

@@ -5,10 +5,12 @@ import { contactOf, isHeard } from '../../../consensus/protocol/contact.ts'
 import type { Member } from '../../../consensus/protocol/membership.ts'
 import { firstNames } from '../../../consensus/protocol/reasons.ts'
 import { isWitnessInReach } from '../../../consensus/protocol/witness-view.ts'
+import { fail, type Findings, warn } from '../../check.ts'
 import { type AgentFacts, peersOf } from '../agent-facts.ts'
-import { type CheckFinding, fail, secondsAgo, warn, when } from '../check-line.ts'
+import { secondsAgo } from '../columns.ts'
 import type { ConditionType } from '../condition.ts'
-import { namesOf } from '../room-loss.ts'
+
+const namesOf = (members: readonly Member[]): string => members.map(({ node }) => node).join()
 
 /** Two of three probes were lost. */
 const LARGE_PACKETS_LOST_MS = 75_000
@@ -44,11 +46,10 @@ export const peerConditions: readonly ConditionType[] = [
     summary: 'still accepts the old heartbeat key',
     alert: { severity: 'warning', afterMs: 600_000 },
     findings: ({ withoutNewKey = [] }) =>
-      when(withoutNewKey.length > 0, () =>
-        warn(
-          `the new key has not reached ${firstNames(withoutNewKey)}`,
-          'wait two minutes; then check their agents and the Secret that they mount',
-        ),
+      withoutNewKey.length > 0 &&
+      warn(
+        `the new key has not reached ${firstNames(withoutNewKey)}`,
+        'wait two minutes; then check their agents and the Secret that they mount',
       ),
   },
   {
@@ -63,11 +64,10 @@ export const peerConditions: readonly ConditionType[] = [
     check: { group: 'other nodes', claim: 'all agents have the same key' },
     alert: 'RoomfencePacketsRefused',
     findings: ({ otherKeyAtMs, nowMs }) =>
-      when(nowMs - otherKeyAtMs < RECENT_MS, () =>
-        warn(
-          `packets with another key came, ${secondsAgo(otherKeyAtMs, nowMs)}`,
-          'docs/operations.md, "Keys"; if all have the same one, the packets come from another sender',
-        ),
+      nowMs - otherKeyAtMs < RECENT_MS &&
+      warn(
+        `packets with another key came, ${secondsAgo(otherKeyAtMs, nowMs)}`,
+        'docs/operations.md, "Keys"; if all have the same one, the packets come from another sender',
       ),
   },
   {
@@ -84,7 +84,7 @@ export const peerConditions: readonly ConditionType[] = [
       const { isDryRun } = known.state.brakes
       const others = peersOf(known).filter(({ node }) => (contactOf(known.state, node).statement?.isDryRun ?? isDryRun) !== isDryRun)
       const text = `${known.state.self.node} is${isDryRun ? '' : ' not'} in dry run, unlike ${namesOf(others)}`
-      return when(others.length > 0, () => warn(text, 'set the same isDryRun in every configuration, then restart the agents'))
+      return others.length > 0 && warn(text, 'set the same isDryRun in every configuration, then restart the agents')
     },
   },
   {
@@ -102,34 +102,34 @@ export const peerConditions: readonly ConditionType[] = [
   },
 ]
 
-function timesFindings({ state, nowMs }: AgentFacts): readonly CheckFinding[] {
+function timesFindings({ state, nowMs }: AgentFacts): Findings {
   const { membership } = state.durable
   if (!membership) return []
   const others = otherTimes(state, membership, nowMs)
   const text = others.map(({ node, name, value }) => `${name} is ${value} on ${node}, and ${state.timings[name]} in force`).join('; ')
   const next = 'set the same timings in every configuration, then restart the agents'
   // Format 1 has no agreed timings: each node assumes that the others use its own.
-  return when(others.length > 0, () => (membership.times ? warn(text, next) : fail(`${text}: a proof may come too early`, next)))
+  return others.length > 0 && (membership.times ? warn(text, next) : fail(`${text}: a proof may come too early`, next))
 }
 
 /** The version of a silent node or witness is unknown. `PeerSilent` and `WitnessUnavailable` report those. */
-function versionFindings({ state, nowMs }: AgentFacts): readonly CheckFinding[] {
+function versionFindings({ state, nowMs }: AgentFacts): Findings {
   const { membership } = state.durable
   const lacking = membership ? whoLacks(state, membership, state.formats.most, nowMs) : []
   const silent = new Set<string>(membership?.members.filter(({ node }) => !isHeard(state, node, nowMs)).map(({ node }) => node))
   const isNode = (name: string): boolean => membership?.members.some(({ node }) => node === name) === true
   const older = lacking.filter((name) => (isNode(name) ? !silent.has(name) : isWitnessInReach(state, nowMs)))
-  return when(older.length > 0, () => warn(`${older.join(', ')}: an older version, so nothing new is used yet`, 'update them, too'))
+  return older.length > 0 && warn(`${older.join(', ')}: an older version, so nothing new is used yet`, 'update them, too')
 }
 
-function pathFindings(known: AgentFacts): readonly CheckFinding[] {
+function pathFindings(known: AgentFacts): Findings {
   const { state, nowMs, paths, heardOnMs } = known
   const isSilentOn = ({ node }: Member, path: string): boolean =>
     nowMs - (heardOnMs.get(`${node} ${path}`) ?? -Infinity) > state.timings.detectMs
   const silent = peersOf(known).filter(({ node }) => !isHeard(state, node, nowMs))
   const heard = peersOf(known).filter((member) => !silent.includes(member))
   return [
-    ...when(silent.length > 0, () => fail(`not heard: ${namesOf(silent)}`, 'kubectl -n roomfence get pods -o wide; then the links')),
+    silent.length > 0 && fail(`not heard: ${namesOf(silent)}`, 'kubectl -n roomfence get pods -o wide; then the links'),
     ...paths
       .map((path) => ({ path, peers: heard.filter((member) => isSilentOn(member, path)) }))
       .filter(({ peers }) => peers.length > 0)
@@ -140,7 +140,7 @@ function pathFindings(known: AgentFacts): readonly CheckFinding[] {
 }
 
 /** Nodes that are completely silent on a path are reported by `PeerSilent`. */
-function largePacketFindings(known: AgentFacts): readonly CheckFinding[] {
+function largePacketFindings(known: AgentFacts): Findings {
   const { state, nowMs, paths, heardOnMs, unansweredSinceMs } = known
   return paths
     .map((path) => ({
@@ -161,7 +161,7 @@ function largePacketFindings(known: AgentFacts): readonly CheckFinding[] {
 }
 
 /** The proofs assume that no clock is off by more than `clockRateError`. */
-function clockFindings({ state: { timings }, clockRates }: AgentFacts): readonly CheckFinding[] {
+function clockFindings({ state: { timings }, clockRates }: AgentFacts): Findings {
   const most = (1 + timings.clockRateError) / (1 - timings.clockRateError) - 1
   const wrong = [...clockRates].filter(([, { share, error }]) => Math.abs(share) - error > most)
   return wrong.map(([node, { share }]) =>

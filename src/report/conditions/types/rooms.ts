@@ -4,9 +4,9 @@ import type { VmReason } from '../../../domain/failover/fence/fence.ts'
 import { fullName } from '../../../domain/failover/fence/names.ts'
 import type { Losses } from '../../../domain/failover/outcome/losses.ts'
 import type { VmOutcome } from '../../../domain/failover/outcome/vm-outcome.ts'
-import { fail, warn, when } from '../check-line.ts'
-import type { ConditionFinding, ConditionType } from '../condition.ts'
-import { roomLosses } from '../room-loss.ts'
+import { fail, type Findings, warn } from '../../check.ts'
+import { roomLosses } from '../agent-facts.ts'
+import type { ConditionType } from '../condition.ts'
 import { plural } from '../vm-lines.ts'
 
 export const roomConditions: readonly ConditionType[] = [
@@ -16,13 +16,13 @@ export const roomConditions: readonly ConditionType[] = [
     check: { group: 'rooms', claim: 'every node that runs VMs is a member' },
     alert: 'RoomfenceNodeUnguarded',
     findings: ({ count: { unguarded = [] } = {} }) =>
-      when(unguarded.length > 0, () => ({
+      unguarded.length > 0 && {
         ...fail(
           `${unguarded.join(', ')}: not a member, so it is never fenced and its VMs never restart elsewhere`,
           'give it a room label; its agent then joins automatically',
         ),
         subject: unguarded,
-      })),
+      },
   },
   {
     id: 'RoomNotSurvivable',
@@ -30,13 +30,14 @@ export const roomConditions: readonly ConditionType[] = [
     check: { group: 'rooms', claim: 'each room may be lost now' },
     alert: 'RoomfenceRoomNotSurvivable',
     findings: (known) =>
-      roomLosses(known.state, known, known.nowMs).flatMap(({ room, verdict, obstacles, unknowns }) => {
-        const found =
-          verdict === 'no'
-            ? obstacles.map(({ reason, next }) => fail(`${room} may not be lost now: ${reason}`, next))
-            : [...obstacles, ...unknowns].map(({ reason, next }) => warn(`it is unknown whether ${room} may be lost now: ${reason}`, next))
-        return found.map((finding) => ({ ...finding, subject: [room] }))
-      }),
+      roomLosses(known).map(({ room, verdict, obstacles, unknowns }) =>
+        (verdict === 'no' ? obstacles : [...obstacles, ...unknowns]).map(({ reason, next }) => ({
+          ...(verdict === 'no'
+            ? fail(`${room} may not be lost now: ${reason}`, next)
+            : warn(`it is unknown whether ${room} may be lost now: ${reason}`, next)),
+          subject: [room],
+        })),
+      ),
   },
 ]
 
@@ -57,7 +58,7 @@ function nextStep({ namespace, name, reason }: VmOutcome): string {
 }
 
 /** One finding for each kind of cause, so that their number stays small. */
-function downFindings({ vms, counts }: Losses): readonly ConditionFinding[] {
+function downFindings({ vms, counts }: Losses): Findings {
   const down = vms.filter(({ state }) => state === 'down')
   const groups = [...Map.groupBy(down, ({ reason }) => reason?.code).values()]
   return groups.flatMap((group, index) => {
@@ -65,7 +66,7 @@ function downFindings({ vms, counts }: Losses): readonly ConditionFinding[] {
     if (!first) return []
     const unlisted = index === groups.length - 1 && counts.down > down.length ? `; ${counts.down} VMs are down in all` : ''
     const names = `${firstNames(group.map(fullName))} ${group.length === 1 ? 'is' : 'are'} down since ${first.fence}`
-    return [{ ...fail(`${names}: ${first.reason?.message ?? ''}${unlisted}`, nextStep(first)), subject: [fullName(first)] }]
+    return { ...fail(`${names}: ${first.reason?.message ?? ''}${unlisted}`, nextStep(first)), subject: [fullName(first)] }
   })
 }
 
@@ -77,7 +78,7 @@ export const vmConditions: readonly ConditionType[] = [
     isInUse: ({ losses }) => losses !== undefined && losses.fences.length > 0,
     alert: 'RoomfenceVmDown',
     isUrgent: true,
-    findings: ({ losses }) => (losses ? downFindings(losses) : []),
+    findings: ({ losses }) => losses && downFindings(losses),
   },
   {
     id: 'VmUnprotected',

@@ -1,9 +1,9 @@
 /** Conditions of this node's DRBD volumes, and of other storage. Pure. */
 import { firstNames } from '../../../consensus/protocol/reasons.ts'
 import { judgeVersion } from '../../../domain/drbd/version.ts'
+import { fail, type Findings, info, warn } from '../../check.ts'
 import type { AgentFacts } from '../agent-facts.ts'
-import { fail, warn, when } from '../check-line.ts'
-import { type ConditionFinding, type ConditionType, info } from '../condition.ts'
+import type { ConditionType } from '../condition.ts'
 
 type ArraySite = AgentFacts['arrays'][number]
 type Volume = AgentFacts['storage']['volumes'][number]
@@ -17,11 +17,10 @@ export const storageConditions: readonly ConditionType[] = [
     check: { group: 'storage', claim: 'each storage with a network fence reports the address of every node' },
     isInUse: ({ unnamedClients }) => unnamedClients !== undefined,
     findings: ({ unnamedClients = [] }) =>
-      when(unnamedClients.length > 0, () =>
-        warn(
-          `${unnamedClients.length} storage clients cannot be blocked and need another proof; ${unnamedClients[0] ?? ''}`,
-          'docs/integrations/storage-hooks.md, "When no address is named"',
-        ),
+      unnamedClients.length > 0 &&
+      warn(
+        `${unnamedClients.length} storage clients cannot be blocked and need another proof; ${unnamedClients[0] ?? ''}`,
+        'docs/integrations/storage-hooks.md, "When no address is named"',
       ),
   },
   {
@@ -29,17 +28,15 @@ export const storageConditions: readonly ConditionType[] = [
     summary: 'uses an array that may choose the other room after a link cut',
     check: { group: 'storage', claim: 'each array with Metro volumes prefers the same room as roomfence' },
     isInUse: ({ arrays }) => arrays.length > 0,
-    findings: ({ arrays, state }) => {
-      const { membership } = state.durable
-      return membership ? arrays.flatMap((array) => siteFindings(array, membership.preferredRoom)) : []
-    },
+    findings: ({ arrays, state: { durable } }) =>
+      arrays.map((array) => durable.membership && siteFindings(array, durable.membership.preferredRoom)),
   },
   {
     id: 'DrbdUnreadable',
     summary: 'cannot read the state of DRBD',
     check: { group: 'storage', claim: 'DRBD answers' },
     findings: ({ storage: { problem } }) =>
-      when(typeof problem === 'string', () => fail(`cannot read the state of DRBD: ${problem ?? ''}`, 'drbdsetup status, on this node')),
+      typeof problem === 'string' && fail(`cannot read the state of DRBD: ${problem}`, 'drbdsetup status, on this node'),
   },
   {
     id: 'DrbdTooOld',
@@ -48,10 +45,8 @@ export const storageConditions: readonly ConditionType[] = [
     findings: ({ storage: { version } }) => {
       const verdict = version === undefined ? 'good' : judgeVersion(version)
       const next = 'upgrade the module to 9.2.19, 9.3.3 or later'
-      if (verdict === 'unsupported') return [fail(`DRBD ${version} lacks commands that a failover needs`, next)]
-      return when(verdict === 'faulty', () =>
-        warn(`in DRBD ${version}, a VM on a node without a replica can leave a replica behind unnoticed`, next),
-      )
+      if (verdict === 'unsupported') return fail(`DRBD ${version} lacks commands that a failover needs`, next)
+      return verdict === 'faulty' && warn(`in DRBD ${version}, a VM on a node without a replica can leave a replica behind unnoticed`, next)
     },
   },
   {
@@ -62,14 +57,14 @@ export const storageConditions: readonly ConditionType[] = [
     findings: ({ storage: { network, volumes } }) => {
       const next = 'set hostNetwork: true for the satellites: docs/install.md, "3. Prepare Piraeus"'
       if (network === 'unreachable')
-        return [
-          fail(
-            "the agent cannot find DRBD's network namespace, so volumes would not fail over",
-            `mount the host's /proc at drbd.hostProc, or ${next}`,
-          ),
-        ]
-      return when(network === 'pod' && volumes.some(({ hasFreezeMode }) => hasFreezeMode), () =>
-        fail('DRBD uses the pod network in freeze mode, so every satellite restart freezes the writers', next),
+        return fail(
+          "the agent cannot find DRBD's network namespace, so volumes would not fail over",
+          `mount the host's /proc at drbd.hostProc, or ${next}`,
+        )
+      return (
+        network === 'pod' &&
+        volumes.some(({ hasFreezeMode }) => hasFreezeMode) &&
+        fail('DRBD uses the pod network in freeze mode, so every satellite restart freezes the writers', next)
       )
     },
   },
@@ -79,11 +74,11 @@ export const storageConditions: readonly ConditionType[] = [
     check: { group: 'storage', claim: 'LINSTOR cannot reconnect a fenced peer' },
     alert: { severity: 'warning', afterMs: 600_000 },
     findings: ({ storage: { firewallProblem, volumes }, isArmed }) =>
-      when(firewallProblem !== undefined && volumes.length > 0, () =>
-        (isArmed ? warn : fail)(
-          `${firewallProblem}: drbdadm adjust could reconnect a hung fenced node ${isArmed ? 'before its watchdog resets it' : 'that no watchdog resets'}`,
-          "use DRBD over TCP, load the nf_tables module, and set drbd.nft to an nft program that is at least as new as the host's",
-        ),
+      firewallProblem !== undefined &&
+      volumes.length > 0 &&
+      (isArmed ? warn : fail)(
+        `${firewallProblem}: drbdadm adjust could reconnect a hung fenced node ${isArmed ? 'before its watchdog resets it' : 'that no watchdog resets'}`,
+        "use DRBD over TCP, load the nf_tables module, and set drbd.nft to an nft program that is at least as new as the host's",
       ),
   },
   {
@@ -110,7 +105,7 @@ export const storageConditions: readonly ConditionType[] = [
         cut.maintenance === undefined
           ? 'No maintenance of one node or room would let all VMs run'
           : `If that takes too long, restart the VMs of one side on the other: roomfence maintenance ${cut.maintenance} --by NAME`
-      return [fail(reason, `repair the storage network. ${otherwise}`)]
+      return fail(reason, `repair the storage network. ${otherwise}`)
     },
   },
   {
@@ -121,12 +116,10 @@ export const storageConditions: readonly ConditionType[] = [
       if (epoch.own?.standing !== 'observing' || !voteWaitsFor) return []
       const { silent, volumes } = voteWaitsFor
       return [
-        ...when(volumes.length > 0, () =>
+        volumes.length > 0 &&
           warn(`${self.node} does not vote until ${firstNames(volumes)} is connected and in sync`, 'drbdsetup status, on this node'),
-        ),
-        ...when(silent.length > 0, () =>
+        silent.length > 0 &&
           warn(`${self.node} does not vote until ${firstNames(silent)} reports its replicas`, 'check the agent and DRBD on that node'),
-        ),
       ]
     },
   },
@@ -175,19 +168,15 @@ const costOfWatchdog = ({ storage: { volumes }, state: { process } }: AgentFacts
 export const arraySites = (byDriver: Readonly<Record<string, string>>, preferred: Readonly<Record<string, string>>): readonly ArraySite[] =>
   [...new Set([...Object.keys(byDriver), ...Object.keys(preferred)])].map((driver) => ({ driver, prefers: preferred[driver] }))
 
-function siteFindings({ driver, prefers }: ArraySite, ours: string): readonly ConditionFinding[] {
+function siteFindings({ driver, prefers }: ArraySite, ours: string): Findings {
   if (prefers === ours || prefers === 'none') return []
   if (prefers === undefined)
-    return [
-      warn(
-        `the configuration does not say which room the storage of ${driver} prefers after a link cut; roomfence prefers ${ours}`,
-        `set storageHooks.preferredRooms to the room, or to none; ${ARRAY_PAGE}`,
-      ),
-    ]
-  return [
-    fail(
-      `the array of ${driver} prefers ${prefers}, and roomfence ${ours}: after a cut VMs may start where their disks refuse writes`,
-      `make ${ours} the preferred site in the array; ${ARRAY_PAGE}`,
-    ),
-  ]
+    return warn(
+      `the configuration does not say which room the storage of ${driver} prefers after a link cut; roomfence prefers ${ours}`,
+      `set storageHooks.preferredRooms to the room, or to none; ${ARRAY_PAGE}`,
+    )
+  return fail(
+    `the array of ${driver} prefers ${prefers}, and roomfence ${ours}: after a cut VMs may start where their disks refuse writes`,
+    `make ${ours} the preferred site in the array; ${ARRAY_PAGE}`,
+  )
 }

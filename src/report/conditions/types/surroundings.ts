@@ -1,9 +1,11 @@
 /** Conditions of the services that an agent depends on: the witness, the API server and the power switches. Pure. */
-import { isWitnessInReach } from '../../../consensus/protocol/witness-view.ts'
 import type { DatastoreStatus } from '../../../domain/datastore/runtime/run-datastore.ts'
+import { asFinding, fail, type Findings, info, warn } from '../../check.ts'
+import { roomsIn, standbyLag, witnessState } from '../../room-loss/assess.ts'
+import { problem } from '../../room-loss/problems.ts'
 import type { AgentFacts } from '../agent-facts.ts'
-import { fail, secondsAgo, warn, when } from '../check-line.ts'
-import { type ConditionFinding, type ConditionType, info } from '../condition.ts'
+import { secondsAgo } from '../columns.ts'
+import type { ConditionType } from '../condition.ts'
 
 /** The first releases did not grant it, and a failover works without it. */
 const VOLUME_RELEASE_RIGHT = 'patch nodes/status'
@@ -21,14 +23,11 @@ export const surroundingConditions: readonly ConditionType[] = [
     summary: 'may reach the witness only through the other room',
     check: { group: 'surroundings', claim: 'each room reaches the witness without passing through another room' },
     findings: ({ witnessLostWith: lost, nowMs }) =>
-      lost
-        ? [
-            warn(
-              `the witness fell silent together with ${lost.room}, ${secondsAgo(lost.atMs, nowMs)}: its route may pass through that room`,
-              'run tracepath to the witness from a node of each room: no hop may be in the other room',
-            ),
-          ]
-        : [],
+      lost &&
+      warn(
+        `the witness fell silent together with ${lost.room}, ${secondsAgo(lost.atMs, nowMs)}: its route may pass through that room`,
+        'run tracepath to the witness from a node of each room: no hop may be in the other room',
+      ),
   },
   {
     id: 'ApiUnreachable',
@@ -36,9 +35,8 @@ export const surroundingConditions: readonly ConditionType[] = [
     check: { group: 'surroundings', claim: 'an API server answers' },
     alert: 'RoomfenceApiUnreachable',
     findings: ({ api }) =>
-      when(api.isReachable !== true, () =>
-        fail(`no API server answers: ${api.failure || 'not asked yet'}`, 'kubectl get --raw /readyz, from this node'),
-      ),
+      api.isReachable !== true &&
+      fail(`no API server answers: ${api.failure || 'not asked yet'}`, 'kubectl get --raw /readyz, from this node'),
   },
   {
     id: 'RightsMissing',
@@ -47,13 +45,12 @@ export const surroundingConditions: readonly ConditionType[] = [
     findings: ({ lackingRights = [] }) => {
       const required = lackingRights.filter((right) => right !== VOLUME_RELEASE_RIGHT)
       return [
-        ...when(required.length > 0, () => fail(`the agents may not ${required.join(', ')}`, 'kubectl apply -f deploy/10-rbac.yaml')),
-        ...when(lackingRights.includes(VOLUME_RELEASE_RIGHT), () =>
+        required.length > 0 && fail(`the agents may not ${required.join(', ')}`, 'kubectl apply -f deploy/10-rbac.yaml'),
+        lackingRights.includes(VOLUME_RELEASE_RIGHT) &&
           warn(
             `the agents may not ${VOLUME_RELEASE_RIGHT}, so a ReadWriteOnce disk waits for the slowest proof of any pod on its node`,
             'kubectl apply -f deploy/15-admission.yaml -f deploy/10-rbac.yaml',
           ),
-        ),
       ]
     },
   },
@@ -62,13 +59,12 @@ export const surroundingConditions: readonly ConditionType[] = [
     summary: 'has not found the admission policies',
     check: { group: 'surroundings', claim: 'the admission policies are in force' },
     findings: ({ missingPolicies }) =>
-      when(missingPolicies?.length !== 0, () =>
-        warn(
-          missingPolicies
-            ? `without ${missingPolicies.join(', ')}, confirmations are accepted only on an agent's control socket`
-            : 'the admission policies have not been read yet',
-          'kubectl apply -f deploy/15-admission.yaml',
-        ),
+      missingPolicies?.length !== 0 &&
+      warn(
+        missingPolicies
+          ? `without ${missingPolicies.join(', ')}, confirmations are accepted only on an agent's control socket`
+          : 'the admission policies have not been read yet',
+        'kubectl apply -f deploy/15-admission.yaml',
       ),
   },
   {
@@ -78,25 +74,25 @@ export const surroundingConditions: readonly ConditionType[] = [
     isInUse: ({ bmcs }) => bmcs.length > 0,
     alert: 'RoomfenceBmcUnusable',
     findings: ({ bmcs }) =>
-      bmcs.flatMap(({ node, problem }) =>
-        when(problem !== undefined, () => ({
-          ...warn(
-            `cannot power off ${node}: ${problem ?? ''}`,
-            'docs/integrations/power.md, "When a BMC is not used"; a fence waits for another proof',
-          ),
-          subject: [node],
-        })),
+      bmcs.map(
+        ({ node, problem: failure }) =>
+          failure !== undefined && {
+            ...warn(
+              `cannot power off ${node}: ${failure}`,
+              'docs/integrations/power.md, "When a BMC is not used"; a fence waits for another proof',
+            ),
+            subject: [node],
+          },
       ),
   },
 ]
 
-function witnessFindings({ state, nowMs }: AgentFacts): readonly ConditionFinding[] {
-  const seat = state.durable.membership?.witness
-  const { failure = 'no answer', isStale } = state.process.witness
-  if (!seat) return [warn('there is no witness: the loss of the preferred room needs an operator', 'install a witness: docs/install.md')]
-  if (!isWitnessInReach(state, nowMs))
-    return [fail(`the witness is unreachable: ${failure}`, 'start the witness, or repair the route to it')]
-  return when(!seat.isVoting || isStale, () => warn('the witness has no vote yet', 'wait: it gets its vote back automatically'))
+function witnessFindings({ state, nowMs }: AgentFacts): Findings {
+  const witness = witnessState(state, nowMs)
+  if (witness === 'none')
+    return warn('there is no witness: the loss of the preferred room needs an operator', 'install a witness: docs/install.md')
+  if (witness === 'silent') return asFinding('fail', problem('WitnessSilent', [state.self.node], state.process.witness.failure))
+  return witness === 'no-vote' && asFinding('warn', problem('WitnessWithoutVote'))
 }
 
 // Conditions of the API server's datastore. Pure.
@@ -108,17 +104,16 @@ export const datastoreConditions: readonly ConditionType[] = [
     check: { group: 'storage', claim: 'the datastore is ready for the loss of a room' },
     isInUse: ({ datastore }) => datastore !== undefined,
     alert: { severity: 'warning', afterMs: 300_000 },
-    findings: ({ datastore }) => (datastore ? readinessFindings(datastore) : []),
+    findings: ({ datastore }) => datastore && readinessFindings(datastore),
   },
   {
     id: 'DatastoreHoldsVote',
     summary: 'does not vote until its datastore instance has caught up',
     findings: ({ datastore, state }) =>
-      when(typeof datastore?.voteWait === 'string', () =>
-        warn(
-          `${state.self.node} does not vote yet: ${datastore?.voteWait ?? ''}`,
-          'docs/protocol/datastore.md, "The vote of a room that is back"; to let it vote as it is: roomfence use-datastore --by NAME',
-        ),
+      typeof datastore?.voteWait === 'string' &&
+      warn(
+        `${state.self.node} does not vote yet: ${datastore.voteWait}`,
+        'docs/protocol/datastore.md, "The vote of a room that is back"; to let it vote as it is: roomfence use-datastore --by NAME',
       ),
   },
   {
@@ -127,31 +122,28 @@ export const datastoreConditions: readonly ConditionType[] = [
     check: { group: 'storage', claim: 'the datastore can restart after a blackout' },
     isInUse: ({ datastore, instanceNodes = [] }) => datastore !== undefined || instanceNodes.length > 0,
     findings: ({ instanceNodes = [], hasHostAgent }) =>
-      when(instanceNodes.length > 0 && hasHostAgent === false, () =>
-        warn(
-          'there is no host agent of this version here: an API server whose datastore waits for agents may never start',
-          'install the boot guard on all nodes, and again after an update: docs/install-options.md, "The boot guard"',
-        ),
+      instanceNodes.length > 0 &&
+      hasHostAgent === false &&
+      warn(
+        'there is no host agent of this version here: an API server whose datastore waits for agents may never start',
+        'install the boot guard on all nodes, and again after an update: docs/install-options.md, "The boot guard"',
       ),
   },
 ]
 
-function readinessFindings({ problem, waits, isInSync, weakness, unmet = [] }: DatastoreStatus): readonly ConditionFinding[] {
-  if (waits !== null) return [{ ...fail(waits.reason, waits.next), wait: 'datastore' }]
-  if (problem !== null)
-    return [
-      fail(`cannot read the datastore instance on this node: ${problem}`, 'check that it runs, and check datastore in the configuration'),
-    ]
+function readinessFindings(datastore: DatastoreStatus): Findings {
+  const { problem: failure, waits, unmet = [] } = datastore
+  if (waits !== null) return { ...waits, level: 'fail', wait: 'datastore' }
+  if (failure !== null)
+    return fail(
+      `cannot read the datastore instance on this node: ${failure}`,
+      'check that it runs, and check datastore in the configuration',
+    )
   return [
     ...unmet.map(({ node, effect, reason, next }) =>
       Object.assign((effect === 'risks' ? warn : fail)(`on ${node}, ${reason}`, next), { subject: [node] }),
     ),
-    ...when(!isInSync, () =>
-      warn(
-        `the datastore's standby may lack writes: ${weakness ?? 'the primary has not confirmed it'}`,
-        'check its replication: docs/integrations/datastore.md',
-      ),
-    ),
+    asFinding('warn', standbyLag(datastore)),
   ]
 }
 
@@ -164,22 +156,18 @@ export const configurationConditions: readonly ConditionType[] = [
     check: { group: 'this node', claim: 'the configuration is valid' },
     alert: { severity: 'warning', afterMs: 0 },
     findings: ({ configured: { error } }) =>
-      when(error !== undefined, () =>
-        fail(
-          `this agent runs on its last valid configuration: ${error}`,
-          'fix the file, test it with roomfence check --file FILE, and restart the agent',
-        ),
+      error !== undefined &&
+      fail(
+        `this agent runs on its last valid configuration: ${error}`,
+        'fix the file, test it with roomfence check --file FILE, and restart the agent',
       ),
   },
   {
     id: 'ConfigurationOutdated',
     summary: 'has settings that should be changed',
     findings: ({ configured: { warnings } }) =>
-      warnings
-        .slice(0, 1)
-        .map((first) =>
-          info(`${first}${warnings.length > 1 ? ` (and ${warnings.length - 1} more warnings)` : ''}`, 'roomfence check --file FILE'),
-        ),
+      warnings.length > 0 &&
+      info(`${warnings[0]}${warnings.length > 1 ? ` (and ${warnings.length - 1} more warnings)` : ''}`, 'roomfence check --file FILE'),
   },
   {
     id: 'UnknownRoom',
@@ -188,12 +176,12 @@ export const configurationConditions: readonly ConditionType[] = [
     isInUse: ({ configured }) => configured.apiServerRooms.length > 0,
     alert: { severity: 'warning', afterMs: 600_000 },
     findings: ({ configured, state }) => {
-      const rooms = new Set<string>(state.durable.membership?.members.map(({ room }) => room))
+      const rooms: readonly string[] = roomsIn(state)
       return configured.apiServerRooms
-        .filter((room) => rooms.size > 0 && !rooms.has(room))
+        .filter((room) => rooms.length > 0 && !rooms.includes(room))
         .map((room) =>
           fail(
-            `apiServers names room "${room}", but the rooms are ${[...rooms].join(', ')}`,
+            `apiServers names room "${room}", but the rooms are ${rooms.join(', ')}`,
             'correct the name; in Helm values, put quotes around names such as "01" and "no"',
           ),
         )

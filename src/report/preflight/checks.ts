@@ -1,0 +1,139 @@
+/** The checks of `roomfence check --pre`, which use the API server only. Pure. */
+import { firstNames } from '../../consensus/protocol/reasons.ts'
+import { textAt } from '../../lib/kubernetes/reading.ts'
+import type { NodeView } from '../../lib/kubernetes/resources.ts'
+import { formatAdvice } from '../../lib/problem.ts'
+import { type Check, fail, type Findings, warn } from '../check.ts'
+import { assessRoomLoss } from '../room-loss/assess.ts'
+import type { RoomProblem } from '../room-loss/problems.ts'
+import { type Cluster, type Nodes, roomsOf } from './cluster.ts'
+import { linstorChecks } from './linstor.ts'
+import { longhornChecks } from './longhorn.ts'
+import { neighbourChecks } from './neighbours.ts'
+import { piraeusChecks } from './piraeus.ts'
+
+const OLDEST_KERNEL = [5, 14] as const
+
+const isOld = (kernel: string): boolean => {
+  const [major = 0, minor = 0] = kernel.split('.').map((part) => Number.parseInt(part, 10))
+  return major < OLDEST_KERNEL[0] || (major === OLDEST_KERNEL[0] && minor < OLDEST_KERNEL[1])
+}
+
+/** `roomfence init` runs these too. It must not depend on the verdict on a room. */
+export const nodeChecks: readonly Check<Nodes>[] = [
+  {
+    id: 'RoomLabelMissing',
+    group: 'rooms',
+    claim: 'every node that takes VMs has its room label',
+    findings: ({ nodes, roomLabel }) => {
+      const without = nodes.filter(
+        ({ labels, taints }) => !labels[roomLabel] && !taints.some(({ effect }) => effect !== 'PreferNoSchedule'),
+      )
+      const text = `${firstNames(without.map(({ name }) => name))}: no label ${roomLabel}, so never fenced, and its VMs never come back`
+      return without.length > 0 && fail(text, `kubectl label node ${without[0]?.name ?? ''} ${roomLabel}=ROOM`)
+    },
+  },
+  {
+    id: 'NotTwoRooms',
+    group: 'rooms',
+    claim: 'the labels name two rooms',
+    detail: (cluster) =>
+      `${roomsOf(cluster).join(' and ')}; ${defaultPreferredRoom(cluster.nodes, cluster.roomLabel)} wins a tie unless you set init.preferredRoom`,
+    findings: (cluster) => {
+      const rooms = roomsOf(cluster)
+      return rooms.length !== 2 && fail(`rooms: ${rooms.join(', ') || 'none'}`, roomLabelAdvice(cluster.nodes, cluster.roomLabel))
+    },
+  },
+  {
+    id: 'NodeUnsupported',
+    group: 'nodes',
+    claim: 'every node has a processor and a kernel that roomfence knows',
+    findings: unsupportedNodes,
+  },
+]
+
+function unsupportedNodes({ nodes }: Nodes): Findings {
+  const namesWith = (field: string, isWrong: (value: string) => boolean): readonly string[] =>
+    nodes.flatMap(({ name, object }) => {
+      const value = textAt(object, 'status', 'nodeInfo', field)
+      return value !== '' && isWrong(value) ? name : []
+    })
+  const others = namesWith('architecture', (architecture) => architecture !== 'amd64')
+  const old = namesWith('kernelVersion', isOld)
+  return [
+    others.length > 0 && fail(`${firstNames(others)}: not x86-64, and there is no image for it`, 'leave these nodes without VMs'),
+    old.length > 0 && fail(`${firstNames(old)}: a kernel before ${OLDEST_KERNEL.join('.')}`, 'update the system of these nodes'),
+  ]
+}
+
+/** Releases only warn of these, so they do not change the exit code. */
+const warnOf =
+  (...codes: readonly RoomProblem['code'][]): Check<Cluster>['findings'] =>
+  ({ problems }) =>
+    [...problems].map(([room, all]) =>
+      all.map(({ code, reason, next }) => codes.includes(code) && warn(`without ${room}: ${reason}`, next)),
+    )
+
+function controlPlaneFindings({ problems }: Cluster): Findings {
+  const losses = [...problems].map(([room, all]) => assessRoomLoss(room, all))
+  // What is unknown is usually the same for both rooms.
+  const unknowns = new Map(losses.flatMap((loss) => loss.unknowns).map((one) => [formatAdvice(one), one]))
+  return [
+    losses.map(({ room, obstacles }) =>
+      obstacles.map(({ code, reason, next }) => code === 'ControlPlaneLost' && fail(`NO for ${room}: ${reason}`, next)),
+    ),
+    [...unknowns.values()].map(({ reason, next }) => warn(`unknown: ${reason}`, next)),
+  ]
+}
+
+export const preflightChecks: readonly Check<Cluster>[] = [
+  { id: 'ControlPlaneLost', group: 'rooms', claim: 'the control plane survives the loss of either room', findings: controlPlaneFindings },
+  ...nodeChecks,
+  {
+    id: 'NoCapacity',
+    group: 'rooms',
+    claim: 'each room has capacity for the workloads of the other',
+    findings: warnOf('NoCapacity', 'VmPreempted'),
+  },
+  {
+    id: 'DependencyInOneRoom',
+    group: 'rooms',
+    claim: 'no webhook, and no controller that tolerates a fence, runs in one room only',
+    findings: warnOf('WebhookLost', 'Webhook', 'WebhooksNotRead', 'TolerantController'),
+  },
+  ...neighbourChecks,
+  ...longhornChecks,
+  ...piraeusChecks,
+  ...linstorChecks,
+]
+
+// Derives the room settings from the labels of the Nodes. Pure.
+
+type Labelled = Pick<NodeView, 'labels'>
+
+const countRole = (nodes: readonly Labelled[], role: string): number =>
+  nodes.filter(({ labels }) => `node-role.kubernetes.io/${role}` in labels).length
+
+/** The room that wins a tie needs an API server, so etcd and control plane nodes count first. Then the size decides, then the name. */
+export function defaultPreferredRoom(nodes: readonly Labelled[], roomLabel: string): string {
+  const rooms = [...Map.groupBy(nodes, ({ labels }) => labels[roomLabel] ?? '')].filter(([room]) => room !== '')
+  const ranked = rooms.toSorted(
+    ([name, one], [otherName, other]) =>
+      countRole(other, 'etcd') - countRole(one, 'etcd') ||
+      countRole(other, 'control-plane') - countRole(one, 'control-plane') ||
+      other.length - one.length ||
+      (name < otherName ? -1 : 1),
+  )
+  return ranked[0]?.[0] ?? ''
+}
+
+/** Suggests a label that splits the nodes in two. It is never used unasked, because wrong rooms would cause wrong fences. */
+export function roomLabelAdvice(nodes: readonly Labelled[], roomLabel: string): string {
+  const found = Object.keys(nodes[0]?.labels ?? {}).find((key) => {
+    const values = new Set(nodes.map(({ labels }) => labels[key] ?? ''))
+    return /room|zone|site|hall|region|datacent|location/i.test(key) && values.size === 2 && !values.has('')
+  })
+  return found === undefined
+    ? `give every node its room: kubectl label node NODE ${roomLabel}=ROOM`
+    : `if ${found} names your rooms, use --room-label ${found} here and --set roomLabel=${found} with Helm`
+}

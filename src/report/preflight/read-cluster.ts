@@ -1,0 +1,99 @@
+/** Reads the cluster for `roomfence check --pre` and `roomfence init`. Each function rejects with `KubeError`. Adapter shell. */
+import { nodeId } from '../../consensus/protocol/ids.ts'
+import { configurationSchema } from '../../domain/config/schema.ts'
+import { forecast } from '../../domain/failover/capacity/forecast.ts'
+import { rehearsalSnapshot } from '../../domain/failover/executor/observation.ts'
+import { readPiraeus } from '../../domain/piraeus/read.ts'
+import type { AskLinstor } from '../../domain/storage/linstor.ts'
+import type { KubeClient } from '../../lib/kubernetes/client.ts'
+import { isKubeError } from '../../lib/kubernetes/errors.ts'
+import { at, listAt, textAt } from '../../lib/kubernetes/reading.ts'
+import { nodeView, paths, persistentVolumeView, podView, volumeAttachmentView } from '../../lib/kubernetes/resources.ts'
+import type { ControlPlaneSettings } from '../room-loss/control-plane.ts'
+import type { RoomProblem } from '../room-loss/problems.ts'
+import { clusterProblems, predictLoss, type Prediction, readSurvey, rehearsedFence, type Survey } from '../room-loss/survey.ts'
+import { ADD_ONS, type Cluster, type Nodes, type Pod, roomsOf } from './cluster.ts'
+import { readLinstor } from './read-linstor.ts'
+
+const LINSTOR_DRIVER = 'linstor.csi.linbit.com'
+
+export async function readNodes(client: KubeClient, roomLabel: string): Promise<Nodes> {
+  const { items: nodes } = await client.list(paths.nodes, { project: (object) => ({ ...nodeView(object), object }) })
+  const rooms = new Map(nodes.flatMap(({ name, labels: { [roomLabel]: room = '' } }) => (room === '' ? [] : [[name, room] as const])))
+  return { roomLabel, nodes, rooms }
+}
+
+export const podOf = (object: unknown): Pod => ({
+  ...podView(object),
+  spec: at(object, 'spec'),
+  migration: textAt(object, 'metadata', 'annotations', 'kubevirt.io/migrationJobName'),
+})
+
+/** @param direct a connection to LINSTOR that bypasses the API server */
+export async function readForPreflight(
+  client: KubeClient,
+  settings: Omit<ControlPlaneSettings, 'rooms'>,
+  direct?: AskLinstor,
+): Promise<Cluster> {
+  const nodes = await readNodes(client, settings.roomLabel)
+  const [survey, { items: pods }, addOns, volumes, piraeus] = await Promise.all([
+    readSurvey(client, { ...settings, rooms: roomsOf(nodes) }),
+    client.list(paths.pods, { project: podOf }),
+    readAddOns(client),
+    readVolumes(client),
+    readPiraeus(client).catch((error: unknown) => (error instanceof Error ? error.message : String(error))),
+  ])
+  const problems = new Map<string, readonly RoomProblem[]>()
+  for (const room of survey.rooms) {
+    const lost = new Set([...nodes.rooms].flatMap(([node, its]) => (its === room ? node : [])))
+    const prediction = await predictLoss(survey, lost, new Set(), async () =>
+      forecastWithoutAgents(client, survey, lost).catch(() => undefined),
+    )
+    problems.set(room, clusterProblems(room, lost, survey, prediction))
+  }
+  const linstor = await readLinstor(client, direct, typeof piraeus === 'object' ? piraeus.cluster : undefined)
+  return { ...nodes, ...addOns, ...volumes, pods, problems, piraeus, linstor }
+}
+
+/** The drill's own forecast, with the default settings. Only agents know the proofs and the replicas, so it assumes that they hold. */
+async function forecastWithoutAgents(client: KubeClient, cluster: Survey, lost: ReadonlySet<string>): Promise<Prediction> {
+  const nodes = [...lost].map(nodeId)
+  const { capacity } = forecast({
+    committed: rehearsedFence(nodes),
+    snapshot: await rehearsalSnapshot(client, nodes, new AbortController().signal),
+    dataGate: () => ({ isOpen: true }),
+    config: { ...configurationSchema.shape.failover.parse({}), apiCallMs: 0, localDrivers: [] },
+    cluster,
+    fenced: new Set(),
+    fenceMs: 0,
+    provedAfterMs: () => 0,
+    isFreezing: () => false,
+    unaskedDrivers: [],
+    mayReleaseVolumes: true,
+    obstacle: undefined,
+  })
+  return { capacity, vms: [], operator: undefined }
+}
+
+export async function readAddOns(client: KubeClient): Promise<Pick<Cluster, keyof typeof ADD_ONS | 'rookSettings'>> {
+  const groups = listAt(await client.get('/apis'), 'groups').map((group) => textAt(group, 'name'))
+  const read = async (key: string, path: string, selector = {}) =>
+    [key, (await client.list(path, { project: (object) => object, ...selector })).items] as const
+  const rook = { fieldSelector: 'metadata.name=rook-ceph-operator-config' }
+  const lists = await Promise.all([
+    ...Object.entries(ADD_ONS).flatMap(([key, [group, path]]) => (groups.includes(group) ? [read(key, `/apis/${group}/${path}`)] : [])),
+    ...(groups.includes('csiaddons.openshift.io') ? [read('rookSettings', '/api/v1/configmaps', rook)] : []),
+  ])
+  return Object.fromEntries(lists)
+}
+
+async function readVolumes(client: KubeClient): Promise<Pick<Cluster, 'volumes' | 'attachments'>> {
+  try {
+    const { items } = await client.list(paths.persistentVolumes, { project: persistentVolumeView })
+    const { items: attachments } = await client.list(paths.volumeAttachments, { project: volumeAttachmentView })
+    return { volumes: items.filter(({ driver }) => driver === LINSTOR_DRIVER), attachments }
+  } catch (error) {
+    if (isKubeError(error, 'forbidden')) return {}
+    throw error
+  }
+}

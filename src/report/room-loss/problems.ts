@@ -1,0 +1,165 @@
+/** The catalogue of what can stand against the loss of a room. A rule returns a code with its subject and fields, and finds its words here. Pure. */
+import { firstNames } from '../../consensus/protocol/reasons.ts'
+import { PRIORITY_ANNOTATION } from '../../domain/failover/fence/names.ts'
+import type { Advice, Problem } from '../../lib/problem.ts'
+import { plural } from '../conditions/vm-lines.ts'
+
+type Names = readonly string[]
+export type Component = keyof typeof COMPONENTS
+
+const COMPONENTS = {
+  etcd: {
+    name: 'etcd',
+    flag: '--etcd-rooms',
+    remedy: 'run one etcd member in each room and a third outside both, or use the datastore takeover',
+  },
+  apiServers: { name: 'the API server', flag: '--api-server-rooms', remedy: 'run an API server in each room' },
+} as const
+
+const GUIDE = 'docs/install.md, "The control plane"'
+const SPREAD = 'run a replica in each room, with topologySpreadConstraints on the room label'
+
+const say = (reason: string, next: string): Advice => ({ reason, next })
+const confirmLater = (room: string): string => `once ${room} is lost and off: roomfence confirm-dead --room ${room} --by NAME`
+const stateIt = (key: Component): string =>
+  `state where it runs, in the value controlPlane.${key} or with check --pre ${COMPONENTS[key].flag}: ${GUIDE}`
+const checkEach = ([first = '']: Names, resource: string): string =>
+  `check each, as in: kubectl -n ${first.replace('/', ` get ${resource} `)}`
+
+/** The room must not be lost. */
+const OBSTACLES = {
+  NoOtherRoom: ([room]: Names) =>
+    say(`nothing runs in another room than ${room}: there is none`, 'give the nodes of the other room their room label'),
+  OthersInMaintenance: (nodes: Names, room: string) =>
+    say(
+      `nothing runs in another room than ${room}: in maintenance are ${nodes.join()}`,
+      `roomfence end-maintenance --node ${nodes.join()} --by NAME`,
+    ),
+  OthersFenced: (nodes: Names, room: string) =>
+    say(
+      `nothing runs in another room than ${room}: fenced are ${nodes.join()}`,
+      `when they are repaired: roomfence unfence --node ${nodes.join()} --by NAME`,
+    ),
+  ControlPlaneLost: (nodes: Names, key: Component, lost: number, all: number, repairable: Names) =>
+    say(
+      `${key === 'etcd' ? `etcd would lose its majority, with ${lost} of its ${all} members` : 'no API server would be left'}${nodes.length === 0 ? '' : ` (${firstNames(nodes)})`}, so no VM would restart`,
+      repairable.length > 0 ? `bring back ${firstNames(repairable)}` : `${COMPONENTS[key].remedy}: ${GUIDE}`,
+    ),
+  FencingSuspended: (_: Names, by: string) => say(`fencing is suspended by ${by}`, 'roomfence resume --by NAME'),
+  VotersSilent: (nodes: Names) =>
+    say(`${nodes.join()} would not vote: not heard`, 'look at their agents and links: kubectl -n roomfence get pods -o wide'),
+  VotersInDryRun: (nodes: Names) =>
+    say(`${nodes.join()} would not vote: dry run`, 'set isDryRun: false in the configuration, and restart the agents'),
+  VotersLeaving: (nodes: Names) => say(`${nodes.join()} would not vote: its agent stops`, 'wait until it runs again'),
+  RoomWithoutVote: ([room]: Names, waitsFor: string) => say(`room ${room} has no vote`, waitsFor),
+  NoWitness: (_: Names, room: string) =>
+    say('there is no witness, and the others have too few votes without one', `set up a witness, or ${confirmLater(room)}`),
+  WitnessSilent: ([node]: Names, failure: string | undefined, room?: string) =>
+    say(
+      `the witness does not answer ${node}${failure === undefined ? '' : ` (${failure})`}`,
+      `start the witness or repair the route to it${room === undefined ? '' : `; otherwise, ${confirmLater(room)}`}`,
+    ),
+  WitnessWithoutVote: () => say('the witness answers, and has no vote yet', 'wait: it gets its vote back by itself'),
+  TooFewVotes: (_: Names, room: string) => say('too few votes would be left', confirmLater(room)),
+  ApiUnreachable: (nodes: Names) =>
+    say(
+      `none of ${nodes.join()} reaches an API server, so nothing would start there`,
+      'bring the API server back: kubectl get --raw /readyz',
+    ),
+  NoProof: (nodes: Names) =>
+    say(
+      `${nodes.join()}: no working watchdog and no freeze mode, so its VMs would wait for an operator`,
+      'on each of them: roomfence status -o wide, fields watchdog and storage.volumes',
+    ),
+  ReplicaUnconfirmed: (volumes: Names, node: string) =>
+    say(
+      `${firstNames(volumes)}: it is not certain that the replica on ${node} has all writes`,
+      'wait some seconds after a connect, and for a resync: drbdsetup status',
+    ),
+  NoOtherReplica: (volumes: Names) =>
+    say(
+      `${firstNames(volumes)}: no other room has a replica that is UpToDate`,
+      'drbdsetup status: connect the replica there, or wait for its resync; else make one there',
+    ),
+  StandbyLagging: (_: Names, weakness: string | null) =>
+    say(
+      `the datastore's standby may lack writes: ${weakness ?? 'the primary has not confirmed it'}`,
+      'wait, or repair its replication: docs/integrations/datastore.md',
+    ),
+  TakeoverBlocked: ([node]: Names, { reason, next }: Advice) => say(`the datastore on ${node} could not take over: ${reason}`, next),
+  NoCapacity: (first: Names, count: number, room: string) =>
+    say(
+      `${plural(count, 'pod', 'pods')} would find no node: ${first.join(', ')}${count > first.length ? ' and more' : ''}`,
+      `add nodes, or relax requests and placement rules. roomfence drill ${room} gives the reasons`,
+    ),
+  WebhookLost: (names: Names) =>
+    say(`webhook ${firstNames(names)} would block the failover, and none of its pods would start in another room`, SPREAD),
+  VmPreempted: (vms: Names) =>
+    say(
+      `to make space, the scheduler would shut down VMs in the surviving room: ${firstNames(vms)}`,
+      'add capacity, or give expendable pods a PriorityClass with a negative value',
+    ),
+  OperatorNeeded: (_: Names, { reason, next }: Advice) => say(reason, `after the loss: ${next}`),
+}
+
+/** The answer is unknown. */
+const UNKNOWNS = {
+  NoPermit: ([node]: Names) =>
+    say(
+      `${node} has no permit, so it cannot tell`,
+      'run roomfence status on a node that has a permit. If none has one, follow the step for the missing permit',
+    ),
+  NotCounted: ([room]: Names, node: string, counter: string) =>
+    say(
+      counter === node ? 'capacity has not been checked yet' : `${node} has no current capacity check from ${counter}`,
+      `roomfence drill ${room} checks it now`,
+    ),
+  DatastoreUnseen: (instances: Names, node: string) =>
+    say(`${node} cannot see the datastore`, `run roomfence status on ${instances.join(' or ')}`),
+  ControlPlaneUnknown: (_: Names, key: Component) => say(`the cluster does not show where ${COMPONENTS[key].name} runs`, stateIt(key)),
+  ControlPlaneUnlabelled: (nodes: Names, key: Component) =>
+    say(`${COMPONENTS[key].name} depends on ${firstNames(nodes)}, whose room is not known`, stateIt(key)),
+  ControlPlaneMisstated: ([place]: Names, key: Component, rooms: Names) =>
+    say(`"${place}", stated for ${COMPONENTS[key].name}, is neither ${rooms.join(', ')} nor outside`, stateIt(key)),
+}
+
+/** Agents have no right to read these. They change no verdict. */
+const UNCHECKED = {
+  SecretsNotChecked: (names: Names) => say(`whether these Secrets exist: ${firstNames(names)}`, checkEach(names, 'secret')),
+  NetworksNotChecked: (names: Names) =>
+    say(`whether these network definitions exist: ${firstNames(names)}`, checkEach(names, 'network-attachment-definition')),
+}
+
+/** These may delay the failover. They change no verdict. */
+const WARNINGS = {
+  Webhook: ([configuration]: Names, hooks: Names, resources: Names) =>
+    say(
+      `webhook ${firstNames(hooks, 2)} fails closed on ${resources.join(', ')}, and all its pods are in this room, so the failover waits for it`,
+      `${SPREAD}; or set failurePolicy: Ignore in ${configuration}`,
+    ),
+  WebhooksNotRead: () =>
+    say('webhooks were not checked', 'grant the right to list webhook configurations and EndpointSlices, as deploy/10-rbac.yaml does'),
+  TolerantController: ([name]: Names) =>
+    say(
+      `${name} tolerates the taints of a fence, and all its pods are in this room, so the failover does not move it`,
+      `if VMs need it to start: ${SPREAD}`,
+    ),
+  PriorityAnnotation: () =>
+    say(
+      `${PRIORITY_ANNOTATION} only orders the restarts. It reserves no space, and pods without volumes move first`,
+      'give expendable pods a PriorityClass with a negative value: docs/operations.md, "Capacity"',
+    ),
+}
+
+const BY_SEVERITY = { obstacle: OBSTACLES, unknown: UNKNOWNS, unchecked: UNCHECKED, warning: WARNINGS }
+const CATALOGUE = { ...OBSTACLES, ...UNKNOWNS, ...UNCHECKED, ...WARNINGS }
+
+export type RoomProblem = Problem<keyof typeof CATALOGUE>
+
+export function problem<Code extends RoomProblem['code']>(code: Code, ...fields: Parameters<(typeof CATALOGUE)[Code]>): RoomProblem {
+  const words = CATALOGUE[code] as (...given: readonly unknown[]) => Advice
+  return { code, subject: fields[0] ?? [], ...words(...fields) }
+}
+
+export const withSeverity = (severity: keyof typeof BY_SEVERITY, problems: readonly RoomProblem[]): readonly RoomProblem[] =>
+  problems.filter(({ code }) => code in BY_SEVERITY[severity])
