@@ -36,18 +36,18 @@ const otherSuites = ['test/simulation/**', 'test/e2e/{cluster,demo,docs,power,ta
 const longFiles = Object.entries({
   simulation: ['directed', 'scenario-mutations', 'scenarios', 'remembered', 'simulation'],
   'integration/agent': ['alert-commands', 'reinstallation', 'two-versions', 'on-host', 'copied-state'],
-  'e2e/cluster': ['failover', 'admission', 'control-plane', 'planned-work', 'lines'],
+  'e2e/cluster': ['failover', 'admission', 'control-plane', 'planned-work', 'failover-rules'],
   'e2e/takeover': ['rooms-lost', 'readiness'],
 }).flatMap(([folder, names]) => names.map((name) => `test/${folder}/${name}.test.ts`))
 
-/** Its cluster runs a hundred times as fast as a real one, so it must not share the cores with starting agents. */
-const LAST_FILE = 'test/integration/lines/lines-embedded.test.ts'
+/** Their clusters run a hundred times as fast as a real one, so they must not share the cores with starting agents. */
+const LAST_FOLDER = 'test/integration/failover/'
 
 /** Runs the files in the same order every time. The default order depends on the previous run. */
 class FixedOrder extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
     const rank = ({ moduleId }: TestSpecification): number =>
-      moduleId.endsWith(LAST_FILE) ? longFiles.length + 1 : [...longFiles, ''].findIndex((file) => moduleId.endsWith(file))
+      moduleId.includes(LAST_FOLDER) ? longFiles.length + 1 : [...longFiles, ''].findIndex((file) => moduleId.endsWith(file))
     const key = ({ project }: TestSpecification): string => `${project.config.sequence.groupOrder} ${project.name}`
     return files.toSorted((a, b) => key(a).localeCompare(key(b)) || rank(a) - rank(b) || a.moduleId.localeCompare(b.moduleId))
   }

@@ -3,7 +3,6 @@ import { readFileSync } from 'node:fs'
 import { parse } from 'yaml'
 import { clusterId, epoch, nodeId, room } from '../../src/consensus/protocol/ids.ts'
 import { Failover, type FailoverInput } from '../../src/domain/failover/executor/failover.ts'
-import type { FailoverEvent } from '../../src/domain/failover/executor/step-events.ts'
 import type { CommittedFence } from '../../src/domain/failover/fence/fence.ts'
 import type { Proofs } from '../../src/domain/failover/fence/proofs.ts'
 import { unfence, type UnfenceInput } from '../../src/domain/unfence/unfence.ts'
@@ -18,7 +17,6 @@ import { defaultFailoverConfig } from './failover-examples.ts'
 export interface FailoverBed extends Testbed {
   readonly server: ApiServer
   readonly client: KubeClient
-  readonly events: FailoverEvent[]
   start(input?: Partial<FailoverInput>): Failover
   close(): Promise<void>
 }
@@ -49,14 +47,34 @@ export const testConfig = {
   volumeAttachmentDeadlineMs: 5_000,
 }
 
+/** By default for room B, with every proof and every replica. */
+export const startFailover = (input: Pick<FailoverInput, 'client'> & Partial<FailoverInput>): Failover =>
+  new Failover({
+    committed: roomB,
+    cluster: new ClusterCache(input.client),
+    proofs: allProved,
+    dataGate: () => ({ isOpen: true }),
+    frozenVolumes: () => [],
+    config: testConfig,
+    clock: testClock,
+    onProgress: () => {},
+    ...input,
+  })
+
+interface User {
+  readonly name: string
+  readonly groups: readonly string[]
+}
+
+/** @param options `token` is the user of `client`, and `tokens` are further users. */
 export async function createFailoverBed(
-  options: { readonly token?: { readonly name: string; readonly groups: readonly string[] } } = {},
+  options: { readonly token?: User; readonly tokens?: Record<string, User>; readonly cluster?: Parameters<typeof createTestbed>[0] } = {},
 ): Promise<FailoverBed> {
-  const bed = createTestbed()
+  const bed = createTestbed(options.cluster)
   const token = 'test-token'
   const server = await startApiServer({
     store: bed.store,
-    tokens: { [token]: options.token ?? { name: 'test', groups: ['system:masters'] } },
+    tokens: { [token]: options.token ?? { name: 'test', groups: ['system:masters'] }, ...options.tokens },
   })
   bed.store.create('namespaces', { metadata: { name: 'vms' } })
   for (const name of ['fences', 'operatorrequests'])
@@ -71,28 +89,15 @@ export async function createFailoverBed(
       authorization: async () => `Bearer ${token}`,
     },
   })
-  const events: FailoverEvent[] = []
   const started: Failover[] = []
   return {
     ...bed,
     server,
     client,
-    events,
     start: (input = {}) => {
       // At these times Kubernetes would evict three seconds after the loss, and win the race on a busy machine.
       bed.cluster.stopController('taint-eviction')
-      const failover = new Failover({
-        committed: roomB,
-        client,
-        cluster: new ClusterCache(input.client ?? client),
-        proofs: allProved,
-        dataGate: () => ({ isOpen: true }),
-        frozenVolumes: () => [],
-        config: testConfig,
-        clock: testClock,
-        onProgress: (event) => events.push(event),
-        ...input,
-      })
+      const failover = startFailover({ client, ...input })
       started.push(failover)
       return failover
     },
@@ -106,19 +111,18 @@ export async function createFailoverBed(
   }
 }
 
-/** An operator's un-fence of room b that its agents have killed for and whose epoch is chosen. */
-export const unfenceRoomB = ({ client }: Pick<FailoverBed, 'client'>, more: Partial<UnfenceInput> = {}) =>
+/** An operator's un-fence, for which the agents have killed and an epoch is chosen. */
+export const unfenceOf = (fence: CommittedFence, more: Pick<UnfenceInput, 'client'> & Partial<UnfenceInput>) =>
   unfence(
     {
-      lastFence: roomB.epoch,
-      nodes: roomB.nodes,
+      lastFence: fence.epoch,
+      nodes: fence.nodes,
       by: 'operator',
       isForced: false,
-      client,
       clock: testClock,
-      agentReport: () => ({ killedUnderEpoch: roomB.epoch, resources: [] }),
-      events: new EventRecorder({ client, reporter: 'a1', isoTime, signal: new AbortController().signal, isEnabled: true }),
-      chooseEpoch: async () => ({ isChosen: true, epoch: epoch(8), clusterId: roomB.clusterId }),
+      agentReport: () => ({ killedUnderEpoch: fence.epoch, resources: [] }),
+      events: new EventRecorder({ client: more.client, reporter: 'a1', isoTime, signal: new AbortController().signal, isEnabled: true }),
+      chooseEpoch: async () => ({ isChosen: true, epoch: epoch(fence.epoch + 1), clusterId: fence.clusterId }),
       freshnessMs: 5_000,
       backoff: defaultFailoverConfig,
       ...more,

@@ -1,12 +1,13 @@
 /** A webhook that fails closed and died with the room. The agent's clock runs 20 times as fast. */
-import { expect, onTestFinished, test } from 'vitest'
+import { expect } from 'vitest'
 import type { FenceStatus } from '../../../src/domain/failover/fence/fence.ts'
 import { capacityAfterLoss } from '../../../src/domain/scheduling/capacity.ts'
 import type { KubeClient } from '../../../src/lib/kubernetes/client.ts'
 import { errorOfAnswer } from '../../../src/lib/kubernetes/errors.ts'
 import { withSeverity } from '../../../src/report/room-loss/problems.ts'
 import { clusterProblems, readSurvey } from '../../../src/report/room-loss/survey.ts'
-import { createFailoverBed, eventually, roomB, testClock } from '../../support/failover-bed.ts'
+import { roomB, testClock } from '../../support/failover-bed.ts'
+import { type Cluster, test } from './harness/cluster.ts'
 
 const SPEED = 20
 const WEBHOOK = 'nodes.tenants.example.com'
@@ -21,18 +22,15 @@ const listed: Readonly<Record<string, readonly object[]>> = {
   endpointslices: [{ metadata: service, endpoints: [{ nodeName: 'b2', targetRef: { kind: 'Pod', name: 'tenants-1' } }] }],
 }
 
-async function siteWith(refusedPath: string) {
-  const bed = await createFailoverBed()
-  onTestFinished(async () => bed.close())
-  await eventually('the nodes exist', () => bed.store.list('nodes').length === 4)
-  bed.cluster.stop()
+function siteWith(cluster: Cluster, refusedPath: string) {
+  cluster.standIns.cluster.stop()
   const ownerUids = new Map<string, string>()
   const addPod = (name: string, owner: string, kind = 'ReplicaSet', spec: object = {}): void => {
     // The stand-in collects a pod whose owner does not exist.
-    const uid = ownerUids.get(owner) ?? bed.store.create('configmaps', { metadata: { name: owner, namespace: 'vms' } }).metadata.uid
+    const uid = ownerUids.get(owner) ?? cluster.standIns.store.create('configmaps', { metadata: { name: owner, namespace: 'vms' } }).metadata.uid
     ownerUids.set(owner, uid)
     const metadata = { name, namespace: 'vms', ownerReferences: [{ apiVersion: 'v1', kind, name: owner, uid, controller: true }] }
-    bed.store.create('pods', { metadata, spec: { nodeName: 'b2', containers: [{ name: 'main', image: 'x' }], ...spec } })
+    cluster.standIns.store.create('pods', { metadata, spec: { nodeName: 'b2', containers: [{ name: 'main', image: 'x' }], ...spec } })
   }
   const webhook = { isDead: true }
   const refusing =
@@ -42,7 +40,7 @@ async function siteWith(refusedPath: string) {
       const message = `Internal error occurred: failed calling webhook "${WEBHOOK}": no endpoints available`
       throw errorOfAnswer({ method: 'PATCH', path }, 500, JSON.stringify({ kind: 'Status', code: 500, message }), undefined)
     }
-  const real = bed.client
+  const real = cluster.standIns.client
   const client: KubeClient = {
     ...real,
     patchJson: refusing(real.patchJson.bind(real)),
@@ -55,44 +53,44 @@ async function siteWith(refusedPath: string) {
   const sleep = async (ms: number, signal?: AbortSignal) => testClock.sleep(ms / SPEED, signal)
   const statuses: FenceStatus[] = []
   const start = () =>
-    bed.start({
+    cluster.failover({
       client,
       clock: { ...testClock, nowMs: () => SPEED * performance.now(), sleep },
       onStatus: (status) => statuses.push(status),
     })
-  const need = async () => eventually('an operator is called', () => statuses.find(({ phase }) => phase === 'NeedsOperator')?.operator)
-  return { client, webhook, addPod, start, need, pods: () => bed.store.list('pods').map(({ metadata }) => metadata.name) }
+  const need = async () => cluster.until('an operator is called', () => statuses.find(({ phase }) => phase === 'NeedsOperator')?.operator)
+  return { client, webhook, addPod, start, need, pods: () => cluster.standIns.store.list('pods').map(({ metadata }) => metadata.name) }
 }
 
-test('its pod is deleted before the taints, and so is a replacement on a fenced node', async () => {
-  const { webhook, addPod, start, pods } = await siteWith('/api/v1/nodes/')
+test('the pod of a dead webhook is deleted before the taints, and so is a replacement on a fenced node', async ({ cluster }) => {
+  const { webhook, addPod, start, pods } = siteWith(cluster, '/api/v1/nodes/')
   addPod('tenants-1', 'tenants')
   addPod('other', 'other')
   const failover = start()
-  await eventually('the pod is deleted', () => !pods().includes('tenants-1'))
+  await cluster.until('the pod is deleted', () => !pods().includes('tenants-1'))
   addPod('tenants-2', 'tenants')
-  await eventually('the replacement is deleted', () => !pods().includes('tenants-2'))
+  await cluster.until('the replacement is deleted', () => !pods().includes('tenants-2'))
   expect(pods()).toEqual(['other'])
   webhook.isDead = false
   expect(await failover.done).toMatchObject({ outcome: 'finished' })
 })
 
-test('a pod that needs a proof waits for the taints, and an operator is called with the name of the webhook', async () => {
-  const { addPod, start, need, pods } = await siteWith('/api/v1/nodes/')
+test('a pod that needs a proof waits for the taints, and an operator is called with the name of the webhook', async ({ cluster }) => {
+  const { addPod, start, need, pods } = siteWith(cluster, '/api/v1/nodes/')
   addPod('tenants-1', 'tenants', 'StatefulSet')
   start()
   expect(await need()).toMatchObject({ waitingFor: expect.stringContaining(WEBHOOK), next: expect.stringContaining(WEBHOOK) })
   expect(pods()).toEqual(['tenants-1'])
 })
 
-test('an operator is also called if the Fence itself cannot be written', async () => {
-  const { start, need } = await siteWith('/apis/roomfence.io/')
+test('an operator is also called if the Fence itself cannot be written', async ({ cluster }) => {
+  const { start, need } = siteWith(cluster, '/apis/roomfence.io/')
   start()
   expect((await need()).waitingFor).toContain(WEBHOOK)
 })
 
-test('before a loss, it is found together with a controller that tolerates the fence', async () => {
-  const { client, addPod } = await siteWith('/none')
+test('before a loss, the webhook is found, and so is a controller that tolerates the fence', async ({ cluster }) => {
+  const { client, addPod } = siteWith(cluster, '/none')
   addPod('network-1', 'network', 'ReplicaSet', { tolerations: [{ operator: 'Exists', effect: 'NoSchedule' }] })
   addPod('other', 'other')
   const survey = await readSurvey(client, { roomLabel: '', rooms: [], stated: {}, hasTakeover: false })

@@ -1,52 +1,65 @@
-/** A Manual VM that the losing side kills itself, on the embedded cluster: it ran before the fence, so it runs after it, elsewhere or, where it was held, at home. */
-import { afterEach, describe, expect, test } from 'vitest'
-import { createVm, DEMO_NAMESPACE, requestStart } from '../../../src/testbed/stand-ins/cluster/fixtures.ts'
-import { createFailoverBed, eventually, type FailoverBed, unfenceRoomB } from '../../support/failover-bed.ts'
+/** KubeVirt never restarts a Manual VM, so the failover or the un-fence must. */
+import { expect } from 'vitest'
+import { migrationManifest } from '../../../src/domain/migration/progress.ts'
+import type { UnfenceEvent } from '../../../src/domain/unfence/unfence.ts'
+import { textAt } from '../../../src/lib/kubernetes/reading.ts'
+import { LOST_ROOM, SURVIVING_ROOM } from './harness/backend.ts'
+import { type Cluster, test } from './harness/cluster.ts'
+import { runVms, staleVolume } from './harness/objects.ts'
 
-let bed: FailoverBed
-afterEach(async () => {
-  await bed.close()
-})
+const manual = { name: 'manual', runStrategy: 'Manual' } as const
+const instanceOf = ({ standIns }: Cluster) => standIns.store.get('virtualmachineinstances', 'vms', 'manual')
 
-const instance = (name: string) =>
-  bed.store.get('virtualmachineinstances', DEMO_NAMESPACE, name) as
-    | { metadata: { uid: string }; status?: { phase?: string; nodeName?: string } }
-    | undefined
-const runsIn = (name: string, room: string) =>
-  instance(name)?.status?.phase === 'Running' && instance(name)?.status?.nodeName?.startsWith(room)
-
-/** Room b loses its fence but neither its power nor its way to the API server: its agents kill what runs there, and its kubelets say so. */
-async function killedAtHome(): Promise<string> {
-  bed = await createFailoverBed()
-  createVm(bed.store, { name: 'manual', runStrategy: 'Manual', replicaNodes: ['a1', 'b1'], preferredRoom: 'room-b' })
-  requestStart(bed.store, 'manual')
-  await eventually('it runs in room-b', () => runsIn('manual', 'b'))
-  const before = instance('manual')?.metadata.uid ?? ''
-  for (const uid of bed.host('b1').runningPods()) bed.host('b1').kill(uid)
-  bed.cluster.hostChanged('b1')
-  await eventually('its instance has failed', () => instance('manual')?.status?.phase === 'Failed')
-  return before
+/** The node keeps its power and its API server, so its kubelet reports the kill. */
+function killOn(cluster: Cluster, node: string): void {
+  const host = cluster.standIns.host(node)
+  for (const uid of host.runningPods()) host.kill(uid)
+  cluster.standIns.cluster.hostChanged(node)
 }
 
-describe('a Manual VM that its fenced node killed before the failover looked', () => {
-  test('was running, and is started in the other room', async () => {
-    const before = await killedAtHome()
-    await bed.start().done
-    await eventually('it runs in room-a', () => runsIn('manual', 'a'))
-    expect(instance('manual')?.metadata.uid).not.toBe(before)
-  })
+async function killOnFencedNode(cluster: Cluster): Promise<void> {
+  killOn(cluster, 'b1')
+  await cluster.until('its instance has failed', () => textAt(instanceOf(cluster), 'status', 'phase') === 'Failed')
+}
 
-  test('is started at home by the un-fence when it was blocked', async () => {
-    const before = await killedAtHome()
-    const failover = bed.start({ dataGate: () => ({ isOpen: false, reason: 'no survivor has an UpToDate replica' }) })
-    await eventually('it is held', () => bed.events.some(({ kind }) => kind === 'blocked'))
-    failover.stop()
-    await failover.done
-    expect(instance('manual')?.metadata.uid).toBe(before)
-    const started: string[] = []
-    const result = await unfenceRoomB(bed, { onProgress: (event) => event.kind === 'vm-started' && started.push(event.vm) })
-    expect(result).toMatchObject({ outcome: 'unfenced' })
-    expect(started).toEqual([`${DEMO_NAMESPACE}/manual`])
-    await eventually('it runs in room-b again', () => runsIn('manual', 'b') && instance('manual')?.metadata.uid !== before)
-  })
+test('a Manual VM that its fenced node killed before the failover began is started in the other room', async ({ cluster }) => {
+  const [before] = await runVms(cluster, manual)
+  await killOnFencedNode(cluster)
+  await cluster.failedOver()
+  expect((await cluster.vmiRuns('manual', SURVIVING_ROOM)).metadata.uid).not.toBe(before?.metadata.uid)
+})
+
+test.for([
+  ['was killed', killOnFencedNode],
+  ['lost power', async (cluster: Cluster) => cluster.powerOff()],
+] as const)('the un-fence starts a blocked Manual VM that %s', async ([, lose], { cluster }) => {
+  const [before] = await runVms(cluster, manual)
+  await lose(cluster)
+  const { committed, failover, events, done } = cluster.failover({ dataGate: staleVolume('manual') })
+  await cluster.until('it is held', () => events.some(({ kind }) => kind === 'blocked'))
+  failover.stop()
+  await done
+  expect(instanceOf(cluster)?.metadata.uid).toBe(before?.metadata.uid)
+  await cluster.powerOn()
+  const progress: UnfenceEvent[] = []
+  expect(await cluster.unfence(committed, { onProgress: (event) => progress.push(event) })).toMatchObject({ outcome: 'unfenced' })
+  expect(progress.filter(({ kind }) => kind === 'vm-started' || kind === 'api-unavailable')).toMatchObject([{ vm: 'vms/manual' }])
+  expect((await cluster.vmiRuns('manual', LOST_ROOM)).metadata.uid).not.toBe(before?.metadata.uid)
+})
+
+test('a Manual VM is started again if the target of its post-copy migration is lost', async ({ cluster }) => {
+  const { store } = cluster.standIns
+  const [before] = await runVms(cluster, { ...manual, room: SURVIVING_ROOM })
+  store.create('virtualmachineinstancemigrations', migrationManifest({ namespace: 'vms', name: 'manual' }, undefined))
+  await cluster.until('it migrates', () => textAt(instanceOf(cluster), 'status', 'migrationState', 'mode') === 'PreCopy')
+  // The API server drops a status that anyone but KubeVirt writes.
+  store.update('virtualmachineinstances', JSON.parse(JSON.stringify(instanceOf(cluster)).replace('PreCopy', 'PostCopy')))
+
+  await cluster.powerOff()
+  const { done } = cluster.failover()
+  await cluster.until('the target pod is deleted', () => cluster.standIns.podsOf('b1').length === 0)
+  // The guest ran in the target pod, and the source cannot resume. So virt-handler ends it.
+  killOn(cluster, 'a1')
+  expect((await done).running).toEqual(['vms/manual'])
+  expect((await cluster.vmiRuns('manual', SURVIVING_ROOM)).metadata.uid).not.toBe(before?.metadata.uid)
 })

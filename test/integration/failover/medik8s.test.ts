@@ -1,18 +1,17 @@
 /** Medik8s beside the failover: on the embedded cluster, with Nodes as its real managers left them. */
-import { afterEach, describe, expect, test } from 'vitest'
-import { createVm, DEMO_NAMESPACE } from '../../../src/testbed/stand-ins/cluster/fixtures.ts'
+import { describe, expect } from 'vitest'
 import { EXCLUDE_LABEL } from '../../../src/domain/failover/fence/names.ts'
 import { takeAwayLeftovers } from '../../../src/domain/unfence/leftovers.ts'
 import { planFailover } from '../../../src/domain/failover/plan/plan.ts'
 import { nodeView, paths, type Taint } from '../../../src/lib/kubernetes/resources.ts'
-import { createFailoverBed, eventually, type FailoverBed, roomB, unfenceRoomB, testClock } from '../../support/failover-bed.ts'
+import { roomB, testClock } from '../../support/failover-bed.ts'
 import { exampleInput, exampleLauncher, exampleRecord } from '../../support/failover-examples.ts'
 import { changesOf } from '../../support/medik8s-recordings.ts'
 import { first } from '../../support/protocol-states.ts'
 import { recordingsOf } from '../../support/recordings.ts'
+import { type Cluster, test } from './harness/cluster.ts'
+import { runVms } from './harness/objects.ts'
 
-let bed: FailoverBed | undefined
-afterEach(async () => bed?.close())
 
 const recordings = recordingsOf('medik8s')
 /** As SelfNodeRemediation has them on a dead node while it evicts what is there. */
@@ -23,12 +22,11 @@ const theirs = (): readonly Taint[] => {
   return (found?.taints ?? []).filter(({ key, value }) => key.startsWith('remediation.medik8s.io/') || value === 'nodeshutdown')
 }
 
-async function bedWithMedik8s(): Promise<FailoverBed> {
-  const made = await createFailoverBed()
+function installMedik8s(cluster: Cluster): void {
   const kinds = { 'remediation.medik8s.io': 'NodeHealthCheck', 'self-node-remediation.medik8s.io': 'SelfNodeRemediationTemplate' }
   for (const [group, kind] of Object.entries(kinds)) {
     const plural = `${kind.toLowerCase()}s`
-    made.store.create('customresourcedefinitions', {
+    cluster.standIns.store.create('customresourcedefinitions', {
       metadata: { name: `${plural}.${group}` },
       spec: {
         group,
@@ -45,57 +43,49 @@ async function bedWithMedik8s(): Promise<FailoverBed> {
       },
     })
   }
-  bed = made
-  return made
 }
 
-const nodeOf = async ({ client }: FailoverBed, name: string) => nodeView(await client.get(paths.node(name)))
-const powerOn = (made: FailoverBed): void => {
-  for (const host of made.room('room-b')) {
-    host.setPower(true)
-    made.cluster.hostChanged(host.name)
-  }
-}
+const nodeOf = async ({ client }: Cluster, name: string) => nodeView(await client.get(paths.node(name)))
 
-describe('where Medik8s is installed', () => {
-  test('it leaves fenced nodes alone until they are un-fenced; a label of an operator stays', async () => {
-    const made = await bedWithMedik8s()
-    await made.client.patchMerge(paths.node('b2'), { metadata: { labels: { [EXCLUDE_LABEL]: 'true' } } })
-    made.powerOff('room-b')
-    await made.start().done
-    expect((await nodeOf(made, 'b1')).labels[EXCLUDE_LABEL]).toBe('true')
-    powerOn(made)
-    expect(await unfenceRoomB(made)).toMatchObject({ outcome: 'unfenced' })
-    const [b1, b2] = [await nodeOf(made, 'b1'), await nodeOf(made, 'b2')]
+describe('with Medik8s installed', () => {
+  test('fenced nodes are excluded from remediation until the un-fence, which keeps a label that an operator set', async ({ cluster }) => {
+    installMedik8s(cluster)
+    await cluster.standIns.client.patchMerge(paths.node('b2'), { metadata: { labels: { [EXCLUDE_LABEL]: 'true' } } })
+    await cluster.powerOff()
+    await cluster.failedOver()
+    expect((await nodeOf(cluster, 'b1')).labels[EXCLUDE_LABEL]).toBe('true')
+    await cluster.powerOn()
+    expect(await cluster.unfence(roomB)).toMatchObject({ outcome: 'unfenced' })
+    const [b1, b2] = [await nodeOf(cluster, 'b1'), await nodeOf(cluster, 'b2')]
     expect([b1, b2].map(({ labels }) => labels[EXCLUDE_LABEL])).toEqual([undefined, 'true'])
     expect(Object.keys(b1.annotations)).not.toContain('roomfence.io/excluded-from-remediation')
   })
 
-  test('it is not stopped half way, and a node on which it is at work is not un-fenced, unless by force', async () => {
-    const made = await bedWithMedik8s()
+  test('a running remediation is not stopped, and only a forced un-fence overrides it', async ({ cluster }) => {
+    installMedik8s(cluster)
     const begun = { key: 'remediation.medik8s.io/self-node-remediation', effect: 'NoSchedule' }
-    await made.client.patchMerge(paths.node('b1'), { spec: { taints: [begun] } })
-    made.powerOff('room-b')
-    await made.start().done
-    expect((await nodeOf(made, 'b1')).labels[EXCLUDE_LABEL]).toBeUndefined()
-    expect((await nodeOf(made, 'b2')).labels[EXCLUDE_LABEL]).toBe('true')
-    powerOn(made)
-    expect(await unfenceRoomB(made)).toMatchObject({ outcome: 'rejected', checks: [{ node: 'b1', check: 'remediation' }] })
-    expect(await unfenceRoomB(made, { isForced: true })).toMatchObject({ outcome: 'unfenced' })
+    await cluster.standIns.client.patchMerge(paths.node('b1'), { spec: { taints: [begun] } })
+    await cluster.powerOff()
+    await cluster.failedOver()
+    expect((await nodeOf(cluster, 'b1')).labels[EXCLUDE_LABEL]).toBeUndefined()
+    expect((await nodeOf(cluster, 'b2')).labels[EXCLUDE_LABEL]).toBe('true')
+    await cluster.powerOn()
+    expect(await cluster.unfence(roomB)).toMatchObject({ outcome: 'rejected', checks: [{ node: 'b1', check: 'remediation' }] })
+    expect(await cluster.unfence(roomB, { isForced: true })).toMatchObject({ outcome: 'unfenced' })
   })
 
-  test('taints that it put back after an un-fence are taken away again, and who un-fenced the node stands there still', async () => {
-    const made = await bedWithMedik8s()
-    made.powerOff('room-b')
-    await made.start().done
-    const { taints } = await nodeOf(made, 'b1')
-    powerOn(made)
-    await unfenceRoomB(made, { by: 'ada' })
-    await made.client.patchMerge(paths.node('b1'), { spec: { taints } })
+  test('taints that it restores after an un-fence are removed again, and the author of the un-fence is kept', async ({ cluster }) => {
+    installMedik8s(cluster)
+    await cluster.powerOff()
+    await cluster.failedOver()
+    const { taints } = await nodeOf(cluster, 'b1')
+    await cluster.powerOn()
+    await cluster.unfence(roomB, { by: 'ada' })
+    await cluster.standIns.client.patchMerge(paths.node('b1'), { spec: { taints } })
     const later = { ...first, clusterId: roomB.clusterId, epoch: (roomB.epoch + 3) as typeof roomB.epoch }
     const found: unknown[] = []
     await takeAwayLeftovers({
-      client: made.client,
+      client: cluster.standIns.client,
       clock: testClock,
       membership: later,
       isClosingStorage: false,
@@ -103,36 +93,30 @@ describe('where Medik8s is installed', () => {
       onFound: (one) => found.push(one),
       signal: new AbortController().signal,
     })
-    const b1 = await nodeOf(made, 'b1')
+    const b1 = await nodeOf(cluster, 'b1')
     expect(found).toMatchObject([{ node: 'b1', isKnown: true }])
     expect(b1.taints.filter(({ key }) => key.includes('fenced') || key.includes('out-of-service'))).toEqual([])
     expect(b1.annotations['roomfence.io/unfenced']).toContain('by ada')
   })
 })
 
-test('where it is not, no Node gets a label', async () => {
-  bed = await createFailoverBed()
-  bed.powerOff('room-b')
-  await bed.start().done
-  expect((await nodeOf(bed, 'b1')).labels[EXCLUDE_LABEL]).toBeUndefined()
+test('without Medik8s, no Node gets the exclude label', async ({ cluster }) => {
+  await cluster.powerOff()
+  await cluster.failedOver()
+  expect((await nodeOf(cluster, 'b1')).labels[EXCLUDE_LABEL]).toBeUndefined()
 })
 
-describe('what SelfNodeRemediation evicts', () => {
-  test('is not what a fence holds: the pod stays, as it did beside the real one', async () => {
-    const made = await createFailoverBed()
-    bed = made
-    createVm(made.store, { name: 'held', runStrategy: 'Always', replicaNodes: ['a1', 'b1'], preferredRoom: 'room-b' })
-    const instance = () =>
-      made.store.get('virtualmachineinstances', DEMO_NAMESPACE, 'held')?.['status'] as { nodeName?: string; phase?: string }
-    await eventually('it runs', () => instance()?.phase === 'Running')
-    made.powerOff('room-b')
-    made.start({ dataGate: () => ({ isOpen: false, reason: 'no good replica' }) })
-    const launcher = () => made.store.list('pods').find(({ metadata }) => metadata.name.startsWith('virt-launcher-held'))
+describe('the eviction by SelfNodeRemediation', () => {
+  test('does not affect a pod that the fence holds', async ({ cluster }) => {
+    await runVms(cluster, 'held')
+    await cluster.powerOff()
+    cluster.failover({ dataGate: () => ({ isOpen: false, reason: 'no good replica' }) })
+    const launcher = () => cluster.standIns.store.list('pods').find(({ metadata }) => metadata.name.startsWith('virt-launcher-held'))
     const tolerations = () => (launcher()?.['spec'] as { tolerations?: { key?: string }[] })?.tolerations ?? []
-    await eventually('it is immune', () => tolerations().some(({ key }) => key === 'node.kubernetes.io/out-of-service'))
-    made.cluster.startController('taint-eviction')
-    const { taints } = await nodeOf(made, 'b1')
-    await made.client.patchMerge(paths.node('b1'), { spec: { taints: [...taints, ...theirs()] } })
+    await cluster.until('it is immune', () => tolerations().some(({ key }) => key === 'node.kubernetes.io/out-of-service'))
+    cluster.standIns.cluster.startController('taint-eviction')
+    const { taints } = await nodeOf(cluster, 'b1')
+    await cluster.standIns.client.patchMerge(paths.node('b1'), { spec: { taints: [...taints, ...theirs()] } })
     await new Promise((resolve) => setTimeout(resolve, 500))
     expect(launcher()?.metadata.deletionTimestamp).toBeUndefined()
   })
@@ -140,7 +124,7 @@ describe('what SelfNodeRemediation evicts', () => {
   const nodesWith = (taints: readonly Taint[]) =>
     new Map([...exampleInput().snapshot.nodes].map(([name, node]) => [name, { ...node, taints }] as const))
 
-  test('is named as a danger where it must stay and does not tolerate that, and as moved once it is gone', () => {
+  test('is reported for an unprotected pod that must stay, which counts as moved once it is gone', () => {
     const held = exampleRecord('db', { kind: 'Pod', node: 'b1', state: 'skipped' })
     const optedOut = exampleLauncher('one', { annotations: { 'roomfence.io/opt-out': 'true' } })
     const before = planFailover(exampleInput({ vms: ['one'], snapshot: { nodes: nodesWith(theirs()), pods: [optedOut] } })).status
@@ -153,7 +137,7 @@ describe('what SelfNodeRemediation evicts', () => {
   })
 })
 
-test('a pod that was to stay is moved by Medik8s while its node is dead; once the node is back, it has ended there', () => {
+test('a held pod that disappears counts as moved while its node is down, and as cleared once the node is back', () => {
   const taints = [{ key: 'remediation.medik8s.io/self-node-remediation', effect: 'NoSchedule' }]
   const { snapshot } = exampleInput()
   const workloads = [exampleRecord('db', { kind: 'Pod', node: 'b1', state: 'held' })]
@@ -164,7 +148,7 @@ test('a pod that was to stay is moved by Medik8s while its node is dead; once th
   expect([stateWhere(false), stateWhere(true)]).toEqual(['moved', 'cleared'])
 })
 
-test('a node that holds something stays in service while a template would delete all its pods', () => {
+test('a node with a held pod stays in service while a template would delete all its pods', () => {
   const plan = (deletesPodsBy: string | undefined) =>
     planFailover(
       exampleInput({

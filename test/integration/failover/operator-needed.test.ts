@@ -1,97 +1,71 @@
-/** What a fence calls an operator for, on the embedded API server. */
-import { afterEach, beforeEach, expect, test } from 'vitest'
-import { createVm, DEMO_NAMESPACE } from '../../../src/testbed/stand-ins/cluster/fixtures.ts'
-import type { VirtualMachineInstance } from '../../../src/testbed/stand-ins/cluster/objects.ts'
-import type { FenceStatus } from '../../../src/domain/failover/fence/fence.ts'
+/** The situations in which a failover calls an operator. */
+import { expect } from 'vitest'
 import { KubeError } from '../../../src/lib/kubernetes/errors.ts'
-import { createFailoverBed, eventually, type FailoverBed, roomB, testClock } from '../../support/failover-bed.ts'
+import { testClock } from '../../support/failover-bed.ts'
+import { type Cluster, type ObservedFailover, test } from './harness/cluster.ts'
+import { runVms } from './harness/objects.ts'
 
-/** For what a busy machine takes long for. */
-const PATIENCE_MS = 60_000
+const never = { isProved: false, reason: 'no watchdog' } as const
+const proofs = { node: () => never, workload: () => never }
 
-interface CallEvent {
-  readonly involvedObject: { readonly kind: string; readonly name: string }
-  readonly message: string
-}
+const statusIn = async (cluster: Cluster, { committed }: ObservedFailover, phase: string) =>
+  cluster.until(`the Fence is in phase ${phase}`, async () => {
+    const { status } = await cluster.fence(committed.id)
+    return status?.phase === phase && status
+  })
 
-let bed: FailoverBed
-beforeEach(async () => {
-  bed = await createFailoverBed()
-})
-afterEach(async () => bed.close())
-
-const fence = () => bed.store.get('fences', undefined, roomB.id) as { readonly status?: FenceStatus } | undefined
-const workload = (name: string) => fence()?.status?.workloads.find((recorded) => recorded.name === name)
-
-/** They run in room b, which then loses its power. */
-async function lose(...names: readonly string[]): Promise<void> {
-  for (const name of names) createVm(bed.store, { name, runStrategy: 'Always', replicaNodes: ['a1', 'b1'], preferredRoom: 'room-b' })
-  const isRunning = (name: string): boolean =>
-    (bed.store.get('virtualmachineinstances', DEMO_NAMESPACE, name) as VirtualMachineInstance | undefined)?.status?.phase === 'Running'
-  await eventually(`${names.join(', ')} run`, () => names.every(isRunning), PATIENCE_MS)
-  bed.powerOff('room-b')
-}
-
-test('a fence without a proof calls an operator, once, on itself and on its nodes', async () => {
-  await lose('waits')
-  const never = { isProved: false, reason: 'no watchdog' } as const
-  // Ten seconds in half a one.
-  const clock = { ...testClock, nowMs: () => 20 * performance.now() }
-  const failover = bed.start({ clock, proofs: { node: () => never, workload: () => never } })
-  await eventually('the fence needs an operator', () => fence()?.status?.phase === 'NeedsOperator', PATIENCE_MS)
+test('a fence without a proof calls an operator once, on the Fence and on its nodes', async ({ cluster }) => {
+  await runVms(cluster, 'waits')
+  await cluster.powerOff()
+  const one = cluster.failover({ clock: { ...testClock, nowMs: () => 20 * performance.now() }, proofs })
   const next = 'check that they are off; then: roomfence confirm-dead --node b1 --by NAME'
-  expect(fence()?.status).toMatchObject({ operator: { next } })
-  const calls = () => bed.store.list('events').filter(({ reason }) => reason === 'OperatorNeeded') as unknown as readonly CallEvent[]
-  await eventually('its events', () => calls().length === 3)
-  failover.poke()
-  await eventually('it looked again', () => bed.events.filter(({ kind }) => kind === 'operator-needed').length === 1)
-  expect(
-    calls()
-      .map(({ involvedObject: { kind, name } }) => `${kind} ${name}`)
-      .toSorted(),
-  ).toEqual(['Fence fence-7', 'Node b1', 'Node b2'])
-  expect(calls()[0]?.message).toContain(next)
+  expect(await statusIn(cluster, one, 'NeedsOperator')).toMatchObject({ operator: { next } })
+  await cluster.until('its Events exist', async () => (await cluster.events('OperatorNeeded')).length >= 3)
+  const calls = await cluster.events('OperatorNeeded')
+  expect(calls.map(({ regarding: { kind, name } }) => `${kind} ${name}`).toSorted()).toEqual(['Fence fence-7', 'Node b1', 'Node b2'])
+  expect(calls[0]?.note).toContain(next)
+  expect(one.events.filter(({ kind }) => kind === 'operator-needed')).toHaveLength(1)
 })
 
-test('a machine that starts elsewhere since somebody deleted its Node, without a proof, calls an operator at once', async () => {
-  await lose('twice')
-  const never = { isProved: false, reason: 'no watchdog' } as const
-  bed.start({ proofs: { node: () => never, workload: () => never } })
-  await eventually('it waits for its proof', () => workload('twice')?.state === 'waiting', PATIENCE_MS)
-  for (const name of ['b1', 'b2']) bed.store.remove('nodes', undefined, name)
-  await eventually('the fence needs an operator', () => fence()?.status?.phase === 'NeedsOperator', PATIENCE_MS)
-  expect(workload('twice')).toMatchObject({ state: 'moved', newNode: 'a1', reason: expect.stringContaining('may run twice') })
-  expect(fence()?.status?.operator.next).toContain('check immediately whether b1 is off')
-  await eventually('an event on it', () => bed.store.list('events').some(({ reason }) => reason === 'MovedByOthers'), PATIENCE_MS)
+test('a VM that restarts without a proof, because its Node was deleted, calls an operator at once', async ({ cluster }) => {
+  await runVms(cluster, 'twice')
+  await cluster.powerOff()
+  const one = cluster.failover({ proofs })
+  await cluster.until('it waits for its proof', async () => (await cluster.recorded(one.committed.id, 'twice'))?.state === 'waiting')
+  for (const name of cluster.nodesOf()) await cluster.api.remove(`/api/v1/nodes/${name}`)
+  expect(await statusIn(cluster, one, 'NeedsOperator')).toMatchObject({
+    workloads: [{ state: 'moved', newNode: 'a1', reason: expect.stringContaining('may run twice') }],
+    operator: { next: expect.stringContaining('check immediately whether b1 is off') },
+  })
+  await cluster.until('it has an Event', async () => (await cluster.events('MovedByOthers'))[0])
 })
 
-test('a delete that a policy refuses is a wait, with the words of the policy', async () => {
-  await lose('one', 'two')
-  // Nobody else deletes them.
-  bed.cluster.stop()
+test('a delete that a policy refuses calls an operator with the message of the policy', async ({ cluster }) => {
+  await runVms(cluster, 'one', 'two')
+  await cluster.powerOff()
+  // No controller may delete the pods instead.
+  cluster.standIns.cluster.stop()
   const text = 'admission webhook "validate.example.com" denied the request: forced deletes are not allowed'
   let isDenied = true
-  const client: typeof bed.client = {
-    ...bed.client,
+  const client: typeof cluster.client = {
+    ...cluster.client,
     delete: async (path, options) => {
-      if (isDenied && path.includes('virt-launcher-one'))
-        throw new KubeError('forbidden', text, { method: 'DELETE', path, status: 403, reason: 'Forbidden' })
-      return bed.client.delete(path, options)
+      if (isDenied && path.includes('virt-launcher-one')) throw new KubeError('forbidden', text, { method: 'DELETE', path, status: 403, reason: 'Forbidden' })
+      return cluster.client.delete(path, options)
     },
   }
-  const launchers = (): readonly string[] => bed.store.list('pods').map(({ metadata }) => metadata.name.slice(0, 17))
-  bed.start({ client })
-  await eventually('the fence needs an operator', () => fence()?.status?.phase === 'NeedsOperator', PATIENCE_MS)
-  await eventually('the other one is cleared', () => !launchers().includes('virt-launcher-two'), PATIENCE_MS)
-  expect(workload('one')?.reason).toContain(text)
-  expect(fence()?.status).toMatchObject({
+  const isDeleted = (vm: string) => cluster.standIns.store.list('pods').every(({ metadata }) => !metadata.name.startsWith(`virt-launcher-${vm}`))
+  const one = cluster.failover({ client })
+  await cluster.until('the other pod is deleted', () => isDeleted('two'))
+  expect(await statusIn(cluster, one, 'NeedsOperator')).toMatchObject({
     counts: { held: 1 },
     message: expect.stringContaining('1 deletes refused'),
     stuck: [expect.stringContaining(text)],
     operator: { next: expect.stringMatching(/kubectl delete pod --force -n vms virt-launcher-one-\S+$/) },
   })
-  await eventually('an event on the pod', () => bed.store.list('events').some(({ reason }) => reason === 'FenceBlocked'), PATIENCE_MS)
+  expect((await cluster.recorded(one.committed.id, 'one'))?.reason).toContain(text)
+  await cluster.until('the pod has an Event', async () => (await cluster.events('FenceBlocked'))[0])
   isDenied = false
-  await eventually('it goes when it may', () => !launchers().includes('virt-launcher-one'), PATIENCE_MS)
-  await eventually('nobody is needed', () => fence()?.status?.phase === 'Acting', PATIENCE_MS)
+  await cluster.until('it is deleted once that is allowed', () => isDeleted('one'))
+  await statusIn(cluster, one, 'Acting')
 })

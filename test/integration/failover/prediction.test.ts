@@ -1,22 +1,23 @@
 /** The drill against the executor: seeded sites on the embedded cluster are drilled, lose room b, and are compared. */
 import * as fc from 'fast-check'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect } from 'vitest'
 import { type Drill, drill } from '../../../src/app/agent/queries/drill.ts'
 import { drillExitCode, drillText } from '../../../src/app/cli/drill.ts'
 import { readFence } from '../../../src/domain/failover/fence/fence-object.ts'
 import type { Proofs } from '../../../src/domain/failover/fence/proofs.ts'
-import { createVolume, requestStart } from '../../../src/testbed/stand-ins/cluster/fixtures.ts'
-import { createFailoverBed, eventually, type FailoverBed, roomB, testConfig } from '../../support/failover-bed.ts'
+import { roomB, testConfig } from '../../support/failover-bed.ts'
 import { healthy, volume } from '../../support/known.ts'
 import { first, heartbeat } from '../../support/protocol-states.ts'
 import { sleep } from '../../support/timing.ts'
+import { type Cluster, test } from './harness/cluster.ts'
+import { createVmi, preferringNode, runVms } from './harness/objects.ts'
 
 const HOST = 'kubernetes.io/hostname'
 const SITES = Number(process.env['ROOMFENCE_CLUSTERS'] ?? 6)
 /** The embedded cluster runs a hundred times faster than a real one, so a VM that is merely late starts within this time. */
 const LATE_MS = 500
 
-const mostly = <Usual, Rare>(usual: Usual, ...rare: readonly Rare[]) => fc.constantFrom<Usual | Rare>(usual, usual, usual, ...rare)
+const mostly = <const Usual, const Rare>(usual: Usual, ...rare: readonly Rare[]) => fc.constantFrom<Usual | Rare>(usual, usual, usual, ...rare)
 const vmArbitrary = fc.record({
   node: fc.constantFrom('b1', 'b2'),
   runStrategy: mostly('Always', 'RerunOnFailure', 'Manual', 'Once', 'no VirtualMachine'),
@@ -31,26 +32,19 @@ const siteArbitrary = fc.record({
 })
 type Site = typeof siteArbitrary extends fc.Arbitrary<infer Value> ? Value : never
 
-function createVm({ store }: FailoverBed, name: string, { node, runStrategy, disk, trait }: Site['vms'][number]): void {
-  const metadata = { name, namespace: 'vms', annotations: trait === 'opted out' ? { 'roomfence.io/opt-out': 'true' } : {} }
-  const preference = { matchExpressions: [{ key: HOST, operator: 'In', values: [node] }] }
-  const spec = {
-    domain: { devices: {}, memory: { guest: '128Mi' } },
-    volumes: disk === 'none' ? [] : [{ name: 'root', persistentVolumeClaim: { claimName: name } }],
-    affinity: { nodeAffinity: { preferredDuringSchedulingIgnoredDuringExecution: [{ weight: 100, preference }] } },
-    ...(trait === 'pinned' && { nodeSelector: { [HOST]: node } }),
-  }
-  if (disk !== 'none')
-    createVolume(store, { name, accessMode: disk, replicaNodes: trait === 'no replica in room a' ? [node] : ['a1', node] })
-  if (runStrategy === 'no VirtualMachine') store.create('virtualmachineinstances', { metadata, spec })
-  else store.create('virtualmachines', { metadata, spec: { runStrategy, template: { spec } } })
-  if (runStrategy === 'Manual') requestStart(store, name)
+async function addVm(cluster: Cluster, name: string, { node, runStrategy, disk, trait }: Site['vms'][number]): Promise<void> {
+  const { api, namespace } = cluster
+  const annotations = trait === 'opted out' ? { 'roomfence.io/opt-out': 'true' } : {}
+  const spec = { ...preferringNode(node), ...(trait === 'pinned' && { nodeSelector: { [HOST]: node } }) }
+  const request = { name, disk, spec, replicaNodes: trait === 'no replica in room a' ? [node] : ['a1', node] }
+  if (runStrategy === 'no VirtualMachine') await createVmi(api, namespace, { ...request, instanceAnnotations: annotations })
+  else await runVms(cluster, { ...request, annotations, runStrategy })
 }
 
-const frozenOf = ({ vms }: Site): readonly string[] => vms.flatMap(({ hasFreezeMode }, index) => (hasFreezeMode ? [`vm-${index}`] : []))
+const frozenOf = ({ vms }: Site): readonly string[] => vms.flatMap(({ hasFreezeMode }, index) => (hasFreezeMode ? [`vol-vm-${index}`] : []))
 
 /** Every node has a BMC that answers now, and that loses its power with the room. */
-async function drillOf({ client }: FailoverBed, site: Site): Promise<Drill> {
+async function drillOf({ standIns: { client } }: Cluster, site: Site): Promise<Drill> {
   const { made, known } = healthy()
   for (const node of ['b1', 'b2']) {
     const watchdogMs = site.withWatchdog.some((one) => one === node) ? 5_000 : undefined
@@ -84,7 +78,7 @@ function proofsOf(site: Site): Proofs {
   return { node, workload: (name, resources) => (isFrozen(resources) ? { isProved: true, proof: { kind: 'storage' } } : node(name)) }
 }
 
-const runningIn = ({ store }: FailoverBed, room: string): readonly string[] =>
+const runningIn = ({ standIns: { store } }: Cluster, room: string): readonly string[] =>
   store
     .list('virtualmachineinstances')
     .flatMap((instance) => {
@@ -93,30 +87,27 @@ const runningIn = ({ store }: FailoverBed, room: string): readonly string[] =>
     })
     .sort()
 
-test.each(fc.sample(fc.noBias(siteArbitrary), { seed: 7, numRuns: SITES }))(
+test.for(fc.sample(fc.noBias(siteArbitrary), { seed: 7, numRuns: SITES }))(
   'in site %#, exactly the VMs that the drill calls protected run again, with the proofs that it names',
-  async (site) => {
-    const bed = await createFailoverBed()
-    onTestFinished(async () => bed.close())
-    await eventually('the nodes exist', () => bed.store.list('nodes').length === 4)
-    for (const [index, vm] of site.vms.entries()) createVm(bed, `vm-${index}`, vm)
-    await eventually('all VMs run in room b', () => runningIn(bed, 'b').length === site.vms.length)
-    const predicted = await drillOf(bed, site)
+  async (site, { cluster }) => {
+    for (const [index, vm] of site.vms.entries()) await addVm(cluster, `vm-${index}`, vm)
+    await cluster.until('all VMs run in room b', () => runningIn(cluster, 'b').length === site.vms.length)
+    const predicted = await drillOf(cluster, site)
     const text = `${drillText(predicted, true)}${JSON.stringify(site)}`
     const vmsIn = (state: string) => predicted.vms.filter((vm) => vm.state === state)
     expect([predicted.vms.length, vmsIn('unknown')], text).toEqual([site.vms.length, []])
     expect(drillExitCode(predicted), text).toBe(Number(vmsIn('unprotected').length > 0))
 
-    bed.powerOff('room-b')
-    bed.start({ config: { ...testConfig, onceVms: site.onceVms }, proofs: proofsOf(site) })
+    await cluster.powerOff()
+    cluster.failover({ config: { onceVms: site.onceVms }, proofs: proofsOf(site) })
     const promised = vmsIn('protected').map(({ name }) => name)
-    const recorded = async () => (await readFence(bed.client, roomB.id))?.status.workloads
+    const recorded = async () => (await readFence(cluster.standIns.client, roomB.id))?.status.workloads
     await expect
       .poll(recorded, { message: text, timeout: 30_000 })
       .toEqual(
         expect.arrayContaining(vmsIn('protected').map(({ name, proof }) => expect.objectContaining({ name, proof, state: 'running' }))),
       )
     await sleep(LATE_MS)
-    expect(runningIn(bed, 'a'), text).toEqual(promised)
+    expect(runningIn(cluster, 'a'), text).toEqual(promised)
   },
 )

@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test } from 'vitest'
-import { createFailoverBed, eventually, roomB, unfenceRoomB } from '../../../../test/support/failover-bed.ts'
+import { createFailoverBed, eventually, roomB, unfenceOf } from '../../../../test/support/failover-bed.ts'
 import { testEnv } from '../../../../test/support/env.ts'
 import { agent, first } from '../../../../test/support/protocol-states.ts'
 import { readFence } from '../../../domain/failover/fence/fence-object.ts'
@@ -57,7 +57,7 @@ test('the coordinator follows the VMs through a failover, and another agent read
     host.setPower(true)
     bed.cluster.hostChanged(host.name)
   }
-  await unfenceRoomB(bed)
+  await unfenceOf(roomB, { client: bed.client })
   Object.assign(world, { epoch: 8, standing: 'voting' })
   const other = agentOf(false)
   other.review()

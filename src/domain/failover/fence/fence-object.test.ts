@@ -43,10 +43,8 @@ test.each([
 })
 
 test('a merge keeps the first facts, a final state, and what either agent has done', () => {
-  const merged = (stored: Partial<VmRecord>, ours: Partial<VmRecord>) =>
-    mergeStatus(
-      ...([stored, ours].map((one) => ({ ...emptyFenceStatus, workloads: [exampleRecord('db', one)] })) as [FenceStatus, FenceStatus]),
-    ).workloads
+  const statusOf = (record: Partial<VmRecord>): FenceStatus => ({ ...emptyFenceStatus, workloads: [exampleRecord('db', record)] })
+  const merged = (stored: Partial<VmRecord>, ours: Partial<VmRecord>) => mergeStatus(statusOf(stored), statusOf(ours)).workloads
   const done = { state: 'running', newNode: 'a1', replacedBy: 'other', startAsked: true, outcome: { state: 'running' } } as const
   expect(merged({ proof: '' }, { ...done, phaseBefore: 'Failed' })).toEqual([exampleRecord('db', done)])
   expect(merged(done, { state: 'failed', reason: 'late' })).toEqual([exampleRecord('db', done)])

@@ -1,0 +1,18 @@
+/** Keeps the list of mutations in step with the code and the tests. mutations.main.ts runs them. */
+import { fileURLToPath } from 'node:url'
+import { expect, test } from 'vitest'
+import { editedFiles } from '../../support/mutation.ts'
+import { mutations, testFiles } from './mutations.ts'
+
+const root = fileURLToPath(new URL('../../../', import.meta.url))
+
+test('every test with an id has a mutation, and every mutation has a test', () => {
+  expect([...new Set(mutations.map(({ id }) => id))].toSorted()).toEqual([...testFiles().keys()].toSorted())
+})
+
+test('each mutation matches the code once, and changes it', () => {
+  for (const mutation of mutations) {
+    expect(() => editedFiles(root, [mutation])).not.toThrow()
+    expect(mutation.replace).not.toBe(mutation.find)
+  }
+})
